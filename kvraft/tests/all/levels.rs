@@ -215,7 +215,7 @@ fn a_server_with_an_earlier_version_gets_no_state_in_place_of_a_damaged_one() {
     for _ in 0..200 {
         cluster.run(SERVERS[0], Op::Add(1)).unwrap();
     }
-    cluster.world.poke(SERVERS[2], |gateway, cx| gateway.save(cx));
+    cluster.world.poke(SERVERS[2], Gateway::save);
     cluster.world.run_for(SECOND);
     cluster.world.poke(SERVERS[2], |_, cx| cx.disk.keep_parts(&[]));
     cluster.crash(SERVERS[2]);

@@ -132,6 +132,10 @@ impl<S: Service> Service for Watched<S> {
         S::is_read(op)
     }
 
+    fn health_read() -> Option<S::Op> {
+        S::health_read()
+    }
+
     fn is_idempotent(op: &S::Op) -> bool {
         S::is_idempotent(op)
     }
