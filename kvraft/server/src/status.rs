@@ -30,7 +30,7 @@ pub struct Status {
     #[arg(long)]
     check: bool,
     /// Wait until all servers are up, follow a leader and have all data, but not longer than TIME, such as 30s or 5m
-    #[arg(long, value_name = "TIME", value_parser = time)]
+    #[arg(long, value_name = "TIME", value_parser = labrpc::parse_time_option)]
     wait: Option<Duration>,
     /// Print a JSON document instead of a table
     #[arg(long)]
@@ -232,19 +232,4 @@ pub fn role(info: &Info) -> &'static str {
         leader if leader == info.get("server_id") => "leader",
         _ => "follower",
     }
-}
-
-/// Reads a time such as 30, 30s, 5m or 1h.
-fn time(text: &str) -> Result<Duration, String> {
-    let end = text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len());
-    let (number, unit) = text.split_at(end);
-    let seconds = match unit {
-        "" | "s" => 1,
-        "m" => 60,
-        "h" => 3600,
-        _ => 0,
-    };
-    let number = number.parse::<u32>().ok().filter(|_| seconds > 0);
-    let time = number.map(|number| Duration::from_secs(seconds) * number);
-    time.ok_or_else(|| "it is not a time, such as 30s or 5m".into())
 }

@@ -52,7 +52,7 @@ struct Arguments {
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = value_parser!(u64).range(1..=100_000))]
     seeds: u64,
     /// CPU time for random cases, per bug
-    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = labrpc::parse_time_option)]
     fuzz_time: Duration,
     /// Run only scenarios and the `#[test]`s that a bug's file names, or only random cases
     #[arg(long, value_name = "WHAT")]
@@ -82,14 +82,6 @@ struct Arguments {
 enum Only {
     Scenarios,
     Fuzz,
-}
-
-/// Parses a time such as `90`, `30s` or `2m`.
-fn parse_time(text: &str) -> Result<Duration, String> {
-    let seconds = || text.parse().ok().map(Duration::from_secs);
-    labrpc::parse_time(text)
-        .or_else(seconds)
-        .ok_or_else(|| "expected a time such as 30s or 2m".into())
 }
 
 fn main() -> ExitCode {

@@ -82,7 +82,7 @@ enum Command {
 #[derive(clap::Args)]
 struct Settings {
     /// How long to run, such as 30s, 10m or 1h
-    #[arg(long = "for", value_name = "TIME", default_value = "1m", value_parser = parse_time)]
+    #[arg(long = "for", value_name = "TIME", default_value = "1m", value_parser = labrpc::parse_time_option)]
     time: Duration,
     /// Determines all operations and faults [default: random]
     ///
@@ -111,16 +111,8 @@ struct Settings {
     /// How long it may take after the last fault until every server answers.
     ///
     /// This includes the start of servers that were down. A slow or busy machine may need more.
-    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = labrpc::parse_time_option)]
     recovery: Duration,
-}
-
-/// Parses a time such as `90`, `30s`, `10m` or `1h`.
-fn parse_time(text: &str) -> Result<Duration, String> {
-    let seconds = || text.parse().ok().map(Duration::from_secs);
-    labrpc::parse_time(text)
-        .or_else(seconds)
-        .ok_or_else(|| "expected a time such as 30s, 10m or 1h".into())
 }
 
 fn main() -> ExitCode {
