@@ -25,14 +25,16 @@
 //! (`values/frozen.rs`).
 
 mod command;
+mod response;
 mod values;
 
-use crate::rsm::{ClusterClock, Outcome, Service, Sessions, Stamp};
+use crate::rsm::{Outcome, Service, Sessions, Stamp};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use values::Room;
+use values::{Head, Room};
 
-pub use command::{Command, Existing, Expires, Failure, OldDeadline, Response};
+pub use command::{Command, Existing, Expires, OldDeadline};
+pub use response::{Failure, Response};
 pub use values::Values;
 
 /// The largest length of a key: 64 KiB.
@@ -55,6 +57,10 @@ pub const MAX_SESSIONS: usize = 12 << 20;
 /// The largest size of a page of keys: 1 MiB, where each key counts as [`OVERHEAD`] bytes more.
 pub const MAX_PAGE: usize = 1 << 20;
 
+/// A [watched](Command::Watch) key that doesn't change keeps its version at least until other such keys, which were watched
+/// later, have this size: 1 MiB, where each key counts as [`OVERHEAD`] bytes more.
+pub const MIN_WATCHED: usize = 1 << 20;
+
 /// The largest encoding of a deletion while disks are full: 2 MiB. The log can't take many longer ones
 /// then.
 const MAX_DELETION: usize = 2 << 20;
@@ -65,7 +71,7 @@ pub const OVERHEAD: usize = 64;
 
 /// The state of one replica of the store.
 ///
-/// [`save`](Service::save) encodes all of it. `labgob::encode` leaves out when keys expire.
+/// [`save`](Service::save) encodes all of it. `labgob::encode` leaves out when keys expire, and which are watched.
 ///
 /// ```
 /// use kvraft::rsm::{Outcome, Service};
@@ -169,13 +175,13 @@ impl Service for Store {
 
     fn save(&self) -> Vec<u8> {
         let mut state = labgob::encode(self);
-        state.append(&mut self.values.save_deadlines());
+        state.append(&mut self.values.save_rest());
         state
     }
 
     fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
-        let (mut loaded, deadlines) = labgob::decode_prefix::<Self>(state)?;
-        loaded.values.load_deadlines(deadlines)?;
+        let (mut loaded, rest) = labgob::decode_prefix::<Self>(state)?;
+        loaded.values.load_rest(rest)?;
         *self = loaded;
         Ok(())
     }
@@ -183,20 +189,20 @@ impl Service for Store {
     fn first_part(&mut self) -> Vec<u8> {
         self.values.freeze();
         let mut part = labgob::encode(&self.sessions);
-        if let Some(clock) = self.values.clock() {
-            labgob::encode_into(clock, &mut part);
+        if let Some(head) = self.values.head() {
+            labgob::encode_into(&head, &mut part);
         }
         part
     }
 
     fn for_new_cluster(first_part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
-        let (_, clock) = labgob::decode_prefix::<Sessions<Response>>(first_part)?;
-        if clock.is_empty() {
+        let (sessions, head) = labgob::decode_prefix::<Sessions<Response>>(first_part)?;
+        if head.is_empty() {
             return Ok(first_part.to_vec());
         }
-        let sessions = &first_part[..first_part.len() - clock.len()];
-        let clock = labgob::decode::<ClusterClock>(clock)?.for_new_cluster();
-        Ok([sessions, &labgob::encode(&clock)].concat())
+        let mut head = labgob::decode::<Head>(head)?;
+        head.clock = head.clock.for_new_cluster();
+        Ok(labgob::encode(&(sessions, head)))
     }
 
     fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
@@ -207,10 +213,10 @@ impl Service for Store {
         if !is_first {
             return self.values.load_part(part);
         }
-        let (sessions, clock) = labgob::decode_prefix(part)?;
-        let clock = if clock.is_empty() { ClusterClock::default() } else { labgob::decode(clock)? };
+        let (sessions, head) = labgob::decode_prefix(part)?;
+        let head = if head.is_empty() { Head::default() } else { labgob::decode(head)? };
         self.sessions = sessions;
-        self.values.begin_to_load(clock);
+        self.values.begin_to_load(head);
         Ok(())
     }
 }

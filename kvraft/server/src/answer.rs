@@ -75,7 +75,7 @@ pub(crate) enum Answer {
     IsDone,
     /// The answer is the time that is left, added to `since`.
     TimeLeft { since: Duration, is_in_seconds: bool },
-    /// The answer is `OK`. The connection keeps the values of these keys.
+    /// The answer is `OK`. The connection keeps the versions of these keys.
     Watch(Vec<Bytes>),
     /// The answer is what a script of a lock library returns.
     Script(Reply),

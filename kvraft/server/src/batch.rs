@@ -4,13 +4,11 @@ use crate::answer::{Answer, FORGOTTEN, NO_MAJORITY, OLD_VERSION, SUPERSEDED, UNK
 use crate::commands::{Build, Entry};
 use crate::resp::{Arguments, Writer};
 use crate::shared::Shared;
+use crate::watched::Watched;
 use kvraft::rsm::{NoAnswer, Seq, SessionId, Stamp};
 use kvraft::store::{Command, Failure, MAX_COMMAND, Response};
 use labgob::Bytes;
 use std::{mem, slice};
-
-/// Keys and their values. `None` if a key has none.
-pub(crate) type Values = Vec<(Bytes, Option<Bytes>)>;
 
 /// Whether a batch is a transaction.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -18,7 +16,7 @@ enum Transaction {
     #[default]
     No,
     Yes,
-    /// The store does it only if the watched keys have the expected values.
+    /// The store does it only if the watched keys are unchanged.
     Conditional,
 }
 
@@ -35,10 +33,8 @@ pub(crate) struct Batch {
     transaction: Transaction,
     /// Whether servers with an earlier version don't know the commands, and such a server may be there.
     needs_update: bool,
-    /// The values that keys must have. If one has another, the store does nothing, and the client gets no answers.
-    pub expected: Values,
-    /// What clients have read with `WATCH`. `None` if they got no answer.
-    pub watched: Vec<Option<Values>>,
+    /// The versions that keys must have. If one has another, the store does nothing, and the client gets no answers.
+    pub versions: Vec<(Bytes, i64)>,
     /// Whether the store is doing the commands.
     pub is_waiting: bool,
     /// The session and the number of a command that the client has sent with `ONCE`. Such a command
@@ -111,20 +107,26 @@ impl Batch {
         self.answers.push(Answer::Queued(Box::new(arguments.copy())));
     }
 
-    /// Returns what to ask the store, or `None` if all answers are known.
-    pub fn take_command(&mut self, shared: &Shared) -> Option<Command> {
+    /// Returns what to ask the store, or `None` if all answers are known. `used_level` is the level that the
+    /// cluster is known to understand.
+    pub fn take_command(&mut self, used_level: u16) -> Option<Command> {
         let command = self.make_command();
         let level = command.as_ref().map_or(0, Command::level);
-        self.needs_update = level > 0 && !shared.has_expiry.get();
+        self.needs_update = level > used_level;
         command
     }
 
     fn make_command(&mut self) -> Option<Command> {
-        self.is_waiting = !self.commands.is_empty() || !self.expected.is_empty();
-        if !self.expected.is_empty() {
+        self.is_waiting = !self.commands.is_empty() || !self.versions.is_empty();
+        if !self.versions.is_empty() {
             self.transaction = Transaction::Conditional;
-            let (expected, then) = (mem::take(&mut self.expected), mem::take(&mut self.commands));
-            return Some(Command::When { expected, then, stamp: Stamp::default() });
+            let (versions, then) = (mem::take(&mut self.versions), mem::take(&mut self.commands));
+            return Some(Command::When {
+                expected: Vec::new(),
+                versions,
+                then,
+                stamp: Stamp::default(),
+            });
         }
         if self.commands.len() < 2 {
             return self.commands.pop();
@@ -142,6 +144,7 @@ impl Batch {
         &mut self,
         result: Result<&Response, NoAnswer>,
         writer: &mut Writer,
+        watched: &mut Watched,
         shared: &Shared,
     ) -> usize {
         self.is_waiting = false;
@@ -187,13 +190,14 @@ impl Batch {
             if is_too_large && answered > 0 && !self.sent.is_empty() {
                 break;
             }
-            if response.is_none() && count > 0 {
+            if let Answer::Watch(keys) = answer
+                && let Err(error) = watched.add(keys, own)
+            {
+                writer.error(&error);
+            } else if response.is_none() && count > 0 {
                 writer.error(unanswered);
             } else {
                 answer.write(own, writer, shared, &mut steps);
-            }
-            if let Answer::Watch(keys) = answer {
-                self.watched.push(values_of(keys, own));
             }
             answered += 1;
             used += count;
@@ -209,14 +213,4 @@ impl Batch {
         self.sent.clear();
         answered
     }
-}
-
-/// Returns the values of keys, or `None` if one of them could not be read.
-fn values_of(keys: &[Bytes], responses: &[Response]) -> Option<Values> {
-    let value = |response: &Response| match response {
-        Response::Value(value) => Some(value.clone()),
-        _ => None,
-    };
-    let values = keys.iter().zip(responses).map(|(key, it)| Some((key.clone(), value(it)?)));
-    values.collect::<Option<Values>>().filter(|it| it.len() == keys.len())
 }

@@ -127,7 +127,7 @@ pub(crate) const COMMANDS: &[Entry] = {
         entry("multi", 1, NO_KEY, "Begins a transaction: the commands up to EXEC are done together", RunAtOnce(Local::Multi)),
         entry("exec", 1, NO_KEY, "Does the commands of a transaction at one moment", RunAtOnce(Local::Exec)),
         entry("discard", 1, NO_KEY, "Drops the commands of a transaction", RunAtOnce(Local::Discard)),
-        entry("watch", -2, ALL_KEYS, "Lets the next EXEC do nothing if one of the keys has another value by then", read(keys::watch)),
+        entry("watch", -2, ALL_KEYS, "Lets the next EXEC do nothing if one of the keys has changed by then", write(keys::watch)),
         entry("unwatch", 1, NO_KEY, "Forgets the keys of WATCH", Run(Local::Unwatch)),
         entry("evalsha", -3, NO_KEY, "Runs the script of a lock library: EVALSHA hash count key [key ...] argument [argument ...]", write(run_script)),
         entry("eval", -3, NO_KEY, "Like EVALSHA, with the text of the script", write(run_script)),

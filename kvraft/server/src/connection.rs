@@ -8,8 +8,9 @@ pub use crate::protocol::{NodeInfo, REDIS_VERSION};
 pub use crate::shared::{MAX_ALL_INPUT, Shared};
 pub(crate) use login::is_equal;
 
-use crate::batch::{Batch, Values};
+use crate::batch::Batch;
 use crate::resp::{Parser, Writer};
+use crate::watched::Watched;
 use std::mem;
 use std::rc::Rc;
 
@@ -50,8 +51,7 @@ pub struct Connection {
     batch: Batch,
     /// The commands since `MULTI`.
     transaction: Option<Batch>,
-    /// The keys of `WATCH` with their values. `None` if one could not be read.
-    watched: Option<Values>,
+    watched: Watched,
     /// Whether a command since `MULTI` was refused, so that `EXEC` must refuse the whole transaction.
     is_aborted: bool,
     is_authenticated: bool,
@@ -71,7 +71,7 @@ impl Connection {
             writer: Writer::default(),
             batch: Batch::default(),
             transaction: None,
-            watched: Some(Vec::new()),
+            watched: Watched::default(),
             is_aborted: false,
             is_authenticated: shared.password.is_none(),
             is_closing: false,
@@ -84,7 +84,7 @@ impl Connection {
     /// Tells the other clients how much memory the input of this one takes.
     fn count_input(&mut self) {
         let waiting = self.batch.input + self.transaction.as_ref().map_or(0, |it| it.input);
-        let input = self.parser.memory() + waiting;
+        let input = self.parser.memory() + waiting + self.watched.size;
         self.shared.count_input(self.input, input);
         self.input = input;
     }

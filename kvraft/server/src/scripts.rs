@@ -235,7 +235,7 @@ impl Script {
                 let expected = keys.iter().map(|key| (key.clone(), value.cloned())).collect();
                 let then = keys.iter().filter_map(|key| does.command(key, token, time, adds));
                 let (then, stamp) = (then.collect(), Stamp::default());
-                commands.push(Command::When { expected, then, stamp });
+                commands.push(Command::When { expected, versions: Vec::new(), then, stamp });
             }
         }
         if commands.is_empty() {

@@ -40,9 +40,6 @@ pub struct Shared {
     /// How much memory the input of all clients takes, until it is answered.
     input: Cell<usize>,
     max_input: Cell<usize>,
-    /// Whether keys can expire in this cluster. Until a client lets one expire, servers with earlier versions may be
-    /// there, which don't know the commands for it. They can't be there any more when the first key can expire.
-    pub(crate) has_expiry: Cell<bool>,
     time_of_day: Cell<fn() -> Duration>,
     rng: RefCell<Rng>,
     /// The last answer to `RANDOMKEY`.
@@ -63,7 +60,6 @@ impl Shared {
             last_client: Cell::new(random),
             input: Cell::new(0),
             max_input: Cell::new(MAX_ALL_INPUT),
-            has_expiry: Cell::new(false),
             time_of_day: Cell::new(|| Duration::ZERO),
             rng: RefCell::new(Rng::new(random)),
             last_random: RefCell::new(None),

@@ -1,9 +1,8 @@
-//! The commands to the store, and the responses.
+//! The commands to the store.
 
-use super::MAX_DELETION;
-use super::OVERHEAD;
+use super::{Failure, MAX_DELETION, OVERHEAD, Response};
 #[cfg(doc)]
-use super::{MAX_COMMAND, MAX_PAGE, MAX_STATE};
+use super::{MAX_COMMAND, MAX_PAGE};
 use crate::rsm::Stamp;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
@@ -143,13 +142,15 @@ pub enum Command {
         /// The time.
         stamp: Stamp,
     },
-    /// Does several commands as [`All`](Command::All) does, but only if some keys have the expected values.
-    /// Otherwise returns [`Response::Value`] with `None`.
+    /// Does several commands as [`All`](Command::All) does, but only if some keys have the expected values
+    /// and versions. Otherwise returns [`Response::Value`] with `None`.
     ///
     /// An `All` or a `When` can contain a `When`, but that one contains neither: [`Failure::Nested`].
     When {
         /// The keys and their expected values. `None` expects that the key has no value.
         expected: Vec<(Bytes, Option<Bytes>)>,
+        /// Keys that must not have changed, each with the response to its [`Watch`](Command::Watch).
+        versions: Vec<(Bytes, i64)>,
         /// The commands.
         then: Vec<Command>,
         /// The time.
@@ -177,6 +178,12 @@ pub enum Command {
     },
     /// Deletes all keys: [`Response::Stored`].
     Clear,
+    /// Returns the version of a key, for [`When`](Command::When), as [`Response::Integer`]. The key needn't have a value. It
+    /// loses this version when it is written, deleted, or expires, and [in the long run](super::MIN_WATCHED) also otherwise.
+    Watch {
+        /// The key.
+        key: Bytes,
+    },
 }
 
 /// A condition of [`Command::Set`].
@@ -288,7 +295,8 @@ impl Command {
             | Self::Expire { .. }
             | Self::AddFloat { .. }
             | Self::Write { .. }
-            | Self::Clear => false,
+            | Self::Clear
+            | Self::Watch { .. } => false,
             Self::All(commands) | Self::When { then: commands, .. } => {
                 commands.iter().all(Self::is_read)
             }
@@ -322,7 +330,8 @@ impl Command {
             | Self::When { .. }
             | Self::AddFloat { .. }
             | Self::Write { .. }
-            | Self::Clear => 1,
+            | Self::Clear
+            | Self::Watch { .. } => 1,
         }
     }
 
@@ -376,7 +385,8 @@ impl Command {
             | Self::Expire { key, .. }
             | Self::TimeLeft { key, .. }
             | Self::AddFloat { key, .. }
-            | Self::Write { key, .. } => Some(key),
+            | Self::Write { key, .. }
+            | Self::Watch { key } => Some(key),
             Self::Count
             | Self::Scan { .. }
             | Self::All(_)
@@ -404,7 +414,11 @@ impl Command {
             Self::All(commands) | Self::When { then: commands, .. } => {
                 commands.iter().any(|command| command.needs_room(is_long))
             }
-            Self::Delete { .. } | Self::Expire { .. } | Self::Tick(_) | Self::Clear => is_long,
+            Self::Delete { .. }
+            | Self::Expire { .. }
+            | Self::Tick(_)
+            | Self::Clear
+            | Self::Watch { .. } => is_long,
             command => !command.is_read(),
         }
     }
@@ -427,70 +441,15 @@ impl Command {
             | Self::Write { value, .. } => value.len(),
             Self::Scan { after, .. } => after.as_ref().map_or(0, |key| key.len()),
             Self::All(commands) => commands.iter().map(Self::size).sum(),
-            Self::When { expected, then, .. } => {
+            Self::When { expected, versions, then, .. } => {
                 let size = |(key, value): &(Bytes, Option<Bytes>)| {
                     key.len() + value.as_ref().map_or(0, |value| value.len()) + OVERHEAD
                 };
-                expected.iter().map(size).chain(then.iter().map(Self::size)).sum()
+                let watched = versions.iter().map(|(key, _)| key.len() + OVERHEAD);
+                expected.iter().map(size).chain(watched).chain(then.iter().map(Self::size)).sum()
             }
             _ => 0,
         };
         self.key().map_or(0, |key| key.len()) + contents + OVERHEAD
     }
-}
-
-/// The response to a [`Command`].
-///
-/// ```
-/// use kvraft::store::Response;
-/// assert_ne!(Response::Value(None), Response::Value(Some("".into())), "missing is not empty");
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Response {
-    // The first two have the encoding of `kv::Reply`.
-    /// The value is set.
-    Stored,
-    /// A value, or `None` if it is missing. Also `None` for a [`Set`](Command::Set) whose condition
-    /// isn't met.
-    Value(Option<Bytes>),
-    /// A number.
-    Integer(i64),
-    /// A page of keys.
-    Keys {
-        /// The keys, in order.
-        keys: Vec<Bytes>,
-        /// Whether there are no keys after these.
-        is_last: bool,
-    },
-    /// The command has changed nothing, for this reason.
-    Failed(Failure),
-    /// The response to each command of an [`All`](Command::All).
-    All(Vec<Response>),
-}
-
-/// The reason why the store refuses a command.
-///
-/// ```
-/// use kvraft::store::{Command, Failure, Response, Values};
-///
-/// let mut values = Values::default();
-/// values.apply(&Command::Put { key: "x".into(), value: "one".into() });
-/// let add = Command::Add { key: "x".into(), amount: 1 };
-/// assert_eq!(values.apply(&add), Response::Failed(Failure::NotAnInteger));
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub enum Failure {
-    /// The value is not a decimal number of 64 bits, so nothing can be added to it.
-    NotAnInteger,
-    /// The sum doesn't fit into 64 bits.
-    Overflow,
-    /// The key, the value, the commands or the responses exceed a [limit](super#limits).
-    TooLarge,
-    /// The store would exceed [`MAX_STATE`]. Deleting keys makes room.
-    Full,
-    /// An [`All`](Command::All) contains another one.
-    Nested,
-    /// The disks of a majority are nearly full. Deleting keys is possible, but not many long ones in one
-    /// command.
-    NoRoom,
 }

@@ -4,6 +4,7 @@ mod deadlines;
 mod frozen;
 mod numbers;
 mod room;
+mod versions;
 
 use super::{
     Command, Existing, Expires, Failure, MAX_COMMAND, MAX_KEY, MAX_PAGE, MAX_STATE, MAX_VALUE,
@@ -19,7 +20,9 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, RangeInclusive};
 use std::time::Duration;
 use std::{fmt, iter};
+use versions::Versions;
 
+pub(super) use frozen::Head;
 pub(super) use room::Room;
 
 /// Keys and their values, within the [limits](super#limits) of a store. A sharded store has
@@ -44,6 +47,7 @@ pub struct Values {
     /// Includes keys that have expired, until they are freed.
     map: BTreeMap<Bytes, Value>,
     deadlines: Deadlines,
+    versions: Versions,
     /// The sum of [`size_of`] for all keys.
     size: usize,
     max_size: usize,
@@ -62,8 +66,8 @@ struct Value(Vec<u8>);
 
 impl Values {
     pub(super) fn with_max_size(max_size: usize) -> Self {
-        let (map, deadlines) = Replaced::default();
-        Self { map, deadlines, size: 0, max_size, frozen: None, replaced: Vec::new() }
+        let (map, deadlines, versions) = Default::default();
+        Self { map, deadlines, versions, size: 0, max_size, frozen: None, replaced: Vec::new() }
     }
 
     /// Returns how long the leader can wait before it tells the time. Returns `None` if no key has a deadline.
@@ -86,8 +90,10 @@ impl Values {
         match command {
             Command::Count | Command::Scan { .. } => true,
             Command::All(commands) => commands.iter().any(sees),
-            Command::When { expected, then, .. } => {
-                expected.iter().any(|(key, _)| is_meant(key)) || then.iter().any(sees)
+            Command::When { expected, versions, then, .. } => {
+                expected.iter().any(|(key, _)| is_meant(key))
+                    || versions.iter().any(|(key, _)| is_meant(key))
+                    || then.iter().any(sees)
             }
             command => command.key().is_some_and(is_meant),
         }
@@ -97,6 +103,7 @@ impl Values {
     fn clear(&mut self) {
         let old = (std::mem::take(&mut self.map), self.deadlines.take());
         self.size = 0;
+        self.versions.clear();
         match &mut self.frozen {
             Some(frozen) if frozen.cleared.is_none() => frozen.cleared = Some(old),
             _ => self.replaced.push(old),
@@ -188,16 +195,22 @@ impl Values {
 
     /// Does a command. `depth` is the number of commands that contain it.
     fn apply_at_once(&mut self, command: &Command, room: &mut Room<'_>, depth: u8) -> Response {
-        let (expected, commands) = match command {
-            Command::All(commands) if depth == 0 => (&[][..], commands),
-            Command::When { expected, then, .. } if depth < 2 => (&expected[..], then),
+        let commands = match command {
+            Command::All(commands) if depth == 0 => commands,
+            Command::When { then, .. } if depth < 2 => then,
             _ => return self.apply_one(command, room).unwrap_or_else(Response::Failed),
         };
         let size = command.size() - OVERHEAD;
         if size > MAX_COMMAND || room.take(commands.len() * SHORT_RESPONSE).is_err() {
             return Response::Failed(Failure::TooLarge);
         }
-        if expected.iter().any(|(key, value)| self.get(key) != value.as_deref()) {
+        let has_changed = |(key, version): &(Bytes, i64)| {
+            self.versions.get(key) != Some(*version) || self.deadlines.is_expired(key)
+        };
+        if let Command::When { expected, versions, .. } = command
+            && (versions.iter().any(has_changed)
+                || expected.iter().any(|(key, value)| self.get(key) != value.as_deref()))
+        {
             return Response::Value(None);
         }
         let apply = |command| self.apply_at_once(command, room, depth + 1);
@@ -254,6 +267,8 @@ impl Values {
                 integer(usize::from(self.expire(key, *expires, *only_if)))
             }
             Command::TimeLeft { key, stamp } => self.time_left(key, *stamp),
+            Command::Watch { key } if key.len() > MAX_KEY => return Err(Failure::TooLarge),
+            Command::Watch { key } => Response::Integer(self.versions.watch(key)),
             Command::Count => integer(self.len()),
             Command::Scan { after, limit } => self.scan(after.as_deref(), *limit, room)?,
             Command::Tick(_) => Response::Stored,
@@ -307,6 +322,7 @@ impl Values {
         {
             frozen.keep(key, Some((value.clone(), old)));
         }
+        self.versions.remove(key);
         self.set_deadline(key, new);
         true
     }
@@ -334,6 +350,9 @@ impl Values {
         let value = self.map.remove(key);
         self.size -= value.as_ref().map_or(0, |value| size_of(key, value.0.len()));
         let is_deleted = value.is_some();
+        if is_deleted {
+            self.versions.remove(key);
+        }
         if let Some(frozen) = &mut self.frozen {
             frozen.keep(key, value.map(|value| (value, self.deadlines.get(key))));
         }
@@ -351,6 +370,7 @@ impl Values {
     fn put(&mut self, key: &Bytes, value: &[u8]) -> Result<(), Failure> {
         let old = self.map.get(key).map(|old| old.0.len());
         resize(&mut self.size, self.max_size, key, old, value.len())?;
+        self.versions.remove(key);
         let old = self.map.insert(key.clone(), Value(value.to_vec()));
         if let Some(frozen) = &mut self.frozen {
             frozen.keep(key, old.map(|old| (old, self.deadlines.get(key))));
@@ -374,6 +394,7 @@ impl Values {
         {
             frozen.keep(key, Some((value.clone(), self.deadlines.get(key))));
         }
+        self.versions.remove(key);
         value.0.resize(old.max(offset), 0);
         let (inside, beyond) = part.split_at(part.len().min(value.0.len() - offset));
         value.0[offset..offset + inside.len()].copy_from_slice(inside);
@@ -438,7 +459,8 @@ impl Default for Values {
 
 impl PartialEq for Values {
     fn eq(&self, other: &Self) -> bool {
-        (&self.map, &self.deadlines, self.size) == (&other.map, &other.deadlines, other.size)
+        (&self.map, &self.deadlines, &self.versions, self.size)
+            == (&other.map, &other.deadlines, &other.versions, other.size)
     }
 }
 

@@ -18,16 +18,16 @@ const fn ms(ms: u64) -> Duration {
 }
 
 /// The stamp of the first leader after this many milliseconds.
-fn at(time: u64) -> Stamp {
+pub fn at(time: u64) -> Stamp {
     Stamp::new(Term::new(1), ms(time))
 }
 
-fn tick(time: u64) -> Command {
+pub fn tick(time: u64) -> Command {
     Command::Tick(at(time))
 }
 
 /// Sets a key that expires after `after` milliseconds.
-fn set(time: u64, key: &str, value: &str, after: u64) -> Command {
+pub fn set(time: u64, key: &str, value: &str, after: u64) -> Command {
     set_for(time, key, value, Expires::In(ms(after)))
 }
 
@@ -42,7 +42,7 @@ fn set_for(time: u64, key: &str, value: &str, expires: Expires) -> Command {
     }
 }
 
-fn expire(time: u64, key: &str, after: u64) -> Command {
+pub fn expire(time: u64, key: &str, after: u64) -> Command {
     expires(time, key, Expires::In(ms(after)), None)
 }
 
@@ -56,7 +56,7 @@ fn left(time: u64, key: &str) -> Command {
 
 fn when(expected: &[(&str, Option<&str>)], then: Vec<Command>) -> Command {
     let expected = expected.iter().map(|&(key, value)| (key.into(), value.map(Bytes::from)));
-    Command::When { expected: expected.collect(), then, stamp: at(0) }
+    Command::When { expected: expected.collect(), versions: Vec::new(), then, stamp: at(0) }
 }
 
 const fn number(number: i64) -> Response {
@@ -296,7 +296,7 @@ fn keys_that_expire_together_are_freed_a_few_at_a_time() {
 
 // ---- the leader's part -------------------------------------------------------------------------
 
-fn store(commands: impl IntoIterator<Item = Command>) -> Store {
+pub fn store(commands: impl IntoIterator<Item = Command>) -> Store {
     let mut store = Store::default();
     for command in commands {
         store.apply(&command);
@@ -369,6 +369,7 @@ fn commands_are_done_when_keys_have_the_expected_values() {
     let refused = || inner(inner(failed(Failure::Nested)));
     let long = vec![0; MAX_COMMAND / 2];
     let too_large = Command::When {
+        versions: Vec::new(),
         expected: vec![("a".into(), Some(long.clone().into()))],
         then: vec![append("a", long)],
         stamp: at(0),
@@ -482,11 +483,11 @@ fn all_keys_are_deleted_at_once() {
 
 // ---- saved states ------------------------------------------------------------------------------
 
-fn parts(store: &mut Store) -> Vec<Vec<u8>> {
+pub fn parts(store: &mut Store) -> Vec<Vec<u8>> {
     iter::once(store.first_part()).chain(iter::from_fn(|| store.next_part(1))).collect()
 }
 
-fn load(parts: &[Vec<u8>]) -> Store {
+pub fn load(parts: &[Vec<u8>]) -> Store {
     let mut store = store([set(99, "old", "1", 5)]);
     for (number, part) in parts.iter().enumerate() {
         assert_eq!(store.load_part(part, number == 0), Ok(()));
@@ -519,10 +520,11 @@ fn the_encoding_of_commands() {
         (expires(2_000, "k", Expires::Never, None), &[13, 1, b'k', 2, 0, 1, 2, 0]),
         (expires(2_000, "k", Expires::Later(ms(0)), None), &[13, 1, b'k', 3, 0, 0, 0, 1, 2, 0]),
         (left(2_000, "k"), &[14, 1, b'k', 1, 2, 0]),
-        (when(&[("k", None)], vec![get("k")]), &[15, 1, 1, b'k', 0, 1, 0, 1, b'k', 1, 0, 0]),
+        (when(&[("k", None)], vec![get("k")]), &[15, 1, 1, b'k', 0, 0, 1, 0, 1, b'k', 1, 0, 0]),
         (Command::AddFloat { key: key(), amount: value() }, &[16, 1, b'k', 1, b'v']),
         (Command::Write { key: key(), offset: 7, value: value() }, &[17, 1, b'k', 7, 1, b'v']),
         (Command::Clear, &[18]),
+        (Command::Watch { key: key() }, &[19, 1, b'k']),
     ] {
         assert_eq!(labgob::encode(&command), bytes, "{command:?}");
         assert_eq!(labgob::decode(bytes), Ok(command));
@@ -554,8 +556,8 @@ fn a_state_without_deadlines_has_the_encoding_of_the_first_release() {
 #[test]
 fn deadlines_follow_after_the_values() {
     let mut store = store([set(2, "a", "1", 7), put("b", "2")]);
-    // The clock (two seconds and nanoseconds, and a term between them), and two deadlines.
-    let clock = labgob::encode(&(ms(2), Term::new(1), Duration::ZERO));
+    // The clock (two seconds and nanoseconds, and a term between them), no watched keys, and two deadlines.
+    let clock = labgob::encode(&(ms(2), Term::new(1), Duration::ZERO, [0_u8; 4]));
     let whole = [&[2, 1, b'a', 1, b'1', 1, b'b', 1, b'2', 0], &clock[..], &[2, 1, 9, 0]].concat();
     assert_eq!(store.save(), whole);
     labgob::decode::<Store>(&whole).expect_err("the first release refuses this state");

@@ -185,7 +185,7 @@ fn any_command() -> impl Strategy<Value = Command> {
         3 => command(),
         1 => several().prop_map(Command::All),
         1 => (expected, several()).prop_map(|(expected, then)| {
-            Command::When { expected, then, stamp: Stamp::default() }
+            Command::When { expected, versions: Vec::new(), then, stamp: Stamp::default() }
         }),
     ]
 }

@@ -143,7 +143,12 @@ fn a_full_disk_takes_no_long_deletion() {
     assert_eq!(store.refuses(&delete(40)), None, "only the disk needs room for it");
     let release = |keys| {
         let stamp = Stamp::default();
-        Command::All(vec![Command::When { expected: Vec::new(), then: vec![delete(keys)], stamp }])
+        Command::All(vec![Command::When {
+            expected: Vec::new(),
+            versions: Vec::new(),
+            then: vec![delete(keys)],
+            stamp,
+        }])
     };
     assert_eq!(
         store.without_room(&release(1)),

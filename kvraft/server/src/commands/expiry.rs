@@ -129,23 +129,14 @@ pub fn expire(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) 
 /// TTL, PTTL, EXPIRETIME and PEXPIRETIME.
 pub fn time_left(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
     let key = key(&arguments[1])?;
-    // As long as no key can expire, earlier versions must understand the command.
-    if !shared.has_expiry.get() {
-        to.push(Command::Exists { key });
-        return Ok(Answer::Either([":-2\r\n", ":-1\r\n"]));
-    }
     to.push(Command::TimeLeft { key, stamp: Stamp::default() });
     let (_, Times { is_in_seconds, is_absolute }) = time_of(arguments);
     let since = if is_absolute { shared.time_of_day() } else { Duration::ZERO };
     Ok(Answer::TimeLeft { since, is_in_seconds })
 }
 
-pub fn persist(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
+pub fn persist(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
     let key = key(&arguments[1])?;
-    if !shared.has_expiry.get() {
-        to.push(Command::Exists { key });
-        return Ok(Answer::Either([":0\r\n"; 2]));
-    }
     let (expires, only_if) = (Expires::Never, Some(OldDeadline::Present));
     to.push(Command::Expire { key, expires, only_if, stamp: Stamp::default() });
     Ok(Answer::Response)

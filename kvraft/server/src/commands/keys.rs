@@ -98,8 +98,8 @@ pub fn clear(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Bui
     Ok(Answer::Response)
 }
 
-/// Reads the keys now. `EXEC` compares their values with these.
+/// Asks for the versions of the keys. `EXEC` compares them.
 pub fn watch(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
-    for_each_key(arguments, to, |key| Command::Get { key })?;
+    for_each_key(arguments, to, |key| Command::Watch { key })?;
     Ok(Answer::Watch(arguments.from(1).map(Bytes::from).collect()))
 }

@@ -28,8 +28,6 @@ pub fn set(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> 
         }
     }
     let (key, value) = (key(&arguments[1])?, value(&arguments[2])?);
-    // As long as no key can expire, earlier versions must understand the command.
-    let expires = expires.filter(|it| *it != Expires::Keep || shared.has_expiry.get());
     to.push(match expires {
         Some(expires) => {
             let stamp = Stamp::default();
@@ -135,7 +133,7 @@ pub fn set_all_new(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) 
     let then = puts(arguments, "msetnx")?;
     let keys = arguments.from(1).step_by(2);
     let expected = keys.map(|it| Ok((key(it)?, None))).collect::<Result<_, String>>()?;
-    to.push(Command::When { expected, then, stamp: Stamp::default() });
+    to.push(Command::When { expected, versions: Vec::new(), then, stamp: Stamp::default() });
     Ok(Answer::IsDone)
 }
 

@@ -6,6 +6,7 @@ use crate::batch::Batch;
 use crate::commands::{Action, Entry, Local};
 use crate::protocol::{NodeInfo, Protocol, is_web_request};
 use crate::resp::{Arguments, Parsed, Parser, Writer, parse_integer};
+use crate::watched::Watched;
 use kvraft::rsm::{NoAnswer, Seq, SessionId};
 use kvraft::store::{Command, Failure, MAX_COMMAND, Response, Store};
 use std::mem;
@@ -66,7 +67,9 @@ impl Connection {
                 let why = error.trim_start_matches("ERR ");
                 let error = format!("EXECABORT Transaction discarded because of: {why}");
                 let is_next = self.refuse_command(&error);
-                self.transaction = None;
+                if is_next {
+                    (self.transaction, self.watched) = Default::default();
+                }
                 return is_next;
             }
             Err(error) => {
@@ -178,13 +181,13 @@ impl Connection {
         let Some(mut transaction) = self.transaction.take() else {
             return self.writer.error("ERR EXEC without MULTI");
         };
-        match self.watched.replace(Vec::new()) {
+        match mem::take(&mut self.watched).into_versions() {
             _ if self.is_aborted => {
                 self.writer.error("EXECABORT Transaction discarded because of previous errors.");
             }
             None => self.writer.null_array(),
-            Some(watched) => {
-                transaction.expected = watched;
+            Some(versions) => {
+                transaction.versions = versions;
                 self.run_queued(&mut transaction.answers, node);
                 self.batch = transaction;
             }
@@ -219,7 +222,7 @@ impl Connection {
     }
 
     fn unwatch(&mut self) {
-        self.watched = Some(Vec::new());
+        self.watched = Watched::default();
         self.writer.status("OK");
     }
 
@@ -254,7 +257,7 @@ impl Connection {
     /// Returns the connection to the state in which it began.
     fn reset(&mut self) {
         self.transaction = None;
-        self.watched = Some(Vec::new());
+        self.watched = Watched::default();
         self.shared.change_client(self.id, |client| client.name.clear());
         self.writer.is_resp3 = false;
         self.is_authenticated = self.shared.password.is_none();
@@ -299,7 +302,6 @@ impl Protocol<Store> for Connection {
     }
 
     fn next_command(&mut self, node: &dyn NodeInfo) -> Option<Command> {
-        self.shared.has_expiry.set(node.level() > 0);
         while !self.batch.is_waiting && self.accepts_commands() {
             // The parser is moved out meanwhile, because the arguments of a command borrow its bytes.
             let mut parser = mem::take(&mut self.parser);
@@ -309,12 +311,17 @@ impl Protocol<Store> for Connection {
             if self.batch.is_empty() {
                 break;
             }
-            let command = self.batch.take_command(&self.shared);
+            let command = self.batch.take_command(node.level());
             if command.is_some() {
                 return command;
             }
             // All answers are known.
-            self.batch.answer(Ok(&Response::All(Vec::new())), &mut self.writer, &self.shared);
+            self.batch.answer(
+                Ok(&Response::All(Vec::new())),
+                &mut self.writer,
+                &mut self.watched,
+                &self.shared,
+            );
         }
         None
     }
@@ -322,10 +329,7 @@ impl Protocol<Store> for Connection {
     fn finish(&mut self, result: Result<Response, NoAnswer>) -> usize {
         assert!(self.batch.is_waiting, "no command is under way");
         let result = result.as_ref().map_err(|why| *why);
-        let answered = self.batch.answer(result, &mut self.writer, &self.shared);
-        for seen in mem::take(&mut self.batch.watched) {
-            self.watched = self.watched.take().zip(seen).map(|(old, new)| [old, new].concat());
-        }
+        let answered = self.batch.answer(result, &mut self.writer, &mut self.watched, &self.shared);
         self.count_input();
         answered
     }

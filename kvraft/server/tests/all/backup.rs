@@ -26,6 +26,7 @@ fn a_new_cluster_begins_with_a_backup() {
     let servers = start_all("old");
     let mut client = connect(port);
     converse(&mut client, "SET a 1\r\nAPPEND b 2\r\n", "+OK\r\n:1\r\n");
+    converse(&mut client, "SET long 1 EX 5000\r\nSET short 1 EX 2\r\n", "+OK\r\n+OK\r\n");
     let follower = format!("127.0.0.1:{}", port + 2);
     let (is_done, output) = run(&["backup", &text("file"), &follower]);
     assert!(is_done, "{output}");
@@ -38,6 +39,14 @@ fn a_new_cluster_begins_with_a_backup() {
     assert!(is_done, "{output}");
     let servers = start_all("new");
     converse(connect(port), "MGET a b\r\nAPPEND b 3\r\n", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n:2\r\n");
+    // Keys go on with the time that they had left.
+    converse(connect(port), "EXPIRE long 4000 GT\r\nEXPIRE long 5001 GT\r\n", ":0\r\n:1\r\n");
+    assert!(wait_for(|| {
+        let (mut client, mut answer) = (connect(port), [0; 2]);
+        client.write_all(b"EXISTS short\r\n").unwrap();
+        client.read_exact(&mut answer).unwrap();
+        answer == *b":0"
+    }));
     // The old cluster may have done this write after the backup.
     converse(connect(port), "ONCE 0-7 1 SET a 1\r\n", "-UNKNOWN outcome: the servers remember");
     servers.into_iter().for_each(stop);

@@ -6,7 +6,7 @@ use crate::{
     answers::{read, show},
     info::LINES,
     pieces::command,
-    server::{HAS_EXPIRY, Server},
+    server::Server,
 };
 use kvraft_server::Protocol;
 use labrpc::Rng;
@@ -209,7 +209,6 @@ fn the_server_answers_like_redis() {
 }
 
 fn compare_cases(redis: &Redis) {
-    HAS_EXPIRY.set(true);
     let mut differences = BTreeSet::new();
     for protocol in ["HELLO 2", "HELLO 3"] {
         for case in CASES.split("\n\n") {

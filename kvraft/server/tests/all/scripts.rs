@@ -5,7 +5,7 @@
 
 use crate::{
     answers::show,
-    server::{HAS_EXPIRY, Node, Server},
+    server::{Node, Server},
 };
 use kvraft::store;
 use kvraft_server::{NoAnswer, Protocol};
@@ -19,8 +19,6 @@ enum Command {
         #[arg(key)]
         password: Option<String>,
     },
-    /// From now on, the cluster has keys that expire.
-    Expire,
     /// Sends text. The store does all commands at once.
     Send { text: String },
     /// Sends text. The store doesn't finish the first command yet.
@@ -53,7 +51,6 @@ impl goldenscript::Runner for Runner {
         let mut shown = String::new();
         match command {
             Command::Connect { password } => *server = Server::new(password.as_deref()),
-            Command::Expire => HAS_EXPIRY.set(true),
             Command::Send { text } => server.client.receive(text.as_bytes()),
             Command::Begin { text } => {
                 server.client.receive(text.as_bytes());

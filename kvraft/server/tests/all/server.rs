@@ -2,21 +2,11 @@
 
 use kvraft::store::{Command, Values};
 use kvraft_server::{Connection, NodeInfo, Protocol, Shared};
-use std::cell::Cell;
 use std::time::Duration;
 
 pub struct Node;
 
-thread_local! {
-    /// Whether keys can expire in the cluster of [`Node`].
-    pub static HAS_EXPIRY: Cell<bool> = const { Cell::new(false) };
-}
-
 impl NodeInfo for Node {
-    fn level(&self) -> u16 {
-        HAS_EXPIRY.get().into()
-    }
-
     fn info(&self, section: Option<&str>) -> String {
         format!("# {}\r\nrole:master\r\n", section.unwrap_or("Everything"))
     }

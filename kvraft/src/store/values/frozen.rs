@@ -8,11 +8,19 @@
 //! log, also those that have loaded a snapshot. So they agree on the size of the store, and refuse the same
 //! writes.
 
-use super::{OVERHEAD, Replaced, Value, Values, resize};
+use super::{OVERHEAD, Replaced, Value, Values, Versions, resize};
 use crate::rsm::ClusterClock;
 use labgob::Bytes;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Bound;
+
+/// What is saved beside the keys, their values and their deadlines.
+#[derive(Default, Serialize, Deserialize)]
+pub(in crate::store) struct Head {
+    pub clock: ClusterClock,
+    versions: Versions,
+}
 
 /// What is needed to save the values as they were at the call of [`freeze`](Values::freeze).
 #[derive(Clone, Default)]
@@ -54,38 +62,38 @@ impl Values {
         self.replaced.extend(cleared);
     }
 
-    /// Returns the clock, or `None` if no key has a deadline.
-    pub fn clock(&self) -> Option<&ClusterClock> {
-        (!self.deadlines.is_empty()).then_some(&self.deadlines.clock)
+    /// Returns the head, or `None` if no key has a deadline and none was ever watched. The state then has the encoding of level 0.
+    pub(in crate::store) fn head(&self) -> Option<Head> {
+        let head = || Head { clock: self.deadlines.clock.clone(), versions: self.versions.clone() };
+        (!self.deadlines.is_empty() || !self.versions.is_unused()).then(head)
     }
 
     /// Removes everything, so that [`load_part`](Self::load_part) can add other values.
-    pub fn begin_to_load(&mut self, clock: ClusterClock) {
+    pub(in crate::store) fn begin_to_load(&mut self, head: Head) {
         self.thaw();
         self.clear();
-        self.deadlines.clock = clock;
+        (self.deadlines.clock, self.versions) = (head.clock, head.versions);
     }
 
-    /// Returns the deadlines of all keys, encoded for [`load_deadlines`](Self::load_deadlines). Returns
-    /// nothing if there are none.
-    pub fn save_deadlines(&self) -> Vec<u8> {
+    /// Returns what `Serialize` leaves out: the [head](Self::head), if there is one, and the deadlines of all keys.
+    pub(in crate::store) fn save_rest(&self) -> Vec<u8> {
         let of = |key: &Bytes| self.deadlines.get(key);
-        self.clock().map_or(Vec::new(), |clock| {
-            labgob::encode(&(clock, self.map.keys().map(of).collect::<Vec<_>>()))
+        self.head().map_or(Vec::new(), |head| {
+            labgob::encode(&(head, self.map.keys().map(of).collect::<Vec<_>>()))
         })
     }
 
-    /// Sets the deadlines of all keys.
+    /// Loads what [`save_rest`](Self::save_rest) has returned.
     ///
     /// # Errors
-    /// If the bytes are not the deadlines of these keys.
-    pub fn load_deadlines(&mut self, bytes: &[u8]) -> Result<(), labgob::Error> {
+    /// If the bytes don't belong to these keys.
+    pub(in crate::store) fn load_rest(&mut self, bytes: &[u8]) -> Result<(), labgob::Error> {
         if bytes.is_empty() {
             return Ok(());
         }
-        let (clock, deadlines) = labgob::decode::<(_, Vec<Option<u64>>)>(bytes)?;
+        let (head, deadlines) = labgob::decode::<(Head, Vec<Option<u64>>)>(bytes)?;
         check_number(&deadlines, self.map.len())?;
-        self.deadlines.clock = clock;
+        (self.deadlines.clock, self.versions) = (head.clock, head.versions);
         for (key, deadline) in self.map.keys().zip(deadlines) {
             self.deadlines.set(key, deadline);
         }

@@ -78,7 +78,7 @@ pub fn expiring_command(rng: &mut Rng, number: usize, keys: [&str; 2]) -> Comman
         _ => {
             // As a lock is taken.
             let then = vec![set(rng, soon), Command::Get { key: other.into() }];
-            Command::When { expected: vec![(key, None)], then, stamp }
+            Command::When { expected: vec![(key, None)], versions: Vec::new(), then, stamp }
         }
     }
 }

@@ -43,7 +43,7 @@ fn probes(key: &str) -> [(Command, Response); 5] {
         (Command::TimeLeft { key: key(), stamp }, number(-2)),
         (Command::Append { key: key(), value: "23".into() }, number(2)),
         (
-            Command::When { expected: vec![(key(), None)], then, stamp },
+            Command::When { expected: vec![(key(), None)], versions: Vec::new(), then, stamp },
             Response::All(vec![number(0)]),
         ),
     ]

@@ -1,0 +1,66 @@
+//! Tells whether a key has changed since a client began to watch it.
+//!
+//! Comparing values isn't enough:
+//!
+//! 1. A client watches a balance of 1. Another one raises it to 2.
+//! 2. The first client reads 2. The other one lowers the balance to 1.
+//! 3. The first client stores 2 + 1, and the last write of the other one is lost.
+//!
+//! A version for every key would cost memory. So a key gets one when it is watched, and loses it with its next change.
+//! No version is given twice. Old versions are dropped, which is safe: their keys count as changed.
+
+use super::size_of;
+use crate::store::MIN_WATCHED;
+use labgob::Bytes;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::mem;
+
+/// The versions of the keys that were watched lately, and haven't changed since.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Versions {
+    /// The last version that a key has got.
+    last: i64,
+    newer: BTreeMap<Bytes, i64>,
+    /// All of these are dropped together, so the table needs no order by time.
+    older: BTreeMap<Bytes, i64>,
+    /// The size of `newer`.
+    size: usize,
+}
+
+impl Versions {
+    /// Returns whether no key was ever watched.
+    pub fn is_unused(&self) -> bool {
+        self.last == 0
+    }
+
+    pub fn get(&self, key: &[u8]) -> Option<i64> {
+        self.newer.get(key).or_else(|| self.older.get(key)).copied()
+    }
+
+    /// Returns the version of a key. Gives it a new one if it has none.
+    pub fn watch(&mut self, key: &Bytes) -> i64 {
+        let version = self.remove(key).unwrap_or_else(|| {
+            self.last = self.last.wrapping_add(1);
+            self.last
+        });
+        if self.size >= MIN_WATCHED {
+            (self.older, self.size) = (mem::take(&mut self.newer), 0);
+        }
+        self.size += size_of(key, 0);
+        self.newer.insert(key.clone(), version);
+        version
+    }
+
+    /// Takes away the version of a key. Call this for each change of its value or its deadline.
+    pub fn remove(&mut self, key: &[u8]) -> Option<i64> {
+        let Some(version) = self.newer.remove(key) else { return self.older.remove(key) };
+        self.size = self.size.saturating_sub(size_of(key, 0));
+        Some(version)
+    }
+
+    /// Takes away all versions.
+    pub fn clear(&mut self) {
+        *self = Self { last: self.last, ..Self::default() };
+    }
+}
