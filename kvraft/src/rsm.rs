@@ -187,6 +187,7 @@ mod clerk;
 mod clients;
 mod config;
 mod gateway;
+mod mark;
 mod message;
 mod once;
 mod restore;

@@ -152,6 +152,10 @@ impl Service for Store {
         Some(Command::Tick(Stamp::default()))
     }
 
+    fn state_bytes(&self) -> Option<usize> {
+        Some(self.values.size())
+    }
+
     fn sees_expired(&self, command: &Command, now: Stamp) -> bool {
         self.values.sees_expired(command, now)
     }

@@ -46,6 +46,10 @@ const DISK_FULL: &str = "OOM command not allowed: the disks of the servers are n
 const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data. Delete keys to \
     make room, or start the servers with a higher limit";
 
+/// The answer to a command that exceeds [`Shared::max_command`], but not [`MAX_COMMAND`].
+pub(crate) const CROWDED: &str = "OOM command not allowed: the clients of this server have sent too \
+    much at a time. Repeat the command later, or at another server";
+
 /// How to make the answer to a client's command from the responses of the store.
 pub(crate) enum Answer {
     /// The response is the answer.
@@ -63,10 +67,10 @@ pub(crate) enum Answer {
     /// The answer is a page of keys, without those that don't match the pattern. The client has sent
     /// this cursor.
     Keys(u64, Option<Box<Pattern>>),
-    /// The answer is all keys that match the pattern. These have been found on earlier pages.
-    AllKeys(Box<Pattern>, Vec<Bytes>),
-    /// The answer is a random key of a page.
-    RandomKey,
+    /// The answer is all keys that match the pattern. These have been found so far, and have this size.
+    AllKeys(Box<Pattern>, Vec<Bytes>, usize),
+    /// The answer is a random key of a page, which may be the first one.
+    RandomKey { is_first: bool },
     /// The answer is a number that may have a fraction.
     Float,
     /// The answer is the part of a value between two places, which count from the end if they are negative.
@@ -97,7 +101,7 @@ impl Answer {
             | Self::Either(_)
             | Self::Keys(..)
             | Self::AllKeys(..)
-            | Self::RandomKey
+            | Self::RandomKey { .. }
             | Self::Float
             | Self::Range(_)
             | Self::IsDone
@@ -111,25 +115,25 @@ impl Answer {
     }
 
     /// Returns what to ask the store next, if its response isn't enough for the answer.
-    pub fn next_page(
-        &mut self,
-        result: Result<&Response, NoAnswer>,
-        shared: &Shared,
-    ) -> Option<Command> {
+    pub fn next_page(&mut self, result: Result<&Response, NoAnswer>) -> Option<Command> {
         let Ok(Response::Keys { keys, is_last }) = result else { return None };
         match self {
-            Self::AllKeys(pattern, found) if !is_last => {
-                found.extend(keys.iter().filter(|key| pattern.matches(key)).cloned());
-                let size: usize = found.iter().map(|key| key.len() + OVERHEAD).sum();
-                if size > MAX_COMMAND {
+            Self::AllKeys(pattern, found, size) => {
+                let (compared, last) = cut_page(keys, *is_last, Some(pattern), &mut 0);
+                for key in compared.iter().filter(|key| pattern.matches(key)) {
+                    *size += key.len() + OVERHEAD;
+                    found.push(key.clone());
+                }
+                if *size > MAX_COMMAND {
                     *self = Self::Refused(TOO_MANY_KEYS.into());
                     return None;
                 }
-                Some(Command::Scan { after: keys.last().cloned(), limit: u32::MAX })
+                // The rest of a much longer page would be sent in vain.
+                Some(Command::Scan { after: Some(last?.clone()), limit: 2 * compared.len() as u32 })
             }
-            Self::RandomKey if keys.is_empty() => {
-                // The last key was near the end.
-                let _ = shared.last_random.take()?;
+            Self::RandomKey { is_first: is_first @ false } if keys.is_empty() => {
+                // The last answer was the last key.
+                *is_first = true;
                 Some(Command::Scan { after: None, limit: RANDOM_PAGE })
             }
             _ => None,
@@ -187,11 +191,10 @@ impl Answer {
             (Self::Keys(from, pattern), [Response::Keys { keys, is_last }]) => {
                 write_page((*from, pattern.as_deref()), keys, *is_last, writer, shared, steps);
             }
-            (Self::AllKeys(pattern, found), [Response::Keys { keys, .. }]) => {
-                let matching = keys.iter().filter(|key| pattern.matches(key));
-                write_keys(&found.iter().chain(matching).collect::<Vec<_>>(), writer);
+            (Self::AllKeys(_, found, _), [Response::Keys { .. }]) => {
+                write_keys(&found.iter().collect::<Vec<_>>(), writer);
             }
-            (Self::RandomKey, [Response::Keys { keys, .. }]) => {
+            (Self::RandomKey { .. }, [Response::Keys { keys, .. }]) => {
                 let found = keys.get(shared.random_below(keys.len().max(1))).cloned();
                 write_response(&Response::Value(found.clone()), writer);
                 shared.last_random.replace(found);
@@ -241,6 +244,23 @@ fn part_of(value: &[u8], (start, end): (i64, i64)) -> &[u8] {
     value.get(start..end).unwrap_or_default()
 }
 
+/// Returns the keys of a page for which there is [time](MAX_MATCHING), and the last of them if others follow.
+fn cut_page<'a>(
+    keys: &'a [Bytes],
+    is_last: bool,
+    pattern: Option<&Pattern>,
+    steps: &mut usize,
+) -> (&'a [Bytes], Option<&'a Bytes>) {
+    let compared = keys.iter().take_while(|key| {
+        let has_time = pattern.is_none() || *steps <= MAX_MATCHING;
+        *steps += pattern.map_or(0, |pattern| pattern.cost(key));
+        has_time
+    });
+    let compared = &keys[..compared.count()];
+    let last = compared.last().filter(|_| !is_last || compared.len() < keys.len());
+    (compared, last)
+}
+
 /// Writes the cursor that follows `from`, and the keys that match.
 fn write_page(
     (from, pattern): (u64, Option<&Pattern>),
@@ -250,13 +270,7 @@ fn write_page(
     shared: &Shared,
     steps: &mut usize,
 ) {
-    let compared = keys.iter().take_while(|key| {
-        let has_time = pattern.is_none() || *steps <= MAX_MATCHING;
-        *steps += pattern.map_or(0, |pattern| pattern.cost(key));
-        has_time
-    });
-    let compared = &keys[..compared.count()];
-    let last = compared.last().filter(|_| !is_last || compared.len() < keys.len());
+    let (compared, last) = cut_page(keys, is_last, pattern, steps);
     let cursor = shared.cursors.borrow_mut().advance(from, last);
     let is_match = |key: &&Bytes| pattern.is_none_or(|pattern| pattern.matches(key));
     let matching: Vec<&Bytes> = compared.iter().filter(is_match).collect();

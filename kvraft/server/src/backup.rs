@@ -3,7 +3,7 @@
 
 use crate::client::{Client, Info, Servers, number};
 use crate::output::{print_line, warn};
-use crate::status::role;
+use crate::status::{is_outdated, role};
 use kvraft::store::Store;
 use kvraft_server::BackupWriter;
 use kvraft_server::serve::prepare_to_rejoin;
@@ -74,7 +74,7 @@ pub fn backup(arguments: &Backup) -> Result<(), String> {
         let _ = fs::remove_file(&unfinished);
         format!("the backup {} is not finished: {error}", file.display())
     })?;
-    print_line!("{}: {:.1} MB", file.display(), bytes as f64 / 1e6)
+    print_line!("{}: {:.1} MB", file.display(), bytes.div_ceil(100_000) as f64 / 10.0)
 }
 
 fn with_suffix(path: &Path) -> PathBuf {
@@ -87,32 +87,33 @@ fn with_suffix(path: &Path) -> PathBuf {
 /// Chooses the server that saves its state, if possible not the leader. Also returns the last log
 /// entry that the state must cover, so that it has all acknowledged writes.
 fn choose_server(servers: &Servers) -> Result<(Client, String, u64), String> {
-    let (mut chosen, mut commit, mut leader) = (None, None, None);
+    let (mut answers, mut commit) = (Vec::new(), None);
     for (server, answer) in servers.ask()? {
-        let (info, mut client) = match answer {
-            Ok(answer) => answer,
-            Err(why) => {
-                warn(&format!("{server}: {why}"));
-                continue;
+        match answer {
+            Ok((info, mut client)) => {
+                commit = commit.max(acknowledged(&info, &mut client));
+                answers.push((server, info, client));
             }
-        };
-        let leads = role(&info) == "leader";
-        commit = commit.max(acknowledged(&info, &mut client));
-        if commit.is_none() && leader.is_none() {
-            leader = servers.ask_leader(&info).ok();
-        }
-        let is_better = chosen.as_ref().is_none_or(|(_, _, chosen_leads)| *chosen_leads);
-        if is_better && !matches!(role(&info), "stopped" | "rejoins") {
-            chosen = Some((client, server, leads));
+            Err(why) => warn(&format!("{server}: {why}")),
         }
     }
-    if commit.is_none() {
-        commit = leader.and_then(|(info, mut client)| acknowledged(&info, &mut client));
+    if commit.is_none()
+        && let Some((info, mut client)) =
+            answers.iter().find_map(|(_, info, _)| servers.ask_leader(info).ok())
+    {
+        commit = acknowledged(&info, &mut client);
+        answers.push(("the leader".into(), info, client));
     }
-    match (chosen, commit) {
-        (Some((client, server, _)), Some(commit)) => Ok((client, server, commit)),
-        _ => Err(NO_LEADER.into()),
-    }
+    let infos: Vec<Info> = answers.iter().map(|(_, info, _)| info.clone()).collect();
+    answers.retain(|(_, info, _)| {
+        !matches!(role(info), "stopped" | "rejoins")
+            && !infos.iter().any(|other| is_outdated(info, other))
+    });
+    let chosen = answers
+        .into_iter()
+        .max_by_key(|(_, info, _)| (role(info) != "leader", number(info, "applied_index")));
+    let ((server, _, client), commit) = chosen.zip(commit).ok_or(NO_LEADER)?;
+    Ok((client, server, commit))
 }
 
 /// Returns the commit index, which covers all acknowledged writes, if this server leads. `info` is
@@ -198,6 +199,7 @@ pub fn restore(arguments: &Restore) -> Result<(), String> {
     let file = &arguments.file;
     for folder in &arguments.folders {
         kvraft_server::restore(file, folder, Store::default())?;
+        print_line!("{}: restored", folder.display())?;
     }
     print_line!("Restore the same file for all servers of the new cluster, then start them.")
 }

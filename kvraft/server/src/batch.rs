@@ -6,7 +6,7 @@ use crate::resp::{Arguments, Writer};
 use crate::shared::Shared;
 use crate::watched::Watched;
 use kvraft::rsm::{NoAnswer, Seq, SessionId, Stamp};
-use kvraft::store::{Command, Failure, MAX_COMMAND, Response};
+use kvraft::store::{Command, Failure, MAX_COMMAND, MAX_VALUE, Response};
 use labgob::Bytes;
 use std::{mem, slice};
 
@@ -27,7 +27,7 @@ pub(crate) struct Batch {
     pub answers: Vec<Answer>,
     /// The sum of the sizes that `add` was given, and of the commands that `queue` was given.
     pub size: usize,
-    /// The size of the arguments that the client has sent for this batch.
+    /// The size of the arguments that the client has sent for this batch, and of the gaps that `SETRANGE` may fill.
     pub input: usize,
     is_write: bool,
     transaction: Transaction,
@@ -62,7 +62,7 @@ impl Batch {
 
     /// Returns whether the only command is one that the store [does alone](Entry::is_alone).
     fn is_alone(&self) -> bool {
-        matches!(self.answers[..], [Answer::AllKeys(..) | Answer::RandomKey])
+        matches!(self.answers[..], [Answer::AllKeys(..) | Answer::RandomKey { .. }])
     }
 
     /// Returns how many replies the client waits for.
@@ -95,6 +95,9 @@ impl Batch {
             self.commands.truncate(length);
             Answer::Refused(error)
         });
+        if let [Command::Write { offset, .. }] = self.commands[length..] {
+            self.input += MAX_VALUE.min(offset as usize);
+        }
         self.answers.push(answer);
         self.size += size;
         self.is_write |= is_write;
@@ -148,7 +151,7 @@ impl Batch {
         shared: &Shared,
     ) -> usize {
         self.is_waiting = false;
-        if let Some(next) = self.answers.first_mut().and_then(|it| it.next_page(result, shared)) {
+        if let Some(next) = self.answers.first_mut().and_then(|it| it.next_page(result)) {
             self.commands.push(next);
             return 0;
         }

@@ -6,10 +6,10 @@ mod strings;
 
 use crate::answer::Answer;
 use crate::glob::Pattern;
-use crate::resp::{Arguments, Writer};
+use crate::resp::{Arguments, Writer, parse_integer};
 use crate::scripts;
 use crate::shared::Shared;
-use kvraft::store::{Command, MAX_COMMAND, MAX_KEY, MAX_VALUE};
+use kvraft::store::{Command, MAX_COMMAND, MAX_KEY, MAX_VALUE, OVERHEAD};
 use labgob::Bytes;
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -206,20 +206,30 @@ impl Entry {
         matches!(self.name, "keys" | "randomkey")
     }
 
-    /// Returns an upper limit for the size of what this command asks the store. For a write, the
-    /// response isn't larger either.
+    /// Returns an upper limit for the [size](Command::size) of what this command asks the store.
+    pub fn asked_size(&self, arguments: Arguments<'_>) -> usize {
+        let offset = || usize::try_from(parse_integer(&arguments[2])?).ok();
+        let more = match self.name {
+            "eval" | "evalsha" => arguments.size() * scripts::MAX_GROWTH,
+            "msetnx" => arguments.from(1).step_by(2).map(|key| key.len() + OVERHEAD).sum(),
+            "setrange" => offset().unwrap_or(0).min(MAX_VALUE),
+            _ => 0,
+        };
+        arguments.size() + more
+    }
+
+    /// Returns how much room this command takes in a batch. For a write, the response isn't larger.
     pub fn size(&self, arguments: Arguments<'_>) -> usize {
         let mut options = arguments.from(3);
         let more = match self.name {
             // Matching the keys can take long. With this size, a SCAN is alone in its batch, except
             // in a transaction.
             "scan" => MAX_COMMAND,
-            "eval" | "evalsha" => arguments.size() * scripts::MAX_GROWTH,
             "getset" | "getdel" | "getex" => MAX_VALUE,
             "set" if options.any(|option| option.eq_ignore_ascii_case(b"get")) => MAX_VALUE,
             _ => 0,
         };
-        arguments.size() + more
+        self.asked_size(arguments) + more
     }
 
     /// Returns the group in which `redis-cli` shows the command, as in `help @string`.

@@ -194,12 +194,15 @@ impl<S: Service> NodeView<'_, S> {
         *self.memory.get_or_init(memory)
     }
 
+    #[rustfmt::skip]
     fn about_server(&self) -> Vec<Figure> {
         let uptime = self.now.since(Instant::ZERO).as_secs();
         let mut figures = vec![
             // Client libraries choose their features by this version.
             figure("redis_version", Text, REDIS_VERSION, ""),
             figure("kvraft_version", Text, env!("CARGO_PKG_VERSION"), ""),
+            figure("program_level", Gauge, self.service().level(), "Highest level that this program knows."),
+            figure("folder_level", Gauge, self.level(), "Level that a program needs for the data folder."),
             figure("process_id", Text, std::process::id(), ""),
             figure("tcp_port", Text, self.figures.port, ""),
             figure("uptime_in_seconds", Gauge, uptime, "Time since the server has started."),
@@ -249,6 +252,7 @@ impl<S: Service> NodeView<'_, S> {
         let (connected, changes) = (self.status.connected_servers, self.figures.leader_changes);
         vec![
             figure("server_id", Gauge, self.me.index() + 1, "Number of this server."),
+            figure("servers", Gauge, self.figures.servers.len(), "Servers in the cluster."),
             figure("leader_id", Gauge, leader, "Number of the leader; 0 if this server knows none."),
             figure("leader_address", Text, address.map_or("", String::as_str), ""),
             figure("leader_changes", Counter, changes, "How often this server has learned of a new leader."),

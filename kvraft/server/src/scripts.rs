@@ -162,7 +162,7 @@ impl Scripts {
 fn unknown(script: &str) -> String {
     format!(
         "ERR unknown script {script}: this store has no Lua, and runs only the scripts of some lock \
-         libraries. The section 'A lock' of docs/SERVER.md lists them"
+         libraries. docs/SERVER.md lists them, and shows a lock and a rate limit without scripts"
     )
 }
 
@@ -185,7 +185,7 @@ fn words(script: &[u8]) -> Vec<u8> {
             length(&is_in_name)
         } else if rest.starts_with(b"--") && !rest.starts_with(b"--[") {
             // A comment of several lines would begin with `--[`. No known script has one.
-            rest = &after[length(&|it| it != b'\n')..];
+            rest = &after[length(&|it| it != b'\n' && it != b'\r')..];
             continue;
         } else if first.is_ascii_whitespace() {
             rest = after;

@@ -59,7 +59,7 @@ pub struct Serve {
     ///
     /// GET /health is answered with status 200 if this server can serve clients now, and otherwise with 503 and the
     /// reason. Other machines can use an address such as 0.0.0.0:9001 if the server has certificates and a password.
-    /// They need HTTPS, and for the figures also the password.
+    /// The figures then need HTTPS and the password.
     #[arg(long, value_name = "HOST:PORT")]
     metrics: Option<String>,
     /// Take a snapshot when the log exceeds about BYTES, and a quarter of the data

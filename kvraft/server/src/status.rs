@@ -19,6 +19,8 @@ Exit status:
   3  with --check or --wait: a majority of the servers is up, but not all
   4  with --check or --wait: fewer are up";
 
+const OUTDATED: &str = "it gets no new data until its program is updated";
+
 /// The time between two questions with `--wait`.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -42,7 +44,7 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
         wait(&arguments.servers, limit)?
     } else {
         let states = arguments.servers.states()?;
-        let missing = missing(&states, Some(0));
+        let missing = missing(&states, last_entry(&arguments.servers, &states).map(|_| 0));
         (states, missing)
     };
     let commit = last_commit(&states);
@@ -57,6 +59,13 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
     if needs_all && !missing.is_empty() {
         let servers: Vec<_> = missing.iter().map(|(it, why)| format!("{it} ({why})")).collect();
         warn(&format!("kvraft: not all servers are up: {}", servers.join(", ")));
+    }
+    let all = infos(&states).find_map(|info| number(info, "servers")).unwrap_or(0);
+    if needs_all && all > states.len() as u64 {
+        warn(&format!(
+            "kvraft: only {} of {all} servers checked: name the others too",
+            states.len()
+        ));
     }
     if states.iter().all(|(_, info)| info.is_err()) {
         return Err("no server has shown its state. Start a cluster with 'kvraft', or name its \
@@ -107,6 +116,7 @@ fn missing(states: &[State], last: Option<u64>) -> Vec<Missing> {
             Err(why) => why,
             Ok(info) => match role(info) {
                 "stopped" => "it has stopped: see its log",
+                _ if infos(states).any(|other| is_outdated(info, other)) => OUTDATED,
                 "rejoins" => "it can't vote yet",
                 "?" => "it knows no leader",
                 _ if number(info, "term") != last_term => "it follows an earlier leader",
@@ -118,6 +128,11 @@ fn missing(states: &[State], last: Option<u64>) -> Vec<Missing> {
         Some((server.clone(), why.to_string()))
     };
     states.iter().filter_map(find).collect()
+}
+
+/// Returns whether the program of a server is too old for the data of another one. The first release shows no levels.
+pub fn is_outdated(info: &Info, other: &Info) -> bool {
+    number(info, "program_level").unwrap_or(0) < number(other, "folder_level").unwrap_or(0)
 }
 
 fn infos(states: &[State]) -> impl Iterator<Item = &Info> {
@@ -156,7 +171,7 @@ enum Row<'a> {
     NoAnswer { server: &'a str, error: &'a str },
 }
 
-/// The figures of a server. Their names are those of `INFO`.
+/// The figures of a server. Those that `INFO` has too keep their names.
 #[derive(Serialize)]
 struct Figures<'a> {
     server: &'a str,
@@ -231,5 +246,26 @@ pub fn role(info: &Info) -> &'static str {
         Some(leader) if leader == "0" => "?",
         leader if leader == info.get("server_id") => "leader",
         _ => "follower",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_of_the_first_release_is_missing_once_others_need_a_later_one() {
+        for (level, expected) in [("0", vec![]), ("1", vec![("old".into(), OUTDATED.into())])] {
+            let fields = [
+                ("leader_id", "1"),
+                ("applied_index", "1"),
+                ("program_level", "1"),
+                ("folder_level", level),
+            ];
+            let info =
+                |count| fields[..count].iter().map(|it| (it.0.into(), it.1.into())).collect();
+            let states = [("old".into(), Ok(info(2))), ("new".into(), Ok(info(4)))];
+            assert_eq!(missing(&states, Some(0)), expected);
+        }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! [`ClientMessage`] doesn't depend on the type of Raft's messages, so a clerk works with any Raft.
 
-use super::server::split_level;
+use super::mark::Mark;
 use super::{ClientId, PartMessage, Seq};
 use labrpc::{Kind, NodeId, Wire};
 use serde::de::DeserializeOwned;
@@ -131,6 +131,7 @@ where
 
     fn may_precede_sync(&self) -> bool {
         matches!(self, Self::Raft(message) if message.may_precede_sync())
+            || matches!(self, Self::Part(message) if message.is_leaders_question())
     }
 }
 
@@ -162,7 +163,7 @@ pub(super) enum CommandRef<'a, O> {
 /// assert_eq!(describe::<Op>(b"not an entry"), None);
 /// ```
 pub fn describe<O: Debug + DeserializeOwned>(command: &[u8]) -> Option<String> {
-    Some(match labgob::decode(split_level(command).1).ok()? {
+    Some(match labgob::decode(Mark::ENTRY.split(command).1).ok()? {
         Command::<O>::NoOp => "no-op".to_string(),
         Command::Client(Request { client, seq, op }) => format!("{client:?} {seq:?} {op:?}"),
         Command::Internal(op) => format!("{op:?}"),

@@ -1,6 +1,7 @@
 //! Begins a new cluster with the saved state of another one.
 
-use super::server::{Joiner, Pieces, split_level, write_level};
+use super::mark::Mark;
+use super::server::{Joiner, Pieces};
 use super::{Manifest, Once, Service};
 use labrpc::Persister;
 use raft::Index;
@@ -49,7 +50,7 @@ impl<S: Service> Restore<S> {
             self.save(disk, &part);
             return Ok(());
         }
-        let (level, part) = split_level(&part);
+        let (level, part) = Mark::STATE.split(&part);
         let known = self.service.level();
         if level > known {
             let why = format!(
@@ -60,8 +61,13 @@ impl<S: Service> Restore<S> {
         let state = Once::<S>::without_sessions(part)?;
         self.service.load_part(&state, true)?;
         disk.raise_level(level);
+        if disk.level() < level {
+            return Err(labgob::Error::Invalid(format!(
+                "the disk can't store that it needs level {level}"
+            )));
+        }
         let mut part = Vec::new();
-        write_level(level, &mut part);
+        Mark::STATE.write(level, &mut part);
         part.extend(state);
         let mut pieces = Pieces::default();
         self.save(disk, &pieces.cut(part, PIECE_BYTES));

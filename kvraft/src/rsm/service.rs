@@ -100,8 +100,14 @@ pub trait Service: Clone + Debug {
     }
 
     /// Returns the operation with which a leader tells the service the time: a *tick*. It is stamped like the others, and
-    /// may be applied twice.
+    /// must be [idempotent](Service::is_idempotent).
     fn tick() -> Option<Self::Op> {
+        None
+    }
+
+    /// Returns the size of the state, if that takes no time. While its disk is full, a server saves the state after each change,
+    /// because it may be smaller. With this figure, it doesn't do so after a tick that has freed nothing.
+    fn state_bytes(&self) -> Option<usize> {
         None
     }
 

@@ -1,6 +1,6 @@
 //! The commands to the store.
 
-use super::{Failure, MAX_DELETION, OVERHEAD, Response};
+use super::{Failure, MAX_DELETION, MAX_VALUE, OVERHEAD, Response};
 #[cfg(doc)]
 use super::{MAX_COMMAND, MAX_PAGE};
 use crate::rsm::Stamp;
@@ -437,8 +437,9 @@ impl Command {
             | Self::Append { value, .. }
             | Self::Set { value, .. }
             | Self::SetFor { value, .. }
-            | Self::AddFloat { amount: value, .. }
-            | Self::Write { value, .. } => value.len(),
+            | Self::AddFloat { amount: value, .. } => value.len(),
+            // The store may have to fill the gap. Beyond the limit for values, it does nothing.
+            Self::Write { offset, value, .. } => MAX_VALUE.min(*offset as usize) + value.len(),
             Self::Scan { after, .. } => after.as_ref().map_or(0, |key| key.len()),
             Self::All(commands) => commands.iter().map(Self::size).sum(),
             Self::When { expected, versions, then, .. } => {

@@ -55,6 +55,8 @@ pub struct Values {
     /// Values that were replaced all at once. To free a million takes a tenth of a second, so each command
     /// frees a few.
     replaced: Vec<Replaced>,
+    /// How many more ticks it takes to free the keys of a [`Command::Clear`]. Unlike `replaced`, it is the same on all replicas.
+    missing_ticks: usize,
 }
 
 type Replaced = (BTreeMap<Bytes, Value>, Deadlines);
@@ -67,12 +69,21 @@ struct Value(Vec<u8>);
 impl Values {
     pub(super) fn with_max_size(max_size: usize) -> Self {
         let (map, deadlines, versions) = Default::default();
-        Self { map, deadlines, versions, size: 0, max_size, frozen: None, replaced: Vec::new() }
+        Self {
+            map,
+            deadlines,
+            versions,
+            size: 0,
+            max_size,
+            frozen: None,
+            replaced: Vec::new(),
+            missing_ticks: 0,
+        }
     }
 
-    /// Returns how long the leader can wait before it tells the time. Returns `None` if no key has a deadline.
+    /// Returns how long the leader can wait before it tells the time. Returns `None` if it needn't.
     pub(super) fn wait(&self, now: Stamp) -> Option<Duration> {
-        self.deadlines.wait(now)
+        if self.missing_ticks > 0 { Some(Duration::ZERO) } else { self.deadlines.wait(now) }
     }
 
     /// Returns whether a command would see a key whose deadline has been reached by `now`, but not by the
@@ -177,7 +188,6 @@ impl Values {
     /// Does a command whose response must fit into `room`.
     pub(super) fn apply_within(&mut self, command: &Command, room: &mut Room<'_>) -> Response {
         let freed = if matches!(command, Command::Tick(_)) { FREED_BY_TICK } else { 2 };
-        self.free_replaced(freed);
         // A read has no log entry, so it must not even free anything that counts.
         if command.is_read() {
             return self.apply_at_once(command, room, 0);
@@ -218,6 +228,7 @@ impl Values {
     }
 
     fn apply_one(&mut self, command: &Command, room: &mut Room<'_>) -> Result<Response, Failure> {
+        self.free_replaced(2);
         if let Some(key) = command.key()
             && self.deadlines.is_expired(key)
             && !command.is_read()
@@ -271,9 +282,16 @@ impl Values {
             Command::Watch { key } => Response::Integer(self.versions.watch(key)),
             Command::Count => integer(self.len()),
             Command::Scan { after, limit } => self.scan(after.as_deref(), *limit, room)?,
-            Command::Tick(_) => Response::Stored,
+            Command::Tick(_) => {
+                self.missing_ticks = self.missing_ticks.saturating_sub(1);
+                self.free_replaced(FREED_BY_TICK);
+                Response::Stored
+            }
             Command::Clear => {
+                self.missing_ticks =
+                    self.missing_ticks.saturating_add(self.map.len() / FREED_BY_TICK);
                 self.clear();
+                self.free_replaced(FREED_BY_TICK);
                 Response::Stored
             }
             Command::All(_) | Command::When { .. } => return Err(Failure::Nested),

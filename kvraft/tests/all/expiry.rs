@@ -556,8 +556,8 @@ fn a_state_without_deadlines_has_the_encoding_of_the_first_release() {
 #[test]
 fn deadlines_follow_after_the_values() {
     let mut store = store([set(2, "a", "1", 7), put("b", "2")]);
-    // The clock (two seconds and nanoseconds, and a term between them), no watched keys, and two deadlines.
-    let clock = labgob::encode(&(ms(2), Term::new(1), Duration::ZERO, [0_u8; 4]));
+    // The clock (two seconds and nanoseconds, and a term between them), no watched or cleared keys, and two deadlines.
+    let clock = labgob::encode(&(ms(2), Term::new(1), Duration::ZERO, [0_u8; 5]));
     let whole = [&[2, 1, b'a', 1, b'1', 1, b'b', 1, b'2', 0], &clock[..], &[2, 1, 9, 0]].concat();
     assert_eq!(store.save(), whole);
     labgob::decode::<Store>(&whole).expect_err("the first release refuses this state");

@@ -10,14 +10,14 @@ use std::time::Duration;
 
 type Cluster = World<Actor<Store, Raft>>;
 
-const SERVERS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
+pub const SERVERS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
 
 fn put(key: u64) -> Command {
     Command::Put { key: key.to_string().as_str().into(), value: "v".into() }
 }
 
 /// Does commands one after the other, and returns the outcome of the last.
-fn run(world: &mut Cluster, mut commands: Vec<Command>) -> Outcome<Response> {
+pub fn run(world: &mut Cluster, mut commands: Vec<Command>) -> Outcome<Response> {
     commands.reverse();
     let (clients, count) = (Clients::default(), commands.len());
     clients.add(world, &SERVERS, move |_, _| commands.pop());
@@ -33,7 +33,7 @@ fn start() -> (Cluster, NodeId) {
 }
 
 /// See [`Config`] for the arguments.
-fn start_with(max_raft_state: usize, part_bytes: Option<usize>) -> (Cluster, NodeId) {
+pub fn start_with(max_raft_state: usize, part_bytes: Option<usize>) -> (Cluster, NodeId) {
     let mut world = World::new(1, Network::reliable());
     for _ in SERVERS {
         let raft = raft::Config { pre_vote: true, ..raft::Config::default() };
@@ -48,7 +48,7 @@ fn start_with(max_raft_state: usize, part_bytes: Option<usize>) -> (Cluster, Nod
     (world, leader)
 }
 
-fn leader(world: &Cluster) -> NodeId {
+pub fn leader(world: &Cluster) -> NodeId {
     let term = |id: &NodeId| world.node(*id).unwrap().server().leading_term();
     SERVERS.into_iter().max_by_key(term).expect("there are servers")
 }

@@ -1,7 +1,7 @@
 //! Programs of different versions in one cluster: servers with a new operation, and others that don't know it.
 
 use kvraft::rsm::{Config, Gateway, NoAnswer, Once, Outcome, Server, Service, Sessions};
-use labrpc::{CrashPoint, Network, NodeId, Persister, World};
+use labrpc::{CrashPoint, Disk, Network, NodeId, Persister, World};
 use raft::Raft;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
@@ -117,6 +117,26 @@ impl Cluster {
         SERVERS.into_iter().filter_map(server).map(|it| it.service().service().0).collect()
     }
 
+    /// Lets other leaders lose their terms until this server leads.
+    fn elect(&mut self, wanted: NodeId) {
+        for _ in 0..100 {
+            let leader = self.leader();
+            if leader == wanted {
+                return;
+            }
+            self.world.pause(leader);
+            self.world.run_for(2 * SECOND);
+            self.world.resume(leader);
+            self.world.run_for(2 * SECOND);
+        }
+        panic!("{wanted} wins no election");
+    }
+
+    fn leader(&self) -> NodeId {
+        let term = |id: &NodeId| self.world.node(*id)?.server().leading_term();
+        SERVERS.into_iter().max_by_key(term).expect("there are servers")
+    }
+
     fn disk_levels(&self) -> [u16; 3] {
         SERVERS.map(|server| self.world.disk(server).level())
     }
@@ -230,4 +250,57 @@ fn a_server_with_an_earlier_version_gets_no_state_in_place_of_a_damaged_one() {
     cluster.start(SERVERS[2], 1);
     cluster.world.run_for(5 * SECOND);
     assert_eq!(cluster.sums(), [400; 3]);
+}
+
+/// The leader may not notice that the connection has broken, or get a message of the old process after that.
+#[test]
+fn the_mark_of_a_lost_disk_does_not_count() {
+    let mut cluster = Cluster::new([1; 3], None);
+    cluster.world.set_crash_notice(None);
+    for server in [SERVERS[0], SERVERS[1]] {
+        cluster.elect(server);
+        cluster.run(server, Op::Double).unwrap();
+    }
+    cluster.world.lose_disk(SERVERS[2]);
+    let mut disk = Disk::default();
+    raft::prepare_to_rejoin(&mut disk);
+    cluster.world.replace_disk(SERVERS[2], disk);
+    cluster.start(SERVERS[2], 0);
+    cluster.world.run_for(5 * SECOND);
+    let server = cluster.world.node(SERVERS[2]).unwrap().server();
+    assert_eq!((server.stop_reason(), server.applied().get()), (None, 0));
+    let leader = cluster.world.node(cluster.leader()).unwrap().server();
+    assert_eq!(leader.outdated(), Some(SERVERS[2]));
+}
+
+#[test]
+fn a_new_leader_does_not_take_the_last_one_for_dead() {
+    let mut cluster = Cluster::new([1, 1, 0], None);
+    cluster.elect(SERVERS[2]);
+    cluster.world.run_for(5 * SECOND);
+    cluster.world.pause(SERVERS[2]);
+    assert_eq!(cluster.run(SERVERS[0], Op::Double), Err(NoAnswer::NoMajority));
+    assert_eq!(cluster.disk_levels(), [0; 3]);
+}
+
+#[test]
+fn a_new_leader_holds_nothing_back_from_updated_servers() {
+    let mut cluster = Cluster::new([1; 3], None);
+    // As on a connection, messages keep their order.
+    cluster
+        .world
+        .set_network(Network { delay: SECOND / 1000..SECOND / 1000, ..Network::reliable() });
+    let leader = cluster.leader();
+    cluster.run(leader, Op::Double).unwrap();
+    cluster.world.run_for(SECOND);
+    cluster.crash(leader);
+    cluster.world.count_notes();
+    cluster.run(SERVERS[(leader.index() + 1) % 3], Op::Add(1)).unwrap();
+    assert_eq!(cluster.world.notes().find(|(note, _)| *note == "holds back entries"), None);
+}
+
+/// A service can save any bytes.
+#[test]
+fn a_state_that_begins_like_an_entry_with_a_level_has_none() {
+    assert_eq!(kvraft::rsm::level_of_state(&511_u64.to_le_bytes()), 0);
 }

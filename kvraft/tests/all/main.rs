@@ -19,6 +19,7 @@ mod script_runner;
 mod scripted_raft;
 mod scripts;
 mod store;
+mod ticks;
 mod watch;
 
 #[path = "../../examples/lock.rs"]

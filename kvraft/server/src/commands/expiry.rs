@@ -12,7 +12,7 @@ use kvraft::store::{Command, Expires, OldDeadline};
 use std::time::Duration;
 
 /// How a client writes a time.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq)]
 pub struct Times {
     is_in_seconds: bool,
     /// Whether it is a time of day, in the time since 1970.
@@ -41,7 +41,7 @@ pub fn time_of(arguments: Arguments<'_>) -> (&'static str, Times) {
 
 impl Times {
     /// Returns what the value of an option means, such as that of `EX`. The name must be in upper case.
-    pub fn from_option(name: &[u8]) -> Option<Self> {
+    fn from_option(name: &[u8]) -> Option<Self> {
         let (is_in_seconds, is_absolute) = match name {
             b"EX" => (true, false),
             b"PX" => (false, false),
@@ -78,6 +78,49 @@ impl Times {
     }
 }
 
+/// The option of `SET` or `GETEX` that says when the key expires. A client can repeat it, but not add another one.
+#[derive(Clone, Copy, Default)]
+pub enum ExpiryOption<'a> {
+    #[default]
+    Missing,
+    WithoutTime,
+    Time(Times, &'a [u8]),
+}
+
+impl<'a> ExpiryOption<'a> {
+    /// Reads an option, whose name must be in upper case. `without_time` names the one that has no value.
+    pub fn read(
+        &mut self,
+        name: &[u8],
+        without_time: &[u8],
+        rest: &mut impl Iterator<Item = &'a [u8]>,
+    ) -> Result<(), &'static str> {
+        *self = match (*self, Times::from_option(name)) {
+            (Self::Missing | Self::WithoutTime, _) if name == without_time => Self::WithoutTime,
+            (Self::Time(old, _), Some(times)) if old != times => return Err(SYNTAX_ERROR),
+            (Self::Missing | Self::Time(..), Some(times)) => {
+                Self::Time(times, rest.next().ok_or(SYNTAX_ERROR)?)
+            }
+            _ => return Err(SYNTAX_ERROR),
+        };
+        Ok(())
+    }
+
+    /// Returns what the option means. `name` is that of the command.
+    pub fn parse(
+        self,
+        without_time: Expires,
+        name: &str,
+        shared: &Shared,
+    ) -> Result<Option<Expires>, String> {
+        Ok(match self {
+            Self::Missing => None,
+            Self::WithoutTime => Some(without_time),
+            Self::Time(times, time) => Some(Expires::In(times.parse_positive(time, name, shared)?)),
+        })
+    }
+}
+
 fn invalid(name: &str) -> String {
     format!("ERR invalid expire time in '{name}' command")
 }
@@ -85,7 +128,6 @@ fn invalid(name: &str) -> String {
 /// EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT.
 pub fn expire(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
     let (name, times) = time_of(arguments);
-    let expires = Expires::In(times.parse(&arguments[2], name, shared)?);
     let [mut nx, mut xx, mut gt, mut lt] = [false; 4];
     for option in arguments.from(3) {
         *match option.to_ascii_uppercase().as_slice() {
@@ -117,6 +159,7 @@ pub fn expire(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) 
         (_, _, _, true) => Some(OldDeadline::MissingOrLater),
         (_, true, ..) => Some(OldDeadline::Present),
     };
+    let expires = Expires::In(times.parse(&arguments[2], name, shared)?);
     to.push(Command::Expire {
         key: key(&arguments[1])?,
         expires,
@@ -145,19 +188,13 @@ pub fn persist(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> B
 pub fn get_and_expire(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
     let key = key(&arguments[1])?;
     to.push(Command::Get { key: key.clone() });
-    let mut options = arguments.from(2);
-    let Some(option) = options.next() else { return Ok(Answer::Response) };
-    let option = option.to_ascii_uppercase();
-    let expires = if option == b"PERSIST" {
-        Expires::Never
-    } else {
-        let times = Times::from_option(&option).ok_or(SYNTAX_ERROR)?;
-        let time = options.next().ok_or(SYNTAX_ERROR)?;
-        Expires::In(times.parse_positive(time, "getex", shared)?)
-    };
-    if options.next().is_some() {
-        return Err(SYNTAX_ERROR.into());
+    let (mut options, mut expires) = (arguments.from(2), ExpiryOption::default());
+    while let Some(option) = options.next() {
+        expires.read(&option.to_ascii_uppercase(), b"PERSIST", &mut options)?;
     }
+    let Some(expires) = expires.parse(Expires::Never, "getex", shared)? else {
+        return Ok(Answer::Response);
+    };
     to.push(Command::Expire { key, expires, only_if: None, stamp: Stamp::default() });
     Ok(Answer::First)
 }

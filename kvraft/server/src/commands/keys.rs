@@ -78,14 +78,15 @@ pub fn count(_: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
 pub fn list(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
     let pattern = Pattern::new(&arguments[1]).ok_or_else(too_long_pattern)?;
     to.push(Command::Scan { after: None, limit: u32::MAX });
-    Ok(Answer::AllKeys(Box::new(pattern), Vec::new()))
+    Ok(Answer::AllKeys(Box::new(pattern), Vec::new(), 0))
 }
 
 /// Each call goes on behind the last answer, because the store can't find a key by its number.
 pub fn random(_: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
     let after = shared.last_random.borrow().clone();
+    let is_first = after.is_none();
     to.push(Command::Scan { after, limit: RANDOM_PAGE });
-    Ok(Answer::RandomKey)
+    Ok(Answer::RandomKey { is_first })
 }
 
 pub fn clear(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {

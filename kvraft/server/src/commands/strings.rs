@@ -1,32 +1,25 @@
 //! Commands on the value of a key.
 
-use super::{Built, SYNTAX_ERROR, key, value, wrong_arity};
-use crate::answer::{Answer, INFINITE, NOT_AN_INTEGER};
-use crate::commands::expiry::{Times, time_of};
+use super::{Built, key, value, wrong_arity};
+use crate::answer::{Answer, CROWDED, INFINITE, NOT_AN_INTEGER};
+use crate::commands::expiry::{ExpiryOption, time_of};
 use crate::resp::{Arguments, parse_integer};
 use crate::shared::Shared;
 use kvraft::rsm::Stamp;
 use kvraft::store::{Command, Existing, Expires, MAX_VALUE};
 
 pub fn set(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
-    let (mut only_if, mut returns_old, mut expires) = (None, false, None);
+    let (mut only_if, mut returns_old, mut expires) = (None, false, ExpiryOption::default());
     let mut options = arguments.from(3);
     while let Some(option) = options.next() {
         match option.to_ascii_uppercase().as_slice() {
             b"NX" if only_if != Some(Existing::Present) => only_if = Some(Existing::Missing),
             b"XX" if only_if != Some(Existing::Missing) => only_if = Some(Existing::Present),
             b"GET" => returns_old = true,
-            b"KEEPTTL" if expires.is_none_or(|it| it == Expires::Keep) => {
-                expires = Some(Expires::Keep);
-            }
-            name if expires.is_none() => {
-                let times = Times::from_option(name).ok_or(SYNTAX_ERROR)?;
-                let time = options.next().ok_or(SYNTAX_ERROR)?;
-                expires = Some(Expires::In(times.parse_positive(time, "set", shared)?));
-            }
-            _ => return Err(SYNTAX_ERROR.into()),
+            name => expires.read(name, b"KEEPTTL", &mut options)?,
         }
     }
+    let expires = expires.parse(Expires::Keep, "set", shared)?;
     let (key, value) = (key(&arguments[1])?, value(&arguments[2])?);
     to.push(match expires {
         Some(expires) => {
@@ -112,12 +105,15 @@ pub fn get_range(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) ->
     Ok(Answer::Range(range))
 }
 
-pub fn set_range(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
+pub fn set_range(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
     let offset = parse_integer(&arguments[2]).ok_or(NOT_AN_INTEGER)?;
     let offset = usize::try_from(offset).map_err(|_| "ERR offset is out of range")?;
     let (key, value) = (key(&arguments[1])?, value(&arguments[3])?);
     if !value.is_empty() && offset.saturating_add(value.len()) > MAX_VALUE {
         return Err("ERR string exceeds maximum allowed size (proto-max-bulk-len)".into());
+    }
+    if !value.is_empty() && offset > shared.max_command() {
+        return Err(CROWDED.into());
     }
     let offset = u32::try_from(offset).unwrap_or(u32::MAX);
     to.push(Command::Write { key, offset, value });

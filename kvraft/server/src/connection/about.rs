@@ -154,6 +154,8 @@ impl Connection {
 
     /// Returns a line for each of these connections.
     fn describe_clients(&self, is_wanted: impl Fn(usize) -> bool) -> String {
+        // The server doesn't keep these figures, but redis-py up to version 5 fails without them.
+        const UNCOUNTED: &str = "age=0 idle=0 sub=0 psub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0";
         let mut text = String::new();
         for (id, Client { address, name, library }) in &*self.shared.clients.borrow() {
             if is_wanted(*id) {
@@ -162,7 +164,7 @@ impl Connection {
                     [name, &library[0], &library[1]].map(|it| String::from_utf8_lossy(it));
                 let _ = writeln!(
                     text,
-                    "id={id} addr={address} name={name} flags=N db=0 user=default lib-name={library} lib-ver={version}"
+                    "id={id} addr={address} name={name} flags=N db=0 {UNCOUNTED} user=default lib-name={library} lib-ver={version}"
                 );
             }
         }

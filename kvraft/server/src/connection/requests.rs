@@ -1,7 +1,7 @@
 //! Turns a client's requests into commands for the store, and the responses into answers.
 
 use super::Connection;
-use crate::answer::{Answer, describe};
+use crate::answer::{Answer, CROWDED, describe};
 use crate::batch::Batch;
 use crate::commands::{Action, Entry, Local};
 use crate::protocol::{NodeInfo, Protocol, is_web_request};
@@ -19,10 +19,6 @@ const MAX_INPUT: usize = 1 << 20;
 const MAX_BATCH: usize = 10_000;
 
 const NO_LOGIN: &str = "NOAUTH Authentication required.";
-
-/// The answer to a command that exceeds [`Shared::max_command`](super::Shared::max_command), but not [`MAX_COMMAND`].
-const CROWDED: &str = "OOM command not allowed: the clients of this server have sent too \
-    much at a time. Repeat the command later, or at another server";
 
 /// The answer to a command that this server can't pass on, because it has no data yet. Client libraries repeat
 /// commands after this error.
@@ -141,7 +137,7 @@ impl Connection {
 
     /// Keeps a command until `EXEC`.
     fn queue(&mut self, mut transaction: Batch, entry: &Entry, arguments: Arguments<'_>) {
-        let (size, limit) = (arguments.size(), self.shared.max_command());
+        let (size, limit) = (entry.asked_size(arguments), self.shared.max_command());
         if entry.name == "watch" {
             self.transaction = Some(transaction);
             return self.writer.error("ERR WATCH inside MULTI is not allowed");

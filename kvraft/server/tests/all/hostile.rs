@@ -37,6 +37,32 @@ fn too_large_arguments_are_refused_and_the_connection_goes_on() {
     assert!(server.store.is_empty());
 }
 
+/// Otherwise, a short entry in the log could take all memory of every server, and again after each start.
+#[test]
+fn the_offset_of_setrange_counts_as_data() {
+    let mut server = Server::new(None);
+    let writes = "SETRANGE a 8000000 x\r\nDEL a\r\n".repeat(6);
+    server.client.receive(writes.as_bytes());
+    let mut entries = 0;
+    assert_eq!(server.run(|_| entries += 1), b":8000001\r\n:1\r\n".repeat(6));
+    assert_eq!(entries, 3);
+    let answers = send(&mut server, format!("MULTI\r\n{writes}EXEC\r\n").as_bytes());
+    assert!(answers.contains("the transaction has more than") && answers.contains("EXECABORT"));
+    let write = Command::Write { key: "a".into(), offset: 8_000_000, value: "x".into() };
+    assert!(matches!(server.store.apply(&Command::All(vec![write; 3])), Response::Failed(_)));
+}
+
+#[test]
+fn a_client_cannot_watch_more_than_the_store_remembers() {
+    let mut server = Server::new(None);
+    for (different, error, end) in [(1, false, "*0\r\n"), (20, true, "*-1\r\n")] {
+        let watch =
+            |key: u8| send(&mut server, &command(&[b"WATCH", &vec![key % different; MAX_KEY]]));
+        assert_eq!((0..20).map(watch).any(|it| it.contains("too many watched keys")), error);
+        assert!(send(&mut server, b"MULTI\r\nEXEC\r\n").ends_with(end));
+    }
+}
+
 /// A server keeps the names of thousands of clients.
 #[test]
 fn a_client_cannot_have_a_long_name() {

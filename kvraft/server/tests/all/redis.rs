@@ -49,6 +49,12 @@ const DIFFERENCES: &[(&str, Same, &str)] = &[
     ("eval", Nothing, "the server runs only the scripts of lock libraries"),
     ("script load", Nothing, "the server runs only the scripts of lock libraries"),
     ("incrbyfloat rounded", Nothing, "Redis computes with 80 bits, and the store with 64"),
+    ("incrbyfloat hex", Nothing, "the store reads only decimal numbers"),
+    (
+        "getex nothing",
+        Nothing,
+        "the server checks the time before it knows whether the key has a value",
+    ),
     ("keys", Elements, "the store has an order, and Redis has none"),
     ("config foo", Nothing, "the error names the subcommands"),
     (

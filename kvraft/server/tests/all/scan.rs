@@ -1,6 +1,9 @@
 //! Several clients that scan at the same time.
 
-use crate::{answers::show, server::Server};
+use crate::{
+    answers::show,
+    server::{Node, Server},
+};
 use kvraft::store::Values;
 use kvraft_server::{Connection, Protocol, Shared};
 
@@ -34,4 +37,32 @@ fn a_slow_client_finishes_its_scan() {
     }
     let second = send(slow, &format!("SCAN {}", cursor(&first)));
     assert!(second.ends_with("\"user:0019\"]]"), "{second}");
+}
+
+#[test]
+fn keys_are_matched_a_few_at_a_time() {
+    let mut server = Server::new(None);
+    for key in 0..8 {
+        send(&mut server, &format!("SET {key}{} x", "a".repeat(5_000)));
+    }
+    server.client.receive(format!("KEYS [27]{}*\r\n", "a".repeat(1_000)).as_bytes());
+    let mut pages = 0;
+    assert!(server.run(|_| pages += 1).starts_with(b"*2\r\n"));
+    assert_eq!(pages, 8);
+}
+
+#[test]
+fn clients_that_ask_at_the_same_time_all_get_a_random_key() {
+    let shared = Shared::new(None, 0);
+    let mut clients =
+        [(); 2].map(|()| Server { client: Connection::new(&shared), store: Values::default() });
+    let responses = clients.each_mut().map(|it| {
+        send(it, "SET a 1\r\nRANDOMKEY");
+        it.client.receive(b"RANDOMKEY\r\n");
+        it.store.apply(&it.client.next_command(&Node).unwrap())
+    });
+    for (it, response) in clients.iter_mut().zip(responses) {
+        it.client.finish(Ok(response));
+    }
+    assert_eq!(clients.map(|mut it| it.run(|_| ())), [b"$1\r\na\r\n"; 2]);
 }

@@ -72,7 +72,7 @@ fn scripts_learn_how_many_servers_are_up() {
 
 #[test]
 fn a_wrong_time_is_refused() {
-    for time in ["soon", "1d", "s", "1.5m", ""] {
+    for time in ["soon", "1d", "s", "1.5", ""] {
         let (code, _, why) = status(&["--wait", time]);
         assert!(code == 2 && why.contains("such as 30s"), "{why}");
     }

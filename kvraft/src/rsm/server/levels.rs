@@ -14,11 +14,17 @@
 //! The leader marks its own disk last. Once it has proposed such an operation, it sends entries and snapshots only to servers that are
 //! ready.
 //!
+//! An answer counts only in the term of its question:
+//!
+//! 1. Server 3 says that its disk is marked, and loses the disk.
+//! 2. It [comes back](raft::prepare_to_rejoin) with the old program, and takes entries only in a later term.
+//! 3. The leader of that term still has the answer, and sends a new kind of write.
+//!
 //! Servers ask each other only when a client uses something new. Until then, a cluster sends and stores what it did before.
 //!
 //! | what | how it shows its level |
 //! |---|---|
-//! | an entry in the log, and a state | they begin with 255 and the level; what earlier versions write never begins with 255 |
+//! | an entry in the log, and a state | they begin with a [mark](crate::rsm::mark::Mark) and the level |
 //! | a server | by a [`Notice`]; earlier versions ignore it |
 
 use super::{Cx, Message, Server};
@@ -26,16 +32,19 @@ use crate::rsm::{PartMessage, Service};
 use labgob::Bytes;
 use labrpc::times;
 use labrpc::{Instant, NodeId};
-use raft::{Consensus, Index};
+use raft::{Consensus, Index, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Begins an entry or a state that has a level.
-const MARK: u8 = 255;
-
 /// A notice is in a [`PartMessage::Part`] of this set. Earlier versions ignore parts that they haven't asked for.
 const NOTICES: u64 = u64::MAX;
+
+/// The number of the part in which a leader asks. Other notices have 0.
+const FROM_LEADER: u32 = 1;
+
+/// A server that answers this many messages of Raft without becoming ready [needs an update](Server::outdated).
+const MAX_UNREADY: u32 = 20;
 
 /// The pause between two questions to the same servers.
 const ASK_INTERVAL: Duration = Duration::from_millis(10);
@@ -49,6 +58,15 @@ pub struct Notice {
     disk: u16,
     /// The other server should answer, and first mark its disk with this level.
     asks: Option<u16>,
+    /// The term of the server that asks, or has asked.
+    term: Term,
+}
+
+impl PartMessage {
+    /// Returns whether a leader asks a server for its level. Its appends leave before the sync, and must not overtake that.
+    pub(in crate::rsm) fn is_leaders_question(&self) -> bool {
+        matches!(self, Self::Part { set: NOTICES, number: FROM_LEADER, .. })
+    }
 }
 
 /// What a server knows of levels.
@@ -58,8 +76,10 @@ pub struct Levels {
     disk: u16,
     /// The highest level that this server has applied, loaded or proposed.
     used: u16,
-    /// What the others have said since this server was last connected with them.
+    /// What the others have answered since this server was last connected with them.
     others: BTreeMap<NodeId, Notice>,
+    /// How many messages of Raft each server has answered while it wasn't ready.
+    unready: BTreeMap<NodeId, u32>,
     #[serde(with = "times")]
     asked_at: Option<Instant>,
     /// The log of a new leader may have operations of any level up to this index.
@@ -67,9 +87,9 @@ pub struct Levels {
 }
 
 impl Levels {
-    /// Returns whether nobody has asked, and nothing is marked.
+    /// Returns whether this server has asked no other, and nothing is marked.
     pub fn is_default(&self) -> bool {
-        self.disk == 0 && self.used == 0 && self.others.is_empty()
+        self.disk == 0 && self.used == 0 && self.others.is_empty() && self.asked_at.is_none()
     }
 
     /// Returns the highest level that this server has applied, loaded or proposed.
@@ -84,26 +104,7 @@ impl Levels {
 
     pub fn on_lost(&mut self, peer: NodeId) {
         self.others.remove(&peer);
-    }
-
-    fn is_ready(&self, server: NodeId, level: u16) -> bool {
-        self.others.get(&server).is_some_and(|it| it.disk >= level)
-    }
-}
-
-/// Appends the level to what will be stored, unless it is 0.
-pub fn write_level(level: u16, bytes: &mut Vec<u8>) {
-    if level > 0 {
-        bytes.push(MARK);
-        bytes.extend(level.to_be_bytes());
-    }
-}
-
-/// Splits an entry or a state into its level and the rest.
-pub fn split_level(bytes: &[u8]) -> (u16, &[u8]) {
-    match bytes {
-        [MARK, high, low, rest @ ..] => (u16::from_be_bytes([*high, *low]), rest),
-        _ => (0, bytes),
+        self.unready.remove(&peer);
     }
 }
 
@@ -117,8 +118,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Notes the level of an entry or a state. Returns false if the server has stopped, as it doesn't understand it.
     pub(super) fn use_level(&mut self, cx: &mut Cx<'_, S, R>, level: u16, what: &str) -> bool {
         let is_known = self.understands(cx, level, what);
-        if is_known {
-            self.levels.used = self.levels.used.max(level);
+        if is_known && level > self.levels.used {
+            self.levels.used = level;
+            self.raise_level(cx, level);
         }
         is_known
     }
@@ -142,22 +144,15 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if level <= self.levels.used {
             return true;
         }
-        let others = self.room.others();
-        let is_ready = |test: &dyn Fn(&Notice) -> bool| {
-            let has = |server: &&NodeId| self.levels.others.get(server).is_some_and(test);
-            let is_heard = |server: &&NodeId| self.room.is_heard(**server, cx.now);
-            2 * others.iter().filter(has).count() >= others.len()
-                && others.iter().filter(is_heard).all(|server| has(&server))
-        };
-        if level > self.service.level() {
+        if self.leading_term.is_none() || level > self.service.level() {
             return false;
         }
-        if !is_ready(&|it| it.program >= level) {
-            self.ask(cx, 0, |it| it.program >= level);
+        if !self.are_enough(cx.now, |server| self.knows(server, level)) {
+            self.ask(cx, 0, level);
             return false;
         }
-        if !is_ready(&|it| it.disk >= level) {
-            self.ask(cx, level, |it| it.disk >= level);
+        if !self.are_enough(cx.now, |server| self.is_ready(server, level)) {
+            self.ask(cx, level, level);
             return false;
         }
         self.raise_level(cx, level);
@@ -168,6 +163,24 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.levels.disk >= level
     }
 
+    /// Returns whether a majority passes a test, and each server that may be alive.
+    fn are_enough(&self, now: Instant, test: impl Fn(NodeId) -> bool) -> bool {
+        let others = || self.room.others().iter().copied();
+        2 * others().filter(|it| test(*it)).count() >= others().len()
+            && others().all(|it| test(it) || self.room.is_silent(it, self.leading_since, now))
+    }
+
+    /// Returns whether another server has answered that its program has a level.
+    fn knows(&self, server: NodeId, level: u16) -> bool {
+        self.levels.others.get(&server).is_some_and(|it| it.program >= level)
+    }
+
+    /// Returns whether another server may get entries and states of a level.
+    fn is_ready(&self, server: NodeId, level: u16) -> bool {
+        let is_marked = |it: &Notice| it.disk >= level && it.term == self.raft.status().term;
+        level == 0 || self.levels.others.get(&server).is_some_and(is_marked)
+    }
+
     fn raise_level(&mut self, cx: &mut Cx<'_, S, R>, level: u16) {
         if level > self.levels.disk {
             cx.disk.raise_level(level);
@@ -175,23 +188,24 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
     }
 
-    /// Asks all servers for their level that haven't given the right answer yet, and lets them mark their disks.
-    fn ask(&mut self, cx: &mut Cx<'_, S, R>, disk: u16, is_right: impl Fn(&Notice) -> bool) {
+    /// Asks all servers that aren't known to have these levels, and lets them mark their disks.
+    fn ask(&mut self, cx: &mut Cx<'_, S, R>, disk: u16, program: u16) {
         if self.levels.asked_at.is_some_and(|at| cx.now < at + ASK_INTERVAL) {
             return;
         }
         self.levels.asked_at = Some(cx.now);
-        for server in self.room.others().to_vec() {
-            if !self.levels.others.get(&server).is_some_and(&is_right) {
-                self.send_notice(cx, server, Some(disk));
+        for &server in self.room.others() {
+            if !self.knows(server, program) || !self.is_ready(server, disk) {
+                self.send_notice(cx, server, Some(disk), self.raft.status().term);
             }
         }
     }
 
-    fn send_notice(&self, cx: &mut Cx<'_, S, R>, to: NodeId, asks: Option<u16>) {
-        let notice = Notice { program: self.service.level(), disk: self.levels.disk, asks };
+    fn send_notice(&self, cx: &mut Cx<'_, S, R>, to: NodeId, asks: Option<u16>, term: Term) {
+        let notice = Notice { program: self.service.level(), disk: self.levels.disk, asks, term };
+        let number = if asks.is_some() && self.leading_term.is_some() { FROM_LEADER } else { 0 };
         let part = Some(Bytes::from(labgob::encode(&notice)));
-        cx.send(to, Message::Part(PartMessage::Part { set: NOTICES, number: 0, part }));
+        cx.send(to, Message::Part(PartMessage::Part { set: NOTICES, number, part }));
     }
 
     /// Handles a notice. Returns false if the message is something else.
@@ -206,12 +220,13 @@ impl<S: Service, R: Consensus> Server<S, R> {
         };
         let Ok(notice) = labgob::decode::<Notice>(notice) else { return false };
         if self.room.others().contains(&from) {
-            self.levels.others.insert(from, notice);
             if let Some(level) = notice.asks {
                 if level <= self.service.level() {
                     self.raise_level(cx, level);
                 }
-                self.send_notice(cx, from, None);
+                self.send_notice(cx, from, None, notice.term);
+            } else {
+                self.levels.others.insert(from, notice);
             }
         }
         true
@@ -224,49 +239,59 @@ impl<S: Service, R: Consensus> Server<S, R> {
         by: NodeId,
         level: u16,
     ) -> bool {
-        let is_understood = level == 0
-            || by == cx.me
-            || self.levels.others.get(&by).is_some_and(|it| it.program >= level);
+        let is_understood = level == 0 || by == cx.me || self.knows(by, level);
         if !is_understood {
-            self.ask(cx, 0, |it| it.program >= level);
+            self.ask(cx, 0, level);
         }
         is_understood
     }
 
     /// Returns the level that another server must be ready for, before it gets entries or a snapshot.
     fn sent_level(&self) -> u16 {
-        let is_unknown = self.levels.disk > 0 && self.applied < self.levels.unknown_up_to;
-        if self.levels.used > 0 || is_unknown { self.levels.disk } else { 0 }
+        let Levels { disk, used, unknown_up_to, .. } = self.levels;
+        if used > 0 || self.applied < unknown_up_to { disk.max(used) } else { 0 }
     }
 
-    /// Returns whether another server understands this server's state. If not, lets it prepare for that.
-    pub(super) fn may_offer_state(&mut self, cx: &mut Cx<'_, S, R>, to: NodeId) -> bool {
+    /// Returns whether another server may get this server's entries and state. If not, lets it prepare for that.
+    pub(super) fn may_send_data(&self, cx: &mut Cx<'_, S, R>, to: NodeId) -> bool {
         let level = self.sent_level();
-        let is_ready = level == 0 || self.levels.is_ready(to, level);
+        let is_ready = self.is_ready(to, level);
         if !is_ready {
-            self.send_notice(cx, to, Some(level));
+            self.send_notice(cx, to, Some(level), self.raft.status().term);
         }
         is_ready
     }
 
-    /// Sends the messages of Raft. Holds back entries and snapshots for servers that aren't ready for them, and asks
-    /// these servers instead. Raft repeats the messages later.
-    pub(super) fn send_all(&mut self, cx: &mut Cx<'_, S, R>) {
-        let level = self.sent_level();
-        let mut is_held_back = false;
-        for (to, message) in self.outbox.drain(..) {
-            if level > 0 && !self.levels.is_ready(to, level) && R::may_have_entries(&message) {
-                is_held_back = true;
+    /// Sends the messages of Raft. If this server has led in this step, it asks servers that aren't ready, and holds back their entries
+    /// and snapshots. Raft repeats these only half a second later. But a new leader first sends an append without entries,
+    /// so it has the answers in time.
+    pub(super) fn send_all(&mut self, cx: &mut Cx<'_, S, R>, has_led: bool) {
+        let mut outbox = std::mem::take(&mut self.outbox);
+        for (to, message) in outbox.drain(..) {
+            if has_led && !self.may_send_data(cx, to) && R::may_have_entries(&message) {
+                cx.note("holds back entries", format_args!("{to} isn't ready for their level"));
             } else {
                 cx.send(to, Message::Raft(message));
             }
         }
-        if is_held_back {
-            cx.note(
-                "holds back entries",
-                format_args!("from servers that aren't ready for level {level}"),
-            );
-            self.ask(cx, level, |it| it.disk >= level);
+        self.outbox = outbox;
+    }
+
+    /// Notes that another server has answered a message of Raft.
+    pub(super) fn on_raft_reply(&mut self, from: NodeId, now: Instant) {
+        self.room.on_reply(from, now);
+        if self.leading_term.is_none() || self.is_ready(from, self.sent_level()) {
+            self.levels.unready.remove(&from);
+        } else {
+            let replies = self.levels.unready.entry(from).or_default();
+            *replies = replies.saturating_add(1);
         }
+    }
+
+    /// Returns a running server that gets no entries from this leader, because its program lacks a [level](Service::level)
+    /// or it can't mark its disk.
+    pub fn outdated(&self) -> Option<NodeId> {
+        let found = self.levels.unready.iter().find(|(_, replies)| **replies >= MAX_UNREADY);
+        self.leading_term.and(found).map(|(server, _)| *server)
     }
 }

@@ -1,7 +1,8 @@
 //! Recreates a server from its memory, so that a recording can begin while the server runs.
 
 use super::parts::Joiner;
-use super::{Command, Cx, Levels, Manifest, Server, Ticks, split_level};
+use super::{Command, Cx, Levels, Manifest, Server, Ticks};
+use crate::rsm::mark::Mark;
 use crate::rsm::{Config, Service};
 use raft::Consensus;
 use std::mem;
@@ -47,7 +48,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns what `Serialize` leaves out; empty until the servers have used or asked for a level. Earlier versions had
     /// nothing like it.
     pub(in crate::rsm) fn rest_of_memory(&self) -> Vec<u8> {
-        if self.levels.is_default() {
+        if self.levels.is_default() && S::tick().is_none_or(|tick| S::needs(&tick) > 0) {
             return Vec::new();
         }
         labgob::encode(&(&self.levels, &self.ticks))
@@ -88,7 +89,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             self.applied = self.applied.next();
             let entry = self.raft.view().and_then(|raft| raft.entry(&*cx.disk, self.applied));
             let (_, command) = entry.ok_or_else(|| format!("no entry {}", self.applied))?;
-            if let Ok(command) = labgob::decode::<Command<S::Op>>(split_level(command).1) {
+            if let Ok(command) = labgob::decode::<Command<S::Op>>(Mark::ENTRY.split(command).1) {
                 self.apply(cx, command);
             }
         }

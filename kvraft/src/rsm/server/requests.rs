@@ -1,6 +1,7 @@
 //! Handles clients' requests until their operations are in the log.
 
-use super::{Cx, Server, send_reply, write_level};
+use super::{Cx, Server, send_reply};
+use crate::rsm::mark::Mark;
 use crate::rsm::message::CommandRef;
 use crate::rsm::waiting::{WaitingClient, WaitsFor};
 use crate::rsm::{Answer, Lookup, Reads, Request, Service, Stamp};
@@ -125,7 +126,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             return Err(NotLeader { leader: None });
         }
         self.command_buffer.clear();
-        write_level(level, &mut self.command_buffer);
+        Mark::ENTRY.write(level, &mut self.command_buffer);
         labgob::encode_into(command, &mut self.command_buffer);
         let bytes = self.command_buffer.len();
         if bytes > raft::COMMAND_LIMIT {

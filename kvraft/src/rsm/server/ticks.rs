@@ -30,12 +30,19 @@ pub struct Ticks {
     /// When to propose the next tick, if no operation comes before.
     #[serde(with = "times")]
     pub next_at: Option<Instant>,
+    /// The size of the ticks since the latest snapshot that have freed nothing.
+    pub idle_bytes: usize,
 }
 
 impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns the reading of this leader's clock, or `None` if this server doesn't lead.
     fn present_stamp(&self, now: Instant) -> Option<Stamp> {
         self.leading_term.map(|term| Stamp::new(term, now.since(self.leading_since)))
+    }
+
+    /// Returns whether more than the time has changed since the latest snapshot, so that a new one may be smaller.
+    pub(super) fn has_changed(&self) -> bool {
+        self.bytes_since_snapshot > self.ticks.idle_bytes
     }
 
     /// Notes that the state may change so that something expires.
@@ -89,7 +96,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Notes the first entry of a new leader. Until it is applied, the log may have anything.
     pub(super) fn on_first_entry(&mut self, index: Index) {
         self.levels.unknown_up_to = index;
-        self.expect_ticks(index);
+        // Later entries of an earlier term of this server are gone.
+        (self.ticks.last, self.ticks.next_at) = (index, None);
     }
 
     /// Proposes a tick, and after it a read that would have seen something that has expired.

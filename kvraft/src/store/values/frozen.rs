@@ -20,6 +20,7 @@ use std::ops::Bound;
 pub(in crate::store) struct Head {
     pub clock: ClusterClock,
     versions: Versions,
+    missing_ticks: usize,
 }
 
 /// What is needed to save the values as they were at the call of [`freeze`](Values::freeze).
@@ -62,17 +63,27 @@ impl Values {
         self.replaced.extend(cleared);
     }
 
-    /// Returns the head, or `None` if no key has a deadline and none was ever watched. The state then has the encoding of level 0.
+    /// Returns the head, or `None` if it has nothing to say. The state then has the encoding of level 0.
     pub(in crate::store) fn head(&self) -> Option<Head> {
-        let head = || Head { clock: self.deadlines.clock.clone(), versions: self.versions.clone() };
-        (!self.deadlines.is_empty() || !self.versions.is_unused()).then(head)
+        let head = || Head {
+            clock: self.deadlines.clock.clone(),
+            versions: self.versions.clone(),
+            missing_ticks: self.missing_ticks,
+        };
+        (!self.deadlines.is_empty() || !self.versions.is_unused() || self.missing_ticks > 0)
+            .then(head)
+    }
+
+    fn set_head(&mut self, head: Head) {
+        (self.deadlines.clock, self.versions) = (head.clock, head.versions);
+        self.missing_ticks = head.missing_ticks;
     }
 
     /// Removes everything, so that [`load_part`](Self::load_part) can add other values.
     pub(in crate::store) fn begin_to_load(&mut self, head: Head) {
         self.thaw();
         self.clear();
-        (self.deadlines.clock, self.versions) = (head.clock, head.versions);
+        self.set_head(head);
     }
 
     /// Returns what `Serialize` leaves out: the [head](Self::head), if there is one, and the deadlines of all keys.
@@ -93,7 +104,7 @@ impl Values {
         }
         let (head, deadlines) = labgob::decode::<(Head, Vec<Option<u64>>)>(bytes)?;
         check_number(&deadlines, self.map.len())?;
-        (self.deadlines.clock, self.versions) = (head.clock, head.versions);
+        self.set_head(head);
         for (key, deadline) in self.map.keys().zip(deadlines) {
             self.deadlines.set(key, deadline);
         }

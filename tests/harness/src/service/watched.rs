@@ -152,6 +152,10 @@ impl<S: Service> Service for Watched<S> {
         S::tick()
     }
 
+    fn state_bytes(&self) -> Option<usize> {
+        self.service.state_bytes()
+    }
+
     fn sees_expired(&self, read: &S::Op, now: Stamp) -> bool {
         self.service.sees_expired(read, now)
     }

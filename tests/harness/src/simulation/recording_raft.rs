@@ -36,6 +36,10 @@ impl<R: Consensus> Consensus for RecordingRaft<R> {
     type Message = R::Message;
     const SHOWS_SNAPSHOTS: bool = R::SHOWS_SNAPSHOTS;
 
+    fn may_have_entries(message: &R::Message) -> bool {
+        R::may_have_entries(message)
+    }
+
     fn boot(cx: &mut Context<'_, R::Message>, peers: &[NodeId], config: Config) -> Self {
         let raft = R::boot(cx, peers, config);
         Self { raft, apply_records: ApplyRecords::default(), unfinished_reads: 0 }

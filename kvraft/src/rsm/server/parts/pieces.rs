@@ -3,8 +3,8 @@
 //! A service that only has [`Service::save`] returns its whole state as the first part. Such a part can be longer
 //! than a message between servers. The pieces are put together again before the service loads them.
 
-use super::split_level;
 use crate::rsm::Service;
+use crate::rsm::mark::Mark;
 use std::borrow::Cow;
 
 /// How many pieces a first part would have at least. With pieces of 256 KiB, those of up to 64 MiB stay whole: versions
@@ -23,7 +23,7 @@ const MARK: &[u8; 8] = b"\xffpieces\n";
 /// ```
 pub fn level_of_state(first_part: &[u8]) -> u16 {
     let piece = first_part.strip_prefix(MARK).and_then(<[u8]>::split_first_chunk::<8>);
-    split_level(piece.map_or(first_part, |(_, piece)| piece)).0
+    Mark::STATE.split(piece.map_or(first_part, |(_, piece)| piece)).0
 }
 
 /// The pieces of a first part that are not saved yet.
@@ -93,7 +93,7 @@ impl Joiner {
         is_first: bool,
     ) -> Result<u16, labgob::Error> {
         let Some((part, is_first)) = self.join(part, is_first) else { return Ok(0) };
-        let (level, part) = if is_first { split_level(&part) } else { (0, &part[..]) };
+        let (level, part) = if is_first { Mark::STATE.split(&part) } else { (0, &part[..]) };
         if level <= service.level() {
             service.load_part(part, is_first)?;
         }

@@ -1,0 +1,119 @@
+//! Leaders tell their services the time, also without clients.
+
+use crate::expiry::{at, set, store, tick};
+use crate::full_disk::{SERVERS, leader, run, start_with};
+use crate::store::put;
+use allocation_counter::measure;
+use kvraft::rsm::{Actor, Once, OnceOp, Outcome, Service, Sessions};
+use kvraft::store::{Command, Store};
+use std::time::Duration;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+#[test]
+fn a_leader_that_has_lost_entries_tells_the_time_when_it_leads_again() {
+    let (mut world, first) = start_with(1 << 20, None);
+    run(&mut world, vec![set(0, "k", "1", 1)]);
+    world.isolate(first);
+    for _ in 0..200 {
+        world.poke(first, |actor, cx| {
+            let Actor::Server(server) = actor else { unreachable!("it is a server") };
+            server.propose_internal(cx, tick(0)).unwrap();
+        });
+    }
+    let leads_again = (0..50).any(|_| {
+        let last = leader(&world);
+        world.isolate(last);
+        world.run_for(2 * SECOND);
+        world.rejoin(last);
+        world.run_for(2 * SECOND);
+        leader(&world) == first
+    });
+    assert!(leads_again);
+    run(&mut world, vec![set(0, "k", "1", 3_000)]);
+    world.run_for(4 * SECOND);
+    assert_eq!(world.node(first).unwrap().server().service().values().get(b"k"), None);
+}
+
+#[test]
+fn on_a_full_disk_only_a_tick_that_frees_something_causes_a_snapshot() {
+    let (mut world, leader) = start_with(1 << 20, Some(100));
+    run(&mut world, vec![set(0, "k", "1", 25_000)]);
+    for server in SERVERS {
+        world.set_disk_full(server, true);
+    }
+    let [first, later, expired] = [(); 3].map(|()| {
+        world.run_for(10 * SECOND);
+        world.node(leader).unwrap().server().saved_state().unwrap().0
+    });
+    assert_eq!(first, later);
+    assert!(expired.bytes < later.bytes);
+}
+
+#[test]
+fn ticks_free_the_memory_of_a_cleared_store() {
+    let mut store = store([]);
+    let memory = measure(|| {
+        store.apply(&Command::All((0..9_999).map(|key| put(&key.to_string(), "1")).collect()));
+        store.apply(&Command::Clear);
+        for _ in 0..20 {
+            if store.time_left(at(0)) == Some(Duration::ZERO) {
+                store.apply(&tick(0));
+            }
+        }
+    });
+    assert!(memory.bytes_current < 10_000, "{memory:?}");
+    assert_eq!(store.time_left(at(0)), None);
+}
+
+/// Counts ticks. It has had them since its first version, so they have no level.
+#[derive(Clone, Debug)]
+struct Clock(u8);
+
+impl Service for Clock {
+    type Op = ();
+    type Reply = u8;
+
+    fn apply(&mut self, (): &()) -> Outcome<u8> {
+        self.0 += 1;
+        Outcome::Done(self.0)
+    }
+
+    fn sessions(&mut self, (): &()) -> Option<&mut Sessions<u8>> {
+        None
+    }
+
+    fn is_read((): &()) -> bool {
+        false
+    }
+
+    fn is_idempotent((): &()) -> bool {
+        true
+    }
+
+    fn tick() -> Option<()> {
+        Some(())
+    }
+
+    fn save(&self) -> Vec<u8> {
+        labgob::encode(&self.0)
+    }
+
+    fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
+        labgob::decode(state).map(|ticks| self.0 = ticks)
+    }
+}
+
+#[test]
+fn ticks_need_no_level() {
+    let (mut clock, tick) = (Once::new(Clock(0)), Once::<Clock>::tick().unwrap());
+    for count in 1..3 {
+        assert_eq!(clock.apply(&tick), Outcome::Done(Ok(count)));
+    }
+}
+
+#[test]
+fn clients_cannot_write_in_the_session_of_ticks() {
+    let write = OnceOp { op: set(0, "k", "1", 1), ..Once::<Store>::tick().unwrap() };
+    assert!(Once::new(Store::default()).apply(&write).reply().is_err());
+}
