@@ -105,7 +105,7 @@ struct Settings {
     /// Begin with this program of an earlier version, and update all servers in the middle of the test
     ///
     /// Until then, each start of a server draws one of the two versions. Afterwards, clients also use what only
-    /// the later one has.
+    /// the later one has. The last server misses the first such write, and comes back with the earlier version for a while.
     #[arg(long, value_name = "PROGRAM")]
     update_from: Option<PathBuf>,
     /// How long it may take after the last fault until every server answers.

@@ -1,5 +1,7 @@
 //! The server processes.
 
+mod updates;
+
 use crate::connection::{Address, Connection, Reply};
 use crate::damage;
 use crate::disk::Disk;
@@ -128,6 +130,13 @@ impl Servers {
 
     /// Starts a server that is down.
     pub fn start(&mut self, server: usize) -> Result<(), String> {
+        let earlier = self.earlier.as_mut();
+        let earlier = earlier.and_then(|(it, rng)| rng.chance(1, 2).then(|| it.clone()));
+        self.start_program(server, earlier)
+    }
+
+    /// Starts a server with an earlier program, or else with this one.
+    fn start_program(&mut self, server: usize, earlier: Option<PathBuf>) -> Result<(), String> {
         self.wait_until_stopped(server)?;
         if let Some(disk) = self.disks.get_mut(server) {
             disk.repair()?;
@@ -138,8 +147,6 @@ impl Servers {
         let through = self.network.as_ref().map(|network| {
             network.addresses(server).map(|it| it.to_string()).collect::<Vec<_>>().join(",")
         });
-        let earlier = self.earlier.as_mut();
-        let earlier = earlier.and_then(|(it, rng)| rng.chance(1, 2).then(|| it.clone()));
         // Only this program can do something to the syncs.
         let syncs = earlier.is_none().then(|| ["--syncs".into(), self.syncs(server)]);
         let start = || {
@@ -167,24 +174,6 @@ impl Servers {
             .map_err(|error: io::Error| format!("can't start server {}: {error}", server + 1))?;
         self.processes[server] =
             Server { process: Some(process), state: State::Running, may_end: false };
-        Ok(())
-    }
-
-    /// Returns whether servers may run an earlier version.
-    pub fn is_mixed(&self) -> bool {
-        self.earlier.is_some()
-    }
-
-    /// Updates the running servers one after the other. From now on, all run this version.
-    pub fn update_all(&mut self) -> Result<(), String> {
-        self.earlier = None;
-        for server in 0..self.processes.len() {
-            if self.state(server) == State::Running {
-                self.stop(server);
-                self.start(server)?;
-                sleep(Duration::from_secs(1));
-            }
-        }
         Ok(())
     }
 
