@@ -159,6 +159,7 @@ impl goldenscript::Runner for Runner {
     }
 }
 
+#[expect(clippy::too_many_lines, reason = "an arm for each command")]
 fn dispatch(cluster: &mut Cluster, command: &Command) -> Result<(), Box<dyn Error>> {
     let node = NodeId::new;
     match command {

@@ -214,6 +214,7 @@ fn has_owners(config: &Config, owners: &[u64]) -> bool {
     config.shards.iter().zip(owners).all(|(owner, gid)| *owner == Some(Gid::new(*gid)))
 }
 
+#[expect(clippy::too_many_lines, reason = "each step needs the state that the last one leaves")]
 pub(super) async fn exchange_4x(lab: ShardLab) -> Outcome {
     const PAIR: [u64; 2] = [100, 101];
     lab.add_groups(PAIR);
