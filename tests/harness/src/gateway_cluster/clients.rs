@@ -287,7 +287,7 @@ impl Clients {
         }
         match call {
             // The command may still take effect.
-            Call::Single(_) if answer.is_err() => {}
+            Call::Single(_) if answer.as_ref().is_err_and(|why| *why != NoAnswer::Forgotten) => {}
             Call::Single(id) => self.finish_operation(id, answer),
             Call::Asked(number) => self.asked[number].answer = Some(answer),
             Call::Repeated(index, number) => {

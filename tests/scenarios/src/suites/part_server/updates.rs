@@ -1,9 +1,9 @@
 //! Servers that are updated one after the other.
 
-use super::{leader_first, recover, servers};
+use super::{leader_first, recover, replace_disk, servers};
 use harness::gateway_cluster::{GatewayLab, Workload};
 use harness::{Outcome, ensure};
-use kvraft::rsm::Stamp;
+use kvraft::rsm::{NoAnswer, Stamp};
 use kvraft::store::{Command, Expires, Response};
 use labrpc::{CrashPoint, NodeId, Persister};
 
@@ -56,23 +56,38 @@ pub async fn updates_server(lab: GatewayLab) -> Outcome {
     lab.sleep_ms(lab.below(2_000)).await;
     start(&lab, second, NEW);
     lab.sleep_ms(5_000).await;
-    let answer = lab.ask(first, new_write()).await;
+    let mut answer = lab.ask(first, new_write()).await;
+    // These servers remember only a few sessions.
+    while answer == Err(NoAnswer::Forgotten) {
+        answer = lab.ask(first, new_write()).await;
+    }
     ensure!(
         answer.as_ref().is_ok_and(|it| *it.reply() == Response::Integer(0)),
         "updates",
         "without {dead}, a new command returned {answer:?}"
     );
 
-    lab.cluster().clients_mut().set_workload(Workload { keys_expire: true, ..Workload::default() });
-    // It comes back with the old program, and would skip what it doesn't know. The others restart from their snapshots.
+    // It comes back with the old program, and would skip what it doesn't know. The others restart from their snapshots, at
+    // first without a new kind of entry in their logs.
     start(&lab, dead, OLD);
-    for server in [first, second, first, second] {
-        lab.sleep_ms(1_000 + lab.below(2_000)).await;
-        start(&lab, server, NEW);
+    for keys_expire in [false, true] {
+        lab.cluster().clients_mut().set_workload(Workload { keys_expire, ..Workload::default() });
+        for server in [first, second] {
+            lab.sleep_ms(1_000 + lab.below(1_000)).await;
+            start(&lab, server, NEW);
+        }
+        lab.sleep_ms(1_500).await;
     }
-    lab.sleep_ms(2_000).await;
     let level = lab.world(|world| world.disk(dead).level());
     ensure!(level == OLD, "updates", "the disk of {dead} has level {level}");
+    start(&lab, dead, NEW);
+
+    // It loses its marked disk, and the others don't notice that.
+    lab.sleep_ms(1_000).await;
+    lab.world(|world| world.set_crash_notice(None));
+    replace_disk(&lab, dead);
+    start(&lab, dead, OLD);
+    lab.sleep_ms(2_000).await;
     start(&lab, dead, NEW);
     recover(&lab).await
 }
