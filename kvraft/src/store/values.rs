@@ -17,6 +17,7 @@ use labgob::Bytes;
 use room::SHORT_RESPONSE;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::ops::{Bound, RangeInclusive};
 use std::time::Duration;
 use std::{fmt, iter};
@@ -122,6 +123,7 @@ impl Values {
     }
 
     /// Frees some of the replaced values, if there are any.
+    #[inline]
     fn free_replaced(&mut self, count: usize) {
         for _ in 0..count {
             let Some((map, deadlines)) = self.replaced.last_mut() else { return };
@@ -386,10 +388,19 @@ impl Values {
 
     /// Sets the value of a key, but not its deadline.
     fn put(&mut self, key: &Bytes, value: &[u8]) -> Result<(), Failure> {
-        let old = self.map.get(key).map(|old| old.0.len());
-        resize(&mut self.size, self.max_size, key, old, value.len())?;
+        let mut resize = |old| resize(&mut self.size, self.max_size, key, old, value.len());
+        let old = match self.map.entry(key.clone()) {
+            Entry::Occupied(mut entry) => {
+                resize(Some(entry.get().0.len()))?;
+                Some(entry.insert(Value(value.to_vec())))
+            }
+            Entry::Vacant(entry) => {
+                resize(None)?;
+                entry.insert(Value(value.to_vec()));
+                None
+            }
+        };
         self.versions.remove(key);
-        let old = self.map.insert(key.clone(), Value(value.to_vec()));
         if let Some(frozen) = &mut self.frozen {
             frozen.keep(key, old.map(|old| (old, self.deadlines.get(key))));
         }
