@@ -66,8 +66,8 @@ impl Setup {
     }
 }
 
-/// Returns the program's version and a hash of its behaviour. The hash covers the limits and a short
-/// simulated run, in which three servers elect a leader, do all kinds of commands, and replace the leader.
+/// Returns the program's version, a hash of its behaviour, and its [level](Service::level). The hash covers the limits and a short
+/// simulated run, in which three servers elect a leader, do all commands of level 0, and replace the leader.
 ///
 /// ```
 /// assert_eq!(kvraft::recorded::program(), kvraft::recorded::program());
@@ -124,10 +124,15 @@ pub fn program() -> String {
     for limit in limits {
         hash.word(limit as u64);
     }
-    format!("{} {:016x}", env!("CARGO_PKG_VERSION"), hash.value())
+    format!(
+        "{} {:016x}, level {}",
+        env!("CARGO_PKG_VERSION"),
+        hash.value(),
+        Store::default().level()
+    )
 }
 
-/// Returns one of the commands in the run of [`program`]. The run has all kinds of commands.
+/// Returns one of the commands in the run of [`program`]. The run has all commands of level 0.
 fn command(number: u8) -> Command {
     let (key, value) = (Bytes::from([number % 7].as_slice()), Bytes::from(vec![number; 100]));
     match number % 10 {

@@ -160,6 +160,16 @@ impl Service for Store {
         self.values.sees_expired(command, now)
     }
 
+    fn extra_bytes(command: &Command) -> usize {
+        match command {
+            Command::Write { offset, .. } => MAX_VALUE.min(*offset as usize),
+            Command::All(all) | Command::When { then: all, .. } => {
+                all.iter().map(Self::extra_bytes).sum()
+            }
+            _ => 0,
+        }
+    }
+
     fn level(&self) -> u16 {
         1
     }

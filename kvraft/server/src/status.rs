@@ -40,11 +40,13 @@ pub struct Status {
 }
 
 pub fn run(arguments: &Status) -> Result<ExitCode, String> {
+    let servers = &arguments.servers;
     let (states, missing) = if let Some(limit) = arguments.wait {
-        wait(&arguments.servers, limit)?
+        wait(servers, limit)?
     } else {
-        let states = arguments.servers.states()?;
-        let missing = missing(&states, last_entry(&arguments.servers, &states).map(|_| 0));
+        let states = servers.states()?;
+        let check = || missing(&states, leader(servers, &states).as_ref(), None);
+        let missing = if arguments.check { check() } else { Vec::new() };
         (states, missing)
     };
     let commit = last_commit(&states);
@@ -56,7 +58,7 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
         print_table(&rows)?;
     }
     let needs_all = arguments.check || arguments.wait.is_some();
-    if needs_all && !missing.is_empty() {
+    if !missing.is_empty() {
         let servers: Vec<_> = missing.iter().map(|(it, why)| format!("{it} ({why})")).collect();
         warn(&format!("kvraft: not all servers are up: {}", servers.join(", ")));
     }
@@ -73,9 +75,9 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
             .into());
     }
     Ok(match missing.len() {
-        1.. if needs_all && 2 * missing.len() < states.len() => MAJORITY_IS_UP.into(),
-        1.. if needs_all => MAJORITY_IS_MISSING.into(),
-        _ => ExitCode::SUCCESS,
+        1.. if 2 * missing.len() < states.len() => MAJORITY_IS_UP.into(),
+        1.. => MAJORITY_IS_MISSING.into(),
+        0 => ExitCode::SUCCESS,
     })
 }
 
@@ -87,9 +89,10 @@ fn wait(servers: &Servers, limit: Duration) -> Result<(Vec<State>, Vec<Missing>)
     loop {
         let states = servers.states()?;
         // While clients write, no server has all entries at any moment. So each must have those that the leader had when the
-        // servers were asked before.
-        let next = last_entry(servers, &states);
-        let missing = missing(&states, last.or(next));
+        // servers were asked before. Its commit index isn't enough: after an election, it is too low.
+        let leader = leader(servers, &states);
+        let next = leader.as_ref().and_then(|it| number(it, "last_index"));
+        let missing = missing(&states, leader.as_ref(), last.or(next));
         last = next;
         if missing.is_empty() || start.elapsed() >= limit {
             return Ok((states, missing));
@@ -108,19 +111,19 @@ fn wait(servers: &Servers, limit: Duration) -> Result<(Vec<State>, Vec<Missing>)
 /// A server that isn't up, and the reason.
 type Missing = (String, String);
 
-/// Returns the servers that aren't up, or haven't applied the entry `last` yet. It is `None` if the leader is unknown.
-fn missing(states: &[State], last: Option<u64>) -> Vec<Missing> {
+/// Returns the servers that aren't up, or haven't applied the entry `last` yet.
+fn missing(states: &[State], leader: Option<&Info>, last: Option<u64>) -> Vec<Missing> {
     let last_term = infos(states).filter_map(|info| number(info, "term")).max();
     let find = |(server, info): &State| {
         let why = match info {
             Err(why) => why,
             Ok(info) => match role(info) {
                 "stopped" => "it has stopped: see its log",
-                _ if infos(states).any(|other| is_outdated(info, other)) => OUTDATED,
+                _ if leader.is_some_and(|leader| is_outdated(info, leader)) => OUTDATED,
                 "rejoins" => "it can't vote yet",
                 "?" => "it knows no leader",
                 _ if number(info, "term") != last_term => "it follows an earlier leader",
-                _ if last.is_none() => "its leader doesn't answer",
+                _ if leader.is_none() => "its leader doesn't answer",
                 _ if number(info, "applied_index") < last => "it hasn't got all data yet",
                 _ => return None,
             },
@@ -144,18 +147,12 @@ fn last_commit(states: &[State]) -> u64 {
     infos(states).filter_map(|info| number(info, "commit_index")).max().unwrap_or_default()
 }
 
-/// Returns the last entry of the leader, also if the user hasn't named that server. All committed entries are up to there,
-/// but after an election the leader doesn't know that yet.
-fn last_entry(servers: &Servers, states: &[State]) -> Option<u64> {
+/// Returns the state of the leader, also if the user hasn't named that server.
+fn leader(servers: &Servers, states: &[State]) -> Option<Info> {
     let leads = |info: &Info| role(info) == "leader";
-    let leader = infos(states).filter(|info| leads(info)).max_by_key(|info| number(info, "term"));
-    leader.map_or_else(
-        || {
-            let mut leaders = infos(states).filter_map(|info| servers.ask_leader(info).ok());
-            leaders.find_map(|(info, _)| number(&info, "last_index").filter(|_| leads(&info)))
-        },
-        |info| number(info, "last_index"),
-    )
+    let named = infos(states).filter(|info| leads(info)).max_by_key(|info| number(info, "term"));
+    let ask = |info| Some(servers.ask_leader(info).ok()?.0);
+    named.cloned().or_else(|| infos(states).filter_map(ask).find(leads))
 }
 
 #[derive(Serialize)]
@@ -264,8 +261,8 @@ mod tests {
             ];
             let info =
                 |count| fields[..count].iter().map(|it| (it.0.into(), it.1.into())).collect();
-            let states = [("old".into(), Ok(info(2))), ("new".into(), Ok(info(4)))];
-            assert_eq!(missing(&states, Some(0)), expected);
+            let states = [("old".into(), Ok(info(2)))];
+            assert_eq!(missing(&states, Some(&info(4)), None), expected);
         }
     }
 }

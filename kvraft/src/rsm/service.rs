@@ -117,6 +117,12 @@ pub trait Service: Clone + Debug {
         false
     }
 
+    /// Returns how many bytes an operation may write beyond those that it contains. A server applies only about a
+    /// megabyte in one step.
+    fn extra_bytes(_op: &Self::Op) -> usize {
+        0
+    }
+
     /// Returns the level of this program: the highest one that [`needs`](Service::needs) returns. If a later version of
     /// your service has new operations, give them the next level. So servers can be updated one after the other: no
     /// leader puts an operation into the log that others don't understand.

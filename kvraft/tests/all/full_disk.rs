@@ -8,7 +8,7 @@ use labrpc::{CrashPoint, Network, NodeId, Persister, World};
 use raft::Raft;
 use std::time::Duration;
 
-type Cluster = World<Actor<Store, Raft>>;
+pub type Cluster = World<Actor<Store, Raft>>;
 
 pub const SERVERS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
 

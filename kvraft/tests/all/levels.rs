@@ -304,3 +304,14 @@ fn a_new_leader_holds_nothing_back_from_updated_servers() {
 fn a_state_that_begins_like_an_entry_with_a_level_has_none() {
     assert_eq!(kvraft::rsm::level_of_state(&511_u64.to_le_bytes()), 0);
 }
+
+/// An operation has timed out when only one disk was marked for it, and the others have gone back to the earlier version.
+#[test]
+fn a_mark_without_a_new_operation_stops_nothing() {
+    let mut cluster = Cluster::new([1, 0, 0], None);
+    cluster.run(SERVERS[0], Op::Add(1)).unwrap();
+    cluster.world.poke(SERVERS[0], |_, cx| cx.disk.raise_level(1));
+    cluster.start(SERVERS[0], 1);
+    cluster.elect(SERVERS[0]);
+    assert_eq!(cluster.run(SERVERS[0], Op::Add(1)), Ok(2));
+}

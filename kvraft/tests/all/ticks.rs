@@ -1,7 +1,7 @@
-//! Leaders tell their services the time, also without clients.
+//! What servers do without clients: tell the time, free memory, and catch up.
 
 use crate::expiry::{at, set, store, tick};
-use crate::full_disk::{SERVERS, leader, run, start_with};
+use crate::full_disk::{Cluster, SERVERS, leader, run, start_with};
 use crate::store::put;
 use allocation_counter::measure;
 use kvraft::rsm::{Actor, Once, OnceOp, Outcome, Service, Sessions};
@@ -64,6 +64,25 @@ fn ticks_free_the_memory_of_a_cleared_store() {
     });
     assert!(memory.bytes_current < 10_000, "{memory:?}");
     assert_eq!(store.time_left(at(0)), None);
+}
+
+#[test]
+fn short_entries_that_fill_long_gaps_are_applied_in_several_steps() {
+    let (mut world, leader) = start_with(1 << 20, None);
+    let follower = SERVERS[(leader.index() + 1) % 3];
+    world.run_for(SECOND);
+    world.isolate(follower);
+    run(
+        &mut world,
+        vec![Command::Write { key: "k".into(), offset: 2 << 20, value: "1".into() }; 5],
+    );
+    world.rejoin(follower);
+    let applied = |world: &Cluster, id| world.node(id).unwrap().server().applied();
+    while applied(&world, follower) < applied(&world, leader) {
+        let before = applied(&world, follower);
+        world.step();
+        assert!(applied(&world, follower) <= before.next());
+    }
 }
 
 /// Counts ticks. It has had them since its first version, so they have no level.

@@ -273,14 +273,17 @@ fn replay_lives<S: Service>(
                 continue;
             }
         };
+        let (life, disk, failure) = replay_life(&recording, &setup, service, states, shown);
         let recorded_by = &recording.start.program;
-        if *recorded_by != program && !mem::replace(&mut is_other_program, true) {
+        // A program without levels does the same, until a later one asks it to mark its disk.
+        let lacks_levels = program.split(',').next() == Some(recorded_by);
+        let is_same = *recorded_by == program || lacks_levels && failure.is_none();
+        if !is_same && !mem::replace(&mut is_other_program, true) {
             run.warnings.push(format!(
                 "{name} was recorded by another version of the program ({recorded_by}; this one is \
                  {program}), which may have done something else. So the safety of the cluster isn't checked"
             ));
         }
-        let (life, disk, failure) = replay_life(&recording, &setup, service, states, shown);
         let mut line = describe(name, &recording, &life, failure.as_ref());
         if failure.is_none()
             && let Some((before, setup, disk)) = &last

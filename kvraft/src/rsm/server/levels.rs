@@ -24,14 +24,15 @@
 //!
 //! | what | how it shows its level |
 //! |---|---|
-//! | an entry in the log, and a state | they begin with a [mark](crate::rsm::mark::Mark) and the level |
+//! | an entry in the log, and a state | they begin with a [`Mark`] and the level |
 //! | a server | by a [`Notice`]; earlier versions ignore it |
 
 use super::{Cx, Message, Server};
+use crate::rsm::mark::Mark;
 use crate::rsm::{PartMessage, Service};
 use labgob::Bytes;
 use labrpc::times;
-use labrpc::{Instant, NodeId};
+use labrpc::{Instant, NodeId, Persister};
 use raft::{Consensus, Index, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -83,7 +84,7 @@ pub struct Levels {
     #[serde(with = "times")]
     asked_at: Option<Instant>,
     /// The log of a new leader may have operations of any level up to this index.
-    pub unknown_up_to: Index,
+    unknown_up_to: Index,
 }
 
 impl Levels {
@@ -246,10 +247,26 @@ impl<S: Service, R: Consensus> Server<S, R> {
         is_understood
     }
 
+    /// Looks whether a new leader's log may have a higher level than it has applied. `first` is its own first entry. The mark
+    /// of its disk doesn't tell:
+    ///
+    /// 1. An operation times out when only this disk is marked for it.
+    /// 2. The others go back to the earlier program, and this server is elected.
+    /// 3. It would hold back all entries, and never commit one.
+    pub(super) fn check_log_level(&mut self, disk: &dyn Persister, first: Index) {
+        let may_be_higher = |index| {
+            let entry = self.raft.view().and_then(|raft| raft.entry(disk, Index::new(index)));
+            entry.is_none_or(|(_, command)| Mark::ENTRY.split(command).0 > self.levels.used)
+        };
+        let mut unapplied = self.applied.get() + 1..first.get();
+        let is_unknown = self.levels.disk > self.levels.used && unapplied.any(may_be_higher);
+        self.levels.unknown_up_to = if is_unknown { first } else { Index::BEFORE_FIRST };
+    }
+
     /// Returns the level that another server must be ready for, before it gets entries or a snapshot.
     fn sent_level(&self) -> u16 {
         let Levels { disk, used, unknown_up_to, .. } = self.levels;
-        if used > 0 || self.applied < unknown_up_to { disk.max(used) } else { 0 }
+        if self.applied < unknown_up_to { disk.max(used) } else { used }
     }
 
     /// Returns whether another server may get this server's entries and state. If not, lets it prepare for that.

@@ -95,7 +95,6 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Notes the first entry of a new leader. Until it is applied, the log may have anything.
     pub(super) fn on_first_entry(&mut self, index: Index) {
-        self.levels.unknown_up_to = index;
         // Later entries of an earlier term of this server are gone.
         (self.ticks.last, self.ticks.next_at) = (index, None);
     }

@@ -160,6 +160,10 @@ impl<S: Service> Service for Watched<S> {
         self.service.sees_expired(read, now)
     }
 
+    fn extra_bytes(op: &S::Op) -> usize {
+        S::extra_bytes(op)
+    }
+
     fn level(&self) -> u16 {
         self.service.level()
     }

@@ -318,6 +318,25 @@ fn a_replay_compares_the_servers() {
 }
 
 #[test]
+fn a_program_without_levels_is_named_if_the_replay_fails() {
+    for (calls, warnings) in [(labgob::encode(&GatewayCall::<Command>::Open), 0), (vec![99], 1)] {
+        let program = program().replace(", level 1", "");
+        let start = Start { program, ..Cluster::start(0, 7, 0) };
+        let mut recorder = Recorder::new(Vec::new(), &start, &Disk::default()).unwrap();
+        recorder.begin_step(Instant::ZERO, true, &Input::Boot);
+        recorder.prepare_step(Instant::ZERO, true);
+        recorder.add_calls(&calls);
+        recorder.flush().unwrap();
+        let files = [("old".to_string(), recorder.get_ref().clone())];
+        let run = replay(&files, |_| Store::large(usize::MAX), None).unwrap();
+        assert_eq!(
+            run.warnings.iter().filter(|it| it.contains("another version")).count(),
+            warnings
+        );
+    }
+}
+
+#[test]
 fn recordings_of_two_clusters_are_refused() {
     let mut cluster = Cluster::new(1);
     cluster.run(Duration::from_secs(1));
