@@ -69,6 +69,8 @@ pub async fn updates_server(lab: GatewayLab) -> Outcome {
 
     // It comes back with the old program, and would skip what it doesn't know. The others restart from their snapshots, at
     // first without a new kind of entry in their logs.
+    let last = |server| lab.status(server).map(|status| status.last.index);
+    let written = last(first).max(last(second));
     start(&lab, dead, OLD);
     for keys_expire in [false, true] {
         lab.cluster().clients_mut().set_workload(Workload { keys_expire, ..Workload::default() });
@@ -78,6 +80,11 @@ pub async fn updates_server(lab: GatewayLab) -> Outcome {
         }
         lab.sleep_ms(1_500).await;
     }
+    ensure!(
+        last(dead).is_some() && last(dead) < written,
+        "updates",
+        "with the old program, {dead} has got the new kind of write"
+    );
     let level = lab.world(|world| world.disk(dead).level());
     ensure!(level == OLD, "updates", "the disk of {dead} has level {level}");
     start(&lab, dead, NEW);
