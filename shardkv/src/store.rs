@@ -1,5 +1,6 @@
 //! A group's part of the store, as a replicated service.
 
+use crate::handover::{Install, Place};
 use crate::shard::{Contents, Phase, State, shard_of};
 use kvraft::kv;
 use kvraft::rsm::{Outcome, Service, Sessions};
@@ -7,7 +8,6 @@ use kvraft::store::{Failure, Values};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use shardmaster::{Config, ConfigNum, Gid, Shard};
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 /// An operation in a group's log.
@@ -150,6 +150,11 @@ impl Store {
         })
     }
 
+    /// A group finishes all moves of a configuration before the next, so all shards have the same number.
+    fn place(&self, shard: Shard) -> Place<ConfigNum> {
+        Place { number: self.config.num, phase: self.phase(shard) }
+    }
+
     fn shard_of(&self, key: impl AsRef<[u8]>) -> Shard {
         shard_of(key, self.config.shards.len())
     }
@@ -206,14 +211,7 @@ impl Store {
         }
     }
 
-    /// Installs a shard, unless that has been done before:
-    ///
-    /// 1. B installs a shard from A, and its answer gets lost;
-    /// 2. a client writes to the shard at B;
-    /// 3. A sends the shard again. Installing it now would undo the write.
-    ///
-    /// Both requests name the same configuration, so only the shard's state shows that the second
-    /// one is a repetition.
+    /// Installs a shard, unless that has been done before.
     fn install(&mut self, since: ConfigNum, shard: Shard, contents: &Bytes) -> Outcome<StoreReply> {
         if let Some(reply) = self.refusal_to_install(since, shard) {
             return Outcome::Refused(reply);
@@ -231,16 +229,11 @@ impl Store {
     /// leader can send the refusal without a log entry, because the leader's state is committed.
     /// Only [`StoreReply::Behind`] can change later, and then the sender tries again.
     fn refusal_to_install(&self, since: ConfigNum, shard: Shard) -> Option<StoreReply> {
-        match since.cmp(&self.config.num) {
-            Ordering::Greater => Some(StoreReply::Behind),
-            // The group can't have finished that configuration without the shard.
-            Ordering::Less => Some(StoreReply::Installed),
-            Ordering::Equal => match self.phase(shard) {
-                Some(Phase::Awaited) => None,
-                Some(Phase::Serving) => Some(StoreReply::Installed),
-                // No correct group sends such a request. `Invalid` lets the sender keep its copy.
-                Some(Phase::Leaving | Phase::Parked) | None => Some(StoreReply::Invalid),
-            },
+        match self.place(shard).on_install(since) {
+            Install::New if since > self.config.num => Some(StoreReply::Behind),
+            Install::New => None,
+            Install::Repeated => Some(StoreReply::Installed),
+            Install::Invalid => Some(StoreReply::Invalid),
         }
     }
 
@@ -254,13 +247,7 @@ impl Store {
     }
 
     fn drop_shard(&mut self, dropped: ConfigNum, shard: Shard) {
-        // A late drop must not delete a shard that is leaving again:
-        //
-        // 1. two successive leaders propose to drop the shard;
-        // 2. between the two entries, the shard comes back and leaves again.
-        if let Some(State::Leaving { since, .. }) = self.shards.get(&shard)
-            && *since == dropped
-        {
+        if self.place(shard).may_drop(dropped) {
             self.shards.remove(&shard);
         }
     }
