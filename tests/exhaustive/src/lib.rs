@@ -18,7 +18,7 @@
 //! assert_eq!(report.progress.states, 2_326);
 //! ```
 //!
-//! `docs/EXHAUSTIVE.md` describes the program `exhaustive` and its results.
+//! `docs/EXHAUSTIVE.md` describes the program `exhaustive` and its results. The module [`groups`] explores shards that move.
 //!
 //! | | job | file |
 //! |---|---|---|
@@ -79,6 +79,7 @@
 //!   number of states is infinite. The `Eq` of [`raft::Raft`] ignores timers.
 
 mod counterexample;
+pub mod groups;
 mod interner;
 mod network;
 mod properties;

@@ -1,8 +1,8 @@
 //! Explores every order of events in a small Raft cluster.
 
-use clap::{Parser, value_parser};
+use clap::{Parser, Subcommand, value_parser};
 use exhaustive::{
-    Bounds, MAX_STATES, MOST_COMMANDS, MOST_SERVERS, Progress, Report, Verdict, explore,
+    Bounds, MAX_STATES, MOST_COMMANDS, MOST_SERVERS, Progress, Report, Verdict, explore, groups,
 };
 use raft::Raft;
 use std::io::{self, IsTerminal, Write};
@@ -17,8 +17,10 @@ type Stopwatch = std::time::Instant;
 /// After each step, the safety properties of the Raft paper are checked. With smaller limits, the search
 /// is faster.
 #[derive(Debug, Parser)]
-#[command(version, after_help = EXIT_STATUS)]
+#[command(version, after_help = EXIT_STATUS, args_conflicts_with_subcommands = true)]
 struct Arguments {
+    #[command(subcommand)]
+    command: Option<Command>,
     /// Number of servers
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u8).range(1..=MOST_SERVERS as i64))]
     servers: u8,
@@ -53,8 +55,14 @@ struct Arguments {
     #[arg(long)]
     no_covering: bool,
     /// Give up if there are more states than this
-    #[arg(long, value_name = "N", default_value_t = MAX_STATES as u64, value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, global = true, value_name = "N", default_value_t = MAX_STATES as u64, value_parser = value_parser!(u64).range(1..))]
     states: u64,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Explore a model of groups that hand slots to each other while a client writes
+    Groups(groups::Bounds),
 }
 
 const EXIT_STATUS: &str = "\
@@ -80,6 +88,25 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> io::Result<u8> {
+    let (mut out, began) = (io::stdout(), Stopwatch::now());
+    let max_states = usize::try_from(arguments.states).unwrap_or(usize::MAX);
+    let status = if let Some(Command::Groups(bounds)) = arguments.command {
+        let (verdict, progress) = groups::explore(bounds, max_states, &mut show_progress);
+        print(&verdict, progress, "", &mut out)?
+    } else {
+        explore_raft(arguments, max_states, &mut out)?
+    };
+    writeln!(out, "{:.2} s", began.elapsed().as_secs_f64())?;
+    Ok(status)
+}
+
+fn show_progress(Progress { states, explored, depth, .. }: Progress) {
+    if io::stderr().is_terminal() {
+        let _ = writeln!(io::stderr(), "{states} states, {explored} explored, depth {depth}");
+    }
+}
+
+fn explore_raft(arguments: &Arguments, max_states: usize, out: &mut impl Write) -> io::Result<u8> {
     let bounds = Bounds {
         servers: arguments.servers,
         terms: arguments.terms,
@@ -93,31 +120,27 @@ fn run(arguments: &Arguments) -> io::Result<u8> {
         symmetry: !arguments.no_symmetry,
         covering: !arguments.no_covering,
     };
-    let mut out = io::stdout();
     writeln!(out, "{bounds}")?;
-    let began = Stopwatch::now();
-    let is_terminal = io::stderr().is_terminal();
-    let max_states = usize::try_from(arguments.states).unwrap_or(usize::MAX);
-    let report = explore::<Raft>(bounds, max_states, &mut |progress| {
-        if is_terminal {
-            let Progress { states, explored, depth, .. } = progress;
-            let _ = writeln!(io::stderr(), "{states} states, {explored} explored, depth {depth}");
+    match explore::<Raft>(bounds, max_states, &mut show_progress) {
+        Ok(Report { verdict, progress, server_states, server_steps }) => {
+            let more =
+                format!("{server_states} states and {server_steps} steps of a single server\n");
+            print(&verdict, progress, &more, out)
         }
-    });
-    let status = match &report {
-        Ok(report) => print(report, &mut out)?,
         Err(failure) => {
             writeln!(out, "a server can't start: {}: {}", failure.property, failure.facts)?;
-            FAILED
+            Ok(FAILED)
         }
-    };
-    writeln!(out, "{:.2} s", began.elapsed().as_secs_f64())?;
-    Ok(status)
+    }
 }
 
-/// Prints a report and returns the exit status.
-fn print(report: &Report, out: &mut impl Write) -> io::Result<u8> {
-    let Report { verdict, progress, server_states, server_steps } = report;
+/// Prints the result of a search with `more` figures, and returns the exit status.
+fn print(
+    verdict: &Verdict,
+    progress: Progress,
+    more: &str,
+    out: &mut impl Write,
+) -> io::Result<u8> {
     let Progress { states, explored, transitions, depth } = progress;
     if let Verdict::Violated(counterexample) = verdict {
         writeln!(out, "{counterexample}")?;
@@ -126,7 +149,7 @@ fn print(report: &Report, out: &mut impl Write) -> io::Result<u8> {
         out,
         "{states} states, {explored} explored, {transitions} transitions, depth {depth}"
     )?;
-    writeln!(out, "{server_states} states and {server_steps} steps of a single server")?;
+    write!(out, "{more}")?;
     Ok(match verdict {
         Verdict::Holds => {
             writeln!(out, "all properties hold in every state")?;

@@ -1,5 +1,7 @@
 //! Checks that the search is complete, finds planted flaws, and visits the expected number of states.
 
+use clap::ValueEnum;
+use exhaustive::groups::Rule;
 use exhaustive::{Bounds, Counterexample, Explorable, MAX_STATES, Report, Verdict, explore};
 use labrpc::{Context, Instant, NodeId, Persister};
 use raft::{
@@ -346,4 +348,48 @@ fn planted_bugs_are_found_in_the_sources() {
     let out = explore_planted_bug("figure_8", &words);
     assert!(out.contains("leader completeness: "), "{out}");
     assert!(out.contains("without entry 1 (a), which was applied in term 3"), "{out}");
+}
+
+// ---- groups ------------------------------------------------------------------------------------
+
+const GUIDE: &str = include_str!("../../../docs/EXHAUSTIVE.md");
+
+fn explore_groups(options: &str) -> (Option<i32>, String) {
+    let (status, out, _) = run(&format!("groups {options}").split_whitespace().collect::<Vec<_>>());
+    (status, out)
+}
+
+#[test]
+fn with_all_rules_groups_do_each_write_once() {
+    for (options, states) in [
+        ("", 163_510),
+        ("--once --groups 3", 22_167),
+        ("--slots 2 --moves 2 --writes 1", 71_210),
+        ("--old-leader --writes 1", 158_042),
+    ] {
+        let (status, out) = explore_groups(options);
+        assert!(
+            status == Some(0) && out.starts_with(&format!("{states} states")),
+            "{options}: {out}"
+        );
+    }
+    assert_eq!(explore_groups("--states 50").0, Some(3));
+    assert_eq!(explore_groups("--slots 3").0, Some(2));
+}
+
+#[test]
+fn each_rule_of_groups_is_needed_as_the_guide_says() {
+    for rule in Rule::value_variants() {
+        let start = format!("| `{}", rule.to_possible_value().unwrap().get_name());
+        let row = GUIDE.lines().find(|line| line.starts_with(&start)).expect(&start);
+        let cells: Vec<&str> = row.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();
+        let (status, out) = explore_groups(&format!("--without {}", cells[1]));
+        assert!(status == Some(1) && out.contains(&format!("\n{}: ", cells[3])), "{row}\n{out}");
+    }
+    let (_, quoted) = GUIDE.split_once("groups --without session-first\n").unwrap();
+    assert!(
+        explore_groups("--without session-first")
+            .1
+            .starts_with(quoted.split("...").next().unwrap())
+    );
 }
