@@ -85,8 +85,12 @@ pub async fn updates_server(lab: GatewayLab) -> Outcome {
         "updates",
         "with the old program, {dead} has got the new kind of write"
     );
-    let level = lab.world(|world| world.disk(dead).level());
-    ensure!(level == OLD, "updates", "the disk of {dead} has level {level}");
+    let levels = [first, second, dead].map(|server| disk_levels(&lab)[server.index()]);
+    ensure!(
+        levels == [NEW, NEW, OLD],
+        "updates",
+        "two new programs and an old one have {levels:?}"
+    );
     start(&lab, dead, NEW);
 
     // It loses its marked disk, and the others don't notice that.
