@@ -161,13 +161,6 @@ pub struct FuzzCase {
     /// Whether each group of a sharded store restarts soon after it has received shards.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart_receivers: bool,
-    /// Whether clients of the real server use keys that expire.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub keys_expire: bool,
-    /// For each real server, the levels of the programs that it runs from start to start, one digit each. The last one
-    /// stays. Empty if all servers run the present program.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub levels: Vec<String>,
     /// How long the phase with faults lasts, in milliseconds.
     pub fault_phase_ms: u64,
     /// How long clients may wait for their replies after the phase with faults, in milliseconds.

@@ -134,8 +134,6 @@ impl FuzzCase {
             batching: rng.chance(1, 2),
             reads: pick(rng, &[Reads::Log, Reads::Index]),
             restart_receivers: false, // drawn last
-            keys_expire: false,
-            levels: Vec::new(),
             fault_phase_ms: any_scale(rng, 2_000..12_000),
             // A group that lags behind takes long to recover: it applies configurations one by one.
             recovery_limit_ms: if system == System::ShardKv { 120_000 } else { 60_000 },

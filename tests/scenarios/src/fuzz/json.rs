@@ -59,17 +59,6 @@ impl FuzzCase {
         if self.snapshots == Some(0) {
             return invalid("`snapshots` is 0; remove the field to take no snapshots".to_string());
         }
-        let are_levels = self.levels.len() == self.servers
-            && self
-                .levels
-                .iter()
-                .all(|it| !it.is_empty() && it.bytes().all(|it| it.is_ascii_digit()));
-        if !self.levels.is_empty() && !are_levels {
-            return invalid(format!(
-                "`levels` is {:?}, but must have one text of digits for each of the {} servers",
-                self.levels, self.servers
-            ));
-        }
         let (nodes, servers) = (self.nodes(), self.all_servers().len());
         for fault in self.faults.0.iter().map(|(_, fault)| fault).chain(&self.lasting_faults) {
             // Crashes and pauses of clients test nothing: they only delay the client's own

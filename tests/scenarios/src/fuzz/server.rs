@@ -65,24 +65,29 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
             network.duplicate = Chance::NEVER;
         }
     }
-    // In this order, the seeds of earlier versions keep their clusters and faults.
-    case.keys_expire = rng.chance(2, 3);
-    if case.keys_expire && rng.chance(1, 2) {
-        faults.extend(draw_updates(&mut case, rng));
+    if has_updates(&case) {
+        faults.extend(draw_updates(&case, rng));
     }
     case.faults = Plan::new(faults);
     case
 }
 
+/// Returns whether clients use keys that expire. The seed decides, because a new field would break programs that build a case.
+fn keys_expire(case: &FuzzCase) -> bool {
+    !case.seed.is_multiple_of(3)
+}
+
+/// Returns whether servers run programs of different levels.
+fn has_updates(case: &FuzzCase) -> bool {
+    case.seed % 3 == 2
+}
+
 /// Servers begin with a program of level 0, and get the present one when they restart. Some go back, and all end with the
 /// present one.
-fn draw_updates(case: &mut FuzzCase, rng: &mut Rng) -> Vec<(SimTime, Fault)> {
+fn draw_updates(case: &FuzzCase, rng: &mut Rng) -> Vec<(SimTime, Fault)> {
     let mut faults = Vec::new();
     for node in case.servers_of(0) {
-        let starts = rng.between(1..5);
-        let levels = (0..starts).map(|start| if rng.chance(start as u32, 4) { '1' } else { '0' });
-        case.levels.push(levels.collect());
-        for _ in 0..starts {
+        for _ in 0..rng.between(1..5) {
             let at = SimTime::ZERO + rng.duration(&(Duration::ZERO..case.fault_phase()));
             faults.push((at, Fault::Restart { node }));
         }
@@ -122,7 +127,7 @@ pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
         pairs: case.keys.div_ceil(2).clamp(1, 5),
         commands: case.operations as usize,
         is_varied: true,
-        keys_expire: case.keys_expire,
+        keys_expire: keys_expire(case),
         max_drift_ppm: max_drift_ppm(&case.faults),
     };
     let scenario = Scenario { servers: case.servers, ..Subject::Server.scenario() };
@@ -143,7 +148,7 @@ fn max_drift_ppm(faults: &Plan) -> u32 {
 }
 
 async fn script(lab: GatewayLab, case: FuzzCase) -> Outcome {
-    if !case.levels.is_empty() {
+    if has_updates(&case) {
         case.servers_of(0).into_iter().for_each(|node| restart(&lab, &case, node));
     }
     for (at, fault) in &case.faults.0 {
@@ -163,7 +168,7 @@ async fn script(lab: GatewayLab, case: FuzzCase) -> Outcome {
     if healthy.is_empty() {
         return Ok(());
     }
-    if !case.levels.is_empty() {
+    if has_updates(&case) {
         for &server in &healthy {
             lab.sleep_ms(lab.below(1_000)).await;
             lab.cluster().set_level(server, u16::MAX);
@@ -192,10 +197,10 @@ async fn script(lab: GatewayLab, case: FuzzCase) -> Outcome {
 
 /// Restarts a server, perhaps with a program of another level.
 fn restart(lab: &GatewayLab, case: &FuzzCase, node: NodeId) {
-    if let Some(levels) = case.levels.get(node.index()) {
-        let start = lab.simulation().world().life(node) as usize;
-        let digit = levels.as_bytes()[start.min(levels.len() - 1)];
-        lab.cluster().set_level(node, u16::from(digit - b'0'));
+    if has_updates(case) {
+        let start = lab.simulation().world().life(node);
+        let mut rng = Rng::stream(case.seed, [3, 5 + node.index() as u64, start.into()]);
+        lab.cluster().set_level(node, rng.chance(start.min(3), 4).into());
     }
     lab.world(|world| Fault::Restart { node }.apply(world));
 }

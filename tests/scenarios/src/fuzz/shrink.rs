@@ -159,8 +159,6 @@ impl<F: FnMut(&FuzzCase) -> Option<Failure>> Shrinker<F> {
         self.change(SEEDS, |case| (case.snapshots, case.part_bytes) = (None, None));
         self.change(SEEDS, |case| case.part_bytes = None);
         self.change(SEEDS, |case| case.restart_receivers = false);
-        self.change(SEEDS, |case| case.levels.clear());
-        self.change(SEEDS, |case| case.keys_expire = false);
         self.reduce_members(|case| case.servers, keep_servers);
         self.reduce_members(|case| case.groups, keep_groups);
         self.reduce_members(|case| case.clients, keep_clients);

@@ -65,8 +65,6 @@ pub fn keep_servers(case: &mut FuzzCase, keep: &dyn Fn(usize) -> bool) {
         keep(place).then_some(cluster * after + new_place)
     });
     case.servers = after;
-    let mut places = 0..;
-    case.levels.retain(|_| places.next().is_some_and(keep));
 }
 
 /// Removes the groups for which `keep` returns false.
