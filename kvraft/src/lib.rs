@@ -6,6 +6,8 @@
 //! | [`store`] | the key/value store, a service | 3A |
 //! | [`kv`] | the labs' operations on the store: `Get`, `Put`, `Append` | 3A |
 //! | [`Clerk`] | a client with these operations | 3A |
+//! | [`handover`] | when to install a shard, and when to delete it | 4B |
+//! | [`slots`] | the slots of keys, for a store with several groups | |
 //! | [`recorded`] | the setup and the version of a recorded server | |
 //!
 //! The hard parts of the labs are all in [`rsm`], which knows nothing about keys and values. Its
@@ -46,9 +48,11 @@
 //! linearizability.
 
 mod clerk;
+pub mod handover;
 pub mod kv;
 pub mod recorded;
 pub mod rsm;
+pub mod slots;
 pub mod store;
 
 pub use clerk::Clerk;

@@ -25,10 +25,13 @@
 //! (`values/frozen.rs`).
 
 mod command;
+pub mod group;
 mod response;
 mod values;
 
 use crate::rsm::{Outcome, Service, Sessions, Stamp};
+use group::{GroupOp, KEYS_AT_ONCE, Stage, UNANSWERED};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use values::{Head, Room};
@@ -71,7 +74,7 @@ pub const OVERHEAD: usize = 64;
 
 /// The state of one replica of the store.
 ///
-/// [`save`](Service::save) encodes all of it. `labgob::encode` leaves out when keys expire, and which are watched.
+/// [`save`](Service::save) encodes all of it. `labgob::encode` leaves out when keys expire, which are watched, and the [groups](group).
 ///
 /// ```
 /// use kvraft::rsm::{Outcome, Service};
@@ -92,6 +95,8 @@ pub struct Store {
     /// The limit of [`large`](Store::large).
     #[serde(skip)]
     max_data: Option<usize>,
+    #[serde(skip)]
+    stage: Stage,
 }
 
 impl Store {
@@ -100,7 +105,7 @@ impl Store {
     /// This limit may be different on each server.
     pub fn large(max_data: usize) -> Self {
         let values = Values::with_max_size(usize::MAX);
-        Self { values, sessions: Sessions::default(), max_data: Some(max_data) }
+        Self { values, max_data: Some(max_data), ..Self::default() }
     }
 
     /// Returns the limit of a [`large`](Store::large) store.
@@ -113,6 +118,29 @@ impl Store {
     pub fn values(&self) -> &Values {
         &self.values
     }
+
+    /// Appends the stage to a saved state. A cluster that is on its own saves what earlier versions did.
+    fn save_stage(&self, state: &mut Vec<u8>) {
+        if self.stage != Stage::Alone {
+            labgob::encode_into(&self.stage, state);
+        }
+    }
+
+    fn set_stage(&mut self, stage: Stage) {
+        if stage != Stage::Alone {
+            self.values.begin_index();
+        }
+        self.stage = stage;
+    }
+}
+
+/// Decodes what a saved state may end with, and the bytes after it.
+fn optional<T: Default + DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), labgob::Error> {
+    if bytes.is_empty() { Ok((T::default(), bytes)) } else { labgob::decode_prefix(bytes) }
+}
+
+fn decode_stage(bytes: &[u8]) -> Result<Stage, labgob::Error> {
+    if bytes.is_empty() { Ok(Stage::Alone) } else { labgob::decode(bytes) }
 }
 
 impl Service for Store {
@@ -120,6 +148,12 @@ impl Service for Store {
     type Reply = Response;
 
     fn apply(&mut self, command: &Command) -> Outcome<Response> {
+        if let Command::Group { op, stamp } = command {
+            return self.apply_to_group(op, *stamp);
+        }
+        if !self.takes_unrouted(command) {
+            return Outcome::Refused(UNANSWERED);
+        }
         let sessions = (!command.is_read()).then_some(&self.sessions);
         Outcome::Done(self.values.apply_within(command, &mut Room::new(sessions)))
     }
@@ -166,12 +200,20 @@ impl Service for Store {
             Command::All(all) | Command::When { then: all, .. } => {
                 all.iter().map(Self::extra_bytes).sum()
             }
+            Command::Group { op, .. } => match op.command() {
+                Some(Command::Clear) | None => KEYS_AT_ONCE * OVERHEAD,
+                Some(command) => Self::extra_bytes(command),
+            },
             _ => 0,
         }
     }
 
     fn level(&self) -> u16 {
-        1
+        group::LEVEL
+    }
+
+    fn shares_count(command: &Command) -> bool {
+        matches!(command, Command::Group { .. })
     }
 
     fn needs(command: &Command) -> u16 {
@@ -183,19 +225,30 @@ impl Service for Store {
     }
 
     fn refuses(&self, command: &Command) -> Option<Response> {
-        let is_full = self.max_data.is_some_and(|limit| self.values.size() >= limit);
+        let mut size = self.values.size();
+        if let Command::Group { op, .. } = command {
+            if let Some(refusal) = self.group_refusal(op) {
+                return Some(refusal.into());
+            }
+            if let GroupOp::Ready { bytes, .. } = **op {
+                size = size.saturating_add(bytes.try_into().unwrap_or(usize::MAX));
+            }
+        }
+        let is_full = self.max_data.is_some_and(|limit| size >= limit);
         is_full.then(|| command.fails_without_room(Failure::Full)).flatten()
     }
 
     fn save(&self) -> Vec<u8> {
         let mut state = labgob::encode(self);
         state.append(&mut self.values.save_rest());
+        self.save_stage(&mut state);
         state
     }
 
     fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
         let (mut loaded, rest) = labgob::decode_prefix::<Self>(state)?;
-        loaded.values.load_rest(rest)?;
+        let stage = decode_stage(loaded.values.load_rest(rest)?)?;
+        loaded.set_stage(stage);
         *self = loaded;
         Ok(())
     }
@@ -206,6 +259,7 @@ impl Service for Store {
         if let Some(head) = self.values.head() {
             labgob::encode_into(&head, &mut part);
         }
+        self.save_stage(&mut part);
         part
     }
 
@@ -214,9 +268,15 @@ impl Service for Store {
         if head.is_empty() {
             return Ok(first_part.to_vec());
         }
-        let mut head = labgob::decode::<Head>(head)?;
+        let (mut head, stage) = labgob::decode_prefix::<Head>(head)?;
+        let mut store = Self { stage: decode_stage(stage)?, ..Self::default() };
+        if let Stage::Member(membership) = &mut store.stage {
+            membership.detach();
+        }
         head.clock = head.clock.for_new_cluster();
-        Ok(labgob::encode(&(sessions, head)))
+        let mut part = labgob::encode(&(sessions, head));
+        store.save_stage(&mut part);
+        Ok(part)
     }
 
     fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
@@ -228,9 +288,11 @@ impl Service for Store {
             return self.values.load_part(part);
         }
         let (sessions, head) = labgob::decode_prefix(part)?;
-        let head = if head.is_empty() { Head::default() } else { labgob::decode(head)? };
+        let (head, stage) = optional::<Head>(head)?;
+        let stage = decode_stage(stage)?;
         self.sessions = sessions;
         self.values.begin_to_load(head);
+        self.set_stage(stage);
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! A group's part of the store, as a replicated service.
 
-use crate::handover::{Install, Place};
 use crate::shard::{Contents, Phase, State, shard_of};
+use kvraft::handover::{self, Install, Place};
 use kvraft::kv;
 use kvraft::rsm::{Outcome, Service, Sessions};
 use kvraft::store::{Failure, Values};
@@ -152,7 +152,13 @@ impl Store {
 
     /// A group finishes all moves of a configuration before the next, so all shards have the same number.
     fn place(&self, shard: Shard) -> Place<ConfigNum> {
-        Place { number: self.config.num, phase: self.phase(shard) }
+        let phase = self.phase(shard).and_then(|phase| match phase {
+            Phase::Awaited => Some(handover::Phase::Awaited),
+            Phase::Serving => Some(handover::Phase::Serving),
+            Phase::Leaving => Some(handover::Phase::Leaving),
+            Phase::Parked => None,
+        });
+        Place { number: self.config.num, phase }
     }
 
     fn shard_of(&self, key: impl AsRef<[u8]>) -> Shard {

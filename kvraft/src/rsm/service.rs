@@ -137,6 +137,12 @@ pub trait Service: Clone + Debug {
         0
     }
 
+    /// Returns whether an operation comes from a session that several clusters share. [`Once`](super::Once) then raises its
+    /// count of writes to the one with which the session began. Otherwise, it would refuse a session from a busier cluster.
+    fn shares_count(_op: &Self::Op) -> bool {
+        false
+    }
+
     /// Returns the reason to refuse a write while disks are full. Returns `None` if the write can
     /// be done nevertheless, for instance because it frees space. This is the default.
     fn without_room(&self, _op: &Self::Op) -> Option<Self::Reply> {

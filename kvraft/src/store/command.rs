@@ -1,9 +1,11 @@
 //! The commands to the store.
 
+use super::group::{self, GroupOp};
 use super::{Failure, MAX_DELETION, MAX_VALUE, OVERHEAD, Response};
 #[cfg(doc)]
 use super::{MAX_COMMAND, MAX_PAGE};
 use crate::rsm::Stamp;
+use crate::slots::{Slot, slot_of};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -18,7 +20,7 @@ use std::time::Duration;
 /// soon as a write in the log has told the store that its deadline has been reached. `Put` and `Set` remove
 /// the deadline of a key. `Append`, `Add`, `AddFloat` and `Write` keep it.
 ///
-/// A sharded store has none of the commands after [`All`](Command::All).
+/// The store of lab 4B has none of the commands after [`All`](Command::All).
 ///
 /// ```
 /// use kvraft::store::Command;
@@ -184,6 +186,13 @@ pub enum Command {
         /// The key.
         key: Bytes,
     },
+    /// Does an operation of a store with [several groups](group). No other command can contain it.
+    Group {
+        /// The operation.
+        op: Box<GroupOp>,
+        /// The time.
+        stamp: Stamp,
+    },
 }
 
 /// A condition of [`Command::Set`].
@@ -300,6 +309,7 @@ impl Command {
             Self::All(commands) | Self::When { then: commands, .. } => {
                 commands.iter().all(Self::is_read)
             }
+            Self::Group { op, .. } => op.command().is_some_and(Self::is_read),
         }
     }
 
@@ -332,6 +342,7 @@ impl Command {
             | Self::Write { .. }
             | Self::Clear
             | Self::Watch { .. } => 1,
+            Self::Group { .. } => group::LEVEL,
         }
     }
 
@@ -350,6 +361,11 @@ impl Command {
                 then
             }
             Self::All(commands) => commands,
+            Self::Group { op, stamp } => {
+                *stamp = now;
+                let GroupOp::Client { command, .. } = &mut **op else { return };
+                return command.stamp(now);
+            }
             _ => return,
         };
         for command in commands {
@@ -392,12 +408,51 @@ impl Command {
             | Self::All(_)
             | Self::Tick(_)
             | Self::When { .. }
-            | Self::Clear => None,
+            | Self::Clear
+            | Self::Group { .. } => None,
         }
+    }
+
+    /// Returns whether the command is about all keys: `Count`, `Scan` or `Clear`.
+    pub fn is_for_all_keys(&self) -> bool {
+        matches!(self, Self::Count | Self::Scan { .. } | Self::Clear)
+    }
+
+    /// Returns whether the slot of each key passes a test. Returns false if the command, or one in it, names no key.
+    pub fn all_slots(&self, test: &mut impl FnMut(Slot) -> bool) -> bool {
+        match self {
+            Self::All(commands) => commands.iter().all(|it| it.all_slots(test)),
+            Self::When { expected, versions, then, .. } => {
+                let mut keys =
+                    expected.iter().map(|it| &it.0).chain(versions.iter().map(|it| &it.0));
+                keys.all(|key| test(slot_of(key))) && then.iter().all(|it| it.all_slots(test))
+            }
+            command => command.key().is_some_and(|key| test(slot_of(key))),
+        }
+    }
+
+    /// Returns the slot of the command, if all its keys are in the same one.
+    ///
+    /// ```
+    /// use kvraft::store::Command;
+    /// let both = |a: &str, b: &str| Command::All([a, b].map(|key| Command::Get { key: key.into() }).into());
+    /// assert_eq!(both("{foo}1", "{foo}2").slot(), Some(12182));
+    /// assert_eq!(both("foo1", "foo2").slot(), None);
+    /// ```
+    pub fn slot(&self) -> Option<Slot> {
+        let mut first = None;
+        self.all_slots(&mut |slot| *first.get_or_insert(slot) == slot).then_some(first)?
     }
 
     /// Returns a response with this failure if the command needs space, and `None` otherwise.
     pub(super) fn fails_without_room(&self, failure: Failure) -> Option<Response> {
+        if let Self::Group { op, .. } = self {
+            // A parcel is never refused: no group would serve its slots.
+            return match &**op {
+                GroupOp::Ready { .. } => Some(Response::Failed(failure)),
+                op => op.command()?.fails_without_room(failure),
+            };
+        }
         let is_long = failure == Failure::NoRoom && labgob::encoded_len(self) > MAX_DELETION;
         let failed = Response::Failed(failure);
         self.needs_room(is_long).then(|| match self {
@@ -442,6 +497,7 @@ impl Command {
             Self::Write { offset, value, .. } => MAX_VALUE.min(*offset as usize) + value.len(),
             Self::Scan { after, .. } => after.as_ref().map_or(0, |key| key.len()),
             Self::All(commands) => commands.iter().map(Self::size).sum(),
+            Self::Group { op, .. } => op.command().map_or(0, Self::size),
             Self::When { expected, versions, then, .. } => {
                 let size = |(key, value): &(Bytes, Option<Bytes>)| {
                     key.len() + value.as_ref().map_or(0, |value| value.len()) + OVERHEAD

@@ -2,6 +2,7 @@
 
 mod deadlines;
 mod frozen;
+mod index;
 mod numbers;
 mod room;
 mod versions;
@@ -13,11 +14,13 @@ use super::{
 use crate::rsm::Stamp;
 use deadlines::Deadlines;
 use frozen::Frozen;
+use index::Index;
 use labgob::Bytes;
 use room::SHORT_RESPONSE;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::iter::Peekable;
 use std::ops::{Bound, RangeInclusive};
 use std::time::Duration;
 use std::{fmt, iter};
@@ -58,6 +61,7 @@ pub struct Values {
     replaced: Vec<Replaced>,
     /// How many more ticks it takes to free the keys of a [`Command::Clear`]. Unlike `replaced`, it is the same on all replicas.
     missing_ticks: usize,
+    index: Option<Box<Index>>,
 }
 
 type Replaced = (BTreeMap<Bytes, Value>, Deadlines);
@@ -79,6 +83,7 @@ impl Values {
             frozen: None,
             replaced: Vec::new(),
             missing_ticks: 0,
+            index: None,
         }
     }
 
@@ -102,6 +107,7 @@ impl Values {
         match command {
             Command::Count | Command::Scan { .. } => true,
             Command::All(commands) => commands.iter().any(sees),
+            Command::Group { op, .. } => op.command().is_some_and(sees),
             Command::When { expected, versions, then, .. } => {
                 expected.iter().any(|(key, _)| is_meant(key))
                     || versions.iter().any(|(key, _)| is_meant(key))
@@ -116,6 +122,7 @@ impl Values {
         let old = (std::mem::take(&mut self.map), self.deadlines.take());
         self.size = 0;
         self.versions.clear();
+        self.index.as_deref_mut().map(Index::clear);
         match &mut self.frozen {
             Some(frozen) if frozen.cleared.is_none() => frozen.cleared = Some(old),
             _ => self.replaced.push(old),
@@ -199,10 +206,23 @@ impl Values {
         }
         self.free_expired(freed);
         let response = self.apply_at_once(command, room, 0);
+        self.reset_idle_clock();
+        response
+    }
+
+    /// Stops the clock if no key has a deadline. A snapshot then doesn't have it either.
+    fn reset_idle_clock(&mut self) {
         if self.deadlines.is_empty() {
             self.deadlines = Deadlines::default();
         }
-        response
+    }
+
+    /// Tells the index that a key has a value of this length.
+    #[inline]
+    fn note_length(&mut self, key: &Bytes, length: usize) {
+        if let Some(index) = &mut self.index {
+            index.set(key, length);
+        }
     }
 
     /// Does a command. `depth` is the number of commands that contain it.
@@ -296,7 +316,9 @@ impl Values {
                 self.free_replaced(FREED_BY_TICK);
                 Response::Stored
             }
-            Command::All(_) | Command::When { .. } => return Err(Failure::Nested),
+            Command::All(_) | Command::When { .. } | Command::Group { .. } => {
+                return Err(Failure::Nested);
+            }
         })
     }
 
@@ -372,6 +394,7 @@ impl Values {
         let is_deleted = value.is_some();
         if is_deleted {
             self.versions.remove(key);
+            self.index.iter_mut().for_each(|index| index.remove(key));
         }
         if let Some(frozen) = &mut self.frozen {
             frozen.keep(key, value.map(|value| (value, self.deadlines.get(key))));
@@ -404,6 +427,7 @@ impl Values {
         if let Some(frozen) = &mut self.frozen {
             frozen.keep(key, old.map(|old| (old, self.deadlines.get(key))));
         }
+        self.note_length(key, value.len());
         Ok(())
     }
 
@@ -428,6 +452,7 @@ impl Values {
         let (inside, beyond) = part.split_at(part.len().min(value.0.len() - offset));
         value.0[offset..offset + inside.len()].copy_from_slice(inside);
         value.0.extend_from_slice(beyond);
+        self.note_length(key, length);
         Ok(length)
     }
 
@@ -439,15 +464,20 @@ impl Values {
     ) -> Result<Response, Failure> {
         let after = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rest = self.keys_from(after).peekable();
-        let mut size = 0;
-        let next = || {
-            size += rest.peek().map_or(0, |key| size_of(key, 0));
-            rest.next_if(|_| size <= MAX_PAGE).cloned()
-        };
-        let keys: Vec<Bytes> = iter::from_fn(next).take(limit as usize).collect();
+        let keys = page(&mut rest, limit);
         room.take(keys.iter().map(|key| size_of(key, 0)).sum())?;
         Ok(Response::Keys { keys, is_last: rest.peek().is_none() })
     }
+}
+
+/// Takes keys until there are `limit` of them, or until they fill a [page](MAX_PAGE).
+fn page<'a>(rest: &mut Peekable<impl Iterator<Item = &'a Bytes>>, limit: u32) -> Vec<Bytes> {
+    let mut size = 0;
+    let next = || {
+        size += rest.peek().map_or(0, |key| size_of(key, 0));
+        rest.next_if(|_| size <= MAX_PAGE).cloned()
+    };
+    iter::from_fn(next).take(limit as usize).collect()
 }
 
 /// Changes the size of a store when the length of a value changes. Fails if that would exceed a limit.

@@ -50,6 +50,11 @@ impl Deadlines {
         first.map(|(_, key)| key.clone())
     }
 
+    /// Iterates over the keys that have expired and aren't freed yet.
+    pub fn expired_keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.by_time.iter().take(self.expired).map(|(_, key)| key)
+    }
+
     pub fn get(&self, key: &[u8]) -> Option<u64> {
         self.by_key.get(key).copied()
     }

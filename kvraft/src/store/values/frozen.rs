@@ -70,8 +70,8 @@ impl Values {
             versions: self.versions.clone(),
             missing_ticks: self.missing_ticks,
         };
-        (!self.deadlines.is_empty() || !self.versions.is_unused() || self.missing_ticks > 0)
-            .then(head)
+        let is_used = !self.deadlines.is_empty() || !self.versions.is_unused();
+        (is_used || self.missing_ticks > 0 || self.index.is_some()).then(head)
     }
 
     fn set_head(&mut self, head: Head) {
@@ -94,21 +94,24 @@ impl Values {
         })
     }
 
-    /// Loads what [`save_rest`](Self::save_rest) has returned.
+    /// Loads what [`save_rest`](Self::save_rest) has returned, and returns the bytes that follow.
     ///
     /// # Errors
     /// If the bytes don't belong to these keys.
-    pub(in crate::store) fn load_rest(&mut self, bytes: &[u8]) -> Result<(), labgob::Error> {
+    pub(in crate::store) fn load_rest<'a>(
+        &mut self,
+        bytes: &'a [u8],
+    ) -> Result<&'a [u8], labgob::Error> {
         if bytes.is_empty() {
-            return Ok(());
+            return Ok(bytes);
         }
-        let (head, deadlines) = labgob::decode::<(Head, Vec<Option<u64>>)>(bytes)?;
+        let ((head, deadlines), rest) = labgob::decode_prefix::<(Head, Vec<Option<u64>>)>(bytes)?;
         check_number(&deadlines, self.map.len())?;
         self.set_head(head);
         for (key, deadline) in self.map.keys().zip(deadlines) {
             self.deadlines.set(key, deadline);
         }
-        Ok(())
+        Ok(rest)
     }
 
     /// Returns some of the frozen values, encoded for [`load_part`](Self::load_part). A part ends after
@@ -179,6 +182,7 @@ impl Values {
             })?;
             self.free_replaced(2);
             self.deadlines.set(&key, deadline);
+            self.note_length(&key, value.0.len());
             self.map.insert(key, value);
         }
         Ok(())

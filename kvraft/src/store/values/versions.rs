@@ -9,12 +9,14 @@
 //! A version for every key would cost memory. So a key gets one when it is watched, and loses it with its next change.
 //! No version is given twice. Old versions are dropped, which is safe: their keys count as changed.
 
-use super::size_of;
+use super::{Values, size_of};
+use crate::slots::{Slot, slot_of};
 use crate::store::MIN_WATCHED;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::mem;
+use std::ops::Range;
 
 /// The versions of the keys that were watched lately, and haven't changed since.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,5 +64,26 @@ impl Versions {
     /// Takes away all versions.
     pub fn clear(&mut self) {
         *self = Self { last: self.last, ..Self::default() };
+    }
+}
+
+/// A client may watch a key at one group, and send its transaction to the next owner.
+impl Values {
+    /// Takes away the versions of the keys in some slots. If the slots return, the keys may have changed elsewhere.
+    pub(in crate::store) fn unwatch(&mut self, slots: &Range<Slot>) {
+        let Versions { newer, older, .. } = &self.versions;
+        let keys = newer.keys().chain(older.keys()).filter(|key| slots.contains(&slot_of(key)));
+        for key in keys.cloned().collect::<Vec<_>>() {
+            self.versions.remove(&key);
+        }
+    }
+
+    pub(in crate::store) fn last_version(&self) -> i64 {
+        self.versions.last
+    }
+
+    /// Gives no key a version up to this one, because another group may have given it to the same key.
+    pub(in crate::store) fn skip_versions(&mut self, last: i64) {
+        self.versions.last = self.versions.last.max(last);
     }
 }

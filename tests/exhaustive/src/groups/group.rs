@@ -1,8 +1,7 @@
 //! A group: what each entry in its log does.
 
 use super::bounds::{Bounds, MOST_SLOTS, Rule};
-use shardkv::Phase;
-use shardkv::handover::{Install, Place};
+use kvraft::handover::{Install, Phase, Place};
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Group {

@@ -4,8 +4,7 @@ use super::bounds::{Bounds, MOST_GROUPS, MOST_SLOTS, Rule};
 use super::client::Client;
 use super::group::{Answer, Group, Request, Transfer};
 use harness::{Outcome, ensure};
-use shardkv::Phase;
-use shardkv::handover::Install;
+use kvraft::handover::{Install, Phase};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Default, PartialEq, Eq)]

@@ -172,6 +172,10 @@ impl<S: Service> Service for Watched<S> {
         S::needs(op)
     }
 
+    fn shares_count(op: &S::Op) -> bool {
+        S::shares_count(op)
+    }
+
     fn without_room(&self, op: &S::Op) -> Option<S::Reply> {
         self.service.without_room(op)
     }

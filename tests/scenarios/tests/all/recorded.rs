@@ -320,7 +320,7 @@ fn a_replay_compares_the_servers() {
 #[test]
 fn a_program_without_levels_is_named_if_the_replay_fails() {
     for (calls, warnings) in [(labgob::encode(&GatewayCall::<Command>::Open), 0), (vec![99], 1)] {
-        let program = program().replace(", level 1", "");
+        let program = program().replace(", level 2", "");
         let start = Start { program, ..Cluster::start(0, 7, 0) };
         let mut recorder = Recorder::new(Vec::new(), &start, &Disk::default()).unwrap();
         recorder.begin_step(Instant::ZERO, true, &Input::Boot);

@@ -1,14 +1,14 @@
 //! The rules by which a shard goes from one group to another, whatever has decided the move.
 //!
-//! Each move of a shard has a higher number than the last one. In the labs, it is that of the configuration.
+//! Lab 4B and the [groups of the store](crate::store::group) both follow them. Each move of a shard has a higher number than
+//! the last one. In the lab, it is that of the configuration.
 //!
 //! 1. The old owner freezes the shard, and sends it with this number until the new owner confirms it.
 //! 2. The new owner installs it once: [`Place::on_install`].
 //! 3. After the confirmation, the old owner deletes its copy: [`Place::may_drop`].
 //!
 //! ```
-//! use shardkv::Phase;
-//! use shardkv::handover::{Install, Place};
+//! use kvraft::handover::{Install, Phase, Place};
 //!
 //! assert_eq!(Place { number: 3, phase: None }.on_install(7), Install::New);
 //! assert_eq!(Place { number: 7, phase: Some(Phase::Serving) }.on_install(7), Install::Repeated);
@@ -16,11 +16,22 @@
 //! assert!(old_owner.may_drop(7) && !old_owner.may_drop(5));
 //! ```
 
-use crate::shard::Phase;
+use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
+/// What a group does with a shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Phase {
+    /// The group owns the shard, and waits for its contents.
+    Awaited,
+    /// The group serves the shard.
+    Serving,
+    /// The group keeps the contents until the next owner has them.
+    Leaving,
+}
+
 /// What a group knows of a shard.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Place<N> {
     /// The group has finished its part in all moves with lower numbers, and begun none with a higher one.
     pub number: N,
@@ -51,7 +62,7 @@ impl<N: Copy + Ord> Place<N> {
             (Ordering::Greater, _) | (Ordering::Equal, Some(Phase::Awaited)) => Install::New,
             // The group can't have got beyond that move without the shard.
             (Ordering::Less, _) | (Ordering::Equal, Some(Phase::Serving)) => Install::Repeated,
-            (Ordering::Equal, Some(Phase::Leaving | Phase::Parked) | None) => Install::Invalid,
+            (Ordering::Equal, Some(Phase::Leaving) | None) => Install::Invalid,
         }
     }
 

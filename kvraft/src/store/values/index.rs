@@ -1,0 +1,158 @@
+//! Finds the keys of a slot. Only a store with groups has this index.
+//!
+//! To sort a million keys into it takes longer than an election. So entries in the log add a few each, before the slots are
+//! created.
+
+use super::{Values, integer, page, size_of};
+use crate::rsm::Stamp;
+use crate::slots::{SLOTS, Slot, slot_of};
+use crate::store::group::KEYS_AT_ONCE;
+use crate::store::{Command, Response};
+use labgob::Bytes;
+use std::collections::BTreeMap;
+use std::ops::{Bound, Range};
+use std::time::Duration;
+
+/// The keys of each slot that has some, also those that have expired and aren't freed yet.
+#[derive(Clone, Default)]
+pub(super) struct Index {
+    slots: BTreeMap<Slot, Keys>,
+    /// Keys that were removed all at once. Each new key frees a few.
+    replaced: Vec<Keys>,
+}
+
+#[derive(Clone, Default)]
+struct Keys {
+    sizes: BTreeMap<Bytes, u32>,
+    /// The sum of `sizes`.
+    size: usize,
+}
+
+impl Index {
+    /// Notes that a key has a value of this length.
+    pub fn set(&mut self, key: &Bytes, length: usize) {
+        let (keys, size) = (self.slots.entry(slot_of(key)).or_default(), size_of(key, length));
+        let old = keys.sizes.insert(key.clone(), size as u32);
+        keys.size = keys.size + size - old.unwrap_or(0) as usize;
+        for _ in 0..2 {
+            self.replaced.pop_if(|keys| keys.sizes.pop_first().is_none());
+        }
+    }
+
+    pub fn remove(&mut self, key: &[u8]) {
+        let slot = slot_of(key);
+        let Some(keys) = self.slots.get_mut(&slot) else { return };
+        let Some(size) = keys.sizes.remove(key) else { return };
+        keys.size -= size as usize;
+        if keys.sizes.is_empty() {
+            self.slots.remove(&slot);
+        }
+    }
+
+    pub fn clear(&mut self) {
+        self.replaced.extend(std::mem::take(&mut self.slots).into_values());
+    }
+}
+
+impl Values {
+    /// Makes an index of all keys, and keeps it from now on.
+    pub(in crate::store) fn begin_index(&mut self) {
+        let index = self.index.get_or_insert_default();
+        for (key, value) in &self.map {
+            index.set(key, value.0.len());
+        }
+    }
+
+    /// Adds some of the keys after this one to the index. Returns the last of them, unless no others follow.
+    pub(in crate::store) fn index_some(&mut self, after: Option<&Bytes>) -> Option<Bytes> {
+        let index = self.index.get_or_insert_default();
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut rest = self.map.range::<Bytes, _>((start, Bound::Unbounded));
+        let some = rest.by_ref().take(KEYS_AT_ONCE);
+        let last = some.inspect(|(key, value)| index.set(key, value.0.len())).last();
+        rest.next().and(last).map(|(key, _)| key.clone())
+    }
+
+    fn slots(&self, slots: &Range<Slot>) -> impl Iterator<Item = (&Slot, &Keys)> {
+        let slots = slots.start.min(slots.end)..slots.end;
+        self.index.iter().flat_map(move |index| index.slots.range(slots.clone()))
+    }
+
+    /// Iterates over those of some slots that have keys, and returns the [size](Self::size) of each. Returns nothing unless the
+    /// store has groups.
+    pub fn slot_sizes(&self, slots: &Range<Slot>) -> impl Iterator<Item = (Slot, usize)> {
+        self.slots(slots).map(|(slot, keys)| (*slot, keys.size))
+    }
+
+    /// Iterates over the keys of some slots that come after a key, and haven't expired.
+    fn keys_in<'a>(
+        &'a self,
+        slots: &Range<Slot>,
+        after: Option<&'a [u8]>,
+    ) -> impl Iterator<Item = &'a Bytes> + use<'a> {
+        let first = after.map(slot_of);
+        let end = slots.end;
+        let slots = slots.start.max(first.unwrap_or(0)).min(end)..end;
+        let slots = self.index.iter().flat_map(move |index| index.slots.range(slots.clone()));
+        let keys = slots.flat_map(move |(slot, keys)| {
+            let start =
+                after.filter(|_| first == Some(*slot)).map_or(Bound::Unbounded, Bound::Excluded);
+            keys.sizes.range::<[u8], _>((start, Bound::Unbounded))
+        });
+        keys.map(|(key, _)| key).filter(|key| !self.deadlines.is_expired(key))
+    }
+
+    /// Returns about `bytes` of the keys in some slots, with their values and the time that they have left, and whether they are
+    /// the last ones.
+    pub(in crate::store) fn entries(
+        &self,
+        slots: &Range<Slot>,
+        after: Option<&[u8]>,
+        bytes: usize,
+    ) -> (Vec<(Bytes, Bytes, Option<Duration>)>, bool) {
+        let (mut rest, mut entries, mut size) = (self.keys_in(slots, after), Vec::new(), 0);
+        for key in rest.by_ref() {
+            let value = self.map[key].0.as_slice();
+            entries.push((key.clone(), value.into(), self.deadlines.left(key, Stamp::default())));
+            size += size_of(key, value.len());
+            if size >= bytes {
+                break;
+            }
+        }
+        (entries, rest.next().is_none())
+    }
+
+    /// Deletes up to `limit` keys of some slots. Returns the first of these slots that still has keys, or their end.
+    pub(in crate::store) fn delete_slots(&mut self, slots: &Range<Slot>, limit: usize) -> Slot {
+        let keys = self.slots(slots).flat_map(|(_, keys)| keys.sizes.keys());
+        for key in keys.take(limit).cloned().collect::<Vec<_>>() {
+            self.remove(&key);
+        }
+        self.reset_idle_clock();
+        self.slots(slots).next().map_or(slots.end, |(slot, _)| *slot)
+    }
+
+    /// Does a command [for all keys](Command::is_for_all_keys) in some slots. Also returns the first slot that it hasn't
+    /// finished.
+    pub(in crate::store) fn walk(
+        &mut self,
+        slots: Range<Slot>,
+        command: &Command,
+    ) -> (Response, Slot) {
+        match command {
+            Command::Clear => (Response::Stored, self.delete_slots(&slots, KEYS_AT_ONCE)),
+            Command::Scan { after, limit } => {
+                let mut rest = self.keys_in(&slots, after.as_deref()).peekable();
+                let keys = page(&mut rest, *limit);
+                let next = rest.peek().map_or(slots.end, |key| slot_of(key));
+                (Response::Keys { keys, is_last: next == SLOTS }, next)
+            }
+            _ => {
+                let all: usize = self.slots(&slots).map(|(_, keys)| keys.sizes.len()).sum();
+                let expired =
+                    self.deadlines.expired_keys().filter(|it| slots.contains(&slot_of(it)));
+                (integer(all - expired.count()), slots.end)
+            }
+        }
+    }
+}
