@@ -202,8 +202,8 @@
 //! | after "wrong group" or silence, a clerk asks the master; after "not yet", it asks the group again | `Clerk::on_group_reply`, `Clerk::on_wakeup` |
 //! | **Migration** | |
 //! | the old owner sends the shard until the new owner confirms the install; a new leader sends it again | `ShardMigrator::start_transfers` |
-//! | the new owner installs the shard only once, and then serves it | `Store::install`, [`handover::Place::on_install`] |
-//! | after the confirmation, the old owner deletes its copy | `ShardMigrator::on_store_reply`, [`handover::Place::may_drop`] |
+//! | the new owner installs the shard only once, and then serves it | `Store::install`, [`kvraft::handover::Place::on_install`] |
+//! | after the confirmation, the old owner deletes its copy | `ShardMigrator::on_store_reply`, [`kvraft::handover::Place::may_drop`] |
 //! | **Leadership** | |
 //! | a new leader commits earlier entries, even without clients | the no-op of [`kvraft::rsm`] |
 //! | only the leader migrates shards | `Group::after_step` |
@@ -211,12 +211,12 @@
 //! | module | contents |
 //! |---|---|
 //! | `shard` | the states of a shard, as a diagram: [`State`], [`Contents`], [`shard_of`] |
-//! | [`handover`] | when to install a shard, and when to delete it |
 //! | `store` | a group's part of the store: [`Store`], [`StoreOp`], [`StoreReply`] |
 //! | `migrate` | the leader's work: `ShardMigrator` |
 //! | `group`, `master` | the servers: [`Group`], [`MasterServer`] |
 //! | `clerk` | the client: [`Clerk`] |
 //! | `message` | the messages between all nodes: [`Message`] |
+//! | [`groups`] | not for the lab: the sharded store that real servers run |
 //!
 //! # Names in the labs
 //!
@@ -262,7 +262,7 @@
 
 mod clerk;
 mod group;
-pub mod handover;
+pub mod groups;
 mod master;
 mod message;
 mod migrate;

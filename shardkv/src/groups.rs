@@ -1,0 +1,265 @@
+//! The sharded store that real servers run: any server takes every command, while slots move between groups.
+//!
+//! A group is an ordinary cluster of [gateways](Gateway). To other groups, it is a client. [`kvraft::store::group`] has what
+//! is in its log. This module has what each server does beside that, as one state machine: the [`Member`].
+//!
+//! | module | job |
+//! |---|---|
+//! | `message` | what servers of different groups say to each other |
+//! | `view` | asks the other groups where the slots are |
+//! | `calls` | repeats an operation until its group answers |
+//! | `router` | splits a client's command, and finds the groups for its parts |
+//! | `mover` | lets a leader move slots to where the plan wants them |
+//! | [`admin`] | what people ask for: join, leave, move, balance |
+//!
+//! Unlike in lab 4B, groups don't go through the same configurations. Each slot moves on its own, so a dead group stops
+//! only its own slots.
+//!
+//! # Exactly once
+//!
+//! Sessions don't travel with their slots. Instead:
+//!
+//! - A request names the number of each slot, and is done only under these numbers: for all its slots, or for none.
+//! - The router repeats a request at the same group until that answers. It turns to another group only after a *final*
+//!   refusal, from a group that knows a higher number and hasn't done the request.
+//! - Groups forget sessions by their counts of writes ([`Once`](kvraft::rsm::Once)). So a request has the highest count that
+//!   its server has heard of, and a group raises its own to that.
+//! - A client with a session of its own may repeat a write anywhere. A slot refuses such a session if it is older than the
+//!   slot's arrival.
+//!
+//! `exhaustive groups` tries every order of events under these rules, and shows what happens without each.
+
+pub mod admin;
+mod calls;
+mod message;
+mod mover;
+mod router;
+mod view;
+
+pub use message::{Answer, Ask, Reply, Request, Survey};
+pub use view::is_fulfilled;
+
+use calls::{Caller, Calls};
+use kvraft::rsm::{Finished, Gateway, MessageOf, NoAnswer, Once, Seq, SessionId};
+use kvraft::store::group::{GroupId, Membership};
+use kvraft::store::{Command, Response, Store};
+use labrpc::{Context, Instant, NodeId, Rng};
+use mover::Mover;
+use raft::Consensus;
+use router::Router;
+use std::collections::{BTreeMap, VecDeque};
+use view::View;
+
+type Cx<'a, R> = Context<'a, MessageOf<Once<Store>, R>>;
+
+/// How many operations of other servers can be under way together.
+const MAX_GUESTS: usize = 100_000;
+
+/// What a server does for its store beside its [`Gateway`]. While its cluster is on its own, it only passes commands on.
+///
+/// The driver calls [`advance`](Member::advance) after each step of the gateway, after all other calls, and at the
+/// [wake-up](Member::next_wakeup). Requests and replies may leave only when the writes of the step are durable. They can be lost,
+/// copied and reordered.
+pub struct Member {
+    /// The servers of this group, with the addresses at which other groups reach them.
+    servers: Vec<(NodeId, String)>,
+    view: View,
+    calls: Calls,
+    router: Router,
+    mover: Mover,
+    /// The sessions of the gateway that do operations of other servers, each with the sender and the id of its request.
+    guests: BTreeMap<usize, (usize, u64)>,
+    replies: VecDeque<(usize, Reply)>,
+    finished: VecDeque<Finished<Response>>,
+}
+
+fn membership<R: Consensus>(gateway: &Gateway<Store, R>) -> Option<&Membership> {
+    gateway.server().service().service().membership()
+}
+
+impl Member {
+    /// Creates the state for a server that has just started. `seed` must differ at each start, and on each server.
+    pub fn new(servers: Vec<(NodeId, String)>, seed: u64) -> Self {
+        let mut rng = Rng::new(seed);
+        Self {
+            servers,
+            view: View::default(),
+            calls: Calls::new(rng.next_u64()),
+            router: Router::new(rng.next_u64()),
+            mover: Mover::new(rng.next_u64()),
+            guests: BTreeMap::new(),
+            replies: VecDeque::new(),
+            finished: VecDeque::new(),
+        }
+    }
+
+    /// Sends slots in parcels of about this size, to test large slots.
+    #[must_use]
+    pub fn with_parcel_bytes(mut self, bytes: usize) -> Self {
+        self.mover.parcel_bytes = bytes;
+        self
+    }
+
+    /// Returns the count of writes with which a client's own session can begin.
+    pub fn writes<R: Consensus>(&self, gateway: &Gateway<Store, R>) -> u64 {
+        self.view.writes.max(gateway.server().service().writes())
+    }
+
+    /// Returns how many operations this server has sent to other groups.
+    pub fn forwarded(&self) -> u64 {
+        self.calls.forwarded
+    }
+
+    /// Starts a client's command in a [session](Gateway::open) of the gateway. `once` is the client's own session, if it has one.
+    ///
+    /// With groups, the commands in an [`All`](Command::All) are done at one moment only if they have the same
+    /// [slot](Command::slot). Each slot keeps their order. If only some groups answer, the other commands get the response
+    /// [`UNANSWERED`](kvraft::store::group::UNANSWERED). So does a `When`, or a command with `once`, whose keys are in several
+    /// slots.
+    pub fn start<R: Consensus>(
+        &mut self,
+        gateway: &mut Gateway<Store, R>,
+        cx: &mut Cx<'_, R>,
+        session: usize,
+        command: Command,
+        once: Option<(SessionId, Seq)>,
+    ) {
+        if membership(gateway).is_some() {
+            self.router.start(cx.now, session, command, once);
+        } else {
+            gateway.start_in(cx, session, command, once);
+        }
+    }
+
+    /// Frees a client's session, as [`Gateway::close`] does.
+    pub fn close<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, session: usize) -> bool {
+        let finished = self.finished.len();
+        self.finished.retain(|(of, _)| *of != session);
+        let is_routed = self.router.cancel(&mut self.calls, session);
+        self.calls.close_abandoned(gateway);
+        gateway.close(session) || is_routed || self.finished.len() < finished
+    }
+
+    /// Returns the next command that has finished, or an operation that others have started in the gateway.
+    pub fn next_finished(&mut self) -> Option<Finished<Response>> {
+        self.finished.pop_front()
+    }
+
+    /// Returns the next request to a server of another group, with its address.
+    pub fn next_request(&mut self) -> Option<(String, Request)> {
+        self.calls.requests.pop_front()
+    }
+
+    /// Returns the next reply, with the sender of its request.
+    pub fn next_reply(&mut self) -> Option<(usize, Reply)> {
+        self.replies.pop_front()
+    }
+
+    /// Returns whether no operation of another server is under way.
+    pub fn is_idle(&self) -> bool {
+        self.guests.is_empty() && self.replies.is_empty()
+    }
+
+    /// Handles a request. `from` is any number by which the driver knows the sender.
+    pub fn on_request<R: Consensus>(
+        &mut self,
+        gateway: &mut Gateway<Store, R>,
+        cx: &mut Cx<'_, R>,
+        from: usize,
+        Request { id, to, ask }: Request,
+    ) {
+        let name = membership(gateway).map(|it| (it.plan().store, it.me()));
+        let answer = match ask {
+            _ if to.is_some() && to != name => Answer::OtherGroup,
+            Ask::Survey => Answer::Survey(Survey::of(gateway, &self.servers).into()),
+            Ask::Do(op)
+                if matches!(op.op, Command::Group { .. }) && self.guests.len() < MAX_GUESTS =>
+            {
+                let session = gateway.open();
+                self.guests.insert(session, (from, id));
+                return gateway.start_once(cx, session, op);
+            }
+            // Only the driver knows whom it can reach.
+            Ask::Do(_) | Ask::Reach(_) => Answer::None(NoAnswer::NoMajority),
+        };
+        self.reply(gateway, from, id, answer);
+    }
+
+    /// Answers a request, for example one that the driver has handled.
+    pub fn reply<R: Consensus>(
+        &mut self,
+        gateway: &Gateway<Store, R>,
+        to: usize,
+        id: u64,
+        answer: Answer,
+    ) {
+        let leader = self.servers.iter().position(|(id, _)| Some(*id) == gateway.leader());
+        let (writes, leader) = (self.writes(gateway), leader.map(|it| it as u16));
+        self.replies.push_back((to, Reply { id, writes, leader, answer }));
+    }
+
+    /// Handles a reply from the server at this address.
+    pub fn on_reply(&mut self, now: Instant, from: &str, reply: Reply) {
+        if self.view.on_reply(from, &reply) {
+            match reply.answer {
+                Answer::Survey(survey) => self.view.on_survey(*survey),
+                answer => self.calls.on_answer(now, reply.id, answer),
+            }
+        }
+    }
+
+    /// Handles the news that the connection to a server of another group broke, or could not be made.
+    pub fn on_lost(&mut self, now: Instant, address: &str) {
+        self.view.avoid(address);
+        self.calls.on_lost(now, address);
+    }
+
+    /// Does all that is possible now.
+    pub fn advance<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, cx: &mut Cx<'_, R>) {
+        self.take_results(gateway, cx.now);
+        let Some(membership) = membership(gateway) else { return };
+        let me = membership.me();
+        self.view.on_step(membership, gateway.server().service().writes());
+        self.calls.on_wakeup(cx, &mut self.view);
+        while let Some((caller, id, outcome)) = self.calls.next_finished() {
+            match caller {
+                Caller::Client(session) => {
+                    self.router.on_outcome(cx, &mut self.view, (session, id), outcome);
+                }
+                Caller::Mover(lane) => self.mover.on_outcome(cx, lane, outcome),
+            }
+        }
+        self.router.advance(cx.now, &mut self.view, &mut self.calls, &mut self.finished);
+        self.mover.advance(cx, gateway.server(), &mut self.view, &mut self.calls);
+        self.calls.send(gateway, cx, &self.view, me);
+        self.view.ask(cx.now, me, &mut self.calls.requests);
+    }
+
+    fn take_results<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant) {
+        let mut ended = Vec::new();
+        while let Some((session, outcome)) = gateway.next_finished() {
+            if let Some((to, id)) = self.guests.remove(&session) {
+                self.reply(gateway, to, id, outcome.into());
+            } else if let Some(id) = self.calls.local.remove(&session) {
+                self.calls.on_answer(now, id, outcome.into());
+            } else {
+                self.finished.push_back((session, outcome));
+                continue;
+            }
+            ended.push(session);
+        }
+        // Only now, because each call looks through all outcomes that are left.
+        for session in ended {
+            gateway.close(session);
+        }
+    }
+
+    /// Returns when to call [`advance`](Member::advance) at the latest.
+    pub fn next_wakeup(&self) -> Option<Instant> {
+        let times = [self.calls.next_wakeup(), self.router.next_wakeup(), self.mover.next_wakeup()];
+        times.into_iter().flatten().chain(self.view.next_wakeup()).min()
+    }
+}
+
+/// The name of a group for others: the id of its store, and its own.
+pub type Name = (u64, GroupId);

@@ -1,0 +1,402 @@
+//! What people ask for: join, leave, move and balance.
+//!
+//! Each only changes the [`Plan`], and can be repeated if it was interrupted. The groups then move the slots themselves. The
+//! functions are asynchronous, so that the simulator runs the same code as the program `kvraft`.
+
+use super::{Answer, Ask, Name, Reply, Request, Survey, is_fulfilled};
+use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
+use kvraft::slots::{BySlot, SLOTS, Slot};
+use kvraft::store::Response;
+use kvraft::store::group::{Group, GroupId, GroupOp, Membership, Plan, Refusal, Standing};
+use labrpc::Rng;
+use shardmaster::{Gid, balance};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// How often each server of a group is asked before an operation fails.
+const ATTEMPTS: usize = 2;
+
+/// Sends requests to servers.
+pub trait Transport {
+    /// Sends a request to the server at an address, and returns its reply, or why there is none.
+    fn ask(
+        &mut self,
+        server: &str,
+        request: Request,
+    ) -> impl Future<Output = Result<Reply, String>>;
+
+    /// Tells the user how far a long step is.
+    fn show_progress(&mut self, _step: &str, _done: u64, _all: u64) {}
+}
+
+/// Looks at a store, and changes its plan. All errors are texts for the user.
+pub struct Admin<T> {
+    /// What sends the requests.
+    pub transport: T,
+    /// The [speed](Plan::speed) for the plans that it makes. `None` keeps the present one.
+    pub speed: Option<u64>,
+    rng: Rng,
+    client: ClientId,
+    seq: Seq,
+    writes: u64,
+}
+
+/// A store with groups, as its groups describe it.
+#[derive(Clone, Debug)]
+pub struct Overview {
+    /// The latest plan.
+    pub plan: Plan,
+    /// What each living group of the plan has said, or why it doesn't answer.
+    pub surveys: BTreeMap<GroupId, Result<Survey, String>>,
+}
+
+impl Overview {
+    /// Returns what a group knows of the slots, if it has answered.
+    pub fn membership(&self, id: GroupId) -> Option<&Membership> {
+        self.surveys.get(&id)?.as_ref().ok()?.membership.as_ref()
+    }
+
+    /// Returns whether all slots are where the plan wants them, and no group is left to remove.
+    pub fn is_at_rest(&self) -> bool {
+        let groups =
+            self.surveys.keys().filter_map(|id| Some((*id, self.membership(*id)?.clone())));
+        is_fulfilled(&self.plan, &groups.collect())
+            && self.plan.groups.iter().all(|it| it.standing == Standing::Stays)
+    }
+}
+
+impl<T: Transport> Admin<T> {
+    /// Creates an admin. `seed` must differ each time.
+    pub fn new(transport: T, seed: u64) -> Self {
+        let mut rng = Rng::new(seed);
+        let client = ClientId::random(&mut rng);
+        Self { transport, speed: None, rng, client, seq: Seq::default(), writes: 0 }
+    }
+
+    async fn ask(&mut self, server: &str, to: Option<Name>, ask: Ask) -> Result<Reply, String> {
+        let request = Request { id: self.rng.next_u64(), to, ask };
+        let reply = self.transport.ask(server, request).await;
+        let reply = reply.map_err(|why| format!("{server}: {why}"))?;
+        if reply.answer == Answer::OtherGroup {
+            return Err(format!("{server}: it belongs to another cluster, or has no data yet"));
+        }
+        self.writes = self.writes.max(reply.writes);
+        Ok(reply)
+    }
+
+    /// Returns the survey of a cluster, if possible that of its leader.
+    pub async fn survey(&mut self, servers: &[String], to: Option<Name>) -> Result<Survey, String> {
+        let mut result = Err("its addresses aren't known: let it join again".to_string());
+        for server in servers {
+            match self.ask(server, to, Ask::Survey).await {
+                Ok(Reply { answer: Answer::Survey(survey), leader, .. }) => {
+                    let leader = leader.and_then(|it| survey.servers.get(usize::from(it)));
+                    match leader.filter(|leader| *leader != server).cloned() {
+                        Some(other) => match self.ask(&other, to, Ask::Survey).await {
+                            Ok(Reply { answer: Answer::Survey(it), .. }) => return Ok(*it),
+                            _ => result = Ok(*survey),
+                        },
+                        None if leader.is_some() => return Ok(*survey),
+                        None => result = result.or(Ok(*survey)),
+                    }
+                }
+                Ok(_) => {}
+                Err(why) => result = result.or(Err(why)),
+            }
+        }
+        result
+    }
+
+    /// Asks all groups of the store to which some servers belong. Returns `None` if their cluster is on its own.
+    pub async fn overview(&mut self, servers: &[String]) -> Result<Option<Overview>, String> {
+        let first = self.survey(servers, None).await?;
+        let Some(own) = &first.membership else { return Ok(None) };
+        let mut plan = own.plan().clone();
+        let mut surveys = BTreeMap::from([(own.me(), Ok(first))]);
+        loop {
+            let next = plan.living().find(|it| !surveys.contains_key(&it.id)).cloned();
+            let Some(group) = next else { break };
+            let survey = self.survey(&group.servers, Some((plan.store, group.id))).await;
+            let other = survey.as_ref().ok().and_then(|it| it.membership.as_ref());
+            if let Some(later) = other.map(Membership::plan).filter(|it| it.version > plan.version)
+            {
+                plan = later.clone();
+                // The addresses may have changed.
+                surveys.retain(|_, survey| survey.is_ok());
+            }
+            surveys.insert(group.id, survey);
+        }
+        surveys.retain(|id, _| plan.group(*id).is_some());
+        Ok(Some(Overview { plan, surveys }))
+    }
+
+    /// Does an operation in the log of a cluster.
+    async fn call(
+        &mut self,
+        servers: &[String],
+        to: Option<Name>,
+        op: GroupOp,
+    ) -> Result<Response, String> {
+        let mut why = "its addresses aren't known: let it join again".to_string();
+        for server in servers.iter().cycle().take(ATTEMPTS * servers.len()) {
+            // All these operations can be done twice.
+            self.seq = self.seq.next();
+            let session = SessionId { client: self.client, since: self.writes };
+            let op = OnceOp { session, seq: self.seq, op: op.clone().into() };
+            why = match self.ask(server, to, Ask::Do(op)).await.map(|reply| reply.answer) {
+                Ok(Answer::Done(response)) => return Ok(response),
+                Ok(Answer::Refused(response)) => match Refusal::of(&response) {
+                    Some(Refusal::Because(why)) => return Err(format!("{server}: {why}")),
+                    _ => format!("{server}: it isn't ready. Try again"),
+                },
+                Ok(_) => format!(
+                    "{server}: no majority of its cluster answered, or a server there has an earlier version"
+                ),
+                Err(why) => why,
+            };
+        }
+        Err(why)
+    }
+
+    /// Checks that each server of two clusters reaches each server of the other one.
+    async fn check_links(&mut self, one: &[String], other: &[String]) -> Result<(), String> {
+        for (sources, targets) in [(one, other), (other, one)] {
+            for (from, to) in
+                sources.iter().flat_map(|from| targets.iter().map(move |to| (from, to)))
+            {
+                match self.ask(from, None, Ask::Reach(to.clone())).await?.answer {
+                    Answer::Reached(Err(why)) => {
+                        return Err(format!("{from} can't reach {to}: {why}"));
+                    }
+                    Answer::Reached(Ok(())) => {}
+                    _ => return Err(format!("{from} can't say whether it reaches {to}")),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the cluster of the servers `new` to the store of the servers `store`, and gives it its share of the slots. Returns
+    /// the plan, and the name of the group. A group of this store gets its addresses back, for example after a restore.
+    pub async fn join(
+        &mut self,
+        store: &[String],
+        new: &[String],
+    ) -> Result<(Plan, GroupId), String> {
+        let (old, new) = (self.survey(store, None).await?, self.survey(new, None).await?);
+        if old.servers == new.servers {
+            return Err(
+                "these servers belong to one cluster: a new group needs servers of its own".into(),
+            );
+        }
+        let overview = self.overview(&old.servers).await?;
+        let known = check_newcomer(&new, overview.as_ref().map(|it| &it.plan))?;
+        self.check_links(&old.servers, &new.servers).await?;
+        let mut plan = match overview {
+            Some(Overview { plan, surveys }) => {
+                // A dead group must not keep others from joining.
+                for other in surveys.values().flatten() {
+                    if ![&old.servers, &new.servers].contains(&&other.servers) {
+                        self.check_links(&other.servers, &new.servers).await?;
+                    }
+                }
+                plan
+            }
+            None => self.found(&old).await?,
+        };
+        let id = if let Some(id) = known { id } else { self.enter(&new, &plan).await? };
+        let previous = plan.clone();
+        let own = old.membership.as_ref().map(Membership::me);
+        for group in &mut plan.groups {
+            match Some(group.id) {
+                it if it == own => group.servers.clone_from(&old.servers),
+                it if it == known => group.servers.clone_from(&new.servers),
+                _ => {}
+            }
+        }
+        if plan.group(id).is_none() {
+            plan.add(id, new.servers);
+            spread(&mut plan);
+        }
+        Ok((self.change(&previous, plan).await?, id))
+    }
+
+    /// Makes a cluster the first group of a store, and returns the plan.
+    async fn found(&mut self, first: &Survey) -> Result<Plan, String> {
+        let mut done = 0;
+        while self.call(&first.servers, None, GroupOp::Index).await? == Response::Integer(0) {
+            done += kvraft::store::group::KEYS_AT_ONCE as u64;
+            self.transport.show_progress("sorts the keys by slot", done, first.keys.max(done));
+        }
+        let plan = Plan::new(GroupId::new(self.rng.next_u64()), first.servers.clone());
+        self.call(&first.servers, None, GroupOp::Found(plan.clone())).await?;
+        Ok(plan)
+    }
+
+    /// Makes a cluster a group without slots, and returns its name.
+    async fn enter(&mut self, new: &Survey, plan: &Plan) -> Result<GroupId, String> {
+        let me = GroupId::new(self.rng.next_u64());
+        self.call(&new.servers, None, GroupOp::Enter { me, plan: plan.clone() }).await?;
+        // Another program may have given it a name first.
+        let adopt = GroupOp::Adopt(plan.clone());
+        self.call(&new.servers, Some((plan.store, me)), adopt).await.map(|_| me)
+    }
+
+    /// Lets the first group make the next plan, and tells the others.
+    async fn change(&mut self, previous: &Plan, mut plan: Plan) -> Result<Plan, String> {
+        plan.speed = self.speed.unwrap_or(plan.speed);
+        if plan == *previous {
+            return Ok(plan);
+        }
+        plan.version = plan.version.max(previous.version + 1);
+        let first = plan.living().next().ok_or("no group would be left")?;
+        let name = Some((plan.store, first.id));
+        let failed =
+            |why| format!("group {} keeps the plan, and hasn't changed it: {why}", first.number);
+        self.call(&first.servers, name, GroupOp::Adopt(previous.clone())).await.map_err(failed)?;
+        let change = GroupOp::Change { previous: previous.version, plan: plan.clone() };
+        self.call(&first.servers, name, change).await.map_err(failed)?;
+        for group in plan.living().skip(1) {
+            let adopt = GroupOp::Adopt(plan.clone());
+            let result = self.call(&group.servers, Some((plan.store, group.id)), adopt).await;
+            // Other groups fetch the plan themselves, if their own has the addresses.
+            let was_restored = previous.group(group.id).is_some_and(|it| it.servers.is_empty());
+            if was_restored && !group.servers.is_empty() {
+                result?;
+            }
+        }
+        Ok(plan)
+    }
+
+    async fn plan(&mut self, servers: &[String]) -> Result<Plan, String> {
+        let overview = self.overview(servers).await?;
+        Ok(overview.ok_or("this cluster has no groups: 'kvraft join' adds a second one")?.plan)
+    }
+
+    /// Lets a group give all its slots away. It is removed from the plan then.
+    pub async fn leave(&mut self, servers: &[String], number: u32) -> Result<Plan, String> {
+        let previous = self.plan(servers).await?;
+        let plan = without(&previous, number, Standing::Leaves)?;
+        self.change(&previous, plan).await
+    }
+
+    /// Declares that a group is gone for good. The others serve its slots again, without the keys that only it had.
+    pub async fn give_up(&mut self, servers: &[String], number: u32) -> Result<Plan, String> {
+        let previous = self.plan(servers).await?;
+        let Group { id, servers, standing, .. } = find(&previous, number)?;
+        if *standing == Standing::Lost {
+            return Ok(previous);
+        }
+        let adopt = GroupOp::Adopt(previous.clone());
+        if self.call(servers, Some((previous.store, *id)), adopt).await.is_ok() {
+            return Err(format!(
+                "group {number} has a majority, so it isn't lost. Without --lost, it gives its keys to the others"
+            ));
+        }
+        let mut plan = without(&previous, number, Standing::Lost)?;
+        plan.version = previous.next_era();
+        self.change(&previous, plan).await
+    }
+
+    /// Moves some slots to a group.
+    pub async fn move_slots(
+        &mut self,
+        servers: &[String],
+        slots: &[Range<Slot>],
+        number: u32,
+    ) -> Result<Plan, String> {
+        let previous = self.plan(servers).await?;
+        let (group, mut plan) = (find(&previous, number)?, previous.clone());
+        if group.standing != Standing::Stays {
+            return Err(format!("group {number} leaves the store, so it takes no slots"));
+        }
+        for slots in slots {
+            plan.wishes.set(slots.clone(), group.id);
+        }
+        self.change(&previous, plan).await
+    }
+
+    /// Gives each group the same number of slots.
+    pub async fn balance(&mut self, servers: &[String]) -> Result<Plan, String> {
+        let previous = self.plan(servers).await?;
+        let mut plan = previous.clone();
+        spread(&mut plan);
+        self.change(&previous, plan).await
+    }
+}
+
+/// Checks that a cluster can join a store. Returns its name if it has one there already.
+fn check_newcomer(new: &Survey, plan: Option<&Plan>) -> Result<Option<GroupId>, String> {
+    let name = new.servers.join(",");
+    let Some(own) = &new.membership else {
+        let at_address = plan.and_then(|plan| {
+            plan.groups.iter().find(|it| it.servers.iter().any(|it| new.servers.contains(it)))
+        });
+        if let Some(Group { number, .. }) = at_address {
+            return Err(format!(
+                "group {number} was at {name}, and this is another cluster. If that group is gone for good, run 'kvraft \
+                 leave {number} --lost' first"
+            ));
+        }
+        return match new.keys {
+            0 => Ok(None),
+            keys => Err(format!(
+                "{name} has {keys} keys, but only an empty cluster can join. Check which is the new one"
+            )),
+        };
+    };
+    let Some(plan) = plan.filter(|plan| plan.store == own.plan().store) else {
+        return Err(format!(
+            "{name} belongs to another store, or was restored from another backup"
+        ));
+    };
+    let has_slots = own.slots().runs().any(|(_, it)| it.place.phase.is_some());
+    match plan.groups.iter().find(|it| it.id == own.me()) {
+        Some(group) if group.standing == Standing::Stays || group.servers.is_empty() => {
+            Ok(Some(own.me()))
+        }
+        Some(group) => Err(format!("group {} still leaves: wait until it has left", group.number)),
+        None if has_slots => {
+            Err(format!("{name} still has slots from before it left: give it empty folders"))
+        }
+        None => Ok(Some(own.me())),
+    }
+}
+
+fn find(plan: &Plan, number: u32) -> Result<&Group, String> {
+    plan.groups.iter().find(|it| it.number == number).ok_or_else(|| {
+        let numbers: Vec<_> = plan.groups.iter().map(|it| it.number.to_string()).collect();
+        format!("there is no group {number}, but only {}", numbers.join(", "))
+    })
+}
+
+/// Returns a plan in which a group has no slots.
+fn without(previous: &Plan, number: u32, standing: Standing) -> Result<Plan, String> {
+    let (id, mut plan) = (find(previous, number)?.id, previous.clone());
+    for group in plan.groups.iter_mut().filter(|it| it.id == id && it.standing != Standing::Lost) {
+        group.standing = standing;
+    }
+    if plan.groups.iter().all(|it| it.standing != Standing::Stays) {
+        return Err(format!(
+            "group {number} is the last one that stays: let another one join first"
+        ));
+    }
+    spread(&mut plan);
+    Ok(plan)
+}
+
+/// Gives each group that stays the same number of slots, with as few moves as possible.
+fn spread(plan: &mut Plan) {
+    let staying = plan.groups.iter().filter(|it| it.standing == Standing::Stays);
+    let ids: BTreeMap<Gid, GroupId> =
+        staying.map(|it| (Gid::new(it.number.into()), it.id)).collect();
+    let gids = plan.wishes.map(|id| ids.iter().find(|(_, it)| *it == id).map(|(gid, _)| *gid));
+    let before: Vec<_> = (0..SLOTS).map(|slot| *gids.get(slot)).collect();
+    let (mut wishes, mut start) = (BySlot::default(), 0);
+    for run in balance(&before, ids.keys().copied()).chunk_by(PartialEq::eq) {
+        let end = start + run.len() as Slot;
+        wishes.set(start..end, run[0].map(|gid| ids[&gid]).unwrap_or_default());
+        start = end;
+    }
+    plan.wishes = wishes;
+}

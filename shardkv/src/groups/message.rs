@@ -1,0 +1,114 @@
+//! What servers of different groups say to each other. The programs of people use the same messages.
+
+use super::Name;
+use kvraft::handover::Phase;
+use kvraft::rsm::{Gateway, NoAnswer, OnceOp, Outcome};
+use kvraft::store::group::Membership;
+use kvraft::store::{Command, Response, Store};
+use labrpc::NodeId;
+use raft::Consensus;
+use serde::{Deserialize, Serialize};
+
+/// A request to any server of a group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Request {
+    /// The reply has the same id.
+    pub id: u64,
+    /// The group that must be at this address, or `None` for any cluster.
+    pub to: Option<Name>,
+    /// What the sender wants.
+    pub ask: Ask,
+}
+
+/// What a request asks for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Ask {
+    /// Pass a [`Command::Group`] to the leader.
+    Do(OnceOp<Command>),
+    /// Describe the replica.
+    Survey,
+    /// Try to connect to the server at this address.
+    Reach(String),
+}
+
+/// A reply to a [`Request`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reply {
+    /// The id of the request.
+    pub id: u64,
+    /// The highest count of writes that the server knows.
+    pub writes: u64,
+    /// The place of the leader among the group's servers, if the server knows it.
+    pub leader: Option<u16>,
+    /// The answer.
+    pub answer: Answer,
+}
+
+/// The answer in a [`Reply`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Answer {
+    /// The operation is done.
+    Done(Response),
+    /// The operation is [refused](kvraft::store::group::Refusal::of).
+    Refused(Response),
+    /// The operation has no result.
+    None(NoAnswer),
+    /// The server's replica.
+    Survey(Box<Survey>),
+    /// The server has reached the other one, or can't for this reason.
+    Reached(Result<(), String>),
+    /// The server doesn't belong to the group that the request names, or doesn't know that yet.
+    OtherGroup,
+}
+
+impl From<Result<Outcome<Response>, NoAnswer>> for Answer {
+    fn from(outcome: Result<Outcome<Response>, NoAnswer>) -> Self {
+        match outcome {
+            Ok(Outcome::Done(response)) => Self::Done(response),
+            Ok(Outcome::Refused(response)) => Self::Refused(response),
+            Err(why) => Self::None(why),
+        }
+    }
+}
+
+/// What a server's replica has. It may be behind, but all of this was once true.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Survey {
+    /// The addresses of the servers of its cluster.
+    pub servers: Vec<String>,
+    /// What it knows of the groups, or `None` if its cluster is on its own.
+    pub membership: Option<Membership>,
+    /// The number of its keys, also those of slots that it doesn't serve.
+    pub keys: u64,
+    /// The size of these keys and their values.
+    pub bytes: u64,
+    /// The size of the slots that it still has to give away.
+    pub bytes_to_give: u64,
+}
+
+impl Survey {
+    pub(super) fn of<R: Consensus>(
+        gateway: &Gateway<Store, R>,
+        servers: &[(NodeId, String)],
+    ) -> Self {
+        let store = gateway.server().service().service();
+        let values = store.values();
+        let to_give = |membership: &Membership| -> usize {
+            let elsewhere =
+                membership.plan().wishes.runs().filter(|(_, it)| **it != membership.me());
+            let here = elsewhere.flat_map(|(slots, _)| membership.slots().within(slots));
+            let kept = here.filter(|(_, it)| it.is(Phase::Serving) || it.is(Phase::Leaving));
+            kept.map(|(slots, _)| values.slot_sizes(&slots).map(|it| it.1).sum::<usize>()).sum()
+        };
+        Self {
+            servers: servers.iter().map(|(_, address)| address.clone()).collect(),
+            membership: store.membership().cloned(),
+            keys: values.len() as u64,
+            bytes: values.size() as u64,
+            bytes_to_give: store.membership().map_or(0, to_give) as u64,
+        }
+    }
+}

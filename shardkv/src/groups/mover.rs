@@ -1,0 +1,270 @@
+//! Lets the leader of a group move slots to where the plan wants them.
+//!
+//! The leader has a *lane* for each group, with one operation at a time. So a dead group stops only the moves to itself. The
+//! lane for its own group adopts plans, and clears up. All that matters is in the logs: a new leader finds there what to do.
+
+use super::calls::{Caller, Calls, Outcome, deadline};
+use super::view::{View, is_fulfilled};
+use kvraft::handover::Phase;
+use kvraft::rsm::{ClientId, Once, OnceOp, Seq, Server, SessionId};
+use kvraft::slots::{BySlot, Slot};
+use kvraft::store::group::{GroupId, GroupOp, Membership, Standing};
+use kvraft::store::{Response, Store, Values};
+use labgob::Bytes;
+use labrpc::{Context, Instant};
+use raft::Consensus;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+/// The size of a parcel. Servers do nothing else while they store one.
+const PARCEL_BYTES: usize = 1 << 20;
+
+/// Small slots move together, up to a parcel divided by this. The clients of all of them wait for the move.
+const BATCHES_PER_PARCEL: usize = 4;
+
+/// How long a lane waits when there is nothing to do, or after a refusal.
+const PAUSE: Duration = Duration::from_millis(100);
+
+pub(super) struct Mover {
+    pub parcel_bytes: usize,
+    /// The client id of the latest lane.
+    last_id: u64,
+    lanes: BTreeMap<GroupId, Lane>,
+    /// When to look for work. `None` unless this server leads.
+    look_at: Option<Instant>,
+    /// The speed of the plan allows the next move from then on.
+    may_give_at: Instant,
+}
+
+struct Lane {
+    client: ClientId,
+    seq: Seq,
+    step: Step,
+    is_busy: bool,
+    resume_at: Instant,
+}
+
+/// What a lane does, or has just done. All but `Idle` is about these slots with this number.
+#[derive(Clone, Debug, PartialEq)]
+enum Step {
+    Idle,
+    /// Asks whether the receiver is ready. The number is the present one.
+    Ask(Range<Slot>, u64),
+    Give(Range<Slot>, u64),
+    /// Sends the keys after this one.
+    Send(Range<Slot>, u64, Option<Bytes>),
+    Forget(Range<Slot>, u64),
+}
+
+/// The state of this leader's replica.
+#[derive(Clone, Copy)]
+struct Own<'a> {
+    group: &'a Membership,
+    values: &'a Values,
+}
+
+impl Mover {
+    pub fn new(random: u64) -> Self {
+        let (lanes, may_give_at) = (BTreeMap::new(), Instant::ZERO);
+        Self { parcel_bytes: PARCEL_BYTES, last_id: random, lanes, look_at: None, may_give_at }
+    }
+
+    pub fn on_outcome<M>(&mut self, cx: &mut Context<'_, M>, to: GroupId, outcome: Outcome) {
+        let Some(lane) = self.lanes.get_mut(&to) else { return };
+        (lane.is_busy, self.look_at) = (false, Some(cx.now));
+        lane.step = match (std::mem::replace(&mut lane.step, Step::Idle), outcome) {
+            (Step::Ask(slots, number), Outcome::Done(_)) => Step::Give(slots, number),
+            (Step::Send(slots, number, _), Outcome::Done(Response::Value(after))) => {
+                Step::Send(slots, number, after)
+            }
+            (Step::Send(slots, number, _), Outcome::Done(Response::Stored)) => {
+                cx.note("slots have arrived", format_args!("{slots:?} at {to}"));
+                Step::Forget(slots, number)
+            }
+            (_, Outcome::Done(_)) => Step::Idle,
+            (step, outcome) => {
+                cx.note("move waits", format_args!("{step:?} to {to}: {outcome:?}"));
+                lane.resume_at = cx.now + PAUSE;
+                Step::Idle
+            }
+        };
+    }
+
+    /// Starts the next operation of each lane that is free.
+    pub fn advance<M, R: Consensus>(
+        &mut self,
+        cx: &mut Context<'_, M>,
+        server: &Server<Once<Store>, R>,
+        view: &mut View,
+        calls: &mut Calls,
+    ) {
+        let store = server.service().service();
+        let leads = server.leading_term().is_some() && !server.is_loading();
+        let Some(group) = store.membership().filter(|_| leads) else {
+            self.look_at = None;
+            return;
+        };
+        if self.look_at.is_some_and(|at| cx.now < at) {
+            return;
+        }
+        self.look_at = Some(cx.now + PAUSE);
+        let (own, me) = (Own { group, values: store.values() }, group.me());
+        let others = group.plan().living().map(|it| it.id).filter(|id| *id != me);
+        for to in others.chain([me]) {
+            let lane = self.lanes.entry(to).or_insert_with(|| {
+                self.last_id = self.last_id.wrapping_add(1);
+                let (client, seq) = (ClientId::new(self.last_id), Seq::default());
+                Lane { client, seq, step: Step::Idle, is_busy: false, resume_at: cx.now }
+            });
+            if lane.is_busy || cx.now < lane.resume_at {
+                continue;
+            }
+            let step = std::mem::replace(&mut lane.step, Step::Idle);
+            let next = if to == me {
+                own.chore(view).map(|op| (Step::Idle, me, op))
+            } else {
+                self.next_step(cx.now, own, to, step, view.writes)
+            };
+            let Some((step, group, op)) = next else { continue };
+            let lane = self.lanes.get_mut(&to).expect("it was there");
+            (lane.step, lane.is_busy, lane.seq) = (step, true, lane.seq.next());
+            // The receiver of a parcel raises its count to this one, which is at least that of the parcel.
+            let session = SessionId { client: lane.client, since: view.writes };
+            let deadline = deadline(cx.now, labgob::encoded_len(&op));
+            calls.start(
+                Caller::Mover(to),
+                group,
+                OnceOp { session, seq: lane.seq, op: op.into() },
+                deadline,
+            );
+        }
+    }
+
+    /// Returns the next step of the moves to a group, the group that does it, and the operation.
+    fn next_step(
+        &mut self,
+        now: Instant,
+        own: Own<'_>,
+        to: GroupId,
+        step: Step,
+        writes: u64,
+    ) -> Option<(Step, GroupId, GroupOp)> {
+        let Own { group, values } = own;
+        let me = group.me();
+        let size = |slots| values.slot_sizes(slots).map(|(_, size)| size as u64).sum::<u64>();
+        if let Step::Forget(slots, number) = step {
+            return Some((Step::Idle, me, GroupOp::Forget { slots, number }));
+        }
+        // A lost group that is back keeps what it has, for people to look at.
+        if !group.is_living() && group.slots().runs().any(|(_, it)| it.is(Phase::Serving)) {
+            return None;
+        }
+        if let Some((slots, it)) =
+            group.slots().runs().find(|(_, it)| it.is(Phase::Leaving) && it.group == to)
+        {
+            let number = it.place.number;
+            let after = match step {
+                Step::Send(sent, of, after) if (&sent, of) == (&slots, number) => after,
+                _ => None,
+            };
+            let parcel =
+                group.parcel(values, slots.start, after.clone(), (self.parcel_bytes, writes));
+            return Some((Step::Send(slots, number, after), to, GroupOp::Take(parcel)));
+        }
+        if let Step::Give(slots, number) = step {
+            let pause = size(&slots) as f64 / group.plan().speed.max(1) as f64;
+            self.may_give_at = self.may_give_at.max(now) + Duration::from_secs_f64(pause);
+            return Some((Step::Idle, me, GroupOp::Give { slots, number, to }));
+        }
+        let (slots, number) = own.next_slots(to, self.parcel_bytes / BATCHES_PER_PARCEL)?;
+        if now < self.may_give_at {
+            self.look_at = self.look_at.min(Some(self.may_give_at));
+            return None;
+        }
+        // Once the slots are given, they can't return. If the receiver were full or dead, no group would serve them.
+        let ready = GroupOp::Ready { version: group.plan().version, bytes: size(&slots) };
+        Some((Step::Ask(slots, number), to, ready))
+    }
+
+    pub fn next_wakeup(&self) -> Option<Instant> {
+        self.look_at
+    }
+}
+
+impl Own<'_> {
+    /// Returns the next slots for a group, and their number: one slot, or as many as have `bytes` together.
+    fn next_slots(self, to: GroupId, bytes: usize) -> Option<(Range<Slot>, u64)> {
+        let wished = self.group.plan().wishes.runs().filter(|(_, wish)| **wish == to);
+        let mut here = wished.flat_map(|(slots, _)| self.group.slots().within(slots));
+        let (slots, it) = here.find(|(_, it)| it.is(Phase::Serving))?;
+        let mut total = 0;
+        let too_much = self.values.slot_sizes(&slots).find(|(_, size)| {
+            total += size;
+            total > bytes && total > *size
+        });
+        Some((slots.start..too_much.map_or(slots.end, |(slot, _)| slot), it.place.number))
+    }
+
+    /// Returns what the group has to do in its own log, apart from moves.
+    fn chore(self, view: &mut View) -> Option<GroupOp> {
+        let (plan, me) = (self.group.plan(), self.group.me());
+        if let Some(later) = view.plan.as_ref().filter(|it| it.version > plan.version) {
+            return Some(GroupOp::Adopt(later.clone()));
+        }
+        if self.group.leftovers(self.values).is_some() {
+            return Some(GroupOp::Forget { slots: 0..0, number: 0 });
+        }
+        if !self.group.is_living() {
+            return None;
+        }
+        view.groups.insert(me, self.group.clone());
+        if let Some(op) = self.after_loss(view) {
+            return Some(op);
+        }
+        let is_first = plan.living().next().is_some_and(|first| first.id == me);
+        if !is_first || plan.groups.iter().all(|it| it.standing == Standing::Stays) {
+            return None;
+        }
+        view.is_urgent = true;
+        let mut next = plan.clone();
+        next.groups.retain(|it| it.standing == Standing::Stays);
+        next.version += 1;
+        is_fulfilled(plan, &view.groups)
+            .then_some(GroupOp::Change { previous: plan.version, plan: next })
+    }
+
+    /// Returns what to do about slots that a lost group had, or was about to get or to give.
+    ///
+    /// Once all other groups know of the loss, none gives a slot to the lost group or takes one from it. So the numbers of such
+    /// slots stay as they are, and all groups agree on an heir: the one that knows the highest number. It may still have the keys.
+    fn after_loss(self, view: &View) -> Option<GroupOp> {
+        let (plan, me) = (self.group.plan(), self.group.me());
+        if plan.era() == 0 {
+            return None;
+        }
+        // The highest number of each slot, whether a living group has it under that number, and the heir.
+        let mut latest = BySlot::<Option<(u64, bool, GroupId)>>::default();
+        for id in plan.living().map(|it| it.id) {
+            let group = view.groups.get(&id).filter(|it| it.plan().era() == plan.era())?;
+            for (slots, it) in group.slots().runs() {
+                let found = (it.place.number, plan.group(it.group).is_some());
+                let is_later =
+                    |old: &Option<(u64, bool, _)>| old.is_none_or(|old| (old.0, old.1) < found);
+                latest.update(slots, |old| is_later(old).then_some(Some((found.0, found.1, id))));
+            }
+        }
+        latest.runs().find_map(|(slots, latest)| {
+            let (highest, is_alive, heir) = (*latest)?;
+            if !is_alive && heir == me {
+                return Some(GroupOp::Revive { slots, era: plan.era() });
+            }
+            // No confirmation will come for a copy that another group has replaced.
+            let mut own = self.group.slots().within(slots);
+            let (slots, it) = own.find(|(_, it)| {
+                it.is(Phase::Leaving) && it.place.number < highest && plan.group(it.group).is_none()
+            })?;
+            Some(GroupOp::Forget { slots, number: it.place.number })
+        })
+    }
+}
