@@ -22,7 +22,7 @@ use crate::simulation::{
 use clients::{Answer, Call};
 use kvraft::rsm::{self, Config, Gateway, NoAnswer, Once, OnceOp, Reads, Server, Service};
 use kvraft::store::{Command, Store};
-use labrpc::{Context, Instant, NodeId, Process, Trace, World};
+use labrpc::{Context, Disk, Instant, NodeId, Process, Trace, World};
 use raft::Raft;
 use std::cell::{Cell, Ref, RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -91,6 +91,8 @@ pub struct GatewayCluster {
     clients: Rc<RefCell<Clients>>,
     /// The level of the program with which each server starts next.
     levels: Vec<Rc<Cell<u16>>>,
+    /// See [`Setup::monitors`].
+    monitors: bool,
 }
 
 impl GatewayCluster {
@@ -129,7 +131,7 @@ impl GatewayCluster {
                 })
             });
         }
-        Self { simulation, clients, levels }
+        Self { simulation, clients, levels, monitors: setup.monitors }
     }
 
     /// Lets a server run a program of this [level](rsm::Service::level) from its next start on, or of a higher one if its
@@ -160,6 +162,21 @@ impl StepObserver for Clock {
 }
 
 impl GatewayLab {
+    /// Ends the cluster, and starts a new one whose servers all have a copy of this disk. Its terms and its log begin again,
+    /// so it gets new monitors. The history of the clients goes on: the disk must have all their writes.
+    pub fn replace_cluster(&self, disk: &Disk) {
+        let (servers, seed) = self.world(|world| (world.ids().collect::<Vec<_>>(), world.seed()));
+        for &server in &servers {
+            self.world(|world| world.replace_disk(server, disk.clone()));
+        }
+        let monitor = ClusterMonitor::new(servers.clone(), self.cluster().monitors, seed);
+        self.cluster_mut().simulation.drop_monitors();
+        self.cluster_mut().simulation.monitor(monitor);
+        for server in servers {
+            self.world(|world| world.restart(server).expect("it has a new disk"));
+        }
+    }
+
     /// Lets a client of a server do a command, and returns the answer.
     pub async fn ask(&self, server: NodeId, command: Command) -> Answer {
         let number = self.cluster().clients_mut().ask(server, command);

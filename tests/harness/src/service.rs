@@ -6,7 +6,7 @@
 mod tester;
 mod watched;
 
-pub use tester::{Totals, test_service};
+pub use tester::{Totals, check_service, test_service};
 
 use kvraft::rsm::{Call, Clients, Lookup, Outcome, Seq, Service};
 use linearizability::{DEFAULT_LIMIT, Model, Operation, Undecided, Verdict, check};

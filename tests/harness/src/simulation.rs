@@ -118,6 +118,11 @@ impl Simulation {
         self.clusters.len() - 1
     }
 
+    /// Drops the monitors of all clusters, with all that they have seen.
+    pub(crate) fn drop_monitors(&mut self) {
+        self.clusters.clear();
+    }
+
     /// Adds an observer of every step.
     pub fn add_observer(&mut self, observer: Box<dyn StepObserver>) {
         self.observers.push(observer);

@@ -161,6 +161,16 @@ pub fn test_service<S: Service<Reply: PartialEq> + 'static>(
     totals
 }
 
+/// Makes the run of [`test_service`] for one seed. Returns its failure as it is, without shrinking it or writing a page.
+pub fn check_service<S: Service<Reply: PartialEq> + 'static>(
+    service: S,
+    seed: u64,
+    op: impl Fn(&mut Rng) -> S::Op + Clone + 'static,
+) -> Outcome {
+    let (service, plan) = (Watched::new(service), random_plan(seed));
+    Run::new(&service, &op, seed, &plan, Trace::off(), DEFAULT_LIMIT).outcome
+}
+
 fn random_plan(seed: u64) -> Plan {
     let kinds = FaultKind::ALL.into_iter().filter(|kind| *kind != FaultKind::LoseDisk);
     let schedule = FaultSchedule {

@@ -1,11 +1,12 @@
 //! Keys that expire.
 
-use super::{leader_first, servers};
+use super::{insist, leader_first, servers};
 use harness::gateway_cluster::GatewayLab;
 use harness::{Outcome, ensure};
-use kvraft::rsm;
-use kvraft::store::{Command, Expires, Response};
-use labrpc::{CrashPoint, Network, NodeId};
+use kvraft::rsm::{self, Manifest, Restore};
+use kvraft::store::{Command, Expires, Response, Store};
+use labrpc::{CrashPoint, Disk, Network, NodeId, Persister};
+use raft::LogId;
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -153,5 +154,54 @@ pub async fn late_deadlines_server(lab: GatewayLab) -> Outcome {
         let [leader, ..] = leader_first(&lab).await;
         expect(&lab, leader, get, Response::Value(None)).await?;
     }
+    Ok(())
+}
+
+/// Returns the first disk of a new cluster, with the latest snapshot of a server as the backup.
+fn restored(old: &Disk) -> Result<Disk, labgob::Error> {
+    let (last, manifest) = labgob::decode::<(LogId, Manifest)>(old.snapshot())?;
+    let (mut disk, mut restore) = (Disk::default(), Restore::new(Store::default()));
+    for number in 0..manifest.parts {
+        restore.add(&mut disk, &old.part(manifest.set, number).expect("no part is damaged"))?;
+    }
+    restore.finish(&mut disk, last.index)?;
+    Ok(disk)
+}
+
+/// The old cluster has had more terms than the new one gets.
+pub async fn restored_deadlines_server(lab: GatewayLab) -> Outcome {
+    lab.cluster().clients_mut().stop();
+    for _ in 0..3 + lab.below(3) {
+        let [leader, ..] = leader_first(&lab).await;
+        lab.world(|world| world.restart(leader).expect("it has a disk"));
+    }
+    let [old, ..] = leader_first(&lab).await;
+    let (sent, after) = (lab.now(), MS * (6_000 + lab.below(3_000) as u32));
+    insist(&lab, old, set_for("key", after)).await;
+    let log = || lab.world(|world| world.disk(old).log());
+    let written = log().end;
+    while log().start < written {
+        let value = "long".repeat(50).as_str().into();
+        insist(&lab, old, Command::Put { key: "other".into(), value }).await;
+    }
+    let least_left = after.saturating_sub(lab.now().since(sent));
+    let disk = lab.world(|world| restored(world.disk(old))).expect("the snapshot is valid");
+    // The time between the clusters doesn't count.
+    lab.sleep_ms(lab.below(10_000)).await;
+    lab.replace_cluster(&disk);
+
+    let earliest = lab.now() + least_left;
+    let [_, server, _] = leader_first(&lab).await;
+    let latest = lab.now() + after;
+    let get = Command::Get { key: "key".into() };
+    loop {
+        let asked = lab.now();
+        if insist(&lab, server, get.clone()).await == Response::Value(None) {
+            break;
+        }
+        ensure!(asked <= latest, "expiry", "the restored key is there at {asked}, after {latest}");
+        lab.sleep_ms(100).await;
+    }
+    ensure!(lab.now() >= earliest, "expiry", "the restored key vanished before {earliest}");
     Ok(())
 }
