@@ -17,6 +17,7 @@ use labrpc::{Network, NodeId, Plan, Rng, SimTime, World};
 use raft::Status;
 use std::cell::{Ref, RefCell, RefMut};
 use std::future::Future;
+use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -118,6 +119,22 @@ impl<C: Testbed> Script<C> {
         self.sleep(Duration::from_millis(millis))
     }
 
+    /// Waits for a random number of milliseconds in this range.
+    pub fn sleep_between(&self, millis: Range<u64>) -> Sleep {
+        self.sleep_ms(self.rng(|rng| rng.between(millis)))
+    }
+
+    /// Waits until `is_so` returns true, and returns whether it did. Asks every `every_ms`, and gives up after `most_ms`.
+    pub async fn poll(&self, every_ms: u64, most_ms: u64, mut is_so: impl FnMut() -> bool) -> bool {
+        for _ in 0..most_ms / every_ms {
+            if is_so() {
+                return true;
+            }
+            self.sleep_ms(every_ms).await;
+        }
+        false
+    }
+
     /// Waits until a client has received the reply to its operation: see [`Node::is_done`].
     pub fn until_done(&self, client: NodeId) -> Until {
         self.executor.until(client.index())
@@ -126,6 +143,11 @@ impl<C: Testbed> Script<C> {
     /// Starts a task that runs concurrently with the current one.
     pub fn spawn<T: 'static>(&self, task: impl Future<Output = T> + 'static) -> Task<T> {
         self.executor.spawn(task)
+    }
+
+    /// [Spawns](Self::spawn) a script, which gets a handle of its own.
+    pub fn fork<F: Future + 'static>(&self, script: impl FnOnce(Self) -> F) -> Task<F::Output> {
+        self.spawn(script(self.clone()))
     }
 
     // ---- random numbers ----------------------------------------------------------------------
@@ -179,8 +201,8 @@ impl<C: Testbed> Script<C> {
         self.world(|world| world.set_network(network));
     }
 
-    /// Restores the link between two nodes, or cuts it.
-    pub(crate) fn set_link(&self, a: impl ServerId, b: impl ServerId, up: bool) {
+    /// Restores the link between two nodes, or cuts it, in both directions.
+    pub fn set_link(&self, a: impl ServerId, b: impl ServerId, up: bool) {
         let (a, b) = (a.node(), b.node());
         self.world(|world| {
             for (from, to) in [(a, b), (b, a)] {

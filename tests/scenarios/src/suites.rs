@@ -29,15 +29,17 @@ use harness::shard_cluster::ShardCluster;
 ///
 /// `name: servers network snapshots, points checks [Go tests] description`
 ///
-/// A scenario's script is the function with the same name. `network` is `reliable`, `unreliable`, or
-/// `real` for a reliable one with [`Scenario::real`]. `snapshots` is `plain` for none. In labs 3
-/// and 4, it can be the size of the Raft state that triggers a snapshot, in bytes. `checks` says
-/// what a failing seed shows: wrong `results`, or bad `speed`, which also stands for progress
-/// and the number of messages. Without `, points checks`, the scenario isn't graded.
+/// A scenario's script is the function with the same name. If scenarios share a script, their lines
+/// end with `=> script(arguments)`, and the script gets these arguments after the handle.
+///
+/// `network` is `reliable`, `unreliable`, or `real` for a reliable one with [`Scenario::real`].
+/// `snapshots` is `plain` for none. In labs 3 and 4, it can be the size of the Raft state that triggers
+/// a snapshot, in bytes. `checks` says what a failing seed shows: wrong `results`, or bad `speed`, which
+/// also stands for progress and the number of messages. Without `, points checks`, the scenario isn't graded.
 macro_rules! scenarios {
     ($part:literal $names:ident, $testbed:ident; $(
         $name:ident: $servers:literal $net:ident $snap:tt $(, $points:literal $checks:ident)?
-            [$($go:literal)*] $about:literal;
+            [$($go:literal)*] $about:literal $(=> $script:ident $args:tt)?;
     )*) => {
         /// Returns the scenarios of this part.
         pub fn scenarios() -> Vec<$crate::suites::ScenarioScript<$testbed>> {
@@ -54,7 +56,7 @@ macro_rules! scenarios {
                     pipelined: $crate::suites::scenarios!(@pipe $snap),
                     real: $crate::suites::scenarios!(@real $net),
                 },
-                script: |lab| Box::pin($name(lab)),
+                script: |lab| Box::pin($crate::suites::scenarios!(@run lab $($script $args)? $name())),
             }),*]
         }
 
@@ -80,6 +82,7 @@ macro_rules! scenarios {
             };
         }
     };
+    (@run $lab:ident $script:ident($($arg:expr),*) $($unused:tt)*) => { $script($lab, $($arg),*) };
     (@cost results) => { $crate::points::WRONG };
     (@cost speed) => { $crate::points::SLOW };
     (@net reliable) => { false };

@@ -81,6 +81,12 @@ impl RaftLab {
         }
     }
 
+    /// [Restarts](Self::restart) a server, and connects it.
+    pub fn restart_connected(&self, server: usize) {
+        self.restart(server);
+        self.connect(server);
+    }
+
     /// Returns the connected servers that are up, with their status.
     fn connected(&self) -> Vec<(usize, Status)> {
         let connected = (0..self.servers()).filter(|&server| self.is_connected(server));
@@ -94,8 +100,7 @@ impl RaftLab {
     /// term.
     pub async fn check_one_leader(&self) -> Outcome<usize> {
         for _ in 0..10 {
-            let wait = self.rng(|rng| rng.between(450..550));
-            self.sleep_ms(wait).await;
+            self.sleep_between(450..550).await;
             let mut leaders: BTreeMap<Term, usize> = BTreeMap::new();
             for (server, status) in self.connected() {
                 if status.is_leader

@@ -57,6 +57,13 @@ pub struct Task<T> {
     wait: Rc<Cell<Option<Wait>>>,
 }
 
+impl<T> Task<T> {
+    /// Returns whether the task has ended, so that awaiting it takes no time.
+    pub fn is_finished(&self) -> bool {
+        self.result.borrow().is_some()
+    }
+}
+
 impl<T> Future for Task<T> {
     type Output = T;
 
@@ -69,43 +76,39 @@ impl<T> Future for Task<T> {
     }
 }
 
-/// Waits until a point in simulated time.
-pub struct Sleep {
-    until: SimTime,
-    slept: bool,
+/// Suspends a task once, and tells the executor what the task waits for.
+struct Suspension {
+    reason: Option<Wait>,
     wait: Rc<Cell<Option<Wait>>>,
 }
+
+impl Suspension {
+    fn poll(&mut self) -> Poll<()> {
+        let Some(reason) = self.reason.take() else { return Poll::Ready(()) };
+        self.wait.set(Some(reason));
+        Poll::Pending
+    }
+}
+
+/// Waits until a point in simulated time.
+pub struct Sleep(Suspension);
 
 impl Future for Sleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<()> {
-        if self.slept {
-            return Poll::Ready(());
-        }
-        self.slept = true;
-        self.wait.set(Some(Wait::Time(self.until)));
-        Poll::Pending
+        self.0.poll()
     }
 }
 
 /// Waits for a signal.
-pub struct Until {
-    signal: Signal,
-    waited: bool,
-    wait: Rc<Cell<Option<Wait>>>,
-}
+pub struct Until(Suspension);
 
 impl Future for Until {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<()> {
-        if self.waited {
-            return Poll::Ready(());
-        }
-        self.waited = true;
-        self.wait.set(Some(Wait::Signal(self.signal)));
-        Poll::Pending
+        self.0.poll()
     }
 }
 
@@ -132,12 +135,12 @@ impl Executor {
 
     /// Waits until a point in time.
     pub fn sleep_until(&self, until: SimTime) -> Sleep {
-        Sleep { until, slept: false, wait: Rc::clone(&self.wait) }
+        Sleep(Suspension { reason: Some(Wait::Time(until)), wait: Rc::clone(&self.wait) })
     }
 
     /// Waits for a signal.
     pub fn until(&self, signal: Signal) -> Until {
-        Until { signal, waited: false, wait: Rc::clone(&self.wait) }
+        Until(Suspension { reason: Some(Wait::Signal(signal)), wait: Rc::clone(&self.wait) })
     }
 
     /// Runs `main` and the tasks that it spawns, and returns the result of `main`. `advance` runs
@@ -150,7 +153,7 @@ impl Executor {
         mut advance: impl FnMut(SimTime) -> Advance,
     ) -> Option<T> {
         let main = self.spawn(main);
-        self.run_until_done(&|| main.result.borrow().is_some(), end, &mut advance);
+        self.run_until_done(&|| main.is_finished(), end, &mut advance);
         main.result.take()
     }
 

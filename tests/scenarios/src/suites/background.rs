@@ -1,9 +1,11 @@
 //! Functions that many scenarios use to run clients in the background and to end all faults.
 
 use super::generic::token;
-use harness::kv_cluster::{Client, KvTestbed};
+use harness::kv_cluster::{Client, KvLab, KvTestbed};
+use harness::raft_cluster::RaftLab;
 use harness::run::Testbed;
 use harness::script::{Script, Task};
+use harness::{Outcome, ensure};
 use labrpc::Network;
 use linearizability::KvOp;
 use std::cell::Cell;
@@ -86,4 +88,35 @@ pub(super) fn repair<C: Testbed>(lab: &Script<C>) {
             }
         }
     });
+}
+
+/// Crashes all servers, and restarts them after a pause.
+pub(super) async fn restart_all(lab: &KvLab, pause_ms: u64) {
+    lab.everyone().into_iter().for_each(|server| lab.crash(server));
+    lab.sleep_ms(pause_ms).await;
+    lab.everyone().into_iter().for_each(|server| lab.restart(server));
+}
+
+/// Restarts the servers that are down, and connects all servers.
+pub(super) fn revive_all(lab: &RaftLab) {
+    for server in 0..lab.servers() {
+        if !lab.is_up(server) {
+            lab.restart(server);
+        }
+        lab.connect(server);
+    }
+}
+
+/// Fails unless the final log has all commands that clients saw committed.
+pub(super) fn check_kept(seen: &[Vec<u8>], log: &[Vec<u8>]) -> Outcome {
+    for command in seen {
+        ensure!(
+            log.contains(command),
+            "committed for good",
+            "a client saw {} committed, but the final log of {} entries lacks it",
+            command.escape_ascii(),
+            log.len()
+        );
+    }
+    Ok(())
 }

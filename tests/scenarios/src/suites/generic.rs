@@ -1,6 +1,7 @@
 //! The script that most scenarios of labs 3A and 3B share (`GenericTest` in the Go suite), and its
 //! checks.
 
+use super::background::restart_all;
 use harness::kv_cluster::{ELECTION_MS, KvLab};
 use harness::{Outcome, ensure};
 use linearizability::KvOp;
@@ -99,8 +100,7 @@ async fn partitioner(lab: KvLab, done: Rc<Cell<bool>>) {
     while !done.get() {
         let (one, other) = lab.everyone().into_iter().partition(|_| lab.chance(1, 2));
         lab.partition(&[one, other]);
-        let pause = lab.below(200);
-        lab.sleep_ms(ELECTION_MS + pause).await;
+        lab.sleep_between(ELECTION_MS..ELECTION_MS + 200).await;
     }
 }
 
@@ -130,13 +130,7 @@ pub(super) async fn generic(lab: KvLab, load: Load) -> Outcome {
             lab.sleep_ms(ELECTION_MS).await;
         }
         if load.crash {
-            for server in lab.everyone() {
-                lab.crash(server);
-            }
-            lab.sleep_ms(ELECTION_MS).await;
-            for server in lab.everyone() {
-                lab.restart(server);
-            }
+            restart_all(&lab, ELECTION_MS).await;
         }
         for (number, client) in (0..).zip(clients) {
             let (numbers, value) = client.await?;

@@ -169,8 +169,7 @@ async fn concurrent_starts_2b(lab: RaftLab) -> Outcome {
         let term = first.term;
         let starts: Vec<_> = (0..5_u64)
             .map(|i| {
-                let lab = lab.clone();
-                lab.clone().spawn(async move {
+                lab.fork(|lab| async move {
                     let command = (100 + i).to_string();
                     lab.start(leader, command.as_bytes()).filter(|id| id.term == term)
                 })

@@ -1,6 +1,6 @@
 //! Lab 2C: persistence.
 
-use super::background::Background;
+use super::background::{Background, check_kept, revive_all};
 use super::scenarios;
 use harness::raft_cluster::{RaftCluster, RaftLab, Retry};
 use harness::{Outcome, ensure};
@@ -29,15 +29,11 @@ scenarios! { "2c" names_2c, RaftCluster;
         "leaders are cut off, a thousand times, while replies arrive seconds late";
     reliable_churn_2c: 5 reliable plain, 2 results
         ["TestReliableChurn2C" "TestReliableChurn" "TestReliableChurn3C"]
-        "clients submit constantly while servers crash, restart and lose their connections";
+        "clients submit constantly while servers crash, restart and lose their connections"
+        => churn();
     unreliable_churn_2c: 5 unreliable plain, 3 results
         ["TestUnreliableChurn2C" "TestUnreliableChurn" "TestUnreliableChurn3C"]
-        "like reliable_churn_2c, over a network that loses messages";
-}
-
-fn restart_and_connect(lab: &RaftLab, server: usize) {
-    lab.restart(server);
-    lab.connect(server);
+        "like reliable_churn_2c, over a network that loses messages" => churn();
 }
 
 async fn persist1_2c(lab: RaftLab) -> Outcome {
@@ -54,20 +50,20 @@ async fn persist1_2c(lab: RaftLab) -> Outcome {
 
     let leader = lab.check_one_leader().await?;
     lab.disconnect(leader);
-    restart_and_connect(&lab, leader);
+    lab.restart_connected(leader);
     lab.one_number(13, n, Retry::Yes).await?;
 
     let leader = lab.check_one_leader().await?;
     lab.disconnect(leader);
     lab.one_number(14, n - 1, Retry::Yes).await?;
-    restart_and_connect(&lab, leader);
+    lab.restart_connected(leader);
     // The restarted server must catch up before the next server is cut off.
     lab.wait(4, n, None).await?;
 
     let cut = (lab.check_one_leader().await? + 1) % n;
     lab.disconnect(cut);
     lab.one_number(15, n - 1, Retry::Yes).await?;
-    restart_and_connect(&lab, cut);
+    lab.restart_connected(cut);
     lab.one_number(16, n, Retry::Yes).await?;
     Ok(())
 }
@@ -90,7 +86,7 @@ async fn persist2_2c(lab: RaftLab) -> Outcome {
         lab.connect(at(1));
         lab.connect(at(2));
         lab.sleep_ms(1_000).await;
-        restart_and_connect(&lab, at(3));
+        lab.restart_connected(at(3));
         lab.one_number(number + 2, n - 2, Retry::Yes).await?;
         lab.connect(at(4));
         lab.connect(at(0));
@@ -110,10 +106,10 @@ async fn persist3_2c(lab: RaftLab) -> Outcome {
     lab.crash(at(0));
     lab.crash(at(1));
     lab.connect(at(2));
-    restart_and_connect(&lab, at(0));
+    lab.restart_connected(at(0));
     // The reconnected server doesn't have command 102, so the old leader must win the election.
     lab.one_number(103, 2, Retry::Yes).await?;
-    restart_and_connect(&lab, at(1));
+    lab.restart_connected(at(1));
     lab.one_number(104, n, Retry::Yes).await?;
     Ok(())
 }
@@ -144,13 +140,13 @@ async fn figure_8_2c(lab: RaftLab) -> Outcome {
         if up < 3 {
             let server = lab.below(n as u64) as usize;
             if !lab.is_up(server) {
-                restart_and_connect(&lab, server);
+                lab.restart_connected(server);
                 up += 1;
             }
         }
     }
     for server in (0..n).filter(|&server| !lab.is_up(server)) {
-        restart_and_connect(&lab, server);
+        lab.restart_connected(server);
     }
     lab.one_random(n, Retry::Yes).await?;
     Ok(())
@@ -161,10 +157,9 @@ async fn unreliable_agree_2c(lab: RaftLab) -> Outcome {
     let mut background = Vec::new();
     for round in 1..50_u64 {
         for j in 0..4 {
-            let own = lab.clone();
-            background.push(
-                lab.spawn(async move { own.one_number(100 * round + j, 1, Retry::Yes).await }),
-            );
+            let number = 100 * round + j;
+            background
+                .push(lab.fork(|lab| async move { lab.one_number(number, 1, Retry::Yes).await }));
         }
         lab.one_number(round, 1, Retry::Yes).await?;
     }
@@ -210,14 +205,6 @@ async fn figure_8_unreliable_2c(lab: RaftLab) -> Outcome {
     }
     lab.one(number(&lab), n, Retry::Yes).await?;
     Ok(())
-}
-
-async fn reliable_churn_2c(lab: RaftLab) -> Outcome {
-    churn(lab).await
-}
-
-async fn unreliable_churn_2c(lab: RaftLab) -> Outcome {
-    churn(lab).await
 }
 
 /// Submits commands until told to stop. Returns the commands that this client saw committed.
@@ -271,12 +258,7 @@ async fn churn(lab: RaftLab) -> Outcome {
     }
     lab.sleep_ms(1_000).await;
     lab.set_network(Network::reliable());
-    for server in 0..n {
-        if !lab.is_up(server) {
-            lab.restart(server);
-        }
-        lab.connect(server);
-    }
+    revive_all(&lab);
     let committed = clients.stop().await.concat();
     lab.sleep_ms(1_000).await;
     let last = lab.one_random(n, Retry::Yes).await?;
@@ -284,13 +266,5 @@ async fn churn(lab: RaftLab) -> Outcome {
     for index in 1..=last {
         log.extend(lab.wait(index, n, None).await?);
     }
-    for command in &committed {
-        ensure!(
-            log.contains(command),
-            "committed for good",
-            "a client saw {} committed, but the final log of {last} entries lacks it",
-            command.escape_ascii()
-        );
-    }
-    Ok(())
+    check_kept(&committed, &log)
 }

@@ -10,19 +10,22 @@ use raft::View;
 scenarios! { "2d" names_2d, RaftCluster;
     snapshot_basic_2d: 3 reliable snapshots, 2 results
         ["TestSnapshotBasic2D" "TestSnapshotBasic3D"]
-        "servers trim their logs after each snapshot";
+        "servers trim their logs after each snapshot" => install(Absence::None);
     snapshot_install_2d: 3 reliable snapshots, 3 results
         ["TestSnapshotInstall2D" "TestSnapshotInstall3D"]
-        "a server that was cut off catches up, with a snapshot if the leader has trimmed its log";
+        "a server that was cut off catches up, with a snapshot if the leader has trimmed its log"
+        => install(Absence::Disconnect);
     snapshot_install_unreliable_2d: 3 unreliable snapshots, 2 results
         ["TestSnapshotInstallUnreliable2D" "TestSnapshotInstallUnreliable3D"]
-        "like snapshot_install_2d, over a network that loses messages";
+        "like snapshot_install_2d, over a network that loses messages"
+        => install(Absence::Disconnect);
     snapshot_install_crash_2d: 3 reliable snapshots, 2 results
         ["TestSnapshotInstallCrash2D" "TestSnapshotInstallCrash3D"]
-        "a server restarts from its own snapshot and catches up";
+        "a server restarts from its own snapshot and catches up" => install(Absence::Crash);
     snapshot_install_un_crash_2d: 3 unreliable snapshots, 2 results
         ["TestSnapshotInstallUnCrash2D" "TestSnapshotInstallUnCrash3D"]
-        "like snapshot_install_crash_2d, over a network that loses messages";
+        "like snapshot_install_crash_2d, over a network that loses messages"
+        => install(Absence::Crash);
     snapshot_all_crash_2d: 3 reliable snapshots, 2 results
         ["TestSnapshotAllCrash2D" "TestSnapshotAllCrash3D"]
         "all servers crash together, and restart from their snapshots and logs";
@@ -129,26 +132,6 @@ async fn install(lab: RaftLab, absence: Absence) -> Outcome {
     Ok(())
 }
 
-async fn snapshot_basic_2d(lab: RaftLab) -> Outcome {
-    install(lab, Absence::None).await
-}
-
-async fn snapshot_install_2d(lab: RaftLab) -> Outcome {
-    install(lab, Absence::Disconnect).await
-}
-
-async fn snapshot_install_unreliable_2d(lab: RaftLab) -> Outcome {
-    install(lab, Absence::Disconnect).await
-}
-
-async fn snapshot_install_crash_2d(lab: RaftLab) -> Outcome {
-    install(lab, Absence::Crash).await
-}
-
-async fn snapshot_install_un_crash_2d(lab: RaftLab) -> Outcome {
-    install(lab, Absence::Crash).await
-}
-
 async fn snapshot_all_crash_2d(lab: RaftLab) -> Outcome {
     let n = lab.servers();
     lab.one_random(n, Retry::Yes).await?;
@@ -190,7 +173,6 @@ fn restart_all(lab: &RaftLab) {
         lab.crash(server);
     }
     for server in 0..lab.servers() {
-        lab.restart(server);
-        lab.connect(server);
+        lab.restart_connected(server);
     }
 }

@@ -4,20 +4,20 @@ use super::generic::{Load, check_appends, generic, speed, token};
 use super::scenarios;
 use harness::kv_cluster::{ELECTION_MS, KvCluster, KvLab};
 use harness::{Outcome, ensure};
-use std::cell::RefCell;
-use std::rc::Rc;
 
 scenarios! { "3a" names_3a, KvCluster;
     basic_3a: 5 reliable plain, 2 results ["TestBasic3A" "TestBasic4A" "TestBasic"]
-        "one client puts, appends and gets";
+        "one client puts, appends and gets" => generic(Load { clients: 1, ..Load::default() });
     speed_3a: 3 reliable plain, 3 speed ["TestSpeed3A" "TestSpeed4A"]
-        "a thousand appends take at most a third of a heartbeat interval each";
+        "a thousand appends take at most a third of a heartbeat interval each" => speed();
     concurrent_3a: 5 reliable plain, 2 results
         ["TestConcurrent3A" "TestConcurrent4A" "TestConcurrent"]
-        "five clients put, append and get at the same time";
+        "five clients put, append and get at the same time"
+        => generic(Load { clients: 5, ..Load::default() });
     unreliable_3a: 5 unreliable plain, 3 results
         ["TestUnreliable3A" "TestUnreliable4A" "TestUnreliable"]
-        "five clients, over a network that loses requests and replies";
+        "five clients, over a network that loses requests and replies"
+        => generic(Load { clients: 5, ..Load::default() });
     unreliable_one_key_3a: 3 unreliable plain, 3 results
         ["TestUnreliableOneKey3A" "TestUnreliableOneKey4A" "TestUnreliableOneKey"]
         "five clients append to one key, over a network that loses requests and replies";
@@ -26,44 +26,36 @@ scenarios! { "3a" names_3a, KvCluster;
         "requests to a minority don't complete until the partition ends";
     many_partitions_one_client_3a: 5 reliable plain, 2 results
         ["TestManyPartitionsOneClient3A" "TestManyPartitionsOneClient4A" "TestManyPartitionsOneClient"]
-        "one client, while the servers are partitioned anew about once a second";
+        "one client, while the servers are partitioned anew about once a second"
+        => generic(Load { clients: 1, partitions: true, ..Load::default() });
     many_partitions_many_clients_3a: 5 reliable plain, 3 results
         ["TestManyPartitionsManyClients3A" "TestManyPartitionsManyClients4A" "TestManyPartitionsManyClients"]
-        "five clients, while the servers are partitioned anew about once a second";
+        "five clients, while the servers are partitioned anew about once a second"
+        => generic(Load { clients: 5, partitions: true, ..Load::default() });
     persist_one_client_3a: 5 reliable plain, 2 results
         ["TestPersistOneClient3A" "TestPersistOneClient4A" "TestPersistOneClient"]
-        "one client; all servers crash and restart between rounds";
+        "one client; all servers crash and restart between rounds"
+        => generic(Load { clients: 1, crash: true, ..Load::default() });
     persist_concurrent_3a: 5 reliable plain, 3 results
         ["TestPersistConcurrent3A" "TestPersistConcurrent4A" "TestPersistConcurrent"]
-        "five clients; all servers crash and restart between rounds";
+        "five clients; all servers crash and restart between rounds"
+        => generic(Load { clients: 5, crash: true, ..Load::default() });
     persist_concurrent_unreliable_3a: 5 unreliable plain, 3 results
         ["TestPersistConcurrentUnreliable3A" "TestPersistConcurrentUnreliable4A" "TestPersistConcurrentUnreliable"]
-        "like persist_concurrent_3a, over a network that loses requests and replies";
+        "like persist_concurrent_3a, over a network that loses requests and replies"
+        => generic(Load { clients: 5, crash: true, ..Load::default() });
     persist_partition_3a: 5 reliable plain, 3 results
         ["TestPersistPartition3A" "TestPersistPartition4A" "TestPersistPartition"]
-        "five clients, partitions, and restarts of all servers between rounds";
+        "five clients, partitions, and restarts of all servers between rounds"
+        => generic(Load { clients: 5, crash: true, partitions: true, ..Load::default() });
     persist_partition_unreliable_3a: 5 unreliable plain, 3 results
         ["TestPersistPartitionUnreliable3A" "TestPersistPartitionUnreliable4A" "TestPersistPartitionUnreliable"]
-        "like persist_partition_3a, over a network that loses requests and replies";
+        "like persist_partition_3a, over a network that loses requests and replies"
+        => generic(Load { clients: 5, crash: true, partitions: true, ..Load::default() });
     persist_partition_unreliable_linearizable_3a: 7 unreliable plain, 5 results
         ["TestPersistPartitionUnreliableLinearizable3A" "TestPersistPartitionUnreliableLinearizable4A"]
-        "like persist_partition_unreliable_3a, with fifteen clients that share fifteen keys";
-}
-
-async fn basic_3a(lab: KvLab) -> Outcome {
-    generic(lab, Load { clients: 1, ..Load::default() }).await
-}
-
-async fn speed_3a(lab: KvLab) -> Outcome {
-    speed(lab).await
-}
-
-async fn concurrent_3a(lab: KvLab) -> Outcome {
-    generic(lab, Load { clients: 5, ..Load::default() }).await
-}
-
-async fn unreliable_3a(lab: KvLab) -> Outcome {
-    generic(lab, Load { clients: 5, ..Load::default() }).await
+        "like persist_partition_unreliable_3a, with fifteen clients that share fifteen keys"
+        => generic(Load { clients: 15, crash: true, partitions: true, random_keys: true });
 }
 
 async fn unreliable_one_key_3a(lab: KvLab) -> Outcome {
@@ -113,25 +105,19 @@ async fn one_partition_3a(lab: KvLab) -> Outcome {
     lab.put(a, "1", "14").await;
     lab.check(a, "1", "14").await?;
     // Two clients of the minority make no progress.
-    let finished = Rc::new(RefCell::new(Vec::new()));
-    let (put, get) = (lab.clone(), lab.clone());
-    let (put_finished, get_finished) = (Rc::clone(&finished), Rc::clone(&finished));
-    let put = lab.spawn(async move {
-        put.put(b, "1", "15").await;
-        put_finished.borrow_mut().push("put");
-    });
-    let get = lab.spawn(async move {
-        let value = get.get(c, "1").await;
-        get_finished.borrow_mut().push("get");
-        value
-    });
+    let put = lab.fork(|lab| async move { lab.put(b, "1", "15").await });
+    let get = lab.fork(|lab| async move { lab.get(c, "1").await });
+    let finished = || -> Vec<&str> {
+        let both = [("put", put.is_finished()), ("get", get.is_finished())];
+        both.into_iter().filter_map(|(name, is_finished)| is_finished.then_some(name)).collect()
+    };
     lab.sleep_ms(1_000).await;
     let unfinished = |when: &str| {
         ensure!(
-            finished.borrow().is_empty(),
+            finished().is_empty(),
             "no progress in a minority",
             "{} in a minority completed {when}",
-            finished.borrow().join(" and ")
+            finished().join(" and ")
         );
         Ok(())
     };
@@ -146,17 +132,12 @@ async fn one_partition_3a(lab: KvLab) -> Outcome {
         lab.allow(client, &lab.everyone());
     }
     lab.sleep_ms(ELECTION_MS).await;
-    for _ in 0..30 {
-        if finished.borrow().len() == 2 {
-            break;
-        }
-        lab.sleep_ms(100).await;
-    }
+    lab.poll(100, 3_000, || finished().len() == 2).await;
     ensure!(
-        finished.borrow().len() == 2,
+        finished().len() == 2,
         "progress",
         "3 s after the partition, only {:?} of a put and a get have completed",
-        finished.borrow()
+        finished()
     );
     put.await;
     let value = get.await;
@@ -167,36 +148,4 @@ async fn one_partition_3a(lab: KvLab) -> Outcome {
     );
     lab.check(checker, "1", "15").await?;
     lab.check_disks()
-}
-
-async fn many_partitions_one_client_3a(lab: KvLab) -> Outcome {
-    generic(lab, Load { clients: 1, partitions: true, ..Load::default() }).await
-}
-
-async fn many_partitions_many_clients_3a(lab: KvLab) -> Outcome {
-    generic(lab, Load { clients: 5, partitions: true, ..Load::default() }).await
-}
-
-async fn persist_one_client_3a(lab: KvLab) -> Outcome {
-    generic(lab, Load { clients: 1, crash: true, ..Load::default() }).await
-}
-
-async fn persist_concurrent_3a(lab: KvLab) -> Outcome {
-    generic(lab, Load { clients: 5, crash: true, ..Load::default() }).await
-}
-
-async fn persist_concurrent_unreliable_3a(lab: KvLab) -> Outcome {
-    generic(lab, Load { clients: 5, crash: true, ..Load::default() }).await
-}
-
-async fn persist_partition_3a(lab: KvLab) -> Outcome {
-    generic(lab, Load { clients: 5, crash: true, partitions: true, ..Load::default() }).await
-}
-
-async fn persist_partition_unreliable_3a(lab: KvLab) -> Outcome {
-    generic(lab, Load { clients: 5, crash: true, partitions: true, ..Load::default() }).await
-}
-
-async fn persist_partition_unreliable_linearizable_3a(lab: KvLab) -> Outcome {
-    generic(lab, Load { clients: 15, crash: true, partitions: true, random_keys: true }).await
 }

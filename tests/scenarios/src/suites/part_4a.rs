@@ -45,14 +45,20 @@ async fn check(lab: &ShardLab, admin: Admin, gids: &[u64]) -> Outcome<Config> {
             "{shard} belongs to {owner:?} in {config:?}"
         );
     }
-    let loads = || expected.iter().map(|&gid| config.shards_of(gid).count());
+    check_balance(&config)?;
+    Ok(config)
+}
+
+/// Checks that the numbers of shards of any two groups differ by at most one.
+pub(super) fn check_balance(config: &Config) -> Outcome {
+    let loads = || config.groups.keys().map(|&gid| config.shards_of(gid).count());
     let (least, most) = (loads().min().unwrap_or_default(), loads().max().unwrap_or_default());
     ensure!(
         most <= least + 1,
         "balance",
         "groups have from {least} to {most} shards in {config:?}"
     );
-    Ok(config)
+    Ok(())
 }
 
 fn has_servers(config: &Config, gid: u64, numbers: &[u16]) -> Outcome {
@@ -206,8 +212,7 @@ async fn concurrent(lab: &ShardLab, admin: Admin) -> Outcome {
     let clients: Vec<_> = gids
         .iter()
         .map(|&gid| {
-            let lab = lab.clone();
-            lab.clone().spawn(async move {
+            lab.fork(|lab| async move {
                 let admin = lab.admin();
                 join(&lab, admin, &[(gid + 1_000, &[1])]).await?;
                 join(&lab, admin, &[(gid, &[2])]).await?;
@@ -238,8 +243,7 @@ async fn multi_4a(lab: ShardLab) -> Outcome {
     // Several clients send requests with several groups at the same time.
     let clients: Vec<_> = (1_000..1_010)
         .map(|gid| {
-            let lab = lab.clone();
-            lab.clone().spawn(async move {
+            lab.fork(|lab| async move {
                 let admin = lab.admin();
                 let all: [(u64, &[u16]); 3] =
                     [(gid, &[1, 2, 3]), (gid + 1_000, &[4]), (gid + 2_000, &[5])];
@@ -271,12 +275,7 @@ async fn same_on_all_servers(lab: &ShardLab, admin: Admin) -> Outcome {
         };
         let before = lab.query(admin, None).await?;
         lab.crash(leader);
-        for _ in 0..50 {
-            if lab.leader_of(&masters).is_some() {
-                break;
-            }
-            lab.sleep_ms(ELECTION_MS / 10).await;
-        }
+        lab.poll(100, 5 * ELECTION_MS, || lab.leader_of(&masters).is_some()).await;
         let after = lab.query(admin, None).await?;
         ensure!(
             is_same(&before, &after),

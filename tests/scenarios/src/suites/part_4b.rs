@@ -42,32 +42,19 @@ scenarios! { "4b" names_4b, ShardCluster;
         "a group serves each shard as soon as it arrives, while others never arrive";
 }
 
-async fn static_shards_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 20));
-    groups.join_each(&[0, 1]).await?;
-    expected.put_all(&lab, groups.client).await;
-    expected.check_all(&lab, groups.client).await?;
-    groups.crash(&[1]);
-    lab.check_disks()?;
-    let served = groups.count_served(&expected, 0).await?;
-    ensure!(
-        served == 5,
-        "half of the shards",
-        "one of two groups serves {served} of ten keys, not 5"
-    );
-    groups.restart(&[1]);
-    expected.check_all(&lab, groups.client).await
+/// Adds the groups, makes some of them join one after the other, and writes all keys.
+async fn start(
+    lab: &ShardLab,
+    joining: &[usize],
+    expected: ExpectedValues,
+) -> Outcome<(ThreeGroups, ExpectedValues)> {
+    let groups = ThreeGroups::new(lab.clone());
+    groups.join_each(joining).await?;
+    expected.put_all(lab, groups.client).await;
+    Ok((groups, expected))
 }
 
-async fn rejection_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 20));
-    groups.join_each(&[0, 1]).await?;
-    expected.put_all(&lab, groups.client).await;
-    expected.check_all(&lab, groups.client).await?;
-    // Clients ask a second master, which no group uses. Its configuration has only one group.
-    let wrong_master = lab.add_master();
-    lab.join(lab.admin_of(wrong_master), &[GIDS[0]]).await?;
-    let served = groups.count_served(&expected, wrong_master).await?;
+fn check_half(served: usize) -> Outcome {
     ensure!(
         served == 5,
         "half of the shards",
@@ -76,10 +63,27 @@ async fn rejection_4b(lab: ShardLab) -> Outcome {
     Ok(())
 }
 
+async fn static_shards_4b(lab: ShardLab) -> Outcome {
+    let (groups, expected) = start(&lab, &[0, 1], ExpectedValues::new(10, 20)).await?;
+    expected.check_all(&lab, groups.client).await?;
+    groups.crash(&[1]);
+    lab.check_disks()?;
+    check_half(groups.count_served(&expected, 0).await?)?;
+    groups.restart(&[1]);
+    expected.check_all(&lab, groups.client).await
+}
+
+async fn rejection_4b(lab: ShardLab) -> Outcome {
+    let (groups, expected) = start(&lab, &[0, 1], ExpectedValues::new(10, 20)).await?;
+    expected.check_all(&lab, groups.client).await?;
+    // Clients ask a second master, which no group uses. Its configuration has only one group.
+    let wrong_master = lab.add_master();
+    lab.join(lab.admin_of(wrong_master), &[GIDS[0]]).await?;
+    check_half(groups.count_served(&expected, wrong_master).await?)
+}
+
 async fn join_leave_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 5));
-    groups.join(&[0]).await?;
-    expected.put_all(&lab, groups.client).await;
+    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 5)).await?;
     expected.check_all(&lab, groups.client).await?;
     groups.join(&[1]).await?;
     expected.check_and_append_all(&lab, groups.client).await?;
@@ -92,9 +96,7 @@ async fn join_leave_4b(lab: ShardLab) -> Outcome {
 }
 
 async fn snapshot_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(30, 20));
-    groups.join(&[0]).await?;
-    expected.put_all(&lab, groups.client).await;
+    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(30, 20)).await?;
     expected.check_all(&lab, groups.client).await?;
     groups.join_each(&[1, 2]).await?;
     groups.leave(&[0]).await?;
@@ -144,9 +146,7 @@ async fn miss_change_4b(lab: ShardLab) -> Outcome {
 }
 
 async fn concurrent1_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 5));
-    groups.join(&[0]).await?;
-    expected.put_all(&lab, groups.client).await;
+    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 5)).await?;
     let writers = groups.start_writers(&expected, 10);
     lab.sleep_ms(150).await;
     groups.join(&[1]).await?;
@@ -173,9 +173,7 @@ async fn concurrent1_4b(lab: ShardLab) -> Outcome {
 }
 
 async fn concurrent2_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 1));
-    groups.join_each(&[1, 0, 2]).await?;
-    expected.put_all(&lab, groups.client).await;
+    let (groups, expected) = start(&lab, &[1, 0, 2], ExpectedValues::new(10, 1)).await?;
     let writers = groups.start_writers(&expected, 50);
     groups.leave_each(&[0, 2]).await?;
     lab.sleep_ms(3_000).await;
@@ -194,14 +192,9 @@ async fn concurrent2_4b(lab: ShardLab) -> Outcome {
 }
 
 async fn concurrent3_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 1));
-    groups.join(&[0]).await?;
-    expected.put_all(&lab, groups.client).await;
+    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 1)).await?;
     let writers = groups.start_writers(&expected, 0);
-    let pause = || {
-        let millis = lab.below(900);
-        lab.sleep_ms(millis)
-    };
+    let pause = || lab.sleep_between(0..900);
     let began = lab.now();
     while lab.now().since(began).as_secs() < 12 {
         groups.join_each(&[2, 1]).await?;
@@ -218,9 +211,7 @@ async fn concurrent3_4b(lab: ShardLab) -> Outcome {
 }
 
 async fn unreliable1_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 5));
-    groups.join(&[0]).await?;
-    expected.put_all(&lab, groups.client).await;
+    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 5)).await?;
     groups.join_each(&[1, 2]).await?;
     groups.leave(&[0]).await?;
     for _ in 0..2 {
@@ -252,9 +243,7 @@ async fn reconfigure(groups: &ThreeGroups) -> Outcome {
 }
 
 async fn unreliable2_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 5));
-    groups.join(&[0]).await?;
-    expected.put_all(&lab, groups.client).await;
+    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 5)).await?;
     let writers = groups.start_writers(&expected, 0);
     reconfigure(&groups).await?;
     lab.set_network(Network::reliable());
@@ -263,9 +252,7 @@ async fn unreliable2_4b(lab: ShardLab) -> Outcome {
 }
 
 async fn unreliable3_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 5));
-    groups.join(&[0]).await?;
-    expected.put_all(&lab, groups.client).await;
+    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 5)).await?;
     let clients = Background::start(&lab, expected.all(), |_, stop| {
         let (lab, expected, client) = (lab.clone(), expected.clone(), lab.client());
         async move {
@@ -291,9 +278,7 @@ async fn unreliable3_4b(lab: ShardLab) -> Outcome {
 async fn challenge1_delete_4b(lab: ShardLab) -> Outcome {
     const KEYS: usize = 30;
     const LENGTH: usize = 1_000;
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(KEYS, LENGTH));
-    groups.join(&[0]).await?;
-    expected.put_all(&lab, groups.client).await;
+    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(KEYS, LENGTH)).await?;
     let check_three = async || {
         for key in 0..3 {
             expected.check(&lab, groups.client, key).await?;
@@ -336,9 +321,7 @@ fn most_bytes(keys: usize, length: usize) -> usize {
 }
 
 async fn challenge2_unaffected_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 3));
-    groups.join(&[0]).await?;
-    expected.put_all(&lab, groups.client).await;
+    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 3)).await?;
     groups.join(&[1]).await?;
     let owned = keys_of(&expected, &groups.config().await?, 1);
     ensure!(owned.len() == 5, "balance", "the second of two groups has {} shards", owned.len());

@@ -15,8 +15,8 @@ use directed::{
 };
 use harness::shard_cluster::ShardCluster;
 use random_faults::{
-    concurrent_moves_4x, concurrent_moves_unreliable_4x, late_messages_4x, many_changes_4x,
-    master_crashes_4x, migration_faults_4x, partitions_4x, server_crashes_4x,
+    concurrent_moves_4x, late_messages_4x, many_changes_4x, master_crashes_4x, migration_faults_4x,
+    partitions_4x, server_crashes_4x,
 };
 
 scenarios! { "4x" names_4x, ShardCluster;
@@ -43,7 +43,8 @@ scenarios! { "4x" names_4x, ShardCluster;
     concurrent_moves_4x: 3 reliable 1000, 1 results []
         "eleven clients append, read and move shards at the same time";
     concurrent_moves_unreliable_4x: 3 unreliable 1000, 1 results []
-        "like concurrent_moves_4x, over a network that loses requests and replies";
+        "like concurrent_moves_4x, over a network that loses requests and replies"
+        => concurrent_moves_4x();
     many_changes_4x: 3 reliable 300, 1 results []
         "250 configuration changes in quick succession, under load";
     server_crashes_4x: 3 unreliable 300, 1 results []

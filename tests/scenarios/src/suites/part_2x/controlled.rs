@@ -2,9 +2,10 @@
 
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure, fail};
-use labrpc::NodeId;
+use labrpc::{Chance, Network, NodeId};
 use raft::{Index, Term};
 use std::cell::RefCell;
+use std::time::Duration;
 
 /// A cluster whose links and elections the scenario controls.
 pub(super) struct ControlledCluster {
@@ -14,6 +15,15 @@ pub(super) struct ControlledCluster {
 
 pub(super) fn id(server: usize) -> NodeId {
     NodeId::new(server as u16)
+}
+
+/// Returns a network on which a second copy of each message arrives this much later.
+pub(super) fn twice(ms: u64) -> Network {
+    Network {
+        duplicate: Chance::of(1, 1),
+        duplicate_delay: Duration::from_millis(ms)..Duration::from_millis(ms + 1),
+        ..Network::reliable()
+    }
 }
 
 impl ControlledCluster {
@@ -115,27 +125,29 @@ impl ControlledCluster {
         }
     }
 
+    /// Submits commands to a leader, and waits until they are the last entries of `follower`.
+    pub async fn replicate(&self, leader: usize, follower: usize, commands: &[&str]) -> Outcome {
+        let mut last = Index::BEFORE_FIRST;
+        for command in commands {
+            last = self.propose(leader, command)?;
+        }
+        self.wait_for_log_end(follower, last).await
+    }
+
     /// Waits until the last entry of a server has this index.
     pub async fn wait_for_log_end(&self, server: usize, index: Index) -> Outcome {
-        for _ in 0..500 {
-            if self.status_of(server).last.index == index {
-                return Ok(());
-            }
-            self.lab.sleep_ms(10).await;
+        let last = || self.status_of(server).last;
+        if self.lab.poll(10, 5_000, || last().index == index).await {
+            return Ok(());
         }
-        let last = self.status_of(server).last;
-        fail!("replication", "the log of n{server} ends at {last} after 5 s, not at {index}")
+        fail!("replication", "the log of n{server} ends at {} after 5 s, not at {index}", last())
     }
 
     /// Waits until `has_occurred` returns true. Fails after 10 s, and names the missing `event`.
-    pub async fn wait_until(&self, event: &str, mut has_occurred: impl FnMut() -> bool) -> Outcome {
-        for _ in 0..1_000 {
-            if has_occurred() {
-                return Ok(());
-            }
-            self.lab.sleep_ms(10).await;
-        }
-        fail!("progress", "this did not happen within 10 s: {event}")
+    pub async fn wait_until(&self, event: &str, has_occurred: impl FnMut() -> bool) -> Outcome {
+        let is_in_time = self.lab.poll(10, 10_000, has_occurred).await;
+        ensure!(is_in_time, "progress", "this did not happen within 10 s: {event}");
+        Ok(())
     }
 
     /// Fails if a server has committed an entry after `index`. The error message gives the reason

@@ -1,6 +1,6 @@
 //! Scenarios about elections, such as double votes, late votes, and leaders that are cut off.
 
-use super::controlled::{ControlledCluster, id};
+use super::controlled::{ControlledCluster, id, twice};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::{Chance, CrashPoint, Network};
@@ -102,12 +102,9 @@ pub(super) async fn stale_votes_2x(lab: RaftLab) -> Outcome {
         });
         let campaigned = cluster.status_of(0).term;
         // Server 1 wins a later election.
-        lab.world(|world| {
-            for voter in [2, 3, 4] {
-                world.mend(id(1), id(voter));
-                world.mend(id(voter), id(1));
-            }
-        });
+        for voter in [2, 3, 4] {
+            lab.set_link(1, voter, true);
+        }
         cluster.slow_down(&[2, 3, 4]);
         let rival = || {
             let status = cluster.status_of(1);
@@ -240,12 +237,9 @@ pub(super) async fn vote_resets_timer_2x(lab: RaftLab) -> Outcome {
         cluster.connect_only(&[(1, 2)]);
         let terms = || [1, 2].map(|server| cluster.status_of(server).term);
         let before = terms()[0].max(terms()[1]);
-        let mut waited = 0;
-        while !terms().iter().all(|&term| term > before) {
-            ensure!(waited < 5_000, "election", "n1 and n2 are still in {:?} after 5 s", terms());
-            lab.sleep_ms(1).await;
-            waited += 1;
-        }
+        let have_voted = || terms().iter().all(|&term| term > before);
+        lab.poll(1, 5_000, have_voted).await;
+        ensure!(have_voted(), "election", "n1 and n2 are still in {:?} after 5 s", terms());
         // The voter gets no heartbeats. It must still wait longer than a heartbeat interval before
         // it campaigns.
         cluster.connect_only(&[]);
@@ -286,13 +280,7 @@ pub(super) async fn outdated_candidate_2x(lab: RaftLab) -> Outcome {
 /// Waits up to 5 s for one of these servers to become leader. Returns whether that happened.
 async fn elects_one_of(cluster: &ControlledCluster, servers: &[usize]) -> bool {
     let led = || servers.iter().any(|&server| cluster.status_of(server).is_leader);
-    for _ in 0..500 {
-        if led() {
-            break;
-        }
-        cluster.lab.sleep_ms(10).await;
-    }
-    led()
+    cluster.lab.poll(10, 5_000, led).await || led()
 }
 
 pub(super) async fn deaf_leader_2x(lab: RaftLab) -> Outcome {
@@ -341,13 +329,8 @@ pub(super) async fn repeated_vote_2x(lab: RaftLab) -> Outcome {
         // Server 0 campaigns. Server 1 gets each of its vote requests twice, 50 ms apart.
         cluster.connect_only(&[]);
         cluster.slow_down(&[1]);
-        let twice = Network {
-            duplicate: Chance::of(1, 1),
-            duplicate_delay: Duration::from_millis(50)..Duration::from_millis(51),
-            ..Network::reliable()
-        };
         lab.world(|world| {
-            world.set_link(id(0), id(1), Some(twice));
+            world.set_link(id(0), id(1), Some(twice(50)));
             world.mend(id(0), id(1));
         });
         // The first vote is lost, because the link back is still cut.
@@ -374,10 +357,7 @@ pub(super) async fn repeated_vote_2x(lab: RaftLab) -> Outcome {
         let campaigns = || cluster.status_of(0).term > before;
         cluster.wait_until("n0 campaigns", campaigns).await?;
         let term = cluster.status_of(0).term;
-        lab.world(|world| {
-            world.mend(id(0), id(1));
-            world.mend(id(1), id(0));
-        });
+        lab.set_link(0, 1, true);
         let decided = || cluster.status_of(0).is_leader || cluster.status_of(0).term > term;
         cluster.wait_until("n0 wins or campaigns again", decided).await?;
         asked_again |= cluster.status_of(0).term == term;

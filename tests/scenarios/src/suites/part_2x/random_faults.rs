@@ -2,7 +2,7 @@
 //! agree.
 
 use super::controlled::id;
-use crate::suites::background::Background;
+use crate::suites::background::{Background, check_kept, revive_all};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::{CrashPoint, Network};
@@ -55,26 +55,14 @@ where
             }
         }
     });
-    for server in 0..n {
-        if !lab.is_up(server) {
-            lab.restart(server);
-        }
-        lab.connect(server);
-    }
+    revive_all(lab);
     // Enough time to elect a leader and commit some commands.
     lab.sleep_ms(3_000).await;
     let seen = clients.stop().await.concat();
     let last = lab.one("calm again", n, Retry::Yes).await?;
     let log: Vec<_> = (1..=last).filter_map(|index| lab.command_at(index)).collect();
     ensure!(log.len() as u64 == last, "agreement", "only {} of {last} entries exist", log.len());
-    for command in &seen {
-        ensure!(
-            log.contains(command),
-            "committed for good",
-            "a client saw {} committed, but the final log of {last} entries lacks it",
-            command.escape_ascii()
-        );
-    }
+    check_kept(&seen, &log)?;
     ensure!(seen.len() >= 50, "progress", "clients saw only {} commands committed", seen.len());
     Ok(())
 }
@@ -96,12 +84,10 @@ fn random_server(lab: &RaftLab) -> usize {
 fn restart_some(lab: &RaftLab, max_down: usize) {
     let down: Vec<usize> = (0..lab.servers()).filter(|&server| !lab.is_up(server)).collect();
     for &server in down.iter().skip(max_down) {
-        lab.restart(server);
-        lab.connect(server);
+        lab.restart_connected(server);
     }
     if let Some(&server) = down.first().filter(|_| lab.chance(1, 2)) {
-        lab.restart(server);
-        lab.connect(server);
+        lab.restart_connected(server);
     }
 }
 
@@ -110,8 +96,7 @@ pub(super) async fn crash_points_2x(lab: RaftLab) -> Outcome {
         for _ in 0..40 {
             let server = random_server(&lab);
             lab.crash_at(server, random_crash_point(&lab));
-            let wait = lab.rng(|rng| rng.between(50..350));
-            lab.sleep_ms(wait).await;
+            lab.sleep_between(50..350).await;
             restart_some(&lab, 2);
         }
         Ok(())
@@ -136,8 +121,7 @@ pub(super) async fn late_messages_2x(lab: RaftLab) -> Outcome {
                     }
                 }),
             }
-            let wait = lab.rng(|rng| rng.between(50..500));
-            lab.sleep_ms(wait).await;
+            lab.sleep_between(50..500).await;
             restart_some(&lab, 1);
             if (0..lab.servers()).filter(|&server| lab.is_connected(server)).count() < 3 {
                 (0..lab.servers()).for_each(|server| lab.connect(server));
@@ -165,14 +149,9 @@ pub(super) async fn restless_links_2x(lab: RaftLab) -> Outcome {
                 4 => world.clog(from, to),
                 _ => world.unclog(from, to),
             });
-            let wait = lab.rng(|rng| rng.between(20..150));
-            lab.sleep_ms(wait).await;
+            lab.sleep_between(20..150).await;
         }
         Ok(())
     };
     run_with_faults(&lab, faults).await
-}
-
-pub(super) async fn pipelined_2x(lab: RaftLab) -> Outcome {
-    late_messages_2x(lab).await
 }

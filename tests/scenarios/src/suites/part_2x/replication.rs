@@ -1,10 +1,10 @@
 //! Scenarios about replication: figure 8 of the paper, and late acknowledgements, snapshots and
 //! appends.
 
-use super::controlled::{ControlledCluster, id};
+use super::controlled::{ControlledCluster, id, twice};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
-use labrpc::{Chance, Network};
+use labrpc::Network;
 use raft::Index;
 use std::time::Duration;
 
@@ -83,11 +83,7 @@ pub(super) async fn kept_match_index_2x(lab: RaftLab) -> Outcome {
     // gets them.
     cluster.elect(0, &[1, 2, 3]).await?;
     cluster.connect_star(0, &[1]);
-    let mut last = Index::BEFORE_FIRST;
-    for command in ["a", "b", "c", "d"] {
-        last = cluster.propose(0, command)?;
-    }
-    cluster.wait_for_log_end(1, last).await?;
+    cluster.replicate(0, 1, &["a", "b", "c", "d"]).await?;
     lab.sleep_ms(50).await;
     // Server 2 leads, and replaces these entries with its own entry 2 on all servers.
     cluster.elect(2, &[3, 4]).await?;
@@ -102,24 +98,11 @@ pub(super) async fn kept_match_index_2x(lab: RaftLab) -> Outcome {
     cluster.elect(0, &[1, 2, 3, 4]).await?;
     lab.sleep_ms(300).await;
     cluster.connect_star(0, &[2]);
-    let mut last = two;
-    for command in ["p", "q"] {
-        last = cluster.propose(0, command)?;
-    }
-    cluster.wait_for_log_end(2, last).await?;
+    cluster.replicate(0, 2, &["p", "q"]).await?;
     lab.sleep_ms(300).await;
     cluster.demand_commit_at_most(two.get(), "only two of five servers have the next entries")?;
     cluster.elect(3, &[1, 4]).await?;
     cluster.reconnect_and_agree().await
-}
-
-/// Returns a network on which a second copy of each message arrives this much later.
-fn twice(ms: u64) -> Network {
-    Network {
-        duplicate: Chance::of(1, 1),
-        duplicate_delay: Duration::from_millis(ms)..Duration::from_millis(ms + 1),
-        ..Network::reliable()
-    }
 }
 
 /// Server 0 gets each acknowledgement of server 1 a second time, when server 1 has acknowledged later
@@ -157,11 +140,7 @@ pub(super) async fn stale_replies_2x(lab: RaftLab) -> Outcome {
     cluster.elect(0, &[1, 2, 3]).await?;
     cluster.connect_star(0, &[1]);
     lab.world(|world| world.set_link(id(1), id(0), Some(twice(1_000))));
-    let mut last = Index::BEFORE_FIRST;
-    for command in ["a", "b", "c", "d"] {
-        last = cluster.propose(0, command)?;
-    }
-    cluster.wait_for_log_end(1, last).await?;
+    cluster.replicate(0, 1, &["a", "b", "c", "d"]).await?;
     lab.sleep_ms(20).await;
     lab.world(|world| {
         world.set_link(id(1), id(0), None);
@@ -201,11 +180,7 @@ pub(super) async fn stale_replies_2x(lab: RaftLab) -> Outcome {
     cluster.reset_clocks();
     lab.sleep_ms(300).await;
     isolate(&[(0, 2)]);
-    let mut last = two;
-    for command in ["p", "q", "r"] {
-        last = cluster.propose(0, command)?;
-    }
-    cluster.wait_for_log_end(2, last).await?;
+    cluster.replicate(0, 2, &["p", "q", "r"]).await?;
     lab.sleep_ms(100).await;
     // The duplicates arrive: they acknowledge entries 2 to 5, which have been replaced.
     lab.sleep_ms(1_000).await;
@@ -230,11 +205,8 @@ pub(super) async fn stale_snapshot_2x(lab: RaftLab) -> Outcome {
         lab.one_random(2, Retry::Yes).await?;
         // Server 2 reconnects over a link that delivers a copy of every message up to a second
         // later. Meanwhile, the log grows and the servers take more snapshots.
-        let twice = Network {
-            duplicate: Chance::of(1, 1),
-            duplicate_delay: Duration::from_millis(20)..Duration::from_secs(1),
-            ..Network::reliable()
-        };
+        let duplicate_delay = Duration::from_millis(20)..Duration::from_secs(1);
+        let twice = Network { duplicate_delay, ..twice(0) };
         let before = lab.cluster().snapshots_installed();
         cluster.connect_star(0, &[1, 2]);
         lab.world(|world| world.set_link(id(0), id(2), Some(twice)));

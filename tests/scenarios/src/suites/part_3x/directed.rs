@@ -1,39 +1,42 @@
 //! Directed scenarios: the script decides which links work.
 
 use super::random_faults::recover;
-use crate::suites::background::Background;
+use crate::suites::background::{Background, restart_all};
 use crate::suites::generic::{check_appends, token};
 use harness::kv_cluster::{Client, ELECTION_MS, KvLab};
 use harness::script::Task;
 use harness::{Outcome, ensure, fail};
 use labrpc::Network;
-use std::cell::Cell;
-use std::rc::Rc;
 use std::time::Duration;
 
 /// How long operations may take after the faults: enough for an election and some retries.
 const RECOVERY_MS: u64 = 5_000;
 
-/// Starts an append in the background.
-fn start_append(lab: &KvLab, client: Client, key: &str, value: String) -> Task<()> {
-    let (inner, key) = (lab.clone(), key.to_string());
-    lab.spawn(async move { inner.append(client, key, value).await })
+/// Starts a client's append with this number in the background.
+fn start_append(lab: &KvLab, client: Client, key: &str, number: u64) -> Task<()> {
+    let key = key.to_string();
+    lab.fork(|lab| async move { lab.append(client, key, token(client.number, number)).await })
 }
 
-/// Waits until the counter `done` shows that `wanted` background operations have completed.
-async fn wait_for_operations(
-    lab: &KvLab,
-    what: &str,
-    done: &Cell<usize>,
-    wanted: usize,
-) -> Outcome {
-    for _ in 0..RECOVERY_MS / 50 {
-        if done.get() >= wanted {
-            return Ok(());
-        }
-        lab.sleep_ms(50).await;
+fn count_finished(appends: &[Task<()>]) -> usize {
+    appends.iter().filter(|append| append.is_finished()).count()
+}
+
+/// Waits until `wanted` of these appends have completed.
+async fn wait_for_appends(lab: &KvLab, appends: &[Task<()>], wanted: usize) -> Outcome {
+    let done = || count_finished(appends);
+    if lab.poll(50, RECOVERY_MS, || done() >= wanted).await {
+        return Ok(());
     }
-    fail!("progress", "only {} of {wanted} {what} completed within {RECOVERY_MS} ms", done.get())
+    fail!("progress", "only {} of {wanted} appends completed within {RECOVERY_MS} ms", done())
+}
+
+/// Cuts the links from all servers to a client, in this direction only.
+fn cut_replies(lab: &KvLab, client: Client) {
+    for server in lab.everyone() {
+        let id = lab.id(server);
+        lab.world(|world| world.cut(id, client.id));
+    }
 }
 
 /// Waits for a leader other than `old`.
@@ -67,28 +70,15 @@ pub(super) async fn cut_from_leader_3x(lab: KvLab) -> Outcome {
         let without_leader = lab.client_of(&others(&lab, leader));
         // The leader gets this client's request and executes it, but no server can reply.
         let without_replies = lab.client();
-        for server in lab.everyone() {
-            let id = lab.id(server);
-            lab.world(|world| world.cut(id, without_replies.id));
-        }
-        let done = Rc::new(Cell::new(0));
-        let tasks: Vec<_> = [without_leader, without_replies]
-            .into_iter()
-            .map(|client| {
-                let (lab, done) = (lab.clone(), Rc::clone(&done));
-                let key = round.to_string();
-                lab.clone().spawn(async move {
-                    lab.append(client, key, token(client.number, 0)).await;
-                    done.set(done.get() + 1);
-                })
-            })
-            .collect();
+        cut_replies(&lab, without_replies);
+        let appends = [without_leader, without_replies]
+            .map(|client| start_append(&lab, client, &round.to_string(), 0));
         for append in 0..5 {
             lab.append(checker, round.to_string(), token(checker.number, append)).await;
         }
         lab.sleep_ms(ELECTION_MS).await;
         ensure!(
-            done.get() == 0,
+            count_finished(&appends) == 0,
             "replies come from servers",
             "a client's append returned, although no server could reply to it"
         );
@@ -99,10 +89,7 @@ pub(super) async fn cut_from_leader_3x(lab: KvLab) -> Outcome {
             wait_for_successor(&lab, leader).await?;
         }
         recover(&lab);
-        wait_for_operations(&lab, "appends", &done, 2).await?;
-        for task in tasks {
-            task.await;
-        }
+        wait_for_appends(&lab, &appends, 2).await?;
         let value = lab.get(checker, round.to_string()).await;
         check_appends(&value, without_leader.number, 0..1)?;
         check_appends(&value, without_replies.number, 0..1)?;
@@ -123,7 +110,7 @@ pub(super) async fn late_request_3x(lab: KvLab) -> Outcome {
         lab.put(client, key.clone(), token(client.number, 0)).await;
         // One request to the leader is in transit for seconds. All other requests are fast.
         lab.world(|world| world.set_link(client.id, leader, Some(slow.clone())));
-        let late = start_append(&lab, client, &key, token(client.number, 1));
+        let late = start_append(&lab, client, &key, 1);
         lab.sleep_ms(1).await;
         lab.world(|world| world.set_link(client.id, leader, None));
         late.await;
@@ -148,13 +135,7 @@ pub(super) async fn lost_answer_3x(lab: KvLab) -> Outcome {
             let disk = lab.snapshot_size(server);
             ensure!(disk > 0, "snapshot taken", "n{server} has no snapshot after 150 operations");
         }
-        for server in lab.everyone() {
-            lab.crash(server);
-        }
-        lab.sleep_ms(100).await;
-        for server in lab.everyone() {
-            lab.restart(server);
-        }
+        restart_all(&lab, 100).await;
         lab.allow(client, &lab.everyone());
         append.await;
         let value = lab.get(checker, key).await;
@@ -206,11 +187,8 @@ async fn append_without_reply(
     key: &str,
 ) -> Outcome<(Client, Task<()>)> {
     let client = lab.client();
-    for server in lab.everyone() {
-        let id = lab.id(server);
-        lab.world(|world| world.cut(id, client.id));
-    }
-    let append = start_append(lab, client, key, token(client.number, 0));
+    cut_replies(lab, client);
+    let append = start_append(lab, client, key, 0);
     wait_for_append(lab, checker, key, &token(client.number, 0)).await?;
     lab.allow(client, &[]);
     for number in 0..150 {
@@ -241,14 +219,10 @@ pub(super) async fn promised_index_3x(lab: KvLab) -> Outcome {
         let leader = lab.leader().unwrap_or(leader);
         // The leader is cut off. It assigns the next log indexes to the appends of its clients.
         lab.partition(&[vec![leader], others(&lab, leader)]);
-        let done = Rc::new(Cell::new(0));
+        let mut appends = Vec::new();
         let waiting: Vec<Client> = (0..CLIENTS).map(|_| lab.client_of(&[leader])).collect();
         for &client in &waiting {
-            let (inner, done, key) = (lab.clone(), Rc::clone(&done), key.clone());
-            lab.spawn(async move {
-                inner.append(client, key, token(client.number, 0)).await;
-                done.set(done.get() + 1);
-            });
+            appends.push(start_append(&lab, client, &key, 0));
             lab.sleep_ms(1).await;
         }
         lab.sleep_ms(20).await;
@@ -257,9 +231,10 @@ pub(super) async fn promised_index_3x(lab: KvLab) -> Outcome {
         for append in 0..2 * CLIENTS as u64 {
             lab.append(majority, key.clone(), token(majority.number, append)).await;
         }
-        ensure!(done.get() == 0, "no progress in a minority", "{} appends completed", done.get());
+        let done = count_finished(&appends);
+        ensure!(done == 0, "no progress in a minority", "{done} appends completed");
         recover(&lab);
-        wait_for_operations(&lab, "appends", &done, CLIENTS).await?;
+        wait_for_appends(&lab, &appends, CLIENTS).await?;
         let value = lab.get(checker, key).await;
         check_appends(&value, majority.number, 0..2 * CLIENTS as u64)?;
         for client in waiting {
@@ -276,27 +251,17 @@ async fn lead_again_with_shorter_log(lab: &KvLab) -> Outcome {
     const CLIENTS: usize = 10;
     let leader = lab.wait_for_leader().await?;
     lab.partition(&[vec![leader], others(lab, leader)]);
-    let done = Rc::new(Cell::new(0));
-    let start = |client: Client| {
-        let (inner, done) = (lab.clone(), Rc::clone(&done));
-        lab.spawn(async move {
-            inner.append(client, "x", token(client.number, 0)).await;
-            done.set(done.get() + 1);
-        });
-    };
     // The client `last` begins when the others have found the leader. Later, only this client repeats
     // its request.
     let first: Vec<Client> = (1..CLIENTS).map(|_| lab.client_of(&[leader])).collect();
-    for &client in &first {
-        start(client);
-    }
+    let mut appends: Vec<_> = first.iter().map(|&it| start_append(lab, it, "x", 0)).collect();
     let successor = wait_for_successor(lab, leader).await?;
     lab.sleep_ms(ELECTION_MS).await;
     for client in first {
         lab.allow(client, &[]);
     }
     let last = lab.client_of(&[leader]);
-    start(last);
+    appends.push(start_append(lab, last, "x", 0));
     lab.sleep_ms(ELECTION_MS).await;
     lab.heal();
     lab.sleep_ms(ELECTION_MS).await;
@@ -306,10 +271,10 @@ async fn lead_again_with_shorter_log(lab: &KvLab) -> Outcome {
     lab.crash(down);
     wait_for_successor(lab, down).await?;
     lab.allow(last, &lab.everyone());
-    wait_for_operations(lab, "appends", &done, 1).await?;
+    wait_for_appends(lab, &appends, 1).await?;
     set_drift(lab, &others(lab, leader), 0);
     recover(lab);
-    wait_for_operations(lab, "appends", &done, CLIENTS).await
+    wait_for_appends(lab, &appends, CLIENTS).await
 }
 
 pub(super) async fn quiet_leader_3x(lab: KvLab) -> Outcome {
@@ -325,14 +290,9 @@ pub(super) async fn quiet_leader_3x(lab: KvLab) -> Outcome {
             lab.world(|world| world.cut(from, to));
         }
         let before = lab.status(leader).map(|status| status.last);
-        let append = start_append(&lab, client, "x", token(client.number, 0));
+        let append = start_append(&lab, client, "x", 0);
         // The client may try other servers first.
-        for _ in 0..200 {
-            if lab.status(leader).map(|status| status.last) != before {
-                break;
-            }
-            lab.sleep_ms(5).await;
-        }
+        lab.poll(5, 1_000, || lab.status(leader).map(|status| status.last) != before).await;
         lab.sleep_ms(if before.is_some() { 15 } else { 1_000 }).await;
         let pending = lab.status(leader).is_none_or(|status| status.last.index > status.commit);
         ensure!(
@@ -383,8 +343,7 @@ pub(super) async fn new_leader_read_3x(lab: KvLab) -> Outcome {
             async move {
                 while !stop.get() {
                     lab.get(client, "x").await;
-                    let pause = lab.below(10);
-                    lab.sleep_ms(pause).await;
+                    lab.sleep_between(0..10).await;
                 }
             }
         });
@@ -408,18 +367,13 @@ pub(super) async fn paused_leader_3x(lab: KvLab) -> Outcome {
         // The first read arrives shortly before or after the leader pauses. The second arrives
         // shortly before the leader resumes.
         let (early, late) = (lab.client_of(&[leader]), lab.client_of(&[leader]));
-        let reads: Vec<_> = [early, late]
-            .map(|client| {
-                let lab = lab.clone();
-                let wait = if client.id == late.id { 2_200 } else { 0 };
-                lab.clone().spawn(async move {
-                    lab.sleep_ms(wait).await;
-                    lab.get(client, "x").await
-                })
+        let reads = [(early, 0), (late, 2_200)].map(|(client, wait)| {
+            lab.fork(|lab| async move {
+                lab.sleep_ms(wait).await;
+                lab.get(client, "x").await
             })
-            .into();
-        let pause = lab.below(25);
-        lab.sleep_ms(pause).await;
+        });
+        lab.sleep_between(0..25).await;
         // The leader is cut off and paused, so it doesn't notice the election.
         lab.partition(&[vec![leader], others(&lab, leader)]);
         lab.world(|world| world.pause(id));
@@ -468,10 +422,7 @@ pub(super) async fn late_replies_3x(lab: KvLab) -> Outcome {
         // them.
         let links: Vec<_> = followers.iter().map(|&it| (lab.id(it), lab.id(leader))).collect();
         lab.world(|world| links.iter().for_each(|&(from, to)| world.clog(from, to)));
-        let read = |client: Client| {
-            let lab = lab.clone();
-            lab.clone().spawn(async move { lab.get(client, "x").await })
-        };
+        let read = |client| lab.fork(|lab| async move { lab.get(client, "x").await });
         let early_read = read(early);
         lab.sleep_ms(300).await;
         // Another server leads, and overwrites the value. Only then the second read begins.

@@ -73,8 +73,7 @@ pub(super) async fn server_crashes_3x(lab: KvLab) -> Outcome {
             let victim = random_victim(&lab);
             leaders += u32::from(lab.leader() == Some(victim));
             lab.crash(victim);
-            let pause = lab.below(1_200);
-            lab.sleep_ms(300 + pause).await;
+            lab.sleep_between(300..1_500).await;
         }
         ensure!(leaders > 0, "script", "no leader crashed in 25 crashes");
         Ok(())
@@ -94,8 +93,7 @@ pub(super) async fn crash_points_3x(lab: KvLab) -> Outcome {
                 _ => CrashPoint::AfterWrites(1 + lab.below(3) as u32),
             };
             lab.world(|world| world.crash(id, point));
-            let pause = lab.below(500);
-            lab.sleep_ms(150 + pause).await;
+            lab.sleep_between(150..650).await;
             crashes += u32::from(up && !lab.is_up(victim));
             restart_some(&lab, 1);
         }
@@ -110,8 +108,7 @@ async fn crashing_clients(lab: KvLab, stop: Rc<Cell<bool>>, crashes: Rc<Cell<u32
     while !stop.get() {
         let client = lab.client();
         lab.spawn(use_random_keys(lab.clone(), client, KEYS, Rc::clone(&stop)));
-        let lifetime = lab.below(1_000);
-        lab.sleep_ms(50 + lifetime).await;
+        lab.sleep_between(50..1_050).await;
         if lab.world(|world| world.node(client.id).is_some()) {
             lab.world(|world| world.crash(client.id, CrashPoint::Now));
             crashes.set(crashes.get() + 1);
@@ -196,13 +193,11 @@ pub(super) async fn restless_3x(lab: KvLab) -> Outcome {
         for _ in 0..12 {
             for _ in 0..3 {
                 random_fault(&lab);
-                let pause = lab.below(500);
-                lab.sleep_ms(pause).await;
+                lab.sleep_between(0..500).await;
             }
             end_random_faults(&lab);
             restart_some(&lab, 0);
-            let pause = lab.below(900);
-            lab.sleep_ms(pause).await;
+            lab.sleep_between(0..900).await;
         }
         clients.stop().await;
         Ok(())

@@ -1,10 +1,11 @@
 //! Directed scenarios about configuration changes: errors of the master, and of groups that hand
 //! over shards.
 
-use super::directed::wait_for;
-use super::random_faults::{GIDS, KEYS, recover};
+use super::random_faults::{GIDS, KEYS, WATCH_MS, recover, restart_groups};
 use crate::suites::generic::token;
+use crate::suites::part_4a::check_balance;
 use harness::kv_cluster::Client;
+use harness::script::Task;
 use harness::shard_cluster::{Admin, ShardLab, fewest_moves};
 use harness::{Outcome, ensure, fail};
 use labrpc::NodeId;
@@ -44,10 +45,10 @@ impl KeyWriters {
     async fn check_and_append_all(&self, these: impl Fn(Shard) -> bool, most_ms: u64) -> Outcome {
         let keys: Vec<u64> = (0..KEYS).filter(|key| these(self.shard(*key))).collect();
         let tasks: Vec<_> = keys.iter().map(|&key| self.check_and_append(key)).collect();
-        let done = || tasks.iter().all(|(served, _)| served.get());
-        wait_for(&self.lab, most_ms, done).await;
+        let done = || tasks.iter().all(Task::is_finished);
+        self.lab.poll(50, most_ms, done).await;
         let waiting: Vec<Shard> = (keys.iter().zip(&tasks))
-            .filter(|(_, (served, _))| !served.get())
+            .filter(|(_, task)| !task.is_finished())
             .map(|(key, _)| self.shard(*key))
             .collect();
         ensure!(
@@ -56,29 +57,25 @@ impl KeyWriters {
             "no reply for {waiting:?} within {most_ms} ms; requests went to {} shards",
             keys.len()
         );
-        for (_, task) in tasks {
+        for task in tasks {
             task.await?;
         }
         Ok(())
     }
 
-    /// Starts a task that checks one key and appends to it. Returns a flag that becomes true when
-    /// the task is done, and the task.
-    fn check_and_append(&self, key: u64) -> (Rc<Cell<bool>>, harness::script::Task<Outcome>) {
-        let (lab, values, served) = (self.lab.clone(), Rc::clone(&self.values), Rc::default());
+    /// Starts a task that checks one key and appends to it.
+    fn check_and_append(&self, key: u64) -> Task<Outcome> {
+        let values = Rc::clone(&self.values);
         let (client, number) = (self.clients[key as usize], self.written.get());
         self.written.set(number + 1);
-        let done: Rc<Cell<bool>> = Rc::clone(&served);
-        let task = self.lab.spawn(async move {
+        self.lab.fork(|lab| async move {
             let (name, token) = (key.to_string(), token(client.number, number));
             let expected = values.borrow()[key as usize].clone();
             let right = lab.check(client, &name, &expected).await;
             values.borrow_mut()[key as usize].push_str(&token);
             lab.append(client, &name, &token).await;
-            done.set(true);
             right
-        });
-        (served, task)
+        })
     }
 }
 
@@ -93,7 +90,7 @@ pub(super) async fn settle(lab: &ShardLab, admin: Admin, most_ms: u64) -> Outcom
     if GIDS.iter().all(|&gid| lab.group_status(gid).is_none()) {
         lab.sleep_ms(most_ms / 4).await;
     }
-    wait_for(lab, most_ms, is_there).await;
+    lab.poll(50, most_ms, is_there).await;
     Ok(())
 }
 
@@ -127,17 +124,9 @@ pub(super) async fn fresh_query_4x(lab: ShardLab) -> Outcome {
             }
             _ => drop(lab.leave(admin, &[GIDS[round as usize % 3]]).await?),
         }
-        let answered = Rc::new(Cell::new(false));
-        let query = {
-            let (lab, answered) = (lab.clone(), Rc::clone(&answered));
-            lab.clone().spawn(async move {
-                let config = lab.query(lonely, None).await;
-                answered.set(true);
-                config
-            })
-        };
+        let query = lab.fork(|lab| async move { lab.query(lonely, None).await });
         let after = lab.query(admin, None).await?;
-        wait_for(&lab, 1_000, || answered.get()).await;
+        lab.poll(50, 1_000, || query.is_finished()).await;
         lab.world(labrpc::World::heal);
         let seen = query.await?;
         ensure!(
@@ -183,7 +172,7 @@ pub(super) async fn busy_giver_4x(lab: ShardLab) -> Outcome {
         // Wait until the shard is leaving. It can't arrive before the fault ends.
         let leaves =
             || lab.group_status(giver).is_none_or(|it| it.phase(shard) == Some(Phase::Leaving));
-        wait_for(&lab, 2_000, leaves).await;
+        lab.poll(50, 2_000, leaves).await;
         if lab.group_status(giver).is_none() {
             lab.sleep_ms(1_000).await;
         }
@@ -214,7 +203,6 @@ fn has_owners(config: &Config, owners: &[u64]) -> bool {
     config.shards.iter().zip(owners).all(|(owner, gid)| *owner == Some(Gid::new(*gid)))
 }
 
-#[expect(clippy::too_many_lines, reason = "each step needs the state that the last one leaves")]
 pub(super) async fn exchange_4x(lab: ShardLab) -> Outcome {
     const PAIR: [u64; 2] = [100, 101];
     lab.add_groups(PAIR);
@@ -233,18 +221,10 @@ pub(super) async fn exchange_4x(lab: ShardLab) -> Outcome {
         lab.leave(admin, &PAIR).await?;
         // A client sends a request while no group serves anything.
         let early_client = keys.check_and_append(lab.below(KEYS));
-        let pause = lab.below(600);
-        lab.sleep_ms(pause).await;
+        lab.sleep_between(0..600).await;
         if round % 3 == 1 {
-            for gid in PAIR {
-                lab.crash_group(gid);
-            }
-            lab.sleep_ms(100).await;
-            for gid in PAIR {
-                lab.restart_group(gid);
-            }
-            let pause = lab.below(600);
-            lab.sleep_ms(pause).await;
+            restart_groups(&lab, &PAIR).await;
+            lab.sleep_between(0..600).await;
         }
         lab.join(admin, &PAIR).await?;
         let after = lab.query(admin, None).await?;
@@ -269,18 +249,17 @@ pub(super) async fn exchange_4x(lab: ShardLab) -> Outcome {
             };
             let shows = PAIR.iter().any(|&gid| lab.group_status(gid).is_some());
             if shows {
-                watch_for(&lab, 3_000, is_exchange).await;
+                lab.poll(WATCH_MS, 3_000, is_exchange).await;
             }
             seen += u32::from(is_exchange());
         }
-        let (served, task) = early_client;
-        wait_for(&lab, 20_000, || served.get()).await;
+        lab.poll(50, 20_000, || early_client.is_finished()).await;
         ensure!(
-            served.get(),
+            early_client.is_finished(),
             "progress",
             "a request that was sent while no group had joined got no reply in 20 s"
         );
-        task.await?;
+        early_client.await?;
         keys.check_and_append_all(|_| true, 20_000).await?;
         keys.check_and_append_all(|_| true, 20_000).await?;
     }
@@ -291,18 +270,6 @@ pub(super) async fn exchange_4x(lab: ShardLab) -> Outcome {
         "two groups exchanged shards {crossed} times, but never in both directions at once"
     );
     lab.check_disks()
-}
-
-/// Waits until `is_so` returns true, but at most for `most_ms`. Returns whether `is_so` returned
-/// true. Checks every 2 ms, so that it misses no state that lasts until a message arrives.
-pub(super) async fn watch_for(lab: &ShardLab, most_ms: u64, is_so: impl Fn() -> bool) -> bool {
-    for _ in 0..most_ms / 2 {
-        if is_so() {
-            return true;
-        }
-        lab.sleep_ms(2).await;
-    }
-    false
 }
 
 pub(super) async fn lopsided_4x(lab: ShardLab) -> Outcome {
@@ -353,9 +320,7 @@ async fn rebalance(
     let before = lab.query(admin, None).await?;
     change(lab, admin).await?;
     let after = lab.query(admin, None).await?;
-    let loads = || after.groups.keys().map(|&gid| after.shards_of(gid).count());
-    let (least, most) = (loads().min().unwrap_or_default(), loads().max().unwrap_or_default());
-    ensure!(most <= least + 1, "balance", "groups have from {least} to {most} shards in {after:?}");
+    check_balance(&after)?;
     let moved = before.shards.iter().zip(&after.shards).filter(|(from, to)| from != to).count();
     let least = fewest_moves(&before.shards, after.groups.keys().copied());
     ensure!(

@@ -1,7 +1,7 @@
 //! Directed scenarios: the script decides which links work and which servers are up.
 
 use super::changes::settle;
-use super::random_faults::{GIDS, KEYS, recover};
+use super::random_faults::{GIDS, KEYS, recover, restart_groups};
 use crate::suites::generic::{check_appends, token};
 use harness::kv_cluster::Client;
 use harness::shard_cluster::ShardLab;
@@ -9,8 +9,6 @@ use harness::{Outcome, ensure};
 use labrpc::{Network, Persister};
 use shardkv::shard_of;
 use shardmaster::Shard;
-use std::cell::Cell;
-use std::rc::Rc;
 use std::time::Duration;
 
 /// Writes a different token to each key. Returns the client that wrote them.
@@ -44,14 +42,9 @@ pub(super) async fn lost_answer_4x(lab: ShardLab) -> Outcome {
         for server in lab.group(100) {
             lab.world(|world| world.cut(server, client.id));
         }
-        let done = Rc::new(Cell::new(false));
-        let append = {
-            let (lab, key, done) = (lab.clone(), key.clone(), Rc::clone(&done));
-            lab.clone().spawn(async move {
-                lab.append(client, &key, &token(client.number, 1)).await;
-                done.set(true);
-            })
-        };
+        let append = lab.fork(|lab| async move {
+            lab.append(client, round.to_string(), token(client.number, 1)).await;
+        });
         // Wait until another client sees the append.
         let mut value = lab.get(checker, &key).await;
         for _ in 0..100 {
@@ -61,7 +54,11 @@ pub(super) async fn lost_answer_4x(lab: ShardLab) -> Outcome {
             }
         }
         check_appends(&value, client.number, 0..2)?;
-        ensure!(!done.get(), "script", "the append returned, although the group could not reply");
+        ensure!(
+            !append.is_finished(),
+            "script",
+            "the append returned, although the group could not reply"
+        );
         // The client retries and finds out that another group serves the key now.
         lab.give(admin, shard, 101).await?;
         append.await;
@@ -91,36 +88,22 @@ pub(super) async fn stale_client_4x(lab: ShardLab) -> Outcome {
         // The old owner doesn't learn that the shard has arrived, because the new owner can't reach
         // it. In odd rounds, the old owner can't reach the new one either.
         if round % 2 == 1 {
-            let pause = lab.below(200);
-            lab.sleep_ms(pause).await;
+            lab.sleep_between(0..200).await;
             cut_group(&lab, 100, 101);
         }
         cut_group(&lab, 101, 100);
-        let (value, wrote) = (token(writer.number, 2 * round + 1), Rc::new(Cell::new(false)));
-        let write = {
-            let (lab, key, value, wrote) = (lab.clone(), key.clone(), value.clone(), wrote.clone());
-            lab.clone().spawn(async move {
-                lab.put(writer, &key, &value).await;
-                wrote.set(true);
-            })
-        };
+        let value = move || token(writer.number, 2 * round + 1);
+        let write =
+            lab.fork(|lab| async move { lab.put(writer, round.to_string(), value()).await });
         // Without replies, the old owner tries each server of the new owner, which takes a while.
-        wait_for(&lab, 4_000, || wrote.get()).await;
-        if !wrote.get() {
+        lab.poll(50, 4_000, || write.is_finished()).await;
+        if !write.is_finished() {
             // The shard hasn't arrived, so the write can't complete before the links work again.
             recover(&lab);
         }
         write.await;
-        let read = Rc::new(Cell::new(false));
-        let check = {
-            let (lab, read) = (lab.clone(), Rc::clone(&read));
-            lab.clone().spawn(async move {
-                let outcome = lab.check(reader, &key, &value).await;
-                read.set(true);
-                outcome
-            })
-        };
-        wait_for(&lab, 1_000, || read.get()).await;
+        let check = lab.fork(|lab| async move { lab.check(reader, &key, &value()).await });
+        lab.poll(50, 1_000, || check.is_finished()).await;
         recover(&lab);
         check.await?;
     }
@@ -182,16 +165,6 @@ pub(super) async fn late_deletion_4x(lab: ShardLab) -> Outcome {
     lab.check(client, key, &value).await
 }
 
-/// Waits until `is_so` returns true, but at most for `most_ms`.
-pub(super) async fn wait_for(lab: &ShardLab, most_ms: u64, is_so: impl Fn() -> bool) {
-    for _ in 0..most_ms / 50 {
-        if is_so() {
-            return;
-        }
-        lab.sleep_ms(50).await;
-    }
-}
-
 /// Cuts all links from one group to another, in this direction only.
 fn cut_group(lab: &ShardLab, from: u64, to: u64) {
     for one in lab.group(from) {
@@ -210,15 +183,8 @@ pub(super) async fn quiet_groups_4x(lab: ShardLab) -> Outcome {
         let (from, to) = (GIDS[round % 3], GIDS[(round + 1) % 3]);
         lab.join(admin, &[to]).await?;
         lab.leave(admin, &[from]).await?;
-        let pause = lab.below(150);
-        lab.sleep_ms(pause).await;
-        for gid in GIDS {
-            lab.crash_group(gid);
-        }
-        lab.sleep_ms(100).await;
-        for gid in GIDS {
-            lab.restart_group(gid);
-        }
+        lab.sleep_between(0..150).await;
+        restart_groups(&lab, &GIDS).await;
         // The shards must move although no client sends a request.
         lab.sleep_ms(4_000).await;
         lab.crash_group(from);

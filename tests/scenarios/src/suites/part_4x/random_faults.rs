@@ -1,8 +1,7 @@
 //! Scenarios that inject random faults while clients share ten keys, groups join and leave, and
 //! shards move. After the faults, every client must get its replies.
 
-use super::changes::{settle, watch_for};
-use super::directed::wait_for;
+use super::changes::settle;
 use crate::suites::background::{Background, repair, use_every_key, use_random_keys};
 use crate::suites::generic::token;
 use harness::kv_cluster::KvTestbed;
@@ -20,6 +19,9 @@ pub(super) const KEYS: u64 = 10;
 
 /// The ids of the groups.
 pub(super) const GIDS: [u64; 3] = [100, 101, 102];
+
+/// A script that looks this often misses no state that lasts until a message arrives.
+pub(super) const WATCH_MS: u64 = 2;
 
 /// Makes groups join and leave, and moves shards. At least one group stays.
 struct Changes {
@@ -65,8 +67,7 @@ impl Changes {
     async fn run(mut self, stop: Rc<Cell<bool>>, pause_ms: u64) -> Outcome<Self> {
         while !stop.get() {
             self.change().await?;
-            let pause = self.lab.below(pause_ms);
-            self.lab.sleep_ms(pause).await;
+            self.lab.sleep_between(0..pause_ms).await;
         }
         Ok(self)
     }
@@ -147,6 +148,17 @@ pub(super) fn recover(lab: &ShardLab) {
     }
 }
 
+/// Crashes all servers of these groups, and restarts them soon.
+pub(super) async fn restart_groups(lab: &ShardLab, gids: &[u64]) {
+    for &gid in gids {
+        lab.crash_group(gid);
+    }
+    lab.sleep_ms(100).await;
+    for &gid in gids {
+        lab.restart_group(gid);
+    }
+}
+
 fn pick<T: Copy>(lab: &ShardLab, of: &[T]) -> T {
     of[lab.below(of.len() as u64) as usize]
 }
@@ -171,8 +183,7 @@ pub(super) async fn concurrent_moves_4x(lab: ShardLab) -> Outcome {
     lab.join(lab.admin(), &GIDS).await?;
     let clients: Vec<_> = (0..CLIENTS)
         .map(|number| {
-            let lab = lab.clone();
-            lab.clone().spawn(async move {
+            lab.fork(|lab| async move {
                 let (admin, client) = (lab.admin(), lab.client());
                 let (key, mut value) = (number.to_string(), String::new());
                 for turn in 0..6 {
@@ -181,8 +192,7 @@ pub(super) async fn concurrent_moves_4x(lab: ShardLab) -> Outcome {
                     lab.check(client, &key, &value).await?;
                     let shard = Shard::new(lab.below(KEYS) as u16);
                     lab.give(admin, shard, pick(&lab, &GIDS)).await?;
-                    let pause = lab.below(30);
-                    lab.sleep_ms(pause).await;
+                    lab.sleep_between(0..30).await;
                 }
                 lab.check(client, &key, &value).await
             })
@@ -194,18 +204,13 @@ pub(super) async fn concurrent_moves_4x(lab: ShardLab) -> Outcome {
     Ok(())
 }
 
-pub(super) async fn concurrent_moves_unreliable_4x(lab: ShardLab) -> Outcome {
-    concurrent_moves_4x(lab).await
-}
-
 pub(super) async fn many_changes_4x(lab: ShardLab) -> Outcome {
     const CONFIGS: u64 = 250;
     let mut changes = Changes::begin(&lab).await?;
     let clients = start_clients(&lab, 3);
     while changes.made < CONFIGS {
         changes.change().await?;
-        let pause = lab.below(60);
-        lab.sleep_ms(pause).await;
+        lab.sleep_between(0..60).await;
     }
     let latest = lab.query(changes.admin, None).await?.num;
     ensure!(
@@ -220,7 +225,7 @@ pub(super) async fn many_changes_4x(lab: ShardLab) -> Outcome {
         held.into_iter().flatten().find(|num| *num != latest)
     };
     let before = lab.cluster().calls().completed();
-    wait_for(&lab, 80_000, || behind().is_none()).await;
+    lab.poll(50, 80_000, || behind().is_none()).await;
     let late = behind();
     ensure!(late.is_none(), "progress", "a group is still at {late:?}, 80 s after {latest}");
     // Nothing changes any more, so all clients must get their replies.
@@ -245,8 +250,7 @@ pub(super) async fn server_crashes_4x(lab: ShardLab) -> Outcome {
                     lab.world(|world| world.crash(victim, point));
                 }
             }
-            let pause = lab.below(700);
-            lab.sleep_ms(900 + pause).await;
+            lab.sleep_between(900..1_600).await;
         }
         Ok(())
     })
@@ -260,8 +264,7 @@ pub(super) async fn master_crashes_4x(lab: ShardLab) -> Outcome {
             for id in masters.iter().copied().filter(|&id| !lab.is_up(id)) {
                 lab.restart(id);
             }
-            let pause = lab.below(700);
-            lab.sleep_ms(400 + pause).await;
+            lab.sleep_between(400..1_100).await;
             if round % 5 == 4 {
                 for &id in &masters {
                     lab.crash(id);
@@ -269,8 +272,7 @@ pub(super) async fn master_crashes_4x(lab: ShardLab) -> Outcome {
             } else {
                 lab.crash(random_victim(&lab, &masters));
             }
-            let pause = lab.below(500);
-            lab.sleep_ms(pause).await;
+            lab.sleep_between(0..500).await;
         }
         Ok(())
     })
@@ -298,11 +300,9 @@ pub(super) async fn partitions_4x(lab: ShardLab) -> Outcome {
                     lab.world(|world| world.partition(&sides));
                 }
             }
-            let pause = lab.below(1_000);
-            lab.sleep_ms(200 + pause).await;
+            lab.sleep_between(200..1_200).await;
             lab.world(labrpc::World::heal);
-            let pause = lab.below(400);
-            lab.sleep_ms(900 + pause).await;
+            lab.sleep_between(900..1_300).await;
         }
         Ok(())
     })
@@ -374,8 +374,7 @@ async fn inject(lab: &ShardLab, fault: usize, one: u64, other: u64) -> (bool, bo
             }
         }),
     }
-    let pause = lab.below(400);
-    lab.sleep_ms(20 + pause).await;
+    lab.sleep_between(20..420).await;
     (matches!(fault, 1 | 2), !lab.is_up(victim))
 }
 
@@ -404,7 +403,7 @@ pub(super) async fn migration_faults_4x(lab: ShardLab) -> Outcome {
             lab.give(admin, shard, pick(&lab, &others)).await?;
         }
         let is_seen = || find_migration(&lab, STEPS[step]).is_some();
-        if shows() && watch_for(&lab, 1_000, is_seen).await {
+        if shows() && lab.poll(WATCH_MS, 1_000, is_seen).await {
             steps_seen[step] += 1;
         } else if !shows() {
             // A migration takes about 100 ms, so different pauses hit different steps.
