@@ -48,6 +48,11 @@ pub trait Frontend<P: Process> {
     /// process has handled messages or its timer, and after clients have sent something.
     fn advance(&mut self, process: &mut P, cx: &mut Context<'_, P::Message>, status: &Status);
 
+    /// Returns when to call [`advance`](Frontend::advance) even if nothing happens. By default, there is no such time.
+    fn next_wakeup(&self) -> Option<Instant> {
+        None
+    }
+
     /// Appends to `calls` how the last [`advance`](Frontend::advance) has changed the process, so that
     /// a [replay](labrpc::recording) can do the same. Only recorded nodes need this.
     fn take_calls(&mut self, calls: &mut Vec<u8>) {

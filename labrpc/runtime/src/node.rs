@@ -6,6 +6,7 @@ use crate::durable;
 use crate::frame::{Hello, Kind};
 use crate::incoming::{self, Incoming};
 use crate::journal::Journal;
+use crate::links::{self, Links};
 use crate::listener::Listeners;
 use crate::options::{Error, Options, Status};
 use crate::peers::Peers;
@@ -17,10 +18,13 @@ use crate::tls::Certificates;
 use labrpc::recording::{Input, Slice};
 use labrpc::{Context, Instant, NodeId, Persister, Process, Rng, Wire};
 use log::{info, warn};
+use mio::event::Event;
 use mio::{Events, Interest, Poll, Token};
 use slab::Slab;
 use std::io::{self, Write};
 use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 /// If the timer is due again and again, the node calls it for this long, and then reads messages.
@@ -47,6 +51,7 @@ pub struct Node {
     journal: Journal,
     cluster: Cluster,
     rng: Rng,
+    link_events: Option<Sender<Event>>,
 }
 
 impl Node {
@@ -79,7 +84,18 @@ impl Node {
         let mut listeners = Listeners::new(SERVERS, "server");
         listeners.open(&poll, *address)?;
         let (more_clients, clients) = (Vec::new(), Clients::new(options.max_clients));
-        Ok(Self { options, poll, stopper, listeners, more_clients, clients, journal, cluster, rng })
+        Ok(Self {
+            options,
+            poll,
+            stopper,
+            listeners,
+            more_clients,
+            clients,
+            journal,
+            cluster,
+            rng,
+            link_events: None,
+        })
     }
 
     /// Also accepts other servers and clients at these addresses. A host name can have several: `localhost` is often
@@ -93,6 +109,17 @@ impl Node {
     /// that, the client with the most of them is disconnected. The default is 1 GiB.
     pub fn limit_unsent(&mut self, bytes: usize) {
         self.clients.max_unsent = bytes;
+    }
+
+    /// Lets the frontend connect to other clusters. Their servers must be signed by an authority in the folder `certificates`.
+    /// Links of an earlier call get no more news.
+    ///
+    /// # Errors
+    /// If there are too many open files.
+    pub fn links(&mut self, certificates: Option<PathBuf>) -> io::Result<Links> {
+        let (links, events) = Links::new(self.poll.registry().try_clone()?, certificates);
+        self.link_events = Some(events);
+        Ok(links)
     }
 
     /// Returns a handle that stops the node.
@@ -146,6 +173,7 @@ impl Node {
             next_room_check: Instant::ZERO,
             last_refusal: String::new(),
             forgetful: None,
+            link_events: self.link_events,
         };
         running.run()
     }
@@ -186,6 +214,7 @@ struct Running<P: Process, F, B> {
     last_refusal: String,
     /// The server whose folder is refused because it is an old copy.
     forgetful: Option<u16>,
+    link_events: Option<Sender<Event>>,
 }
 
 impl<P, F, B> Running<P, F, B>
@@ -253,7 +282,9 @@ where
         if has_input {
             return Some(Duration::ZERO);
         }
-        let wakeup = self.process.as_ref().and_then(Process::next_wakeup);
+        let wakeups =
+            self.process.iter().flat_map(|it| [it.next_wakeup(), self.frontend.next_wakeup()]);
+        let wakeup = wakeups.flatten().min();
         let expiry = incoming::next_expiry(&self.incoming);
         let (servers, clients) = (self.listeners.retry_at, self.client_listeners.retry_at);
         let look = self.clients.next_look.filter(|_| stop_at.is_none());
@@ -262,11 +293,15 @@ where
         Some(next.since(self.state.clock.now()))
     }
 
-    fn on_event(&mut self, event: &mio::event::Event) {
+    fn on_event(&mut self, event: &Event) {
         match event.token() {
             WAKER => {}
             SERVERS => self.accept_servers(),
             CLIENTS => self.accept_clients(),
+            // The frontend may have dropped its links.
+            Token(links::FIRST_TOKEN..) => {
+                let _ = self.link_events.as_ref().map(|it| it.send(event.clone()));
+            }
             Token(token) => {
                 let number = (token - CONNECTIONS) / 3;
                 match (token - CONNECTIONS) % 3 {

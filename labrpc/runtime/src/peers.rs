@@ -23,7 +23,7 @@ const RETRY: std::ops::Range<Duration> = Duration::from_millis(20)..Duration::fr
 
 /// How long the other side may take to open a connection. The operating system would try for
 /// minutes, in ever longer intervals, and miss the moment when a network works again.
-const CONNECT_LIMIT: Duration = Duration::from_secs(3);
+pub(crate) const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 
 /// A connection breaks when the other side acknowledges nothing for this long. The operating system
 /// would wait for minutes.
@@ -34,6 +34,8 @@ const SILENCE_LIMIT: Duration = Duration::from_secs(5);
 /// many). Heartbeats can't overtake these bytes, so even a slow link must send them quickly.
 #[cfg(unix)]
 const SEND_BUFFER: usize = 200 << 10;
+
+pub(crate) const OTHER_MACHINE: &str = "it is on another machine, so all servers need certificates";
 
 /// The connection that this server has opened to another.
 pub(crate) struct Outgoing {
@@ -108,9 +110,17 @@ fn choose(
 ) -> io::Result<SocketAddr> {
     found.retain(|address| is_encrypted || address.ip().is_loopback());
     let next = found.iter().position(|it| Some(*it) == failed).map_or(0, |at| at + 1);
-    found.get(next).or(found.first()).copied().ok_or_else(|| {
-        io::Error::other("it is on another machine, so all servers need certificates")
-    })
+    found.get(next).or(found.first()).copied().ok_or_else(|| io::Error::other(OTHER_MACHINE))
+}
+
+/// Lets an open connection send at once, and break when the other side is silent for long.
+pub(crate) fn notice_silence(stream: &mut Stream) {
+    let _ = stream.socket().set_nodelay(true);
+    #[cfg(target_os = "linux")]
+    let _ = rustix::net::sockopt::set_tcp_user_timeout(
+        stream.socket(),
+        SILENCE_LIMIT.as_millis() as u32,
+    );
 }
 
 fn is_host_name(name: &str) -> bool {
@@ -246,14 +256,9 @@ impl Peers {
         else {
             unreachable!("only a new connection is introduced");
         };
-        let _ = stream.socket().set_nodelay(true);
+        notice_silence(&mut stream);
         #[cfg(unix)]
         let _ = rustix::net::sockopt::set_socket_send_buffer_size(stream.socket(), SEND_BUFFER);
-        #[cfg(target_os = "linux")]
-        let _ = rustix::net::sockopt::set_tcp_user_timeout(
-            stream.socket(),
-            SILENCE_LIMIT.as_millis() as u32,
-        );
         stream.queue(frame::preamble());
         peer.state = State::Open {
             since: now,

@@ -151,12 +151,15 @@ pub fn connect_client<S: Read + Write>(
     folder: &Path,
     socket: S,
 ) -> Result<impl Read + Write + use<S>, String> {
+    Ok(rustls::StreamOwned::new(to_any_server(folder)?, socket))
+}
+
+/// Begins the connection of a client to any server that an authority in this folder has signed.
+pub(crate) fn to_any_server(folder: &Path) -> Result<ClientConnection, String> {
     let config =
         client_config().with_root_certificates(read_authority(folder)?).with_no_client_auth();
     let name = ServerName::try_from(ANY_SERVER).expect("the name is valid");
-    let connection = ClientConnection::new(Arc::new(config), name);
-    let connection = connection.map_err(|error| error.to_string())?;
-    Ok(rustls::StreamOwned::new(connection, socket))
+    ClientConnection::new(Arc::new(config), name).map_err(|error| error.to_string())
 }
 
 #[expect(deprecated, reason = "the alternative, aws-lc, takes minutes to compile")]
@@ -223,8 +226,8 @@ pub(crate) fn explain(error: &Error) -> String {
             "the other side doesn't use TLS: all servers need certificates, or none".into()
         }
         Error::InvalidCertificate(Invalid::UnknownIssuer | Invalid::BadSignature) => {
-            "the certificate is signed by another authority: all servers need certificates that \
-             were made together"
+            "the certificate is signed by another authority: the servers of a cluster need certificates \
+             that were made together, and each group needs the authorities of all groups in its authority.crt"
                 .into()
         }
         Error::InvalidCertificate(
