@@ -1,15 +1,17 @@
 //! `kvraft backup` saves the state of a cluster to a file, and `kvraft restore` starts a new
 //! cluster from that file. `kvraft rejoin` prepares a folder for a server that has lost its own.
 
-use crate::client::{Client, Info, Servers, number};
+use crate::admin;
+use crate::client::{Answer, Client, Info, Servers, has_groups, number};
 use crate::output::{print_line, warn};
 use crate::status::{is_outdated, role};
 use kvraft::store::Store;
-use kvraft_server::BackupWriter;
+use kvraft_server::access::Access;
 use kvraft_server::serve::prepare_to_rejoin;
+use kvraft_server::{BackupWriter, GroupsWriter, groups_in_backup, restore_group};
 use runtime::{fill_new_folder, rename_durably};
 use std::fs::{self, File};
-use std::io::{self, BufWriter, ErrorKind, IsTerminal};
+use std::io::{self, BufWriter, ErrorKind, IsTerminal, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -36,8 +38,13 @@ pub struct Restore {
     /// The backup
     file: PathBuf,
     /// A new or empty folder for the data of each server, such as kvraft-data/1 kvraft-data/2 kvraft-data/3
+    ///
+    /// If the backup has several groups, the first group gets the first folders, and each gets as many.
     #[arg(value_name = "FOLDER", required = true)]
     folders: Vec<PathBuf>,
+    /// Restore only this group of the backup, into all folders
+    #[arg(long, value_name = "N")]
+    group: Option<u64>,
 }
 
 #[derive(clap::Args)]
@@ -51,30 +58,80 @@ pub fn backup(arguments: &Backup) -> Result<(), String> {
     if file.exists() {
         return Err(format!("{} exists: choose another file", file.display()));
     }
-    let (mut client, server, commit) = choose_server(&arguments.servers)?;
     let unfinished = with_suffix(file);
-    if io::stderr().is_terminal() {
-        warn(&format!("{server} saves its state, which takes half a minute for a gigabyte"));
-    }
-    let mut last_id = None;
-    let result = loop {
-        let info = wait_for_state(&mut client, commit).map_err(|why| format!("{server}: {why}"))?;
-        let id = info.get("snapshot_id").cloned();
-        match write(&unfinished, &mut client, &info) {
-            Ok(None) if id == last_id => {
-                break Err(io::Error::other(format!("{server} can't read its state: see its log")));
-            }
-            Ok(None) => last_id = id, // Perhaps the server has saved a later state meanwhile.
-            Ok(Some(bytes)) => break Ok(bytes),
-            Err(error) => break Err(error),
+    let save = || {
+        let mut file = create_secret(&unfinished)?;
+        let servers = &arguments.servers;
+        let answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
+        let in_groups =
+            answers.iter().filter(|(_, it)| it.as_ref().is_ok_and(|(info, _)| has_groups(info)));
+        match &in_groups.map(|(server, _)| server.clone()).collect::<Vec<_>>()[..] {
+            [] => save_cluster(&mut file, servers, answers, None)?,
+            known => save_groups(&mut file, known, &servers.access)?,
         }
+        file.sync_all()?;
+        Ok(file.metadata()?.len())
     };
+    let result: io::Result<u64> = save();
     let result = result.and_then(|bytes| rename_durably(&unfinished, file).map(|()| bytes));
     let bytes = result.map_err(|error| {
         let _ = fs::remove_file(&unfinished);
         format!("the backup {} is not finished: {error}", file.display())
     })?;
     print_line!("{}: {:.1} MB", file.display(), bytes.div_ceil(100_000) as f64 / 10.0)
+}
+
+/// Saves all groups, one after the other. No slot may move meanwhile: it could be in the backups of two groups, or in none.
+fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result<()> {
+    let mut admin = admin::connect(access).map_err(io::Error::other)?;
+    let overview = admin::overview(&mut admin, known).map_err(io::Error::other)?;
+    for group in overview.plan.living() {
+        if let Some(Err(why)) = overview.surveys.get(&group.id) {
+            return Err(io::Error::other(format!("group {} doesn't answer: {why}", group.number)));
+        }
+    }
+    let overview = admin::wait_for_rest(&mut admin, known).map_err(io::Error::other)?;
+    let mut writer = GroupsWriter::new(file, overview.plan.groups.len())?;
+    for group in &overview.plan.groups {
+        let servers = Servers::new(admin::servers_of(&overview, group), access.clone());
+        let answers = servers.ask().map_err(io::Error::other)?.collect();
+        let save =
+            |file: &mut File| save_cluster(file, &servers, answers, Some(overview.plan.version));
+        let result = writer.add(group.number, save);
+        result.map_err(|error| io::Error::other(format!("group {}: {error}", group.number)))?;
+    }
+    Ok(())
+}
+
+/// Appends the state of one cluster to a file. If it is a group, the state must have this version of the plan.
+fn save_cluster(
+    file: &mut File,
+    servers: &Servers,
+    answers: Vec<(String, Answer)>,
+    plan: Option<u64>,
+) -> io::Result<()> {
+    let (mut client, server, commit) = choose_server(servers, answers).map_err(io::Error::other)?;
+    let failed = |why: &str| io::Error::other(format!("{server}: {why}"));
+    if io::stderr().is_terminal() {
+        warn(&format!("{server} saves its state, which takes half a minute for a gigabyte"));
+    }
+    let (start, mut last_id) = (file.stream_position()?, None);
+    loop {
+        let info = wait_for_state(&mut client, commit).map_err(|why| failed(&why))?;
+        if number(&info, "plan_version") != plan {
+            return Err(failed("groups or slots have changed meanwhile. Try again"));
+        }
+        if write(file, &mut client, &info)? {
+            return Ok(());
+        }
+        // Perhaps the server has saved a later state meanwhile.
+        let id = info.get("snapshot_id").cloned();
+        if std::mem::replace(&mut last_id, id) == last_id {
+            return Err(failed("it can't read its state: see its log"));
+        }
+        file.set_len(start)?;
+        file.seek(SeekFrom::Start(start))?;
+    }
 }
 
 fn with_suffix(path: &Path) -> PathBuf {
@@ -86,9 +143,12 @@ fn with_suffix(path: &Path) -> PathBuf {
 
 /// Chooses the server that saves its state, if possible not the leader. Also returns the last log
 /// entry that the state must cover, so that it has all acknowledged writes.
-fn choose_server(servers: &Servers) -> Result<(Client, String, u64), String> {
+fn choose_server(
+    servers: &Servers,
+    asked: Vec<(String, Answer)>,
+) -> Result<(Client, String, u64), String> {
     let (mut answers, mut commit) = (Vec::new(), None);
-    for (server, answer) in servers.ask()? {
+    for (server, answer) in asked {
         match answer {
             Ok((info, mut client)) => {
                 commit = commit.max(acknowledged(&info, &mut client));
@@ -126,10 +186,11 @@ fn acknowledged(info: &Info, client: &mut Client) -> Option<u64> {
         |after: &Info| role(after) == "leader" && after.get("term") == info.get("term");
     // A deposed leader passes the read to the new leader. If this server leads in the same term before
     // and after the read, it has done the read itself, so a majority has confirmed that it leads.
-    match client.command(&["DBSIZE"]) {
+    let has_no_slots = number(info, "served_slots") == Some(0);
+    match if has_no_slots { Err(ErrorKind::Other.into()) } else { client.command(&["DBSIZE"]) } {
         Ok(_) => {}
-        // It may be another service, of which this program knows no read. But a leader that hears from no majority steps
-        // down within a second. All acknowledged writes are in the log of this one.
+        // It may be another service, of which this program knows no read, or a group that gets no reads. But a leader that
+        // hears from no majority steps down within a second. All acknowledged writes are in the log of this one.
         Err(error) if error.kind() == ErrorKind::Other => {
             #[expect(clippy::disallowed_methods, reason = "this program waits for another")]
             std::thread::sleep(STEPS_DOWN);
@@ -176,32 +237,56 @@ fn create_secret(path: &Path) -> io::Result<File> {
     options.write(true).create(true).truncate(true).open(path)
 }
 
-/// Writes the saved state to a file, and returns the size of the file. Returns `None` if the server
-/// no longer has all parts.
-fn write(path: &Path, client: &mut Client, info: &Info) -> io::Result<Option<u64>> {
+/// Appends the saved state to a file. Returns false if the server no longer has all parts.
+fn write(file: &mut File, client: &mut Client, info: &Info) -> io::Result<bool> {
     let field =
         |key| number(info, key).ok_or_else(|| io::Error::other(format!("no {key} in INFO")));
-    let file = BufWriter::new(create_secret(path)?);
-    let mut file = BackupWriter::new(file, field("snapshot_index")?)?;
+    let mut file = BackupWriter::new(BufWriter::new(file), field("snapshot_index")?)?;
     let id = field("snapshot_id")?.to_string();
     for part in 0..field("snapshot_parts")? {
-        let Some(part) = client.command(&["SNAPSHOTPART", &id, &part.to_string()])? else {
-            return Ok(None);
+        let command = ["SNAPSHOTPART", &id, &part.to_string(), "GROUP"];
+        let Some(part) = client.command(&command[..3 + usize::from(has_groups(info))])? else {
+            return Ok(false);
         };
         file.add(&part)?;
     }
-    let file = file.finish()?.into_inner().map_err(io::IntoInnerError::into_error)?;
-    file.sync_all()?;
-    Ok(Some(file.metadata()?.len()))
+    file.finish()?.into_inner().map_err(io::IntoInnerError::into_error)?;
+    Ok(true)
 }
 
-pub fn restore(arguments: &Restore) -> Result<(), String> {
-    let file = &arguments.file;
-    for folder in &arguments.folders {
-        kvraft_server::restore(file, folder, Store::default())?;
-        print_line!("{}: restored", folder.display())?;
+pub fn restore(Restore { file, folders, group }: &Restore) -> Result<(), String> {
+    let all = groups_in_backup(file)?;
+    if all.is_empty() && group.is_none_or(|group| group == 1) {
+        for folder in folders {
+            kvraft_server::restore(file, folder, Store::default())?;
+            print_line!("{}: restored", folder.display())?;
+        }
+        return print_line!(
+            "Restore the same file for all servers of the new cluster, then start them."
+        );
     }
-    print_line!("Restore the same file for all servers of the new cluster, then start them.")
+    let numbers = all.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+    let groups = group.map_or(all.clone(), |group| vec![group]);
+    if group.is_some_and(|group| !all.contains(&group))
+        || !folders.len().is_multiple_of(groups.len())
+    {
+        let has = if all.is_empty() { "no groups".into() } else { format!("the groups {numbers}") };
+        return Err(format!(
+            "{} has {has}. Name as many folders for each group, or one of the groups with --group",
+            file.display()
+        ));
+    }
+    for (group, folders) in groups.iter().zip(folders.chunks(folders.len() / groups.len())) {
+        for folder in folders {
+            restore_group(file, *group, folder)?;
+            print_line!("{}: group {group} restored", folder.display())?;
+        }
+    }
+    print_line!(
+        "Restore the same file for all servers of the groups {numbers}, and start each group as a cluster. Then let each \
+         further group join the first, with 'kvraft join'. On one machine, 'kvraft --groups {}' does both.",
+        all.len()
+    )
 }
 
 pub fn rejoin(Rejoin { folder }: &Rejoin) -> Result<(), String> {

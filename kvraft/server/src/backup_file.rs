@@ -2,14 +2,18 @@
 //!
 //! It begins with a header. The parts of the saved state follow, each after its length (8 bytes, little-endian). A length
 //! of zero ends the parts. The last 4 bytes are the CRC-32 of everything before.
+//!
+//! The backup of a store with groups has another header, and then the number of groups. For each group follow its number, a
+//! length, and a backup as above.
 
 use crc32fast::Hasher;
 use kvraft::rsm::{Restore, Service, level_of_state};
+use kvraft::store::Store;
 use labrpc::Persister;
 use raft::Index;
 use runtime::{Journal, JournalOptions, fill_new_folder, mark_restored};
 use std::fs::File;
-use std::io::{self, BufReader, ErrorKind, Read, Write};
+use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 use std::time::Duration;
 
@@ -18,6 +22,9 @@ const HEADER: &[u8; 16] = b"kvraft backup 1\n";
 
 /// The start if the state needs a later version than the first: that one refuses the file, and says why.
 const LATER_HEADER: &[u8; 16] = b"kvraft backup 2\n";
+
+/// The start if the store has groups. Earlier versions refuse the file.
+const GROUPS_HEADER: &[u8; 16] = b"kvraft backup 3\n";
 
 /// The maximum length of a part, in bytes.
 const MAX_PART: u64 = 1 << 30;
@@ -110,6 +117,95 @@ impl<W: Write> BackupWriter<W> {
     }
 }
 
+/// Writes the backup of a store with groups.
+pub struct GroupsWriter<'a>(&'a mut File);
+
+impl<'a> GroupsWriter<'a> {
+    /// Begins a backup of this many groups.
+    ///
+    /// # Errors
+    /// If the file can't be written.
+    pub fn new(file: &'a mut File, groups: usize) -> io::Result<Self> {
+        file.write_all(&[&GROUPS_HEADER[..], &(groups as u64).to_le_bytes()].concat())?;
+        Ok(Self(file))
+    }
+
+    /// Adds a group. `write` appends its backup to the file, with a [`BackupWriter`].
+    ///
+    /// # Errors
+    /// If `write` fails, or the file can't be written.
+    pub fn add(
+        &mut self,
+        number: u32,
+        write: impl FnOnce(&mut File) -> io::Result<()>,
+    ) -> io::Result<()> {
+        self.0.write_all(&[u64::from(number), 0].map(u64::to_le_bytes).concat())?;
+        let start = self.0.stream_position()?;
+        write(self.0)?;
+        let length = self.0.stream_position()? - start;
+        self.0.seek(SeekFrom::Start(start - 8))?;
+        self.0.write_all(&length.to_le_bytes())?;
+        self.0.seek(SeekFrom::End(0)).map(drop)
+    }
+}
+
+/// Returns the number of each group in a backup, and where its own backup begins. Returns nothing if the store has no groups.
+fn find_groups(file: &Path) -> Result<Vec<(u64, u64)>, String> {
+    // A pipe can be read only once.
+    if !file.is_file() {
+        return Ok(Vec::new());
+    }
+    let inner = File::open(file).map_err(|error| error.to_string())?;
+    let mut file = Checked { inner, checksum: Hasher::new() };
+    let mut find = || {
+        let mut groups = Vec::new();
+        if file.read(GROUPS_HEADER.len() as u64)? == GROUPS_HEADER {
+            for _ in 0..file.number()?.max(1) {
+                let (number, length) = (file.number()?, file.number()?);
+                let start = file.inner.stream_position()?;
+                groups.push((number, start));
+                file.inner.seek(SeekFrom::Start(start.saturating_add(length)))?;
+            }
+            if file.inner.stream_position()? != file.inner.metadata()?.len() {
+                return Err(io::Error::other("its length is wrong"));
+            }
+        }
+        Ok(groups)
+    };
+    find().map_err(damaged)
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is the argument of `map_err`")]
+fn damaged(error: io::Error) -> String {
+    format!("it is damaged or incomplete ({error})")
+}
+
+fn cannot_restore(file: &Path) -> impl Fn(String) -> String {
+    move |why| format!("can't restore {}: {why}", file.display())
+}
+
+/// Returns the numbers of the groups in a backup. Returns nothing if its store has no groups.
+///
+/// # Errors
+/// If the file can't be read, or is damaged.
+pub fn groups_in_backup(file: &Path) -> Result<Vec<u64>, String> {
+    let groups = find_groups(file).map_err(cannot_restore(file))?;
+    Ok(groups.into_iter().map(|(number, _)| number).collect())
+}
+
+/// Does what [`restore`] does, for a server of one group. The groups find each other when they join again.
+///
+/// # Errors
+/// As [`restore`], and if the backup has no such group.
+pub fn restore_group(file: &Path, group: u64, folder: &Path) -> Result<(), String> {
+    let restore = || {
+        let found = find_groups(file)?.into_iter().find(|(number, _)| *number == group);
+        let (_, start) = found.ok_or_else(|| format!("it has no group {group}"))?;
+        fill_new_folder(folder, |folder| fill(file, start, folder, Store::default()))
+    };
+    restore().map_err(cannot_restore(file))
+}
+
 /// Prepares the folder of a server of a new cluster from a backup. The folder must be empty or missing. Do this with the
 /// same file for all servers, before they start. `service` must be in its initial state.
 ///
@@ -118,15 +214,22 @@ impl<W: Write> BackupWriter<W> {
 /// # Errors
 /// If the backup is damaged or of another service, or if the folder isn't empty or can't be written.
 pub fn restore<S: Service>(file: &Path, folder: &Path, service: S) -> Result<(), String> {
-    fill_new_folder(folder, |folder| fill(file, folder, service))
-        .map_err(|error| format!("can't restore {}: {error}", file.display()))
+    fill_new_folder(folder, |folder| fill(file, 0, folder, service)).map_err(cannot_restore(file))
 }
 
-fn fill<S: Service>(file: &Path, folder: &Path, service: S) -> Result<(), String> {
-    let file = BufReader::new(File::open(file).map_err(|error| error.to_string())?);
-    let mut file = Checked { inner: file, checksum: Hasher::new() };
-    let damaged = |error: io::Error| format!("it is damaged or incomplete ({error})");
+/// Fills a folder from the backup that begins at `start` in a file.
+fn fill<S: Service>(file: &Path, start: u64, folder: &Path, service: S) -> Result<(), String> {
+    let mut file = File::open(file).map_err(|error| error.to_string())?;
+    if start > 0 {
+        file.seek(SeekFrom::Start(start)).map_err(damaged)?;
+    }
+    let mut file = Checked { inner: BufReader::new(file), checksum: Hasher::new() };
     let header = file.read(HEADER.len() as u64).map_err(damaged)?;
+    if header == GROUPS_HEADER {
+        return Err(
+            "it has several groups: use 'kvraft restore', with a file instead of a pipe".into()
+        );
+    }
     if ![HEADER, LATER_HEADER].iter().any(|it| header == it[..]) {
         return Err("it isn't a backup, or another version of kvraft made it".into());
     }

@@ -1,11 +1,14 @@
 //! Commands that the store does together.
 
-use crate::answer::{Answer, FORGOTTEN, NO_MAJORITY, OLD_VERSION, SUPERSEDED, UNKNOWN_OUTCOME};
+use crate::answer::{
+    Answer, CROSS_SLOT, FORGOTTEN, NO_MAJORITY, OLD_VERSION, SUPERSEDED, UNKNOWN_OUTCOME,
+};
 use crate::commands::{Build, Entry};
 use crate::resp::{Arguments, Writer};
 use crate::shared::Shared;
 use crate::watched::Watched;
 use kvraft::rsm::{NoAnswer, Seq, SessionId, Stamp};
+use kvraft::store::group::UNANSWERED;
 use kvraft::store::{Command, Failure, MAX_COMMAND, MAX_VALUE, Response};
 use labgob::Bytes;
 use std::{mem, slice};
@@ -65,6 +68,16 @@ impl Batch {
         matches!(self.answers[..], [Answer::AllKeys(..) | Answer::RandomKey { .. }])
     }
 
+    /// Returns whether the store can do all commands at one moment.
+    pub fn is_possible(&self, shared: &Shared) -> bool {
+        shared.allows_together(&self.versions, &self.commands)
+    }
+
+    /// Returns whether an answer depends on the order of the keys.
+    pub fn has_pages(&self) -> bool {
+        self.answers.iter().any(|it| matches!(it, Answer::Keys(..) | Answer::AllKeys(..)))
+    }
+
     /// Returns how many replies the client waits for.
     pub fn replies(&self) -> usize {
         if self.is_transaction() { 1 } else { self.answers.len() }
@@ -91,7 +104,17 @@ impl Batch {
     ) {
         let length = self.commands.len();
         self.input += arguments.size();
-        let answer = build(arguments, shared, &mut self.commands).unwrap_or_else(|error| {
+        let answer = build(arguments, shared, &mut self.commands).and_then(|answer| {
+            let is_atomic =
+                matches!(answer, Answer::AllStored(_) | Answer::IsDone | Answer::Script(_));
+            // A transaction is checked as a whole.
+            let needs_one_slot = (is_atomic || self.once.is_some()) && !self.is_transaction();
+            if needs_one_slot && !shared.allows_together(&[], &self.commands[length..]) {
+                return Err(CROSS_SLOT.into());
+            }
+            Ok(answer)
+        });
+        let answer = answer.unwrap_or_else(|error| {
             self.commands.truncate(length);
             Answer::Refused(error)
         });
@@ -155,7 +178,7 @@ impl Batch {
             self.commands.push(next);
             return 0;
         }
-        let response = result.ok();
+        let response = result.ok().filter(|it| **it != UNANSWERED);
         let unanswered = match result {
             Err(NoAnswer::Superseded) => SUPERSEDED,
             Err(NoAnswer::Forgotten) => FORGOTTEN,
@@ -197,7 +220,7 @@ impl Batch {
                 && let Err(error) = watched.add(keys, own)
             {
                 writer.error(&error);
-            } else if response.is_none() && count > 0 {
+            } else if response.is_none() && count > 0 || own.contains(&UNANSWERED) {
                 writer.error(unanswered);
             } else {
                 answer.write(own, writer, shared, &mut steps);

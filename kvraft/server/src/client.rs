@@ -1,7 +1,9 @@
 //! A client for commands that ask servers, such as `kvraft status`.
 
 use kvraft_server::access::Access;
+use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
 use kvraft_server::serve::words;
+use shardkv::groups::{Ask, Reply, Request};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -12,21 +14,27 @@ use std::time::Duration;
 /// How long a server may take for an answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How many times as long a server may take if it has to wait for others. It gives up earlier.
+const PATIENCE: usize = 6;
+
+/// The cluster that `kvraft` starts.
+pub const DEFAULT_SERVERS: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
+
 /// The servers that a command asks.
 #[derive(clap::Args)]
 pub struct Servers {
     /// Addresses of all servers
-    #[arg(
-        value_name = "HOST:PORT",
-        value_delimiter = ',',
-        default_values = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"]
-    )]
+    #[arg(value_name = "HOST:PORT", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
     servers: Vec<String>,
     #[command(flatten)]
-    access: Access,
+    pub access: Access,
 }
 
 impl Servers {
+    pub fn new(servers: Vec<String>, access: Access) -> Self {
+        Self { servers, access }
+    }
+
     /// Connects to each server in turn, and asks for its state. Returns each address with the result.
     ///
     /// # Errors
@@ -70,13 +78,18 @@ impl Servers {
 }
 
 /// The state of a server and the connection to it, or why it doesn't answer.
-type Answer = Result<(Info, Client), String>;
+pub type Answer = Result<(Info, Client), String>;
 
 /// The address of a server, with its state or the reason why it doesn't answer.
 pub type State = (String, Result<Info, String>);
 
 /// What a server answers to `INFO`.
 pub type Info = BTreeMap<String, String>;
+
+/// Returns whether a server says that its store has groups.
+pub fn has_groups(info: &Info) -> bool {
+    info.contains_key("plan_version")
+}
 
 /// Returns a number from the answer of a server.
 pub fn number(info: &Info, key: &str) -> Option<u64> {
@@ -122,6 +135,42 @@ impl Client {
         let text = String::from_utf8_lossy(&text);
         let fields = text.lines().filter_map(|line| line.split_once(':'));
         Ok(fields.map(|(key, value)| (key.to_string(), value.to_string())).collect())
+    }
+
+    /// Turns the connection into a [link], for [`request`](Self::request).
+    pub fn into_link(mut self) -> Result<Self, String> {
+        match self.command(&[link::COMMAND]) {
+            Err(error) if error.to_string().starts_with('-') => {
+                Err(link::explain(&error.to_string()))
+            }
+            result => result.map(|_| self).map_err(|error| describe(&error)),
+        }
+    }
+
+    /// Sends a request over a link, and returns the reply.
+    pub fn request(&mut self, request: &Request) -> Result<Reply, String> {
+        let (mut bytes, mut frames) = (Vec::new(), Frames::default());
+        write_frame(request, &mut bytes);
+        self.socket.get_mut().write_all(&bytes).map_err(|error| describe(&error))?;
+        let mut waits = if request.ask == Ask::Survey { 1 } else { PATIENCE };
+        loop {
+            if let Some(reply) = frames.next(MAX_FRAME)? {
+                return Ok(reply);
+            }
+            match self.socket.fill_buf() {
+                Ok([]) => return Err("the server has closed the connection".into()),
+                Ok(bytes) => {
+                    let length = bytes.len();
+                    frames.receive(bytes);
+                    self.socket.consume(length);
+                }
+                Err(error) if error.kind() != ErrorKind::WouldBlock => {
+                    return Err(describe(&error));
+                }
+                Err(_) if waits > 1 => waits -= 1,
+                Err(_) => return Err("no answer in time".into()),
+            }
+        }
     }
 
     /// Sends a command. Returns the text, number or bytes in the answer, or `None` if the answer is null.

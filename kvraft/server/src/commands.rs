@@ -52,8 +52,8 @@ pub(crate) enum Action {
 #[rustfmt::skip]
 #[derive(Clone, Copy)]
 pub(crate) enum Local {
-    Auth, Client, Command, Config, Discard, Echo, Exec, Hello, Info, Multi, Once, Ping, Quit, Reset, Role, Save, Script,
-    Select, Session, SnapshotPart, Unwatch,
+    Auth, Client, Cluster, Command, Config, Discard, Echo, Exec, Hello, Info, Link, Multi, Once, Ping, Quit, Reset, Role,
+    Save, Script, Select, Session, SnapshotPart, Unwatch,
 }
 
 /// Appends what a client's command asks the store. Returns how to make the answer from the store's
@@ -146,7 +146,9 @@ pub(crate) const COMMANDS: &[Entry] = {
             .with(&[("count", 2), ("list", 2), ("info", -2), ("docs", -2)]),
         entry("config", -2, NO_KEY, "Returns settings: CONFIG GET pattern ...", Run(Local::Config)).with(&[("get", -3)]),
         entry("bgsave", 1, NO_KEY, "Saves the state of this server, for a backup", Run(Local::Save)),
-        entry("snapshotpart", 3, NO_KEY, "Returns a part of the saved state: SNAPSHOTPART id number", Run(Local::SnapshotPart)),
+        entry("snapshotpart", -3, NO_KEY, "Returns a part of the saved state: SNAPSHOTPART id number [GROUP]", Run(Local::SnapshotPart)),
+        entry("grouplink", 1, NO_KEY, "Begins the protocol in which groups speak with each other", Run(Local::Link)),
+        entry("cluster", -2, NO_KEY, "Returns the slot of a key: CLUSTER KEYSLOT key. Clients need no other subcommand", Run(Local::Cluster)),
         entry("info", -1, NO_KEY, "Describes the server: INFO [section ...]", Run(Local::Info)),
         entry("role", 1, NO_KEY, "Returns that this server takes writes", Run(Local::Role)),
         entry("reset", 1, NO_KEY, "Returns the connection to its first state", RunAtOnce(Local::Reset)),

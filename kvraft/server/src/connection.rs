@@ -10,6 +10,7 @@ pub(crate) use login::is_equal;
 
 use crate::batch::Batch;
 use crate::resp::{Parser, Writer};
+use crate::shared::KeyOrder;
 use crate::watched::Watched;
 use std::mem;
 use std::rc::Rc;
@@ -57,6 +58,8 @@ pub struct Connection {
     is_authenticated: bool,
     /// Whether to close the connection once the output is sent.
     is_closing: bool,
+    /// The order of the keys when the batch began.
+    key_order: KeyOrder,
     id: usize,
     shared: Rc<Shared>,
     /// How much this client adds to the input of all clients.
@@ -75,6 +78,7 @@ impl Connection {
             is_aborted: false,
             is_authenticated: shared.password.is_none(),
             is_closing: false,
+            key_order: shared.key_order.get(),
             id: shared.add_client(),
             shared: Rc::clone(shared),
             input: 0,

@@ -1,5 +1,6 @@
 //! Figures about a server, for clients that send `INFO` and for monitoring.
 
+use crate::dispatch::Dispatch;
 use crate::figures::{Figures, mean};
 use crate::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 use Kind::{Counter, Gauge, Text};
@@ -15,6 +16,7 @@ use std::time::Duration;
 /// The data of a server from which `INFO` and the metrics are made.
 pub(crate) struct NodeView<'a, S: Service> {
     server: &'a Server<S>,
+    dispatch: &'a dyn Dispatch<S>,
     status: &'a Status,
     figures: &'a Figures,
     now: Instant,
@@ -37,17 +39,21 @@ pub(crate) enum Effect {
     Save,
     /// Keep the parts of the saved state for a while.
     KeepParts,
+    /// Take over the connection, which comes from another group.
+    Link,
 }
 
 impl<'a, S: Service> NodeView<'a, S> {
     pub fn new<C: Protocol<S>>(
         server: &'a Server<S>,
+        dispatch: &'a dyn Dispatch<S>,
         status: &'a Status,
         figures: &'a Figures,
         cx: &'a Context<'_, ServerMessage<S>>,
     ) -> Self {
         Self {
             server,
+            dispatch,
             status,
             figures,
             now: cx.now,
@@ -102,8 +108,8 @@ fn seconds(time: Duration) -> String {
 
 impl<S: Service> NodeInfo for NodeView<'_, S> {
     fn writes(&self) -> Option<u64> {
-        let server = self.server.server();
-        server.has_state().then(|| server.service().writes())
+        let is_known = self.server.server().has_state() && self.dispatch.is_ready(self.server);
+        is_known.then(|| self.dispatch.writes(self.server))
     }
 
     fn level(&self) -> u16 {
@@ -116,6 +122,14 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
             self.effect.set(Some(Effect::Save));
         }
         can_save
+    }
+
+    fn link(&self) -> bool {
+        let is_possible = self.dispatch.takes_guests();
+        if is_possible {
+            self.effect.set(Some(Effect::Link));
+        }
+        is_possible
     }
 
     fn part(&self, set: u64, number: u32) -> Option<Vec<u8>> {
@@ -140,7 +154,7 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
 
 impl<S: Service> NodeView<'_, S> {
     /// The sections of `INFO`. Only those that a client wants are made, because it can ask for thousands at a time.
-    const SECTIONS: [Section<Self>; 10] = [
+    const SECTIONS: [Section<Self>; 11] = [
         ("Server", Self::about_server),
         ("Clients", Self::about_clients),
         ("Raft", Self::about_raft),
@@ -150,6 +164,7 @@ impl<S: Service> NodeView<'_, S> {
         ("Persistence", |view| vec![redis("loading", u8::from(view.writes().is_none()))]),
         ("Replication", Self::about_replication),
         ("Cluster", |_| vec![redis("cluster_enabled", 0)]),
+        ("Groups", Self::about_groups),
         ("Keyspace", Self::about_keys),
     ];
 
@@ -229,6 +244,15 @@ impl<S: Service> NodeView<'_, S> {
             redis("connected_slaves", 0),
             redis("master_repl_offset", self.writes().unwrap_or(0)),
         ]
+    }
+
+    fn about_groups(&self) -> Vec<Figure> {
+        let figures = self.dispatch.figures(self.server).into_iter();
+        figures
+            .map(|(name, grows, value, help)| {
+                figure(name, if grows { Counter } else { Gauge }, value, help)
+            })
+            .collect()
     }
 
     fn about_keys(&self) -> Vec<Figure> {

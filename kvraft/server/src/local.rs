@@ -1,9 +1,12 @@
-//! `kvraft` without a command: runs a cluster on this machine, with one process per server.
+//! `kvraft` without a command: runs a cluster on this machine, or several as the groups of a store, with one process per server.
 
 use crate::Local;
-use crate::client::Client;
-use crate::output::print_line;
+use crate::admin::{self, finish};
+use crate::client::{Client, Info, number};
+use crate::groups::print_plan;
+use crate::output::{print_line, warn};
 use crate::status::role;
+use kvraft::store::group::{Membership, Plan};
 use kvraft_server::access::Access;
 use kvraft_server::serve::{Record, on_stop};
 use std::env;
@@ -20,8 +23,11 @@ const START_LIMIT: Duration = Duration::from_secs(15);
 const POLL: Duration = Duration::from_millis(50);
 
 struct Server {
+    /// Its number among the servers of all groups.
     number: usize,
     address: String,
+    /// The addresses of its own group.
+    peers: Vec<String>,
     folder: PathBuf,
     process: Child,
     /// Whether the user knows that this server has stopped.
@@ -32,7 +38,7 @@ pub fn run(arguments: &Local) -> Result<(), String> {
     let (send_stop, stop) = mpsc::channel();
     on_stop(move || send_stop.send(()).unwrap_or_default())
         .map_err(|error| format!("can't handle signals: {error}"))?;
-    let ports = arguments.port..arguments.port + arguments.servers;
+    let ports = arguments.port..arguments.port + arguments.servers * arguments.groups;
     let addresses: Vec<String> = ports.map(|port| format!("127.0.0.1:{port}")).collect();
     // If another cluster used these ports, its servers would be taken for those started here.
     for address in &addresses {
@@ -43,19 +49,28 @@ pub fn run(arguments: &Local) -> Result<(), String> {
             )
         })?;
     }
+    let groups: Vec<_> = addresses.chunks(arguments.servers.into()).collect();
     let mut servers = Vec::new();
-    for (index, address) in addresses.iter().enumerate() {
-        let folder = arguments.data.join((index + 1).to_string());
-        let (number, address) = (index + 1, address.clone());
-        let process = start(number, &addresses, &folder, arguments.record)?;
-        servers.push(Server { number, address, folder, process, has_failed: false });
+    for (number, address) in (1..).zip(&addresses) {
+        let (folder, address) = (arguments.data.join(number.to_string()), address.clone());
+        let peers = groups[(number - 1) / usize::from(arguments.servers)].to_vec();
+        let process = start(number, &peers, &folder, arguments.record)?;
+        servers.push(Server { number, address, peers, folder, process, has_failed: false });
     }
     // The servers read the password from the same environment variable.
     let password = Access::default().password()?;
-    let leader = wait_for_leader(&mut servers, password.as_deref(), &stop)?;
-    let Some(leader) = leader else { return stop_all(servers) };
-    for Server { number, address, process, .. } in &servers {
-        let role = if *number == leader { "  leader" } else { "" };
+    let mut leader = None;
+    for group in servers.chunks_mut(arguments.servers.into()) {
+        leader = wait_for_leader(group, password.as_deref(), &stop)?;
+        if leader.is_none() {
+            return stop_all(servers);
+        }
+    }
+    if let Some(plan) = join_all(&groups)? {
+        let _ = print_plan(&plan);
+    }
+    for Server { number, address, process, .. } in servers.iter().filter(|_| groups.len() == 1) {
+        let role = if Some(*number) == leader { "  leader" } else { "" };
         let _ = print_line!("server {number}  {address}  pid {}{role}", process.id());
     }
     // The servers go on if their output can't be printed, for example because the terminal is closed.
@@ -66,10 +81,34 @@ pub fn run(arguments: &Local) -> Result<(), String> {
     );
     while stop.recv_timeout(Duration::from_millis(500)).is_err() {
         for server in &mut servers {
-            restart_if_killed(server, &addresses, arguments.record)?;
+            restart_if_killed(server, arguments.record)?;
         }
     }
     stop_all(servers)
+}
+
+/// Lets the groups join the first one, unless they have done so before. Returns the plan, if the store has groups.
+fn join_all(groups: &[&[String]]) -> Result<Option<Plan>, String> {
+    let mut admin = admin::connect(&Access::default())?;
+    for group in &groups[1..] {
+        let survey = finish(admin.survey(group, None))?;
+        // A restored group knows no addresses. One that has left stays out.
+        let is_restored =
+            |own: &Membership| own.plan().group(own.me()).is_some_and(|it| it.servers.is_empty());
+        if survey.membership.as_ref().is_none_or(is_restored) {
+            finish(admin.join(groups[0], group))?;
+        }
+    }
+    admin::end_progress(&mut admin);
+    // A single cluster serves its clients whether or not it answers this.
+    let Ok(Some(overview)) = finish(admin.overview(groups[0])) else { return Ok(None) };
+    for group in overview.plan.living().filter(|it| overview.membership(it.id).is_none()) {
+        let number = group.number;
+        warn(&format!(
+            "kvraft: group {number} doesn't run, so its keys are missing. Start it too, perhaps with a higher --groups"
+        ));
+    }
+    Ok(Some(overview.plan))
 }
 
 fn start(
@@ -90,7 +129,12 @@ fn start(
             server.env_remove(name);
         }
         server
-            .args(["serve", "--stop-with-input", "--id", &number.to_string()])
+            .args([
+                "serve",
+                "--stop-with-input",
+                "--id",
+                &((number - 1) % addresses.len() + 1).to_string(),
+            ])
             .args(["--peers", &addresses.join(",")])
             .arg("--data")
             .arg(folder)
@@ -124,10 +168,13 @@ fn wait_for_leader(
         let ask = |server: &Server| Client::connect(&server.address, None, password)?.info();
         let infos: Result<Vec<_>, _> = servers.iter().map(ask).collect();
         let Ok(infos) = infos else { continue };
-        if infos.iter().all(|info| role(info) != "?")
+        let is_ready = |info: &Info| {
+            role(info) != "?" && (number(info, "loading") != Some(1) || role(info) == "rejoins")
+        };
+        if infos.iter().all(is_ready)
             && let Some(leader) = infos.iter().position(|info| role(info) == "leader")
         {
-            return Ok(Some(leader + 1));
+            return Ok(Some(servers[leader].number));
         }
     }
     let log = servers[0].folder.join("log");
@@ -144,11 +191,7 @@ fn reason(server: &Server) -> String {
 
 /// Restarts a server that was killed by a signal, as a service manager would. If a server has
 /// exited by itself, only tells the user why.
-fn restart_if_killed(
-    server: &mut Server,
-    addresses: &[String],
-    record: Record,
-) -> Result<(), String> {
+fn restart_if_killed(server: &mut Server, record: Record) -> Result<(), String> {
     let Ok(Some(status)) = server.process.try_wait() else { return Ok(()) };
     let number = server.number;
     if status.code().is_some() {
@@ -157,7 +200,7 @@ fn restart_if_killed(
         }
         return Ok(());
     }
-    server.process = start(number, addresses, &server.folder, record)?;
+    server.process = start(number, &server.peers, &server.folder, record)?;
     let pid = server.process.id();
     let _ = print_line!("server {number} was killed, and started again as pid {pid}");
     Ok(())

@@ -1,9 +1,11 @@
 //! The program `kvraft`: a replicated key/value store that speaks the Redis protocol.
 
+mod admin;
 mod backup;
 mod certificates;
 #[expect(clippy::disallowed_types, reason = "the commands that use it are clients")]
 mod client;
+mod groups;
 #[expect(clippy::disallowed_types, reason = "this command looks for free ports")]
 mod local;
 mod output;
@@ -33,12 +35,22 @@ struct Arguments {
 enum Command {
     /// Run one server of a cluster
     Serve(serve::Serve),
-    /// Show the leader, and how far each server is
+    /// Show the leader, how far each server is, and the groups with their slots
     #[command(after_help = status::EXIT_STATUS)]
     Status(status::Status),
-    /// Save the state of a cluster to a file, while it serves
+    /// Add a group to the store, and move its share of the keys there
     ///
-    /// One of the servers saves its state, if possible not the leader.
+    /// The group is a new cluster, which runs already. A cluster that has been on its own becomes group 1.
+    Join(groups::Join),
+    /// Move the keys of a group to the others, and remove it from the store
+    Leave(groups::Leave),
+    /// Move some slots to a group
+    Move(groups::Move),
+    /// Give each group the same number of slots
+    Balance(groups::Balance),
+    /// Save the state of a cluster, or of all groups of its store, to a file, while it serves
+    ///
+    /// One of the servers of each group saves its state, if possible not the leader.
     Backup(backup::Backup),
     /// Prepare the folders of a new cluster from a backup
     Restore(backup::Restore),
@@ -54,7 +66,10 @@ enum Command {
 /// The cluster that runs without a command.
 #[derive(clap::Args)]
 struct Local {
-    /// How many servers to start
+    /// How many groups to start. Each has a part of the keys
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
+    groups: u16,
+    /// How many servers to start for each group
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     servers: u16,
     /// Port of the first server; the others follow
@@ -82,7 +97,9 @@ fn arguments() -> Result<Vec<OsString>, String> {
     let arguments: Vec<_> = std::env::args_os().collect();
     match arguments.get(1).and_then(|command| command.to_str()) {
         Some("serve") => with_config_file(arguments),
-        Some("status" | "backup") => Ok(Access::with_variables(arguments)),
+        Some("status" | "backup" | "join" | "leave" | "move" | "balance") => {
+            Ok(Access::with_variables(arguments))
+        }
         _ => Ok(arguments),
     }
 }
@@ -92,6 +109,10 @@ fn run(Arguments { command, local }: Arguments) -> Result<ExitCode, String> {
         None => local::run(&local),
         Some(Command::Serve(serve)) => serve::run(&serve),
         Some(Command::Status(status)) => return status::run(&status),
+        Some(Command::Join(join)) => groups::join(&join),
+        Some(Command::Leave(leave)) => groups::leave(&leave),
+        Some(Command::Move(slots)) => groups::move_slots(&slots),
+        Some(Command::Balance(balance)) => groups::balance(&balance),
         Some(Command::Backup(backup)) => backup::backup(&backup),
         Some(Command::Restore(restore)) => backup::restore(&restore),
         Some(Command::Rejoin(rejoin)) => backup::rejoin(&rejoin),

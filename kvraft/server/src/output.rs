@@ -1,7 +1,7 @@
 //! What the commands print. The macros `println!` and `eprintln!` panic if the reader of the output has gone.
 
 use std::fmt::Arguments;
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, IsTerminal, Write};
 
 /// Prints a line as `println!` does, and returns an error if that fails.
 macro_rules! print_line {
@@ -20,4 +20,30 @@ pub fn print(line: Arguments<'_>) -> Result<(), String> {
 /// Prints a line for people, if they can still read it.
 pub fn warn(line: &str) {
     let _ = writeln!(io::stderr(), "{line}");
+}
+
+/// A line on the terminal that shows how far long work is. It is removed at the end.
+#[derive(Default)]
+pub struct Progress {
+    is_shown: bool,
+}
+
+/// Goes to the start of the line, and clears it.
+const CLEAR_LINE: &str = "\r\x1b[K";
+
+impl Progress {
+    pub fn show(&mut self, text: &str) {
+        self.is_shown = io::stderr().is_terminal();
+        if self.is_shown {
+            let _ = write!(io::stderr(), "{CLEAR_LINE}{text}");
+        }
+    }
+}
+
+impl Drop for Progress {
+    fn drop(&mut self) {
+        if self.is_shown {
+            let _ = write!(io::stderr(), "{CLEAR_LINE}");
+        }
+    }
 }

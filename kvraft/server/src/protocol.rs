@@ -4,6 +4,7 @@ use kvraft::rsm::{Gateway, NoAnswer, Seq, Service, SessionId};
 use kvraft::store::Store;
 use labrpc::Process;
 use raft::Raft;
+use std::fmt;
 use std::net::SocketAddr;
 
 /// The version of Redis that this server imitates. Client libraries read it from the answers to
@@ -113,12 +114,52 @@ pub trait NodeInfo {
         false
     }
 
+    /// Makes the connection a [link](crate::link) from another group, once its output is sent. Returns whether that is
+    /// possible. By default, it never is.
+    fn link(&self) -> bool {
+        false
+    }
+
     /// Returns a part of the saved state, or `None` if the server doesn't have it.
     fn part(&self, set: u64, number: u32) -> Option<Vec<u8>> {
         let _ = (set, number);
         None
     }
 }
+
+/// Why a call has no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum CallError {
+    /// Nothing was done, so the call can be repeated: no majority of the servers has answered a read in time, or
+    /// this server has no data yet.
+    NotDone,
+    /// No majority of the servers has answered in time. The write may have been done, or may still be done.
+    Unknown,
+    /// Nothing was done, because this server has stopped. [`Running::stop`](crate::Running::stop) returns the reason.
+    Stopped,
+    /// Nothing was done, because the operation is longer than [`raft::COMMAND_LIMIT`].
+    TooLong,
+    /// Nothing was done, because the store has several groups, and the keys of the command are in several
+    /// [slots](kvraft::slots).
+    CrossSlot,
+}
+
+impl fmt::Display for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NotDone => "nothing was done: this server has no data, or reaches no majority",
+            Self::Unknown => {
+                "unknown outcome: no majority answered in time, and the write may still take effect"
+            }
+            Self::Stopped => "nothing was done: this server has stopped",
+            Self::TooLong => "nothing was done: the operation is too long",
+            Self::CrossSlot => "nothing was done: with several groups, the keys of a command need the same hash tag",
+        })
+    }
+}
+
+impl std::error::Error for CallError {}
 
 /// Returns whether a line with this first word belongs to an HTTP request. A web page can make a
 /// browser send such a request to a server on the same machine, with commands in its body.

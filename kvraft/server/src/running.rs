@@ -2,10 +2,9 @@
 
 mod calls;
 
-pub use calls::CallError;
-
-use crate::serve::{Serve, prepare};
-use crate::{Connection, Inspector, Protocol};
+use crate::dispatch::{Direct, Dispatch};
+use crate::serve::{Prepared, Serve, prepare};
+use crate::{CallError, Connection, Inspector, Protocol};
 use calls::{Call, WithCalls};
 use crossbeam_channel::{Sender, unbounded};
 use kvraft::rsm::Service;
@@ -85,9 +84,9 @@ where
         let password = arguments.access.password()?;
         let connect = || {
             let shared = Inspector::shared(password);
-            move || Inspector::new(&shared)
+            (move || Inspector::new(&shared), Direct)
         };
-        Self::launch(arguments, service, connect)
+        Self::launch(prepare::<S, Inspector>(arguments)?, service, connect)
     }
 
     /// Starts a server that also has clients of its own. `connect` creates the state for a client that has just
@@ -100,16 +99,15 @@ where
         service: S,
         connect: impl FnMut() -> C + Send + 'static,
     ) -> Result<Self, String> {
-        Self::launch(arguments, service, || connect)
+        Self::launch(prepare::<S, C>(arguments)?, service, || (connect, Direct))
     }
 
     /// `protocol` runs on the server's thread, because what clients share is usually not [`Send`].
-    fn launch<C: Protocol<S>, F: FnMut() -> C + 'static>(
-        arguments: &Serve,
+    fn launch<C: Protocol<S>, F: FnMut() -> C + 'static, D: Dispatch<S>>(
+        prepared: Prepared,
         service: S,
-        protocol: impl FnOnce() -> F + Send + 'static,
+        protocol: impl FnOnce() -> (F, D) + Send + 'static,
     ) -> Result<Self, String> {
-        let prepared = prepare::<S, C>(arguments)?;
         let (calls, inbox) = unbounded();
         let stopper = prepared.node.stopper();
         let waker = stopper.clone();
@@ -130,11 +128,9 @@ impl Running<Store> {
     /// # Errors
     /// As [`start`](Running::start).
     pub fn start_store(arguments: &Serve) -> Result<Self, String> {
-        let (shared, service) = arguments.store()?;
-        Self::launch(arguments, service, move || {
-            let shared = shared();
-            move || Connection::new(&shared)
-        })
+        let mut prepared = prepare::<Store, Connection>(arguments)?;
+        let (protocol, store) = arguments.store(&mut prepared)?;
+        Self::launch(prepared, store, protocol)
     }
 }
 

@@ -9,7 +9,9 @@ pub use addresses::host_and_port;
 pub use signals::on_stop;
 
 use crate::access::Access;
+use crate::dispatch::{Direct, Dispatch};
 use crate::health::{self, Questions};
+use crate::member::Groups;
 use crate::metrics::{Monitoring, Pages, Published};
 use crate::shared::{MAX_ALL_INPUT, Shared};
 use crate::{Connection, Figures, GatewayFrontend, Protocol, Server, ServerMessage};
@@ -26,7 +28,6 @@ use std::io::Read;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -127,7 +128,10 @@ pub struct Record {
 }
 
 /// Reads a number of bytes, which may have a unit: 4GB are 4,000,000,000, and 4GiB are 4,294,967,296.
-fn size(text: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
+///
+/// # Errors
+/// If the text is something else, or the number is not in the range.
+pub fn size(text: &str, range: RangeInclusive<u64>) -> Result<u64, String> {
     let size = parse_size::parse_size(text)
         .map_err(|_| "it is not a number of bytes, such as 1000000, 4GB or 512MiB")?;
     if !range.contains(&size) {
@@ -166,21 +170,29 @@ impl Serve {
         Self { id: number.to_string(), peers, data: data.into(), ..defaults }
     }
 
-    /// Returns what makes the state that all Redis clients of a server share, and the initial state of the store.
+    /// Returns what makes the frontend of the store on the server's thread, and the initial state of the store.
     pub(crate) fn store(
         &self,
-    ) -> Result<(impl FnOnce() -> Rc<Shared> + Send + use<>, Store), String> {
+        prepared: &mut Prepared,
+    ) -> Result<(impl FnOnce() -> (Connect, Groups) + Send + use<>, Store), String> {
         let random = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
         let (password, max_input) = (self.access.password()?, self.max_input);
-        let shared = move || {
+        let links = prepared.node.links(self.access.certificates.clone());
+        let links = links.map_err(|error| format!("can't wait for events: {error}"))?;
+        let servers = words(&self.peers);
+        let protocol = move || {
             let shared = Shared::new(password, random);
             shared.set_time_of_day(time_of_day);
             shared.limit_input(max_input);
-            shared
+            let groups = Groups::new(shared.clone(), links, servers);
+            (Box::new(move || Connection::new(&shared)) as Connect, groups)
         };
-        Ok((shared, Store::large(self.max_data)))
+        Ok((protocol, Store::large(self.max_data)))
     }
 }
+
+/// Creates the state for a Redis client that has just connected.
+type Connect = Box<dyn FnMut() -> Connection>;
 
 /// Returns the time since 1970.
 #[expect(clippy::disallowed_types, reason = "clients send such times, as in `EXPIREAT`")]
@@ -193,9 +205,9 @@ fn time_of_day() -> Duration {
 /// # Errors
 /// As [`run_service`].
 pub fn run(arguments: &Serve) -> Result<(), String> {
-    let (shared, store) = arguments.store()?;
-    let shared = shared();
-    run_service(arguments, store, move || Connection::new(&shared))
+    let mut prepared = prepare_process::<Store, Connection>(arguments)?;
+    let (protocol, store) = arguments.store(&mut prepared)?;
+    prepared.run(store, protocol(), |frontend| frontend).inspect(|()| log::info!("stopped"))
 }
 
 /// Runs one server of a replicated service, until it is told to stop by a signal or by the end of
@@ -212,6 +224,14 @@ pub fn run_service<S: Service, C: Protocol<S>>(
     service: S,
     connect: impl FnMut() -> C + 'static,
 ) -> Result<(), String> {
+    let prepared = prepare_process::<S, C>(arguments)?;
+    prepared
+        .run(service, (connect, Direct), |frontend| frontend)
+        .inspect(|()| log::info!("stopped"))
+}
+
+/// Prepares a server that has its process for itself: with a log, and with signals that stop it.
+fn prepare_process<S: Service, C: Protocol<S>>(arguments: &Serve) -> Result<Prepared, String> {
     let level = env_logger::Env::default().default_filter_or("info");
     // This fails if the program has a logger.
     let _ = env_logger::Builder::from_env(level).try_init();
@@ -229,9 +249,7 @@ pub fn run_service<S: Service, C: Protocol<S>>(
             stopper.stop();
         });
     }
-    prepared.run(service, connect, |frontend| frontend)?;
-    log::info!("stopped");
-    Ok(())
+    Ok(prepared)
 }
 
 /// A server that has its sockets and its folder, but doesn't run yet.
@@ -271,15 +289,16 @@ pub(crate) fn prepare<S: Service, C: Protocol<S>>(arguments: &Serve) -> Result<P
 
 impl Prepared {
     /// Runs the server until it is stopped. `wrap` makes the frontend from that of the clients.
-    pub fn run<S: Service, C: Protocol<S>, F: Frontend<Server<S>>>(
+    pub fn run<S: Service, C: Protocol<S>, D: Dispatch<S>, F: Frontend<Server<S>>>(
         self,
         service: S,
-        connect: impl FnMut() -> C + 'static,
-        wrap: impl FnOnce(GatewayFrontend<C>) -> F,
+        (connect, dispatch): (impl FnMut() -> C + 'static, D),
+        wrap: impl FnOnce(GatewayFrontend<C, D>) -> F,
     ) -> Result<(), String> {
         // The port for monitoring is closed at the end.
         let Self { node, setup, figures, questions, is_recorded, monitoring: _monitoring } = self;
-        let mut frontend = GatewayFrontend::new(connect, figures).with_health(questions);
+        let mut frontend =
+            GatewayFrontend::with_dispatch(connect, dispatch, figures).with_health(questions);
         if is_recorded {
             frontend = frontend.with_recording();
         }

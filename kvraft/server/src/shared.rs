@@ -3,7 +3,8 @@
 use crate::cursors::Cursors;
 use crate::scripts::Scripts;
 use kvraft::rsm::ClientId;
-use kvraft::store::MAX_COMMAND;
+use kvraft::slots::slot_of;
+use kvraft::store::{Command, MAX_COMMAND};
 use labgob::Bytes;
 use labrpc::Rng;
 use std::cell::{Cell, RefCell};
@@ -27,6 +28,14 @@ pub(crate) struct Client {
     pub library: [Vec<u8>; 2],
 }
 
+/// The order in which the store returns its keys.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyOrder {
+    Bytes,
+    /// The store has groups.
+    Slots,
+}
+
 /// What all connections of a server share.
 pub struct Shared {
     /// The connections by their ids.
@@ -44,6 +53,9 @@ pub struct Shared {
     rng: RefCell<Rng>,
     /// The last answer to `RANDOMKEY`.
     pub(crate) last_random: RefCell<Option<Bytes>>,
+    pub(crate) key_order: Cell<KeyOrder>,
+    /// How many commands have needed keys of several slots at one moment, and the time of day of the last one.
+    cross_slot: Cell<(u64, Duration)>,
 }
 
 impl Shared {
@@ -63,6 +75,8 @@ impl Shared {
             time_of_day: Cell::new(|| Duration::ZERO),
             rng: RefCell::new(Rng::new(random)),
             last_random: RefCell::new(None),
+            key_order: Cell::new(KeyOrder::Bytes),
+            cross_slot: Cell::default(),
         })
     }
 
@@ -78,6 +92,35 @@ impl Shared {
 
     pub(crate) fn time_of_day(&self) -> Duration {
         self.time_of_day.get()()
+    }
+
+    pub(crate) fn has_groups(&self) -> bool {
+        self.key_order.get() == KeyOrder::Slots
+    }
+
+    /// Notes that the store has groups. Its keys are in the order of their slots from then on, so old cursors would miss some.
+    pub(crate) fn use_groups(&self) {
+        if self.key_order.replace(KeyOrder::Slots) != KeyOrder::Slots {
+            self.cursors.replace(Cursors::new(self.rng.borrow_mut().next_u64()));
+        }
+    }
+
+    /// Returns whether the store can check watched keys and do commands at one moment. Counts those that several groups can't.
+    pub(crate) fn allows_together(&self, watched: &[(Bytes, i64)], commands: &[Command]) -> bool {
+        let mut first = None;
+        let mut is_same = |slot| *first.get_or_insert(slot) == slot;
+        let is_one_slot = watched.iter().all(|(key, _)| is_same(slot_of(key)))
+            && commands.iter().all(|command| command.all_slots(&mut is_same));
+        if !is_one_slot {
+            self.cross_slot.set((self.cross_slot.get().0 + 1, self.time_of_day()));
+        }
+        is_one_slot || !self.has_groups()
+    }
+
+    /// Returns how many commands [`allows_together`](Self::allows_together) has counted, and the time since the last one.
+    pub(crate) fn cross_slot_commands(&self) -> (u64, Option<Duration>) {
+        let (count, last) = self.cross_slot.get();
+        (count, (count > 0).then(|| self.time_of_day().saturating_sub(last)))
     }
 
     /// Returns a random number below `limit`.

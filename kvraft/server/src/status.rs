@@ -1,8 +1,14 @@
 //! `kvraft status`: asks all servers for their state.
 
-use crate::client::{Info, Servers, State, number};
+mod groups;
+
+use crate::admin;
+use crate::client::{Info, Servers, State, has_groups, number};
 use crate::output::{print_line, warn};
+use groups::Groups;
+use kvraft::store::group::Group;
 use serde::Serialize;
+use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -17,7 +23,8 @@ Exit status:
   1  no server has answered, or a file can't be read
   2  an option is wrong
   3  with --check or --wait: a majority of the servers is up, but not all
-  4  with --check or --wait: fewer are up";
+  4  with --check or --wait: fewer are up
+With several groups, the servers of all are asked, and the worst group decides.";
 
 const OUTDATED: &str = "it gets no new data until its program is updated";
 
@@ -39,46 +46,105 @@ pub struct Status {
     json: bool,
 }
 
+/// The servers of one cluster, and those of them that aren't up.
+struct Cluster {
+    /// Its number, if the store has groups.
+    group: Option<u32>,
+    states: Vec<State>,
+    missing: Vec<Missing>,
+}
+
+impl Status {
+    /// Asks the servers of a cluster. `start` is when the program began to wait.
+    fn ask(
+        &self,
+        servers: &Servers,
+        group: Option<u32>,
+        start: Instant,
+    ) -> Result<Cluster, String> {
+        let (states, missing) = if let Some(limit) = self.wait {
+            wait(servers, limit.saturating_sub(start.elapsed()))?
+        } else {
+            let states = servers.states()?;
+            let check = || missing(&states, leader(servers, &states).as_ref(), None);
+            let missing = if self.check { check() } else { Vec::new() };
+            (states, missing)
+        };
+        Ok(Cluster { group, states, missing })
+    }
+
+    /// Asks the named servers. If their store has groups, asks the servers of all groups instead.
+    fn ask_all(&self) -> Result<(Vec<Cluster>, Option<Groups>), String> {
+        let (start, access) = (Instant::now(), &self.servers.access);
+        let named = self.ask(&self.servers, None, start)?;
+        let known = named.states.iter().filter(|(_, info)| info.as_ref().is_ok_and(has_groups));
+        let known: Vec<_> = known.map(|(server, _)| server.clone()).collect();
+        if known.is_empty() {
+            return Ok((vec![named], None));
+        }
+        let mut admin = admin::connect(access)?;
+        let overview = admin::overview(&mut admin, &known)?;
+        let ask = |group: &Group| {
+            let servers = Servers::new(admin::servers_of(&overview, group), access.clone());
+            let mut cluster = self.ask(&servers, Some(group.number), start)?;
+            if cluster.states.is_empty() && (self.check || self.wait.is_some()) {
+                cluster
+                    .missing
+                    .push((format!("group {}", group.number), "it has to join again".into()));
+            }
+            Ok(cluster)
+        };
+        let clusters = overview.plan.living().map(ask).collect::<Result<_, String>>()?;
+        for (server, info) in &named.states {
+            if info.as_ref().is_ok_and(|info| number(info, "group") == Some(0)) {
+                warn(&format!(
+                    "kvraft: {server} belongs to no group of the store. It only passes commands on"
+                ));
+            }
+        }
+        Ok((clusters, Some(Groups::new(&mut admin, &known)?)))
+    }
+}
+
 pub fn run(arguments: &Status) -> Result<ExitCode, String> {
-    let servers = &arguments.servers;
-    let (states, missing) = if let Some(limit) = arguments.wait {
-        wait(servers, limit)?
-    } else {
-        let states = servers.states()?;
-        let check = || missing(&states, leader(servers, &states).as_ref(), None);
-        let missing = if arguments.check { check() } else { Vec::new() };
-        (states, missing)
-    };
-    let commit = last_commit(&states);
-    let rows: Vec<_> = states.iter().map(|state| Row::new(state, commit)).collect();
+    let (clusters, groups) = arguments.ask_all()?;
+    let rows = clusters.iter().flat_map(|Cluster { group, states, .. }| {
+        let commit = last_commit(states);
+        states.iter().map(move |state| InGroup { group: *group, row: Row::new(state, commit) })
+    });
+    let rows: Vec<_> = rows.collect();
     if arguments.json {
-        let document = serde_json::to_string_pretty(&Document { servers: &rows });
+        let document = serde_json::to_string_pretty(&Document { servers: &rows, groups });
         print_line!("{}", document.map_err(|error| error.to_string())?)?;
     } else {
         print_table(&rows)?;
+        if let Some(groups) = groups {
+            print_line!("")?;
+            groups.print()?;
+        }
     }
-    let needs_all = arguments.check || arguments.wait.is_some();
-    if !missing.is_empty() {
-        let servers: Vec<_> = missing.iter().map(|(it, why)| format!("{it} ({why})")).collect();
-        warn(&format!("kvraft: not all servers are up: {}", servers.join(", ")));
+    let mut status = 0;
+    for Cluster { states, missing, .. } in &clusters {
+        if !missing.is_empty() {
+            let servers: Vec<_> = missing.iter().map(|(it, why)| format!("{it} ({why})")).collect();
+            warn(&format!("kvraft: not all servers are up: {}", servers.join(", ")));
+            let has_majority = 2 * missing.len() < states.len();
+            status = status.max(if has_majority { MAJORITY_IS_UP } else { MAJORITY_IS_MISSING });
+        }
+        let all = infos(states).find_map(|info| number(info, "servers")).unwrap_or(0);
+        if (arguments.check || arguments.wait.is_some()) && all > states.len() as u64 {
+            warn(&format!(
+                "kvraft: only {} of {all} servers checked: name the others too",
+                states.len()
+            ));
+        }
     }
-    let all = infos(&states).find_map(|info| number(info, "servers")).unwrap_or(0);
-    if needs_all && all > states.len() as u64 {
-        warn(&format!(
-            "kvraft: only {} of {all} servers checked: name the others too",
-            states.len()
-        ));
-    }
-    if states.iter().all(|(_, info)| info.is_err()) {
+    if clusters.iter().all(|cluster| infos(&cluster.states).next().is_none()) {
         return Err("no server has shown its state. Start a cluster with 'kvraft', or name its \
                     servers, as in 'kvraft status 127.0.0.1:8001'"
             .into());
     }
-    Ok(match missing.len() {
-        1.. if 2 * missing.len() < states.len() => MAJORITY_IS_UP.into(),
-        1.. => MAJORITY_IS_MISSING.into(),
-        0 => ExitCode::SUCCESS,
-    })
+    Ok(status.into())
 }
 
 /// Asks the servers until none is missing, but not longer than `limit`. Returns their last states, and those that are
@@ -94,7 +160,9 @@ fn wait(servers: &Servers, limit: Duration) -> Result<(Vec<State>, Vec<Missing>)
         let next = leader.as_ref().and_then(|it| number(it, "last_index"));
         let missing = missing(&states, leader.as_ref(), last.or(next));
         last = next;
-        if missing.is_empty() || start.elapsed() >= limit {
+        // Servers of several groups have different leaders. Each group is asked again by itself.
+        let groups: BTreeSet<_> = infos(&states).filter_map(|info| number(info, "group")).collect();
+        if missing.is_empty() || start.elapsed() >= limit || groups.len() > 1 {
             return Ok((states, missing));
         }
         if missing != shown && io::stderr().is_terminal() {
@@ -157,7 +225,17 @@ fn leader(servers: &Servers, states: &[State]) -> Option<Info> {
 
 #[derive(Serialize)]
 struct Document<'a> {
-    servers: &'a [Row<'a>],
+    servers: &'a [InGroup<'a>],
+    #[serde(flatten)]
+    groups: Option<Groups>,
+}
+
+#[derive(Serialize)]
+struct InGroup<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<u32>,
+    #[serde(flatten)]
+    row: Row<'a>,
 }
 
 /// What the document shows about a server.
@@ -206,20 +284,22 @@ impl<'a> Row<'a> {
     }
 }
 
-fn print_table(rows: &[Row<'_>]) -> Result<(), String> {
+fn print_table(rows: &[InGroup<'_>]) -> Result<(), String> {
+    let group = if rows.iter().any(|it| it.group.is_some()) { "group  " } else { "" };
     print_line!(
-        "server                 role       term    committed      applied      lag       data        log  version"
+        "{group}server                 role       term    committed      applied      lag       data        log  version"
     )?;
-    for row in rows {
+    for InGroup { group, row } in rows {
+        let group = group.map(|number| format!("{number:<7}")).unwrap_or_default();
         let it = match row {
             Row::Answer(figures) => figures,
             Row::NoAnswer { server, error } => {
-                print_line!("{server:<22} {error}")?;
+                print_line!("{group}{server:<22} {error}")?;
                 continue;
             }
         };
         print_line!(
-            "{:<22} {:<8} {:>6} {:>12} {:>12} {:>8} {:>8.1} M {:>8.1} M  {}",
+            "{group}{:<22} {:<8} {:>6} {:>12} {:>12} {:>8} {:>8.1} M {:>8.1} M  {}",
             it.server,
             it.role,
             it.term,

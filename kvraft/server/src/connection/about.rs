@@ -7,6 +7,7 @@ use crate::glob::Pattern;
 use crate::protocol::NodeInfo;
 use crate::resp::{Arguments, parse_integer};
 use crate::shared::Client;
+use kvraft::slots::slot_of;
 use kvraft::store::MAX_VALUE;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -14,7 +15,31 @@ use std::fmt::Write;
 /// The maximum length of a connection's name. The server keeps it as long as the client is connected.
 const MAX_NAME: usize = 1 << 10;
 
+/// It begins with the words of Redis, by which libraries recognise a server for ordinary clients.
+const NO_CLUSTER: &str = "ERR This instance has cluster support disabled: every server takes every command, and passes it \
+    to the group that has its keys. Use an ordinary client, with the address of any server";
+
+const ONLY_ONE_GROUP: &str = "ERR this store has several groups, and a backup of this server would lack the keys of the \
+    others. Use 'kvraft backup' of version 0.3.0 or later";
+
 impl Connection {
+    pub(super) fn cluster(&mut self, arguments: Arguments<'_>) {
+        match arguments.len() {
+            3 if arguments[1].eq_ignore_ascii_case(b"keyslot") => {
+                self.writer.count(slot_of(&arguments[2]).into());
+            }
+            _ => self.writer.error(NO_CLUSTER),
+        }
+    }
+
+    pub(super) fn link(&mut self, node: &dyn NodeInfo) {
+        if node.link() {
+            self.writer.status("OK");
+        } else {
+            self.writer.error("ERR this server can't be part of a store with several groups");
+        }
+    }
+
     pub(super) fn ping(&mut self, arguments: Arguments<'_>) {
         match arguments.len() {
             1 => self.writer.status("PONG"),
@@ -56,6 +81,13 @@ impl Connection {
     /// Answers with a part of the saved state. `INFO` shows the id of the state and how many parts
     /// it has.
     pub(super) fn snapshot_part(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
+        match arguments.get(3) {
+            Some(option) if arguments.len() > 4 || !option.eq_ignore_ascii_case(b"group") => {
+                return self.writer.error(SYNTAX_ERROR);
+            }
+            None if self.shared.has_groups() => return self.writer.error(ONLY_ONE_GROUP),
+            _ => {}
+        }
         let number = |index| str::from_utf8(&arguments[index]).ok()?.parse::<u64>().ok();
         let (Some(set), Some(number)) = (number(1), number(2)) else {
             return self.writer.error(NOT_AN_INTEGER);

@@ -1,7 +1,7 @@
 //! Turns a client's requests into commands for the store, and the responses into answers.
 
 use super::Connection;
-use crate::answer::{Answer, CROWDED, describe};
+use crate::answer::{Answer, CROSS_SLOT, CROWDED, describe};
 use crate::batch::Batch;
 use crate::commands::{Action, Entry, Local};
 use crate::protocol::{NodeInfo, Protocol, is_web_request};
@@ -104,6 +104,7 @@ impl Connection {
         match command {
             Local::Auth => self.auth(arguments),
             Local::Client => self.client(arguments),
+            Local::Cluster => self.cluster(arguments),
             Local::Command => self.command(arguments),
             Local::Config => self.config(arguments),
             Local::Discard => self.discard(),
@@ -111,6 +112,7 @@ impl Connection {
             Local::Exec => self.exec(node),
             Local::Hello => self.hello(arguments),
             Local::Info => self.info(arguments, node),
+            Local::Link => self.link(node),
             Local::Multi => self.multi(),
             Local::Once => {
                 if let Err(error) = self.add_once(arguments) {
@@ -143,7 +145,7 @@ impl Connection {
             return self.writer.error("ERR WATCH inside MULTI is not allowed");
         }
         // If a value of GETDEL doesn't fit into the answer, the store still deletes it.
-        let error = if entry.is_alone() || entry.name == "getdel" {
+        let error = if entry.is_alone() || matches!(entry.name, "getdel" | "grouplink") {
             let name = entry.name.to_ascii_uppercase();
             format!("ERR {name} is not possible in a transaction")
         } else if transaction.size + size <= limit {
@@ -184,6 +186,9 @@ impl Connection {
             None => self.writer.null_array(),
             Some(versions) => {
                 transaction.versions = versions;
+                if !transaction.is_possible(&self.shared) {
+                    return self.writer.error(CROSS_SLOT);
+                }
                 self.run_queued(&mut transaction.answers, node);
                 self.batch = transaction;
             }
@@ -245,8 +250,8 @@ impl Connection {
         let Action::Ask { build, is_write: true } = entry.action else {
             return Err(format!("ERR ONCE is only for writes: send {} without it", entry.name));
         };
-        self.batch.add(build, arguments, &self.shared, true, entry.size(arguments));
         self.batch.once = Some((session, Seq::new(number)));
+        self.batch.add(build, arguments, &self.shared, true, entry.size(arguments));
         Ok(())
     }
 
@@ -299,6 +304,9 @@ impl Protocol<Store> for Connection {
 
     fn next_command(&mut self, node: &dyn NodeInfo) -> Option<Command> {
         while !self.batch.is_waiting && self.accepts_commands() {
+            if self.batch.is_empty() {
+                self.key_order = self.shared.key_order.get();
+            }
             // The parser is moved out meanwhile, because the arguments of a command borrow its bytes.
             let mut parser = mem::take(&mut self.parser);
             self.read_commands(&mut parser, node);
@@ -324,7 +332,12 @@ impl Protocol<Store> for Connection {
 
     fn finish(&mut self, result: Result<Response, NoAnswer>) -> usize {
         assert!(self.batch.is_waiting, "no command is under way");
-        let result = result.as_ref().map_err(|why| *why);
+        let has_new_order = self.key_order != self.shared.key_order.get() && self.batch.has_pages();
+        let result = if has_new_order {
+            Err(NoAnswer::NoMajority)
+        } else {
+            result.as_ref().map_err(|why| *why)
+        };
         let answered = self.batch.answer(result, &mut self.writer, &mut self.watched, &self.shared);
         self.count_input();
         answered

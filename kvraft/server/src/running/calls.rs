@@ -1,49 +1,19 @@
 //! Passes the calls of a program to the server that runs in it.
 
-use crate::frontend::{GatewayFrontend, can_send};
-use crate::protocol::{Protocol, Server, ServerMessage};
+use crate::dispatch::Dispatch;
+use crate::frontend::GatewayFrontend;
+use crate::protocol::{CallError, Protocol, Server, ServerMessage};
 use crossbeam_channel::Receiver;
 use kvraft::rsm::Service;
 use labrpc::{Context, Instant};
 use runtime::{Frontend, Output, Status, Stopper};
 use std::collections::BTreeMap;
-use std::fmt;
 
 /// How many calls begin in one step. The server does nothing else meanwhile.
 const MAX_AT_ONCE: usize = 1_000;
 
 /// How many calls are under way together. The others wait, because too many would get no answer in time.
 const MAX_UNDER_WAY: usize = 10_000;
-
-/// Why a call has no answer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum CallError {
-    /// Nothing was done, so the call can be repeated: no majority of the servers has answered a read in time, or
-    /// this server has no data yet.
-    NotDone,
-    /// No majority of the servers has answered in time. The write may have been done, or may still be done.
-    Unknown,
-    /// Nothing was done, because this server has stopped. [`Running::stop`](crate::Running::stop) returns the reason.
-    Stopped,
-    /// Nothing was done, because the operation is longer than [`raft::COMMAND_LIMIT`].
-    TooLong,
-}
-
-impl fmt::Display for CallError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::NotDone => "nothing was done: this server has no data, or reaches no majority",
-            Self::Unknown => {
-                "unknown outcome: no majority answered in time, and the write may still take effect"
-            }
-            Self::Stopped => "nothing was done: this server has stopped",
-            Self::TooLong => "nothing was done: the operation is too long",
-        })
-    }
-}
-
-impl std::error::Error for CallError {}
 
 /// An operation that the program wants, and where its answer goes.
 pub struct Call<S: Service> {
@@ -63,8 +33,8 @@ impl<S: Service> Call<S> {
 }
 
 /// The frontend of a server whose program calls the service too.
-pub struct WithCalls<S: Service, C> {
-    clients: GatewayFrontend<C>,
+pub struct WithCalls<S: Service, C, D> {
+    clients: GatewayFrontend<C, D>,
     inbox: Receiver<Call<S>>,
     waker: Stopper,
     /// The calls under way, by their sessions.
@@ -80,28 +50,26 @@ struct Waiting<T> {
     no_answer: CallError,
 }
 
-impl<S: Service, C: Protocol<S>> WithCalls<S, C> {
-    pub fn new(clients: GatewayFrontend<C>, inbox: Receiver<Call<S>>, waker: Stopper) -> Self {
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> WithCalls<S, C, D> {
+    pub fn new(clients: GatewayFrontend<C, D>, inbox: Receiver<Call<S>>, waker: Stopper) -> Self {
         Self { clients, inbox, waker, waiting: BTreeMap::new(), unsent: Vec::new() }
     }
 
     fn start_calls(&mut self, server: &mut Server<S>, cx: &mut Context<'_, ServerMessage<S>>) {
         let count = MAX_AT_ONCE.min(MAX_UNDER_WAY - self.waiting.len());
-        for call in self.inbox.try_iter().take(count) {
-            if can_send(server, &call.op, false) {
-                let is_read = S::is_read(&call.op);
-                let no_answer = if is_read { CallError::NotDone } else { CallError::Unknown };
-                let session = self.clients.start_call(server, cx, call.op);
-                let waiting = Waiting { answer: call.answer, since: cx.now, no_answer };
-                self.waiting.insert(session, waiting);
-            } else {
-                call.answer(Err(CallError::NotDone));
+        for Call { op, answer } in self.inbox.try_iter().take(count) {
+            let no_answer = if S::is_read(&op) { CallError::NotDone } else { CallError::Unknown };
+            match self.clients.start_call(server, cx, op) {
+                Ok(session) => {
+                    self.waiting.insert(session, Waiting { answer, since: cx.now, no_answer });
+                }
+                Err(why) => self.unsent.push((answer, Err(why))),
             }
         }
     }
 }
 
-impl<S: Service, C> Drop for WithCalls<S, C> {
+impl<S: Service, C, D> Drop for WithCalls<S, C, D> {
     fn drop(&mut self) {
         for call in self.inbox.try_iter() {
             call.answer(Err(CallError::Stopped));
@@ -109,7 +77,7 @@ impl<S: Service, C> Drop for WithCalls<S, C> {
     }
 }
 
-impl<S: Service, C: Protocol<S>> Frontend<Server<S>> for WithCalls<S, C> {
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for WithCalls<S, C, D> {
     fn advance(
         &mut self,
         server: &mut Server<S>,
@@ -173,6 +141,10 @@ impl<S: Service, C: Protocol<S>> Frontend<Server<S>> for WithCalls<S, C> {
 
     fn close(&mut self, client: usize) {
         Frontend::<Server<S>>::close(&mut self.clients, client);
+    }
+
+    fn next_wakeup(&self) -> Option<Instant> {
+        Frontend::<Server<S>>::next_wakeup(&self.clients)
     }
 
     fn take_calls(&mut self, calls: &mut Vec<u8>) {

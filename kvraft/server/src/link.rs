@@ -1,0 +1,101 @@
+//! How servers of different groups, and commands such as `kvraft join`, speak with a server.
+//!
+//! They connect to its port for clients, log in, and send the command [`COMMAND`]. After its answer, both sides send only
+//! *frames*: a length (4 bytes, little-endian), and then a [request or a reply](shardkv::groups::Request). Replies can come in
+//! any order.
+
+use kvraft::store::MAX_COMMAND;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// The command that turns a client's connection into a link.
+pub const COMMAND: &str = "GROUPLINK";
+
+/// How much longer than its command a frame can be.
+pub(crate) const MAX_OVERHEAD: usize = 1 << 20;
+
+/// The largest length of a frame.
+pub const MAX_FRAME: usize = MAX_COMMAND + MAX_OVERHEAD;
+
+/// How much memory for input is kept between frames.
+const KEPT_BYTES: usize = 64 << 10;
+
+/// Appends a frame.
+pub fn write_frame(message: &impl Serialize, output: &mut Vec<u8>) {
+    let start = output.len();
+    output.extend([0; 4]);
+    labgob::encode_into(message, output);
+    let length = (output.len() - start - 4) as u32;
+    output[start..start + 4].copy_from_slice(&length.to_le_bytes());
+}
+
+/// Splits bytes into frames.
+///
+/// ```
+/// use kvraft_server::link::{Frames, MAX_FRAME, write_frame};
+///
+/// let (mut bytes, mut frames) = (Vec::new(), Frames::default());
+/// write_frame(&"hello", &mut bytes);
+/// frames.receive(&bytes[..7]);
+/// assert_eq!(frames.next::<String>(MAX_FRAME), Ok(None));
+/// frames.receive(&bytes[7..]);
+/// assert_eq!(frames.next(MAX_FRAME), Ok(Some("hello".to_string())));
+/// ```
+#[derive(Debug, Default)]
+pub struct Frames {
+    input: Vec<u8>,
+    /// Where the next frame begins.
+    start: usize,
+}
+
+impl Frames {
+    /// Adds bytes that have arrived.
+    pub fn receive(&mut self, bytes: &[u8]) {
+        self.input.extend_from_slice(bytes);
+    }
+
+    /// Returns how many bytes wait.
+    pub(crate) fn unread(&self) -> usize {
+        self.input.len() - self.start
+    }
+
+    /// Returns the next message, or `None` if it isn't complete yet.
+    ///
+    /// # Errors
+    /// If the frame is longer than `limit`, or has no such message.
+    pub fn next<T: DeserializeOwned>(&mut self, limit: usize) -> Result<Option<T>, String> {
+        if let Some((length, rest)) = self.input[self.start..].split_first_chunk() {
+            let length = u32::from_le_bytes(*length) as usize;
+            if length > limit {
+                return Err(format!("a message has {length} bytes, but the limit is {limit}"));
+            }
+            if let Some(frame) = rest.get(..length) {
+                self.start += 4 + length;
+                let message = labgob::decode(frame).map(Some);
+                return message.map_err(|error| format!("a message can't be decoded: {error}"));
+            }
+        }
+        self.input.drain(..std::mem::take(&mut self.start));
+        if self.input.is_empty() {
+            self.input.shrink_to(KEPT_BYTES);
+        }
+        Ok(None)
+    }
+}
+
+/// Explains why a server has refused a link. `answer` is the line with its error.
+pub fn explain(answer: &str) -> String {
+    match answer {
+        // This byte begins a TLS alert.
+        _ if answer.starts_with('\x15') => {
+            "it uses TLS: all groups need certificates, or none".into()
+        }
+        _ if ["-NOAUTH", "-WRONGPASS", "-ERR AUTH"].iter().any(|it| answer.starts_with(it)) => {
+            "its password differs: all groups need the same one".into()
+        }
+        _ if answer.starts_with("-ERR unknown command") => {
+            "its program knows no groups: update it to version 0.3.0 or later".into()
+        }
+        _ => format!("{:.200}", answer.trim_start_matches('-').escape_debug().to_string()),
+    }
+}

@@ -1,0 +1,235 @@
+//! Drives the [`Member`] of a server with real connections, so that its cluster can be one of several groups.
+
+mod outgoing;
+
+use crate::dispatch::{Cx, Dispatch, GroupFigure};
+use crate::link::{Frames, MAX_OVERHEAD, write_frame};
+use crate::protocol::Server;
+use crate::shared::Shared;
+use kvraft::handover::Phase;
+use kvraft::rsm::{Finished, Seq, SessionId};
+use kvraft::store::group::{self, Membership};
+use kvraft::store::{Command, Response, Store};
+use labrpc::{Instant, NodeId};
+use outgoing::{News, Outgoing};
+use raft::{Consensus, Index};
+use runtime::{Links, Output};
+use shardkv::groups::{Answer, Ask, Member, Request};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// Takes the commands of a server's clients to the groups that have their keys.
+pub struct Groups {
+    member: Member,
+    shared: Rc<Shared>,
+    outgoing: Outgoing,
+    /// Links that others have opened. Unlike the number of a connection, a guest's is never used again, so a late reply can't
+    /// reach the next one.
+    guests: BTreeMap<usize, Guest>,
+    by_client: BTreeMap<usize, usize>,
+    last_guest: usize,
+    /// Guests with new input.
+    heard: Vec<usize>,
+    /// Guests with new output.
+    speaking: Vec<usize>,
+    /// Whether this server has found out if the store has groups.
+    is_informed: bool,
+    now: Instant,
+}
+
+#[derive(Default)]
+struct Guest {
+    client: usize,
+    input: Frames,
+    /// How much this guest adds to the input of all clients.
+    counted: usize,
+    output: Vec<u8>,
+    is_closing: bool,
+}
+
+fn membership(server: &Server) -> Option<&Membership> {
+    server.server().service().service().membership()
+}
+
+impl Groups {
+    /// Creates the state for a server that has just started. `servers` are the addresses of its cluster.
+    pub fn new(shared: Rc<Shared>, links: Links, servers: Vec<String>) -> Self {
+        let servers = (0..).map(NodeId::new).zip(servers).collect();
+        Self {
+            member: Member::new(servers, shared.new_client().get()),
+            outgoing: Outgoing::new(links, shared.password.as_deref()),
+            shared,
+            guests: BTreeMap::new(),
+            by_client: BTreeMap::new(),
+            last_guest: 0,
+            heard: Vec::new(),
+            speaking: Vec::new(),
+            is_informed: false,
+            now: Instant::ZERO,
+        }
+    }
+
+    /// Notes whether the store has groups. After a start, a server whose folder is marked for them learns that only from its log.
+    fn look_at(&mut self, server: &Server) {
+        let replica = server.server();
+        let has_caught_up = || {
+            let commit = Consensus::status(replica.raft()).commit;
+            server.leader().is_some() && commit > Index::BEFORE_FIRST && replica.applied() >= commit
+        };
+        if membership(server).is_some() {
+            self.shared.use_groups();
+        }
+        let is_unmarked = replica.has_state() && replica.disk_level() < group::LEVEL;
+        self.is_informed =
+            self.is_informed || self.shared.has_groups() || is_unmarked || has_caught_up();
+    }
+
+    fn read_guests(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
+        for number in std::mem::take(&mut self.heard) {
+            let Some(guest) = self.guests.get_mut(&number) else { continue };
+            while !guest.is_closing {
+                match guest.input.next(self.shared.max_command() + MAX_OVERHEAD) {
+                    Ok(None) => break,
+                    Ok(Some(Request { id, ask: Ask::Reach(address), .. })) => {
+                        self.outgoing.try_to_reach(cx.now, &address, (number, id));
+                    }
+                    Ok(Some(request)) => self.member.on_request(server, cx, number, request),
+                    Err(why) => {
+                        log::warn!("closed a link from another group: {why}");
+                        (guest.is_closing, guest.input) = (true, Frames::default());
+                        self.speaking.push(number);
+                    }
+                }
+            }
+            let unread = guest.input.unread();
+            self.shared.count_input(std::mem::replace(&mut guest.counted, unread), unread);
+        }
+    }
+}
+
+impl Dispatch<Store> for Groups {
+    fn start(
+        &mut self,
+        server: &mut Server,
+        cx: &mut Cx<'_, Store>,
+        session: usize,
+        command: Command,
+        once: Option<(SessionId, Seq)>,
+    ) {
+        self.member.start(server, cx, session, command, once);
+    }
+
+    fn close(&mut self, server: &mut Server, session: usize) -> bool {
+        self.member.close(server, session)
+    }
+
+    fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
+        self.now = cx.now;
+        self.look_at(server);
+        self.read_guests(server, cx);
+        self.outgoing.read(cx.now, |news| match news {
+            News::Reply(from, reply) => self.member.on_reply(cx.now, from, reply),
+            News::Lost(address) => self.member.on_lost(cx.now, address),
+            News::Reached((guest, id), result) => {
+                self.member.reply(server, guest, id, Answer::Reached(result));
+            }
+        });
+        self.member.advance(server, cx);
+        while let Some((address, request)) = self.member.next_request() {
+            self.outgoing.add(cx.now, address, &request);
+        }
+        while let Some((number, reply)) = self.member.next_reply() {
+            let Some(guest) = self.guests.get_mut(&number) else { continue };
+            self.speaking.extend(guest.output.is_empty().then_some(number));
+            write_frame(&reply, &mut guest.output);
+        }
+    }
+
+    fn next_finished(&mut self, _: &mut Server) -> Option<Finished<Response>> {
+        self.member.next_finished()
+    }
+
+    fn next_wakeup(&self) -> Option<Instant> {
+        self.member.next_wakeup().into_iter().chain(self.outgoing.next_wakeup(self.now)).min()
+    }
+
+    fn is_ready(&self, server: &Server) -> bool {
+        self.is_informed || server.server().disk_level() < group::LEVEL
+    }
+
+    fn is_atomic(&self, server: &Server, command: &Command) -> bool {
+        if membership(server).is_some() {
+            self.shared.use_groups();
+        }
+        command.is_for_all_keys() || self.shared.allows_together(&[], std::slice::from_ref(command))
+    }
+
+    fn writes(&self, server: &Server) -> u64 {
+        self.member.writes(server)
+    }
+
+    #[rustfmt::skip]
+    fn figures(&self, server: &Server) -> Vec<GroupFigure> {
+        let (count, ago) = self.shared.cross_slot_commands();
+        let mut figures = vec![
+            ("groups", false, membership(server).map_or(1, |it| it.plan().living().count() as u64), "Groups of the store."),
+            ("cross_slot_commands", true, count, "Commands that need keys of several slots at one moment. Several groups refuse them."),
+        ];
+        figures.extend(ago.map(|ago| ("cross_slot_seconds_ago", false, ago.as_secs(), "Time since the last such command.")));
+        if let Some(group) = membership(server) {
+            let slots = |phase| group.slots().runs().filter(|(_, it)| it.is(phase)).map(|(run, _)| run.len() as u64).sum();
+            figures.extend([
+                ("group", false, group.plan().group(group.me()).map_or(0, |it| it.number.into()), "Number of this server's group; 0 if it isn't in the store."),
+                ("plan_version", false, group.plan().version, "Grows when groups join or leave, or slots should move."),
+                ("served_slots", false, slots(Phase::Serving), "Slots that this group serves."),
+                ("leaving_slots", false, slots(Phase::Leaving), "Slots on their way from this group to another. No group serves them."),
+                ("forwarded_requests", true, self.member.forwarded(), "Requests that this server has sent to other groups."),
+            ]);
+        }
+        figures
+    }
+
+    fn takes_guests(&self) -> bool {
+        true
+    }
+
+    fn add_guest(&mut self, client: usize, output: Vec<u8>) {
+        self.last_guest += 1;
+        self.by_client.insert(client, self.last_guest);
+        self.guests.insert(self.last_guest, Guest { client, output, ..Guest::default() });
+        self.speaking.push(self.last_guest);
+    }
+
+    fn receive(&mut self, client: usize, bytes: &[u8]) {
+        if let Some(number) = self.by_client.get(&client) {
+            self.guests.get_mut(number).expect("a guest is in both tables").input.receive(bytes);
+            self.heard.push(*number);
+        }
+    }
+
+    fn remove_guest(&mut self, client: usize) {
+        if let Some(guest) = self.by_client.remove(&client).and_then(|it| self.guests.remove(&it)) {
+            self.shared.count_input(guest.counted, 0);
+        }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.member.is_idle()
+    }
+
+    fn next_output(&mut self) -> Option<Output<'_>> {
+        self.outgoing.flush();
+        while let Some(number) = self.speaking.pop() {
+            if self.guests.contains_key(&number) {
+                let Guest { client, output, is_closing, .. } = self.guests.get_mut(&number)?;
+                return Some(Output {
+                    client: *client,
+                    bytes: output,
+                    close: *is_closing,
+                    has_more: false,
+                });
+            }
+        }
+        None
+    }
+}
