@@ -7,6 +7,7 @@ mod expiry_model;
 mod forgetful;
 mod full_disk;
 mod gateway;
+mod groups;
 mod hostile;
 mod kv;
 mod levels;

@@ -6,6 +6,8 @@ mod backup;
 #[cfg(unix)]
 mod embedded;
 mod frontend;
+#[cfg(unix)]
+mod groups;
 mod guide;
 mod hostile;
 mod info;

@@ -33,6 +33,8 @@ const DIFFERENCES: &[(&str, Same, &str)] = &[
     ("session", Nothing, "Redis doesn't have it"),
     ("once", Nothing, "Redis doesn't have it"),
     ("snapshotpart", Nothing, "Redis doesn't have it"),
+    ("grouplink", Nothing, "Redis doesn't have it"),
+    ("cluster", Nothing, "the server knows the slots of keys, and says why clients need no more"),
     ("scan", Elements, "the store has an order, and Redis has none"),
     ("scan 1", Nothing, "the server refuses cursors that it hasn't given"),
     ("hello", Shape, "each connection has a number, and each program a version"),

@@ -1,0 +1,364 @@
+//! Stores with several groups, with real servers. Each group has one server: the simulator tests their elections.
+
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "real servers need real time and sockets"
+)]
+
+use crate::program::{connect, free_port, run, start, stop};
+use kvraft::store::{self, Response};
+use kvraft_server::serve::Serve;
+use kvraft_server::{CallError, Running};
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// With two groups, the first has the key `bar`, and the second has `foo`.
+const BOTH: &str = "MGET bar foo";
+
+struct Client(BufReader<TcpStream>);
+
+impl Client {
+    fn new(port: u16) -> Self {
+        Self(BufReader::new(connect(port)))
+    }
+
+    /// Sends a command, and returns the words of its answer.
+    fn ask(&mut self, command: &str) -> String {
+        self.0.get_mut().write_all(format!("{command}\r\n").as_bytes()).unwrap();
+        self.answer()
+    }
+
+    fn answer(&mut self) -> String {
+        let mut line = String::new();
+        self.0.read_line(&mut line).unwrap();
+        let (kind, rest) = line.trim_end().split_at(1);
+        match (kind, rest.parse::<usize>()) {
+            ("$", Ok(length)) => {
+                let mut bytes = vec![0; length + 2];
+                self.0.read_exact(&mut bytes).unwrap();
+                String::from_utf8_lossy(&bytes[..length]).into()
+            }
+            ("*", Ok(length)) => (0..length).map(|_| self.answer()).collect::<Vec<_>>().join(" "),
+            ("$" | "*", _) => "nil".into(),
+            _ => rest.into(),
+        }
+    }
+
+    /// Returns all keys, in the order of their pages.
+    fn scan(&mut self) -> Vec<String> {
+        let (mut cursor, mut keys) = ("0".to_string(), Vec::new());
+        loop {
+            let page = self.ask(&format!("SCAN {cursor} COUNT 700"));
+            let mut words = page.split_whitespace().map(String::from);
+            cursor = words.next().unwrap();
+            keys.extend(words);
+            if cursor == "0" {
+                return keys;
+            }
+        }
+    }
+}
+
+/// Repeats a read on new connections until it has this answer: servers need a moment after their start.
+fn expect_soon(port: u16, command: &str, expected: &str) {
+    let mut answer = String::new();
+    for _ in 0..300 {
+        answer = Client::new(port).ask(command);
+        if answer == expected {
+            return;
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    panic!("{command} is answered with {answer}");
+}
+
+/// Runs the program, and checks whether it succeeds and what it prints.
+fn kvraft(arguments: &str, succeeds: bool, part: &str) {
+    let (is_success, output) = run(&arguments.split(' ').collect::<Vec<_>>());
+    assert!(is_success == succeeds && output.contains(part), "{arguments}: {output}");
+}
+
+/// Folders and ports for up to five clusters.
+struct Machine(TempDir, u16);
+
+impl Machine {
+    fn new() -> Self {
+        Self(TempDir::new().unwrap(), free_port())
+    }
+
+    fn port(&self, number: u16) -> u16 {
+        self.1 + number - 1
+    }
+
+    fn address(&self, number: u16) -> String {
+        format!("127.0.0.1:{}", self.port(number))
+    }
+
+    fn path(&self, name: impl ToString) -> String {
+        self.0.path().join(name.to_string()).display().to_string()
+    }
+
+    fn start(&self, number: u16, more: &[&str]) -> Child {
+        let more = [&["--log-limit", "1MiB"], more].concat();
+        let server = start(self.path(number).as_ref(), ":", 1, &self.address(number), &more);
+        connect(self.port(number));
+        server
+    }
+
+    fn join(&self, new: u16, store: u16) -> String {
+        format!("join {} --store {} --wait", self.address(new), self.address(store))
+    }
+
+    /// Starts two groups, with the values 1 and 2 for [`BOTH`].
+    fn two_groups(&self) -> [Child; 2] {
+        let servers = [1, 2].map(|number| self.start(number, &[]));
+        kvraft(&self.join(2, 1), true, "slots 8192-16383");
+        let mut client = Client::new(self.port(1));
+        assert_eq!([client.ask("SET bar 1"), client.ask("SET foo 2")], ["OK", "OK"]);
+        servers
+    }
+}
+
+#[test]
+fn a_store_grows_and_shrinks_while_clients_write() {
+    const KEYS: usize = 6_000;
+    let machine = Machine::new();
+    let [first, second, third] = [1, 2, 3].map(|number| machine.start(number, &[]));
+    let mut client = Client::new(machine.port(1));
+    for start in (0..KEYS).step_by(1_000) {
+        let pairs: Vec<_> = (start..start + 1_000).map(|it| format!("key{it} {it}")).collect();
+        assert_eq!(client.ask(&format!("MSET {}", pairs.join(" "))), "OK");
+    }
+    // This slot needs several parcels.
+    for number in 0..3 {
+        assert_eq!(client.ask(&format!("SETRANGE {{foo}}{number} 999999 x")), "1000000");
+    }
+    let old_cursor = client.ask("SCAN 0").split(' ').next().unwrap().to_string();
+    kvraft(&machine.join(2, 1), false, "fail with CROSSSLOT");
+    kvraft(&format!("{} --force", machine.join(1, 2)), false, "only an empty cluster can join");
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let counter = scope.spawn(|| {
+            let mut client = Client::new(machine.port(1));
+            let mut count = 0;
+            while !is_done.load(Ordering::Relaxed) {
+                // A busy machine may need longer than a server waits.
+                let (answer, next) = (client.ask("INCR foo"), count + 1);
+                count = if answer.starts_with("UNKNOWN") { return None } else { next };
+                assert_eq!(answer, count.to_string());
+            }
+            Some(count)
+        });
+        let change = scope.spawn(|| {
+            kvraft(
+                &format!("{} --force", machine.join(2, 1)),
+                true,
+                "All slots are in their places",
+            );
+            kvraft(&machine.join(3, 2), true, "group 3");
+            kvraft(
+                &format!("move 12182,0-9 --to 1 --wait --store {}", machine.address(3)),
+                true,
+                ",12182\n",
+            );
+            kvraft(&format!("leave 1 --store {}", machine.address(1)), true, "Group 1 has left");
+        });
+        let changed = change.join();
+        is_done.store(true, Ordering::Relaxed);
+        changed.unwrap();
+        if let Some(count) = counter.join().unwrap() {
+            assert_eq!(client.ask("GET foo"), count.to_string());
+        }
+    });
+    assert!(client.ask(&format!("SCAN {old_cursor}")).contains("Start again"));
+    stop(first);
+    kvraft(&format!("balance --store {}", machine.address(3)), true, "group 2");
+    kvraft(&format!("status --check {}", machine.address(3)), true, &machine.address(2));
+    let mut client = Client::new(machine.port(2));
+    let keys = client.scan();
+    assert_eq!([keys.len(), keys.iter().collect::<BTreeSet<_>>().len()], [KEYS + 4; 2]);
+    assert_eq!(client.ask("DBSIZE"), keys.len().to_string());
+    assert_eq!(client.ask("MGET key0 key1 key2 key5999"), "0 1 2 5999");
+    assert_eq!(client.ask("STRLEN {foo}2"), "1000000");
+    assert_eq!([client.ask("FLUSHDB"), client.ask("DBSIZE")], ["OK", "0"]);
+    [second, third].into_iter().for_each(stop);
+}
+
+#[test]
+fn several_keys_need_one_slot_only_if_they_change_at_one_moment() {
+    let machine = Machine::new();
+    let servers = machine.two_groups();
+    let mut client = Client::new(machine.port(2));
+    let session = client.ask("SESSION");
+    let (once, several) =
+        (format!("ONCE {session} 1 APPEND bar 0"), format!("ONCE {session} 2 DEL bar foo"));
+    for (commands, answer) in [
+        (vec!["MSET bar 3 foo 4"], "CROSSSLOT"),
+        (vec!["MSETNX a 3 b 4"], "CROSSSLOT"),
+        (vec!["MULTI", "SET bar 3", "GET foo", "EXEC"], "CROSSSLOT"),
+        (vec!["MULTI", "DBSIZE", "EXEC"], "CROSSSLOT"),
+        (vec!["WATCH bar", "MULTI", "SET foo 3", "EXEC"], "CROSSSLOT"),
+        (vec![&several], "CROSSSLOT"),
+        (vec![BOTH], "1 2"),
+        (vec![&once, &once, BOTH], "10 2"),
+        (
+            vec![
+                "MSET {bar}1 a {bar}2 b",
+                "WATCH {bar}1",
+                "MULTI",
+                "GET {bar}2",
+                "INCR bar",
+                "EXEC",
+            ],
+            "b 11",
+        ),
+        (vec!["KEYS *o"], "foo"),
+        (vec!["EXISTS bar foo foo missing"], "3"),
+        (vec!["DEL bar foo missing"], "2"),
+        (vec!["CLUSTER KEYSLOT foo"], "12182"),
+        (vec!["CLUSTER SLOTS"], "ERR This instance has cluster support disabled"),
+        (vec!["SNAPSHOTPART 1 0"], "ERR this store has several groups"),
+    ] {
+        let last = commands.iter().map(|command| client.ask(command)).last().unwrap();
+        assert!(last.starts_with(answer), "{commands:?}: {last}");
+    }
+    assert!(client.ask("INFO").contains("cluster_enabled:0\r\n"));
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn a_dead_group_stops_only_its_own_slots_until_it_is_given_up() {
+    let machine = Machine::new();
+    let [first, second] = machine.two_groups();
+    let give_up = format!("leave 1 --lost --store {}", machine.address(2));
+    kvraft(&give_up, false, "isn't lost");
+    stop(first);
+    let mut client = Client::new(machine.port(2));
+    assert!(client.ask("SET bar 3\r\nSET foo 4").starts_with("UNKNOWN outcome"));
+    assert_eq!(client.answer(), "OK");
+    kvraft(&format!("status --check {}", machine.address(2)), false, "should have slots 0-8191");
+    kvraft(
+        &format!("backup {} {}", machine.path("file"), machine.address(2)),
+        false,
+        "group 1 doesn't answer",
+    );
+
+    fs::remove_dir_all(machine.path(1)).unwrap();
+    let first = machine.start(1, &[]);
+    kvraft(&machine.join(1, 2), false, "this is another cluster");
+    kvraft(&give_up, true, "slots 0-16383");
+    expect_soon(machine.port(2), BOTH, "nil 4");
+    kvraft(&machine.join(1, 2), true, "group 3");
+    expect_soon(machine.port(1), BOTH, "nil 4");
+    [first, second].into_iter().for_each(stop);
+}
+
+#[test]
+fn a_backup_has_all_groups() {
+    let machine = Machine::new();
+    let old = machine.two_groups();
+    let file = machine.path("file");
+    kvraft(&format!("backup {file} {}", machine.address(2)), true, "MB");
+    let folders = ["new/1", "new/2"].map(|name| machine.path(name));
+    kvraft(&format!("restore {file} {}", folders[0]), false, "has the groups 1, 2");
+    kvraft(&format!("restore {file} {} --group 3", folders[0]), false, "has the groups 1, 2");
+    let (bytes, damaged) = (fs::read(&file).unwrap(), machine.path("damaged"));
+    fs::write(&damaged, &bytes[..bytes.len() - 1]).unwrap();
+    kvraft(&format!("restore {damaged} {} --group 1", folders[0]), false, "damaged or incomplete");
+    kvraft(&format!("restore {file} {}", folders.join(" ")), true, "group 2 restored");
+
+    let mut new = Command::new(env!("CARGO_BIN_EXE_kvraft"))
+        .args([
+            "--groups",
+            "2",
+            "--servers",
+            "1",
+            "--port",
+            &machine.port(3).to_string(),
+            "--data",
+            &machine.path("new"),
+        ])
+        .env_remove("KVRAFT_PASSWORD")
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let lines = BufReader::new(new.stdout.take().unwrap()).lines().take(2);
+    let lines: Vec<_> = lines.map(Result::unwrap).collect();
+    let checked = std::panic::catch_unwind(|| {
+        assert_eq!(lines[1], format!("group 2  {}  slots 8192-16383", machine.address(4)));
+        expect_soon(machine.port(3), BOTH, "1 2");
+        assert_eq!(Client::new(machine.port(3)).ask("SET foo new"), "OK");
+        expect_soon(machine.port(4), BOTH, "1 new");
+        expect_soon(machine.port(1), BOTH, "1 2");
+        kvraft(&machine.join(4, 1), false, "belongs to another store");
+    });
+    new.kill().unwrap();
+    new.wait().unwrap();
+    checked.unwrap();
+    old.into_iter().for_each(stop);
+}
+
+#[test]
+fn a_join_checks_certificates_and_passwords_before_it_changes_anything() {
+    let machine = Machine::new();
+    let [one, two, password] = ["one", "two", "password"].map(|name| machine.path(name));
+    let authority = |folder: &str| format!("{folder}/authority.crt");
+    fs::write(&password, "secret").unwrap();
+    let servers = [(1, &one), (2, &two)].map(|(number, folder)| {
+        kvraft(&format!("certificates --servers 1 --out {folder}"), true, "");
+        machine.start(number, &["--certificates", folder, "--password-file", &password])
+    });
+    let access = format!("--certificates {one} --password-file {password}");
+    let (join, status) = (
+        format!("{} {access}", machine.join(2, 1)),
+        format!("status {} {access}", machine.address(1)),
+    );
+    let both = [&one, &two].map(|folder| fs::read_to_string(authority(folder)).unwrap()).concat();
+    fs::write(authority(&one), &both).unwrap();
+    kvraft(&join, false, &format!("{} can't reach {}", machine.address(2), machine.address(1)));
+    assert!(!run(&status.split(' ').collect::<Vec<_>>()).1.contains("group"));
+    fs::write(authority(&two), &both).unwrap();
+    kvraft(&join, true, "All slots are in their places");
+    kvraft(&status, true, "8192-16383");
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn a_link_needs_a_login_and_survives_no_nonsense() {
+    let machine = Machine::new();
+    fs::write(machine.path("password"), "secret").unwrap();
+    let server = machine.start(1, &["--password-file", &machine.path("password")]);
+    for nonsense in [&[0xff; 4][..], &[1, 0, 0, 0, 0xff]] {
+        let mut client = Client::new(machine.port(1));
+        assert!(client.ask("GROUPLINK").starts_with("NOAUTH"));
+        assert_eq!([client.ask("AUTH secret"), client.ask("GROUPLINK")], ["OK", "OK"]);
+        client.0.get_mut().write_all(nonsense).unwrap();
+        assert_eq!(client.0.read_to_end(&mut Vec::new()).unwrap(), 0);
+    }
+    stop(server);
+}
+
+#[test]
+fn a_program_calls_all_groups() {
+    let machine = Machine::new();
+    let first = machine.start(1, &[]);
+    let second =
+        Running::start_store(&Serve::new(1, &[&machine.address(2)], machine.path(2))).unwrap();
+    connect(machine.port(2));
+    kvraft(&machine.join(2, 1), true, "");
+    let put = |key: &str| store::Command::Put { key: key.into(), value: "1".into() };
+    assert_eq!(second.call(put("bar")), Ok(Response::Stored));
+    assert_eq!(
+        second.call(store::Command::All(vec![put("bar"), put("foo")])),
+        Err(CallError::CrossSlot)
+    );
+    expect_soon(machine.port(1), BOTH, "1 nil");
+    stop(first);
+}
