@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Uses a cluster of three servers with redis-cli, redis-benchmark, redis-py and the Rust crate redis.
+"""Uses a cluster of three servers with redis-cli, redis-benchmark, redis-py and the Rust crate redis. Then does what
+docs/GROUPS.md shows, and compares the output.
 
     python3 clients.py target/release/kvraft
 
 Clients that are not installed are skipped.
 """
 
+import re
 import shutil
 import socket
 import subprocess
@@ -24,18 +26,18 @@ except ImportError:
     redis = None
 
 
-def free_port():
-    """Returns the first of three ports that are free, as are those higher by 10000."""
+def free_port(count=3):
+    """Returns the first of some ports that are free, as are those higher by 10000."""
     for first in range(12_000, 20_000, 10):
         try:
-            for port in range(first, first + 3):
+            for port in range(first, first + count):
                 for offset in (0, 10_000):
                     with socket.create_server(("127.0.0.1", port + offset)):
                         pass
             return first
         except OSError:
             continue
-    sys.exit("no three ports in a row are free")
+    sys.exit(f"no {count} ports in a row are free")
 
 
 def run(*command, stdin=None, timeout=60):
@@ -140,14 +142,15 @@ def use_redis_crate(port):
 
 
 @contextmanager
-def cluster(program):
-    """Starts three servers, and returns the port of the first."""
-    port = free_port()
+def cluster(program, *options, port=None, printed=None):
+    """Starts three servers, and returns the port of the first. Adds their output to the list `printed`."""
+    port, printed = port or free_port(), [] if printed is None else printed
     with tempfile.TemporaryDirectory() as folder:
-        command = [program, "--port", str(port), "--data", folder]
+        command = [program, "--port", str(port), "--data", folder, *options]
         process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         try:
             for line in process.stdout:
+                printed.append(line.replace(folder, "kvraft-data"))
                 if line.startswith("data in"):
                     break
             else:
@@ -179,6 +182,21 @@ def use(port):
         print(f"redis-py {redis.__version__}, protocol {protocol}: ok")
 
 
+def follow_the_page_about_groups(program):
+    port, printed = free_port(13), []
+    page = (Path(__file__).parents[3] / "docs/GROUPS.md").read_text()
+    page = re.sub(r"\b70[01]\d\b", lambda number: str(int(number[0]) - 7001 + port), page)
+    start, *changes = re.findall(r"^\$ kvraft (.*)\n([^`]*)", page, re.M)
+    with cluster(program, *start[0].split(), port=port, printed=printed), cluster(program, port=port + 10):
+        expect("".join(printed), start[1])
+        for arguments, output in changes:
+            expect(run(program, *arguments.split(), "--store", f"127.0.0.1:{port}", timeout=120), output)
+        if shutil.which("redis-cli"):
+            use_redis_cli(port + 2)
+    print("docs/GROUPS.md: ok")
+
+
 if __name__ == "__main__":
     with cluster(sys.argv[1]) as port:
         use(port)
+    follow_the_page_about_groups(sys.argv[1])
