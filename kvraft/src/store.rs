@@ -140,7 +140,11 @@ fn optional<T: Default + DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), l
 }
 
 fn decode_stage(bytes: &[u8]) -> Result<Stage, labgob::Error> {
-    if bytes.is_empty() { Ok(Stage::Alone) } else { labgob::decode(bytes) }
+    if bytes.is_empty() {
+        return Ok(Stage::Alone);
+    }
+    let stage = Some(labgob::decode(bytes)?).filter(|stage| *stage != Stage::Alone);
+    stage.ok_or_else(|| labgob::Error::Invalid("bytes follow after the state".into()))
 }
 
 impl Service for Store {

@@ -43,6 +43,8 @@ pub(crate) const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only r
     have been done. Read the data to find out";
 pub(crate) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. This store has several \
     groups: give keys that change together the same hash tag, as in {user-7}:name";
+pub(crate) const ALL_KEYS: &str = "CROSSSLOT this store has several groups, so DBSIZE, SCAN and FLUSHDB are not \
+    possible in a transaction, or with ONCE";
 const DISK_FULL: &str = "OOM command not allowed: the disks of the servers are nearly full, or too \
     slow for so many writes. Make room on them, write less, or delete keys, at most 2 MiB in one command";
 const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data. Delete keys to \

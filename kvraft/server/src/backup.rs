@@ -18,6 +18,9 @@ use std::time::Duration;
 const NO_LEADER: &str = "these servers know no leader that answers, so the backup could lack the \
     latest writes. See 'kvraft status', and try again";
 
+const THEN_START: &str =
+    "Restore the same file for all servers of the new cluster, then start them.";
+
 /// The time between two checks of a server, and how many without any progress are an error.
 const WAIT: Duration = Duration::from_millis(50);
 const MAX_WAITS: u32 = 2400;
@@ -261,9 +264,7 @@ pub fn restore(Restore { file, folders, group }: &Restore) -> Result<(), String>
             kvraft_server::restore(file, folder, Store::default())?;
             print_line!("{}: restored", folder.display())?;
         }
-        return print_line!(
-            "Restore the same file for all servers of the new cluster, then start them."
-        );
+        return print_line!("{THEN_START}");
     }
     let numbers = all.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
     let groups = group.map_or(all.clone(), |group| vec![group]);
@@ -281,6 +282,9 @@ pub fn restore(Restore { file, folders, group }: &Restore) -> Result<(), String>
             restore_group(file, *group, folder)?;
             print_line!("{}: group {group} restored", folder.display())?;
         }
+    }
+    if all.len() == 1 {
+        return print_line!("{THEN_START}");
     }
     print_line!(
         "Restore the same file for all servers of the groups {numbers}, and start each group as a cluster. Then let each \

@@ -1,7 +1,7 @@
 //! Commands that the store does together.
 
 use crate::answer::{
-    Answer, CROSS_SLOT, FORGOTTEN, NO_MAJORITY, OLD_VERSION, SUPERSEDED, UNKNOWN_OUTCOME,
+    ALL_KEYS, Answer, CROSS_SLOT, FORGOTTEN, NO_MAJORITY, OLD_VERSION, SUPERSEDED, UNKNOWN_OUTCOME,
 };
 use crate::commands::{Build, Entry};
 use crate::resp::{Arguments, Writer};
@@ -68,9 +68,9 @@ impl Batch {
         matches!(self.answers[..], [Answer::AllKeys(..) | Answer::RandomKey { .. }])
     }
 
-    /// Returns whether the store can do all commands at one moment.
-    pub fn is_possible(&self, shared: &Shared) -> bool {
-        shared.allows_together(&self.versions, &self.commands)
+    /// Checks that the store can do all commands at one moment. Returns the text of an error otherwise.
+    pub fn check_together(&self, shared: &Shared) -> Result<(), &'static str> {
+        check_together(shared, &self.versions, &self.commands)
     }
 
     /// Returns whether an answer depends on the order of the keys.
@@ -109,8 +109,8 @@ impl Batch {
                 matches!(answer, Answer::AllStored(_) | Answer::IsDone | Answer::Script(_));
             // A transaction is checked as a whole.
             let needs_one_slot = (is_atomic || self.once.is_some()) && !self.is_transaction();
-            if needs_one_slot && !shared.allows_together(&[], &self.commands[length..]) {
-                return Err(CROSS_SLOT.into());
+            if needs_one_slot {
+                check_together(shared, &[], &self.commands[length..])?;
             }
             Ok(answer)
         });
@@ -239,4 +239,15 @@ impl Batch {
         self.sent.clear();
         answered
     }
+}
+
+fn check_together(
+    shared: &Shared,
+    watched: &[(Bytes, i64)],
+    commands: &[Command],
+) -> Result<(), &'static str> {
+    if shared.allows_together(watched, commands) {
+        return Ok(());
+    }
+    Err(if commands.iter().any(Command::is_for_all_keys) { ALL_KEYS } else { CROSS_SLOT })
 }

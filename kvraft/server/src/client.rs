@@ -25,14 +25,27 @@ pub const DEFAULT_SERVERS: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127
 pub struct Servers {
     /// Addresses of all servers
     #[arg(value_name = "HOST:PORT", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
-    servers: Vec<String>,
+    named: Vec<String>,
+    /// The same, as other commands name them
+    #[arg(
+        long,
+        value_name = "HOST:PORT,…",
+        value_delimiter = ',',
+        conflicts_with = "named",
+        hide = true
+    )]
+    store: Vec<String>,
     #[command(flatten)]
     pub access: Access,
 }
 
 impl Servers {
     pub fn new(servers: Vec<String>, access: Access) -> Self {
-        Self { servers, access }
+        Self { named: servers, store: Vec::new(), access }
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        words(if self.store.is_empty() { &self.named } else { &self.store })
     }
 
     /// Connects to each server in turn, and asks for its state. Returns each address with the result.
@@ -45,7 +58,7 @@ impl Servers {
             let answer = self.ask_one(&server, password.as_deref());
             (server, answer)
         };
-        Ok(words(&self.servers).into_iter().map(ask))
+        Ok(self.addresses().into_iter().map(ask))
     }
 
     /// Asks all servers for their states, at the same time.
@@ -59,7 +72,7 @@ impl Servers {
             (server, answer.map(|(info, _)| info))
         };
         thread::scope(|scope| {
-            let servers = words(&self.servers).into_iter();
+            let servers = self.addresses().into_iter();
             let threads: Vec<_> = servers.map(|server| scope.spawn(|| ask(server))).collect();
             Ok(threads.into_iter().map(|it| it.join().expect("a thread has panicked")).collect())
         })

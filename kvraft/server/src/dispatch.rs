@@ -75,6 +75,11 @@ pub trait Dispatch<S: Service> {
     /// Takes bytes from a guest.
     fn receive(&mut self, _client: usize, _bytes: &[u8]) {}
 
+    /// Returns whether to read more from a guest now.
+    fn wants_input(&self, _client: usize) -> bool {
+        false
+    }
+
     /// Forgets a guest whose connection has ended.
     fn remove_guest(&mut self, _client: usize) {}
 

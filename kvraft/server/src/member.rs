@@ -18,6 +18,10 @@ use shardkv::groups::{Answer, Ask, Member, Request};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+/// How many requests of a guest that may have long replies are under way together. The next ones wait until the guest has read
+/// the replies: some bytes of reads could otherwise take gigabytes.
+const MAX_LONG: usize = 64;
+
 /// Takes the commands of a server's clients to the groups that have their keys.
 pub struct Groups {
     member: Member,
@@ -43,8 +47,24 @@ struct Guest {
     input: Frames,
     /// How much this guest adds to the input of all clients.
     counted: usize,
+    /// The ids of its requests under way that [may have long replies](MAX_LONG).
+    long: Vec<u64>,
+    /// Whether its next requests wait for these.
+    is_held_back: bool,
     output: Vec<u8>,
     is_closing: bool,
+}
+
+fn has_short_response(command: &Command) -> bool {
+    match command {
+        Command::Put { .. }
+        | Command::Append { .. }
+        | Command::Add { .. }
+        | Command::Delete { .. } => true,
+        Command::All(commands) => commands.iter().all(has_short_response),
+        Command::Group { op, .. } => op.command().is_none_or(has_short_response),
+        _ => false,
+    }
 }
 
 fn membership(server: &Server) -> Option<&Membership> {
@@ -88,12 +108,21 @@ impl Groups {
         for number in std::mem::take(&mut self.heard) {
             let Some(guest) = self.guests.get_mut(&number) else { continue };
             while !guest.is_closing {
+                guest.is_held_back = guest.long.len() >= MAX_LONG;
+                if guest.is_held_back {
+                    break;
+                }
                 match guest.input.next(self.shared.max_command() + MAX_OVERHEAD) {
                     Ok(None) => break,
                     Ok(Some(Request { id, ask: Ask::Reach(address), .. })) => {
                         self.outgoing.try_to_reach(cx.now, &address, (number, id));
                     }
-                    Ok(Some(request)) => self.member.on_request(server, cx, number, request),
+                    Ok(Some(request)) => {
+                        let is_short =
+                            matches!(&request.ask, Ask::Do(op) if has_short_response(&op.op));
+                        guest.long.extend((!is_short).then_some(request.id));
+                        self.member.on_request(server, cx, number, request);
+                    }
                     Err(why) => {
                         log::warn!("closed a link from another group: {why}");
                         (guest.is_closing, guest.input) = (true, Frames::default());
@@ -142,6 +171,9 @@ impl Dispatch<Store> for Groups {
             let Some(guest) = self.guests.get_mut(&number) else { continue };
             self.speaking.extend(guest.output.is_empty().then_some(number));
             write_frame(&reply, &mut guest.output);
+            if let Some(at) = guest.long.iter().position(|id| *id == reply.id) {
+                guest.long.swap_remove(at);
+            }
         }
     }
 
@@ -207,6 +239,10 @@ impl Dispatch<Store> for Groups {
         }
     }
 
+    fn wants_input(&self, client: usize) -> bool {
+        self.by_client.get(&client).is_some_and(|number| !self.guests[number].is_held_back)
+    }
+
     fn remove_guest(&mut self, client: usize) {
         if let Some(guest) = self.by_client.remove(&client).and_then(|it| self.guests.remove(&it)) {
             self.shared.count_input(guest.counted, 0);
@@ -221,12 +257,13 @@ impl Dispatch<Store> for Groups {
         self.outgoing.flush();
         while let Some(number) = self.speaking.pop() {
             if self.guests.contains_key(&number) {
-                let Guest { client, output, is_closing, .. } = self.guests.get_mut(&number)?;
+                let Guest { client, output, is_closing, is_held_back, .. } =
+                    self.guests.get_mut(&number)?;
                 return Some(Output {
                     client: *client,
                     bytes: output,
                     close: *is_closing,
-                    has_more: false,
+                    has_more: *is_held_back,
                 });
             }
         }

@@ -139,7 +139,8 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
             ));
         }
     }
-    if clusters.iter().all(|cluster| infos(&cluster.states).next().is_none()) {
+    if matches!(&clusters[..], [Cluster { group: None, states, .. }] if infos(states).next().is_none())
+    {
         return Err("no server has shown its state. Start a cluster with 'kvraft', or name its \
                     servers, as in 'kvraft status 127.0.0.1:8001'"
             .into());

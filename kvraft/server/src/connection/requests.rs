@@ -1,7 +1,7 @@
 //! Turns a client's requests into commands for the store, and the responses into answers.
 
 use super::Connection;
-use crate::answer::{Answer, CROSS_SLOT, CROWDED, describe};
+use crate::answer::{Answer, CROWDED, describe};
 use crate::batch::Batch;
 use crate::commands::{Action, Entry, Local};
 use crate::protocol::{NodeInfo, Protocol, is_web_request};
@@ -186,8 +186,8 @@ impl Connection {
             None => self.writer.null_array(),
             Some(versions) => {
                 transaction.versions = versions;
-                if !transaction.is_possible(&self.shared) {
-                    return self.writer.error(CROSS_SLOT);
+                if let Err(error) = transaction.check_together(&self.shared) {
+                    return self.writer.error(error);
                 }
                 self.run_queued(&mut transaction.answers, node);
                 self.batch = transaction;

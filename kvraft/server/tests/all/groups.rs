@@ -7,9 +7,14 @@
 )]
 
 use crate::program::{connect, free_port, run, start, stop};
+use kvraft::rsm::{OnceOp, Seq};
+use kvraft::slots::slot_of;
+use kvraft::store::group::{GroupOp, Route};
 use kvraft::store::{self, Response};
+use kvraft_server::link::write_frame;
 use kvraft_server::serve::Serve;
 use kvraft_server::{CallError, Running};
+use shardkv::groups::{Ask, Request};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -101,7 +106,7 @@ impl Machine {
         format!("127.0.0.1:{}", self.port(number))
     }
 
-    fn path(&self, name: impl ToString) -> String {
+    fn path(&self, name: impl std::fmt::Display + Copy) -> String {
         self.0.path().join(name.to_string()).display().to_string()
     }
 
@@ -180,7 +185,7 @@ fn a_store_grows_and_shrinks_while_clients_write() {
     assert!(client.ask(&format!("SCAN {old_cursor}")).contains("Start again"));
     stop(first);
     kvraft(&format!("balance --store {}", machine.address(3)), true, "group 2");
-    kvraft(&format!("status --check {}", machine.address(3)), true, &machine.address(2));
+    kvraft(&format!("status --check --store {}", machine.address(3)), true, &machine.address(2));
     let mut client = Client::new(machine.port(2));
     let keys = client.scan();
     assert_eq!([keys.len(), keys.iter().collect::<BTreeSet<_>>().len()], [KEYS + 4; 2]);
@@ -203,7 +208,7 @@ fn several_keys_need_one_slot_only_if_they_change_at_one_moment() {
         (vec!["MSET bar 3 foo 4"], "CROSSSLOT"),
         (vec!["MSETNX a 3 b 4"], "CROSSSLOT"),
         (vec!["MULTI", "SET bar 3", "GET foo", "EXEC"], "CROSSSLOT"),
-        (vec!["MULTI", "DBSIZE", "EXEC"], "CROSSSLOT"),
+        (vec!["MULTI", "DBSIZE", "EXEC"], "CROSSSLOT this store has several groups, so DBSIZE"),
         (vec!["WATCH bar", "MULTI", "SET foo 3", "EXEC"], "CROSSSLOT"),
         (vec![&several], "CROSSSLOT"),
         (vec![BOTH], "1 2"),
@@ -331,7 +336,7 @@ fn a_join_checks_certificates_and_passwords_before_it_changes_anything() {
 }
 
 #[test]
-fn a_link_needs_a_login_and_survives_no_nonsense() {
+fn a_link_needs_a_login_and_ends_at_an_invalid_frame() {
     let machine = Machine::new();
     fs::write(machine.path("password"), "secret").unwrap();
     let server = machine.start(1, &["--password-file", &machine.path("password")]);
@@ -343,6 +348,29 @@ fn a_link_needs_a_login_and_survives_no_nonsense() {
         assert_eq!(client.0.read_to_end(&mut Vec::new()).unwrap(), 0);
     }
     stop(server);
+}
+
+/// The replies together are above `--max-output`, so the server would close the link if it made them all at once.
+#[test]
+fn a_link_gets_long_replies_only_as_fast_as_it_reads() {
+    const READS: u64 = 600;
+    let machine = Machine::new();
+    let servers = [1, 2].map(|number| machine.start(number, &["--max-output", "40MB"]));
+    kvraft(&machine.join(2, 1), true, "");
+    let mut client = Client::new(machine.port(1));
+    assert_eq!([client.ask("SETRANGE bar 199999 x"), client.ask("GROUPLINK")], ["200000", "OK"]);
+    let mut bytes = Vec::new();
+    for id in 0..READS {
+        let route = Route { slots: vec![(slot_of(b"bar"), 0)], own_since: None };
+        let op =
+            GroupOp::Client { route, command: store::Command::Get { key: "bar".into() } }.into();
+        let op = OnceOp { session: "0-0".parse().unwrap(), seq: Seq::new(id), op };
+        write_frame(&Request { id, to: None, ask: Ask::Do(op) }, &mut bytes);
+    }
+    client.0.get_mut().write_all(&bytes).unwrap();
+    let least = READS * 200_000;
+    assert_eq!(std::io::copy(&mut client.0.take(least), &mut std::io::sink()).unwrap(), least);
+    servers.into_iter().for_each(stop);
 }
 
 #[test]
