@@ -1,6 +1,8 @@
 //! What clients do.
 
+use crate::ballast;
 use crate::connection::{Address, Connection, Reply};
+use crate::groups::Groups;
 use crate::locks::Locks;
 use crate::record::{Record, check_error};
 use labrpc::Rng;
@@ -24,7 +26,7 @@ const LARGE_VALUE: u64 = 64 << 10;
 
 /// How long a client waits for an answer. Servers answer after 3 s at the latest, unless they are
 /// paused.
-const LIMITS: Range<Duration> = Duration::from_millis(200)..Duration::from_secs(8);
+pub const LIMITS: Range<Duration> = Duration::from_millis(200)..Duration::from_secs(8);
 
 /// What all clients of a round share.
 pub struct Round {
@@ -32,6 +34,7 @@ pub struct Round {
     /// The number of the round. Each has keys of its own, which don't exist at first.
     pub number: u64,
     pub servers: Vec<Address>,
+    has_groups: bool,
     has_large_keys: bool,
     pub record: Record,
     /// `None` while a server may run an earlier version, without keys that expire.
@@ -71,26 +74,31 @@ pub struct Sent<'a> {
 }
 
 impl Round {
-    pub fn new(seed: u64, number: u64, servers: &[Address], has_locks: bool) -> Self {
+    pub fn new(seed: u64, number: u64, groups: &Groups) -> Self {
         Self {
             seed,
             number,
-            servers: servers.to_vec(),
+            servers: groups.addresses(),
+            has_groups: groups.all.len() > 1,
             has_large_keys: Rng::stream(seed, [1, number, 0]).chance(1, 2),
             record: Record::new(),
-            locks: has_locks.then(Locks::default),
+            locks: (!groups.is_mixed()).then(Locks::default),
             is_over: AtomicBool::new(false),
             failure: Mutex::new(None),
         }
     }
 
-    /// Ends the round because an answer is wrong.
-    fn fail(&self, why: String) {
+    /// Ends the round because an answer is wrong, or a server has failed.
+    pub fn fail(&self, why: String) {
         self.failure.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(why);
         self.is_over.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the first wrong answer that a client has noticed.
+    pub fn is_over(&self) -> bool {
+        self.is_over.load(Ordering::Relaxed)
+    }
+
+    /// Returns the first failure that was noticed.
     pub fn failure(&self) -> Option<String> {
         self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -98,6 +106,18 @@ impl Round {
     pub fn keys(&self) -> Vec<String> {
         let others = ["twin-a", "twin-b", "counter", "lock"].map(|name| self.key(name));
         self.single_keys().into_iter().chain(others).collect()
+    }
+
+    /// Returns the keys that clients use all the time.
+    pub fn busy_keys(&self) -> Vec<String> {
+        self.keys().into_iter().filter(|key| !key.contains("large")).collect()
+    }
+
+    /// Deletes all keys through one server. Returns whether it has answered.
+    pub fn delete_all(&self, server: &Address) -> Result<bool, Trouble> {
+        let keys = self.keys();
+        let command: Vec<_> = ["DEL"].into_iter().chain(keys.iter().map(|key| &**key)).collect();
+        Ok(matches!(Connection::open(server, LIMITS.end)?.ask(&command)?, Reply::Integer(_)))
     }
 
     /// Returns the keys that single operations use.
@@ -108,7 +128,17 @@ impl Round {
     }
 
     fn key(&self, name: &str) -> String {
-        format!("{}-{name}", self.number)
+        if !self.has_groups {
+            return format!("{}-{name}", self.number);
+        }
+        // All rounds use the same slots. Otherwise, moves would split the slots into ever more ranges.
+        let tag = match name {
+            "twin-a" | "twin-b" => "twins",
+            // This key is used while its slot moves in several parcels.
+            "1" => ballast::TAG,
+            name => name,
+        };
+        format!("{{{tag}}}{}-{name}", self.number)
     }
 
     /// Sends operations, one by one or as a transaction.
@@ -299,7 +329,7 @@ impl<'a> Client<'a> {
     }
 
     fn is_over(&self) -> bool {
-        self.round.is_over.load(Ordering::Relaxed)
+        self.round.is_over()
     }
 
     /// Does one thing. Returns whether it has an outcome.

@@ -27,6 +27,16 @@ pub struct Address {
     pub certificates: Option<PathBuf>,
 }
 
+impl Address {
+    /// Asks the server for a number in a section of `INFO`, and waits up to `limit`.
+    pub fn figure(&self, section: &str, name: &str, limit: Duration) -> Option<u64> {
+        let info = Connection::open(self, limit).and_then(|mut it| it.ask(&["INFO", section]));
+        let Ok(Reply::Value(Some(text))) = info else { return None };
+        let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
+        line.parse().ok()
+    }
+}
+
 trait Stream: Read + Write + Send {}
 
 impl<T: Read + Write + Send> Stream for T {}

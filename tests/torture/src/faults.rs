@@ -1,13 +1,17 @@
 //! What happens to which server, and when.
 
 use crate::clients::Round;
+use crate::groups::GROUP_FIGURES;
 use crate::network::LinkState;
-use crate::servers::{Servers, State};
+use crate::servers::{QUESTION_LIMIT, Servers, State};
 use labrpc::Rng;
 use std::fmt;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{Scope, sleep};
 use std::time::{Duration, Instant};
+
+/// How long the kill of a group waits for a slot to be on its way.
+const MOVE_LIMIT: Duration = Duration::from_secs(2);
 
 /// What happens to servers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,18 +30,25 @@ pub enum Fault {
     FullDisk,
     HangingDisk,
     SlowDisk,
-    /// The servers are in two groups that don't reach each other.
+    /// The servers are in two sets that don't reach each other.
     Partition,
-    /// One group reaches the other, but doesn't hear from it.
+    /// One set reaches the other, but doesn't hear from it.
     OneWay,
     SlowLink,
     /// All connections between servers break.
     Disconnection,
+    /// A command changes where slots should be: see [`moves`](crate::moves).
+    Move,
+    /// All processes of a group are killed while a slot is on its way.
+    GroupKill,
+    /// The requests of other groups don't arrive, or the answers to them.
+    GroupPartition,
+    SlowGroupLink,
 }
 
 impl Fault {
     /// All faults, with their names in the summary.
-    const ALL: [(Self, &str); 14] = [
+    const ALL: [(Self, &str); 18] = [
         (Self::Kill, "kills"),
         (Self::Stop, "stops"),
         (Self::Pause, "pauses"),
@@ -52,9 +63,14 @@ impl Fault {
         (Self::OneWay, "one-way partitions"),
         (Self::SlowLink, "slow links"),
         (Self::Disconnection, "broken connections"),
+        (Self::Move, "moves"),
+        (Self::GroupKill, "group kills"),
+        (Self::GroupPartition, "group partitions"),
+        (Self::SlowGroupLink, "slow group links"),
     ];
 
-    fn is_possible(self, servers: &Servers) -> bool {
+    fn is_possible(self, groups: &[Servers]) -> bool {
+        let servers = &groups[0];
         match self {
             Self::Kill | Self::Stop | Self::Pause | Self::Damage | Self::SlowDisk => true,
             // With fewer servers, the others can't go on.
@@ -64,6 +80,10 @@ impl Fault {
             }
             Self::Partition | Self::OneWay | Self::SlowLink | Self::Disconnection => {
                 servers.network.is_some()
+            }
+            Self::Move | Self::GroupKill => groups.len() > 1,
+            Self::GroupPartition | Self::SlowGroupLink => {
+                groups.len() > 1 && servers.network.is_some()
             }
         }
     }
@@ -77,11 +97,11 @@ impl Fault {
             .ok_or_else(|| format!("the faults are {}", names().collect::<Vec<_>>().join(", ")))
     }
 
-    /// Returns the faults that can hit these servers. Unless `only` is empty, returns none but those.
-    pub fn possible(servers: &Servers, only: &[Self]) -> Vec<Self> {
+    /// Returns the faults that can hit these groups. Unless `only` is empty, returns none but those.
+    pub fn possible(groups: &[Servers], only: &[Self]) -> Vec<Self> {
         let all = Self::ALL.into_iter().map(|(fault, _)| fault);
         let wanted = all.filter(|fault| only.is_empty() || only.contains(fault));
-        wanted.filter(|fault| fault.is_possible(servers)).collect()
+        wanted.filter(|fault| fault.is_possible(groups)).collect()
     }
 
     /// Draws the faults of a round. Each is on about half the time, because some bugs appear only when
@@ -92,29 +112,36 @@ impl Fault {
             return vec![Self::PowerCut];
         }
         let drawn: Vec<_> = possible.iter().copied().filter(|_| rng.chance(1, 2)).collect();
-        if drawn.is_empty() { possible[..1].to_vec() } else { drawn }
+        if drawn.is_empty() { possible.first().copied().into_iter().collect() } else { drawn }
     }
 }
 
 /// How often each fault has happened. One that hits all servers at once counts once.
 #[derive(Default)]
-pub struct Counts([u64; Fault::ALL.len()]);
+pub struct Counts([AtomicU64; Fault::ALL.len()]);
+
+impl Counts {
+    pub fn add(&self, fault: Fault) {
+        self.0[fault as usize].fetch_add(1, Ordering::Relaxed);
+    }
+}
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let counts = self.0.iter().zip(Fault::ALL).filter(|(count, _)| **count > 0);
+        let counts = self.0.iter().map(|count| count.load(Ordering::Relaxed));
+        let counts = counts.zip(Fault::ALL).filter(|(count, _)| *count > 0);
         let counts: Vec<_> = counts.map(|(count, (_, name))| format!("{count} {name}")).collect();
         write!(f, "faults: {}", counts.join(", "))
     }
 }
 
-/// Injects faults into servers that all run, and repairs them.
+/// Injects faults into the servers of a group, which all run, and repairs them.
 pub struct Faults<'a> {
     pub servers: &'a mut Servers,
     pub rng: Rng,
     /// What can happen.
     pub possible: Vec<Fault>,
-    pub counts: &'a mut Counts,
+    pub counts: &'a Counts,
     /// When to repair each server.
     pub repairs: Vec<Option<Instant>>,
     pub network_repair: Option<Instant>,
@@ -134,7 +161,7 @@ impl Faults<'_> {
         let mut next = Instant::now() + self.draw([100, 500, 1000]);
         loop {
             let now = Instant::now();
-            let is_over = now >= end || round.is_over.load(Ordering::Relaxed);
+            let is_over = now >= end || round.is_over();
             self.servers.check()?;
             for server in 0..self.repairs.len() {
                 if self.repairs[server].is_some_and(|at| is_over || at <= now) {
@@ -152,7 +179,7 @@ impl Faults<'_> {
                 return Ok(());
             }
             if next <= now {
-                self.inject()?;
+                self.inject(round)?;
                 next = Instant::now() + self.draw([100, 1000, 4000]);
             }
             sleep(Duration::from_millis(5));
@@ -165,18 +192,21 @@ impl Faults<'_> {
         self.rng.duration(&(Duration::ZERO..Duration::from_millis(limit)))
     }
 
-    fn inject(&mut self) -> Result<(), String> {
-        // Each power cut tests only one of many moments, so there must be more of them.
-        let cuts_power = self.possible.contains(&Fault::PowerCut) && self.rng.chance(1, 3);
-        let drawn = *self.rng.pick(&self.possible).expect("there are faults");
-        let fault = if cuts_power { Fault::PowerCut } else { drawn };
+    /// Draws the servers that a fault hits.
+    fn draw_victims(&mut self, fault: Fault, round: &Round) -> Vec<usize> {
         let count = self.repairs.len();
         let running: Vec<_> =
             (0..count).filter(|&it| self.servers.state(it) == State::Running).collect();
+        if fault == Fault::GroupKill {
+            return if self.wait_for_move(round) { running } else { Vec::new() };
+        }
         // Servers in the same room lose power together. Only then do writes depend on every sync. Disks
-        // of the same size fill up together. Only then are writes refused.
-        let is_shared = matches!(fault, Fault::PowerCut | Fault::FullDisk);
-        let victims = if self.rng.chance(if is_shared { 4 } else { 1 }, 8) {
+        // of the same size fill up together. Only then are writes refused. Other groups avoid a single bad link.
+        let is_shared = matches!(
+            fault,
+            Fault::PowerCut | Fault::FullDisk | Fault::GroupPartition | Fault::SlowGroupLink
+        );
+        if self.rng.chance(if is_shared { 4 } else { 1 }, 8) {
             running
         } else if running.len() > count / 2 + 1 || self.rng.chance(1, 8) {
             let leader = self.servers.leader().filter(|_| self.rng.chance(1, 2));
@@ -184,17 +214,42 @@ impl Faults<'_> {
             victim.filter(|victim| running.contains(victim)).into_iter().collect()
         } else {
             Vec::new()
-        };
+        }
+    }
+
+    /// Waits until a server of any group says that a slot is on its way. Returns false if none does in time.
+    fn wait_for_move(&mut self, round: &Round) -> bool {
+        let end = Instant::now() + MOVE_LIMIT;
+        while Instant::now() < end {
+            let server = self.rng.pick(&round.servers).expect("there are servers");
+            if server.figure(GROUP_FIGURES, "leaving_slots", QUESTION_LIMIT) > Some(0) {
+                return true;
+            }
+            sleep(Duration::from_millis(10));
+        }
+        false
+    }
+
+    fn inject(&mut self, round: &Round) -> Result<(), String> {
+        // Each power cut tests only one of many moments, so there must be more of them.
+        let cuts_power = self.possible.contains(&Fault::PowerCut) && self.rng.chance(1, 3);
+        let Some(&drawn) = self.rng.pick(&self.possible) else { return Ok(()) };
+        let fault = if cuts_power { Fault::PowerCut } else { drawn };
+        let victims = self.draw_victims(fault, round);
         // Only one server can lose its folder at a time, and it must have come back before the next one does.
         if victims.is_empty()
             || fault == Fault::LostFolder && (victims.len() > 1 || self.servers.awaits_rejoin())
         {
             return Ok(());
         }
-        self.counts.0[fault as usize] += 1;
+        self.counts.add(fault);
         match fault {
             Fault::Partition | Fault::OneWay | Fault::SlowLink | Fault::Disconnection => {
                 self.disturb_network(fault, &victims);
+                return Ok(());
+            }
+            Fault::GroupPartition | Fault::SlowGroupLink => {
+                self.disturb_entrances(fault, &victims);
                 return Ok(());
             }
             Fault::PowerCut => self.servers.cut_power(&victims, &mut self.rng)?,
@@ -205,7 +260,7 @@ impl Faults<'_> {
             let lasts = self.draw([50, 2000, 6000]);
             let limit = lasts + Duration::from_secs(5);
             match fault {
-                Fault::Kill => self.servers.kill(victim),
+                Fault::Kill | Fault::GroupKill => self.servers.kill(victim),
                 Fault::Stop => self.servers.stop(victim),
                 Fault::Pause => self.servers.pause(victim, limit)?,
                 Fault::Damage => self.servers.damage(victim, &mut self.rng)?,
@@ -226,14 +281,14 @@ impl Faults<'_> {
         Ok(())
     }
 
-    /// Cuts or slows down the links between `group` and the other servers.
-    fn disturb_network(&mut self, fault: Fault, group: &[usize]) {
+    /// Cuts or slows down the links between `victims` and the other servers.
+    fn disturb_network(&mut self, fault: Fault, victims: &[usize]) {
         let (lasts, is_reverse) = (self.draw([50, 2000, 10_000]), self.rng.chance(1, 2));
         let delay = *self.rng.pick(&[1, 10, 100]).expect("there are delays");
         let Some(network) = &self.servers.network else { return };
-        let is_everywhere = group.len() == self.repairs.len();
+        let is_everywhere = victims.len() == self.repairs.len();
         network.set(|from, to| {
-            let [from, to] = [from, to].map(|server| group.contains(&server));
+            let [from, to] = [from, to].map(|server| victims.contains(&server));
             match fault {
                 Fault::Partition if from != to || is_everywhere => LinkState::Cut,
                 Fault::OneWay if from != to && from == is_reverse => LinkState::Cut,
@@ -247,6 +302,18 @@ impl Faults<'_> {
         self.network_repair = Some(Instant::now() + lasts);
     }
 
+    /// Cuts or slows down the links from other groups to `victims`.
+    fn disturb_entrances(&mut self, fault: Fault, victims: &[usize]) {
+        let states = match fault {
+            Fault::GroupPartition => &[LinkState::Cut, LinkState::Unanswered][..],
+            _ => &[1, 10, 100].map(LinkState::Slow),
+        };
+        let state = *self.rng.pick(states).expect("there are states");
+        self.network_repair = Some(Instant::now() + self.draw([50, 2000, 10_000]));
+        let Some(network) = &self.servers.network else { return };
+        network.set_entrances(|it| if victims.contains(&it) { state } else { LinkState::Open });
+    }
+
     fn repair_network(&mut self) {
         let Some(network) = &self.servers.network else { return };
         // Short interruptions don't break a connection.
@@ -254,6 +321,7 @@ impl Faults<'_> {
             network.disconnect();
         }
         network.set(|_, _| LinkState::Open);
+        network.set_entrances(|_| LinkState::Open);
     }
 
     fn repair<'scope>(
@@ -267,8 +335,10 @@ impl Faults<'_> {
             State::Down => self.servers.start(server),
             State::DiskFails => self.servers.repair_disk(server),
             State::DiskIsSlow => self.servers.speed_disk_up(server),
-            State::Paused => round
-                .read_after_pause(scope, &round.servers[server], || self.servers.resume(server)),
+            State::Paused => {
+                let address = self.servers.addresses()[server].clone();
+                round.read_after_pause(scope, &address, || self.servers.resume(server))
+            }
         }
     }
 }

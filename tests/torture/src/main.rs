@@ -8,7 +8,11 @@
 //! |---|---|
 //! | `run` | rounds: faults, recovery, and the check of all answers |
 //! | `faults` | what happens to which server, and when |
-//! | `servers` | the server processes |
+//! | `groups` | the servers of all groups |
+//! | `servers` | the server processes of one group |
+//! | `admin` | commands such as `kvraft join`, and the check that the store is at rest |
+//! | `moves` | which slots move, and which groups leave and join |
+//! | `ballast` | keys that only move |
 //! | `disk` | disks that lose power, die, hang and fill up |
 //! | `syncs` | syncs that are slow, or wait until the power is cut |
 //! | `damage` | damaged files, which a server must notice |
@@ -25,12 +29,16 @@
     reason = "real servers need real time, sockets and threads"
 )]
 
+mod admin;
+mod ballast;
 mod clients;
 mod connection;
 mod damage;
 mod disk;
 mod faults;
+mod groups;
 mod locks;
+mod moves;
 mod network;
 mod record;
 mod recordings;
@@ -53,6 +61,12 @@ use std::time::Duration;
 /// answers must be linearizable, and every write that was acknowledged must be there, whichever server
 /// is asked. At the end, the recordings of all servers are replayed. They must give the same disks, and
 /// show no violation of Raft's safety.
+///
+/// With --groups, the store has several groups, and clients use the servers of all. The fault 'moves' runs
+/// 'kvraft move', 'balance', 'leave' and 'join' meanwhile. These commands may fail. 'group-kills' kills a whole
+/// group while a slot is on its way. 'group-partitions' and 'slow-group-links' hit the links between groups.
+/// Some megabytes of keys that no client writes must always be there, each once. After each round the
+/// moves must end, and each server must have only the keys of its group.
 ///
 /// Needs Linux or macOS. Power cuts and failing disks need Linux, root, mkfs.ext4 and perl. Without
 /// them, there are only the other faults.
@@ -90,7 +104,13 @@ struct Settings {
     /// time. A failure may need several runs to occur again.
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Number of servers
+    /// Number of groups. Each has a part of the keys
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u16).range(1..=9))]
+    groups: u16,
+    /// The program that changes the groups [default: the kvraft beside this program]
+    #[arg(long, value_name = "PROGRAM")]
+    kvraft: Option<PathBuf>,
+    /// Number of servers in each group
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = value_parser!(u16).range(1..=9))]
     servers: u16,
     /// Number of clients

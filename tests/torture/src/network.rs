@@ -2,7 +2,6 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::thread::{self, sleep};
 use std::time::Duration;
@@ -17,6 +16,8 @@ pub enum LinkState {
     /// Nothing arrives until the link is open again. Like TCP, it then delivers what was sent
     /// meanwhile, unless the connection is closed.
     Cut,
+    /// Requests arrive, but for answers the link is cut.
+    Unanswered,
     /// Each piece takes this many milliseconds.
     Slow(u32),
 }
@@ -25,21 +26,36 @@ pub enum LinkState {
 /// opened itself.
 struct Link {
     to: SocketAddr,
-    /// The milliseconds for each piece, or [`CUT`].
-    delay: AtomicU64,
+    state: Mutex<LinkState>,
     sockets: Mutex<Vec<Weak<TcpStream>>>,
 }
 
-const CUT: u64 = u64::MAX;
-
 impl Link {
+    /// Starts a link from a port of this machine, or from any if that is 0. Returns it with its address.
+    fn start(port: u16, to: SocketAddr) -> io::Result<(SocketAddr, Arc<Self>)> {
+        // Linux gives no outgoing connection this port while the listener is there.
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+        let address = listener.local_addr()?;
+        let state = Mutex::new(LinkState::Open);
+        let link = Arc::new(Self { to, state, sockets: Mutex::default() });
+        let running = Arc::clone(&link);
+        thread::spawn(move || running.run(&listener));
+        Ok((address, link))
+    }
+
+    fn set(&self, state: LinkState) {
+        *self.state.lock().unwrap_or_else(PoisonError::into_inner) = state;
+    }
+
     /// Waits as long as a piece needs.
-    fn delay(&self) {
+    fn delay(&self, is_answer: bool) {
         loop {
-            match self.delay.load(Ordering::Relaxed) {
-                0 => return,
-                CUT => sleep(Duration::from_millis(5)),
-                delay => return sleep(Duration::from_millis(delay)),
+            let state = *self.state.lock().unwrap_or_else(PoisonError::into_inner);
+            match state {
+                LinkState::Open => return,
+                LinkState::Unanswered if !is_answer => return,
+                LinkState::Cut | LinkState::Unanswered => sleep(Duration::from_millis(5)),
+                LinkState::Slow(delay) => return sleep(Duration::from_millis(delay.into())),
             }
         }
     }
@@ -47,7 +63,7 @@ impl Link {
     /// Accepts connections for ever.
     fn run(self: &Arc<Self>, listener: &TcpListener) {
         for socket in listener.incoming().flatten() {
-            self.delay();
+            self.delay(false);
             let Ok(other) = TcpStream::connect(self.to) else { continue };
             let [socket, other] = [socket, other].map(|socket| {
                 let _ = socket.set_nodelay(true);
@@ -56,10 +72,11 @@ impl Link {
             let mut sockets = self.sockets.lock().unwrap_or_else(PoisonError::into_inner);
             sockets.retain(|socket| socket.strong_count() > 0);
             sockets.extend([&socket, &other].map(Arc::downgrade));
-            for (from, to) in [(Arc::clone(&socket), Arc::clone(&other)), (other, socket)] {
+            let requests = (Arc::clone(&socket), Arc::clone(&other), false);
+            for (from, to, is_answer) in [requests, (other, socket, true)] {
                 let link = Arc::clone(self);
                 thread::spawn(move || {
-                    let _ = link.forward(&from, &to);
+                    let _ = link.forward(&from, &to, is_answer);
                     let _ = from.shutdown(Shutdown::Both);
                     let _ = to.shutdown(Shutdown::Both);
                 });
@@ -67,12 +84,12 @@ impl Link {
         }
     }
 
-    fn forward(&self, mut from: &TcpStream, mut to: &TcpStream) -> io::Result<()> {
+    fn forward(&self, mut from: &TcpStream, mut to: &TcpStream, is_answer: bool) -> io::Result<()> {
         let mut piece = vec![0; PIECE];
         loop {
             let length = from.read(&mut piece);
             // While a link is cut, the end of a connection doesn't arrive either.
-            self.delay();
+            self.delay(is_answer);
             match length? {
                 0 => return Ok(()),
                 length => to.write_all(&piece[..length])?,
@@ -81,26 +98,31 @@ impl Link {
     }
 }
 
-/// All links between the servers.
+/// All links to the servers of a group.
 pub struct Network {
     /// By sender and receiver, with the address that the sender uses.
     links: Vec<Vec<(SocketAddr, Arc<Link>)>>,
+    /// The links by which other groups reach each server. They all use the same address, so they share its link.
+    entrances: Vec<(SocketAddr, Arc<Link>)>,
 }
 
 impl Network {
     /// Starts a proxy for servers with these addresses.
     pub fn new(servers: &[SocketAddr]) -> io::Result<Self> {
-        let link = |&to: &SocketAddr| {
-            // Linux gives no outgoing connection this port while the listener is there.
-            let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-            let address = listener.local_addr()?;
-            let link = Arc::new(Link { to, delay: AtomicU64::new(0), sockets: Mutex::default() });
-            let running = Arc::clone(&link);
-            thread::spawn(move || running.run(&listener));
-            Ok((address, link))
-        };
+        let link = |&to| Link::start(0, to);
         let links = servers.iter().map(|_| servers.iter().map(link).collect());
-        Ok(Self { links: links.collect::<io::Result<_>>()? })
+        Ok(Self { links: links.collect::<io::Result<_>>()?, entrances: Vec::new() })
+    }
+
+    /// Adds the link by which other groups reach the next server: from `port` to its address for clients.
+    pub fn add_entrance(&mut self, port: u16, to: SocketAddr) -> io::Result<()> {
+        self.entrances.push(Link::start(port, to)?);
+        Ok(())
+    }
+
+    /// Returns the address at which other groups reach a server, if it has an entrance.
+    pub fn entrance(&self, server: usize) -> Option<SocketAddr> {
+        self.entrances.get(server).map(|(address, _)| *address)
     }
 
     /// Returns the addresses at which a server reaches the others.
@@ -112,19 +134,21 @@ impl Network {
     pub fn set(&self, mut state: impl FnMut(usize, usize) -> LinkState) {
         for (from, links) in self.links.iter().enumerate() {
             for (to, (_, link)) in links.iter().enumerate() {
-                let delay = match state(from, to) {
-                    LinkState::Open => 0,
-                    LinkState::Cut => CUT,
-                    LinkState::Slow(delay) => delay.into(),
-                };
-                link.delay.store(delay, Ordering::Relaxed);
+                link.set(state(from, to));
             }
+        }
+    }
+
+    /// Gives each entrance the state that `state` returns for its server.
+    pub fn set_entrances(&self, state: impl Fn(usize) -> LinkState) {
+        for (server, (_, link)) in self.entrances.iter().enumerate() {
+            link.set(state(server));
         }
     }
 
     /// Closes all connections.
     pub fn disconnect(&self) {
-        for (_, link) in self.links.iter().flatten() {
+        for (_, link) in self.links.iter().flatten().chain(&self.entrances) {
             let mut sockets = link.sockets.lock().unwrap_or_else(PoisonError::into_inner);
             for socket in sockets.drain(..).filter_map(|socket| socket.upgrade()) {
                 let _ = socket.shutdown(Shutdown::Both);

@@ -1,18 +1,22 @@
 //! Rounds of faults, recovery, and the check of all answers.
 
 use crate::Settings;
+use crate::admin::Admin;
+use crate::ballast::Ballast;
 use crate::clients::{Client, Round, Trouble};
-use crate::connection::{Address, Connection, Reply};
-use crate::disk;
+use crate::connection::Address;
 use crate::faults::{Counts, Fault, Faults};
+use crate::groups::{Groups, in_group};
 use crate::record::Figures;
 use crate::servers::{Servers, Setup, State};
+use crate::{disk, moves};
 use labrpc::Rng;
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
+use std::slice;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, sleep};
+use std::thread::{self, Scope, sleep};
 use std::time::{Duration, Instant};
 
 /// How long the faults of a round last.
@@ -24,11 +28,19 @@ const REPORT_EVERY: Duration = Duration::from_secs(60);
 /// An attempt to use a server can't last longer, unless this whole program was stopped meanwhile.
 const LONGEST_ATTEMPT: Duration = Duration::from_secs(10);
 
+/// What a run with several groups has in addition.
+struct Store {
+    admin: Admin,
+    ballast: Ballast,
+}
+
 struct Run<'a> {
     settings: &'a Settings,
     seed: u64,
     folder: &'a Path,
-    servers: Servers,
+    groups: Groups,
+    /// `None` if there is only one group.
+    store: Option<&'a Store>,
     /// The kinds of faults from which each round draws some.
     possible: Vec<Fault>,
     is_interrupted: Arc<AtomicBool>,
@@ -48,6 +60,11 @@ pub fn run(settings: &Settings) -> Result<(), String> {
         Some(seed) => seed,
         None => getrandom::u32().map_err(|error| format!("no random seed: {error}"))?.into(),
     };
+    if settings.groups > 1 && settings.update_from.is_some() {
+        return Err("--update-from works with one group only: leave out --groups".into());
+    }
+    let program = (settings.groups > 1).then(|| Admin::find_program(settings.kvraft.as_deref()));
+    let program = program.transpose()?;
     let setup = draw_setup(settings, seed);
     let folder = tempfile::Builder::new().prefix("torture-").tempdir();
     let folder = folder.map_err(|error| format!("can't create a folder for the data: {error}"))?;
@@ -59,18 +76,11 @@ pub fn run(settings: &Settings) -> Result<(), String> {
         }
     })
     .map_err(|error| format!("can't handle signals: {error}"))?;
-    println!(
-        "seed {seed}, {} servers, {} clients, a snapshot every {} KiB in parts of {} KiB, {} TLS, {} proxy, data in {}",
-        settings.servers,
-        settings.clients,
-        setup.log_limit >> 10,
-        setup.part_bytes >> 10,
-        if setup.uses_tls { "with" } else { "without" },
-        if setup.uses_proxy { "with a" } else { "without" },
-        folder.path().display()
-    );
-    let servers = Servers::new(folder.path(), &setup)?;
-    let possible = Fault::possible(&servers, &settings.only);
+    print_setup(seed, &setup, settings.clients, folder.path());
+    let groups = Groups::new(folder.path(), &setup)?;
+    let admin = program.map(|program| Admin::new(program, folder.path(), &groups));
+    let store = admin.map(|admin| Store { admin, ballast: Ballast::new(seed) });
+    let possible = Fault::possible(&groups.all, &settings.only);
     if possible.is_empty() {
         return Err("--only: none of these faults is possible here: see 'Needs' in --help".into());
     }
@@ -78,7 +88,8 @@ pub fn run(settings: &Settings) -> Result<(), String> {
         settings,
         seed,
         folder: folder.path(),
-        servers,
+        groups,
+        store: store.as_ref(),
         possible,
         is_interrupted,
         end: Instant::now() + settings.time,
@@ -87,19 +98,35 @@ pub fn run(settings: &Settings) -> Result<(), String> {
         answers: Figures::default(),
         longest_recovery: Duration::ZERO,
     };
-    let result = run.run().and_then(|()| run.servers.replay());
+    let result = run.run().and_then(|()| run.groups.replay());
     println!("{}", run.summary());
     match &result {
         Ok(steps) => println!("replayed the last {steps} steps\nno violation"),
         Err(_) => println!("FAILED"),
     }
-    let recordings = folder.path().join("recordings");
-    let kept = if result.is_err() { run.servers.keep_recordings(&recordings) } else { Ok(()) };
+    let kept = if result.is_err() { run.groups.keep_recordings() } else { Ok(()) };
+    let first = run.groups.all[0].folder().to_path_buf();
     drop(run);
     result.map(drop).map_err(|why| {
-        let data = where_data_is(&folder.keep(), setup.uses_disks, kept);
-        format!("{why}\n{data}")
+        let _ = folder.keep();
+        let commands = store.map(|it| format!("\nThe commands are in {}", it.admin.log.display()));
+        let data = where_data_is(&first, setup.uses_disks, kept);
+        format!("{why}\n{data}{}", commands.unwrap_or_default())
     })
+}
+
+fn print_setup(seed: u64, setup: &Setup, clients: u16, folder: &Path) {
+    let groups =
+        if setup.groups > 1 { format!("{} groups of ", setup.groups) } else { String::new() };
+    println!(
+        "seed {seed}, {groups}{} servers, {clients} clients, a snapshot every {} KiB in parts of {} KiB, {} TLS, {} proxy, data in {}",
+        setup.count,
+        setup.log_limit >> 10,
+        setup.part_bytes >> 10,
+        if setup.uses_tls { "with" } else { "without" },
+        if setup.uses_proxy { "with a" } else { "without" },
+        folder.display()
+    );
 }
 
 /// Draws how the servers run.
@@ -107,7 +134,7 @@ fn draw_setup(settings: &Settings, seed: u64) -> Setup {
     let disks = if settings.no_disks {
         Err("--no-disks".into())
     } else {
-        disk::prepare(usize::from(settings.servers))
+        disk::prepare(usize::from(settings.groups * settings.servers))
     };
     if let Err(why) = &disks
         && !settings.no_disks
@@ -116,6 +143,7 @@ fn draw_setup(settings: &Settings, seed: u64) -> Setup {
     }
     let mut rng = Rng::stream(seed, [0; 3]);
     Setup {
+        groups: settings.groups,
         count: settings.servers,
         // Small logs, so that there are many snapshots.
         log_limit: (64 << 10) << rng.below(7).min(rng.below(7)),
@@ -146,7 +174,13 @@ fn where_data_is(folder: &Path, uses_disks: bool, kept: Result<(), String>) -> S
 
 impl Run<'_> {
     fn run(&mut self) -> Result<(), String> {
-        self.create_cluster()?;
+        let seed = self.seed;
+        self.groups.each(|group, servers| {
+            create_cluster(servers, Rng::stream(seed, [3, 0, group as u64]))
+        })?;
+        if let Some(store) = self.store {
+            self.create_store(store)?;
+        }
         let is_terminal = io::stdout().is_terminal();
         let mut reported = Instant::now();
         while self.rounds == 0 || Instant::now() < self.end && !self.is_interrupted() {
@@ -163,32 +197,15 @@ impl Run<'_> {
         if is_terminal {
             print!("\r\x1b[K");
         }
-        for server in 0..self.servers.addresses().len() {
-            self.servers.stop(server);
-        }
-        (0..self.servers.addresses().len()).try_for_each(|it| self.servers.wait_until_stopped(it))
+        self.groups.stop()
     }
 
-    /// Starts all servers for the first time, and kills some while they create the cluster. The
-    /// creation must go on at the next start.
-    fn create_cluster(&mut self) -> Result<(), String> {
-        let mut rng = Rng::stream(self.seed, [3, 0, 0]);
-        for crashes in (0..5).rev() {
-            for server in 0..self.settings.servers.into() {
-                if self.servers.state(server) == State::Down {
-                    self.servers.start(server)?;
-                }
-            }
-            sleep(rng.duration(&(Duration::ZERO..Duration::from_millis(60))));
-            for server in 0..self.settings.servers.into() {
-                if crashes > 0 && rng.chance(1, 2) {
-                    if self.servers.have_disks() && rng.chance(1, 2) {
-                        self.servers.cut_power(&[server], &mut rng)?;
-                    } else {
-                        self.servers.kill(server);
-                    }
-                }
-            }
+    /// Fills the first group, and lets the others join. The first round begins while their slots still move.
+    fn create_store(&mut self, Store { admin, ballast }: &Store) -> Result<(), String> {
+        let first = &self.groups.addresses()[..1];
+        self.wait_for_answers(first, "start", |server, _| ballast.fill(server))?;
+        for group in 1..self.groups.all.len() {
+            admin.join_at_start(group, &mut self.groups, self.settings.recovery)?;
         }
         Ok(())
     }
@@ -199,8 +216,10 @@ impl Run<'_> {
 
     fn summary(&self) -> String {
         let Figures { answered, unknown, longest_gap } = self.answers;
+        let store =
+            self.store.map(|it| format!("; {}, {}", it.admin, it.ballast)).unwrap_or_default();
         format!(
-            "round {}: {answered} operations, {unknown} more without outcome; {}; at most {:.1} s without service, {:.1} s to recover",
+            "round {}: {answered} operations, {unknown} more without outcome; {}{store}; at most {:.1} s without service, {:.1} s to recover",
             self.rounds,
             self.faults,
             longest_gap.as_secs_f64(),
@@ -209,37 +228,26 @@ impl Run<'_> {
     }
 
     fn round(&mut self) -> Result<(), String> {
-        let has_locks = !self.servers.is_mixed();
-        let round = Round::new(self.seed, self.rounds, self.servers.addresses(), has_locks);
+        let round = Round::new(self.seed, self.rounds, &self.groups);
         let result = self.run_round(&round);
         result.map_err(|why| format!("{why}\n{}", round.record.save(self.folder)))
     }
 
     fn run_round(&mut self, round: &Round) -> Result<(), String> {
+        let write = |server: &Address, value| round.write(server, value);
         // Clients can use the servers once the cluster exists.
-        self.wait_for_answers(round, "start", Round::write)?;
-        let mut rng = Rng::stream(self.seed, [2, self.rounds, 0]);
-        let end = self.end.min(Instant::now() + rng.duration(&ROUND));
-        let updates = self.servers.is_mixed() && Instant::now() + self.settings.time / 2 > self.end;
-        let result = thread::scope(|scope| {
+        self.wait_for_answers(&round.servers, "start", write)?;
+        let updates = self.groups.is_mixed() && Instant::now() + self.settings.time / 2 > self.end;
+        let result: Result<(), String> = thread::scope(|scope| {
             for id in 1..=self.settings.clients {
                 let client = Client::new(id.into(), round);
                 scope.spawn(|| client.run());
             }
-            let count = self.servers.addresses().len();
-            let (servers, counts) = (&mut self.servers, &mut self.faults);
-            let possible = Fault::draw(&mut rng, &self.possible);
-            let updated = if updates { servers.update_all() } else { Ok(()) };
-            let faults = Faults {
-                servers,
-                rng,
-                possible,
-                counts,
-                repairs: vec![None; count],
-                network_repair: None,
-            };
-            let result = updated.and_then(|()| faults.run(scope, round, end)).and_then(|()| {
-                let recovery = self.wait_for_answers(round, "fault", Round::write)?;
+            if let Some(store) = self.store {
+                scope.spawn(|| store.ballast.watch(round));
+            }
+            let result = self.inject_faults(scope, round, updates).and_then(|()| {
+                let recovery = self.wait_for_answers(&round.servers, "fault", write)?;
                 self.longest_recovery = self.longest_recovery.max(recovery);
                 Ok(())
             });
@@ -251,39 +259,90 @@ impl Run<'_> {
         self.answers.unknown += unknown;
         self.answers.longest_gap = self.answers.longest_gap.max(longest_gap);
         round.failure().map_or(result, Err)?;
-        self.wait_for_answers(round, "write", |round, server, _| round.read_all(server))?;
-        // Any server can answer for one that lags behind, so this needs a check of its own.
-        let committed = round.servers.iter().filter_map(|it| raft_index(it, "commit_index")).max();
-        let has_applied = |server: &Address| {
-            let applied = raft_index(server, "applied_index");
-            applied.is_some() && applied >= committed
-        };
-        self.wait_for_answers(round, "write", |_, server, _| Ok(has_applied(server)))?;
-        round.record.check()?;
-        // The next round has other keys. If these stay, nothing is wrong.
-        if let Ok(mut connection) = Connection::open(&self.servers.addresses()[0], ROUND.start) {
-            let keys = round.keys();
-            let command: Vec<_> =
-                ["DEL"].into_iter().chain(keys.iter().map(|key| &**key)).collect();
-            let _ = connection.ask(&command);
+        self.check_round(round)
+    }
+
+    /// Injects faults into each group and moves slots, all at the same time. Then repairs all servers. If `updates` is
+    /// true, first updates the servers.
+    fn inject_faults<'scope>(
+        &mut self,
+        scope: &'scope Scope<'scope, '_>,
+        round: &'scope Round,
+        updates: bool,
+    ) -> Result<(), String> {
+        let stream =
+            |kind, number: usize| Rng::stream(self.seed, [kind, self.rounds, number as u64]);
+        let mut rngs: Vec<_> = (0..self.groups.all.len()).map(|group| stream(2, group)).collect();
+        let end = self.end.min(Instant::now() + rngs[0].duration(&ROUND));
+        if updates {
+            self.groups.each(|_, servers| servers.update_all())?;
         }
-        Ok(())
+        let (moves, others): (Vec<_>, Vec<_>) =
+            self.possible.iter().partition(|it| **it == Fault::Move);
+        let (counts, count) = (&self.faults, rngs.len());
+        thread::scope(|threads| {
+            for (group, (servers, mut rng)) in self.groups.all.iter_mut().zip(rngs).enumerate() {
+                // Few moves would end if all groups had faults all the time.
+                let is_spared = count > 1 && rng.chance(1, 4);
+                let possible = Fault::draw(&mut rng, if is_spared { &[] } else { &others });
+                let repairs = vec![None; servers.addresses().len()];
+                let faults =
+                    Faults { servers, rng, possible, counts, repairs, network_repair: None };
+                threads.spawn(move || {
+                    if let Err(why) = faults.run(scope, round, end) {
+                        round.fail(in_group(group, count, why));
+                    }
+                });
+            }
+            if let Some(store) = self.store.filter(|_| !moves.is_empty()) {
+                // In some rounds, two commands change the plan at the same time.
+                for number in 1..=stream(4, 0).between(1..3) {
+                    let rng = stream(4, number as usize);
+                    threads.spawn(move || moves::run(&store.admin, round, end, rng, counts));
+                }
+            }
+        });
+        round.failure().map_or(Ok(()), Err)
+    }
+
+    /// Checks the answers of a round and what the servers have, once the clients have stopped.
+    fn check_round(&mut self, round: &Round) -> Result<(), String> {
+        let servers = &round.servers[..];
+        if let Some(Store { admin, ballast }) = self.store {
+            admin.wait_for_rest(ballast, &mut self.groups, self.settings.recovery)?;
+            let server = &servers[self.rounds as usize % servers.len()];
+            self.wait_for_answers(slice::from_ref(server), "move", |it, _| ballast.read_all(it))?;
+        }
+        self.wait_for_answers(servers, "write", |server, _| round.read_all(server))?;
+        // Any server can answer for one that lags behind, so this needs a check of its own.
+        for group in servers.chunks(self.settings.servers.into()) {
+            let index = |server: &Address, name| server.figure("raft", name, LONGEST_ATTEMPT);
+            let committed = group.iter().filter_map(|it| index(it, "commit_index")).max();
+            self.wait_for_answers(group, "write", |server, _| {
+                let applied = index(server, "applied_index");
+                Ok(applied.is_some() && applied >= committed)
+            })?;
+        }
+        round.record.check()?;
+        // The next round has other keys. It counts all keys, so these must not vanish in its middle.
+        self.wait_for_answers(&servers[..1], "write", |server, _| round.delete_all(server))
+            .map(drop)
     }
 
     /// Repeats `attempt` with each server until it has an answer, with a new value each time. Returns
     /// how long that took.
     fn wait_for_answers(
         &mut self,
-        round: &Round,
+        servers: &[Address],
         after: &str,
-        attempt: impl Fn(&Round, &Address, String) -> Result<bool, Trouble>,
+        attempt: impl Fn(&Address, String) -> Result<bool, Trouble>,
     ) -> Result<Duration, String> {
         let (mut waited, mut last) = (Duration::ZERO, Instant::now());
-        for (server, address) in round.servers.iter().enumerate() {
+        for (server, address) in servers.iter().enumerate() {
             let mut attempts = 0;
             loop {
                 attempts += 1;
-                let result = attempt(round, address, format!("{after}.{server}.{attempts}|"));
+                let result = attempt(address, format!("{after}.{server}.{attempts}|"));
                 waited += last.elapsed().min(LONGEST_ATTEMPT);
                 last = Instant::now();
                 match result {
@@ -291,11 +350,11 @@ impl Run<'_> {
                     Err(Trouble::Wrong(why)) => return Err(why),
                     Ok(false) | Err(Trouble::Lost) => {}
                 }
-                self.servers.check()?;
+                self.groups.check()?;
                 if waited > self.settings.recovery {
                     return Err(format!(
-                        "server {} doesn't answer, or lags behind, {} s after the last {after}",
-                        server + 1,
+                        "{} doesn't answer, or lags behind, {} s after the last {after}",
+                        self.groups.name(address),
                         waited.as_secs()
                     ));
                 }
@@ -306,10 +365,26 @@ impl Run<'_> {
     }
 }
 
-/// Asks a server for a number in the section `raft` of `INFO`.
-fn raft_index(server: &Address, name: &str) -> Option<u64> {
-    let info =
-        Connection::open(server, LONGEST_ATTEMPT).and_then(|mut it| it.ask(&["INFO", "raft"]));
-    let Ok(Reply::Value(Some(text))) = info else { return None };
-    text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')?.parse().ok())
+/// Starts the servers of a group for the first time, and kills some while they create the cluster. The
+/// creation must go on at the next start.
+fn create_cluster(servers: &mut Servers, mut rng: Rng) -> Result<(), String> {
+    let count = servers.addresses().len();
+    for crashes in (0..5).rev() {
+        for server in 0..count {
+            if servers.state(server) == State::Down {
+                servers.start(server)?;
+            }
+        }
+        sleep(rng.duration(&(Duration::ZERO..Duration::from_millis(60))));
+        for server in 0..count {
+            if crashes > 0 && rng.chance(1, 2) {
+                if servers.have_disks() && rng.chance(1, 2) {
+                    servers.cut_power(&[server], &mut rng)?;
+                } else {
+                    servers.kill(server);
+                }
+            }
+        }
+    }
+    Ok(())
 }

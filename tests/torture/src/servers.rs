@@ -1,8 +1,9 @@
-//! The server processes.
+//! The server processes of one group.
 
+mod ports;
 mod updates;
 
-use crate::connection::{Address, Connection, Reply};
+use crate::connection::Address;
 use crate::damage;
 use crate::disk::Disk;
 use crate::network::Network;
@@ -10,6 +11,7 @@ use crate::recordings;
 use crate::syncs::{self, Last, Plan};
 use kvraft_server::serve::prepare_to_rejoin;
 use labrpc::Rng;
+use ports::{SERVER_PORT_OFFSET, reserve_ports};
 use runtime::JournalOptions;
 use std::fs::{self, File};
 use std::io;
@@ -20,19 +22,16 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 
-/// Ports for clients. Those for servers are higher by 10000. Linux gives none of them to outgoing
-/// connections, which could otherwise take the port of a server that is down.
-const PORTS: std::ops::Range<u16> = 20_000..22_700;
-const SERVER_PORT_OFFSET: u16 = 10_000;
-
-/// A cluster takes this many ports. The first is only a lock.
-const PORTS_EACH: u16 = 10;
-
 /// How long a server may take to stop when it is told to. It first answers its clients, for up to 4 s.
 const STOP_LIMIT: Duration = Duration::from_secs(30);
 
+/// How long faults wait for a figure of a server, which may be paused.
+pub const QUESTION_LIMIT: Duration = Duration::from_millis(200);
+
 /// How the servers run.
 pub struct Setup {
+    pub groups: u16,
+    /// How many servers each group has.
     pub count: u16,
     /// The size of the log at which they take snapshots.
     pub log_limit: u64,
@@ -83,21 +82,17 @@ pub struct Servers {
     /// If there is none, the servers are connected directly.
     pub network: Option<Network>,
     /// Keeps other runs away from the ports.
-    _ports: TcpListener,
+    _ports: Vec<TcpListener>,
 }
 
 impl Servers {
     /// Prepares servers without starting them. `folder` gets a folder and a log for each.
-    pub fn new(folder: &Path, setup: &Setup) -> Result<Self, String> {
-        let &Setup { count, log_limit, part_bytes, uses_tls, uses_disks, uses_proxy, .. } = setup;
-        let certificates = uses_tls.then(|| folder.join("certificates"));
-        if let Some(folder) = &certificates {
-            runtime::create_certificates(folder, &vec![Vec::new(); count.into()])?;
-        }
+    pub fn new(folder: &Path, setup: &Setup, certificates: Option<&Path>) -> Result<Self, String> {
+        let &Setup { groups, count, log_limit, part_bytes, uses_disks, uses_proxy, .. } = setup;
         let (lock, first) = reserve_ports(count)?;
         let address = |number| Address {
             socket: SocketAddr::from((Ipv4Addr::LOCALHOST, first + number)),
-            certificates: certificates.clone(),
+            certificates: certificates.map(Path::to_path_buf),
         };
         let disk = |number: u16| {
             Disk::new(folder.join(format!("{number}.disk")), &folder.join(number.to_string()))
@@ -105,7 +100,17 @@ impl Servers {
         let disks = (1..=if uses_disks { count } else { 0 }).map(disk).collect::<Result<_, _>>()?;
         let ports = (1..=count).map(|number| first + number + SERVER_PORT_OFFSET);
         let servers: Vec<_> = ports.map(|port| (Ipv4Addr::LOCALHOST, port).into()).collect();
-        let network = uses_proxy.then(|| Network::new(&servers)).transpose();
+        let failed = |error| format!("can't start a proxy: {error}");
+        let mut network = uses_proxy.then(|| Network::new(&servers)).transpose().map_err(failed)?;
+        let mut locks = vec![lock];
+        if let Some(network) = network.as_mut().filter(|_| groups > 1) {
+            // A port that the system chooses may be too high for --peers.
+            let (lock, first) = reserve_ports(count)?;
+            locks.push(lock);
+            for number in 1..=count {
+                network.add_entrance(first + number, address(number).socket).map_err(failed)?;
+            }
+        }
         Ok(Self {
             folder: folder.to_path_buf(),
             addresses: (1..=count).map(address).collect(),
@@ -115,13 +120,27 @@ impl Servers {
             lost: None,
             disks,
             earlier: setup.earlier.clone().map(|program| (program, Rng::new(first.into()))),
-            network: network.map_err(|error| format!("can't start a proxy: {error}"))?,
-            _ports: lock,
+            network,
+            _ports: locks,
         })
+    }
+
+    pub fn folder(&self) -> &Path {
+        &self.folder
     }
 
     pub fn addresses(&self) -> &[Address] {
         &self.addresses
+    }
+
+    /// Returns the addresses at which other groups reach the servers, with commas between them.
+    pub fn peers(&self) -> String {
+        let peer = |server| self.entrance(server).unwrap_or(self.addresses[server].socket);
+        (0..self.addresses.len()).map(|it| peer(it).to_string()).collect::<Vec<_>>().join(",")
+    }
+
+    fn entrance(&self, server: usize) -> Option<SocketAddr> {
+        self.network.as_ref()?.entrance(server)
     }
 
     pub fn state(&self, server: usize) -> State {
@@ -142,7 +161,7 @@ impl Servers {
             disk.repair()?;
         }
         let folder = self.folder.join((server + 1).to_string());
-        let addresses: Vec<_> = self.addresses.iter().map(|it| it.socket.to_string()).collect();
+        let listen = self.entrance(server).map(|_| self.addresses[server].socket.to_string());
         let certificates = &self.addresses[server].certificates;
         let through = self.network.as_ref().map(|network| {
             network.addresses(server).map(|it| it.to_string()).collect::<Vec<_>>().join(",")
@@ -157,12 +176,13 @@ impl Servers {
             let program = earlier.map_or_else(std::env::current_exe, Ok)?;
             in_a_group(&mut Command::new(program))
                 .args(["serve", "--stop-with-input", "--id", &(server + 1).to_string()])
-                .args(["--peers", &addresses.join(","), "--log-limit", &self.log_limit.to_string()])
+                .args(["--peers", &self.peers(), "--log-limit", &self.log_limit.to_string()])
                 .args(syncs.into_iter().flatten())
                 .args(["--part-bytes", &self.part_bytes.to_string()])
                 .arg(format!("--record={}", recordings::LIMIT))
                 .arg("--data")
                 .arg(&folder)
+                .args(listen.iter().flat_map(|it| ["--listen", it]))
                 .args(through.iter().flat_map(|it| ["--through", it]))
                 .args(certificates.iter().flat_map(|it| [Path::new("--certificates"), it]))
                 .stdin(Stdio::piped())
@@ -311,8 +331,9 @@ impl Servers {
         self.lost.is_some()
     }
 
-    /// Ends all servers, and keeps their recordings.
-    pub fn keep_recordings(&mut self, copies: &Path) -> Result<(), String> {
+    /// Ends all servers, and copies their recordings to the folder `recordings`.
+    pub fn keep_recordings(&mut self) -> Result<(), String> {
+        let copies = self.folder.join("recordings");
         for server in 0..self.processes.len() {
             self.kill(server);
             if let Some(disk) = self.disks.get_mut(server) {
@@ -425,13 +446,7 @@ impl Servers {
 
     /// Asks a server for a figure about its Raft.
     fn figure(&self, server: usize, name: &str) -> Option<usize> {
-        let limit = Duration::from_millis(200);
-        let mut connection = Connection::open(&self.addresses[server], limit).ok()?;
-        let Reply::Value(Some(info)) = connection.ask(&["INFO", "raft"]).ok()? else {
-            return None;
-        };
-        let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-        value.parse().ok()
+        self.addresses[server].figure("raft", name, QUESTION_LIMIT)?.try_into().ok()
     }
 
     /// Describes the trouble with a server, and shows the end of its log.
@@ -456,21 +471,4 @@ pub fn in_a_group(command: &mut Command) -> &mut Command {
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(command, 0);
     command
-}
-
-/// Finds free ports. Returns a lock on them, and the port before the first server's.
-fn reserve_ports(count: u16) -> Result<(TcpListener, u16), String> {
-    let listen = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
-    let groups = (PORTS.end - PORTS.start) / PORTS_EACH;
-    // Runs that start at the same time begin to search at different places.
-    let begin = (std::process::id() % u32::from(groups)) as u16;
-    let found = (0..groups).find_map(|group| {
-        let first = PORTS.start + (begin + group) % groups * PORTS_EACH;
-        let lock = listen(first)?;
-        let mut all = (1..=count).flat_map(|it| [first + it, first + it + SERVER_PORT_OFFSET]);
-        all.all(|port| listen(port).is_some()).then_some((lock, first))
-    });
-    found.ok_or_else(|| {
-        format!("no {count} ports in a row are free between {} and {}", PORTS.start, PORTS.end)
-    })
 }
