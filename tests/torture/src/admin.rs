@@ -30,6 +30,8 @@ pub struct Admin {
     version: AtomicU64,
     /// The highest number of a group at such a time.
     last_number: AtomicU64,
+    /// The longest wait for rest, in milliseconds.
+    longest_wait: AtomicU64,
 }
 
 impl Admin {
@@ -48,8 +50,15 @@ impl Admin {
 
     pub fn new(program: PathBuf, folder: &Path, groups: &Groups) -> Self {
         let groups = groups.all.iter().map(|it| (it.peers(), it.addresses().to_vec())).collect();
-        let (version, last_number) = Default::default();
-        Self { program, log: folder.join("commands.log"), groups, version, last_number }
+        let (version, last_number, longest_wait) = Default::default();
+        Self {
+            program,
+            log: folder.join("commands.log"),
+            groups,
+            version,
+            last_number,
+            longest_wait,
+        }
     }
 
     /// Returns the addresses by which commands name a group.
@@ -62,6 +71,11 @@ impl Admin {
         let number = |server: &Address| server.figure(GROUP_FIGURES, "group", QUESTION_LIMIT);
         let groups = self.groups.iter().enumerate();
         groups.filter_map(move |(group, (_, all))| Some((group, all.iter().find_map(number)?)))
+    }
+
+    /// Returns the addresses of a group that is in the store, or else of the first one.
+    fn member(&self) -> &str {
+        self.peers(self.numbers().find(|(_, number)| *number > 0).map_or(0, |(group, _)| group))
     }
 
     fn command(&self, words: &[String]) -> Command {
@@ -100,14 +114,9 @@ impl Admin {
         }
     }
 
-    /// Lets a group join the first one. Repeats that for up to `limit`, because the servers have just started.
-    pub fn join_at_start(
-        &self,
-        group: usize,
-        groups: &mut Groups,
-        limit: Duration,
-    ) -> Result<(), String> {
-        let words = ["join", self.peers(group), "--store", self.peers(0)].map(String::from);
+    /// Lets a group join while there are no faults. Repeats that for up to `limit`, because servers may have just started.
+    pub fn join(&self, group: usize, groups: &mut Groups, limit: Duration) -> Result<(), String> {
+        let words = ["join", self.peers(group), "--store", self.member()].map(String::from);
         let end = Instant::now() + limit;
         while !self.run(&words, || false)? {
             groups.check()?;
@@ -130,12 +139,13 @@ impl Admin {
         groups: &mut Groups,
         recovery: Duration,
     ) -> Result<(), String> {
-        let (mut fewest, mut since) = (u64::MAX, Instant::now());
+        let start = Instant::now();
+        let (mut fewest, mut since) = (u64::MAX, start);
         loop {
             let status = self.status()?;
             let why = match self.find_unrest(&status, ballast, groups) {
                 Ok(None) => {
-                    self.on_rest(&status);
+                    self.on_rest(&status, start.elapsed());
                     return Ok(());
                 }
                 Ok(Some(why)) => why,
@@ -158,9 +168,7 @@ impl Admin {
 
     /// Returns the document of `kvraft status`, or null if it prints none.
     fn status(&self) -> Result<Value, String> {
-        let group = self.numbers().find(|(_, number)| *number > 0).map_or(0, |(group, _)| group);
-        let output =
-            self.command(&["status", "--json", self.peers(group)].map(String::from)).output();
+        let output = self.command(&["status", "--json", self.member()].map(String::from)).output();
         let output = output.map_err(|error| format!("can't run 'kvraft status': {error}"))?;
         Ok(serde_json::from_slice(&output.stdout).unwrap_or_default())
     }
@@ -199,7 +207,8 @@ impl Admin {
     }
 
     /// Notes the figures for the summary.
-    fn on_rest(&self, status: &Value) {
+    fn on_rest(&self, status: &Value, waited: Duration) {
+        self.longest_wait.fetch_max(waited.as_millis() as u64, Ordering::Relaxed);
         let rows = status["groups"].as_array().into_iter().flatten();
         let number = rows.filter_map(|row| row["group"].as_u64()).max();
         self.last_number.fetch_max(number.unwrap_or(0), Ordering::Relaxed);
@@ -215,7 +224,11 @@ impl fmt::Display for Admin {
         let since_start =
             |it: &AtomicU64| it.load(Ordering::Relaxed).saturating_sub(self.groups.len() as u64);
         let [changes, joins] = [&self.version, &self.last_number].map(since_start);
-        write!(f, "{changes} plan changes, {joins} joins after leaving")
+        let wait = Duration::from_millis(self.longest_wait.load(Ordering::Relaxed)).as_secs_f64();
+        write!(
+            f,
+            "{changes} plan changes, {joins} joins after leaving, at most {wait:.1} s to come to rest"
+        )
     }
 }
 

@@ -148,7 +148,7 @@ impl fmt::Display for Ballast {
 
 fn count(connection: &mut Connection) -> Result<usize, Trouble> {
     match answered(connection.ask(&["DBSIZE"])?)? {
-        Reply::Integer(count @ 0..) => Ok(count as usize),
+        Reply::Integer(count @ 0..) => Ok(count.unsigned_abs() as usize),
         reply => Err(format!("DBSIZE was answered with {reply:?}").into()),
     }
 }

@@ -174,12 +174,9 @@ fn where_data_is(folder: &Path, uses_disks: bool, kept: Result<(), String>) -> S
 
 impl Run<'_> {
     fn run(&mut self) -> Result<(), String> {
-        let seed = self.seed;
-        self.groups.each(|group, servers| {
-            create_cluster(servers, Rng::stream(seed, [3, 0, group as u64]))
-        })?;
-        if let Some(store) = self.store {
-            self.create_store(store)?;
+        match self.store {
+            Some(store) => self.create_store(store)?,
+            None => create_cluster(&mut self.groups.all[0], Rng::stream(self.seed, [3, 0, 0]))?,
         }
         let is_terminal = io::stdout().is_terminal();
         let mut reported = Instant::now();
@@ -200,12 +197,15 @@ impl Run<'_> {
         self.groups.stop()
     }
 
-    /// Fills the first group, and lets the others join. The first round begins while their slots still move.
+    /// Starts all servers, fills the first group, and lets the others join. The first round begins while their slots still
+    /// move. Crashes during the creation of a cluster take long, and runs with one group test them.
     fn create_store(&mut self, Store { admin, ballast }: &Store) -> Result<(), String> {
+        let count = self.settings.servers.into();
+        self.groups.each(|_, servers| (0..count).try_for_each(|it| servers.start(it)))?;
         let first = &self.groups.addresses()[..1];
         self.wait_for_answers(first, "start", |server, _| ballast.fill(server))?;
         for group in 1..self.groups.all.len() {
-            admin.join_at_start(group, &mut self.groups, self.settings.recovery)?;
+            admin.join(group, &mut self.groups, self.settings.recovery)?;
         }
         Ok(())
     }
@@ -217,7 +217,7 @@ impl Run<'_> {
     fn summary(&self) -> String {
         let Figures { answered, unknown, longest_gap } = self.answers;
         let store =
-            self.store.map(|it| format!("; {}, {}", it.admin, it.ballast)).unwrap_or_default();
+            self.store.map(|it| format!("; {}, {}", it.ballast, it.admin)).unwrap_or_default();
         format!(
             "round {}: {answered} operations, {unknown} more without outcome; {}{store}; at most {:.1} s without service, {:.1} s to recover",
             self.rounds,
@@ -237,6 +237,12 @@ impl Run<'_> {
         let write = |server: &Address, value| round.write(server, value);
         // Clients can use the servers once the cluster exists.
         self.wait_for_answers(&round.servers, "start", write)?;
+        if let Some(Store { admin, .. }) = self.store {
+            // A join needs all servers, so during faults it mostly fails.
+            for (group, _) in admin.numbers().filter(|(_, number)| *number == 0) {
+                admin.join(group, &mut self.groups, self.settings.recovery)?;
+            }
+        }
         let updates = self.groups.is_mixed() && Instant::now() + self.settings.time / 2 > self.end;
         let result: Result<(), String> = thread::scope(|scope| {
             for id in 1..=self.settings.clients {
@@ -365,7 +371,7 @@ impl Run<'_> {
     }
 }
 
-/// Starts the servers of a group for the first time, and kills some while they create the cluster. The
+/// Starts all servers for the first time, and kills some while they create the cluster. The
 /// creation must go on at the next start.
 fn create_cluster(servers: &mut Servers, mut rng: Rng) -> Result<(), String> {
     let count = servers.addresses().len();
