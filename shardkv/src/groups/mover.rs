@@ -238,6 +238,11 @@ impl Own<'_> {
     ///
     /// Once all other groups know of the loss, none gives a slot to the lost group or takes one from it. So the numbers of such
     /// slots stay as they are, and all groups agree on an heir: the one that knows the highest number. It may still have the keys.
+    ///
+    /// All surveys must have the present plan, not only its era:
+    ///
+    /// 1. Long after a loss, B gives a slot to C. C gives it to D, and leaves the store.
+    /// 2. B gets the plan without C, but its survey of D is older than the move. It would serve the slot beside D.
     fn after_loss(self, view: &View) -> Option<GroupOp> {
         let (plan, me) = (self.group.plan(), self.group.me());
         if plan.era() == 0 {
@@ -246,7 +251,7 @@ impl Own<'_> {
         // The highest number of each slot, whether a living group has it under that number, and the heir.
         let mut latest = BySlot::<Option<(u64, bool, GroupId)>>::default();
         for id in plan.living().map(|it| it.id) {
-            let group = view.groups.get(&id).filter(|it| it.plan().era() == plan.era())?;
+            let group = view.groups.get(&id).filter(|it| it.plan().version == plan.version)?;
             for (slots, it) in group.slots().runs() {
                 let found = (it.place.number, plan.group(it.group).is_some());
                 let is_later =
