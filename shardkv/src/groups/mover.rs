@@ -156,8 +156,7 @@ impl Mover {
         if let Step::Forget(slots, number) = step {
             return Some((Step::Idle, me, GroupOp::Forget { slots, number }));
         }
-        // A lost group that is back keeps what it has, for people to look at.
-        if !group.is_living() && group.slots().runs().any(|(_, it)| it.is(Phase::Serving)) {
+        if own.is_back() {
             return None;
         }
         if let Some((slots, it)) =
@@ -215,6 +214,9 @@ impl Own<'_> {
         if self.group.leftovers(self.values).is_some() {
             return Some(GroupOp::Forget { slots: 0..0, number: 0 });
         }
+        if let Some(op) = self.forget_replaced(view).filter(|_| !self.is_back()) {
+            return Some(op);
+        }
         if !self.group.is_living() {
             return None;
         }
@@ -259,17 +261,28 @@ impl Own<'_> {
                 latest.update(slots, |old| is_later(old).then_some(Some((found.0, found.1, id))));
             }
         }
-        latest.runs().find_map(|(slots, latest)| {
-            let (highest, is_alive, heir) = (*latest)?;
-            if !is_alive && heir == me {
-                return Some(GroupOp::Revive { slots, era: plan.era() });
-            }
-            // No confirmation will come for a copy that another group has replaced.
-            let mut own = self.group.slots().within(slots);
-            let (slots, it) = own.find(|(_, it)| {
-                it.is(Phase::Leaving) && it.place.number < highest && plan.group(it.group).is_none()
-            })?;
-            Some(GroupOp::Forget { slots, number: it.place.number })
+        let (slots, _) =
+            latest.runs().find(|(_, it)| matches!(it, Some((_, false, id)) if *id == me))?;
+        Some(GroupOp::Revive { slots, era: plan.era() })
+    }
+
+    /// Returns whether the group is lost, and back. It keeps what it has, for people to look at.
+    fn is_back(self) -> bool {
+        !self.group.is_living() && self.group.slots().runs().any(|(_, it)| it.is(Phase::Serving))
+    }
+
+    /// Forgets a copy whose receiver has left or is lost, once a group of the plan knows a later move. No confirmation will come.
+    fn forget_replaced(self, view: &View) -> Option<GroupOp> {
+        let plan = self.group.plan();
+        let runs = self.group.slots().runs();
+        let mut unconfirmed =
+            runs.filter(|(_, it)| it.is(Phase::Leaving) && plan.group(it.group).is_none());
+        unconfirmed.find_map(|(slots, it)| {
+            let number = it.place.number;
+            let groups = plan.living().filter_map(|it| view.groups.get(&it.id));
+            let mut known = groups.flat_map(|group| group.slots().within(slots.clone()));
+            let (slots, _) = known.find(|(_, it)| it.place.number > number)?;
+            Some(GroupOp::Forget { slots, number })
         })
     }
 }
