@@ -102,7 +102,12 @@ impl Mover {
         let store = server.service().service();
         let leads = server.leading_term().is_some() && !server.is_loading();
         let Some(group) = store.membership().filter(|_| leads) else {
-            self.look_at = None;
+            if self.look_at.take().is_some() {
+                // When this server leads again, the receiver may no longer be ready.
+                for lane in self.lanes.values_mut() {
+                    lane.step = Step::Idle;
+                }
+            }
             return;
         };
         if self.look_at.is_some_and(|at| cx.now < at) {
