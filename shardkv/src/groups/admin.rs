@@ -280,7 +280,8 @@ impl<T: Transport> Admin<T> {
         self.change(&previous, plan).await
     }
 
-    /// Declares that a group is gone for good. The others serve its slots again, without the keys that only it had.
+    /// Declares that a group is gone for good. The others serve its slots again, without the keys that only it had. If
+    /// all others are leaving, they stay.
     pub async fn give_up(&mut self, servers: &[String], number: u32) -> Result<Plan, String> {
         let previous = self.plan(servers).await?;
         let Group { id, servers, standing, .. } = find(&previous, number)?;
@@ -293,7 +294,14 @@ impl<T: Transport> Admin<T> {
                 "group {number} has a majority, so it isn't lost. Without --lost, it gives its keys to the others"
             ));
         }
-        let mut plan = without(&previous, number, Standing::Lost)?;
+        // The slots need a group. No other one could join first, if the lost group keeps the plan.
+        let mut rest = previous.clone();
+        if rest.groups.iter().all(|it| it.id == *id || it.standing != Standing::Stays) {
+            for group in rest.groups.iter_mut().filter(|it| it.standing == Standing::Leaves) {
+                group.standing = Standing::Stays;
+            }
+        }
+        let mut plan = without(&rest, number, Standing::Lost)?;
         plan.version = previous.next_era();
         self.change(&previous, plan).await
     }
