@@ -367,6 +367,10 @@ fn check_newcomer(new: &Survey, plan: Option<&Plan>) -> Result<Option<GroupId>, 
         None if has_slots => {
             Err(format!("{name} still has slots from before it left: give it empty folders"))
         }
+        // It may know higher numbers than the heir of a lost group's slots, and would become a second heir.
+        None if plan.living().count() < plan.groups.len() => Err(format!(
+            "{name} can join again when the slots of the lost group are served: try again"
+        )),
         None => Ok(Some(own.me())),
     }
 }
