@@ -5,7 +5,7 @@
 
 mod clients;
 mod commands;
-mod model;
+pub(crate) mod model;
 
 pub use clients::Clients;
 
@@ -236,7 +236,7 @@ impl Testbed for GatewayCluster {
 }
 
 /// Returns the configuration of the real server, with small limits.
-fn config(scenario: &Scenario) -> Config {
+pub(crate) fn config(scenario: &Scenario) -> Config {
     let raft = raft::Config {
         max_in_flight: 4,
         pre_vote: true,

@@ -4,6 +4,7 @@
 //! objects. So clusters, monitors, scripts and scenarios are compiled only once, and a new
 //! implementation compiles in seconds.
 
+use crate::group_cluster::StoreReplica;
 use crate::simulation::Replica;
 use kvraft::kv;
 use labrpc::{Codec, Context, Instant, Kind, NodeId, Process, Wire};
@@ -42,6 +43,12 @@ pub trait LabServer: Process {
     /// Returns which shards the server's group has, for the monitors. Only servers of shard groups
     /// implement this. With the default, `None`, monitors don't compare the groups with each other.
     fn group_status(&self) -> Option<GroupStatus<'_>> {
+        None
+    }
+
+    /// Returns the replica of this workspace's store, unless it loads a snapshot. Servers of the labs keep the default, `None`.
+    #[doc(hidden)]
+    fn store_replica(&self) -> Option<&StoreReplica> {
         None
     }
 }
@@ -249,6 +256,10 @@ impl<P: LabServer<Message: Wire + 'static>> LabServer for Wrapped<P> {
     fn group_status(&self) -> Option<GroupStatus<'_>> {
         self.process.group_status()
     }
+
+    fn store_replica(&self) -> Option<&StoreReplica> {
+        self.process.store_replica()
+    }
 }
 
 impl<P: RaftServer<Message: Wire + 'static>> RaftServer for Wrapped<P> {
@@ -372,6 +383,10 @@ impl Node {
     /// Returns which shards a server's group has, if the server shows it.
     pub fn group_status(&self) -> Option<GroupStatus<'_>> {
         self.as_server()?.group_status()
+    }
+
+    pub(crate) fn store_replica(&self) -> Option<&StoreReplica> {
+        self.as_server()?.store_replica()
     }
 
     /// Returns whether this is a client that has the reply to its latest operation.

@@ -1,0 +1,258 @@
+//! The simulated cluster of the real server with several groups (`shardkv::groups`).
+//!
+//! Each server is a gateway and a member, with clients of its own that send random commands all the time. A script adds
+//! groups, gives the [orders](Order) that people give, and injects faults. [`GroupLab`] has its functions.
+
+mod clients;
+mod history;
+mod lab;
+mod server;
+mod slot_monitor;
+
+pub use clients::Workload;
+pub use lab::{GroupLab, Order};
+
+use crate::Outcome;
+use crate::gateway_cluster::{self, GatewayCluster};
+use crate::kv_cluster::Setup;
+use crate::node::{AnyMessage, Node};
+use crate::run::{Options, Testbed};
+use crate::scenario::Scenario;
+use crate::simulation::{ClusterMonitor, EventCounts, RecordingRaft, Simulation, StepObserver};
+use clients::Clients;
+use kvraft::rsm::{self, Config, NoAnswer, Once, Seq, SessionId};
+use kvraft::store::{Command, Response, Store};
+use labgob::Bytes;
+use labrpc::{NodeId, Trace, World};
+use raft::Raft;
+use server::{Message, ServerWithClients};
+use shardkv::groups::{Reply, Request};
+use slot_monitor::SlotMonitor;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// The replica of a server.
+pub type StoreReplica = rsm::Server<Once<Store>, RecordingRaft<Raft>>;
+
+/// What a client gets for a command.
+pub type Answer = Result<rsm::Outcome<Response>, NoAnswer>;
+
+/// The hash tag of the [large slot](Settings::large_keys).
+pub const LARGE: &str = "{large}";
+
+/// The settings of a store.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// The configuration of all servers.
+    pub config: Config,
+    /// The number of keys with which the first group begins. No client writes to them, and each has itself as its value.
+    pub keys: usize,
+    /// How many more such keys begin with [`LARGE`].
+    pub large_keys: usize,
+    /// The size of a parcel at the first server of a group. The next two send larger ones, so that leaders cut slots at
+    /// different keys.
+    pub parcel_bytes: usize,
+    /// How many sessions a group keeps at least.
+    pub min_sessions: usize,
+    /// The limit of a group's keys and values, in bytes.
+    pub max_data: usize,
+    /// The speed of moves in bytes per second, or `None` for the default.
+    pub speed: Option<u64>,
+    /// What the clients do.
+    pub workload: Workload,
+}
+
+impl Settings {
+    /// Returns the settings of most scenarios.
+    pub fn new(config: Config) -> Self {
+        Self {
+            config,
+            keys: 30,
+            large_keys: 0,
+            parcel_bytes: 4_000,
+            min_sessions: rsm::MIN_SESSIONS,
+            max_data: usize::MAX,
+            speed: None,
+            workload: Workload::default(),
+        }
+    }
+
+    /// Returns the keys with which the first group begins, in order.
+    pub fn first_keys(&self) -> Vec<Bytes> {
+        let small = (0..self.keys).map(|number| format!("s{number}"));
+        let large = (0..self.large_keys).map(|number| format!("{LARGE}{number}"));
+        let mut keys: Vec<Bytes> = small.chain(large).map(|key| key.as_str().into()).collect();
+        keys.sort_unstable();
+        keys
+    }
+}
+
+/// What a script lets a server do.
+enum Errand {
+    Command(Command, Option<(SessionId, Seq)>),
+    Request(Request),
+}
+
+/// What the servers, the script and the monitors all see.
+#[derive(Default)]
+struct Shared {
+    /// The group and the address of each server. Of two servers with the same address, the later one has replaced the other.
+    servers: Vec<(usize, String)>,
+    clients: Clients,
+    slots: SlotMonitor,
+    /// The errands that haven't begun, each with its server and its number.
+    errands: Vec<(NodeId, u64, Errand)>,
+    answers: BTreeMap<u64, Answer>,
+    replies: BTreeMap<u64, Reply>,
+    /// The replies to the script in each server's latest step. They are lost if it ends in a crash.
+    unsynced: Vec<(NodeId, Reply)>,
+}
+
+impl Shared {
+    fn server_at(&self, address: &str) -> Option<NodeId> {
+        self.servers.iter().rposition(|(_, it)| it == address).map(|it| NodeId::new(it as u16))
+    }
+}
+
+/// The groups of a store. They are numbered from 0, in the order in which the script adds them.
+pub struct GroupCluster {
+    /// The settings for the next groups. The first group fixes the keys and the workload.
+    pub settings: Settings,
+    simulation: Simulation,
+    /// The number of servers in a group.
+    size: usize,
+    has_monitors: bool,
+    shared: Rc<RefCell<Shared>>,
+    last_errand: u64,
+    /// How many histories were too hard to check.
+    undecided: Cell<u64>,
+}
+
+impl GroupCluster {
+    /// Creates a cluster without groups.
+    pub fn new(setup: &Setup, seed: u64, trace: Trace) -> Self {
+        let codec = AnyMessage::codec::<Message>();
+        let mut simulation =
+            Simulation::new(seed, setup.network.clone(), codec, trace, setup.limits);
+        let shared = Rc::<RefCell<Shared>>::default();
+        simulation.add_observer(Box::new(Observer(Rc::clone(&shared))));
+        Self {
+            settings: Settings::new(setup.config.clone()),
+            simulation,
+            size: setup.servers,
+            has_monitors: setup.monitors,
+            shared,
+            last_errand: 0,
+            undecided: Cell::new(0),
+        }
+    }
+
+    /// Returns the number of groups, whether they have joined or not.
+    pub fn groups(&self) -> usize {
+        self.shared.borrow().servers.len() / self.size
+    }
+
+    /// Returns the servers of a group.
+    pub fn servers(&self, group: usize) -> Vec<NodeId> {
+        (group * self.size..(group + 1) * self.size).map(|it| NodeId::new(it as u16)).collect()
+    }
+
+    /// Returns the addresses of a group's servers.
+    pub fn addresses(&self, group: usize) -> Vec<String> {
+        let shared = self.shared.borrow();
+        self.servers(group).iter().map(|it| shared.servers[it.index()].1.clone()).collect()
+    }
+
+    /// Returns how many commands of the clients were answered.
+    pub fn answered(&self) -> usize {
+        self.shared.borrow().clients.answered
+    }
+
+    /// Starts a cluster that is on its own, and returns its number. It gets the addresses of the group `replaces`, or new ones.
+    pub fn add_group(&mut self, replaces: Option<usize>) -> usize {
+        let group = self.groups();
+        let ids = self.servers(group);
+        let addresses = match replaces {
+            Some(old) => self.addresses(old),
+            None => ids.iter().map(NodeId::to_string).collect(),
+        };
+        let keys = if group == 0 { self.settings.first_keys() } else { Vec::new() };
+        if group == 0 {
+            self.shared.borrow_mut().clients = Clients::new(self.settings.workload, keys.clone());
+        }
+        self.shared.borrow_mut().servers.extend(addresses.iter().map(|it| (group, it.clone())));
+        let seed = self.simulation.world().seed();
+        let monitor = ClusterMonitor::new(ids.clone(), self.has_monitors, seed);
+        self.simulation.monitor(monitor.named(format!("group {group}")));
+        let servers: Vec<_> = ids.into_iter().zip(addresses).collect();
+        for _ in &servers {
+            let (servers, keys) = (servers.clone(), keys.clone());
+            let (settings, shared) = (self.settings.clone(), Rc::clone(&self.shared));
+            self.simulation.act(|world| {
+                world.add(move |cx| {
+                    let shared = Rc::clone(&shared);
+                    Node::server(cx, |cx| {
+                        ServerWithClients::boot(cx, &servers, &settings, &keys, shared)
+                    })
+                })
+            });
+        }
+        group
+    }
+}
+
+/// Looks at each step whose writes are durable.
+struct Observer(Rc<RefCell<Shared>>);
+
+impl StepObserver for Observer {
+    fn after(&mut self, world: &World<Node>, id: NodeId) -> Outcome {
+        let shared = &mut *self.0.borrow_mut();
+        for (_, reply) in shared.unsynced.extract_if(.., |(server, _)| *server == id) {
+            shared.replies.insert(reply.id, reply);
+        }
+        shared.clients.after_step(world.now())?;
+        let Some(replica) = world.node(id).and_then(Node::store_replica) else { return Ok(()) };
+        shared.slots.after_step(shared.servers[id.index()].0, replica)
+    }
+}
+
+impl Testbed for GroupCluster {
+    /// There is only one implementation: the server of this workspace.
+    type Implementation = ();
+
+    fn of_scenario((): (), scenario: &Scenario, seed: u64, options: &Options) -> Self {
+        let config = Config { part_bytes: Some(1_000), ..gateway_cluster::config(scenario) };
+        Self::new(&Setup { config, ..Setup::of(scenario, options) }, seed, options.trace.clone())
+    }
+
+    fn config(scenario: &Scenario, options: &Options) -> serde_json::Value {
+        GatewayCluster::config(scenario, options)
+    }
+
+    fn simulation(&self) -> &Simulation {
+        &self.simulation
+    }
+
+    fn simulation_mut(&mut self) -> &mut Simulation {
+        &mut self.simulation
+    }
+
+    fn operations(&self) -> u64 {
+        self.shared.borrow().clients.calls as u64
+    }
+
+    fn event_counts(&self) -> EventCounts {
+        let mut counts = self.simulation.event_counts();
+        let own = [("history not decided", self.undecided.get())];
+        counts.extend(own.into_iter().filter(|(_, times)| *times > 0));
+        counts.extend(self.shared.borrow().slots.events.clone());
+        counts
+    }
+
+    fn check_histories(&self) -> Outcome {
+        let shared = self.shared.borrow();
+        self.undecided.set(shared.clients.check(|slot| shared.slots.was_lost(slot))?);
+        Ok(())
+    }
+}

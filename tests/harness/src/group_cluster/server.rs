@@ -1,0 +1,242 @@
+//! Drives a gateway and its member as the real server does, and runs their clients.
+
+use super::clients::Call;
+use super::{Errand, Settings, Shared, StoreReplica};
+use crate::node::LabServer;
+use crate::simulation::{RecordingRaft, Replica};
+use kvraft::rsm::{self, Gateway, NoAnswer, Once, OnceOp, Server, Service};
+use kvraft::store::{Command, Store};
+use labgob::Bytes;
+use labrpc::{Context, Instant, Kind, NodeId, Process, Wire};
+use raft::Raft;
+use serde::{Deserialize, Serialize};
+use shardkv::groups::{Member, Reply, Request};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+type StoreGateway = Gateway<Store, RecordingRaft<Raft>>;
+type Own = <StoreGateway as Process>::Message;
+
+/// The sender of the script's requests.
+const SCRIPT: usize = usize::MAX;
+
+/// A message within a group, or between two groups.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Message {
+    Own(Own),
+    Request(Request),
+    Reply(Reply),
+}
+
+impl Wire for Message {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Own(message) => message.kind(),
+            Self::Request(_) => Kind::Request,
+            Self::Reply(_) => Kind::Reply,
+        }
+    }
+
+    fn may_precede_sync(&self) -> bool {
+        matches!(self, Self::Own(message) if message.may_precede_sync())
+    }
+}
+
+/// What waits for the command of a session.
+enum Waiter {
+    Client(Call),
+    Errand(u64),
+}
+
+pub struct ServerWithClients {
+    gateway: StoreGateway,
+    member: Member,
+    waiters: BTreeMap<usize, Waiter>,
+    /// When each of the other sessions sends its next command, and the scan that it continues.
+    pauses: Vec<(Instant, usize, Option<Call>)>,
+    /// Whether the clients have something to do.
+    are_active: bool,
+    shared: Rc<RefCell<Shared>>,
+}
+
+impl ServerWithClients {
+    /// Starts a server whose store begins with some keys. It doesn't touch `shared`: monitors boot copies of servers.
+    pub fn boot(
+        cx: &mut Context<'_, Message>,
+        servers: &[(NodeId, String)],
+        settings: &Settings,
+        keys: &[Bytes],
+        shared: Rc<RefCell<Shared>>,
+    ) -> Self {
+        let mut store = Store::large(settings.max_data);
+        for key in keys {
+            store.apply(&Command::Put { key: key.clone(), value: key.clone() });
+        }
+        let store = Once::with_min_sessions(store, settings.min_sessions);
+        let ids: Vec<_> = servers.iter().map(|(id, _)| *id).collect();
+        let mut gateway = cx.within(Message::Own, |cx| {
+            let server = Server::boot(cx, &ids, store, settings.config.clone());
+            Gateway::new(cx, server)
+        });
+        let parcel_bytes = settings.parcel_bytes * (1 + 2 * (cx.me.index() % ids.len() % 3));
+        let member =
+            Member::new(servers.to_vec(), cx.rng.next_u64()).with_parcel_bytes(parcel_bytes);
+        let pauses = (0..settings.workload.clients).map(|_| (cx.now, gateway.open(), None));
+        let (pauses, waiters) = (pauses.collect(), BTreeMap::new());
+        Self { gateway, member, waiters, pauses, are_active: true, shared }
+    }
+
+    fn step(
+        &mut self,
+        cx: &mut Context<'_, Message>,
+        event: impl FnOnce(&mut Self, &mut Context<'_, Own>, &Shared),
+    ) {
+        let shared = Rc::clone(&self.shared);
+        let shared = &mut *shared.borrow_mut();
+        shared.unsynced.retain(|(server, _)| *server != cx.me);
+        cx.within(Message::Own, |cx| {
+            event(self, cx, shared);
+            self.run_errands(cx, shared);
+            self.run_clients(cx, shared);
+            self.member.advance(&mut self.gateway, cx);
+            self.take_answers(cx, shared);
+        });
+        while let Some((address, request)) = self.member.next_request() {
+            let to = shared.server_at(&address).expect("plans have only addresses of servers");
+            cx.send(to, Message::Request(request));
+        }
+        while let Some((to, reply)) = self.member.next_reply() {
+            match to {
+                SCRIPT => shared.unsynced.push((cx.me, reply)),
+                to => cx.send(NodeId::new(to as u16), Message::Reply(reply)),
+            }
+        }
+    }
+
+    fn run_errands(&mut self, cx: &mut Context<'_, Own>, shared: &mut Shared) {
+        let me = cx.me;
+        for (_, number, errand) in shared.errands.extract_if(.., |(server, ..)| *server == me) {
+            match errand {
+                Errand::Command(command, once) => {
+                    let session = self.gateway.open();
+                    self.member.start(&mut self.gateway, cx, session, command, once);
+                    self.waiters.insert(session, Waiter::Errand(number));
+                }
+                Errand::Request(request) => {
+                    self.member.on_request(&mut self.gateway, cx, SCRIPT, request);
+                }
+            }
+        }
+    }
+
+    fn run_clients(&mut self, cx: &mut Context<'_, Own>, shared: &mut Shared) {
+        // Until it is a group, a later cluster is another store.
+        let group = shared.servers[cx.me.index()].0;
+        self.are_active =
+            shared.clients.are_active() && (group == 0 || shared.slots.group(group).is_some());
+        while self.are_active
+            && let Some(due) = self.pauses.iter().position(|(at, ..)| *at <= cx.now)
+        {
+            let (_, session, scan) = self.pauses.swap_remove(due);
+            let has_groups = self.gateway.server().service().service().membership().is_some();
+            let writes = self.member.writes(&self.gateway);
+            let call = scan.unwrap_or_else(|| shared.clients.call(cx.rng, writes, has_groups));
+            cx.note("client calls", format_args!("{:?} {:?}", call.command, call.once));
+            self.member.start(&mut self.gateway, cx, session, call.command.clone(), call.once);
+            self.waiters.insert(session, Waiter::Client(call));
+            if shared.clients.leaves(cx.rng) {
+                self.leave(cx);
+            }
+        }
+    }
+
+    /// Lets a client leave while it waits for an answer. Another one takes over its session at once.
+    fn leave(&mut self, cx: &mut Context<'_, Own>) {
+        let mut waiters = self.waiters.iter();
+        if let Some((&session, _)) = waiters.find(|(_, it)| matches!(it, Waiter::Client(_))) {
+            cx.note("client leaves", format_args!("session {session}"));
+            self.waiters.remove(&session);
+            self.member.close(&mut self.gateway, session);
+            self.pauses.push((cx.now, self.gateway.open(), None));
+        }
+    }
+
+    fn take_answers(&mut self, cx: &mut Context<'_, Own>, shared: &mut Shared) {
+        while let Some((session, answer)) = self.member.next_finished() {
+            match self.waiters.remove(&session).expect("the session has sent a command") {
+                Waiter::Client(call) => {
+                    let what = match &answer {
+                        Ok(_) => "client gets",
+                        Err(NoAnswer::Forgotten) => "session forgotten",
+                        Err(_) => "client gets no answer",
+                    };
+                    cx.note(what, format_args!("{:?} {answer:?}", call.command));
+                    let scan = shared.clients.finish(call, answer);
+                    let longest = if scan.is_some() { 5 } else { shared.clients.workload.pause_ms };
+                    let pause = Duration::from_millis(cx.rng.below(longest + 1));
+                    self.pauses.push((cx.now + pause, session, scan));
+                }
+                Waiter::Errand(number) => {
+                    shared.answers.insert(number, answer);
+                    self.member.close(&mut self.gateway, session);
+                }
+            }
+        }
+    }
+}
+
+impl Process for ServerWithClients {
+    type Message = Message;
+
+    fn on_message(&mut self, cx: &mut Context<'_, Message>, from: NodeId, message: Message) {
+        self.step(cx, |Self { gateway, member, .. }, cx, shared| match message {
+            Message::Own(message) => gateway.on_message(cx, from, message),
+            Message::Request(request) => member.on_request(gateway, cx, from.index(), request),
+            Message::Reply(reply) => {
+                member.on_reply(cx.now, &shared.servers[from.index()].1, reply);
+            }
+        });
+    }
+
+    fn on_wakeup(&mut self, cx: &mut Context<'_, Message>) {
+        self.step(cx, |server, cx, _| server.gateway.on_wakeup(cx));
+    }
+
+    fn next_wakeup(&self) -> Option<Instant> {
+        let pauses = self.pauses.iter().filter(|_| self.are_active).map(|(at, ..)| *at);
+        pauses.chain(self.gateway.next_wakeup()).chain(self.member.next_wakeup()).min()
+    }
+
+    fn on_lost(&mut self, cx: &mut Context<'_, Message>, peer: NodeId) {
+        self.step(cx, |server, cx, shared| match &shared.servers[peer.index()] {
+            (group, _) if *group == shared.servers[cx.me.index()].0 => {
+                server.gateway.on_lost(cx, peer);
+            }
+            (_, address) => server.member.on_lost(cx.now, address),
+        });
+    }
+}
+
+impl LabServer for ServerWithClients {
+    fn is_leader(&self) -> bool {
+        self.gateway.server().status().is_leader
+    }
+
+    fn replica(&self) -> Option<&dyn Replica> {
+        Some(self.gateway.server())
+    }
+
+    fn state(&self) -> Option<Vec<u8>> {
+        self.store_replica().map(|replica| replica.service().save())
+    }
+
+    fn describe(&self, command: &[u8]) -> Option<String> {
+        rsm::describe::<OnceOp<Command>>(command)
+    }
+
+    fn store_replica(&self) -> Option<&StoreReplica> {
+        Some(self.gateway.server()).filter(|replica| !replica.is_loading())
+    }
+}
