@@ -17,7 +17,7 @@ lab::kv_tests_3x!(ReferenceKv<Raft>);
 lab::master_tests!(ReferenceShardKv<Raft>);
 lab::shard_tests!(ReferenceShardKv<Raft>);
 lab::shard_tests_4x!(ReferenceShardKv<Raft>);
-lab::part_tests! { [names_server] (Catalogue::reference()) }
+lab::part_tests! { [names_server names_groups] (Catalogue::reference()) }
 
 /// Runs the scenarios of lab 3 with servers that answer reads by `ReadIndex`. One seed is enough, because only the
 /// reads differ from the runs of `kv_tests!`, and `.ci/run` runs thirty.

@@ -9,6 +9,7 @@ pub use selection::{NotOne, Selection, Unknown, nearest};
 
 use crate::fuzz::{FuzzCase, FuzzTarget, System};
 use crate::scale::Measure;
+use crate::suites::part_server::groups;
 use crate::suites::{self, Scenario, ScenarioScript};
 use harness::kv_cluster::{KvImpl, Lab3};
 use harness::raft_cluster::RaftImpl;
@@ -187,7 +188,8 @@ impl Catalogue {
             .and(Self::kv(KvImpl::reference()))
             .and(Self::master(ShardImpl::reference_master()))
             .and(Self::store(ShardImpl::reference()))
-            .and(Self::new(suites::server().into_iter().map(|it| Case::of(it, ())).collect()));
+            .and(Self::new(suites::server().into_iter().map(|it| Case::of(it, ())).collect()))
+            .and(Self::new(groups::scenarios().into_iter().map(|it| Case::of(it, ())).collect()));
         Self { is_reference: true, ..whole }
     }
 

@@ -65,6 +65,7 @@ pub fn of(scenario: &str) -> Option<Points> {
         part_4b::POINTS,
         part_4x::POINTS,
         part_server::POINTS,
+        part_server::groups::POINTS,
     ];
     let mut graded = parts.into_iter().flatten();
     graded.find(|(name, _)| *name == scenario).map(|(_, points)| *points)

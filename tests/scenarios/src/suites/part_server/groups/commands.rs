@@ -1,0 +1,219 @@
+//! Single commands whose slots move. The script is the only client.
+
+use super::{begin_move, leader, move_slot, server, settle, start, until, without_clients};
+use harness::group_cluster::{Answer, GroupLab};
+use harness::script::Task;
+use harness::{Outcome, ensure, fail};
+use kvraft::handover::Phase;
+use kvraft::rsm::{self, ClientId, NoAnswer, Seq, SessionId, Stamp};
+use kvraft::slots::{Slot, slot_of};
+use kvraft::store::{Command, Expires, Response};
+use labrpc::{Network, NodeId};
+use shardkv::groups::{Ask, Request};
+use std::time::Duration;
+
+fn slot(key: &str) -> Slot {
+    slot_of(key.as_bytes())
+}
+
+fn append(key: &str) -> Command {
+    Command::Append { key: key.into(), value: "x".into() }
+}
+
+fn begin_append(lab: &GroupLab, gateway: NodeId, key: &'static str) -> Task<Answer> {
+    lab.fork(|lab| async move { lab.send(gateway, append(key), None).await })
+}
+
+/// Fails unless a key has got one append. Without an answer, it may have got none.
+async fn is_appended_once(lab: &GroupLab, key: &str, answer: &Answer) -> Outcome {
+    let value = lab.call(server(lab, 0), Command::Get { key: key.into() }).await?;
+    let is_right = value == Response::Value(Some("x".into()))
+        || (answer.is_err() && value == Response::Value(None));
+    ensure!(
+        is_right,
+        "exactly once",
+        "one append to {key} returned {answer:?}, and left {value:?}"
+    );
+    Ok(())
+}
+
+/// Cuts the links from some servers to others, or mends them.
+fn set_links(lab: &GroupLab, from: &[NodeId], to: &[NodeId], are_up: bool) {
+    for (&from, &to) in from.iter().flat_map(|from| to.iter().map(move |to| (from, to))) {
+        lab.world(|world| if are_up { world.mend(from, to) } else { world.cut(from, to) });
+    }
+}
+
+/// Moves a slot, and lets a server learn of that.
+async fn place(lab: &GroupLab, key: &str, group: usize, gateway: NodeId) -> Outcome {
+    move_slot(lab, slot(key), group).await?;
+    lab.call(gateway, Command::Get { key: key.into() }).await.map(drop)
+}
+
+pub async fn repeated_writes_server(lab: GroupLab) -> Outcome {
+    const DELAY: Duration = Duration::from_secs(2);
+    start(&lab, 3, without_clients).await?;
+    let [a, b, gateway] = [0, 1, 2].map(|group| server(&lab, group));
+
+    // The first copy is delayed until the slot has left and come back.
+    place(&lab, "late", 0, gateway).await?;
+    let slow = Network { delay: DELAY..DELAY, ..Network::reliable() };
+    lab.world(|world| world.set_link(gateway, a, Some(slow)));
+    let write = begin_append(&lab, gateway, "late");
+    lab.sleep_ms(1).await;
+    lab.world(|world| world.set_link(gateway, a, None));
+    move_slot(&lab, slot("late"), 1).await?;
+    let answer = write.await;
+    move_slot(&lab, slot("late"), 0).await?;
+    lab.sleep(DELAY).await;
+    is_appended_once(&lab, "late", &answer).await?;
+
+    // The answer is lost, and the slot moves on.
+    place(&lab, "lost", 0, gateway).await?;
+    set_links(&lab, &[a], &[gateway], false);
+    let write = begin_append(&lab, gateway, "lost");
+    move_slot(&lab, slot("lost"), 1).await?;
+    lab.sleep_ms(700).await;
+    set_links(&lab, &[a], &[gateway], true);
+    is_appended_once(&lab, "lost", &write.await).await?;
+
+    // The gateway takes two keys for neighbours, but one of them has moved.
+    let mut keys = ["one", "two"];
+    lab.rng(|rng| rng.shuffle(&mut keys));
+    for key in keys {
+        place(&lab, key, 0, gateway).await?;
+    }
+    set_links(&lab, &[a, b], &[gateway], false);
+    move_slot(&lab, slot(keys[0]), 1).await?;
+    set_links(&lab, &[a, b], &[gateway], true);
+    let answer = lab.send(gateway, Command::All(keys.map(append).into()), None).await;
+    for key in keys {
+        is_appended_once(&lab, key, &answer).await?;
+    }
+    settle(&lab).await
+}
+
+pub async fn deposed_leaders_server(lab: GroupLab) -> Outcome {
+    start(&lab, 2, |it| {
+        without_clients(it);
+        // The old leader must believe for long that it leads.
+        (it.config.raft.check_quorum, it.config.raft.pre_vote) = (false, false);
+    })
+    .await?;
+    let (old, gateway) = (leader(&lab, 0).await?, server(&lab, 1));
+    let others: Vec<_> = lab.servers(0).into_iter().filter(|it| *it != old).collect();
+    place(&lab, "k", 1, gateway).await?;
+    lab.world(|world| world.isolate(old));
+    begin_move(&lab, slot("k"), 0);
+    until(&lab, 0, slot("k"), Phase::Serving).await?;
+    lab.call(gateway, Command::Get { key: "k".into() }).await?;
+
+    // The new leader does the write, but the gateway hears only the old one.
+    set_links(&lab, &others, &[gateway], false);
+    let write = begin_append(&lab, gateway, "k");
+    lab.sleep_ms(50).await;
+    set_links(&lab, &others, &[old], false);
+    set_links(&lab, &[old], &others, false);
+    lab.world(|world| world.rejoin(old));
+    lab.sleep_ms(1_900).await;
+    lab.end_faults(Network::reliable());
+    is_appended_once(&lab, "k", &write.await).await?;
+    settle(&lab).await
+}
+
+/// Returns the count of writes with which a session begins at a server.
+async fn writes(lab: &GroupLab, server: NodeId) -> u64 {
+    let request = Request { id: lab.rng(labrpc::Rng::next_u64), to: None, ask: Ask::Survey };
+    lab.request(server, request).await.expect("the server is up").writes
+}
+
+pub async fn own_sessions_server(lab: GroupLab) -> Outcome {
+    const COUNTS: &str = "counts of writes";
+    start(&lab, 2, without_clients).await?;
+    let [a, b] = [0, 1].map(|group| server(&lab, group));
+    let session = |since| SessionId { client: lab.rng(ClientId::random), since };
+    let once = async |server, session, seq, key| {
+        lab.send(server, append(key), Some((session, Seq::new(seq)))).await
+    };
+    for (key, group) in [("first", 1), ("second", 0), ("far", 0), ("near", 1)] {
+        place(&lab, key, group, b).await?;
+    }
+    lab.sleep_ms(1_100).await;
+
+    // The next owner has a record of the session, but with a lower number.
+    let own = session(writes(&lab, b).await);
+    let answer = once(b, own, 1, "first").await;
+    ensure!(answer.is_ok(), COUNTS, "a new session got {answer:?}");
+    let answer = once(b, own, 2, "second").await;
+    let again = once(a, own, 2, "second").await;
+    ensure!(answer.is_ok() && again == answer, "exactly once", "{answer:?}, and then {again:?}");
+    move_slot(&lab, slot("second"), 1).await?;
+    for gateway in [a, b] {
+        let again = once(gateway, own, 2, "second").await;
+        let is_right = again == answer || again == Err(NoAnswer::Forgotten);
+        ensure!(is_right, "exactly once", "{answer:?}, and after a move {again:?}");
+    }
+
+    // One group gets far ahead. Its sessions must work at the other one.
+    let answer = once(a, session(writes(&lab, a).await + 1_000_000), 1, "far").await;
+    ensure!(answer.is_ok(), COUNTS, "a session that is a million writes ahead got {answer:?}");
+    let answer = once(a, session(writes(&lab, a).await), 1, "near").await;
+    ensure!(answer.is_ok(), COUNTS, "a session of the group with more writes got {answer:?}");
+
+    let answer = once(a, session(u64::MAX), 1, "near").await;
+    let count = writes(&lab, a).await;
+    let is_right = answer == Err(NoAnswer::Forgotten) && count < 2_000_000;
+    ensure!(is_right, COUNTS, "the highest count got {answer:?}, and the count is {count}");
+    settle(&lab).await
+}
+
+pub async fn moving_watches_server(lab: GroupLab) -> Outcome {
+    start(&lab, 2, without_clients).await?;
+    let gateway = server(&lab, lab.below(2) as usize);
+    let watch = async || match lab.call(gateway, Command::Watch { key: "k".into() }).await? {
+        Response::Integer(version) => Ok(version),
+        other => fail!("watch", "a watch returned {other:?}"),
+    };
+    let is_unchanged = async |version| {
+        let (expected, then, stamp) = (Vec::new(), Vec::new(), Stamp::default());
+        let when = Command::When { expected, versions: vec![("k".into(), version)], then, stamp };
+        lab.call(gateway, when).await.map(|response| response != Response::Value(None))
+    };
+    move_slot(&lab, slot("k"), 0).await?;
+    let version = watch().await?;
+    move_slot(&lab, slot("k"), 1).await?;
+    lab.call(gateway, append("k")).await?;
+    let later = watch().await?;
+    ensure!(is_unchanged(later).await?, "watch", "a key counts as changed without a reason");
+    ensure!(!is_unchanged(version).await?, "watch", "the next owner gave the same version again");
+    lab.call(gateway, Command::Delete { key: "k".into() }).await?;
+    move_slot(&lab, slot("k"), 0).await?;
+    ensure!(
+        !is_unchanged(version).await?,
+        "watch",
+        "a version is still valid when its slot returns"
+    );
+    settle(&lab).await
+}
+
+pub async fn moving_deadlines_server(lab: GroupLab) -> Outcome {
+    const LIFE: Duration = Duration::from_secs(2);
+    start(&lab, 2, without_clients).await?;
+    let gateway = server(&lab, 0);
+    place(&lab, "k", 0, gateway).await?;
+    lab.sleep_ms(lab.below(3_000)).await;
+    let (key, value, expires, stamp) =
+        ("k".into(), "1".into(), Expires::In(LIFE), Stamp::default());
+    let set = Command::SetFor { key, value, only_if: None, returns_old: false, expires, stamp };
+    let began = lab.now();
+    lab.call(gateway, set).await?;
+    lab.sleep_ms(lab.below(900)).await;
+    move_slot(&lab, slot("k"), 1).await?;
+    for (at, count) in [(LIFE * 19 / 20, 1), (LIFE * 11 / 10, 0)] {
+        lab.sleep((began + at).since(lab.now())).await;
+        let answer = lab.send(gateway, Command::Exists { key: "k".into() }, None).await;
+        let is_right = answer == Ok(rsm::Outcome::Done(Response::Integer(count)));
+        ensure!(is_right, "expiry", "after {at:?} of {LIFE:?}, `Exists` returned {answer:?}");
+    }
+    settle(&lab).await
+}

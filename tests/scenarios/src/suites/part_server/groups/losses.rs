@@ -1,0 +1,104 @@
+//! Groups that die or leave in the middle of a move.
+
+use super::{
+    begin_move, force, large_slot, move_slot, server, settle, start, until, with_large_slot,
+    without_clients,
+};
+use harness::group_cluster::{GroupLab, Order};
+use harness::{Outcome, ensure};
+use kvraft::handover::Phase;
+use kvraft::slots::{SLOTS, slot_of};
+use kvraft::store::group::{GroupId, GroupOp};
+use kvraft::store::{Command, Response};
+use labrpc::{CrashPoint, Network};
+
+pub async fn interrupted_moves_server(lab: GroupLab) -> Outcome {
+    start(&lab, 3, with_large_slot).await?;
+    let slot = large_slot();
+    move_slot(&lab, slot_of(b"other"), 2).await?;
+    move_slot(&lab, slot, 0).await?;
+    begin_move(&lab, slot, 1);
+    until(&lab, 1, slot, Phase::Awaited).await?;
+    lab.sleep_ms(lab.below(100)).await;
+    let dead = lab.below(2) as usize;
+    let (victim, survivor) = (server(&lab, dead), server(&lab, 1 - dead));
+    lab.world(|world| world.crash(victim, CrashPoint::Now));
+    // The sender gives up each parcel after three seconds.
+    lab.sleep_ms(3_500).await;
+    lab.call(survivor, Command::Delete { key: "other".into() }).await?;
+    settle(&lab).await
+}
+
+pub async fn unconfirmed_moves_server(lab: GroupLab) -> Outcome {
+    start(&lab, 3, without_clients).await?;
+    let (slot, [a, b]) = (slot_of(b"s1"), [0, 1].map(|group| server(&lab, group)));
+    lab.order(Order::Move(0..SLOTS, 0)).await?;
+    lab.rest().await?;
+    lab.sleep_ms(200).await;
+    begin_move(&lab, slot, 1);
+    until(&lab, 0, slot, Phase::Leaving).await?;
+    lab.world(|world| world.cut(b, a));
+    until(&lab, 1, slot, Phase::Serving).await?;
+    move_slot(&lab, slot, 2).await?;
+    lab.order(Order::Leave(1)).await?;
+    lab.rest().await?;
+    lab.sleep_ms(3_000).await;
+    settle(&lab).await
+}
+
+pub async fn lost_groups_server(lab: GroupLab) -> Outcome {
+    start(&lab, 3, with_large_slot).await?;
+    // Group 0 keeps the plan.
+    let (slot, lost) = (large_slot(), lab.below(2) as usize);
+    move_slot(&lab, slot, 2).await?;
+    lab.order(Order::Move(slot..slot + 1, lost)).await?;
+    until(&lab, 2, slot, Phase::Leaving).await?;
+    lab.destroy(lost);
+
+    let rebuilt = lab.cluster_mut().add_group(Some(lost));
+    lab.sleep_ms(1_000).await;
+    let result = lab.try_order(&Order::Join(rebuilt)).await;
+    ensure!(result.is_err(), "names of groups", "a cluster has joined at the addresses of a group");
+    let plan = lab.plan().expect("there are groups");
+    force(&lab, rebuilt, GroupOp::Enter { me: GroupId::new(1), plan }).await;
+    lab.sleep_ms(1_500).await;
+    let is_kept = lab.has(2, slot, Phase::Leaving);
+    ensure!(is_kept, "names of groups", "a new cluster has confirmed the slot of a lost group");
+
+    lab.order(Order::GiveUp(lost)).await?;
+    lab.rest().await?;
+    lab.order(Order::Join(rebuilt)).await?;
+    settle(&lab).await?;
+    let mut keys = lab.cluster().settings.first_keys();
+    keys.retain(|key| slot_of(key) == slot);
+    let gets = keys.iter().map(|key| Command::Get { key: key.clone() });
+    let values = lab.call(server(&lab, rebuilt), Command::All(gets.collect())).await?;
+    let expected = Response::All(keys.into_iter().map(|key| Response::Value(Some(key))).collect());
+    ensure!(values == expected, "no key is lost", "the slot on its way has the values {values:?}");
+    Ok(())
+}
+
+pub async fn heirs_server(lab: GroupLab) -> Outcome {
+    start(&lab, 5, without_clients).await?;
+    lab.destroy(4);
+    lab.order(Order::GiveUp(4)).await?;
+    lab.rest().await?;
+    lab.sleep_ms(1_100).await;
+    let own = lab.membership(1).expect("it is a group");
+    let mut runs = own.slots().runs();
+    let never_lost =
+        runs.find(|(_, it)| it.is(Phase::Serving) && it.place.number < own.plan().era());
+    let slot = never_lost.expect("it had its share before the loss").0.start;
+
+    // Group 1 doesn't hear that the slot has gone on to group 3.
+    let [deaf, owner] = [1, 3].map(|group| server(&lab, group));
+    lab.world(|world| world.cut(owner, deaf));
+    for group in [2, 3] {
+        move_slot(&lab, slot, group).await?;
+    }
+    lab.order(Order::Leave(2)).await?;
+    lab.rest().await?;
+    lab.sleep_ms(500).await;
+    lab.end_faults(Network::reliable());
+    settle(&lab).await
+}
