@@ -403,7 +403,10 @@ fn spread(plan: &mut Plan) {
     let ids: BTreeMap<Gid, GroupId> =
         staying.map(|it| (Gid::new(it.number.into()), it.id)).collect();
     let gids = plan.wishes.map(|id| ids.iter().find(|(_, it)| *it == id).map(|(gid, _)| *gid));
-    let before: Vec<_> = (0..SLOTS).map(|slot| *gids.get(slot)).collect();
+    let mut before = Vec::with_capacity(SLOTS.into());
+    for (slots, gid) in gids.runs() {
+        before.resize(slots.end.into(), *gid);
+    }
     let (mut wishes, mut start) = (BySlot::default(), 0);
     for run in balance(&before, ids.keys().copied()).chunk_by(PartialEq::eq) {
         let end = start + run.len() as Slot;
