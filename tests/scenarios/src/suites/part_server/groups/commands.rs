@@ -77,6 +77,19 @@ pub async fn repeated_writes_server(lab: GroupLab) -> Outcome {
     set_links(&lab, &[a], &[gateway], true);
     is_appended_once(&lab, "lost", &write.await).await?;
 
+    // The confirmation of a slot is lost, so it is sent again after a write.
+    place(&lab, "again", 0, gateway).await?;
+    lab.sleep_ms(100).await;
+    begin_move(&lab, slot("again"), 1);
+    until(&lab, 0, slot("again"), Phase::Leaving).await?;
+    set_links(&lab, &[b], &[a], false);
+    let answer = lab.send(gateway, append("again"), None).await;
+    set_links(&lab, &[b], &[a], true);
+    // The receiver would recognize a copy in the same session.
+    lab.world(|world| world.restart(a).expect("it has a disk"));
+    lab.wait("the slot is forgotten", 10, || !lab.has(0, slot("again"), Phase::Leaving)).await?;
+    is_appended_once(&lab, "again", &answer).await?;
+
     // The gateway takes two keys for neighbours, but one of them has moved.
     let mut keys = ["one", "two"];
     lab.rng(|rng| rng.shuffle(&mut keys));
@@ -149,6 +162,8 @@ pub async fn own_sessions_server(lab: GroupLab) -> Outcome {
     ensure!(answer.is_ok() && again == answer, "exactly once", "{answer:?}, and then {again:?}");
     move_slot(&lab, slot("second"), 1).await?;
     for gateway in [a, b] {
+        // Until the server knows of the move, the last owner answers.
+        lab.call(gateway, Command::Get { key: "second".into() }).await?;
         let again = once(gateway, own, 2, "second").await;
         let is_right = again == answer || again == Err(NoAnswer::Forgotten);
         ensure!(is_right, "exactly once", "{answer:?}, and after a move {again:?}");
