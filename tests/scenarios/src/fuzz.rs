@@ -16,6 +16,7 @@
 
 mod draw;
 pub mod events;
+mod groups;
 mod json;
 mod kv;
 mod master;

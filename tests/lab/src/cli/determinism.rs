@@ -27,7 +27,8 @@ const ATTEMPTS: usize = 5;
 #[derive(Debug, Args)]
 pub struct Arguments {
     /// Scenarios, as for the command `run`, or the random cases of one system: `fuzz/raft`, `fuzz/kv`,
-    /// `fuzz/shardmaster`, `fuzz/shardkv`, `fuzz/server`, or `fuzz` for all of them [default: everything]
+    /// `fuzz/shardmaster`, `fuzz/shardkv`, `fuzz/server`, `fuzz/groups`, or `fuzz` for all of them [default:
+    /// everything]
     #[arg(value_name = "SCENARIO")]
     patterns: Vec<String>,
     #[command(flatten)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// The kinds of faults that affect links between any two nodes, including clients and servers of
 /// different clusters.
-const LINK_FAULTS: [FaultKind; 5] = [
+pub(super) const LINK_FAULTS: [FaultKind; 5] = [
     FaultKind::Cut,
     FaultKind::Clog,
     FaultKind::Isolate,

@@ -147,6 +147,20 @@ pub(super) const SERVER: &[Event] = events! {
     200: "session forgotten" "a repeated write of a session that was dropped is refused";
 };
 
+pub(super) const GROUPS: &[Event] = events! {
+    200: "slots have arrived" "a group has confirmed the last parcel of some slots";
+    200: "waits for more parcels" "a group has a part of a slot";
+    200: "move waits" "a step of a move is refused, or gets no answer";
+    200: "slot has moved" "a group refuses a command for good, and names the next owner";
+    200: "group doesn't answer" "a server gives up an operation, which may still take effect";
+    200: "has left" "a group learns that the plan no longer has it";
+    200: "learns of a loss" "a group learns that a person has given another one up";
+    200: "session forgotten" "a write is refused because its session was dropped, or is older than the slot's arrival";
+    200: "client leaves" "a client leaves while it waits, and another takes over its session";
+    200: "fetches snapshot" "a server gets a snapshot in parts from another one";
+    OPTIONAL: "history not decided" "the check of a pair of keys takes too long, and ends without a result";
+};
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -139,7 +139,7 @@ pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
 }
 
 /// Returns how fast the fastest clock is.
-fn max_drift_ppm(faults: &Plan) -> u32 {
+pub(super) fn max_drift_ppm(faults: &Plan) -> u32 {
     let drift = |(_, fault): &(SimTime, Fault)| match fault {
         Fault::Drift { ppm, .. } => u32::try_from(*ppm).ok(),
         _ => None,

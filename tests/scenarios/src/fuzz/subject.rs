@@ -2,7 +2,7 @@
 
 use super::json::InvalidCase;
 use super::shrink::{self, Shrunk};
-use super::{FuzzCase, System, events, server};
+use super::{FuzzCase, System, events, groups, server};
 use crate::catalogue::Catalogue;
 use crate::suites::Scenario;
 use harness::Failure;
@@ -26,17 +26,19 @@ pub enum Subject {
     Lab(System),
     /// The real server: gateways with clients of their own.
     Server,
+    /// The real server with several groups.
+    Groups,
 }
 
 impl Subject {
     /// Everything that can be fuzzed.
     pub fn all() -> impl Iterator<Item = Self> {
-        System::ALL.into_iter().map(Self::Lab).chain([Self::Server])
+        System::ALL.into_iter().map(Self::Lab).chain([Self::Server, Self::Groups])
     }
 
     /// Returns everything that a catalogue can fuzz.
     pub fn of(catalogue: &Catalogue) -> Vec<Self> {
-        let server = catalogue.is_reference().then_some(Self::Server);
+        let server = [Self::Server, Self::Groups].into_iter().filter(|_| catalogue.is_reference());
         catalogue.systems().into_iter().map(Self::Lab).chain(server).collect()
     }
 
@@ -45,6 +47,7 @@ impl Subject {
         match self {
             Self::Lab(system) => system.name(),
             Self::Server => "server",
+            Self::Groups => "groups",
         }
     }
 
@@ -56,14 +59,21 @@ impl Subject {
             Self::Lab(System::ShardMaster) => "fuzz/shardmaster",
             Self::Lab(System::ShardKv) => "fuzz/shardkv",
             Self::Server => "fuzz/server",
+            Self::Groups => "fuzz/groups",
         }
     }
 
     /// Returns the scenario that reports show.
     pub fn scenario(self) -> Scenario {
+        Scenario { name: self.name(), ..self.system().scenario() }
+    }
+
+    /// Returns the `system` in the settings of a case.
+    fn system(self) -> System {
         match self {
-            Self::Lab(system) => system.scenario(),
-            Self::Server => Scenario { name: self.name(), ..server::SETTINGS.scenario() },
+            Self::Lab(system) => system,
+            Self::Server => server::SETTINGS,
+            Self::Groups => groups::SETTINGS,
         }
     }
 
@@ -72,6 +82,7 @@ impl Subject {
         match self {
             Self::Lab(system) => events::of(system).collect(),
             Self::Server => events::SERVER.to_vec(),
+            Self::Groups => events::GROUPS.to_vec(),
         }
     }
 }
@@ -118,7 +129,8 @@ pub struct AnyCase {
     /// What is tested.
     pub subject: Subject,
     /// The settings of the run. For [`Subject::Server`], `clients` is the number of clients of each server, `operations`
-    /// that of all commands, and `system` has no meaning.
+    /// that of all commands, and `system` has no meaning. The same holds for [`Subject::Groups`], where `groups` doesn't count the
+    /// first group, and `keys` is the number of keys that the store begins with.
     pub settings: FuzzCase,
 }
 
@@ -134,6 +146,7 @@ impl AnyCase {
         let settings = match subject {
             Subject::Lab(system) => FuzzCase::draw(system, seed),
             Subject::Server => server::draw(seed),
+            Subject::Groups => groups::draw(seed),
         };
         Self { subject, settings }
     }
@@ -150,9 +163,7 @@ impl AnyCase {
         match self.subject {
             Subject::Lab(_) => json,
             // Quotes in a text have a backslash, so this can only be the field.
-            Subject::Server => {
-                json.replacen(&system_field(server::SETTINGS.name()), &system_field("server"), 1)
-            }
+            it => json.replacen(&system_field(it.system().name()), &system_field(it.name()), 1),
         }
     }
 
@@ -161,16 +172,18 @@ impl AnyCase {
     /// # Errors
     /// As [`FuzzCase::from_json`].
     pub fn from_json(text: &str) -> Result<Self, InvalidCase> {
-        match serde_json::from_str::<Value>(text) {
-            Ok(mut json) if json["system"] == "server" => {
-                json["system"] = server::SETTINGS.name().into();
-                let settings = FuzzCase::from_json(&json.to_string());
-                let settings = settings
-                    .map_err(|error| error.with_system(server::SETTINGS.name(), "server"))?;
-                Ok(Self { subject: Subject::Server, settings })
-            }
-            _ => FuzzCase::from_json(text).map(Self::from),
-        }
+        let mut json = serde_json::from_str::<Value>(text).unwrap_or_default();
+        let mut real = [Subject::Server, Subject::Groups].into_iter();
+        let Some(subject) = real.find(|it| json["system"] == it.name()) else {
+            return FuzzCase::from_json(text).map(Self::from);
+        };
+        let system = subject.system().name();
+        json["system"] = system.into();
+        let settings = FuzzCase::from_json(&json.to_string());
+        Ok(Self {
+            subject,
+            settings: settings.map_err(|it| it.with_system(system, subject.name()))?,
+        })
     }
 
     /// Returns what runs this case, or `None` if the catalogue can't.
@@ -181,10 +194,9 @@ impl AnyCase {
                 let target = catalogue.fuzz_target(system)?;
                 Some(Arc::new(move |options| target.run(&case, options)))
             }
-            Subject::Server if catalogue.is_reference() => {
-                Some(Arc::new(move |options| server::run(&case, options)))
-            }
-            Subject::Server => None,
+            _ if !catalogue.is_reference() => None,
+            Subject::Server => Some(Arc::new(move |options| server::run(&case, options))),
+            Subject::Groups => Some(Arc::new(move |options| groups::run(&case, options))),
         }
     }
 
@@ -209,7 +221,7 @@ impl Serialize for AnyCase {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         match self.subject {
             Subject::Lab(_) => self.settings.serialize(to),
-            Subject::Server => {
+            Subject::Server | Subject::Groups => {
                 let json: Value = serde_json::from_str(&self.to_json()).expect("it is JSON");
                 json.serialize(to)
             }

@@ -35,6 +35,19 @@ fn cases_of_the_server_are_deterministic_and_pass() {
     assert!(undecided < 5, "{undecided} of 100 cases or more check too little");
 }
 
+#[test]
+fn cases_with_groups_are_deterministic_and_pass() {
+    let catalogue = Catalogue::reference();
+    for seed in 0..20 {
+        let run = AnyCase::draw(Subject::Groups, seed).runner(&catalogue).expect("the reference");
+        let one = run(&Options::default());
+        let other = run(&Options { count_events: true, ..Options::default() });
+        assert_eq!(one.outcome, Ok(()), "seed {seed}");
+        assert_eq!(one.fingerprint, other.fingerprint, "seed {seed}");
+        assert!(!other.events.contains_key("history not decided"), "seed {seed}");
+    }
+}
+
 /// A server that has lost its disk crashes while it gets the log again. It says that it has no room, because it can't
 /// vote yet, but must not try to save its state again and again.
 #[test]

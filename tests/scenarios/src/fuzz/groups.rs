@@ -1,0 +1,176 @@
+//! Fuzzing of the real server with several groups: a person gives random orders while faults occur.
+
+use super::draw::{LINK_FAULTS, any_scale, pick, some_of};
+use super::phases::{inject_faults, recover};
+use super::server::max_drift_ppm;
+use super::{FuzzCase, Subject, System};
+use crate::suites::Scenario;
+use harness::Outcome;
+use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings, Workload};
+use harness::kv_cluster::Setup;
+use harness::run::{self, Options, Report, rerun_with_full_checks};
+use kvraft::rsm::{Config, Reads};
+use kvraft::slots::{SLOTS, Slot, slot_of};
+use labrpc::{Chance, Fault, FaultKind, Network, Plan, Rng, SimTime};
+use std::cell::Cell;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The `system` in the settings of these cases. The first group has the place of the shard master.
+pub(super) const SETTINGS: System = System::ShardKv;
+
+/// Draws the settings of a case.
+pub(super) fn draw(seed: u64) -> FuzzCase {
+    let rng = &mut Rng::stream(seed, [4, 0, 0]);
+    let servers = pick(rng, &[1, 1, 3]);
+    let mut case = FuzzCase {
+        servers,
+        groups: pick(rng, if servers == 1 { &[1, 2, 3] } else { &[1, 1, 2] }),
+        clients: if servers == 1 { rng.between(1..4) as usize } else { 1 },
+        keys: pick(rng, &[4, 12, 30]),
+        operations: any_scale(rng, 50..200),
+        pause_ms: pick(rng, &[30, 100, 300]),
+        snapshots: Some(pick(rng, &[2_000, 8_000])),
+        part_bytes: Some(pick(rng, &[200, 2_000])),
+        // As in the real server.
+        max_entries: 64,
+        pre_vote: true,
+        check_quorum: true,
+        batching: true,
+        reads: Reads::Index,
+        fault_phase_ms: any_scale(rng, 1_500..6_000),
+        recovery_limit_ms: 60_000,
+        ..FuzzCase::without_faults(SETTINGS, seed, rng)
+    };
+    let mut faults = Vec::new();
+    let mut kinds = some_of(rng, &FaultKind::ALL);
+    kinds.retain(|it| *it != FaultKind::LoseDisk);
+    let max_down = rng.between(1..case.all_servers().len() as u64 + 1) as usize;
+    for kinds in [kinds, some_of(rng, &LINK_FAULTS)] {
+        let schedule = case.fault_schedule(rng, case.all_servers(), kinds, max_down);
+        faults.extend(Plan::random(rng, &schedule).0);
+    }
+    let group = rng.below(case.clusters() as u64) as usize;
+    faults.extend(case.draw_patterns(rng, group));
+    case.lasting_faults = case.draw_lasting_faults(rng, group, (servers - 1) / 2);
+    if rng.chance(1, 2) {
+        let after = Some(Duration::from_millis(1));
+        faults.push((SimTime::ZERO, Fault::CrashNotice { after }));
+    }
+    case.faults = Plan::new(faults);
+    case
+}
+
+/// Returns the settings of the store. The seed decides those that a case has no field for.
+fn settings(case: &FuzzCase, config: Config) -> Settings {
+    let rng = &mut Rng::stream(case.seed, [4, 1, 0]);
+    let workload = Workload {
+        clients: case.clients,
+        pause_ms: case.pause_ms,
+        pairs: pick(rng, &[1, 2, 4]),
+        commands: case.operations as usize,
+        is_plain: false,
+        clears: rng.chance(1, 8),
+        max_drift_ppm: max_drift_ppm(&case.faults),
+    };
+    Settings {
+        keys: case.keys.div_ceil(2),
+        large_keys: case.keys / 2,
+        parcel_bytes: pick(rng, &[100, 400, 100_000]),
+        min_sessions: pick(rng, &[5, 1_000, 1_000]),
+        workload,
+        ..Settings::new(config)
+    }
+}
+
+/// Runs a case.
+pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
+    let setup = Setup {
+        servers: case.servers,
+        network: Network::reliable(),
+        config: Config { shares_room: true, ..case.rsm_config() },
+        monitors: options.monitors.are_on(),
+        limits: case.limits(),
+    };
+    // The clients are no nodes here.
+    let (mut case, servers) = (case.clone(), case.all_servers().len());
+    let has_only_servers = |fault: &Fault| fault.nodes().iter().all(|it| it.index() < servers);
+    case.faults.0.retain(|(_, fault)| has_only_servers(fault));
+    case.lasting_faults.retain(has_only_servers);
+    let scenario = Scenario { servers: case.servers, ..Subject::Groups.scenario() };
+    rerun_with_full_checks(options, |options| {
+        let cluster = || GroupCluster::new(&setup, case.seed, options.trace.clone());
+        let (seed, case) = (case.seed, case.clone());
+        run::run_script(scenario, seed, options, cluster, |lab| Box::pin(script(lab, case)))
+    })
+}
+
+async fn script(lab: GroupLab, mut case: FuzzCase) -> Outcome {
+    let config = lab.cluster().settings.config.clone();
+    lab.cluster_mut().settings = settings(&case, config);
+    for _ in 0..case.clusters() {
+        lab.cluster_mut().add_group(None);
+    }
+    // A join needs all servers, so it would rarely succeed among the faults. Their times count from here.
+    if lab.chance(3, 4) {
+        lab.order(Order::Join(1)).await?;
+    }
+    let began = lab.now().since(SimTime::ZERO);
+    case.faults.0.iter_mut().for_each(|(at, _)| *at = *at + began);
+    case.fault_phase_ms += began.as_millis() as u64;
+    lab.set_network(case.network.clone());
+
+    let (stop, lost) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(None)));
+    let orders = lab.spawn(give_orders(lab.clone(), Rc::clone(&stop), Rc::clone(&lost)));
+    inject_faults(&lab, &case).await;
+    stop.set(true);
+    // If most replies take seconds, a command that needs several in a row is never answered in time.
+    case.network.reorder = Chance::NEVER;
+    let healthy = recover(&lab, &case);
+    orders.await;
+    let is_stuck = |(group, it): (usize, &Vec<_>)| it.is_empty() && lost.get() != Some(group);
+    if healthy.iter().enumerate().any(is_stuck) {
+        return Ok(());
+    }
+    if let Some(group) = lost.get() {
+        lab.order(Order::GiveUp(group)).await?;
+    }
+    lab.settle(&healthy.concat()).await
+}
+
+/// Gives random orders until told to stop. In some runs, it destroys one group.
+async fn give_orders(lab: GroupLab, stop: Rc<Cell<bool>>, lost: Rc<Cell<Option<usize>>>) {
+    let (may_destroy, longest_pause) = (lab.chance(1, 5), 50 << lab.below(4));
+    while !stop.get() {
+        let members = lab.members();
+        let member = lab.rng(|rng| pick(rng, &members));
+        let groups = lab.cluster().groups();
+        let outsider = (0..groups).find(|it| !members.contains(it) && lost.get() != Some(*it));
+        let order = match (lab.below(12), outsider, lost.get()) {
+            (0..3, _, Some(group)) => Order::GiveUp(group),
+            (0..3, _, None) if may_destroy && all_have_the_plan(&lab, &members) => {
+                lab.destroy(member);
+                lost.set(Some(member));
+                Order::GiveUp(member)
+            }
+            (choice, Some(group), _) if choice < 6 || members.len() == 1 => Order::Join(group),
+            (6, ..) => Order::Leave(member),
+            (7, ..) => Order::Balance,
+            _ => Order::Move(lab.rng(some_slots), member),
+        };
+        // Among faults, an order may fail.
+        lab.try_order(&order).await.ok();
+        lab.sleep_ms(10 + lab.below(longest_pause)).await;
+    }
+}
+
+/// Returns whether several groups know each other. A person can't give up a group whose plan the others have never seen.
+fn all_have_the_plan(lab: &GroupLab, members: &[usize]) -> bool {
+    let plan = |group: &usize| lab.membership(*group).map(|it| it.plan().clone());
+    members.len() > 1 && members.iter().all(|it| plan(it) == lab.plan())
+}
+
+fn some_slots(rng: &mut Rng) -> std::ops::Range<Slot> {
+    let (large, start) = (slot_of(LARGE.as_bytes()), rng.below(SLOTS.into()) as Slot);
+    pick(rng, &[large..large + 1, 0..SLOTS, 0..start + 1, start..SLOTS])
+}
