@@ -16,6 +16,8 @@
 //! the throughput is steady. All figures are in simulated time, so they are the same on every
 //! machine.
 
+pub mod server;
+
 use harness::run::Testbed;
 use harness::script::Task;
 use harness::shard_cluster::{Admin, Setup, ShardImpl, ShardLab};

@@ -8,7 +8,7 @@ use harness::{Failure, Outcome};
 use kvraft::rsm::Reads;
 use scenarios::catalogue::Catalogue;
 use scenarios::scale::{
-    Figures, LATENCY_SHARE, Latencies, Measure, SHARDS, Saturation, Scale, WORTH_DOUBLING,
+    Figures, LATENCY_SHARE, Latencies, Measure, SHARDS, Saturation, Scale, WORTH_DOUBLING, server,
 };
 use std::time::Duration;
 
@@ -55,7 +55,11 @@ pub fn scale(
         arguments.seed,
     )?;
     console.out.flush()?;
-    match table(measure, scale, arguments, console)? {
+    let mut outcome = table(measure, scale, arguments, console)?;
+    if outcome.is_ok() && catalogue.is_reference() {
+        outcome = server_table(scale, arguments, console)?;
+    }
+    match outcome {
         Ok(()) => Ok(WELL),
         Err(failure) => {
             writeln!(console.out, "FAILED: {failure}")?;
@@ -123,6 +127,33 @@ fn table(
          no change: no group joins\n       \
          staying, moving: a group joins; for the shards that stay in their group, and for those that move",
     )?;
+    Ok(Ok(()))
+}
+
+/// Prints the throughput of the real server.
+fn server_table(
+    scale: Scale,
+    arguments: &Arguments,
+    console: &mut Console<'_>,
+) -> Result<Outcome, Stop> {
+    writeln!(
+        console.out,
+        "\nThe server for Redis clients, with reads by ReadIndex. Each server has clients, which use keys of all groups.\n\
+         {:>6} {:>8} {:>8} {:>8}",
+        "groups", "clients", "ops/s", "speedup",
+    )?;
+    let clients_per_group = arguments.clients.map_or(scale.clients_per_group, usize::from);
+    let mut first = None;
+    for &groups in &arguments.groups {
+        let scale = Scale { groups: usize::from(groups), clients_per_group, ..scale };
+        let ops = match server::throughput(scale, arguments.seed) {
+            Ok(ops) => ops,
+            Err(failure) => return Ok(Err(on_group(groups, failure))),
+        };
+        let (clients, speedup) = (server::clients(scale), ops / *first.get_or_insert(ops));
+        writeln!(console.out, "{groups:>6} {clients:>8} {ops:>8.0} {speedup:>8.2}")?;
+        console.out.flush()?;
+    }
     Ok(Ok(()))
 }
 
