@@ -35,6 +35,8 @@ pub struct Bug {
     pub go: Option<String>,
     /// Whether the bug affects only reads by `ReadIndex`, which lab 2 doesn't use.
     pub only_reads: bool,
+    /// Whether the bug is in code that only a store with groups runs.
+    pub only_groups: bool,
 }
 
 /// A `#[test]` that is known to catch a bug.
@@ -161,6 +163,9 @@ impl Bug {
         }
         let files: Vec<&str> =
             patch.lines().filter_map(|line| line.strip_prefix("+++ b/")).collect();
+        let is_for_groups = |file: &&str| {
+            file.starts_with("kvraft/src/store/group") || file.starts_with("shardkv/src/groups")
+        };
         let name = |path: Option<&Path>| Some(path?.file_stem()?.to_str()?.to_string());
         Ok(Self {
             package: name(path.parent()).ok_or("the file is not in a package's folder")?,
@@ -174,6 +179,7 @@ impl Bug {
             equivalent,
             go,
             only_reads: files == ["raft/src/read.rs"],
+            only_groups: !files.is_empty() && files.iter().all(is_for_groups),
         })
     }
 }

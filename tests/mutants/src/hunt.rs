@@ -7,6 +7,7 @@ use crate::tree::{PackageTests, TEST_LIMITS, Tree};
 use process::child::{End, Limits, communicate, limited};
 use scenarios::catalogue::Catalogue;
 use scenarios::fuzz::{self, System};
+use scenarios::suites::part_server::groups;
 use std::path::Path;
 use std::time::Duration;
 
@@ -183,7 +184,11 @@ impl Hunt {
         let labs = System::ALL[lowest(bug)..].iter().copied().map(fuzz::Subject::Lab);
         // The server contains Raft and the store.
         let server = (lowest(bug) <= 1).then_some(fuzz::Subject::Server);
-        let subjects = labs.chain(server).map(Subject::Fuzz).collect();
+        let groups = reaches_groups(bug).then_some(fuzz::Subject::Groups);
+        let mut subjects: Vec<_> = labs.chain(server).chain(groups).map(Subject::Fuzz).collect();
+        if bug.only_groups {
+            subjects = vec![Subject::Fuzz(fuzz::Subject::Groups)];
+        }
         let runs = Runs { subjects, count: usize::MAX, cpu, until: bug.expects.clone() };
         let limits = Limits {
             cpu: cpu + Duration::from_secs(20),
@@ -205,11 +210,14 @@ impl Hunt {
 fn other_scenarios(bug: &Bug) -> Vec<Subject> {
     let mut subjects = Vec::new();
     let first_lab = ["2", "3", "4", "4"][lowest(bug)];
+    let with_groups: Vec<_> = groups::scenarios().iter().map(|it| it.scenario.name).collect();
     for read_index in [false, true] {
         for case in Catalogue::reference().cases() {
             let part = case.scenario.part;
             let subject = Subject::Scenario(case.name().to_string(), read_index);
             let is_relevant = match part {
+                _ if with_groups.contains(&case.name()) => reaches_groups(bug) && !read_index,
+                _ if bug.only_groups => false,
                 // The server contains Raft and the store, and always uses ReadIndex.
                 "server" => lowest(bug) <= 1 && !read_index,
                 // Lab 2 has no reads.
@@ -221,6 +229,11 @@ fn other_scenarios(bug: &Bug) -> Vec<Subject> {
         }
     }
     subjects
+}
+
+/// Returns whether a store with groups contains the changed code. It has little of lab 4.
+fn reaches_groups(bug: &Bug) -> bool {
+    bug.only_groups || lowest(bug) <= 1
 }
 
 /// Returns the lowest [layer](level) whose scenarios reach the changed code.
