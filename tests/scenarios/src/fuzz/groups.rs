@@ -1,8 +1,8 @@
 //! Fuzzing of the real server with several groups: a person gives random orders while faults occur.
 
 use super::draw::{LINK_FAULTS, any_scale, pick, some_of};
-use super::phases::{inject_faults, recover};
-use super::server::max_drift_ppm;
+use super::phases::recover;
+use super::server::{draw_losses, lose_disk, max_drift_ppm};
 use super::{FuzzCase, Subject, System};
 use crate::suites::Scenario;
 use harness::Outcome;
@@ -44,7 +44,7 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
     };
     let mut faults = Vec::new();
     let mut kinds = some_of(rng, &FaultKind::ALL);
-    kinds.retain(|it| *it != FaultKind::LoseDisk);
+    kinds.retain(|it| *it != FaultKind::LoseDisk); // drawn below
     let max_down = rng.between(1..case.all_servers().len() as u64 + 1) as usize;
     for kinds in [kinds, some_of(rng, &LINK_FAULTS)] {
         let schedule = case.fault_schedule(rng, case.all_servers(), kinds, max_down);
@@ -52,7 +52,12 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
     }
     let group = rng.below(case.clusters() as u64) as usize;
     faults.extend(case.draw_patterns(rng, group));
-    case.lasting_faults = case.draw_lasting_faults(rng, group, (servers - 1) / 2);
+    if servers > 1 && rng.chance(1, 2) {
+        // The server needs all others to take part again, so there are no lasting faults.
+        faults.extend(draw_losses(&case, rng, group));
+    } else {
+        case.lasting_faults = case.draw_lasting_faults(rng, group, (servers - 1) / 2);
+    }
     if rng.chance(1, 2) {
         let after = Some(Duration::from_millis(1));
         faults.push((SimTime::ZERO, Fault::CrashNotice { after }));
@@ -122,7 +127,16 @@ async fn script(lab: GroupLab, mut case: FuzzCase) -> Outcome {
 
     let (stop, lost) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(None)));
     let orders = lab.spawn(give_orders(lab.clone(), Rc::clone(&stop), Rc::clone(&lost)));
-    inject_faults(&lab, &case).await;
+    for (at, fault) in &case.faults.0 {
+        lab.sleep(at.since(lab.now())).await;
+        match *fault {
+            // A destroyed server would come back.
+            Fault::LoseDisk { node } if lab.world(|world| world.is_disk_lost(node)) => {}
+            Fault::LoseDisk { node } => lose_disk(&lab, &case, node),
+            _ => lab.world(|world| fault.apply(world)),
+        }
+    }
+    lab.sleep((SimTime::ZERO + case.fault_phase()).since(lab.now())).await;
     stop.set(true);
     // If most replies take seconds, a command that needs several in a row is never answered in time.
     case.network.reorder = Chance::NEVER;

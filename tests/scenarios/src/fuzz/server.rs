@@ -10,7 +10,8 @@ use crate::suites::Scenario;
 use crate::suites::part_server::{cut, may_vote, replace_disk};
 use harness::gateway_cluster::{GatewayCluster, GatewayLab, Workload};
 use harness::kv_cluster::Setup;
-use harness::run::{self, Options, Report, rerun_with_full_checks};
+use harness::run::{self, Options, Report, Testbed, rerun_with_full_checks};
+use harness::script::Script;
 use harness::{Outcome, ensure};
 use kvraft::rsm::{Config, Reads};
 use labrpc::{Chance, CrashPoint, Fault, FaultKind, Network, NodeId, Plan, Rng, SimTime};
@@ -54,7 +55,7 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
     }
     if minority > 0 && rng.chance(1, 2) {
         // The server needs all others to take part again, so there are no lasting faults.
-        faults.extend(draw_losses(&case, rng));
+        faults.extend(draw_losses(&case, rng, 0));
     } else {
         case.lasting_faults = case.draw_lasting_faults(rng, 0, minority);
     }
@@ -96,8 +97,8 @@ fn draw_updates(case: &FuzzCase, rng: &mut Rng) -> Vec<(SimTime, Fault)> {
 }
 
 /// A server loses its disk again and again. It often restarts a second time soon after.
-fn draw_losses(case: &FuzzCase, rng: &mut Rng) -> Vec<(SimTime, Fault)> {
-    let node = pick(rng, &case.servers_of(0));
+pub(super) fn draw_losses(case: &FuzzCase, rng: &mut Rng, cluster: usize) -> Vec<(SimTime, Fault)> {
+    let node = pick(rng, &case.servers_of(cluster));
     let every = Duration::from_millis(any_scale(rng, 500..4_000));
     let mut faults = Vec::new();
     let mut at = SimTime::ZERO + rng.duration(&(Duration::ZERO..every * 2));
@@ -234,7 +235,7 @@ async fn leader_stays(lab: &GatewayLab, case: &FuzzCase) -> Outcome {
 }
 
 /// Destroys a server's disk, or only the snapshot on it. The server is down until it restarts.
-fn lose_disk(lab: &GatewayLab, case: &FuzzCase, node: NodeId) {
+pub(super) fn lose_disk<C: Testbed>(lab: &Script<C>, case: &FuzzCase, node: NodeId) {
     let has_others = case.servers > 2; // Otherwise the cluster can't get over it.
     if has_others && lab.chance(1, 2) {
         return replace_disk(lab, node);
