@@ -4,7 +4,7 @@ use crate::client::Client;
 use crate::output::Progress;
 use kvraft::handover::Phase;
 use kvraft::slots::Slot;
-use kvraft::store::group::{Group, GroupId, Plan};
+use kvraft::store::group::{GroupId, Plan};
 use kvraft_server::access::Access;
 use shardkv::groups::admin::{self, Overview, Transport};
 use shardkv::groups::{Reply, Request};
@@ -116,12 +116,6 @@ pub fn misplaced(overview: &Overview) -> usize {
             .sum()
     };
     overview.plan.wishes.runs().map(missing).sum()
-}
-
-/// Returns the addresses of a group. After a restore, only its own servers know them.
-pub fn servers_of(overview: &Overview, group: &Group) -> Vec<String> {
-    let survey = overview.surveys.get(&group.id).and_then(|it| it.as_ref().ok());
-    survey.map_or(&group.servers, |it| &it.servers).clone()
 }
 
 pub fn bytes_to_move(overview: &Overview) -> u64 {

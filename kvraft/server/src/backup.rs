@@ -96,7 +96,7 @@ fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result
     let overview = admin::wait_for_rest(&mut admin, known).map_err(io::Error::other)?;
     let mut writer = GroupsWriter::new(file, overview.plan.groups.len())?;
     for group in &overview.plan.groups {
-        let servers = Servers::new(admin::servers_of(&overview, group), access.clone());
+        let servers = Servers::new(group.servers.clone(), access.clone());
         let answers = servers.ask().map_err(io::Error::other)?.collect();
         let save =
             |file: &mut File| save_cluster(file, &servers, answers, Some(overview.plan.version));

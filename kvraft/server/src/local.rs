@@ -6,7 +6,7 @@ use crate::client::{Client, Info, number};
 use crate::groups::print_plan;
 use crate::output::{print_line, warn};
 use crate::status::role;
-use kvraft::store::group::{Group, Membership, Plan};
+use kvraft::store::group::{Membership, Plan};
 use kvraft_server::access::Access;
 use kvraft_server::serve::{Record, on_stop};
 use std::env;
@@ -108,10 +108,7 @@ fn join_all(groups: &[&[String]]) -> Result<Option<Plan>, String> {
             "kvraft: group {number} doesn't run, so its keys are missing. Start it too, perhaps with a higher --groups"
         ));
     }
-    let servers = |group: &Group| admin::servers_of(&overview, group);
-    let mut plan = overview.plan.clone();
-    plan.groups.iter_mut().for_each(|group| group.servers = servers(group));
-    Ok(Some(plan))
+    Ok(Some(overview.plan))
 }
 
 fn start(

@@ -85,7 +85,7 @@ impl Status {
         let mut admin = admin::connect(access)?;
         let overview = admin::overview(&mut admin, &known)?;
         let ask = |group: &Group| {
-            let servers = Servers::new(admin::servers_of(&overview, group), access.clone());
+            let servers = Servers::new(group.servers.clone(), access.clone());
             let mut cluster = self.ask(&servers, Some(group.number), start)?;
             if cluster.states.is_empty() && (self.check || self.wait.is_some()) {
                 cluster

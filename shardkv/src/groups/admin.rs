@@ -127,6 +127,12 @@ impl<T: Transport> Admin<T> {
             surveys.insert(group.id, survey);
         }
         surveys.retain(|id, _| plan.group(*id).is_some());
+        // After a restore, only a group's own servers know its addresses.
+        for group in plan.groups.iter_mut().filter(|it| it.servers.is_empty()) {
+            if let Some(Ok(survey)) = surveys.get(&group.id) {
+                group.servers.clone_from(&survey.servers);
+            }
+        }
         Ok(Some(Overview { plan, surveys }))
     }
 
@@ -183,7 +189,7 @@ impl<T: Transport> Admin<T> {
         store: &[String],
         new: &[String],
     ) -> Result<(Plan, GroupId), String> {
-        let (old, new) = (self.survey(store, None).await?, self.survey(new, None).await?);
+        let (old, new) = (self.survey(store, None).await?, self.survey_one(new).await?);
         if old.servers == new.servers {
             return Err(
                 "these servers belong to one cluster: a new group needs servers of its own".into(),
@@ -191,6 +197,11 @@ impl<T: Transport> Admin<T> {
         }
         let overview = self.overview(&old.servers).await?;
         let known = check_newcomer(&new, overview.as_ref().map(|it| &it.plan))?;
+        if let Some((Overview { plan, .. }, own)) = overview.as_ref().zip(new.membership.as_ref()) {
+            check_no_copy(&new, plan)?;
+            check_no_copy(&old, plan)?;
+            check_no_copy(&old, own.plan())?;
+        }
         self.check_links(&old.servers, &new.servers).await?;
         let mut plan = match overview {
             Some(Overview { plan, surveys }) => {
@@ -206,19 +217,27 @@ impl<T: Transport> Admin<T> {
         };
         let id = if let Some(id) = known { id } else { self.enter(&new, &plan).await? };
         let previous = plan.clone();
-        let own = old.membership.as_ref().map(Membership::me);
-        for group in &mut plan.groups {
-            match Some(group.id) {
-                it if it == own => group.servers.clone_from(&old.servers),
-                it if it == known => group.servers.clone_from(&new.servers),
-                _ => {}
-            }
+        for group in plan.groups.iter_mut().filter(|it| it.id == id) {
+            group.servers.clone_from(&new.servers);
         }
         if plan.group(id).is_none() {
             plan.add(id, new.servers);
             spread(&mut plan);
         }
         Ok((self.change(&previous, plan).await?, id))
+    }
+
+    /// Returns the survey of a cluster, and checks that all these servers belong to it.
+    async fn survey_one(&mut self, servers: &[String]) -> Result<Survey, String> {
+        let survey = self.survey(servers, None).await?;
+        for server in servers.iter().filter(|it| !survey.servers.contains(it)) {
+            if self.survey(std::slice::from_ref(server), None).await?.servers != survey.servers {
+                return Err(format!(
+                    "{server} belongs to another cluster: let one join after the other"
+                ));
+            }
+        }
+        Ok(survey)
     }
 
     /// Makes a cluster the first group of a store, and returns the plan.
@@ -251,8 +270,12 @@ impl<T: Transport> Admin<T> {
         plan.version = plan.version.max(previous.version + 1);
         let first = plan.living().next().ok_or("no group would be left")?;
         let name = Some((plan.store, first.id));
-        let failed =
-            |why| format!("group {} keeps the plan, and hasn't changed it: {why}", first.number);
+        let failed = |why| {
+            format!(
+                "group {} keeps the plan, and hasn't confirmed the change: {why}. The command can be repeated",
+                first.number
+            )
+        };
         self.call(&first.servers, name, GroupOp::Adopt(previous.clone())).await.map_err(failed)?;
         let change = GroupOp::Change { previous: previous.version, plan: plan.clone() };
         self.call(&first.servers, name, change).await.map_err(failed)?;
@@ -276,6 +299,9 @@ impl<T: Transport> Admin<T> {
     /// Lets a group give all its slots away. It is removed from the plan then.
     pub async fn leave(&mut self, servers: &[String], number: u32) -> Result<Plan, String> {
         let previous = self.plan(servers).await?;
+        if has_left(&previous, number) {
+            return Ok(previous);
+        }
         let plan = without(&previous, number, Standing::Leaves)?;
         self.change(&previous, plan).await
     }
@@ -284,6 +310,9 @@ impl<T: Transport> Admin<T> {
     /// all others are leaving, they stay.
     pub async fn give_up(&mut self, servers: &[String], number: u32) -> Result<Plan, String> {
         let previous = self.plan(servers).await?;
+        if has_left(&previous, number) {
+            return Ok(previous);
+        }
         let Group { id, servers, standing, .. } = find(&previous, number)?;
         if *standing == Standing::Lost {
             return Ok(previous);
@@ -373,6 +402,25 @@ fn check_newcomer(new: &Survey, plan: Option<&Plan>) -> Result<Option<GroupId>, 
         )),
         None => Ok(Some(own.me())),
     }
+}
+
+/// Checks that a plan has no other addresses for a group. A backup can be restored twice, and both copies would serve its slots.
+fn check_no_copy(group: &Survey, plan: &Plan) -> Result<(), String> {
+    let me = group.membership.as_ref().map(Membership::me);
+    match plan.groups.iter().find(|it| Some(it.id) == me) {
+        Some(Group { servers, number, .. }) if !servers.is_empty() && *servers != group.servers => {
+            Err(format!(
+                "{} is a copy of group {number}, which is at {}. Restore all groups, and let them join each other",
+                group.servers.join(","),
+                servers.join(",")
+            ))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn has_left(plan: &Plan, number: u32) -> bool {
+    (1..=plan.last_number).contains(&number) && find(plan, number).is_err()
 }
 
 fn find(plan: &Plan, number: u32) -> Result<&Group, String> {

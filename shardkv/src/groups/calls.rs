@@ -17,7 +17,8 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 /// [`ANSWER_LIMIT`].
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(600);
 
-/// The first and the longest pause before an operation is repeated. A slot usually arrives within milliseconds.
+/// The first and the longest pause before an operation is repeated. A slot usually arrives within milliseconds, so the
+/// pause grows slowly.
 const MIN_PAUSE: Duration = Duration::from_millis(1);
 const MAX_PAUSE: Duration = Duration::from_millis(50);
 
@@ -131,7 +132,7 @@ impl Calls {
     fn repeat_later(&mut self, now: Instant, id: u64, is_in_doubt: bool) {
         let Some(call) = self.by_id.get_mut(&id) else { return };
         let pause = call.pause;
-        (call.sent, call.pause) = (None, MAX_PAUSE.min(pause + pause / 2));
+        (call.sent, call.pause) = (None, MAX_PAUSE.min(pause + pause / 8));
         call.is_in_doubt |= is_in_doubt;
         self.set_timer(id, now + pause);
     }

@@ -33,8 +33,8 @@ pub(super) struct Mover {
     lanes: BTreeMap<GroupId, Lane>,
     /// When to look for work. `None` unless this server leads.
     look_at: Option<Instant>,
-    /// The speed of the plan allows the next move from then on.
-    may_give_at: Instant,
+    /// When the group last began to give slots away, and their size. The speed of the plan may change while it pauses.
+    given: (Instant, u64),
 }
 
 struct Lane {
@@ -66,8 +66,8 @@ struct Own<'a> {
 
 impl Mover {
     pub fn new(random: u64) -> Self {
-        let (lanes, may_give_at) = (BTreeMap::new(), Instant::ZERO);
-        Self { parcel_bytes: PARCEL_BYTES, last_id: random, lanes, look_at: None, may_give_at }
+        let (lanes, given) = (BTreeMap::new(), (Instant::ZERO, 0));
+        Self { parcel_bytes: PARCEL_BYTES, last_id: random, lanes, look_at: None, given }
     }
 
     pub fn on_outcome<M>(&mut self, cx: &mut Context<'_, M>, to: GroupId, outcome: Outcome) {
@@ -176,14 +176,18 @@ impl Mover {
                 group.parcel(values, slots.start, after.clone(), (self.parcel_bytes, writes));
             return Some((Step::Send(slots, number, after), to, GroupOp::Take(parcel)));
         }
+        let (given_at, bytes) = self.given;
+        let may_give_at =
+            given_at + Duration::from_secs_f64(bytes as f64 / group.plan().speed.max(1) as f64);
         if let Step::Give(slots, number) = step {
-            let pause = size(&slots) as f64 / group.plan().speed.max(1) as f64;
-            self.may_give_at = self.may_give_at.max(now) + Duration::from_secs_f64(pause);
+            // Another lane may have given slots since this one asked.
+            let (since, earlier) = if now < may_give_at { self.given } else { (now, 0) };
+            self.given = (since, earlier + size(&slots));
             return Some((Step::Idle, me, GroupOp::Give { slots, number, to }));
         }
         let (slots, number) = own.next_slots(to, self.parcel_bytes / BATCHES_PER_PARCEL)?;
-        if now < self.may_give_at {
-            self.look_at = self.look_at.min(Some(self.may_give_at));
+        if now < may_give_at {
+            self.look_at = self.look_at.min(Some(may_give_at));
             return None;
         }
         // Once the slots are given, they can't return. If the receiver were full or dead, no group would serve them.

@@ -133,7 +133,7 @@ impl Row {
                 Standing::Lost => "lost",
                 _ => "stays",
             },
-            servers: admin::servers_of(overview, group),
+            servers: group.servers.clone(),
             planned_slots: wished_slots(&overview.plan, group.id),
             slots: slots(Phase::Serving),
             leaving_slots: slots(Phase::Leaving),

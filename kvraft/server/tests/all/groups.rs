@@ -147,6 +147,11 @@ fn a_store_grows_and_shrinks_while_clients_write() {
     }
     let old_cursor = client.ask("SCAN 0").split(' ').next().unwrap().to_string();
     kvraft(&machine.join(2, 1), false, "fail with CROSSSLOT");
+    kvraft(
+        &format!("{} {} --force", machine.join(2, 1), machine.address(3)),
+        false,
+        "one join after the other",
+    );
     kvraft(&format!("{} --force", machine.join(1, 2)), false, "only an empty cluster can join");
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
@@ -184,6 +189,7 @@ fn a_store_grows_and_shrinks_while_clients_write() {
     });
     assert!(client.ask(&format!("SCAN {old_cursor}")).contains("Start again"));
     stop(first);
+    kvraft(&format!("leave 1 --store {}", machine.address(2)), true, "Group 1 has left");
     kvraft(&format!("balance --store {}", machine.address(3)), true, "group 2");
     kvraft(&format!("status --check --store {}", machine.address(3)), true, &machine.address(2));
     let mut client = Client::new(machine.port(2));
@@ -266,6 +272,21 @@ fn a_dead_group_stops_only_its_own_slots_until_it_is_given_up() {
 }
 
 #[test]
+fn a_higher_speed_ends_the_pause_after_a_large_slot() {
+    let machine = Machine::new();
+    let servers = machine.two_groups();
+    assert_eq!(Client::new(machine.port(1)).ask("SETRANGE bar 999999 x"), "1000000");
+    let store = format!("--store {} --wait", machine.address(1));
+    kvraft(&format!("move 5061 --to 2 --speed 1KB {store}"), true, "5061,8192-16383");
+    kvraft(
+        &format!("move 0-8191 --to 2 --speed 100MB/s {store}"),
+        true,
+        "All slots are in their places",
+    );
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
 fn a_backup_has_all_groups() {
     let machine = Machine::new();
     let old = machine.two_groups();
@@ -303,6 +324,14 @@ fn a_backup_has_all_groups() {
         expect_soon(machine.port(4), BOTH, "1 new");
         expect_soon(machine.port(1), BOTH, "1 2");
         kvraft(&machine.join(4, 1), false, "belongs to another store");
+        for (group, join) in [(2, machine.join(5, 3)), (1, machine.join(4, 5))] {
+            let _ = fs::remove_dir_all(machine.path(5));
+            kvraft(&format!("restore {file} {} --group {group}", machine.path(5)), true, "");
+            let copy = machine.start(5, &[]);
+            expect_soon(machine.port(5), ["GET bar", "GET foo"][group - 1], &group.to_string());
+            kvraft(&join, false, &format!("is a copy of group {group}"));
+            stop(copy);
+        }
     });
     new.kill().unwrap();
     new.wait().unwrap();
