@@ -147,7 +147,12 @@ async fn script(lab: GroupLab, mut case: FuzzCase) -> Outcome {
         return Ok(());
     }
     if let Some(group) = lost.get() {
-        lab.order(Order::GiveUp(group)).await?;
+        let result = lab.order(Order::GiveUp(group)).await;
+        // The others may just have left. Then nothing of the store is left to repair.
+        if lab.members().is_empty() {
+            return Ok(());
+        }
+        result?;
     }
     lab.settle(&healthy.concat()).await
 }
@@ -157,7 +162,7 @@ async fn give_orders(lab: GroupLab, stop: Rc<Cell<bool>>, lost: Rc<Cell<Option<u
     let (may_destroy, longest_pause) = (lab.chance(1, 5), 50 << lab.below(4));
     while !stop.get() {
         let members = lab.members();
-        let member = lab.rng(|rng| pick(rng, &members));
+        let Some(member) = lab.rng(|rng| rng.pick(&members).copied()) else { return };
         let groups = lab.cluster().groups();
         let outsider = (0..groups).find(|it| !members.contains(it) && lost.get() != Some(*it));
         let order = match (lab.below(12), outsider, lost.get()) {
