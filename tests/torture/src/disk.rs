@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// The size of a disk. Servers with small logs need much less.
-const BYTES: u64 = 96 << 20;
+/// The size of a disk. A server that has rejoined keeps a segment of 64 MiB, and a group must have room for the slots of all.
+const BYTES: u64 = 144 << 20;
 
 /// Shuts file systems down without writing anything more, with `EXT4_IOC_SHUTDOWN`. Rust could only do
 /// that with unsafe code.
