@@ -1,12 +1,12 @@
 //! Lets commands such as `kvraft join` speak with the groups of a store.
 
-use crate::client::{self, Client};
+use crate::client::Client;
 use crate::output::Progress;
 use kvraft::handover::Phase;
 use kvraft::slots::Slot;
 use kvraft::store::group::{GroupId, Plan};
 use kvraft_server::access::Access;
-use shardkv::groups::admin::{self, Overview, Transport};
+use shardkv::groups::admin::{self, NoReply, Overview, Transport};
 use shardkv::groups::{Reply, Request};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -35,7 +35,7 @@ pub struct Links {
 }
 
 impl Transport for Links {
-    async fn ask(&mut self, server: &str, request: Request) -> Result<Reply, String> {
+    async fn ask(&mut self, server: &str, request: Request) -> Result<Reply, NoReply> {
         let mut client = match self.open.remove(server) {
             Some(client) => client,
             None => {
@@ -46,10 +46,6 @@ impl Transport for Links {
         let reply = client.request(&request)?;
         self.open.insert(server.into(), client);
         Ok(reply)
-    }
-
-    fn is_refusal(why: &str) -> bool {
-        client::is_refusal(why)
     }
 
     fn show_progress(&mut self, step: &str, done: u64, all: u64) {

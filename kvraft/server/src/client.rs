@@ -3,6 +3,7 @@
 use kvraft_server::access::Access;
 use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
 use kvraft_server::serve::words;
+use shardkv::groups::admin::NoReply;
 use shardkv::groups::{Ask, Reply, Request};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
@@ -16,6 +17,8 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How many times as long a server may take if it has to wait for others. It gives up earlier.
 const PATIENCE: usize = 6;
+
+const CLOSED: &str = "the server has closed the connection";
 
 /// The cluster that `kvraft` starts.
 pub const DEFAULT_SERVERS: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
@@ -124,7 +127,7 @@ impl Client {
         server: &str,
         certificates: Option<&Path>,
         password: Option<&str>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, NoReply> {
         let connect = || -> io::Result<Self> {
             let socket = open(server)?;
             socket.set_read_timeout(Some(TIMEOUT))?;
@@ -151,27 +154,27 @@ impl Client {
     }
 
     /// Turns the connection into a [link], for [`request`](Self::request).
-    pub fn into_link(mut self) -> Result<Self, String> {
+    pub fn into_link(mut self) -> Result<Self, NoReply> {
         match self.command(&[link::COMMAND]) {
             Err(error) if error.to_string().starts_with('-') => {
-                Err(link::explain(&error.to_string()))
+                Err(NoReply::Refusal(link::explain(&error.to_string())))
             }
             result => result.map(|_| self).map_err(|error| describe(&error)),
         }
     }
 
     /// Sends a request over a link, and returns the reply.
-    pub fn request(&mut self, request: &Request) -> Result<Reply, String> {
+    pub fn request(&mut self, request: &Request) -> Result<Reply, NoReply> {
         let (mut bytes, mut frames) = (Vec::new(), Frames::default());
         write_frame(request, &mut bytes);
         self.socket.get_mut().write_all(&bytes).map_err(|error| describe(&error))?;
         let mut waits = if request.ask == Ask::Survey { 1 } else { PATIENCE };
         loop {
-            if let Some(reply) = frames.next(MAX_FRAME)? {
+            if let Some(reply) = frames.next(MAX_FRAME).map_err(NoReply::Refusal)? {
                 return Ok(reply);
             }
             match self.socket.fill_buf() {
-                Ok([]) => return Err("the server has closed the connection".into()),
+                Ok([]) => return Err(NoReply::Silence(CLOSED.into())),
                 Ok(bytes) => {
                     let length = bytes.len();
                     frames.receive(bytes);
@@ -181,7 +184,7 @@ impl Client {
                     return Err(describe(&error));
                 }
                 Err(_) if waits > 1 => waits -= 1,
-                Err(_) => return Err("no answer in time".into()),
+                Err(_) => return Err(NoReply::Silence("no answer in time".into())),
             }
         }
     }
@@ -195,13 +198,14 @@ impl Client {
         }
         self.socket.get_mut().write_all(&command)?;
         let mut line = String::new();
-        self.socket.read_line(&mut line)?;
+        if self.socket.read_line(&mut line)? == 0 {
+            return Err(io::Error::new(ErrorKind::UnexpectedEof, CLOSED));
+        }
         let line = line.trim_end();
         let Some(length) = line.strip_prefix('$') else {
             return match line.strip_prefix(['+', ':']) {
                 Some(status) => Ok(Some(status.into())),
                 None => Err(io::Error::other(match line {
-                    "" => "the server has closed the connection",
                     // This byte begins a TLS alert.
                     line if line.starts_with('\x15') => "it uses TLS: add --certificates FOLDER",
                     line if line.starts_with("-NOAUTH") => {
@@ -237,15 +241,50 @@ fn open(server: &str) -> io::Result<TcpStream> {
     result
 }
 
-/// Returns whether an error of a [`Client`] comes from what a server has said, and not from its silence.
-pub fn is_refusal(why: &str) -> bool {
-    let why = why.trim_start_matches("no answer: ");
-    ["-", "ERR", "it ", "its "].iter().any(|it| why.starts_with(it)) || why.contains("certificate")
+/// Describes an error. Those of the kinds `Other` and `InvalidData` come from this file and from TLS, never from the network.
+fn describe(error: &io::Error) -> NoReply {
+    match error.kind() {
+        ErrorKind::Other | ErrorKind::InvalidData => {
+            NoReply::Refusal(format!("no answer: {error}"))
+        }
+        ErrorKind::WouldBlock => NoReply::Silence("no answer within a second".into()),
+        _ => NoReply::Silence(format!("no answer: {error}")),
+    }
 }
 
-fn describe(error: &io::Error) -> String {
-    match error.kind() {
-        ErrorKind::WouldBlock => "no answer within a second".to_string(),
-        _ => format!("no answer: {error}"),
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    /// Asks a server for a link. It sends these bytes, and closes the connection.
+    fn link_to_server_that_says(answer: &'static [u8]) -> NoReply {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let server = thread::spawn(move || {
+            let (mut socket, _) = listener.accept().unwrap();
+            socket.write_all(answer).unwrap();
+            socket.shutdown(std::net::Shutdown::Write).unwrap();
+            io::copy(&mut socket, &mut io::sink()).ok();
+        });
+        let error = Client::connect(&address, None, None).and_then(Client::into_link).err();
+        server.join().unwrap();
+        error.unwrap()
+    }
+
+    #[test]
+    fn any_answer_is_a_refusal_and_no_answer_is_silence() {
+        let answers: [&[u8]; 5] = [
+            b"-NOAUTH Authentication required.\r\n",
+            b"-LOADING the data\r\n",
+            b"HTTP/1.1 403 Forbidden\r\n",
+            b"\x15\x03\x03\x00\x02\x02\x32",
+            b"\xff\xfe\r\n",
+        ];
+        for answer in answers {
+            let error = link_to_server_that_says(answer);
+            assert!(matches!(error, NoReply::Refusal(_)), "{}: {error:?}", answer.escape_ascii());
+        }
+        assert!(matches!(link_to_server_that_says(b""), NoReply::Silence(_)));
     }
 }

@@ -3,6 +3,8 @@
 //! Each only changes the [`Plan`], and can be repeated if it was interrupted. The groups then move the slots themselves. The
 //! functions are asynchronous, so that the simulator runs the same code as the program `kvraft`.
 
+mod loss;
+
 use super::{Answer, Ask, MAX_LEAD, Name, Reply, Request, Survey, is_fulfilled};
 use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
 use kvraft::slots::{BySlot, SLOTS, Slot};
@@ -23,15 +25,25 @@ pub trait Transport {
         &mut self,
         server: &str,
         request: Request,
-    ) -> impl Future<Output = Result<Reply, String>>;
-
-    /// Returns whether an error of [`ask`](Self::ask) shows that a server runs, for example because it wants a password.
-    fn is_refusal(_why: &str) -> bool {
-        false
-    }
+    ) -> impl Future<Output = Result<Reply, NoReply>>;
 
     /// Tells the user how far a long step is.
     fn show_progress(&mut self, _step: &str, _done: u64, _all: u64) {}
+}
+
+/// Why a server hasn't replied, in words for the user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NoReply {
+    /// Nothing shows that the server runs.
+    Silence(String),
+    /// The server may run, but this program can't use it: for example, it wants a password.
+    Refusal(String),
+}
+
+impl From<NoReply> for String {
+    fn from((NoReply::Silence(why) | NoReply::Refusal(why)): NoReply) -> Self {
+        why
+    }
 }
 
 /// Looks at a store, and changes its plan. All errors are texts for the user.
@@ -81,7 +93,7 @@ impl<T: Transport> Admin<T> {
     async fn ask(&mut self, server: &str, to: Option<Name>, ask: Ask) -> Result<Reply, String> {
         let request = Request { id: self.rng.next_u64(), to, ask };
         let reply = self.transport.ask(server, request).await;
-        let reply = reply.map_err(|why| format!("{server}: {why}"))?;
+        let reply = reply.map_err(|why| format!("{server}: {}", String::from(why)))?;
         if reply.answer == Answer::OtherGroup {
             return Err(format!("{server}: it belongs to another cluster, or has no data yet"));
         }
@@ -328,97 +340,6 @@ impl<T: Transport> Admin<T> {
         self.change(&previous, plan).await
     }
 
-    /// Declares that some groups are gone for good. The others serve their slots again, without the keys that only they had.
-    /// If all others are leaving, they stay.
-    pub async fn give_up(&mut self, servers: &[String], numbers: &[u32]) -> Result<Plan, String> {
-        let previous = self.plan(servers).await?;
-        let lost = find_living(&previous, numbers)?;
-        if lost.is_empty() {
-            return Ok(previous);
-        }
-        for group in &lost {
-            self.check_silence(group, &previous).await?;
-        }
-        let others: Vec<_> = previous.living().filter(|it| !lost.contains(it)).collect();
-        // One that is down may have a later plan, or slots from a lost group.
-        for other in &others {
-            self.tell(other, &previous).await.map_err(|why| {
-                format!(
-                    "group {0} doesn't answer: {why}. Nothing has changed. Start it, or if it is gone for good too, name \
-                     all lost groups, as in 'kvraft leave {1},{0} --lost'",
-                    other.number,
-                    show_numbers(lost.iter().copied(), ",")
-                )
-            })?;
-        }
-        for other in &others {
-            for group in &lost {
-                self.probe(other, group, previous.store).await?;
-            }
-        }
-        // The slots need a group. No other one could join first, if a lost group keeps the plan.
-        let mut rest = previous.clone();
-        if others.iter().all(|it| it.standing != Standing::Stays) {
-            for group in rest.groups.iter_mut().filter(|it| it.standing == Standing::Leaves) {
-                group.standing = Standing::Stays;
-            }
-        }
-        let mut plan = without(&rest, &lost, Standing::Lost)?;
-        plan.version = previous.next_era();
-        self.change(&previous, plan).await
-    }
-
-    /// Checks that this program can ask a group, and gets no sign of a majority.
-    async fn check_silence(&mut self, group: &Group, plan: &Plan) -> Result<(), String> {
-        let number = group.number;
-        if group.servers.is_empty() {
-            return Err(format!(
-                "the addresses of group {number} aren't known, so it may still run. Restore it, and let it join again"
-            ));
-        }
-        if self.tell(group, plan).await.is_ok() {
-            return Err(not_lost(group));
-        }
-        for server in &group.servers {
-            let request = Request { id: self.rng.next_u64(), to: None, ask: Ask::Survey };
-            if let Some(why) =
-                self.transport.ask(server, request).await.err().filter(|it| T::is_refusal(it))
-            {
-                return Err(format!(
-                    "group {number} may not be lost: {server} runs, and refuses this command: {why}. Correct that, or stop \
-                     the server"
-                ));
-            }
-        }
-        Ok(())
-    }
-
-    /// Checks that another group gets no answer from a lost one either. A firewall may keep out only this program, or
-    /// only one server, so all are asked, and a majority must answer.
-    async fn probe(&mut self, other: &Group, lost: &Group, store: u64) -> Result<(), String> {
-        let (mut why, mut unasked) = (String::new(), other.servers.clone());
-        for _ in 0..ATTEMPTS {
-            for server in std::mem::take(&mut unasked) {
-                let reply = self.ask(&server, Some((store, other.id)), Ask::Probe(lost.id)).await;
-                match reply.map(|reply| reply.answer) {
-                    Ok(Answer::Reached(Err(_))) => {}
-                    Ok(_) => return Err(not_lost(lost)),
-                    Err(error) => {
-                        why = error;
-                        unasked.push(server);
-                    }
-                }
-            }
-            if 2 * unasked.len() < other.servers.len() {
-                return Ok(());
-            }
-        }
-        Err(format!(
-            "group {} can't say whether it reaches group {}: {why}. Nothing has changed. Try again",
-            other.number, lost.number
-        ))
-    }
-
     /// Moves some slots to a group.
     pub async fn move_slots(
         &mut self,
@@ -506,12 +427,6 @@ fn check_no_copy(group: &Survey, plan: &Plan) -> Result<(), String> {
 
 fn is_leaving(own: &Membership) -> bool {
     own.plan().group(own.me()).is_some_and(|it| it.standing == Standing::Leaves)
-}
-
-fn not_lost(Group { number, .. }: &Group) -> String {
-    format!(
-        "group {number} has a majority, so it isn't lost. Without --lost, it gives its keys to the others"
-    )
 }
 
 fn show_numbers<'a>(groups: impl Iterator<Item = &'a Group>, separator: &str) -> String {

@@ -10,7 +10,7 @@ use kvraft::slots::{Slot, slot_of};
 use kvraft::store::group::{Membership, Plan, Standing, UNANSWERED};
 use kvraft::store::{Command, Response, Store};
 use labrpc::{NodeId, Process};
-use shardkv::groups::admin::{Admin, Transport};
+use shardkv::groups::admin::{Admin, NoReply, Transport};
 use shardkv::groups::{self, Ask, Reply, Request, is_fulfilled};
 use std::ops::Range;
 use std::time::Duration;
@@ -41,8 +41,9 @@ pub enum Order {
 
 /// A person reaches every server that is up. Replies get lost as often as in the network.
 impl Transport for GroupLab {
-    async fn ask(&mut self, server: &str, request: Request) -> Result<Reply, String> {
-        let server_at = |address| self.shared(|it| it.server_at(address)).ok_or("unknown address");
+    async fn ask(&mut self, server: &str, request: Request) -> Result<Reply, NoReply> {
+        let silence = || NoReply::Silence("no reply".into());
+        let server_at = |address| self.shared(|it| it.server_at(address)).ok_or_else(silence);
         let server = server_at(server)?;
         if let Ask::Reach(other) = &request.ask {
             let other = server_at(other)?;
@@ -53,7 +54,7 @@ impl Transport for GroupLab {
         }
         let loss = self.simulation().world().network().reply_loss;
         let reply = self.request(server, request).await;
-        reply.filter(|_| !self.chance(loss.num, loss.den)).ok_or("no reply".into())
+        reply.filter(|_| !self.chance(loss.num, loss.den)).ok_or_else(silence)
     }
 }
 

@@ -18,8 +18,8 @@ use kvraft::store::group::{GroupId, GroupOp, KEYS_AT_ONCE, Plan};
 use kvraft::store::{Command, Response};
 use labrpc::{CrashPoint, FaultKind, FaultSchedule, Network, NodeId};
 use losses::{
-    heirs_server, interrupted_moves_server, lost_groups_server, several_losses_server,
-    unconfirmed_moves_server, unknown_groups_server,
+    heirs_server, hidden_groups_server, interrupted_moves_server, lost_groups_server,
+    several_losses_server, unconfirmed_moves_server, unknown_groups_server,
 };
 use shardkv::groups::{Answer, Ask, Request};
 use std::time::Duration;
@@ -49,8 +49,10 @@ scenarios! { "server" names_groups, GroupCluster;
         "after a loss, the slots of a group that has left get no second owner";
     unknown_groups_server: 1 reliable 4000 []
         "the first group is lost, and a group that was down has missed a join";
+    hidden_groups_server: 3 reliable 4000 []
+        "a group isn't given up while a single server of another one reaches it";
     several_losses_server: 1 reliable 4000 []
-        "two groups are given up together, but none that other groups still reach";
+        "two groups are given up together, and neither without the other";
     move_speed_server: 1 reliable 4000 []
         "slots move as fast as the plan says";
     own_sessions_server: 1 reliable 4000 []

@@ -11,8 +11,10 @@ use kvraft::slots::{SLOTS, slot_of};
 use kvraft::store::group::{GroupId, GroupOp};
 use kvraft::store::{Command, Response};
 use labrpc::{CrashPoint, Network};
-use shardkv::groups::admin::{Admin, Transport};
+use shardkv::groups::admin::{Admin, NoReply, Transport};
 use shardkv::groups::{Reply, Request};
+
+const LOSS: &str = "proof of a loss";
 
 pub async fn interrupted_moves_server(lab: GroupLab) -> Outcome {
     start(&lab, 3, with_large_slot).await?;
@@ -136,22 +138,31 @@ pub async fn unknown_groups_server(lab: GroupLab) -> Outcome {
 struct Firewall(GroupLab, Vec<String>);
 
 impl Transport for Firewall {
-    async fn ask(&mut self, server: &str, request: Request) -> Result<Reply, String> {
+    async fn ask(&mut self, server: &str, request: Request) -> Result<Reply, NoReply> {
         if self.1.iter().any(|it| it == server) {
-            return Err("no connection".into());
+            return Err(NoReply::Silence("no connection".into()));
         }
         self.0.ask(server, request).await
     }
 }
 
-pub async fn several_losses_server(lab: GroupLab) -> Outcome {
-    const LOSS: &str = "proof of a loss";
-    start(&lab, 4, |_| {}).await?;
-    let [hidden, store] = [1, 3].map(|group| lab.cluster().addresses(group));
+pub async fn hidden_groups_server(lab: GroupLab) -> Outcome {
+    start(&lab, 2, without_clients).await?;
+    let mut blind = lab.servers(0);
+    blind.remove(lab.below(3) as usize);
+    for (from, to) in blind.iter().flat_map(|it| lab.servers(1).into_iter().map(|to| (*it, to))) {
+        lab.world(|world| world.cut(from, to));
+    }
+    let [store, hidden] = [0, 1].map(|group| lab.cluster().addresses(group));
     let mut admin = Admin::new(Firewall(lab.clone(), hidden), lab.rng(labrpc::Rng::next_u64));
     let result = admin.give_up(&store, &[2]).await;
-    ensure!(result.is_err(), LOSS, "a group that the others reach was given up");
+    ensure!(result.is_err(), LOSS, "a group was given up although a server reaches it");
+    settle(&lab).await
+}
 
+pub async fn several_losses_server(lab: GroupLab) -> Outcome {
+    start(&lab, 4, |_| {}).await?;
+    let store = lab.cluster().addresses(3);
     let lost = [lab.below(2) as usize, 2];
     for group in lost {
         lab.destroy(group);
