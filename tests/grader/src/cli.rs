@@ -41,7 +41,7 @@ const REAL_PER_CPU: u32 = 20;
 #[command(name = "grader", max_term_width = 100)]
 struct Arguments {
     /// Submissions: folders or archives (.zip, .tar, .tar.gz, .tgz) that contain crates named lab2,
-    /// lab3, lab4a or lab4b
+    /// lab3, lab4a, lab4b, once, versions, rsm or moves
     #[arg(value_name = "PATH", required = true)]
     submissions: Vec<PathBuf>,
     /// File with hidden seeds, one number per line; `-` reads standard input

@@ -4,7 +4,7 @@ use super::KvsrvCluster;
 use crate::kv_cluster::check_disk;
 use crate::node::Node;
 use crate::script::{Script, Task};
-use crate::{Failure, Outcome, ensure, fail};
+use crate::{Outcome, ensure, fail};
 use kvsrv::shards::{FIRST_GROUP, Gid};
 use labrpc::{CrashPoint, NodeId, Persister};
 
@@ -64,9 +64,9 @@ impl KvsrvLab {
         Ok(leader)
     }
 
-    /// Ends the run with a failure, without waiting for the script to notice it.
-    pub fn fail(&self, failure: Failure) {
-        self.cluster_mut().simulation.fail(failure);
+    /// Runs the work of a task. Its failure ends the run at once, even if the script doesn't wait for the task.
+    pub async fn vital<T>(self, work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
+        work.await.inspect_err(|failure| self.cluster_mut().simulation.fail(failure.clone()))
     }
 
     /// Waits for a task, and fails if it takes more than this many seconds. `what` names the task.

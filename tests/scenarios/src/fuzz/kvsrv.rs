@@ -66,7 +66,7 @@ impl Topic {
     }
 
     fn is_single(self) -> bool {
-        self <= Self::Lock
+        matches!(self, Self::Once | Self::Versions | Self::Lock)
     }
 
     pub(super) fn events(self) -> &'static [Event] {
@@ -269,5 +269,5 @@ async fn control(lab: KvsrvLab, is_ready: Rc<Cell<bool>>, stop: Rc<Cell<bool>>) 
 
 /// Starts a task whose failure ends the run at once.
 fn spawn<T>(lab: &KvsrvLab, task: impl Future<Output = Outcome<T>> + 'static) -> Task<Outcome> {
-    lab.fork(|lab| async move { task.await.map(drop).inspect_err(|why| lab.fail(why.clone())) })
+    lab.fork(|lab| lab.vital(async move { task.await.map(drop) }))
 }

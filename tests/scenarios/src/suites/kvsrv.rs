@@ -13,7 +13,7 @@ pub mod once;
 pub mod recovery;
 pub mod replicas;
 pub mod rsm;
-pub(crate) mod sharded;
+mod sharded;
 pub mod snapshots;
 pub mod versions;
 

@@ -44,8 +44,7 @@ impl<T: 'static> Workers<T> {
     ) -> Self {
         Self(Background::start(lab, 0..clients, |_, stop| {
             let pace = Pace { stop, rounds: u64::MAX, pause_ms };
-            let (lab, work) = (lab.clone(), work(lab.clone(), lab.client(), pace));
-            async move { work.await.inspect_err(|failure| lab.fail(failure.clone())) }
+            lab.clone().vital(work(lab.clone(), lab.client(), pace))
         }))
     }
 

@@ -44,9 +44,7 @@ fn submit_all(
 ) -> Vec<Task<Outcome<Option<Submitted<u64>>>>> {
     let submit = |_| {
         let client = lab.submitter();
-        lab.fork(|lab| async move {
-            client.submit(server, timeout_ms).await.inspect_err(|why| lab.fail(why.clone()))
-        })
+        lab.fork(|lab| lab.vital(async move { client.submit(server, timeout_ms).await }))
     };
     (0..increments).map(submit).collect()
 }
