@@ -8,12 +8,16 @@ use crate::simulation::progress::{ProgressCounter, endless_start};
 use crate::simulation::state_history::{ClientCall, StateHistory};
 use crate::simulation::{EventCounts, Simulation};
 use crate::{Failure, Outcome};
+#[cfg(not(target_family = "wasm"))]
 use cpu_time::ThreadTime;
 use kvraft::rsm::Reads;
 use labrpc::{Record, Totals, Trace, World};
 use linearizability::KvOperation;
 use std::cell::RefCell;
 use std::time::Duration;
+// A web page has no clock for CPU time. It can use a `Simulation`, but not `run`.
+#[cfg(target_family = "wasm")]
+use std::time::Instant as ThreadTime;
 
 /// How to run a scenario.
 #[derive(Clone, Debug)]

@@ -277,6 +277,14 @@ impl Simulation {
         self.clusters.iter_mut().for_each(ClusterMonitor::skip_durability_checks);
     }
 
+    /// Lets the run go on when a [monitor](crate::monitor) of the clusters that exist now finds this property violated.
+    /// That shows what the violation leads to: after `one vote per term`, a term can get two leaders.
+    pub fn tolerate(&mut self, property: &'static str) {
+        for cluster in &mut self.clusters {
+            cluster.tolerated = Some(property);
+        }
+    }
+
     /// From now on, requires that all servers show the state of their Rafts
     /// ([`Consensus::view`](raft::Consensus::view)).
     pub fn require_views(&mut self) {

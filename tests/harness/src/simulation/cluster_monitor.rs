@@ -36,6 +36,8 @@ pub struct ClusterMonitor {
     /// Fails if a server has hidden its Raft's state. `None` if servers may do that.
     views: Option<Outcome>,
     has_raft: bool,
+    /// A property whose violation doesn't end the run.
+    pub(super) tolerated: Option<&'static str>,
 }
 
 /// A server after its latest step.
@@ -72,6 +74,7 @@ impl ClusterMonitor {
             max_raft_state: None,
             views: None,
             has_raft: true,
+            tolerated: None,
         }
     }
 
@@ -219,7 +222,10 @@ impl ClusterMonitor {
             state: &|| node.state(),
         };
         for monitor in monitors {
-            monitor.after(&step)?;
+            match monitor.after(&step) {
+                Err(failure) if Some(&*failure.property) == self.tolerated => {}
+                outcome => outcome?,
+            }
         }
         check_requests(id, replica)?;
         let log = disk.log();
