@@ -5,7 +5,7 @@ mod addresses;
 mod monitoring;
 mod signals;
 
-pub use addresses::host_and_port;
+pub use crate::address::host_and_port;
 pub use signals::on_stop;
 
 use crate::access::Access;

@@ -1,8 +1,8 @@
 //! The links that a server opens to servers of other groups.
 
+use crate::address::host_and_port;
 use crate::link::{self, Frames, MAX_FRAME, write_frame};
 use crate::resp::Writer;
-use crate::serve::host_and_port;
 use labrpc::Instant;
 use runtime::Links;
 use shardkv::groups::{Reply, Request};

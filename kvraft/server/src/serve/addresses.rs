@@ -1,5 +1,6 @@
 //! Where the servers are, and where this one listens.
 
+use crate::address::host_and_port;
 use runtime::Lookup;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -84,17 +85,6 @@ fn here(mut found: Vec<SocketAddr>) -> Vec<SocketAddr> {
         found.retain(is_here);
     }
     found
-}
-
-/// Splits the text of an address such as `db1:7001`.
-pub fn host_and_port(text: &str) -> Result<(&str, u16), String> {
-    let is_host = |host: &str| {
-        !host.is_empty() && host.chars().all(|it| it.is_alphanumeric() || "-_.:[]%".contains(it))
-    };
-    let split = text.rsplit_once(':').filter(|(host, _)| is_host(host));
-    split
-        .and_then(|(host, port)| Some((host, port.parse().ok()?)))
-        .ok_or_else(|| format!("'{text}' is not a host and port, such as db1:7001"))
 }
 
 /// A host and port.
