@@ -4,7 +4,7 @@ use crate::admin::{self, Admin, finish, show_servers, wait_for_rest, wished_slot
 use crate::client::{DEFAULT_SERVERS, Servers, has_groups, number};
 use crate::output::{print_line, warn};
 use kvraft::slots::{SLOTS, Slot};
-use kvraft::store::group::{Plan, Standing};
+use kvraft::store::group::{Group, Plan, Standing};
 use kvraft_server::access::Access;
 use kvraft_server::serve::{host_and_port, size, words};
 use shardkv::groups::Survey;
@@ -134,9 +134,20 @@ fn report(
 ) -> Result<(), String> {
     admin::end_progress(admin);
     print_plan(plan)?;
+    let overview = admin::overview(admin, &before.servers);
+    let silent =
+        overview.ok().and_then(|it| plan.living().find(|group| it.membership(group.id).is_none()));
+    if let Some(Group { number, .. }) = silent {
+        warn(&format!(
+            "kvraft: group {number} doesn't answer. Its own slots, and all for groups that have none yet, move when it is \
+             back, or given up"
+        ));
+    }
     if *wait {
         wait_for_rest(admin, &before.servers)?;
         print_line!("All slots are in their places.")
+    } else if silent.is_some() {
+        print_line!("'kvraft status' shows where the slots are.")
     } else if before.membership.as_ref().is_some_and(|it| it.plan().wishes == plan.wishes) {
         print_line!("This command moves no slot. 'kvraft status' shows where they are.")
     } else {
@@ -148,18 +159,7 @@ pub fn join(arguments: &Join) -> Result<(), String> {
     let new = addresses(&arguments.servers)?;
     let (mut admin, before) = arguments.store.connect()?;
     check_commands(&before.servers, &arguments.store.access, arguments.force)?;
-    let (plan, id) = finish(admin.join(&before.servers, &new))?;
-    if let Ok(overview) = admin::overview(&mut admin, &before.servers)
-        && overview
-            .membership(id)
-            .is_some_and(|it| it.slots().runs().all(|(_, it)| it.place.phase.is_none()))
-        && let Some(silent) = plan.living().find(|it| overview.membership(it.id).is_none())
-    {
-        warn(&format!(
-            "kvraft: group {} doesn't answer. The new group gets its slots when that one is back, or given up",
-            silent.number
-        ));
-    }
+    let (plan, _) = finish(admin.join(&before.servers, &new))?;
     report(&mut admin, &before, &plan, &arguments.wait)
 }
 

@@ -218,7 +218,8 @@ impl<T: Transport> Admin<T> {
         new: &[String],
     ) -> Result<(Plan, GroupId), String> {
         let (old, new) = (self.survey(store, None).await?, self.survey_one(new).await?);
-        if old.servers == new.servers && !new.membership.as_ref().is_some_and(is_leaving) {
+        if old.servers == new.servers && !new.membership.as_ref().is_some_and(Membership::is_living)
+        {
             return Err(
                 "these servers belong to one cluster: a new group needs servers of its own".into(),
             );
@@ -423,10 +424,6 @@ fn check_no_copy(group: &Survey, plan: &Plan) -> Result<(), String> {
         }
         _ => Ok(()),
     }
-}
-
-fn is_leaving(own: &Membership) -> bool {
-    own.plan().group(own.me()).is_some_and(|it| it.standing == Standing::Leaves)
 }
 
 fn show_numbers<'a>(groups: impl Iterator<Item = &'a Group>, separator: &str) -> String {

@@ -313,7 +313,7 @@ impl Run<'_> {
 
     /// Fails if no command such as `kvraft move` has succeeded in a long run, which then proves nothing about moves.
     fn check_moves(&self) -> Result<(), String> {
-        const LONG: Duration = Duration::from_secs(120);
+        const LONG: Duration = Duration::from_secs(60);
         let is_long = self.settings.time >= LONG && Instant::now() >= self.end;
         if is_long && self.possible.contains(&Fault::Move) && self.faults.get(Fault::Move) == 0 {
             return Err("no command that moves slots has succeeded".into());

@@ -305,8 +305,13 @@ fn a_join_takes_a_leave_back() {
         assert!((0..300).any(|_| leaves()));
         kvraft(&format!("join {} {store}", machine.address(2)), true, "group 2");
     });
+    // It can be repeated, also through the group itself.
+    kvraft(&format!("join {0} --store {0}", machine.address(2)), true, "moves no slot");
     expect_soon(machine.port(1), "STRLEN foo", "2000000");
-    servers.into_iter().for_each(stop);
+    let [first, second] = servers;
+    stop(second);
+    kvraft(&format!("move 0 --to 2 {store}"), true, "shows where the slots are");
+    stop(first);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Gives up groups that are gone for good. If such a group still ran, two groups would serve its slots.
 
 use super::{ATTEMPTS, Admin, NoReply, Transport, find_living, show_numbers, without};
-use crate::groups::{Answer, Ask, Request};
+use crate::groups::{Answer, Ask, Reply, Request};
 use kvraft::store::group::{Group, Plan, Standing};
 
 impl<T: Transport> Admin<T> {
@@ -56,14 +56,30 @@ impl<T: Transport> Admin<T> {
         if self.tell(group, plan).await.is_ok() {
             return Err(not_lost(group));
         }
+        let mut running = 0;
         for server in &group.servers {
             let request = Request { id: self.rng.next_u64(), to: None, ask: Ask::Survey };
-            if let Err(NoReply::Refusal(why)) = self.transport.ask(server, request).await {
-                return Err(format!(
-                    "group {number} may not be lost: {server} runs, and refuses this command: {why}. Correct that, or stop \
-                     the server"
-                ));
+            match self.transport.ask(server, request).await {
+                Ok(Reply { answer: Answer::Survey(survey), leader, .. }) => {
+                    // A server that loads its data knows no group yet. A new cluster at its address soon has a leader.
+                    let me = survey.membership.map(|it| (it.plan().store, it.me()));
+                    let is_own = me.map_or(leader.is_none(), |it| it == (plan.store, group.id));
+                    running += usize::from(is_own);
+                }
+                Err(NoReply::Refusal(why)) => {
+                    return Err(format!(
+                        "group {number} may not be lost: {server} runs, and refuses this command: {why}. Correct that, or stop \
+                         the server. If another service has the address now, block it in the firewall of this machine"
+                    ));
+                }
+                _ => {}
             }
+        }
+        if 2 * running > group.servers.len() {
+            return Err(format!(
+                "group {number} isn't lost: {running} of its servers run. They may still load their data, or not reach each \
+                 other. If they can't recover, stop them first"
+            ));
         }
         Ok(())
     }

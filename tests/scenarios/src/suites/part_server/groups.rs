@@ -50,7 +50,7 @@ scenarios! { "server" names_groups, GroupCluster;
     unknown_groups_server: 1 reliable 4000 []
         "the first group is lost, and a group that was down has missed a join";
     hidden_groups_server: 3 reliable 4000 []
-        "a group isn't given up while a single server of another one reaches it";
+        "a group isn't given up while a single server of another one reaches it, or while its servers answer";
     several_losses_server: 1 reliable 4000 []
         "two groups are given up together, and neither without the other";
     move_speed_server: 1 reliable 4000 []

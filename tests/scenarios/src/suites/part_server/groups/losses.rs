@@ -157,6 +157,12 @@ pub async fn hidden_groups_server(lab: GroupLab) -> Outcome {
     let mut admin = Admin::new(Firewall(lab.clone(), hidden), lab.rng(labrpc::Rng::next_u64));
     let result = admin.give_up(&store, &[2]).await;
     ensure!(result.is_err(), LOSS, "a group was given up although a server reaches it");
+
+    lab.end_faults(Network::reliable());
+    let apart: Vec<_> = lab.servers(1).into_iter().map(|it| vec![it]).collect();
+    lab.world(|world| world.partition(&apart));
+    let result = lab.admin().give_up(&store, &[2]).await;
+    ensure!(result.is_err(), LOSS, "a group was given up although all its servers answer");
     settle(&lab).await
 }
 
