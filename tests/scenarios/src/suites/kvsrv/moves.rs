@@ -1,6 +1,6 @@
 //! Lab 5A since 2025: a controller moves shards between groups.
 
-use super::sharded::{CHANGE, Sharded};
+use super::sharded::{CHANGE, LARGE, Sharded};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
 use harness::{Outcome, ensure};
@@ -96,20 +96,11 @@ async fn join_basic_moves(lab: KvsrvLab) -> Outcome {
 }
 
 async fn delete_basic_moves(lab: KvsrvLab) -> Outcome {
-    const VALUE: usize = 1_000;
-    let mut store = Sharded::start(&lab, VALUE).await?;
-    let largest = |gid| lab.group(gid).into_iter().map(|it| lab.state(it).len()).max().unwrap_or(0);
-    lab.sleep_ms(500).await;
-    let before = largest(FIRST_GROUP);
+    let mut store = Sharded::start(&lab, LARGE).await?;
+    let before = store.size().await;
     store.join(1).await?;
     store.check_keys().await?;
-    lab.sleep_ms(500).await;
-    let after: usize = lab.gids().into_iter().map(largest).sum();
-    ensure!(
-        after < before + VALUE,
-        "shard deleted",
-        "the state of one group had {before} bytes, and after a move those of two have {after}"
-    );
+    store.check_size(before).await?;
     lab.check_disks()
 }
 

@@ -1,7 +1,7 @@
 //! Lab 5B since 2025: a controller waits for groups that are down, and completes the change of one that has failed.
 
 use super::moves::SMALL;
-use super::sharded::{CHANGE, Sharded};
+use super::sharded::{CHANGE, LARGE, Sharded};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
 use harness::{Outcome, ensure};
@@ -36,8 +36,9 @@ async fn join_leave_recovery(lab: KvsrvLab) -> Outcome {
 }
 
 async fn recover_controller_recovery(lab: KvsrvLab) -> Outcome {
-    let mut store = Sharded::start(&lab, SMALL).await?;
+    let mut store = Sharded::start(&lab, LARGE).await?;
     let second = lab.add_group();
+    let size = store.size().await;
     for _ in 0..5 {
         lab.leader_of(&lab.group(second)).await?;
         let next = store.toggled(second);
@@ -46,6 +47,7 @@ async fn recover_controller_recovery(lab: KvsrvLab) -> Outcome {
         lab.start(&lab.servers());
         store.recover(next).await?;
         store.check_keys().await?;
+        store.check_size(size).await?;
     }
     // Without a change in progress, there is nothing to do.
     store.recover(store.config.clone()).await?;

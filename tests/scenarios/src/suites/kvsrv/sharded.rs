@@ -10,6 +10,9 @@ use kvsrv::shards::{Config, Gid, GroupReply, Shard, all_shards, shard_of};
 /// How long a change of the configuration may take, in seconds.
 pub const CHANGE: u64 = 30;
 
+/// The length of values that are larger than all else that a group keeps.
+pub const LARGE: usize = 1_000;
+
 /// A store with one key in each shard that only the script writes.
 pub struct Sharded {
     pub lab: KvsrvLab,
@@ -81,6 +84,25 @@ impl Sharded {
                 "{gid} owns key {key}, which has version {version}, but answers {reply:?}"
             );
         }
+        Ok(())
+    }
+
+    /// Waits for the followers, and returns the size of the states of all groups.
+    pub async fn size(&self) -> usize {
+        let lab = &self.lab;
+        lab.sleep_ms(500).await;
+        let largest = |gid| lab.group(gid).into_iter().map(|it| lab.state(it).len()).max();
+        lab.gids().into_iter().filter_map(largest).sum()
+    }
+
+    /// Fails if the [size](Self::size) has grown by a [`LARGE`] value, so that two groups keep the same shard.
+    pub async fn check_size(&self, before: usize) -> Outcome {
+        let after = self.size().await;
+        ensure!(
+            after < before + LARGE,
+            "shard deleted",
+            "the states of all groups had {before} bytes, and after a move they have {after}"
+        );
         Ok(())
     }
 
