@@ -221,12 +221,8 @@ impl ClusterMonitor {
             count_holders: &count_holders,
             state: &|| node.state(),
         };
-        for monitor in monitors {
-            match monitor.after(&step) {
-                Err(failure) if Some(&*failure.property) == self.tolerated => {}
-                outcome => outcome?,
-            }
-        }
+        let mut failures = monitors.iter_mut().filter_map(|monitor| monitor.after(&step).err());
+        failures.find(|it| Some(&*it.property) != self.tolerated).map_or(Ok(()), Err)?;
         check_requests(id, replica)?;
         let log = disk.log();
         if !world.sent().is_empty() && self.durability.is_due(log.end - log.start) {
