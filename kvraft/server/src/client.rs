@@ -261,15 +261,15 @@ mod tests {
     fn link_to_server_that_says(answer: &'static [u8]) -> NoReply {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
-        let server = thread::spawn(move || {
-            let (mut socket, _) = listener.accept().unwrap();
-            socket.write_all(answer).unwrap();
-            socket.shutdown(std::net::Shutdown::Write).unwrap();
-            io::copy(&mut socket, &mut io::sink()).ok();
-        });
-        let error = Client::connect(&address, None, None).and_then(Client::into_link).err();
-        server.join().unwrap();
-        error.unwrap()
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                let (mut socket, _) = listener.accept().unwrap();
+                socket.write_all(answer).unwrap();
+                socket.shutdown(std::net::Shutdown::Write).unwrap();
+                io::copy(&mut socket, &mut io::sink()).ok();
+            });
+            Client::connect(&address, None, None).and_then(Client::into_link).err().unwrap()
+        })
     }
 
     #[test]
