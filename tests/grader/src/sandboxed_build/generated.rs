@@ -117,14 +117,9 @@ impl SandboxedBuild {
 /// Returns cargo's release profile for the programs that run submissions. It optimizes little, because each program
 /// only makes a few thousand runs of some milliseconds each. The packages in `own` get line numbers for backtraces.
 fn profile(own: &[&str]) -> Value {
-    const RARELY_RUN: [&str; 6] =
-        ["lab", "viewer", "clap_builder", "console", "indicatif", "rustix"];
-    let lines = own.iter().map(|name| (*name, json!({ "debug": "line-tables-only" })));
-    let rarely_run = RARELY_RUN.map(|name| (name, json!({ "opt-level": 0 })));
-    // The shared code takes least time in one piece.
-    let shared = ("*", json!({ "codegen-units": 1 }));
-    let packages: BTreeMap<&str, Value> = lines.chain(rarely_run).chain([shared]).collect();
-    json!({ "opt-level": 1, "debug": false, "codegen-units": 16, "package": packages })
+    let lines: BTreeMap<&str, Value> =
+        own.iter().map(|name| (*name, json!({ "debug": "line-tables-only" }))).collect();
+    json!({ "opt-level": 1, "debug": false, "codegen-units": 16, "package": lines })
 }
 
 fn toml_of(value: &Value) -> String {
