@@ -11,6 +11,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy
       - run: bash .ci/run
+      - run: bash .ci/tools
 
   tests:
     strategy:
