@@ -265,6 +265,8 @@ fn a_dead_group_stops_only_its_own_slots_until_it_is_given_up() {
     fs::remove_dir_all(machine.path(1)).unwrap();
     let first = machine.start(1, &[]);
     kvraft(&machine.join(1, 2), false, "this is another cluster");
+    // Without a leader, it could be the old server, which still loads its data.
+    expect_soon(machine.port(1), "GET bar", "nil");
     kvraft(&give_up, true, "slots 0-16383");
     expect_soon(machine.port(2), BOTH, "nil 4");
     kvraft(&machine.join(1, 2), true, "group 3");
