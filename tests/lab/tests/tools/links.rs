@@ -35,6 +35,10 @@ fn leads_somewhere(page: &Path, link: &str) -> bool {
     let target = page.parent().expect("a page is in a folder").join(path);
     let target = if path.is_empty() { page } else { &target };
     let is_heading = |line: &str| line.starts_with('#') && anchor(line) == heading;
+    if let Some(lesson) = heading.strip_prefix("lesson=") {
+        return fs::read_to_string(target)
+            .is_ok_and(|it| it.contains(&format!("data-lesson=\"{lesson}\"")));
+    }
     target.exists() && (heading.is_empty() || text(target).lines().any(is_heading))
 }
 

@@ -1,0 +1,48 @@
+"use strict";
+// Loads the simulator, and makes elements.
+
+const $ = (selector) => document.querySelector(selector);
+
+// Returns an element. Its children are elements or plain text, never markup.
+function element(name, attributes = {}, ...children) {
+  const made = name.startsWith("svg:")
+    ? document.createElementNS($("#cluster").namespaceURI, name.slice(4))
+    : document.createElement(name);
+  for (const [key, value] of Object.entries(attributes)) {
+    if (key.startsWith("on")) made[key] = value;
+    else if (value !== null) made.setAttribute(key, value);
+  }
+  made.append(...children);
+  return made;
+}
+
+// Fills an element anew if its data has changed.
+function refill(parent, data, children) {
+  const key = JSON.stringify(data);
+  if (parent.shown === key) return false;
+  parent.shown = key;
+  parent.replaceChildren(...children());
+  return true;
+}
+
+// Returns a function that answers the requests of `page.rs`, and throws their errors.
+async function loadSimulator() {
+  const text = atob($("#simulator").textContent);
+  const packed = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) packed[at] = text.charCodeAt(at);
+  const bytes = new Response(new Blob([packed]).stream().pipeThrough(new DecompressionStream("gzip")));
+  const { instance: { exports } } = await WebAssembly.instantiate(await bytes.arrayBuffer());
+  const buffer = (length) => {
+    const address = exports.buffer(length); // This may replace the memory.
+    return new Uint8Array(exports.memory.buffer, address, length);
+  };
+  return (request) => {
+    const sent = new TextEncoder().encode(JSON.stringify(request));
+    buffer(sent.length).set(sent);
+    const answer = JSON.parse(new TextDecoder().decode(buffer(exports.call())));
+    if (answer.error) throw new Refusal(answer.error);
+    return answer;
+  };
+}
+
+class Refusal extends Error {}
