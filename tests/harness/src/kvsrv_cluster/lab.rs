@@ -45,7 +45,7 @@ impl KvsrvLab {
     }
 
     /// Restarts servers from their disks.
-    pub fn start(&self, servers: &[NodeId]) {
+    pub fn switch_on(&self, servers: &[NodeId]) {
         for &server in servers {
             self.world(|world| world.restart(server)).expect("these scripts don't destroy disks");
         }
@@ -86,7 +86,7 @@ impl KvsrvLab {
     pub fn reload(&self) -> usize {
         let (server, state) = (self.single(), self.state(self.single()));
         self.world(|world| world.poke(server, |_, cx| cx.disk.save_snapshot(&state)));
-        self.start(&[server]);
+        self.switch_on(&[server]);
         state.len()
     }
 

@@ -73,7 +73,7 @@ async fn partition_join_controllers(lab: KvsrvLab) -> Outcome {
     let next = store.toggled(second);
     lab.shut_down(&lab.group(second));
     let old = store.interrupt(&next).await?;
-    lab.start(&lab.group(second));
+    lab.switch_on(&lab.group(second));
     store.recover(next).await?;
     store.leave(second).await?;
     old.resume(&lab).await?;

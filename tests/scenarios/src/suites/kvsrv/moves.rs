@@ -112,7 +112,7 @@ async fn join_leave_basic_moves(lab: KvsrvLab) -> Outcome {
     store.leave(FIRST_GROUP).await?;
     store.check_keys().await?;
     store.write_keys().await?;
-    lab.start(&lab.servers());
+    lab.switch_on(&lab.servers());
     store.toggle(FIRST_GROUP).await?;
     store.check_keys().await?;
     store.check_shutdown(second).await?;
@@ -142,7 +142,7 @@ async fn shutdown_moves(lab: KvsrvLab) -> Outcome {
     for _ in 0..3 {
         store.write_keys().await?;
     }
-    lab.gids().into_iter().for_each(|gid| lab.start(&lab.group(gid)));
+    lab.gids().into_iter().for_each(|gid| lab.switch_on(&lab.group(gid)));
     store.check_keys().await?;
     lab.check_owners(&store.config).await?;
     lab.check_disks()
@@ -170,7 +170,7 @@ async fn progress_join_moves(lab: KvsrvLab) -> Outcome {
         lab.sleep_ms(500).await;
         let reads = store.read(&store.client, |it| store.config.owner(it) == next.owner(it));
         lab.within(2, "a get of each key that doesn't move", reads).await??;
-        lab.start(&lab.group(third));
+        lab.switch_on(&lab.group(third));
         lab.within(CHANGE, "a change of the configuration", change).await?;
         store.reached(next).await?;
     }

@@ -28,7 +28,7 @@ async fn join_leave_recovery(lab: KvsrvLab) -> Outcome {
             "a change has ended while {down} was down"
         );
         store.reached(store.config.clone()).await?;
-        lab.start(&lab.group(down));
+        lab.switch_on(&lab.group(down));
         lab.within(CHANGE, "a change of the configuration", change).await?;
         store.reached(next).await?;
     }
@@ -44,7 +44,7 @@ async fn recover_controller_recovery(lab: KvsrvLab) -> Outcome {
         let next = store.toggled(second);
         lab.shut_down(&[store.interrupt(&next).await?.id]);
         // It must remember which of its shards are frozen.
-        lab.start(&lab.servers());
+        lab.switch_on(&lab.servers());
         store.recover(next).await?;
         store.check_keys().await?;
         store.check_size(size).await?;

@@ -82,7 +82,7 @@ pub(super) async fn generic(lab: KvsrvLab, load: Load) -> Outcome {
             lab.world(labrpc::World::heal);
         }
         if load.crash {
-            lab.start(&servers);
+            lab.switch_on(&servers);
         }
     }
     let puts = clients.stop(&lab).await?;

@@ -61,7 +61,7 @@ async fn cut_off_leader(lab: &KvsrvLab) -> Outcome<(NodeId, Vec<NodeId>)> {
 async fn restart_all(lab: &KvsrvLab) {
     lab.shut_down(&lab.servers());
     lab.sleep_ms(1_000).await;
-    lab.start(&lab.servers());
+    lab.switch_on(&lab.servers());
 }
 
 async fn basic_rsm(lab: KvsrvLab) -> Outcome {

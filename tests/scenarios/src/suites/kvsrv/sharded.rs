@@ -165,7 +165,7 @@ impl Sharded {
         lab.within(CHANGE, "a get of each key of the groups that are up", others).await??;
         lab.sleep_ms(300).await;
         ensure!(!own.is_finished(), "one owner", "the keys of {gid} were read while it was down");
-        lab.start(&lab.group(gid));
+        lab.switch_on(&lab.group(gid));
         lab.within(CHANGE, "a get of each key of a group that is back", own).await?
     }
 
