@@ -314,6 +314,7 @@ function connect({ situations, rules, servers, shards }) {
   $("#move").onsubmit = (event) => (event.preventDefault(), act(`move ${$("#shard").value} ${$("#group").value}`));
   addEventListener("pointerdown", ({ target }) => $("#menu").contains(target) || closeMenu());
   addEventListener("keydown", onKey);
+  addEventListener("resize", closeMenu);
   addEventListener("hashchange", openAddress);
 }
 

@@ -154,6 +154,7 @@ fn a_storm_of_clicks_causes_no_error() {
     for number in 0..clicks {
         if number % 50 == 49 {
             page.resize([400, 1280][number / 50 % 2], 800);
+            page.settle();
             check_fingerprint(&mut page);
         }
         let (target, choice) = (rng.below(1_000), rng.below(1_000));
