@@ -56,7 +56,7 @@ impl Lab {
     }
 }
 
-/// A lab of any year. The crate of a lab can depend on those of the labs before it, but `moves` not on `lab4b`.
+/// A lab of any year. The crate of a lab can depend on those of the labs before it, except that `moves` can't use `lab4b`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum AnyLab {
