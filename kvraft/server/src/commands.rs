@@ -1,16 +1,18 @@
 //! All commands, and what each sends to the store.
 
+mod arguments;
 mod expiry;
 mod keys;
 mod strings;
 
+pub(crate) use arguments::{SYNTAX_ERROR, too_long_pattern, wrong_arity};
+
 use crate::answer::Answer;
-use crate::glob::Pattern;
 use crate::resp::{Arguments, Writer, parse_integer};
 use crate::scripts;
 use crate::shared::Shared;
-use kvraft::store::{Command, MAX_COMMAND, MAX_KEY, MAX_VALUE, OVERHEAD};
-use labgob::Bytes;
+use arguments::Built;
+use kvraft::store::{Command, MAX_COMMAND, MAX_VALUE, OVERHEAD};
 use std::borrow::Cow;
 use std::fmt::Write;
 use std::iter;
@@ -56,10 +58,8 @@ pub(crate) enum Local {
     Save, Script, Select, Session, SnapshotPart, Unwatch,
 }
 
-/// Appends what a client's command asks the store. Returns how to make the answer from the store's
-/// responses, or the text of an error if the arguments are invalid.
+/// Appends what a client's command asks the store.
 pub(crate) type Build = fn(Arguments<'_>, &Shared, &mut Vec<Command>) -> Built;
-type Built = Result<Answer, String>;
 
 const fn read(build: Build) -> Action {
     Action::Ask { build, is_write: false }
@@ -267,11 +267,6 @@ impl Entry {
     }
 }
 
-/// Returns the error of Redis for a command with too few or too many arguments.
-pub(crate) fn wrong_arity(name: &str) -> String {
-    format!("ERR wrong number of arguments for '{name}' command")
-}
-
 /// Returns the error of Redis for an unknown command, with 128 bytes of its arguments.
 fn unknown_command(arguments: Arguments<'_>) -> String {
     let shown = |bytes: &[u8], length| {
@@ -286,29 +281,8 @@ fn unknown_command(arguments: Arguments<'_>) -> String {
     format!("ERR unknown command '{name}', with args beginning with: {list}")
 }
 
-pub(crate) const SYNTAX_ERROR: &str = "ERR syntax error";
-
 fn run_script(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
     let (commands, reply) = shared.scripts.borrow_mut().run(arguments)?;
     to.extend(commands);
     Ok(Answer::Script(reply))
-}
-
-fn key(key: &[u8]) -> Result<Bytes, String> {
-    limited(key, "key", MAX_KEY)
-}
-
-fn value(value: &[u8]) -> Result<Bytes, String> {
-    limited(value, "value", MAX_VALUE)
-}
-
-fn limited(bytes: &[u8], kind: &str, limit: usize) -> Result<Bytes, String> {
-    if bytes.len() <= limit {
-        return Ok(bytes.into());
-    }
-    Err(format!("ERR the {kind} has {} bytes, but the limit is {limit}", bytes.len()))
-}
-
-pub(crate) fn too_long_pattern() -> String {
-    format!("ERR the pattern is too long: the limit is {} bytes", Pattern::MAX_LENGTH)
 }

@@ -6,7 +6,6 @@ mod requests;
 
 pub use crate::protocol::{NodeInfo, REDIS_VERSION};
 pub use crate::shared::{MAX_ALL_INPUT, Shared};
-pub(crate) use login::is_equal;
 
 use crate::batch::Batch;
 use crate::resp::{Parser, Writer};

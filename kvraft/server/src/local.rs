@@ -1,6 +1,5 @@
 //! `kvraft` without a command: runs a cluster on this machine, or several as the groups of a store, with one process per server.
 
-use crate::Local;
 use crate::admin::{self, Admin, finish};
 use crate::client::{Client, Info, number};
 use crate::groups::print_plan;
@@ -21,6 +20,25 @@ use std::time::Duration;
 const START_LIMIT: Duration = Duration::from_secs(15);
 
 const POLL: Duration = Duration::from_millis(50);
+
+/// The cluster that runs without a command.
+#[derive(clap::Args)]
+pub struct Local {
+    /// How many groups to start. Each has a part of the keys
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
+    groups: u16,
+    /// How many servers to start for each group
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
+    servers: u16,
+    /// Port of the first server; the others follow
+    #[arg(long, default_value_t = 7001, value_parser = clap::value_parser!(u16).range(1..=55526))]
+    port: u16,
+    /// Folder for the data of all servers
+    #[arg(long, value_name = "FOLDER", default_value = "kvraft-data")]
+    data: PathBuf,
+    #[command(flatten)]
+    record: Record,
+}
 
 struct Server {
     /// Its number among the servers of all groups.

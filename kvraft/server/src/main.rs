@@ -16,7 +16,6 @@ use clap::{Parser, Subcommand};
 use kvraft_server::access::Access;
 use kvraft_server::{serve, with_config_file};
 use std::ffi::OsString;
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// A replicated key/value store that speaks the Redis protocol.
@@ -28,7 +27,7 @@ struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
     #[command(flatten)]
-    local: Local,
+    local: local::Local,
 }
 
 #[derive(Subcommand)]
@@ -62,25 +61,6 @@ enum Command {
     Rejoin(backup::Rejoin),
     /// Make the certificates for servers on several machines
     Certificates(certificates::Certificates),
-}
-
-/// The cluster that runs without a command.
-#[derive(clap::Args)]
-struct Local {
-    /// How many groups to start. Each has a part of the keys
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
-    groups: u16,
-    /// How many servers to start for each group
-    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
-    servers: u16,
-    /// Port of the first server; the others follow
-    #[arg(long, default_value_t = 7001, value_parser = clap::value_parser!(u16).range(1..=55526))]
-    port: u16,
-    /// Folder for the data of all servers
-    #[arg(long, value_name = "FOLDER", default_value = "kvraft-data")]
-    data: PathBuf,
-    #[command(flatten)]
-    record: serve::Record,
 }
 
 fn main() -> ExitCode {

@@ -11,13 +11,15 @@
 )]
 
 mod http;
+mod pages;
 
-use crate::health::Health;
+pub(crate) use pages::Pages;
+pub use pages::Published;
+
 use http::answer;
-use runtime::Certificates;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -33,38 +35,6 @@ const MAX_CONNECTIONS: usize = 16;
 /// How long each client has for its request while others wait. Otherwise, clients that send nothing could keep out the
 /// others.
 const MIN_TIME: Duration = Duration::from_millis(250);
-
-/// The latest figures as a text, empty until the server takes part in its cluster. `None` when the server has ended.
-#[derive(Clone, Debug)]
-pub struct Published(Arc<Mutex<Option<String>>>);
-
-impl Default for Published {
-    fn default() -> Self {
-        Self(Arc::new(Mutex::new(Some(String::new()))))
-    }
-}
-
-impl Published {
-    pub(crate) fn set(&self, text: String) {
-        *self.lock() = Some(text);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// What monitoring can ask, and who may do that.
-#[derive(Clone)]
-pub(crate) struct Pages {
-    pub figures: Published,
-    /// Waits until the server has done a read.
-    pub health: Arc<dyn Fn() -> Health + Send + Sync>,
-    /// With certificates, clients can use HTTPS.
-    pub certificates: Option<Certificates>,
-    /// If there is a password, clients need it for the figures, and HTTPS.
-    pub password: Option<String>,
-}
 
 /// Answers requests at an address until it is dropped.
 pub(crate) struct Monitoring {

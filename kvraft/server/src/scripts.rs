@@ -20,7 +20,7 @@ use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use std::collections::BTreeMap;
 use std::slice;
 use std::time::Duration;
-use table::Script;
+use table::{Does, Keys, Lock, Returns, Script};
 
 /// The longest script that the server looks at. Those of lock libraries are much shorter.
 const MAX_SCRIPT: usize = 4 << 10;
@@ -33,53 +33,6 @@ const MAX_LEARNED: usize = 1_000;
 pub(crate) const MAX_GROWTH: usize = 8;
 
 const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
-
-/// Which keys a script looks at.
-#[derive(Clone, Copy)]
-enum Keys {
-    First,
-    /// All keys together: a case applies if they are all in the same state.
-    All,
-    /// Each key on its own.
-    Each,
-}
-
-/// The state of a lock.
-#[derive(Clone, Copy, PartialEq)]
-enum Lock {
-    /// The keys have the client's token.
-    Held,
-    /// The keys have no value.
-    Free,
-}
-
-/// What happens to each key.
-#[derive(Clone, Copy)]
-enum Does {
-    Nothing,
-    Delete,
-    /// Sets the token, and when the key expires.
-    Set,
-    /// Sets when the key expires.
-    Expire,
-    /// Like `Expire`, but only if the key expires at all. Adds to the time that is left, unless the third argument is
-    /// something else than 0.
-    Extend,
-    TimeLeft,
-}
-
-/// What a script returns.
-#[derive(Clone, Copy)]
-enum Returns {
-    Nil,
-    /// `OK`.
-    Done,
-    Number(i64),
-    /// The number of changed keys.
-    Changed,
-    /// After how many milliseconds the first key expires, or 0 if none does.
-    Shortest,
-}
 
 /// How to make the answer to a script from the responses of the store.
 pub(crate) struct Reply {

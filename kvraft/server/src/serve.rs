@@ -281,7 +281,8 @@ pub(crate) fn prepare<S: Service, C: Protocol<S>>(arguments: &Serve) -> Result<P
     let (health, questions) = health::connect(node.stopper());
     let health = Arc::new(health);
     let pages = Pages { figures: Published::default(), health, certificates, password: None };
-    let monitoring = monitoring::start(arguments, C::CHECKS_PASSWORD, &pages)?;
+    let Serve { metrics, access, .. } = arguments;
+    let monitoring = monitoring::start(metrics.as_ref(), access, C::CHECKS_PASSWORD, &pages)?;
     let mut figures = Figures::new(port, pages.figures);
     figures.servers = words(&arguments.peers);
     Ok(Prepared { node, setup, figures, questions, is_recorded, monitoring })

@@ -3,7 +3,7 @@
 //! Clocks of different machines are never compared. A time of day, as in `EXPIREAT`, becomes a remaining time in the server
 //! that takes the command.
 
-use super::{Built, SYNTAX_ERROR, key};
+use super::arguments::{Built, SYNTAX_ERROR, key};
 use crate::answer::{Answer, NOT_AN_INTEGER};
 use crate::resp::{Arguments, parse_integer};
 use crate::shared::Shared;

@@ -2,7 +2,7 @@
 
 #![expect(clippy::unnecessary_wraps, reason = "all functions have the type `Build`")]
 
-use super::{Built, SYNTAX_ERROR, key, too_long_pattern};
+use super::arguments::{Built, SYNTAX_ERROR, key, too_long_pattern};
 use crate::answer::{Answer, NOT_AN_INTEGER, RANDOM_PAGE};
 use crate::glob::Pattern;
 use crate::resp::{Arguments, parse_integer};

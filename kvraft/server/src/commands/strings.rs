@@ -1,6 +1,6 @@
 //! Commands on the value of a key.
 
-use super::{Built, key, value, wrong_arity};
+use super::arguments::{Built, key, value, wrong_arity};
 use crate::answer::{Answer, CROWDED, INFINITE, NOT_AN_INTEGER};
 use crate::commands::expiry::{ExpiryOption, time_of};
 use crate::resp::{Arguments, parse_integer};

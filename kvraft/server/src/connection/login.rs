@@ -1,10 +1,10 @@
 //! Login, and the choice of the protocol.
 
 use super::Connection;
+use crate::access::is_equal;
 use crate::commands::SYNTAX_ERROR;
 use crate::protocol::REDIS_VERSION;
 use crate::resp::{Arguments, parse_integer};
-use std::hint::black_box;
 
 const NO_LOGIN_IN_HELLO: &str = "NOAUTH HELLO must be called with the client already authenticated, \
     otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and \
@@ -111,12 +111,4 @@ impl Connection {
         writer.bulk(b"modules");
         writer.array(0);
     }
-}
-
-/// Compares a guess with the password. This takes the same time for all guesses of the same length,
-/// so an attacker can't measure how much of a guess is right.
-pub(crate) fn is_equal(password: &[u8], guess: &[u8]) -> bool {
-    let pairs = guess.iter().zip(password.iter().cycle());
-    let difference = pairs.fold(0, |difference, (a, b)| black_box(difference | (a ^ b)));
-    difference == 0 && password.len() == guess.len()
 }

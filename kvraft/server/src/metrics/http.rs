@@ -1,7 +1,7 @@
 //! One HTTP request of monitoring, and its answer.
 
-use super::Pages;
-use crate::connection::is_equal;
+use super::pages::Pages;
+use crate::access::is_equal;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::borrow::Cow;
@@ -125,7 +125,7 @@ impl Pages {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::Published;
+    use crate::metrics::pages::Published;
     use std::io::Cursor;
     use std::sync::Arc;
 

@@ -1,11 +1,56 @@
 //! The scripts of lock libraries, and what they do.
 
-use super::{
-    Does::{self, Delete, Expire, Extend, Nothing, Set, TimeLeft},
-    Keys::{self, All, Each, First},
-    Lock::{self, Free, Held},
-    Returns::{self, Changed, Done, Nil, Number, Shortest},
-};
+use Does::{Delete, Expire, Extend, Nothing, Set, TimeLeft};
+use Keys::{All, Each, First};
+use Lock::{Free, Held};
+use Returns::{Changed, Done, Nil, Number, Shortest};
+
+/// Which keys a script looks at.
+#[derive(Clone, Copy)]
+pub enum Keys {
+    First,
+    /// All keys together: a case applies if they are all in the same state.
+    All,
+    /// Each key on its own.
+    Each,
+}
+
+/// The state of a lock.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Lock {
+    /// The keys have the client's token.
+    Held,
+    /// The keys have no value.
+    Free,
+}
+
+/// What happens to each key.
+#[derive(Clone, Copy)]
+pub enum Does {
+    Nothing,
+    Delete,
+    /// Sets the token, and when the key expires.
+    Set,
+    /// Sets when the key expires.
+    Expire,
+    /// Like `Expire`, but only if the key expires at all. Adds to the time that is left, unless the third argument is
+    /// something else than 0.
+    Extend,
+    TimeLeft,
+}
+
+/// What a script returns.
+#[derive(Clone, Copy)]
+pub enum Returns {
+    Nil,
+    /// `OK`.
+    Done,
+    Number(i64),
+    /// The number of changed keys.
+    Changed,
+    /// After how many milliseconds the first key expires, or 0 if none does.
+    Shortest,
+}
 
 /// What a script does. It does the first case that applies. If none does, it returns `otherwise`.
 pub struct Script {

@@ -1,0 +1,35 @@
+//! Checks the arguments of commands.
+
+use crate::answer::Answer;
+use crate::glob::Pattern;
+use kvraft::store::{MAX_KEY, MAX_VALUE};
+use labgob::Bytes;
+
+/// How to make the answer from the store's responses, or the text of an error if the arguments are invalid.
+pub(crate) type Built = Result<Answer, String>;
+
+pub(crate) const SYNTAX_ERROR: &str = "ERR syntax error";
+
+/// Returns the error of Redis for a command with too few or too many arguments.
+pub(crate) fn wrong_arity(name: &str) -> String {
+    format!("ERR wrong number of arguments for '{name}' command")
+}
+
+pub(super) fn key(key: &[u8]) -> Result<Bytes, String> {
+    limited(key, "key", MAX_KEY)
+}
+
+pub(super) fn value(value: &[u8]) -> Result<Bytes, String> {
+    limited(value, "value", MAX_VALUE)
+}
+
+fn limited(bytes: &[u8], kind: &str, limit: usize) -> Result<Bytes, String> {
+    if bytes.len() <= limit {
+        return Ok(bytes.into());
+    }
+    Err(format!("ERR the {kind} has {} bytes, but the limit is {limit}", bytes.len()))
+}
+
+pub(crate) fn too_long_pattern() -> String {
+    format!("ERR the pattern is too long: the limit is {} bytes", Pattern::MAX_LENGTH)
+}
