@@ -11,7 +11,7 @@ pub use clients::Clients;
 
 use crate::Outcome;
 use crate::kv_cluster::Setup;
-use crate::node::{AnyMessage, LabServer, Node};
+use crate::node::{AnyMessage, LabServer, Node, StoreReplica, state_of_store};
 use crate::raft_cluster::show_config;
 use crate::run::{Options, Testbed};
 use crate::scenario::Scenario;
@@ -394,14 +394,12 @@ impl LabServer for GatewayWithClients {
     }
 
     fn state(&self) -> Option<Vec<u8>> {
-        let server = self.gateway.server();
-        if server.is_loading() {
-            return None;
-        }
-        let mut state = server.service().save();
-        // The size isn't saved, but decides which writes are refused.
-        state.extend(server.service().service().values().size().to_le_bytes());
-        Some(state)
+        let replica = self.gateway.server();
+        (!replica.is_loading()).then(|| state_of_store(replica))
+    }
+
+    fn store_replica(&self) -> Option<&StoreReplica> {
+        Some(self.gateway.server())
     }
 
     fn describe(&self, command: &[u8]) -> Option<String> {

@@ -9,6 +9,7 @@ mod lab;
 mod server;
 mod slot_monitor;
 
+pub use crate::node::StoreReplica;
 pub use clients::Workload;
 pub use lab::{GroupLab, Order};
 
@@ -18,22 +19,18 @@ use crate::kv_cluster::Setup;
 use crate::node::{AnyMessage, Node};
 use crate::run::{Options, Testbed};
 use crate::scenario::Scenario;
-use crate::simulation::{ClusterMonitor, EventCounts, RecordingRaft, Simulation, StepObserver};
+use crate::simulation::{ClusterMonitor, EventCounts, Simulation, StepObserver};
 use clients::Clients;
-use kvraft::rsm::{self, Config, NoAnswer, Once, Seq, SessionId};
-use kvraft::store::{Command, Response, Store};
+use kvraft::rsm::{self, Config, NoAnswer, Seq, SessionId};
+use kvraft::store::{Command, Response};
 use labgob::Bytes;
 use labrpc::{NodeId, Trace, World};
-use raft::Raft;
 use server::{Message, ServerWithClients};
 use shardkv::groups::{Reply, Request};
 use slot_monitor::SlotMonitor;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
-
-/// The replica of a server.
-pub type StoreReplica = rsm::Server<Once<Store>, RecordingRaft<Raft>>;
 
 /// What a client gets for a command.
 pub type Answer = Result<rsm::Outcome<Response>, NoAnswer>;

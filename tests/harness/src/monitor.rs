@@ -32,6 +32,7 @@ mod state_machine_safety;
 
 pub use committed_log::{CommittedEntry, CommittedLog, Digest, digest};
 pub use durability::{CheckedSteps, Durability, PersistentState};
+pub(crate) use replicas_agree::SnapshotsAgree;
 
 use crate::Outcome;
 use crate::simulation::ApplyRecord;

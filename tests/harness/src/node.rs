@@ -4,16 +4,28 @@
 //! objects. So clusters, monitors, scripts and scenarios are compiled only once, and a new
 //! implementation compiles in seconds.
 
-use crate::group_cluster::StoreReplica;
-use crate::simulation::Replica;
+use crate::simulation::{RecordingRaft, Replica};
 use kvraft::kv;
+use kvraft::rsm::{self, Once, Service};
+use kvraft::store::Store;
 use labrpc::{Codec, Context, Instant, Kind, NodeId, Process, Wire};
-use raft::{LogId, NotLeader};
+use raft::{Index, LogId, NotLeader, Raft};
 use shardkv::Phase;
 use shardmaster::{Config, Gid, Op, Reply, Shard};
 use std::any::Any;
 use std::borrow::Cow;
 use std::fmt;
+
+/// The replica in a server of this workspace's store.
+pub type StoreReplica = rsm::Server<Once<Store>, RecordingRaft<Raft>>;
+
+/// Returns all that must be the same in replicas of the store that have applied the same entries.
+pub(crate) fn state_of_store(replica: &StoreReplica) -> Vec<u8> {
+    let mut state = replica.service().save();
+    // The size isn't saved, but decides which writes are refused.
+    state.extend(replica.service().service().values().size().to_le_bytes());
+    state
+}
 
 /// A server of a replicated service.
 pub trait LabServer: Process {
@@ -46,7 +58,7 @@ pub trait LabServer: Process {
         None
     }
 
-    /// Returns the replica of this workspace's store, unless it loads a snapshot. Servers of the labs keep the default, `None`.
+    /// Returns the replica of this workspace's store. Servers of the labs keep the default, `None`.
     #[doc(hidden)]
     fn store_replica(&self) -> Option<&StoreReplica> {
         None
@@ -162,6 +174,13 @@ impl AnyMessage {
 
     pub(crate) fn into_inner<M: 'static>(self) -> M {
         *self.0.into_any().downcast().expect("all nodes of a world have the same type of message")
+    }
+
+    /// Returns how many bytes the message has on the network.
+    pub fn encoded_len(&self) -> usize {
+        let mut bytes = Vec::new();
+        self.0.encode(&mut bytes);
+        bytes.len()
     }
 
     /// Returns the codec of an implementation whose messages are of type `M`.
@@ -391,8 +410,15 @@ impl Node {
         self.as_server()?.group_status()
     }
 
+    /// Returns the replica of this workspace's store, unless it loads a snapshot.
     pub(crate) fn store_replica(&self) -> Option<&StoreReplica> {
-        self.as_server()?.store_replica()
+        self.as_server()?.store_replica().filter(|replica| !replica.is_loading())
+    }
+
+    /// Returns the replica of this workspace's store and the last entry of a snapshot, while it has the state of that one.
+    pub(crate) fn store_at_snapshot(&self) -> Option<(&StoreReplica, Index)> {
+        let replica = self.as_server()?.store_replica()?;
+        Some((replica, replica.snapshot_of_service()?))
     }
 
     /// Returns whether this is a client that has the reply to its latest operation.

@@ -91,6 +91,7 @@ pub struct ShardImpl {
     master_clerk: fn(&mut Cx<'_>, &[NodeId]) -> Node,
     group: fn(&mut Cx<'_>, &GroupInfo<'_>, &rsm::Config) -> Node,
     clerk: fn(&mut Cx<'_>, &[NodeId]) -> Node,
+    refuses_other_servers: bool,
 }
 
 impl ShardImpl {
@@ -101,7 +102,13 @@ impl ShardImpl {
 
     /// Selects the reference solution of lab 4B.
     pub fn reference() -> Self {
-        Self::of_store::<ReferenceShardKv<raft::Raft>>()
+        Self { refuses_other_servers: true, ..Self::of_store::<ReferenceShardKv<raft::Raft>>() }
+    }
+
+    /// Returns whether the master must refuse a group that has left, and joins with other servers than those that have its
+    /// data. The labs don't ask for that, so only the [reference](Self::reference) must.
+    pub fn refuses_other_servers(&self) -> bool {
+        self.refuses_other_servers
     }
 
     /// Selects a solution of lab 4A: a master without groups.
@@ -114,6 +121,7 @@ impl ShardImpl {
             master_clerk: |cx, servers| Node::master_clerk(cx, |cx| L::clerk(cx, servers)),
             group: |_, _, _| unreachable!("lab 4A has no groups"),
             clerk: |_, _| unreachable!("lab 4A has no store"),
+            refuses_other_servers: false,
         }
     }
 
@@ -127,6 +135,7 @@ impl ShardImpl {
             master_clerk: |cx, servers| Node::master_clerk(cx, |cx| L::master_clerk(cx, servers)),
             group: |cx, info, config| Node::server(cx, |cx| L::group(cx, info, config)),
             clerk: |cx, masters| Node::kv_clerk(cx, |cx| L::clerk(cx, masters)),
+            refuses_other_servers: false,
         }
     }
 }

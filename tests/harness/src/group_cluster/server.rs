@@ -2,7 +2,7 @@
 
 use super::clients::Call;
 use super::{Errand, Settings, Shared, StoreReplica};
-use crate::node::LabServer;
+use crate::node::{LabServer, state_of_store};
 use crate::simulation::{RecordingRaft, Replica};
 use kvraft::rsm::{self, Gateway, NoAnswer, Once, OnceOp, Server, Service};
 use kvraft::store::{Command, Store};
@@ -229,7 +229,8 @@ impl LabServer for ServerWithClients {
     }
 
     fn state(&self) -> Option<Vec<u8>> {
-        self.store_replica().map(|replica| replica.service().save())
+        let replica = self.gateway.server();
+        (!replica.is_loading()).then(|| state_of_store(replica))
     }
 
     fn describe(&self, command: &[u8]) -> Option<String> {
@@ -237,6 +238,6 @@ impl LabServer for ServerWithClients {
     }
 
     fn store_replica(&self) -> Option<&StoreReplica> {
-        Some(self.gateway.server()).filter(|replica| !replica.is_loading())
+        Some(self.gateway.server())
     }
 }

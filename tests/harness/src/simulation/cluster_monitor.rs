@@ -3,7 +3,7 @@
 use super::view::{check_view, require_view};
 use super::{ApplyRecord, Replica};
 use crate::monitor::{
-    self, CheckedSteps, CommittedLog, Durability, Monitor, PersistentState, Step,
+    self, CheckedSteps, CommittedLog, Durability, Monitor, PersistentState, SnapshotsAgree, Step,
 };
 use crate::node::Node;
 use crate::{Failure, Outcome, ensure, fail};
@@ -31,6 +31,7 @@ pub struct ClusterMonitor {
     /// `None` if monitors are off: see [`new`](Self::new).
     monitors: Option<Vec<Box<dyn Monitor>>>,
     durability: Durability,
+    snapshots_agree: SnapshotsAgree,
     /// The labs' `maxraftstate`, in bytes.
     max_raft_state: Option<usize>,
     /// Fails if a server has hidden its Raft's state. `None` if servers may do that.
@@ -71,6 +72,7 @@ impl ClusterMonitor {
             snapshots: (0, 0),
             committed: CommittedLog::default(),
             durability: Durability::new(steps),
+            snapshots_agree: SnapshotsAgree::default(),
             max_raft_state: None,
             views: None,
             has_raft: true,
@@ -223,6 +225,7 @@ impl ClusterMonitor {
         };
         let mut failures = monitors.iter_mut().filter_map(|monitor| monitor.after(&step).err());
         failures.find(|it| Some(&*it.property) != self.tolerated).map_or(Ok(()), Err)?;
+        self.snapshots_agree.after(id, life, node)?;
         check_requests(id, replica)?;
         let log = disk.log();
         if !world.sent().is_empty() && self.durability.is_due(log.end - log.start) {
