@@ -5,12 +5,12 @@ use super::FuzzCase;
 use super::kv::{start_clients, use_all_keys};
 use super::master::setup;
 use super::phases::{pause, run_case, run_phases};
-use harness::Outcome;
 use harness::run::{Options, Report};
 use harness::shard_cluster::{Admin, ShardCluster, ShardImpl, ShardLab};
-use labrpc::Fault;
+use harness::{Outcome, ensure};
+use labrpc::{Fault, NodeId};
 use shardkv::Phase;
-use shardmaster::{Gid, Op, Shard};
+use shardmaster::{Gid, Op, Reply, Shard};
 use std::cell::Cell;
 use std::rc::Rc;
 
@@ -21,17 +21,28 @@ pub(super) fn run(store: ShardImpl, case: &FuzzCase, options: &Options) -> Repor
     let setup = setup(case, options);
     let cluster = || ShardCluster::new(store, setup, case.seed, options.trace.clone());
     let case_of_script = case.clone();
-    run_case(case, options, cluster, move |lab| Box::pin(script(lab, case_of_script)))
+    run_case(case, options, cluster, move |lab| Box::pin(script(lab, case_of_script, store)))
 }
 
 /// Changes the configuration until told to stop. All groups may leave for a while, but a group
 /// joins at the end.
-async fn reconfigure(lab: ShardLab, gids: Vec<u64>, admin: Admin, stop: Rc<Cell<bool>>) -> Outcome {
+async fn reconfigure(
+    lab: ShardLab,
+    store: ShardImpl,
+    gids: Vec<u64>,
+    admin: Admin,
+    stop: Rc<Cell<bool>>,
+) -> Outcome {
     let mean = 50 + lab.below(1_000);
     while !stop.get() {
         let gid = gids[lab.below(gids.len() as u64) as usize];
         match lab.below(6) {
-            0 | 1 => drop(lab.ask(admin, Op::Leave { gids: vec![Gid::new(gid)] }).await),
+            0 | 1 => {
+                let reply = lab.ask(admin, Op::Leave { gids: vec![Gid::new(gid)] }).await;
+                if store.refuses_other_servers() && matches!(reply, Reply::Made(_)) {
+                    return_with_other_servers(&lab, admin, gid).await?;
+                }
+            }
             2 | 3 => join(&lab, admin, &[gid]).await,
             // Two groups can exchange shards in one configuration only if all groups leave, and
             // then several join at once.
@@ -49,6 +60,22 @@ async fn reconfigure(lab: ShardLab, gids: Vec<u64>, admin: Admin, stop: Rc<Cell<
         lab.sleep(pause(&lab, mean)).await;
     }
     join(&lab, admin, &[gids[lab.below(gids.len() as u64) as usize]]).await;
+    Ok(())
+}
+
+/// Sometimes asks the master to add a group that has left, with servers that don't have its data.
+async fn return_with_other_servers(lab: &ShardLab, admin: Admin, gid: u64) -> Outcome {
+    if lab.chance(1, 3) {
+        let mut servers = lab.group(gid);
+        let replaced = lab.below(servers.len() as u64) as usize;
+        servers[replaced] = NodeId::new(0); // a server of the master
+        let reply = lab.ask(admin, Op::Join { groups: [(Gid::new(gid), servers)].into() }).await;
+        ensure!(
+            matches!(reply, Reply::Invalid(_)),
+            "invalid request",
+            "group {gid} has left, and joins with another server. The master's reply is {reply:?}"
+        );
+    }
     Ok(())
 }
 
@@ -77,7 +104,7 @@ async fn join(lab: &ShardLab, admin: Admin, gids: &[u64]) {
     lab.ask(admin, Op::Join { groups }).await;
 }
 
-async fn script(lab: ShardLab, case: FuzzCase) -> Outcome {
+async fn script(lab: ShardLab, case: FuzzCase, store: ShardImpl) -> Outcome {
     let gids: Vec<u64> = (FIRST_GID..).take(case.groups).collect();
     lab.add_groups(gids.iter().copied());
     let stop = Rc::new(Cell::new(false));
@@ -88,6 +115,6 @@ async fn script(lab: ShardLab, case: FuzzCase) -> Outcome {
         let restart = |gid: &u64| lab.spawn(restart_receiver(lab.clone(), *gid, Rc::clone(&stop)));
         tasks.extend(gids.iter().map(restart));
     }
-    tasks.push(lab.spawn(reconfigure(lab.clone(), gids, admin, Rc::clone(&stop))));
+    tasks.push(lab.spawn(reconfigure(lab.clone(), store, gids, admin, Rc::clone(&stop))));
     run_phases(&lab, &case, &stop, tasks, || use_all_keys(&lab, &case, ShardLab::client)).await
 }
