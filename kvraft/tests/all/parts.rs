@@ -277,6 +277,9 @@ fn on_a_full_disk_the_replacement_does_not_wait_for_other_parts() {
     world.fill_disk(damaged, 0);
     let term = Term::new(9);
     let applied = world.node(leader).unwrap().applied();
+    let server = world.node(damaged).unwrap();
+    assert!(server.is_loading());
+    assert_eq!(server.snapshot_of_service(), Some(applied), "monitors must see the replacement");
     let manifest = Manifest { set: 7, parts: 2, bytes: 10 };
     for index in [applied.next(), applied] {
         let last = LogId { term, index };
