@@ -80,8 +80,14 @@ pub fn overview(admin: &mut Admin, servers: &[String]) -> Result<Overview, Strin
 }
 
 /// Waits until no slot has to move. Fails if none moves for long.
+#[expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "this program waits for others"
+)]
 pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, String> {
-    let (mut progress, mut last, mut waited) = (Progress::default(), None, Duration::ZERO);
+    let began = std::time::Instant::now();
+    let (mut progress, mut patience) = (Progress::default(), Patience::default());
     loop {
         let overview = overview(admin, servers)?;
         if overview.is_at_rest() {
@@ -90,17 +96,36 @@ pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, 
         let (slots, bytes) = (misplaced(&overview), bytes_to_move(&overview));
         progress
             .show(&format!("{slots} slots with {:.1} MB still have to move", bytes as f64 / 1e6));
-        waited = if last.replace(slots) == Some(slots) { waited + PAUSE } else { Duration::ZERO };
-        // All bytes may be in one slot.
-        if waited >= PATIENCE + Duration::from_secs(bytes / overview.plan.speed.clamp(1, SLOWEST)) {
+        if let Some(waited) = patience.ends(began.elapsed(), slots, bytes, overview.plan.speed) {
             return Err(format!(
-                "no slot has moved for {} s. 'kvraft status' shows what is missing: a group may be down, or full. The moves \
-                 go on as soon as they can",
+                "no slot has moved for {} s. 'kvraft status' shows what is missing: a group may be down or full, or a low \
+                 --speed makes it pause after a large slot. The moves go on as soon as they can",
                 waited.as_secs()
             ));
         }
-        #[expect(clippy::disallowed_methods, reason = "this program waits for others")]
         std::thread::sleep(PAUSE);
+    }
+}
+
+/// Decides how long to wait for the next slot.
+#[derive(Default)]
+struct Patience {
+    /// How many slots have to move, and since when.
+    slots: (usize, Duration),
+    /// The most bytes that had to move. All may be in one slot, after which its group pauses.
+    bytes: u64,
+}
+
+impl Patience {
+    /// Takes what has to move now. Returns for how long no slot has moved, if that is too long.
+    fn ends(&mut self, now: Duration, slots: usize, bytes: u64, speed: u64) -> Option<Duration> {
+        if slots != self.slots.0 {
+            self.slots = (slots, now);
+        }
+        self.bytes = self.bytes.max(bytes);
+        let limit =
+            PATIENCE.saturating_add(Duration::from_secs(self.bytes / speed.clamp(1, SLOWEST)));
+        Some(now.saturating_sub(self.slots.1)).filter(|waited| *waited >= limit)
     }
 }
 
@@ -145,4 +170,21 @@ pub fn show_servers(servers: &[String]) -> String {
         if last.replace(host) == Some(host) { port } else { server }
     };
     servers.iter().map(|server| show(server)).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wait_outlasts_the_pause_after_a_large_slot() {
+        let mut patience = Patience::default();
+        let mut ends = |seconds, slots, bytes| {
+            patience.ends(Duration::from_secs(seconds), slots, bytes, 30_000).map(|it| it.as_secs())
+        };
+        assert_eq!(ends(0, 9, 3_000_000), None);
+        assert_eq!(ends(1, 8, 0), None);
+        assert_eq!(ends(160, 8, 0), None, "the pause takes 100 s");
+        assert_eq!(ends(161, 8, 0), Some(160));
+    }
 }

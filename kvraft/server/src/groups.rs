@@ -126,6 +126,19 @@ pub fn print_plan(plan: &Plan) -> Result<(), String> {
     Ok(())
 }
 
+/// Warns if a group doesn't answer, and returns whether there is such a one.
+fn warn_of_silence(admin: &mut Admin, servers: &[String]) -> bool {
+    let Ok(overview) = admin::overview(admin, servers) else { return false };
+    let silent = overview.plan.living().find(|group| overview.membership(group.id).is_none());
+    if let Some(Group { number, .. }) = silent {
+        warn(&format!(
+            "kvraft: group {number} doesn't answer. Its own slots, and all for groups that have none yet, move when it is \
+             back, or given up"
+        ));
+    }
+    silent.is_some()
+}
+
 fn report(
     admin: &mut Admin,
     before: &Survey,
@@ -134,19 +147,11 @@ fn report(
 ) -> Result<(), String> {
     admin::end_progress(admin);
     print_plan(plan)?;
-    let overview = admin::overview(admin, &before.servers);
-    let silent =
-        overview.ok().and_then(|it| plan.living().find(|group| it.membership(group.id).is_none()));
-    if let Some(Group { number, .. }) = silent {
-        warn(&format!(
-            "kvraft: group {number} doesn't answer. Its own slots, and all for groups that have none yet, move when it is \
-             back, or given up"
-        ));
-    }
+    let is_one_silent = warn_of_silence(admin, &before.servers);
     if *wait {
         wait_for_rest(admin, &before.servers)?;
         print_line!("All slots are in their places.")
-    } else if silent.is_some() {
+    } else if is_one_silent {
         print_line!("'kvraft status' shows where the slots are.")
     } else if before.membership.as_ref().is_some_and(|it| it.plan().wishes == plan.wishes) {
         print_line!("This command moves no slot. 'kvraft status' shows where they are.")
@@ -204,6 +209,7 @@ pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), Strin
     let mut asked: Vec<_> = plan.living().collect();
     asked.sort_by_key(|it| it.standing != Standing::Stays);
     let asked: Vec<_> = asked.iter().flat_map(|it| it.servers.clone()).collect();
+    warn_of_silence(&mut admin, &asked);
     let plan = wait_for_rest(&mut admin, &asked)?.plan;
     if let Some(group) = plan.groups.iter().find(|it| groups.contains(&it.number)) {
         return Err(format!(

@@ -108,7 +108,7 @@ impl Groups {
         };
         let time = match seconds_left {
             Some(seconds) => format!("about {seconds} s more"),
-            None => "none has moved in the last second. If that stays so, a group is down or full"
+            None => "none has moved in the last second. If that stays so, a group is down or full, or pauses after a large slot"
                 .into(),
         };
         let [megabytes, speed] = [bytes, max_bytes_per_second].map(|it| it as f64 / 1e6);
