@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+/// An era has 2^32 numbers for plans and slots, and this many times more versions for watched keys.
+const VERSIONS_PER_NUMBER: u64 = 1 << 16;
+
 type Applied = Result<Response, Refusal>;
 
 /// What a group knows of a slot.
@@ -282,6 +285,9 @@ impl Membership {
         }
         self.slots.set(slots.clone(), Whereabouts::new(era, Phase::Serving, self.me));
         self.last_keys.retain(|first, _| !slots.contains(first));
+        // A client may still watch a key with a version from the lost group.
+        let unused = era.saturating_mul(VERSIONS_PER_NUMBER);
+        values.skip_versions(unused.try_into().unwrap_or(i64::MAX));
         Ok(())
     }
 

@@ -60,11 +60,10 @@ impl<T: Transport> Admin<T> {
         for server in &group.servers {
             let request = Request { id: self.rng.next_u64(), to: None, ask: Ask::Survey };
             match self.transport.ask(server, request).await {
-                Ok(Reply { answer: Answer::Survey(survey), leader, .. }) => {
-                    // A server that loads its data knows no group yet. A new cluster at its address soon has a leader.
+                Ok(Reply { answer: Answer::Survey(survey), .. }) => {
+                    // A server that loads its data knows no group yet, even if it has a leader. It looks like a new cluster.
                     let me = survey.membership.map(|it| (it.plan().store, it.me()));
-                    let is_own = me.map_or(leader.is_none(), |it| it == (plan.store, group.id));
-                    running += usize::from(is_own);
+                    running += usize::from(me.is_none_or(|it| it == (plan.store, group.id)));
                 }
                 Err(NoReply::Refusal(why)) => {
                     return Err(format!(
@@ -78,7 +77,7 @@ impl<T: Transport> Admin<T> {
         if 2 * running > group.servers.len() {
             return Err(format!(
                 "group {number} isn't lost: {running} of its servers run. They may still load their data, or not reach each \
-                 other. If they can't recover, stop them first"
+                 other. If they can't recover, or are a new cluster, stop them first"
             ));
         }
         Ok(())

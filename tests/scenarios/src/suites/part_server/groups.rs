@@ -5,8 +5,8 @@ mod losses;
 
 use crate::suites::scenarios;
 use commands::{
-    deposed_leaders_server, moving_deadlines_server, moving_watches_server, own_sessions_server,
-    refused_copies_server, repeated_writes_server,
+    deposed_leaders_server, lost_watches_server, moving_deadlines_server, moving_watches_server,
+    own_sessions_server, refused_copies_server, repeated_writes_server,
 };
 use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings};
 use harness::run::Testbed;
@@ -59,6 +59,8 @@ scenarios! { "server" names_groups, GroupCluster;
         "a client repeats a write after a move, and names counts of writes that are far ahead";
     moving_watches_server: 1 reliable 4000 []
         "a transaction notices changes of a watched key at another group";
+    lost_watches_server: 1 reliable 4000 []
+        "a transaction notices a change of a watched key after the loss of its group";
     moving_deadlines_server: 1 reliable 4000 []
         "a key expires on time after a move";
 }

@@ -1,7 +1,7 @@
 //! Single commands whose slots move. The script is the only client.
 
 use super::{begin_move, leader, move_slot, server, settle, start, until, without_clients};
-use harness::group_cluster::{Answer, GroupLab};
+use harness::group_cluster::{Answer, GroupLab, Order};
 use harness::script::Task;
 use harness::{Outcome, ensure, fail};
 use kvraft::handover::Phase;
@@ -218,32 +218,61 @@ pub async fn own_sessions_server(lab: GroupLab) -> Outcome {
     settle(&lab).await
 }
 
+/// Returns the version of the key `k`.
+async fn watch(lab: &GroupLab, gateway: NodeId) -> Outcome<i64> {
+    match lab.call(gateway, Command::Watch { key: "k".into() }).await? {
+        Response::Integer(version) => Ok(version),
+        other => fail!("watch", "a watch returned {other:?}"),
+    }
+}
+
+async fn is_unchanged(lab: &GroupLab, gateway: NodeId, version: i64) -> Outcome<bool> {
+    let (expected, then, stamp) = (Vec::new(), Vec::new(), Stamp::default());
+    let when = Command::When { expected, versions: vec![("k".into(), version)], then, stamp };
+    lab.call(gateway, when).await.map(|response| response != Response::Value(None))
+}
+
 pub async fn moving_watches_server(lab: GroupLab) -> Outcome {
     start(&lab, 2, without_clients).await?;
     let gateway = server(&lab, lab.below(2) as usize);
-    let watch = async || match lab.call(gateway, Command::Watch { key: "k".into() }).await? {
-        Response::Integer(version) => Ok(version),
-        other => fail!("watch", "a watch returned {other:?}"),
-    };
-    let is_unchanged = async |version| {
-        let (expected, then, stamp) = (Vec::new(), Vec::new(), Stamp::default());
-        let when = Command::When { expected, versions: vec![("k".into(), version)], then, stamp };
-        lab.call(gateway, when).await.map(|response| response != Response::Value(None))
-    };
     move_slot(&lab, slot("k"), 0).await?;
-    let version = watch().await?;
+    let version = watch(&lab, gateway).await?;
     move_slot(&lab, slot("k"), 1).await?;
     lab.call(gateway, append("k")).await?;
-    let later = watch().await?;
-    ensure!(is_unchanged(later).await?, "watch", "a key counts as changed without a reason");
-    ensure!(!is_unchanged(version).await?, "watch", "the next owner gave the same version again");
+    let later = watch(&lab, gateway).await?;
+    ensure!(
+        is_unchanged(&lab, gateway, later).await?,
+        "watch",
+        "a key counts as changed without a reason"
+    );
+    ensure!(
+        !is_unchanged(&lab, gateway, version).await?,
+        "watch",
+        "the next owner gave the same version again"
+    );
     lab.call(gateway, Command::Delete { key: "k".into() }).await?;
     move_slot(&lab, slot("k"), 0).await?;
     ensure!(
-        !is_unchanged(version).await?,
+        !is_unchanged(&lab, gateway, version).await?,
         "watch",
         "a version is still valid when its slot returns"
     );
+    settle(&lab).await
+}
+
+pub async fn lost_watches_server(lab: GroupLab) -> Outcome {
+    start(&lab, 2, without_clients).await?;
+    let lost = lab.below(2) as usize;
+    let gateway = server(&lab, 1 - lost);
+    move_slot(&lab, slot("k"), lost).await?;
+    let version = watch(&lab, gateway).await?;
+    lab.destroy(lost);
+    lab.order(Order::GiveUp(lost)).await?;
+    lab.rest().await?;
+    lab.call(gateway, append("k")).await?;
+    watch(&lab, gateway).await?;
+    let is_repeated = is_unchanged(&lab, gateway, version).await?;
+    ensure!(!is_repeated, "watch", "the heir gave the same version as the lost group");
     settle(&lab).await
 }
 

@@ -63,6 +63,10 @@ pub async fn lost_groups_server(lab: GroupLab) -> Outcome {
     lab.sleep_ms(1_000).await;
     let result = lab.try_order(&Order::Join(rebuilt)).await;
     ensure!(result.is_err(), "names of groups", "a cluster has joined at the addresses of a group");
+    // The lost group would answer in the same way while it applies its log after a restart.
+    let store = lab.cluster().addresses(2);
+    let result = lab.admin().give_up(&store, &[lost as u32 + 1]).await;
+    ensure!(result.is_err(), LOSS, "a group was given up although its server may still be loading");
     let plan = lab.plan().expect("there are groups");
     force(&lab, rebuilt, GroupOp::Enter { me: GroupId::new(1), plan }).await;
     lab.sleep_ms(1_500).await;
