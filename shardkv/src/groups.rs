@@ -175,6 +175,7 @@ impl Member {
     ) {
         let name = membership(gateway).map(|it| (it.plan().store, it.me()));
         let answer = match ask {
+            _ if to.is_some() && name.is_none() => Answer::NoGroup,
             _ if to.is_some() && to != name => Answer::OtherGroup,
             Ask::Survey => Answer::Survey(Survey::of(gateway, &self.servers).into()),
             // An honest sender repeats its request, and surveys bring its count here meanwhile.
@@ -196,7 +197,7 @@ impl Member {
                     self.calls.start(Caller::Probe(from, id), group, op, deadline(cx.now, 0));
                     return;
                 }
-                Answer::OtherGroup
+                Answer::NoGroup
             }
             // Only the driver knows whom it can reach.
             Ask::Do(_) | Ask::Reach(_) => Answer::None(NoAnswer::NoMajority),

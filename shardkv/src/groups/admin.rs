@@ -94,7 +94,7 @@ impl<T: Transport> Admin<T> {
         let request = Request { id: self.rng.next_u64(), to, ask };
         let reply = self.transport.ask(server, request).await;
         let reply = reply.map_err(|why| format!("{server}: {}", String::from(why)))?;
-        if reply.answer == Answer::OtherGroup {
+        if reply.answer.is_from_stranger() {
             return Err(format!("{server}: it belongs to another cluster, or has no data yet"));
         }
         self.writes = self.writes.max(reply.writes);
@@ -379,8 +379,8 @@ fn check_newcomer(new: &Survey, plan: Option<&Plan>) -> Result<Option<GroupId>, 
         });
         if let Some(Group { number, .. }) = at_address {
             return Err(format!(
-                "group {number} was at {name}, and this is another cluster. If that group is gone for good, run 'kvraft \
-                 leave {number} --lost' first"
+                "group {number} was at {name}, and these servers know no group. If they still load their data, try again \
+                 later. If they are a new cluster, stop them, run 'kvraft leave {number} --lost', and start them again"
             ));
         }
         return match new.keys {

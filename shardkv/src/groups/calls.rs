@@ -154,6 +154,9 @@ impl Calls {
             },
             Answer::None(NoAnswer::NoMajority) => return self.repeat_later(now, id, true),
             Answer::None(why) => Outcome::Unknown(why),
+            Answer::NoGroup if matches!(call.caller, Caller::Probe(..)) => {
+                Outcome::Refused(Refusal::NotYet)
+            }
             _ => return self.repeat_later(now, id, false),
         };
         self.finish(id, outcome);

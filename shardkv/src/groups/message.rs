@@ -30,7 +30,8 @@ pub enum Ask {
     Survey,
     /// Try to connect to the server at this address.
     Reach(String),
-    /// Try for some seconds whether this group has a majority, over the links that the server has.
+    /// Try for some seconds whether this group has a majority or a server that may be loading, over the links that the
+    /// server has.
     Probe(GroupId),
 }
 
@@ -61,8 +62,17 @@ pub enum Answer {
     Survey(Box<Survey>),
     /// The server has reached the other server or the group, or can't for this reason.
     Reached(Result<(), String>),
-    /// The server doesn't belong to the group that the request names, or doesn't know that yet.
+    /// The server belongs to another group than the request names.
     OtherGroup,
+    /// The server knows of no group. Its cluster is on its own, or it is still loading its data.
+    NoGroup,
+}
+
+impl Answer {
+    /// Returns whether the server may not belong to the group that was asked.
+    pub(super) fn is_from_stranger(&self) -> bool {
+        matches!(self, Self::OtherGroup | Self::NoGroup)
+    }
 }
 
 impl From<Result<Outcome<Response>, NoAnswer>> for Answer {

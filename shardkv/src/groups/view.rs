@@ -148,10 +148,12 @@ impl View {
         let contact = self.contacts.entry(group).or_default();
         contact.is_asked = false;
         match (&reply.answer, reply.leader) {
-            (Answer::OtherGroup | Answer::None(_), _) | (_, None) => self.avoid(from),
+            (Answer::OtherGroup | Answer::NoGroup | Answer::None(_), _) | (_, None) => {
+                self.avoid(from);
+            }
             (_, Some(leader)) => contact.server = leader.into(),
         }
-        if reply.answer != Answer::OtherGroup {
+        if !reply.answer.is_from_stranger() {
             self.writes = self.writes.max(reply.writes);
         }
         true

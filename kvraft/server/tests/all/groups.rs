@@ -264,11 +264,14 @@ fn a_dead_group_stops_only_its_own_slots_until_it_is_given_up() {
 
     fs::remove_dir_all(machine.path(1)).unwrap();
     let first = machine.start(1, &[]);
-    kvraft(&machine.join(1, 2), false, "this is another cluster");
-    // Without a leader, it could be the old server, which still loads its data.
+    kvraft(&machine.join(1, 2), false, "these servers know no group");
+    // Even with a leader, it could be the old server, which still applies its log.
     expect_soon(machine.port(1), "GET bar", "nil");
+    kvraft(&give_up, false, "1 of its servers run");
+    stop(first);
     kvraft(&give_up, true, "slots 0-16383");
     expect_soon(machine.port(2), BOTH, "nil 4");
+    let first = machine.start(1, &[]);
     kvraft(&machine.join(1, 2), true, "group 3");
     expect_soon(machine.port(1), BOTH, "nil 4");
     [first, second].into_iter().for_each(stop);

@@ -54,7 +54,9 @@ impl<T: Transport> Admin<T> {
             ));
         }
         if self.tell(group, plan).await.is_ok() {
-            return Err(not_lost(group));
+            return Err(format!(
+                "group {number} has a majority, so it isn't lost. Without --lost, it gives its keys to the others"
+            ));
         }
         let mut running = 0;
         for server in &group.servers {
@@ -92,7 +94,13 @@ impl<T: Transport> Admin<T> {
                 let reply = self.ask(&server, Some((store, other.id)), Ask::Probe(lost.id)).await;
                 match reply.map(|reply| reply.answer) {
                     Ok(Answer::Reached(Err(_))) => {}
-                    Ok(_) => return Err(not_lost(lost)),
+                    Ok(_) => {
+                        return Err(format!(
+                            "group {} isn't lost: {server} reaches its majority, or a server at its addresses that may still \
+                             load its data. If that one can't recover, or is new, stop it first",
+                            lost.number
+                        ));
+                    }
                     Err(error) => {
                         why = error;
                         unasked.push(server);
@@ -108,10 +116,4 @@ impl<T: Transport> Admin<T> {
             other.number, lost.number
         ))
     }
-}
-
-fn not_lost(Group { number, .. }: &Group) -> String {
-    format!(
-        "group {number} has a majority, so it isn't lost. Without --lost, it gives its keys to the others"
-    )
 }

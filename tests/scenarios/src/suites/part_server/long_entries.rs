@@ -8,7 +8,7 @@ use harness::simulation::StepObserver;
 use harness::{Outcome, ensure};
 use kvraft::rsm::Stamp;
 use kvraft::store::{Command, Response};
-use labrpc::{CrashPoint, NodeId, World};
+use labrpc::{CrashPoint, NodeId, Persister, World};
 
 /// Without a limit, a message with the longest entries couldn't be decoded, and their receiver would never catch up. That takes
 /// too much memory for a scenario, so this one checks the limit itself.
@@ -26,6 +26,8 @@ pub async fn long_entries_server(lab: GatewayLab) -> Outcome {
     for _ in 0..6 {
         insist(&lab, leader, long.clone()).await;
     }
+    let bytes = lab.world(|world| world.disk(leader).raft_state_bytes());
+    ensure!(bytes > limit, "long entries", "the log has only {bytes} bytes");
     lab.world(|world| {
         world.restart(behind).expect("it has a disk");
         world.crash(other, CrashPoint::Now);

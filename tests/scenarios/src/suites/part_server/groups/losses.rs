@@ -64,9 +64,13 @@ pub async fn lost_groups_server(lab: GroupLab) -> Outcome {
     let result = lab.try_order(&Order::Join(rebuilt)).await;
     ensure!(result.is_err(), "names of groups", "a cluster has joined at the addresses of a group");
     // The lost group would answer in the same way while it applies its log after a restart.
-    let store = lab.cluster().addresses(2);
-    let result = lab.admin().give_up(&store, &[lost as u32 + 1]).await;
-    ensure!(result.is_err(), LOSS, "a group was given up although its server may still be loading");
+    let [store, hidden] = [2, lost].map(|group| lab.cluster().addresses(group));
+    for (hidden, refusal) in [(Vec::new(), "of its servers run"), (hidden, "may still load")] {
+        let mut admin = Admin::new(Firewall(lab.clone(), hidden), lab.rng(labrpc::Rng::next_u64));
+        let result = admin.give_up(&store, &[lost as u32 + 1]).await;
+        let is_refused = result.as_ref().is_err_and(|why| why.contains(refusal));
+        ensure!(is_refused, LOSS, "a server may still be loading, but the result is {result:?}");
+    }
     let plan = lab.plan().expect("there are groups");
     force(&lab, rebuilt, GroupOp::Enter { me: GroupId::new(1), plan }).await;
     lab.sleep_ms(1_500).await;
