@@ -3,7 +3,7 @@
 use kvraft::rsm::{ClientId, NoAnswer, Once, OnceOp, Outcome, Seq, Service, SessionId, Stamp};
 use kvraft::slots::{BySlot, SLOTS, Slot, slot_of};
 use kvraft::store::group::{
-    GroupId, GroupOp, KEYS_AT_ONCE, Parcel, Plan, Refusal, Route, UNANSWERED,
+    GroupId, GroupOp, KEYS_AT_ONCE, Parcel, Plan, Refusal, Route, Standing, UNANSWERED,
 };
 use kvraft::store::{Command, Expires, Failure, Response, Store};
 use labgob::Bytes;
@@ -118,6 +118,22 @@ fn a_slot_that_returns_has_only_its_new_keys() {
     assert_eq!(apply(&mut a, routed(0, put(0, "late copy"))), Err(moved));
     assert_eq!(apply(&mut a, routed(3, put(0, "early"))), Err(Refusal::NotYet));
     assert_eq!(a.apply(&put(0, "without a route")), Outcome::Refused(UNANSWERED));
+}
+
+#[test]
+fn an_heir_serves_no_keys_from_an_earlier_stay_of_the_slot() {
+    let (mut a, mut b) = two_groups(4 * KEYS_AT_ONCE);
+    hand_over(&mut a, &mut b, 0);
+    give(&mut b, &mut a, 1);
+    assert_eq!(apply(&mut a, GroupOp::Take(parcel(&b, None, 1))), Ok(Response::Value(None)));
+    let mut plan = a.membership().unwrap().plan().clone();
+    (plan.version, plan.groups[1].standing) = (plan.next_era(), Standing::Lost);
+    let era = plan.era();
+    apply(&mut a, GroupOp::Adopt(plan)).unwrap();
+    while a.membership().unwrap().slots().get(SLOT).place.number < era {
+        apply(&mut a, GroupOp::Revive { slots: SLOT..SLOT + 1, era }).unwrap();
+    }
+    assert_eq!(a.values().len(), 0);
 }
 
 #[test]

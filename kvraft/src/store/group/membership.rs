@@ -283,6 +283,16 @@ impl Membership {
         if !are_orphans || !self.is_living() || self.leftovers(values).is_some() {
             return Err(Refusal::NotYet);
         }
+        // Until a parcel is stored, awaited slots can have some outdated keys from their last stay here.
+        let mut unclean = self
+            .slots
+            .within(slots.clone())
+            .filter(|(run, it)| it.is(Phase::Awaited) && !self.last_keys.contains_key(&run.start));
+        if let Some((run, _)) = unclean.find(|(run, _)| values.slot_sizes(run).next().is_some()) {
+            values.delete_slots(&run, KEYS_AT_ONCE);
+            return Ok(());
+        }
+        drop(unclean);
         self.slots.set(slots.clone(), Whereabouts::new(era, Phase::Serving, self.me));
         self.last_keys.retain(|first, _| !slots.contains(first));
         // A client may still watch a key with a version from the lost group.

@@ -71,7 +71,8 @@ pub enum GroupOp {
         /// The number with which they have left.
         number: u64,
     },
-    /// Serves slots of a lost group, with the keys that this group has of them.
+    /// Serves slots of a lost group, with the keys that this group has of them. While it has outdated ones, it only deletes
+    /// some of these.
     Revive {
         /// The slots.
         slots: Range<Slot>,
