@@ -47,6 +47,8 @@
 //! `scenarios` runs whole clusters under faults and checks the histories of their clients for
 //! linearizability.
 
+#[doc(hidden)]
+pub mod balance;
 mod clerk;
 pub mod handover;
 pub mod kv;

@@ -216,7 +216,6 @@
 //! | `group`, `master` | the servers: [`Group`], [`MasterServer`] |
 //! | `clerk` | the client: [`Clerk`] |
 //! | `message` | the messages between all nodes: [`Message`] |
-//! | [`groups`] | not for the lab: the sharded store that real servers run |
 //!
 //! # Names in the labs
 //!
@@ -262,7 +261,6 @@
 
 mod clerk;
 mod group;
-pub mod groups;
 mod master;
 mod message;
 mod migrate;
@@ -271,6 +269,8 @@ mod store;
 
 pub use clerk::Clerk;
 pub use group::Group;
+#[cfg(feature = "groups")]
+pub use kvraft_groups as groups;
 pub use master::MasterServer;
 pub use message::{MasterMessage, Message, StoreMessage};
 pub use shard::{Contents, Phase, State, shard_of};

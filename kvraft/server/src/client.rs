@@ -1,10 +1,10 @@
 //! A client for commands that ask servers, such as `kvraft status`.
 
+use kvraft_groups::admin::NoReply;
+use kvraft_groups::{Ask, Reply, Request};
 use kvraft_server::access::Access;
 use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
 use kvraft_server::serve::words;
-use shardkv::groups::admin::NoReply;
-use shardkv::groups::{Ask, Reply, Request};
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};

@@ -5,9 +5,9 @@ use crate::client::{DEFAULT_SERVERS, Servers, has_groups, number};
 use crate::output::{print_line, warn};
 use kvraft::slots::{SLOTS, Slot};
 use kvraft::store::group::{Group, Plan, Standing};
+use kvraft_groups::Survey;
 use kvraft_server::access::Access;
 use kvraft_server::serve::{host_and_port, size, words};
-use shardkv::groups::Survey;
 use std::ops::Range;
 
 /// `join` warns of commands for several slots that are younger than this, in seconds: a job may run once a day.

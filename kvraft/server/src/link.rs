@@ -1,7 +1,7 @@
 //! How servers of different groups, and commands such as `kvraft join`, speak with a server.
 //!
 //! They connect to its port for clients, log in, and send the command [`COMMAND`]. After its answer, both sides send only
-//! *frames*: a length (4 bytes, little-endian), and then a [request or a reply](shardkv::groups::Request). Replies can come in
+//! *frames*: a length (4 bytes, little-endian), and then a [request or a reply](kvraft_groups::Request). Replies can come in
 //! any order.
 
 use kvraft::store::MAX_COMMAND;

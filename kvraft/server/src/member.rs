@@ -9,11 +9,11 @@ use crate::shared::Shared;
 use kvraft::handover::Phase;
 use kvraft::rsm::{Finished, Seq, SessionId};
 use kvraft::store::{Command, Response, Store, group};
+use kvraft_groups::{Answer, Ask, Member, Request, membership};
 use labrpc::{Instant, NodeId};
 use outgoing::{News, Outgoing};
 use raft::{Consensus, Index};
 use runtime::{Links, Output};
-use shardkv::groups::{Answer, Ask, Member, Request, membership};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 

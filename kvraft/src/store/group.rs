@@ -15,7 +15,7 @@
 //! These are the [rules of lab 4B](crate::handover). The [`Plan`] says where slots should be. It is only a wish: no group
 //! serves a slot because of it.
 //!
-//! `shardkv::groups` sends the operations of this module, and explains why a client's write is done once.
+//! `kvraft_groups` sends the operations of this module, and explains why a client's write is done once.
 
 mod membership;
 mod op;

@@ -1,4 +1,4 @@
-//! The simulated cluster of the real server with several groups (`shardkv::groups`).
+//! The simulated cluster of the real server with several groups (`kvraft_groups`).
 //!
 //! Each server is a gateway and a member, with clients of its own that send random commands all the time. A script adds
 //! groups, gives the [orders](Order) that people give, and injects faults. [`GroupLab`] has its functions.
@@ -23,10 +23,10 @@ use crate::simulation::{ClusterMonitor, EventCounts, Simulation, StepObserver};
 use clients::Clients;
 use kvraft::rsm::{self, Config, NoAnswer, Seq, SessionId};
 use kvraft::store::{Command, Response};
+use kvraft_groups::{Reply, Request};
 use labgob::Bytes;
 use labrpc::{NodeId, Trace, World};
 use server::{Message, ServerWithClients};
-use shardkv::groups::{Reply, Request};
 use slot_monitor::SlotMonitor;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

@@ -165,7 +165,7 @@ impl Bug {
         let files: Vec<&str> =
             patch.lines().filter_map(|line| line.strip_prefix("+++ b/")).collect();
         let is_for_groups = |file: &&str| {
-            file.starts_with("kvraft/src/store/group") || file.starts_with("shardkv/src/groups")
+            file.starts_with("kvraft/src/store/group") || file.starts_with("kvraft/groups")
         };
         let name = |path: Option<&Path>| Some(path?.file_stem()?.to_str()?.to_string());
         Ok(Self {

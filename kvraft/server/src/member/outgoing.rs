@@ -3,9 +3,9 @@
 use crate::address::host_and_port;
 use crate::link::{self, Frames, MAX_FRAME, write_frame};
 use crate::resp::Writer;
+use kvraft_groups::{Reply, Request};
 use labrpc::Instant;
 use runtime::Links;
-use shardkv::groups::{Reply, Request};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

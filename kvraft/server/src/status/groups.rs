@@ -4,8 +4,8 @@ use crate::admin::{self, Admin, bytes_to_move, misplaced, show_slots, wished_slo
 use crate::output::print_line;
 use kvraft::handover::Phase;
 use kvraft::store::group::{Group, Standing};
+use kvraft_groups::admin::Overview;
 use serde::Serialize;
-use shardkv::groups::admin::Overview;
 use std::time::{Duration, Instant};
 
 /// For how long to watch the moves, to see how fast they are.

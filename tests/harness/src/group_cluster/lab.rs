@@ -9,9 +9,9 @@ use kvraft::rsm::{self, NoAnswer, Seq, SessionId};
 use kvraft::slots::{Slot, slot_of};
 use kvraft::store::group::{Membership, Plan, Standing, UNANSWERED};
 use kvraft::store::{Command, Response, Store};
+use kvraft_groups::admin::{Admin, NoReply, Transport};
+use kvraft_groups::{self as groups, Ask, Reply, Request, is_fulfilled};
 use labrpc::{NodeId, Process};
-use shardkv::groups::admin::{Admin, NoReply, Transport};
-use shardkv::groups::{self, Ask, Reply, Request, is_fulfilled};
 use std::ops::Range;
 use std::time::Duration;
 

@@ -16,12 +16,12 @@ use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
 use kvraft::slots::{Slot, slot_of};
 use kvraft::store::group::{GroupId, GroupOp, KEYS_AT_ONCE, Plan};
 use kvraft::store::{Command, Response};
+use kvraft_groups::{Answer, Ask, Request};
 use labrpc::{CrashPoint, FaultKind, FaultSchedule, Network, NodeId};
 use losses::{
     heirs_server, hidden_groups_server, interrupted_moves_server, lost_groups_server,
     several_losses_server, unconfirmed_moves_server, unknown_groups_server,
 };
-use shardkv::groups::{Answer, Ask, Request};
 use std::time::Duration;
 
 scenarios! { "server" names_groups, GroupCluster;

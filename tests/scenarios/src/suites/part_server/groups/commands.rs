@@ -9,8 +9,8 @@ use kvraft::rsm::{self, ClientId, NoAnswer, OnceOp, Seq, SessionId, Stamp};
 use kvraft::slots::{Slot, slot_of};
 use kvraft::store::group::GroupOp;
 use kvraft::store::{Command, Expires, Response};
+use kvraft_groups::{Ask, Request};
 use labrpc::{Network, NodeId};
-use shardkv::groups::{Ask, Request};
 use std::time::Duration;
 
 fn slot(key: &str) -> Slot {

@@ -10,9 +10,9 @@ use kvraft::handover::Phase;
 use kvraft::slots::{SLOTS, slot_of};
 use kvraft::store::group::{GroupId, GroupOp};
 use kvraft::store::{Command, Response};
+use kvraft_groups::admin::{Admin, NoReply, Transport};
+use kvraft_groups::{Reply, Request};
 use labrpc::{CrashPoint, Network};
-use shardkv::groups::admin::{Admin, NoReply, Transport};
-use shardkv::groups::{Reply, Request};
 
 const LOSS: &str = "proof of a loss";
 

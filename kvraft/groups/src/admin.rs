@@ -6,12 +6,12 @@
 mod loss;
 
 use super::{Answer, Ask, MAX_LEAD, Name, Reply, Request, Survey, is_fulfilled};
+use kvraft::balance::balance;
 use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
 use kvraft::slots::{BySlot, SLOTS, Slot};
 use kvraft::store::Response;
 use kvraft::store::group::{Group, GroupId, GroupOp, Membership, Plan, Refusal, Standing};
 use labrpc::Rng;
-use shardmaster::{Gid, balance};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -460,15 +460,14 @@ fn without(previous: &Plan, groups: &[&Group], standing: Standing) -> Result<Pla
 /// Gives each group that stays the same number of slots, with as few moves as possible.
 fn spread(plan: &mut Plan) {
     let staying = plan.groups.iter().filter(|it| it.standing == Standing::Stays);
-    let ids: BTreeMap<Gid, GroupId> =
-        staying.map(|it| (Gid::new(it.number.into()), it.id)).collect();
+    let ids: BTreeMap<_, GroupId> = staying.map(|it| (it.number, it.id)).collect();
     let gids = plan.wishes.map(|id| ids.iter().find(|(_, it)| *it == id).map(|(gid, _)| *gid));
     let mut before = Vec::with_capacity(SLOTS.into());
     for (slots, gid) in gids.runs() {
         before.resize(slots.end.into(), *gid);
     }
     let (mut wishes, mut start) = (BySlot::default(), 0);
-    for run in balance(&before, ids.keys().copied()).chunk_by(PartialEq::eq) {
+    for run in balance(&before, &ids.keys().copied().collect()).chunk_by(PartialEq::eq) {
         let end = start + run.len() as Slot;
         wishes.set(start..end, run[0].map(|gid| ids[&gid]).unwrap_or_default());
         start = end;

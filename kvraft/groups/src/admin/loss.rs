@@ -1,7 +1,7 @@
 //! Gives up groups that are gone for good. If such a group still ran, two groups would serve its slots.
 
 use super::{ATTEMPTS, Admin, NoReply, Transport, find_living, show_numbers, without};
-use crate::groups::{Answer, Ask, Reply, Request};
+use crate::{Answer, Ask, Reply, Request};
 use kvraft::store::group::{Group, Plan, Standing};
 
 impl<T: Transport> Admin<T> {

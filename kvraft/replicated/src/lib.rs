@@ -1,0 +1,1 @@
+//! Runs a replicated service on real servers.
