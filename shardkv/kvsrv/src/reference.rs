@@ -6,6 +6,7 @@
 mod clerk;
 mod controller;
 mod group;
+mod leaders;
 mod lock;
 pub mod once;
 mod rsm;

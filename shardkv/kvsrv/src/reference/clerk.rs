@@ -1,11 +1,11 @@
 //! The clerks of a single server, of a replicated store and of a sharded one.
 
 use super::controller::current;
+use super::leaders::Leaders;
 use super::{PAUSE, TIMEOUT};
 use crate::shards::{Config, GroupOp, GroupReply, shard_of};
-use crate::{Kv, Op, Reply, Rpc, Submitted, WrongLeader};
+use crate::{Kv, Op, Reply, Rpc, Submitted};
 use labrpc::NodeId;
-use std::collections::BTreeMap;
 
 /// Returns what a clerk reports. `is_repeated` says that an earlier request for the same operation has no known outcome:
 ///
@@ -38,33 +38,6 @@ impl crate::Clerk for Clerk {
                 None => is_repeated = true,
             }
         }
-    }
-}
-
-/// Finds the leaders of groups.
-pub(super) struct Leaders<Q, A> {
-    pub rpc: Rpc<Q, Submitted<A>>,
-    /// The position of the last known leader in each group, by the group's first server.
-    known: BTreeMap<NodeId, usize>,
-}
-
-impl<Q: Clone + 'static, A: 'static> Leaders<Q, A> {
-    pub fn new(rpc: Rpc<Q, Submitted<A>>) -> Self {
-        Self { rpc, known: BTreeMap::new() }
-    }
-
-    /// Asks each server once, until one answers. Sets `is_repeated` if a request has no known outcome.
-    pub async fn ask(&mut self, servers: &[NodeId], op: &Q, is_repeated: &mut bool) -> Option<A> {
-        let leader = self.known.entry(servers[0]).or_default();
-        for _ in servers {
-            match self.rpc.call(servers[*leader], op.clone(), TIMEOUT).await {
-                Some(Ok(reply)) => return Some(reply),
-                // The next leader may commit the entry of a deposed one.
-                Some(Err(WrongLeader)) | None => *is_repeated = true,
-            }
-            *leader = (*leader + 1) % servers.len();
-        }
-        None
     }
 }
 

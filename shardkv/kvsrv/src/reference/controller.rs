@@ -5,7 +5,7 @@
 //! 3. Any controller copies [`NEXT`] to [`CURRENT`].
 
 use super::PAUSE;
-use super::clerk::Leaders;
+use super::leaders::Leaders;
 use crate::shards::{Config, GroupOp, GroupReply, Shard, all_shards};
 use crate::{Kv, Rpc, Submitted};
 use labrpc::NodeId;
