@@ -50,6 +50,7 @@
 #[doc(hidden)]
 pub mod balance;
 mod clerk;
+mod encodings;
 pub mod handover;
 pub mod kv;
 pub mod recorded;

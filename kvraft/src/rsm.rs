@@ -206,6 +206,7 @@ pub use message::{Answer, ClientMessage, Message, Reply, Request, describe};
 pub use once::{MIN_RESULTS, MIN_SESSIONS, Once, OnceOp, SessionId};
 pub use restore::Restore;
 pub use server::{Manifest, MessageOf, PartMessage, Server, level_of_state};
+pub(crate) use server::{Notice, PeerMessage};
 pub use service::{Outcome, Service};
 pub use session::{ClientId, Lookup, Seq, Sessions};
 pub use time::{ClusterClock, Stamp};

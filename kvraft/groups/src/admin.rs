@@ -5,12 +5,15 @@
 
 mod loss;
 
+use super::encodings::Outcome;
 use super::{Answer, Ask, MAX_LEAD, Name, Reply, Request, Survey, is_fulfilled};
 use kvraft::balance::balance;
 use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
 use kvraft::slots::{BySlot, SLOTS, Slot};
 use kvraft::store::Response;
-use kvraft::store::group::{Group, GroupId, GroupOp, Membership, Plan, Refusal, Standing};
+use kvraft::store::group::{
+    Group, GroupId, GroupOp, IndexProgress, Membership, Plan, Refusal, Standing,
+};
 use labrpc::Rng;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -170,12 +173,14 @@ impl<T: Transport> Admin<T> {
             let op = OnceOp { session, seq: self.seq, op: op.clone().into() };
             let reply = self.ask(server, to, Ask::Do(op)).await;
             limit = reply.as_ref().map_or(limit, |it| it.writes.saturating_add(MAX_LEAD));
-            why = match reply.map(|reply| reply.answer) {
-                Ok(Answer::Done(response)) => return Ok(response),
-                Ok(Answer::Refused(response)) => match Refusal::of(&response) {
-                    Some(Refusal::Because(why)) => return Err(format!("{server}: {why}")),
-                    _ => format!("{server}: it isn't ready. Try again"),
-                },
+            why = match reply.map(|reply| Outcome::of(reply.answer)) {
+                Ok(Some(Outcome::Done(response))) => return Ok(response),
+                Ok(Some(Outcome::Refused(Refusal::Because(why)))) => {
+                    return Err(format!("{server}: {why}"));
+                }
+                Ok(Some(Outcome::Refused(_) | Outcome::Full(_))) => {
+                    format!("{server}: it isn't ready. Try again")
+                }
                 Ok(_) => format!(
                     "{server}: no majority of its cluster answered, or a server there has an earlier version"
                 ),
@@ -283,7 +288,9 @@ impl<T: Transport> Admin<T> {
     /// Makes a cluster the first group of a store, and returns the plan.
     async fn found(&mut self, first: &Survey) -> Result<Plan, String> {
         let mut done = 0;
-        while self.call(&first.servers, None, GroupOp::Index).await? == Response::Integer(0) {
+        while IndexProgress::of(&self.call(&first.servers, None, GroupOp::Index).await?)
+            == IndexProgress::Partial
+        {
             done += kvraft::store::group::KEYS_AT_ONCE as u64;
             self.transport.show_progress("sorts the keys by slot", done, first.keys.max(done));
         }

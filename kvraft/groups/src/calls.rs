@@ -1,10 +1,11 @@
 //! Repeats an operation until its group answers. All copies have the same session and number, so it is done once.
 
+use super::encodings::Outcome;
 use super::view::View;
 use super::{Answer, Ask, Cx, Request};
 use kvraft::rsm::{Gateway, NoAnswer, OnceOp};
 use kvraft::store::group::{GroupId, Refusal};
-use kvraft::store::{Command, Response, Store};
+use kvraft::store::{Command, Store};
 use labrpc::Instant;
 use raft::Consensus;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -36,16 +37,6 @@ pub(super) enum Caller {
     Mover(GroupId),
     /// A [probe](Ask::Probe): its sender, and the id of its request.
     Probe(usize, u64),
-}
-
-/// How an operation has ended.
-#[derive(Debug)]
-pub(super) enum Outcome {
-    Done(Response),
-    Refused(Refusal),
-    /// The group has no room, and responds with this failure.
-    Full(Response),
-    Unknown(NoAnswer),
 }
 
 pub(super) struct Calls {
@@ -141,23 +132,18 @@ impl Calls {
 
     pub fn on_answer(&mut self, now: Instant, id: u64, answer: Answer) {
         let Some(call) = self.by_id.get(&id) else { return };
-        let outcome = match answer {
-            Answer::Done(response) => Outcome::Done(response),
-            Answer::Refused(response) => match (Refusal::of(&response), call.caller) {
-                (Some(Refusal::NotYet), Caller::Client(_)) => {
-                    return self.repeat_later(now, id, false);
-                }
-                (Some(refusal), _) => Outcome::Refused(refusal),
-                // An earlier copy may be in the log, and this leader hasn't applied it yet.
-                (None, _) if call.is_in_doubt => Outcome::Unknown(NoAnswer::NoMajority),
-                (None, _) => Outcome::Full(response),
-            },
-            Answer::None(NoAnswer::NoMajority) => return self.repeat_later(now, id, true),
-            Answer::None(why) => Outcome::Unknown(why),
-            Answer::NoGroup if matches!(call.caller, Caller::Probe(..)) => {
-                Outcome::Refused(Refusal::NotYet)
+        let outcome = match (Outcome::of(answer), call.caller) {
+            (Some(Outcome::Refused(Refusal::NotYet)), Caller::Client(_))
+            | (Some(Outcome::NoGroup), Caller::Client(_) | Caller::Mover(_))
+            | (None, _) => return self.repeat_later(now, id, false),
+            (Some(Outcome::Unknown(NoAnswer::NoMajority)), _) => {
+                return self.repeat_later(now, id, true);
             }
-            _ => return self.repeat_later(now, id, false),
+            // An earlier copy may be in the log, and this leader hasn't applied it yet.
+            (Some(Outcome::Full(_)), _) if call.is_in_doubt => {
+                Outcome::Unknown(NoAnswer::NoMajority)
+            }
+            (Some(outcome), _) => outcome,
         };
         self.finish(id, outcome);
     }

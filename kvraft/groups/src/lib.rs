@@ -6,6 +6,7 @@
 //! | module | job |
 //! |---|---|
 //! | `message` | what servers of different groups say to each other |
+//! | `encodings` | what some values in these messages stand for |
 //! | `view` | asks the other groups where the slots are |
 //! | `calls` | repeats an operation until its group answers |
 //! | `router` | splits a client's command, and finds the groups for its parts |
@@ -31,6 +32,7 @@
 
 pub mod admin;
 mod calls;
+mod encodings;
 mod message;
 mod mover;
 mod router;
@@ -39,9 +41,10 @@ mod view;
 pub use message::{Answer, Ask, Reply, Request, Survey};
 pub use view::is_fulfilled;
 
-use calls::{Caller, Calls, Outcome, deadline};
+use calls::{Caller, Calls, deadline};
+use encodings::{Outcome, TRY_AGAIN, ping};
 use kvraft::rsm::{ClientId, Finished, Gateway, MessageOf, NoAnswer, Once, OnceOp, Seq, SessionId};
-use kvraft::store::group::{GroupId, GroupOp, Membership};
+use kvraft::store::group::{GroupId, Membership};
 use kvraft::store::{Command, Response, Store};
 use labrpc::{Context, Instant, NodeId, Rng};
 use mover::Mover;
@@ -181,7 +184,7 @@ impl Member {
             // An honest sender repeats its request, and surveys bring its count here meanwhile.
             Ask::Do(op) if op.session.since > self.writes(gateway).saturating_add(MAX_LEAD) => {
                 self.view.is_urgent = true;
-                Answer::None(NoAnswer::NoMajority)
+                TRY_AGAIN
             }
             Ask::Do(op)
                 if matches!(op.op, Command::Group { .. }) && self.guests.len() < MAX_GUESTS =>
@@ -193,14 +196,14 @@ impl Member {
             Ask::Probe(group) => {
                 if let Some(plan) = self.view.plan.clone() {
                     let session = SessionId { client: ClientId::new(id), since: self.view.writes };
-                    let op = OnceOp { session, seq: Seq::new(1), op: GroupOp::Adopt(plan).into() };
+                    let op = OnceOp { session, seq: Seq::new(1), op: ping(plan).into() };
                     self.calls.start(Caller::Probe(from, id), group, op, deadline(cx.now, 0));
                     return;
                 }
                 Answer::NoGroup
             }
             // Only the driver knows whom it can reach.
-            Ask::Do(_) | Ask::Reach(_) => Answer::None(NoAnswer::NoMajority),
+            Ask::Do(_) | Ask::Reach(_) => TRY_AGAIN,
         };
         self.reply(gateway, from, id, answer);
     }

@@ -1,15 +1,16 @@
 //! Lets the leader of a group move slots to where the plan wants them.
 //!
 //! The leader has a *lane* for each group, with one operation at a time. So a dead group stops only the moves to itself. The
-//! lane for its own group adopts plans, and clears up. All that matters is in the logs: a new leader finds there what to do.
+//! lane for its own group adopts plans, and deletes what it has given away. All that matters is in the logs: a new leader finds there what to do.
 
-use super::calls::{Caller, Calls, Outcome, deadline};
+use super::calls::{Caller, Calls, deadline};
+use super::encodings::Outcome;
 use super::view::{View, is_fulfilled};
 use kvraft::handover::Phase;
 use kvraft::rsm::{ClientId, Once, OnceOp, Seq, Server, SessionId};
 use kvraft::slots::{BySlot, Slot};
-use kvraft::store::group::{GroupId, GroupOp, Membership, Standing};
-use kvraft::store::{Response, Store, Values};
+use kvraft::store::group::{GroupId, GroupOp, Membership, Receipt, Standing};
+use kvraft::store::{Store, Values};
 use labgob::Bytes;
 use labrpc::{Context, Instant};
 use raft::Consensus;
@@ -83,12 +84,15 @@ impl Mover {
                 Step::Idle
             }
             (Step::Ask(slots, number), Outcome::Done(_)) => Step::Give(slots, number),
-            (Step::Send(slots, number, _), Outcome::Done(Response::Value(after))) => {
-                Step::Send(slots, number, after)
-            }
-            (Step::Send(slots, number, _), Outcome::Done(Response::Stored)) => {
-                cx.note("slots have arrived", format_args!("{slots:?} at {to}"));
-                Step::Forget(slots, number)
+            (Step::Send(slots, number, _), Outcome::Done(response)) => {
+                match Receipt::of(response) {
+                    Some(Receipt::ContinueAfter(key)) => Step::Send(slots, number, key),
+                    Some(Receipt::Complete) => {
+                        cx.note("slots have arrived", format_args!("{slots:?} at {to}"));
+                        Step::Forget(slots, number)
+                    }
+                    None => Step::Idle,
+                }
             }
             (_, Outcome::Done(_)) => Step::Idle,
             (step, outcome) => {
@@ -135,7 +139,7 @@ impl Mover {
             }
             let step = std::mem::replace(&mut lane.step, Step::Idle);
             let next = if to == me {
-                own.chore(view).map(|op| (Step::Idle, me, op))
+                own.next_own_op(view).map(|op| (Step::Idle, me, op))
             } else {
                 self.next_step(cx.now, own, to, step, view)
             };
@@ -232,13 +236,13 @@ impl Own<'_> {
     }
 
     /// Returns what the group has to do in its own log, apart from moves.
-    fn chore(self, view: &mut View) -> Option<GroupOp> {
+    fn next_own_op(self, view: &mut View) -> Option<GroupOp> {
         let (plan, me) = (self.group.plan(), self.group.me());
         if let Some(later) = view.plan.as_ref().filter(|it| it.version > plan.version) {
             return Some(GroupOp::Adopt(later.clone()));
         }
         if self.group.leftovers(self.values).is_some() {
-            return Some(GroupOp::Forget { slots: 0..0, number: 0 });
+            return Some(GroupOp::DELETE_LEFTOVERS);
         }
         if let Some(op) = self.forget_replaced(view).filter(|_| !self.is_back()) {
             return Some(op);

@@ -5,11 +5,12 @@
 //! under way to the same group could overtake the first, which would then be refused as superseded.
 
 use super::MAX_LEAD;
-use super::calls::{Caller, Calls, Outcome, deadline};
+use super::calls::{Caller, Calls, deadline};
+use super::encodings::Outcome;
 use super::view::View;
 use kvraft::rsm::{self, ClientId, Finished, NoAnswer, OnceOp, Seq, SessionId};
 use kvraft::slots::{SLOTS, Slot, slot_of};
-use kvraft::store::group::{GroupId, GroupOp, Refusal, Route, UNANSWERED};
+use kvraft::store::group::{GroupId, GroupOp, Refusal, Route, UNANSWERED, Walked};
 use kvraft::store::{Command, Response};
 use labrpc::{Context, Instant};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -129,7 +130,7 @@ impl Router {
                 }
             }
             Outcome::Refused(Refusal::OldSession) => job.give_up(&parts, NoAnswer::Forgotten),
-            Outcome::Refused(_) => job.give_up(&parts, NoAnswer::NoMajority),
+            Outcome::Refused(_) | Outcome::NoGroup => job.give_up(&parts, NoAnswer::NoMajority),
             Outcome::Unknown(why) => job.give_up(&parts, why),
         }
         if job.pieces.is_empty() {
@@ -249,11 +250,10 @@ impl Job {
 
     /// Takes what a group has done of a command for all keys. Each slot counts once, wherever it is at its turn.
     fn on_walked(&mut self, part: usize, response: Response) {
-        let Response::All(both) = response else { return self.respond(&[part], UNANSWERED) };
-        let Ok([result, Response::Integer(next)]) = <[_; 2]>::try_from(both) else {
+        let Some(Walked { result, next }) = Walked::of(response) else {
             return self.respond(&[part], UNANSWERED);
         };
-        self.walked.0 = Slot::try_from(next).unwrap_or(SLOTS);
+        self.walked.0 = next;
         let is_last = self.walked.0 >= SLOTS;
         let part = &mut self.parts[part];
         part.response = match result {

@@ -1,5 +1,6 @@
 //! What a server has heard of all groups. Any of it may be outdated: the groups check each request.
 
+use super::encodings::SURVEY;
 use super::{Answer, Ask, Name, Reply, Request, Survey};
 use kvraft::handover::Phase;
 use kvraft::slots::{BySlot, Slot};
@@ -14,9 +15,6 @@ const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The same while something waits for news.
 const SHORT_INTERVAL: Duration = Duration::from_millis(100);
-
-/// The id of the requests for surveys.
-const SURVEY: u64 = 0;
 
 #[derive(Default)]
 pub(super) struct View {

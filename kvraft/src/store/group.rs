@@ -21,12 +21,13 @@ mod membership;
 mod op;
 mod plan;
 
+pub use super::values::KEYS_AT_ONCE;
 pub use membership::{Membership, Whereabouts};
-pub use op::{GroupOp, Parcel, Refusal, Route};
+pub use op::{GroupOp, IndexProgress, Parcel, Receipt, Refusal, Route, Walked};
 pub use plan::{Group, GroupId, Plan, Standing};
 
 use super::values::Room;
-use super::{Command, Failure, Response, Store};
+use super::{Command, Response, Store};
 use crate::rsm::{Outcome, Stamp};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
@@ -34,12 +35,9 @@ use serde::{Deserialize, Serialize};
 /// The [level](crate::rsm::Service::level) that servers need for groups.
 pub const LEVEL: u16 = 2;
 
-/// How many keys one entry in the log deletes or adds to the index, at most. The server does nothing else meanwhile.
-pub const KEYS_AT_ONCE: usize = 4_096;
-
-/// The response to a command that no group has answered. It may have been done, or may still be done. A [`Failure`] of its
-/// own would break programs that match all of them.
-pub const UNANSWERED: Response = Response::Failed(Failure::Nested);
+/// The response to a command that no group has answered. It may have been done, or may still be done. A
+/// [`Failure`](super::Failure) of its own would break programs that match all of them.
+pub const UNANSWERED: Response = Response::UNANSWERED;
 
 /// How far a cluster has got in becoming a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,9 +87,11 @@ impl Store {
             (GroupOp::Index, Stage::Alone | Stage::Indexing(_)) => {
                 let after = if let Stage::Indexing(after) = stage { Some(&*after) } else { None };
                 *stage = values.index_some(after).map_or(Stage::Indexed, Stage::Indexing);
-                Ok(Response::Integer((*stage == Stage::Indexed).into()))
+                let is_complete = *stage == Stage::Indexed;
+                Ok(if is_complete { IndexProgress::Complete } else { IndexProgress::Partial }
+                    .encode())
             }
-            (GroupOp::Index, _) => Ok(Response::Integer(1)),
+            (GroupOp::Index, _) => Ok(IndexProgress::Complete.encode()),
             (GroupOp::Found(plan), Stage::Indexed) => Membership::first(plan).map(|first| {
                 *stage = Stage::Member(first.into());
                 Response::Stored

@@ -30,19 +30,12 @@
 use super::{Cx, Message, Server};
 use crate::rsm::mark::Mark;
 use crate::rsm::{PartMessage, Service};
-use labgob::Bytes;
 use labrpc::times;
 use labrpc::{Instant, NodeId, Persister};
 use raft::{Consensus, Index, Term};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// A notice is in a [`PartMessage::Part`] of this set. Earlier versions ignore parts that they haven't asked for.
-const NOTICES: u64 = u64::MAX;
-
-/// The number of the part in which a leader asks. Other notices have 0.
-const FROM_LEADER: u32 = 1;
 
 /// A server that answers this many messages of Raft without becoming ready [needs an update](Server::outdated).
 const MAX_UNREADY: u32 = 20;
@@ -61,13 +54,6 @@ pub struct Notice {
     asks: Option<u16>,
     /// The term of the server that asks, or has asked.
     term: Term,
-}
-
-impl PartMessage {
-    /// Returns whether a leader asks a server for its level. Its appends leave before the sync, and must not overtake that.
-    pub(in crate::rsm) fn is_leaders_question(&self) -> bool {
-        matches!(self, Self::Part { set: NOTICES, number: FROM_LEADER, .. })
-    }
 }
 
 /// What a server knows of levels.
@@ -204,22 +190,11 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     fn send_notice(&self, cx: &mut Cx<'_, S, R>, to: NodeId, asks: Option<u16>, term: Term) {
         let notice = Notice { program: self.service.level(), disk: self.levels.disk, asks, term };
-        let number = if asks.is_some() && self.leading_term.is_some() { FROM_LEADER } else { 0 };
-        let part = Some(Bytes::from(labgob::encode(&notice)));
-        cx.send(to, Message::Part(PartMessage::Part { set: NOTICES, number, part }));
+        let is_leaders_question = asks.is_some() && self.leading_term.is_some();
+        cx.send(to, Message::Part(PartMessage::from_notice(&notice, is_leaders_question)));
     }
 
-    /// Handles a notice. Returns false if the message is something else.
-    pub(super) fn on_notice(
-        &mut self,
-        cx: &mut Cx<'_, S, R>,
-        from: NodeId,
-        message: &PartMessage,
-    ) -> bool {
-        let PartMessage::Part { set: NOTICES, part: Some(notice), .. } = message else {
-            return false;
-        };
-        let Ok(notice) = labgob::decode::<Notice>(notice) else { return false };
+    pub(super) fn on_notice(&mut self, cx: &mut Cx<'_, S, R>, from: NodeId, notice: Notice) {
         if self.room.others().contains(&from) {
             if let Some(level) = notice.asks {
                 if level <= self.service.level() {
@@ -230,7 +205,6 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 self.levels.others.insert(from, notice);
             }
         }
-        true
     }
 
     /// Returns whether a server's program understands operations of this level. Otherwise asks it.

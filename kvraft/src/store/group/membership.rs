@@ -1,6 +1,8 @@
 //! What a group knows of the slots, and what each operation does to that.
 
-use super::{GroupId, GroupOp, KEYS_AT_ONCE, Parcel, Plan, Refusal, Route, Standing};
+use super::{
+    GroupId, GroupOp, KEYS_AT_ONCE, Parcel, Plan, Receipt, Refusal, Route, Standing, Walked,
+};
 use crate::handover::{Install, Phase, Place};
 use crate::rsm::Stamp;
 use crate::slots::{BySlot, SLOTS, Slot};
@@ -142,8 +144,8 @@ impl Membership {
             let served =
                 self.slots.within(first..SLOTS).take_while(|(_, it)| it.is(Phase::Serving));
             let end = served.last().map_or(first, |(run, _)| run.end);
-            let (response, next) = values.walk(first..end, command);
-            return Ok(Response::All(vec![response, Response::Integer(next.into())]));
+            let (result, next) = values.walk(first..end, command);
+            return Ok(Walked { result, next }.encode());
         }
         if !command
             .all_slots(&mut |slot| route.slots.binary_search_by_key(&slot, |it| it.0).is_ok())
@@ -178,7 +180,7 @@ impl Membership {
             }
             GroupOp::Ready { version, .. } if *version == self.plan.version => {}
             GroupOp::Give { slots, number, to } => self.give(values, slots, *number, *to, stamp)?,
-            GroupOp::Take(parcel) => return self.take(values, parcel, stamp),
+            GroupOp::Take(parcel) => return self.take(values, parcel, stamp).map(Receipt::encode),
             GroupOp::Forget { slots, number } => self.forget(values, slots, *number),
             GroupOp::Revive { slots, era } if *era == self.plan.era() => {
                 self.revive(values, slots, *era)?;
@@ -213,13 +215,18 @@ impl Membership {
         Ok(())
     }
 
-    fn take(&mut self, values: &mut Values, parcel: &Parcel, stamp: Stamp) -> Applied {
+    fn take(
+        &mut self,
+        values: &mut Values,
+        parcel: &Parcel,
+        stamp: Stamp,
+    ) -> Result<Receipt, Refusal> {
         let &Parcel { from, ref slots, number, .. } = parcel;
         let are_all = |install| {
             self.slots.within(slots.clone()).all(|(_, it)| it.place.on_install(number) == install)
         };
         if are_all(Install::Repeated) {
-            return Ok(Response::Stored);
+            return Ok(Receipt::Complete);
         }
         if !are_all(Install::New) || self.plan.group(from).is_none() {
             return Err(Refusal::because("the slots can't come from this group"));
@@ -233,7 +240,7 @@ impl Membership {
         // The group may have had these slots before, and not have deleted all their keys yet.
         let is_clean = last_key.is_some() || values.delete_slots(slots, KEYS_AT_ONCE) == slots.end;
         if !is_clean || parcel.after != last_key {
-            return Ok(Response::Value(last_key));
+            return Ok(Receipt::ContinueAfter(last_key));
         }
         for (key, value, left) in &parcel.entries {
             let (key, value) = (key.clone(), value.clone());
@@ -250,10 +257,10 @@ impl Membership {
         if parcel.is_last {
             self.slots.set(slots.clone(), Whereabouts::new(number, Phase::Serving, self.me));
             self.last_keys.remove(&slots.start);
-            return Ok(Response::Stored);
+            return Ok(Receipt::Complete);
         }
         self.last_keys.extend(parcel.entries.last().map(|(key, ..)| (slots.start, key.clone())));
-        Ok(Response::Value(self.last_keys.get(&slots.start).cloned()))
+        Ok(Receipt::ContinueAfter(self.last_keys.get(&slots.start).cloned()))
     }
 
     fn forget(&mut self, values: &mut Values, slots: &Range<Slot>, number: u64) {

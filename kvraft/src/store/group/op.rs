@@ -144,16 +144,32 @@ impl Refusal {
     pub(super) fn because(why: &str) -> Self {
         Self::Because(why.into())
     }
-
-    /// Decodes the response of a refused operation. Returns `None` if the group lacks room.
-    pub fn of(response: &Response) -> Option<Self> {
-        let Response::Value(Some(bytes)) = response else { return None };
-        labgob::decode(bytes).ok()
-    }
 }
 
-impl From<Refusal> for Response {
-    fn from(refusal: Refusal) -> Self {
-        Self::Value(Some(labgob::encode(&refusal).into()))
-    }
+/// The result of [`GroupOp::Index`].
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IndexProgress {
+    Partial,
+    Complete,
+}
+
+/// The result of [`GroupOp::Take`].
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Receipt {
+    /// The next parcel must begin after this key, or with the first one.
+    ContinueAfter(Option<Bytes>),
+    /// The group has all keys of the slots.
+    Complete,
+}
+
+/// What a group has done of a command [for all keys](Command::is_for_all_keys).
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Walked {
+    /// The response for the slots that it has gone through.
+    pub result: Response,
+    /// The first slot that it hasn't finished.
+    pub next: Slot,
 }

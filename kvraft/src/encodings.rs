@@ -1,0 +1,120 @@
+//! Meanings that are encoded in spare values of older types.
+//!
+//! Users match [`PartMessage`] and [`Response`] completely, and a server closes the connection at a message that it can't
+//! decode. So these types get no variants. Only this file knows which of their values stand for something else. The types
+//! of the meanings stand beside the code that uses them.
+//!
+//! | meaning | encoding |
+//! |---|---|
+//! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
+//! | [`SessionId::OWN`] | client 0, since `u64::MAX` |
+//! | [`Response::UNANSWERED`] | [`Failure::Nested`] |
+//! | [`GroupOp::DELETE_LEFTOVERS`] | [`GroupOp::Forget`] of no slots |
+//! | [`Refusal`] | its bytes, as a [`Response::Value`] |
+//! | [`IndexProgress`] | [`Response::Integer`] |
+//! | [`Receipt`] | [`Response::Stored`] or [`Response::Value`] |
+//! | [`Walked`] | [`Response::All`] with two responses |
+
+use crate::rsm::{ClientId, Notice, PartMessage, PeerMessage, SessionId};
+use crate::slots::{SLOTS, Slot};
+use crate::store::group::{GroupOp, IndexProgress, Receipt, Refusal, Walked};
+use crate::store::{Failure, Response};
+
+/// The set of the parts that contain a [`Notice`]. Earlier versions ignore parts that they haven't asked for.
+const NOTICES: u64 = u64::MAX;
+
+/// The number of the part in which a leader asks. Other notices have 0.
+const FROM_LEADER: u32 = 1;
+
+impl PartMessage {
+    pub(crate) fn from_notice(notice: &Notice, is_leaders_question: bool) -> Self {
+        let number = if is_leaders_question { FROM_LEADER } else { 0 };
+        Self::Part { set: NOTICES, number, part: Some(labgob::encode(notice).into()) }
+    }
+
+    /// Returns whether a leader asks a server for its level. Its appends leave before the sync, and must not overtake that.
+    pub(crate) fn is_leaders_question(&self) -> bool {
+        matches!(self, Self::Part { set: NOTICES, number: FROM_LEADER, .. })
+    }
+
+    pub(crate) fn decode(self) -> PeerMessage {
+        if let Self::Part { set: NOTICES, part: Some(bytes), .. } = &self
+            && let Ok(notice) = labgob::decode(bytes)
+        {
+            return PeerMessage::Level(notice);
+        }
+        PeerMessage::Snapshot(self)
+    }
+}
+
+impl SessionId {
+    /// The session of the operations that a service itself proposes. They may be done twice, and nothing remembers them.
+    pub(crate) const OWN: Self = Self { client: ClientId::new(0), since: u64::MAX };
+}
+
+impl Response {
+    /// The response to a command that no group has answered. It may have been done, or may still be done.
+    pub(crate) const UNANSWERED: Self = Self::Failed(Failure::Nested);
+}
+
+impl GroupOp {
+    /// Deletes some keys of the slots that the group has forgotten.
+    #[doc(hidden)]
+    pub const DELETE_LEFTOVERS: Self = Self::Forget { slots: 0..0, number: 0 };
+}
+
+impl Refusal {
+    /// Decodes the response of a refused operation. Returns `None` if the group lacks room.
+    pub fn of(response: &Response) -> Option<Self> {
+        let Response::Value(Some(bytes)) = response else { return None };
+        labgob::decode(bytes).ok()
+    }
+}
+
+impl From<Refusal> for Response {
+    fn from(refusal: Refusal) -> Self {
+        Self::Value(Some(labgob::encode(&refusal).into()))
+    }
+}
+
+impl IndexProgress {
+    /// Decodes the response to [`GroupOp::Index`].
+    pub fn of(response: &Response) -> Self {
+        if *response == Response::Integer(0) { Self::Partial } else { Self::Complete }
+    }
+
+    pub(crate) fn encode(self) -> Response {
+        Response::Integer((self == Self::Complete).into())
+    }
+}
+
+impl Receipt {
+    /// Decodes the response to [`GroupOp::Take`]. Returns `None` if it is invalid.
+    pub fn of(response: Response) -> Option<Self> {
+        match response {
+            Response::Stored => Some(Self::Complete),
+            Response::Value(key) => Some(Self::ContinueAfter(key)),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn encode(self) -> Response {
+        match self {
+            Self::Complete => Response::Stored,
+            Self::ContinueAfter(key) => Response::Value(key),
+        }
+    }
+}
+
+impl Walked {
+    /// Decodes a group's response to a command for all keys. Returns `None` if it is invalid.
+    pub fn of(response: Response) -> Option<Self> {
+        let Response::All(both) = response else { return None };
+        let [result, Response::Integer(next)] = <[_; 2]>::try_from(both).ok()? else { return None };
+        Some(Self { result, next: Slot::try_from(next).unwrap_or(SLOTS) })
+    }
+
+    pub(crate) fn encode(self) -> Response {
+        Response::All(vec![self.result, Response::Integer(self.next.into())])
+    }
+}
