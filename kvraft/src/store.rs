@@ -26,16 +26,18 @@
 
 mod command;
 pub mod group;
+mod properties;
 mod response;
 mod values;
 
 use crate::rsm::{Outcome, Service, Sessions, Stamp};
-use group::{GroupOp, KEYS_AT_ONCE, Stage, UNANSWERED};
+use group::{GroupOp, Stage, UNANSWERED};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use values::{Head, Room};
 
 pub use command::{Command, Existing, Expires, OldDeadline};
+pub use properties::Walk;
 pub use response::{Failure, Response};
 pub use values::Values;
 
@@ -193,17 +195,7 @@ impl Service for Store {
     }
 
     fn extra_bytes(command: &Command) -> usize {
-        match command {
-            Command::Write { offset, .. } => MAX_VALUE.min(*offset as usize),
-            Command::All(all) | Command::When { then: all, .. } => {
-                all.iter().map(Self::extra_bytes).sum()
-            }
-            Command::Group { op, .. } => match op.command() {
-                Some(Command::Clear) | None => KEYS_AT_ONCE * OVERHEAD,
-                Some(command) => Self::extra_bytes(command),
-            },
-            _ => 0,
-        }
+        command.extra_bytes()
     }
 
     fn level(&self) -> u16 {

@@ -11,7 +11,7 @@ use super::view::View;
 use kvraft::rsm::{self, ClientId, Finished, NoAnswer, OnceOp, Seq, SessionId};
 use kvraft::slots::{SLOTS, Slot, slot_of};
 use kvraft::store::group::{GroupId, GroupOp, Refusal, Route, UNANSWERED, Walked};
-use kvraft::store::{Command, Response};
+use kvraft::store::{Command, Response, Walk};
 use labrpc::{Context, Instant};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -205,11 +205,11 @@ impl Job {
         let mut pieces = BTreeMap::<GroupId, Piece>::new();
         let open = self.parts.iter().enumerate().skip(self.first_open);
         for (number, part) in open.filter(|(_, part)| part.response.is_none()) {
-            let slot = match (part.slot, &part.command) {
+            let slot = match (part.slot, part.command.walk()) {
                 (Some(slot), _) => slot,
                 _ if number > self.first_open => break,
-                (_, Command::Scan { after: Some(key), .. }) => slot_of(key).max(self.walked.0),
-                _ => self.walked.0,
+                (_, Some(Walk::Scan { after: Some(key), .. })) => slot_of(key).max(self.walked.0),
+                (_, Some(Walk::Scan { .. } | Walk::Count | Walk::Clear) | None) => self.walked.0,
             };
             if let Some((slot_number, owner)) = view.route(slot) {
                 let (parts, slots) = pieces.entry(owner).or_default();

@@ -26,6 +26,7 @@ pub use membership::{Membership, Whereabouts};
 pub use op::{GroupOp, IndexProgress, Parcel, Receipt, Refusal, Route, Walked};
 pub use plan::{Group, GroupId, Plan, Standing};
 
+use super::properties::Scope;
 use super::values::Room;
 use super::{Command, Response, Store};
 use crate::rsm::{Outcome, Stamp};
@@ -64,7 +65,8 @@ impl Store {
     /// learned of the groups. They are done only in slots that have never moved.
     pub(super) fn takes_unrouted(&self, command: &Command) -> bool {
         let Some(membership) = self.membership() else { return true };
-        matches!(command, Command::Tick(_)) || command.all_slots(&mut |it| membership.has_kept(it))
+        matches!(command.scope(), Scope::NoKey)
+            || command.all_slots(&mut |it| membership.has_kept(it))
     }
 
     /// Returns why an operation would be refused now, unless that is for lack of room.

@@ -1,5 +1,6 @@
-//! The keys and values of a store, and what each command does to them.
+//! The keys and values of a store, and the tables beside them.
 
+mod apply;
 mod deadlines;
 mod frozen;
 mod index;
@@ -7,16 +8,15 @@ mod numbers;
 mod room;
 mod versions;
 
+use super::properties::Scope;
 use super::{
-    Command, Existing, Expires, Failure, MAX_COMMAND, MAX_KEY, MAX_PAGE, MAX_STATE, MAX_VALUE,
-    OVERHEAD, OldDeadline, Response,
+    Command, Expires, Failure, MAX_KEY, MAX_PAGE, MAX_STATE, MAX_VALUE, OVERHEAD, Response,
 };
 use crate::rsm::Stamp;
 use deadlines::Deadlines;
 use frozen::Frozen;
 use index::Index;
 use labgob::Bytes;
-use room::SHORT_RESPONSE;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -104,18 +104,10 @@ impl Values {
     fn sees_deadline(&self, command: &Command, deadlines: &RangeInclusive<u64>) -> bool {
         let is_meant =
             |key: &Bytes| self.deadlines.get(key).is_some_and(|it| deadlines.contains(&it));
-        let sees = |command| self.sees_deadline(command, deadlines);
-        match command {
-            Command::Count | Command::Scan { .. } => true,
-            Command::All(commands) => commands.iter().any(sees),
-            Command::Group { op, .. } => op.command().is_some_and(sees),
-            Command::When { expected, versions, then, .. } => {
-                expected.iter().any(|(key, _)| is_meant(key))
-                    || versions.iter().any(|(key, _)| is_meant(key))
-                    || then.iter().any(sees)
-            }
-            command => command.key().is_some_and(is_meant),
-        }
+        let scope = command.scope();
+        matches!(scope, Scope::AllKeys(_)) && command.is_read()
+            || scope.keys().any(is_meant)
+            || scope.commands().iter().any(|it| self.sees_deadline(it, deadlines))
     }
 
     /// Removes everything.
@@ -190,27 +182,6 @@ impl Values {
         self.deadlines.len() - self.deadlines.expired()
     }
 
-    /// Does a command and returns the response to it.
-    pub fn apply(&mut self, command: &Command) -> Response {
-        self.apply_within(command, &mut Room::new(None))
-    }
-
-    /// Does a command whose response must fit into `room`.
-    pub(super) fn apply_within(&mut self, command: &Command, room: &mut Room<'_>) -> Response {
-        let freed = if matches!(command, Command::Tick(_)) { FREED_BY_TICK } else { 2 };
-        // A read has no log entry, so it must not even free anything that counts.
-        if command.is_read() {
-            return self.apply_at_once(command, room, 0);
-        }
-        if let Some(stamp) = command.stamped() {
-            self.deadlines.advance(stamp);
-        }
-        self.free_expired(freed);
-        let response = self.apply_at_once(command, room, 0);
-        self.reset_idle_clock();
-        response
-    }
-
     /// Stops the clock if no key has a deadline. A snapshot then doesn't have it either.
     fn reset_idle_clock(&mut self) {
         if self.deadlines.is_empty() {
@@ -218,256 +189,98 @@ impl Values {
         }
     }
 
-    /// Tells the index that a key has a value of this length.
-    #[inline]
-    fn note_length(&mut self, key: &Bytes, length: usize) {
-        if let Some(index) = &mut self.index {
-            index.set(key, length);
-        }
-    }
-
-    /// Does a command. `depth` is the number of commands that contain it.
-    fn apply_at_once(&mut self, command: &Command, room: &mut Room<'_>, depth: u8) -> Response {
-        let commands = match command {
-            Command::All(commands) if depth == 0 => commands,
-            Command::When { then, .. } if depth < 2 => then,
-            _ => return self.apply_one(command, room).unwrap_or_else(Response::Failed),
+    /// Changes a key, and returns the new length of its value. Fails, and changes nothing, if that would exceed a limit.
+    ///
+    /// Commands change single keys only through this function. It keeps size, frozen values, versions, index and deadlines
+    /// in step with them.
+    fn change(&mut self, key: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure> {
+        let entry = self.map.entry(key.clone());
+        let before = if let Entry::Occupied(it) = &entry { Some(it.get().0.len()) } else { None };
+        let after = match edit {
+            Edit::Put(value) => Some(value.len()),
+            Edit::Write { offset, part } => {
+                Some(before.unwrap_or(0).max(offset.saturating_add(part.len())))
+            }
+            Edit::Keep => before,
+            Edit::Delete => None,
         };
-        let size = command.size() - OVERHEAD;
-        if size > MAX_COMMAND || room.take(commands.len() * SHORT_RESPONSE).is_err() {
-            return Response::Failed(Failure::TooLarge);
+        match (edit, after) {
+            (Edit::Keep, _) => {}
+            (_, Some(length)) => resize(&mut self.size, self.max_size, key, before, length)?,
+            (_, None) => self.size -= before.map_or(0, |length| size_of(key, length)),
         }
-        let has_changed = |(key, version): &(Bytes, i64)| {
-            self.versions.get(key) != Some(*version) || self.deadlines.is_expired(key)
-        };
-        if let Command::When { expected, versions, .. } = command
-            && (versions.iter().any(has_changed)
-                || expected.iter().any(|(key, value)| self.get(key) != value.as_deref()))
-        {
-            return Response::Value(None);
+        let frozen = self.frozen.as_mut().filter(|frozen| frozen.needs(key));
+        let old = edit.apply(entry, frozen.is_some());
+        if let Some(frozen) = frozen {
+            frozen.keep(key, old.map(|old| (old, self.deadlines.get(key))));
         }
-        let apply = |command| self.apply_at_once(command, room, depth + 1);
-        Response::All(commands.iter().map(apply).collect())
-    }
-
-    fn apply_one(&mut self, command: &Command, room: &mut Room<'_>) -> Result<Response, Failure> {
-        self.free_replaced(2);
-        if let Some(key) = command.key()
-            && self.deadlines.is_expired(key)
-            && !command.is_read()
-        {
-            self.remove(key);
-        }
-        Ok(match command {
-            Command::Get { key } => Response::Value(self.read(key, room)?),
-            Command::Put { key, value } => {
-                self.put(key, value)?;
-                self.deadlines.set(key, None);
-                Response::Stored
-            }
-            Command::Append { key, value } => {
-                let length = self.map.get(key).map_or(0, |value| value.0.len());
-                integer(self.write(key, length, value)?)
-            }
-            Command::Set { key, value, only_if, returns_old } => {
-                self.set(key, value, *only_if, *returns_old, Expires::Never, room)?
-            }
-            Command::SetFor { key, value, only_if, returns_old, expires, .. } => {
-                self.set(key, value, *only_if, *returns_old, *expires, room)?
-            }
-            Command::Delete { key } => integer(usize::from(self.remove(key))),
-            Command::Add { key, amount } => {
-                let number =
-                    self.get(key).map_or(Some(0), numbers::parse).ok_or(Failure::NotAnInteger)?;
-                let sum = number.checked_add(*amount).ok_or(Failure::Overflow)?;
-                self.put(key, sum.to_string().as_bytes())?;
-                Response::Integer(sum)
-            }
-            Command::AddFloat { key, amount } => {
-                let sum = numbers::add_floats(self.get(key).unwrap_or(b"0"), amount)?;
-                room.take(sum.len())?;
-                self.put(key, sum.as_bytes())?;
-                Response::Value(Some(sum.as_str().into()))
-            }
-            Command::Write { key, value, .. } if value.is_empty() => {
-                integer(self.get(key).map_or(0, <[u8]>::len))
-            }
-            Command::Write { key, offset, value } => {
-                integer(self.write(key, *offset as usize, value)?)
-            }
-            Command::Exists { key } => integer(usize::from(self.get(key).is_some())),
-            Command::Length { key } => integer(self.get(key).map_or(0, <[u8]>::len)),
-            Command::Expire { key, expires, only_if, .. } => {
-                integer(usize::from(self.expire(key, *expires, *only_if)))
-            }
-            Command::TimeLeft { key, stamp } => self.time_left(key, *stamp),
-            Command::Watch { key } if key.len() > MAX_KEY => return Err(Failure::TooLarge),
-            Command::Watch { key } => Response::Integer(self.versions.watch(key)),
-            Command::Count => integer(self.len()),
-            Command::Scan { after, limit } => self.scan(after.as_deref(), *limit, room)?,
-            Command::Tick(_) => {
-                self.missing_ticks = self.missing_ticks.saturating_sub(1);
-                self.free_replaced(FREED_BY_TICK);
-                Response::Stored
-            }
-            Command::Clear => {
-                self.missing_ticks =
-                    self.missing_ticks.saturating_add(self.map.len() / FREED_BY_TICK);
-                self.clear();
-                self.free_replaced(FREED_BY_TICK);
-                Response::Stored
-            }
-            Command::All(_) | Command::When { .. } | Command::Group { .. } => {
-                return Err(Failure::Nested);
-            }
-        })
-    }
-
-    /// Does a [`Command::SetFor`].
-    fn set(
-        &mut self,
-        key: &Bytes,
-        value: &[u8],
-        only_if: Option<Existing>,
-        returns_old: bool,
-        expires: Expires,
-        room: &mut Room<'_>,
-    ) -> Result<Response, Failure> {
-        let old = if returns_old { self.read(key, room)? } else { None };
-        let is_present = self.map.contains_key(key);
-        let is_met = only_if.is_none_or(|it| (it == Existing::Present) == is_present);
-        if is_met {
-            self.put(key, value)?;
-            self.set_deadline(key, self.deadlines.changed(key, expires));
-        }
-        Ok(if is_met && !returns_old { Response::Stored } else { Response::Value(old) })
-    }
-
-    /// Does a [`Command::Expire`]. Returns whether it has changed anything.
-    fn expire(&mut self, key: &Bytes, expires: Expires, only_if: Option<OldDeadline>) -> bool {
-        let Some(value) = self.map.get(key) else { return false };
-        let (old, new) = (self.deadlines.get(key), self.deadlines.changed(key, expires));
-        // A key without a deadline expires later than all others.
-        let [old_time, new_time] = [old, new].map(|deadline| (deadline.is_none(), deadline));
-        let is_met = match only_if {
-            None => true,
-            Some(OldDeadline::Missing) => old.is_none(),
-            Some(OldDeadline::Present) => old.is_some(),
-            Some(OldDeadline::Sooner) => old_time < new_time,
-            Some(OldDeadline::Later) => old.is_some() && old_time > new_time,
-            Some(OldDeadline::MissingOrLater) => old_time > new_time,
-        };
-        if !is_met || (old == new && !matches!(expires, Expires::In(_))) {
-            return false;
-        }
-        if let Some(frozen) = &mut self.frozen
-            && frozen.needs(key)
-        {
-            frozen.keep(key, Some((value.clone(), old)));
+        if before.is_none() && after.is_none() {
+            return Ok(0);
         }
         self.versions.remove(key);
-        self.set_deadline(key, new);
-        true
-    }
-
-    /// Sets or removes the deadline of a key. If the deadline has been reached, deletes the key.
-    fn set_deadline(&mut self, key: &Bytes, deadline: Option<u64>) {
-        self.deadlines.set(key, deadline);
-        if self.deadlines.is_expired(key) {
-            self.remove(key);
+        match (&mut self.index, edit, after) {
+            (None, ..) | (_, Edit::Keep, _) => {}
+            (Some(index), _, Some(length)) => index.set(key, length),
+            (Some(index), _, None) => index.remove(key),
         }
-    }
-
-    fn time_left(&self, key: &[u8], now: Stamp) -> Response {
-        Response::Integer(match self.get(key) {
-            None => -2,
-            Some(_) => self
-                .deadlines
-                .left(key, now)
-                .map_or(-1, |left| i64::try_from(left.as_millis()).unwrap_or(i64::MAX)),
-        })
+        if expires != Expires::Keep {
+            let deadline = self.deadlines.changed(key, expires);
+            self.deadlines.set(key, deadline);
+            if deadline.is_some() && self.deadlines.is_expired(key) {
+                self.remove(key);
+            }
+        }
+        Ok(after.unwrap_or(0))
     }
 
     /// Deletes a key. Returns whether it was there.
     fn remove(&mut self, key: &Bytes) -> bool {
-        let value = self.map.remove(key);
-        self.size -= value.as_ref().map_or(0, |value| size_of(key, value.0.len()));
-        let is_deleted = value.is_some();
-        if is_deleted {
-            self.versions.remove(key);
-            self.index.iter_mut().for_each(|index| index.remove(key));
-        }
-        if let Some(frozen) = &mut self.frozen {
-            frozen.keep(key, value.map(|value| (value, self.deadlines.get(key))));
-        }
-        self.deadlines.set(key, None);
-        is_deleted
+        let keys = self.map.len();
+        self.change(key, Edit::Delete, Expires::Never).expect("a deletion exceeds no limit");
+        self.map.len() < keys
     }
+}
 
-    fn read(&self, key: &[u8], room: &mut Room<'_>) -> Result<Option<Bytes>, Failure> {
-        let Some(value) = self.get(key) else { return Ok(None) };
-        room.take(value.len())?;
-        Ok(Some(value.into()))
-    }
+/// What happens to the value of a key.
+#[derive(Clone, Copy)]
+enum Edit<'a> {
+    Put(&'a [u8]),
+    /// Replaces a part of the value. Zeros fill a gap before the part.
+    Write {
+        offset: usize,
+        part: &'a [u8],
+    },
+    /// The value stays, and only the deadline changes.
+    Keep,
+    Delete,
+}
 
-    /// Sets the value of a key, but not its deadline.
-    fn put(&mut self, key: &Bytes, value: &[u8]) -> Result<(), Failure> {
-        let mut resize = |old| resize(&mut self.size, self.max_size, key, old, value.len());
-        let old = match self.map.entry(key.clone()) {
-            Entry::Occupied(mut entry) => {
-                resize(Some(entry.get().0.len()))?;
-                Some(entry.insert(Value(value.to_vec())))
+impl Edit<'_> {
+    /// Changes a value, and returns the old one. Copies that only if `needs_old` is set.
+    fn apply(self, entry: Entry<'_, Bytes, Value>, needs_old: bool) -> Option<Value> {
+        match (self, entry) {
+            (Self::Put(value), Entry::Occupied(mut it)) => Some(it.insert(Value(value.to_vec()))),
+            (Self::Delete, Entry::Occupied(it)) => Some(it.remove()),
+            (Self::Keep, Entry::Occupied(it)) => needs_old.then(|| it.get().clone()),
+            (Self::Write { offset, part }, Entry::Occupied(it)) => {
+                let old = needs_old.then(|| it.get().clone());
+                let Value(value) = it.into_mut();
+                value.resize(value.len().max(offset), 0);
+                let (inside, beyond) = part.split_at(part.len().min(value.len() - offset));
+                value[offset..offset + inside.len()].copy_from_slice(inside);
+                value.extend_from_slice(beyond);
+                old
             }
-            Entry::Vacant(entry) => {
-                resize(None)?;
-                entry.insert(Value(value.to_vec()));
+            (Self::Put(value), Entry::Vacant(it)) => {
+                it.insert(Value(value.to_vec()));
                 None
             }
-        };
-        self.versions.remove(key);
-        if let Some(frozen) = &mut self.frozen {
-            frozen.keep(key, old.map(|old| (old, self.deadlines.get(key))));
-        }
-        self.note_length(key, value.len());
-        Ok(())
-    }
-
-    /// Replaces a part of a value, and returns its new length. Zeros fill a gap before the part.
-    fn write(&mut self, key: &Bytes, offset: usize, part: &[u8]) -> Result<usize, Failure> {
-        let end = offset.saturating_add(part.len());
-        let Some(value) = self.map.get_mut(key) else {
-            if end > MAX_VALUE {
-                return Err(Failure::TooLarge);
+            (Self::Write { offset, part }, Entry::Vacant(it)) => {
+                it.insert(Value([&vec![0; offset][..], part].concat()));
+                None
             }
-            return self.put(key, &[&vec![0; offset][..], part].concat()).map(|()| end);
-        };
-        let (old, length) = (value.0.len(), value.0.len().max(end));
-        resize(&mut self.size, self.max_size, key, Some(old), length)?;
-        if let Some(frozen) = &mut self.frozen
-            && frozen.needs(key)
-        {
-            frozen.keep(key, Some((value.clone(), self.deadlines.get(key))));
+            (Self::Keep | Self::Delete, Entry::Vacant(_)) => None,
         }
-        self.versions.remove(key);
-        value.0.resize(old.max(offset), 0);
-        let (inside, beyond) = part.split_at(part.len().min(value.0.len() - offset));
-        value.0[offset..offset + inside.len()].copy_from_slice(inside);
-        value.0.extend_from_slice(beyond);
-        self.note_length(key, length);
-        Ok(length)
-    }
-
-    fn scan(
-        &self,
-        after: Option<&[u8]>,
-        limit: u32,
-        room: &mut Room<'_>,
-    ) -> Result<Response, Failure> {
-        let after = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut rest = self.keys_from(after).peekable();
-        let keys = page(&mut rest, limit);
-        room.take(keys.iter().map(|key| size_of(key, 0)).sum())?;
-        Ok(Response::Keys { keys, is_last: rest.peek().is_none() })
     }
 }
 
@@ -565,6 +378,3 @@ impl From<Bytes> for Value {
         Self(bytes.to_vec())
     }
 }
-
-/// How many expired or replaced values a [`Command::Tick`] frees. Other writes free two.
-const FREED_BY_TICK: usize = 1_000;

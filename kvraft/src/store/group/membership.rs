@@ -140,11 +140,11 @@ impl Membership {
         if let Some(refusal) = self.refusal(route) {
             return Err(refusal);
         }
-        if let (true, &[(first @ ..SLOTS, _)]) = (command.is_for_all_keys(), &route.slots[..]) {
+        if let (Some(walk), &[(first @ ..SLOTS, _)]) = (command.walk(), &route.slots[..]) {
             let served =
                 self.slots.within(first..SLOTS).take_while(|(_, it)| it.is(Phase::Serving));
             let end = served.last().map_or(first, |(run, _)| run.end);
-            let (result, next) = values.walk(first..end, command);
+            let (result, next) = values.walk(first..end, walk);
             return Ok(Walked { result, next }.encode());
         }
         if !command

@@ -42,11 +42,9 @@ impl Frozen {
             && !self.old.contains_key(key)
     }
 
-    /// Keeps the value and deadline that a key had before it changed, if they are needed.
+    /// Keeps the value and deadline that a key had before it changed. Call this only if it [needs](Self::needs) them.
     pub fn keep(&mut self, key: &Bytes, old: Option<(Value, Option<u64>)>) {
-        if self.needs(key) {
-            self.old.insert(key.clone(), old);
-        }
+        self.old.insert(key.clone(), old);
     }
 }
 
@@ -182,7 +180,9 @@ impl Values {
             })?;
             self.free_replaced(2);
             self.deadlines.set(&key, deadline);
-            self.note_length(&key, value.0.len());
+            if let Some(index) = &mut self.index {
+                index.set(&key, value.0.len());
+            }
             self.map.insert(key, value);
         }
         Ok(())

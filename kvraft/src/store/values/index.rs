@@ -6,7 +6,7 @@
 use super::{Values, integer, page, size_of};
 use crate::rsm::Stamp;
 use crate::slots::{SLOTS, Slot, slot_of};
-use crate::store::{Command, Response};
+use crate::store::{Response, Walk};
 use labgob::Bytes;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -134,22 +134,22 @@ impl Values {
         self.slots(slots).next().map_or(slots.end, |(slot, _)| *slot)
     }
 
-    /// Does a command [for all keys](Command::is_for_all_keys) in some slots. Also returns the first slot that it hasn't
+    /// Does a command for all keys in some slots. Also returns the first slot that it hasn't
     /// finished.
     pub(in crate::store) fn walk(
         &mut self,
         slots: Range<Slot>,
-        command: &Command,
+        walk: Walk<'_>,
     ) -> (Response, Slot) {
-        match command {
-            Command::Clear => (Response::Stored, self.delete_slots(&slots, KEYS_AT_ONCE)),
-            Command::Scan { after, limit } => {
-                let mut rest = self.keys_in(&slots, after.as_deref()).peekable();
-                let keys = page(&mut rest, *limit);
+        match walk {
+            Walk::Clear => (Response::Stored, self.delete_slots(&slots, KEYS_AT_ONCE)),
+            Walk::Scan { after, limit } => {
+                let mut rest = self.keys_in(&slots, after).peekable();
+                let keys = page(&mut rest, limit);
                 let next = rest.peek().map_or(slots.end, |key| slot_of(key));
                 (Response::Keys { keys, is_last: next == SLOTS }, next)
             }
-            _ => {
+            Walk::Count => {
                 let all: usize = self.slots(&slots).map(|(_, keys)| keys.sizes.len()).sum();
                 let expired =
                     self.deadlines.expired_keys().filter(|it| slots.contains(&slot_of(it)));

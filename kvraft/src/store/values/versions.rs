@@ -54,7 +54,7 @@ impl Versions {
         version
     }
 
-    /// Takes away the version of a key. Call this for each change of its value or its deadline.
+    /// Takes away the version of a key.
     pub fn remove(&mut self, key: &[u8]) -> Option<i64> {
         let Some(version) = self.newer.remove(key) else { return self.older.remove(key) };
         self.size = self.size.saturating_sub(size_of(key, 0));
