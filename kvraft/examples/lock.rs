@@ -113,10 +113,15 @@ fn relies_on(
     }
 }
 
-pub(crate) fn main() {
+fn main() {
     for seed in 0..10 {
         run(seed);
     }
+}
+
+#[test]
+fn two_clients_never_hold_the_lock_of_the_example() {
+    main();
 }
 
 fn run(seed: u64) {

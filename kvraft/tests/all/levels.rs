@@ -1,9 +1,9 @@
 //! Programs of different versions in one cluster: servers with a new operation, and others that don't know it.
 
-use kvraft::rsm::{Config, Gateway, NoAnswer, Once, Outcome, Server, Service, Sessions};
+use crate::sum::{Op, Sum};
+use kvraft::rsm::{Config, Gateway, NoAnswer, Once, Server};
 use labrpc::{CrashPoint, Disk, Network, NodeId, Persister, World};
 use raft::Raft;
-use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,53 +11,6 @@ use std::time::Duration;
 const SECOND: Duration = Duration::from_secs(1);
 
 const SERVERS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
-
-/// Adds numbers. Only the later version can also double the sum.
-#[derive(Clone, Debug, Default)]
-struct Sum(u64);
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-enum Op {
-    Add(u64),
-    Double,
-}
-
-impl Service for Sum {
-    type Op = Op;
-    type Reply = u64;
-
-    fn apply(&mut self, op: &Op) -> Outcome<u64> {
-        self.0 = match op {
-            Op::Add(number) => self.0 + number,
-            Op::Double => 2 * self.0,
-        };
-        Outcome::Done(self.0)
-    }
-
-    fn sessions(&mut self, _: &Op) -> Option<&mut Sessions<u64>> {
-        None
-    }
-
-    fn is_read(_: &Op) -> bool {
-        false
-    }
-
-    fn level(&self) -> u16 {
-        1
-    }
-
-    fn needs(op: &Op) -> u16 {
-        (*op == Op::Double).into()
-    }
-
-    fn save(&self) -> Vec<u8> {
-        labgob::encode(&self.0)
-    }
-
-    fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
-        labgob::decode(state).map(|sum| self.0 = sum)
-    }
-}
 
 /// Three servers, each with the level of the program that its next start uses.
 struct Cluster {
@@ -114,7 +67,7 @@ impl Cluster {
     /// Returns the state of each server that is up.
     fn sums(&self) -> Vec<u64> {
         let server = |id| Some(self.world.node(id)?.server());
-        SERVERS.into_iter().filter_map(server).map(|it| it.service().service().0).collect()
+        SERVERS.into_iter().filter_map(server).map(|it| it.service().service().total).collect()
     }
 
     /// Lets other leaders lose their terms until this server leads.

@@ -4,7 +4,6 @@
 mod bytes;
 mod expiry;
 mod expiry_model;
-mod forgetful;
 mod full_disk;
 mod gateway;
 mod groups;
@@ -20,13 +19,6 @@ mod script_runner;
 mod scripted_raft;
 mod scripts;
 mod store;
+mod sum;
 mod ticks;
 mod watch;
-
-#[path = "../../examples/lock.rs"]
-mod lock;
-
-#[test]
-fn two_clients_never_hold_the_lock_of_the_example() {
-    lock::main();
-}

@@ -1,7 +1,7 @@
 //! Snapshots in parts.
 
-use crate::purse::{Op, Purse};
 use crate::store::put;
+use crate::sum::{Op, Sum};
 use kvraft::rsm::{
     ClientId, ClientMessage, Config, Manifest, Message, PartMessage, Request, Seq, Server,
 };
@@ -346,13 +346,13 @@ fn a_server_without_state_leads_if_no_other_can() {
 /// A service that saves its whole state at once can have any size, because its only part is cut into pieces.
 #[test]
 fn a_long_first_part_travels_in_pieces() {
-    type Replica = Server<Purse, Raft>;
+    type Replica = Server<Sum, Raft>;
     let ids = [0, 1, 2].map(NodeId::new);
     let config = Config { part_bytes: Some(5), ..Config::default() };
     let mut world = World::new(1, Network::reliable());
     for _ in ids {
         let config = config.clone();
-        world.add(move |cx| Replica::boot(cx, &ids, Purse::default(), config.clone()));
+        world.add(move |cx| Replica::boot(cx, &ids, Sum::default(), config.clone()));
     }
     world.run_for(2 * SECOND);
     let leads = |id| world.node(id).unwrap().leading_term().is_some();
@@ -360,7 +360,7 @@ fn a_long_first_part_travels_in_pieces() {
     let [leader, follower] = [ids[leader], ids[(leader + 1) % 3]];
     world.crash(follower, CrashPoint::Now);
     for client in 1..=600 {
-        let request = Request { client: ClientId::new(client), seq: Seq::new(1), op: Op::Put(1) };
+        let request = Request { client: ClientId::new(client), seq: Seq::new(1), op: Op::Add(1) };
         let request = ClientMessage::Request(request).into();
         world.poke(leader, |it, cx| it.on_message(cx, leader, request)).unwrap();
     }
@@ -371,8 +371,8 @@ fn a_long_first_part_travels_in_pieces() {
     let (saved, up_to) = world.node(leader).unwrap().saved_state().unwrap();
     assert!(saved.parts > 50, "{saved:?}");
     world.restart(follower).unwrap();
-    let coins = |world: &World<Replica>| world.node(follower).unwrap().service().coins;
-    world.run_until(60 * SECOND, |world| coins(world) == 600).unwrap();
+    let total = |world: &World<Replica>| world.node(follower).unwrap().service().total;
+    world.run_until(60 * SECOND, |world| total(world) == 600).unwrap();
     assert!(world.disk(follower).part(saved.set, saved.parts - 1).is_some(), "it has fetched them");
 
     // A snapshot that ends too early is no state.
