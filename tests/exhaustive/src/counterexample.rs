@@ -58,8 +58,8 @@ fn add_silent_steps<C: Explorable>(system: &mut System<C>, path: Vec<Action>) ->
     complete
 }
 
-/// Returns the state after an action, or `state` if a property fails. Only the last action of a path
-/// makes a property fail.
+/// Returns the state after an action, or `state` if a property is violated. Only the last action of a path
+/// violates one.
 fn after<C: Explorable>(system: &mut System<C>, state: &State, action: Action) -> State {
     system.next(state, action).unwrap_or(*state)
 }

@@ -1,9 +1,25 @@
 //! Explores every order of events while slots move between groups and a client writes.
 //!
-//! Unlike in lab 4B, each slot moves on its own and has a number that grows with each move, sessions stay with their
+//! Unlike in `shardkv`, each slot moves on its own and has a number that grows with each move, sessions stay with their
 //! groups, and groups forget sessions. These are the rules of `kvraft_groups`.
 //! Only [`kvraft::handover`] is real code.
 //! The rest is a model, in which a group applies a log entry in one step. Each [`Rule`] can be left out, to see what it prevents.
+//!
+//! A group may answer that it doesn't know the outcome of a write only if it has forgotten sessions, or if a session of `ONCE` is
+//! older than the slot's last move. Writes to different slots have no order: one that the gateway has given up can take effect
+//! after the client's next one.
+//!
+//! The model leaves out progress, reads, slots that move in parts, full disks, backups, a limit for counts that clients name, and
+//! groups that are lost for good. With all rules, the properties hold within these bounds:
+//!
+//! | options | states |
+//! |---|---|
+//! | `--moves 4 --others 2` | 5,903,512 |
+//! | `--slots 2 --moves 2` | 2,610,729 |
+//! | `--groups 3` | 2,148,019 |
+//! | `--old-leader` | 2,083,494 |
+//! | `--once --groups 3 --slots 2` | 793,897 |
+//! | `--once --groups 3 --moves 4 --writes 3 --others 2` | 1,535,458 |
 //!
 //! ```
 //! use exhaustive::Verdict;

@@ -32,7 +32,8 @@
 //!
 //! # States
 //!
-//! A server has few distinct states, but the system has very many. So three kinds of values are stored
+//! A server has few distinct states, but the system has very many (490 and 700,051 with one crash), because the
+//! messages in flight depend on everything that was ever sent. So three kinds of values are stored
 //! once and numbered: the state of a server, the messages in flight, and the history that the checks
 //! need. A state of the system consists of a few such numbers. For each state of a server and each
 //! event, the result is computed only once. States are compared in full, not by their hashes.
@@ -60,7 +61,15 @@
 //! step. So all such steps are made at once, before a state is explored. A counterexample shows only
 //! those steps that the failure needs.
 //!
-//! [`Bounds::covering`] turns covering and saturation on and off together.
+//! [`Bounds::covering`] turns covering and saturation on and off together. The program has `--no-symmetry` and
+//! `--no-covering`. Three servers have these numbers of states:
+//!
+//! | bounds | no reduction | symmetry | and covering | and saturation |
+//! |---|---|---|---|---|
+//! | 1 term, 1 command | 443,764 | 190,987 | 19,920 | 2,326 |
+//! | 2 terms, no commands, no heartbeats | not counted | 2,367,587 | 105,552 | 5,189 |
+//!
+//! The tests pin such numbers for small bounds, and compare those without covering with the results of stateright.
 //!
 //! # Limits
 //!
@@ -233,11 +242,11 @@ pub enum Verdict {
     /// The search gave up, because there are too many states. All properties hold in the states
     /// explored.
     Undecided,
-    /// A property fails.
+    /// A property is violated.
     Violated(Counterexample),
 }
 
-/// A sequence of steps after which a property fails.
+/// A sequence of steps after which a property is violated.
 #[derive(Clone, Debug)]
 pub struct Counterexample {
     /// The failure.

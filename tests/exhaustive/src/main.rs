@@ -66,7 +66,7 @@ enum Command {
 }
 
 const EXIT_STATUS: &str = "\
-Exit status: 0 if all properties hold, 1 if one fails, 2 after an error, 3 if there are more \
+Exit status: 0 if all properties hold, 1 if one is violated, 2 after an error, 3 if there are more \
 states than --states allows";
 
 const HOLDS: u8 = 0;

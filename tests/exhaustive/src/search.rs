@@ -61,7 +61,7 @@ impl Found {
     }
 }
 
-/// Explores the states of a system until a property fails or more than `max_states` states are found.
+/// Explores the states of a system until a property is violated or more than `max_states` states are found.
 pub fn search<C: Explorable>(
     system: &mut System<C>,
     covering: bool,

@@ -108,7 +108,7 @@ impl State {
         events
     }
 
-    /// Returns the state after an event, or the property that fails.
+    /// Returns the state after an event, or the violated property.
     pub fn after(&self, bounds: Bounds, event: Event) -> Outcome<Self> {
         let Self { mut groups, mut network, mut client } = self.clone();
         match event {

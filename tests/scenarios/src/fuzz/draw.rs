@@ -1,4 +1,19 @@
 //! Draws a [`FuzzCase`] from a seed.
+//!
+//! Most kinds of faults are on in half of the cases, because some bugs appear only when other faults are off. Two
+//! [sequences of faults](super::patterns) are each on in a quarter of the clusters.
+//!
+//! In a quarter of the `shardkv` cases, each group restarts soon after it has received shards. With this workspace's shard
+//! master, groups that have left also ask to join with other servers, which it must refuse. The labs don't say what should happen.
+//!
+//! The store's cases are drawn in `server.rs` and `groups.rs`. Their limits are low, so clients reach them. Clients repeat writes
+//! through other servers, and leave in the middle of a command.
+//!
+//! - `server`: keys expire unless the seed is a multiple of 3. If the remainder is 2, servers also restart with programs of
+//!   different levels.
+//! - `groups`: a script gives random orders, a leaving group may join again, and in some runs a group is destroyed and given up
+//!   for good. The orders come from the seed, so shrinking removes them only by shortening the run. No case restores a backup or
+//!   mixes levels.
 
 use super::{FuzzCase, System};
 use kvraft::rsm::Reads;

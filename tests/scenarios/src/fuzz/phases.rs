@@ -1,4 +1,21 @@
 //! The two phases of every fuzzing run: faults, then recovery.
+//!
+//! In `server`, scans and transactions are checked against the whole content of each pair of keys. After the recovery, each
+//! server must answer writes, all must reach the same state, and a leader must stay when it loses one follower.
+//!
+//! `groups` checks these properties:
+//!
+//! | property | what must hold |
+//! |---|---|
+//! | `one owner` | At most one group serves a slot. |
+//! | `no slot is lost` | Some group has the keys of each slot, as of its latest move. |
+//! | `linearizability` | The commands on each hash tag are linearizable. A refused write may still take effect. A repeated `ONCE` gets the same answer. |
+//! | `count`, `scan` | The keys that the store began with are neither missed nor doubled. |
+//! | `progress` | After the faults, the plan is fulfilled, each server answers writes, keys expire, and no group keeps keys of other groups' slots. |
+//! | `no key is lost` | At the end, the keys that the store began with are at their owners. |
+//!
+//! A slot is exempt from the checks of keys if only a destroyed group had its latest keys. Hash tags that are first used later
+//! are checked.
 
 use super::FuzzCase;
 use harness::node::Node;

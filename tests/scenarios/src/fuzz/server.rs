@@ -1,4 +1,4 @@
-//! Fuzzing of the real server: gateways, each with clients of its own that use all commands of the store.
+//! Fuzzing of the real server: gateways, each with clients of its own that send random commands.
 //!
 //! A [`Fault::LoseDisk`] destroys the whole disk or only the server's snapshot, and the next start finds a new disk. So
 //! the server takes part again, and must get its state from the others.
