@@ -202,7 +202,7 @@ pub use clerk::{Clerk, with_jitter};
 pub use clients::{Call, Client, Clients, Moment};
 pub use config::{Config, Reads};
 pub use gateway::{Finished, Gateway, GatewayCall, NoAnswer};
-pub use message::{Answer, ClientMessage, Message, Reply, Request, describe};
+pub use message::{Answer, ClientMessage, Message, Reply, Request, describe, operation_in};
 pub use once::{MIN_RESULTS, MIN_SESSIONS, Once, OnceOp, SessionId};
 pub use restore::Restore;
 pub use server::{Manifest, MessageOf, PartMessage, Server, level_of_state};

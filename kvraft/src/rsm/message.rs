@@ -154,6 +154,15 @@ pub(super) enum CommandRef<'a, O> {
     Internal(&'a O),
 }
 
+/// Returns the operation in a log entry, or `None` if the entry is a no-op or invalid.
+#[doc(hidden)]
+pub fn operation_in<O: DeserializeOwned>(command: &[u8]) -> Option<O> {
+    match labgob::decode(Mark::ENTRY.split(command).1).ok()? {
+        Command::NoOp => None,
+        Command::Client(Request { op, .. }) | Command::Internal(op) => Some(op),
+    }
+}
+
 /// Describes a log entry of a service in words, for tools that show logs. Returns `None` if the
 /// bytes are not a valid entry of a service with operations of type `O`.
 ///

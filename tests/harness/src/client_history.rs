@@ -38,7 +38,8 @@ impl<M: Model> ClientHistory<M> {
         &self.model
     }
 
-    pub(crate) fn begin(
+    #[doc(hidden)]
+    pub fn begin(
         &mut self,
         client: u64,
         node: NodeId,
@@ -49,7 +50,8 @@ impl<M: Model> ClientHistory<M> {
         (self.history.call(client, op), self.times.len() - 1)
     }
 
-    pub(crate) fn end(&mut self, (id, index): (OperationId, usize), now: SimTime, reply: M::Ret) {
+    #[doc(hidden)]
+    pub fn end(&mut self, (id, index): (OperationId, usize), now: SimTime, reply: M::Ret) {
         self.times[index].ended = Some(now);
         self.history.finish(id, reply);
     }

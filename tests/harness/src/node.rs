@@ -137,12 +137,11 @@ pub trait RaftServer: LabServer {
 /// A message of any implementation.
 pub struct AnyMessage(Box<dyn Erased>);
 
-trait Erased: fmt::Debug {
+trait Erased: Any + fmt::Debug {
     fn kind(&self) -> Kind;
     fn may_precede_sync(&self) -> bool;
     fn encode(&self, buffer: &mut Vec<u8>);
     fn copy(&self) -> Box<dyn Erased>;
-    fn into_any(self: Box<Self>) -> Box<dyn Any>;
 }
 
 impl<M: Wire + 'static> Erased for M {
@@ -161,10 +160,6 @@ impl<M: Wire + 'static> Erased for M {
     fn copy(&self) -> Box<dyn Erased> {
         Box::new(self.clone())
     }
-
-    fn into_any(self: Box<Self>) -> Box<dyn Any> {
-        self
-    }
 }
 
 impl AnyMessage {
@@ -173,7 +168,14 @@ impl AnyMessage {
     }
 
     pub(crate) fn into_inner<M: 'static>(self) -> M {
-        *self.0.into_any().downcast().expect("all nodes of a world have the same type of message")
+        let any: Box<dyn Any> = self.0;
+        *any.downcast().expect("all nodes of a world have the same type of message")
+    }
+
+    /// Returns the message if it has this type.
+    #[doc(hidden)]
+    pub fn downcast_ref<M: 'static>(&self) -> Option<&M> {
+        (&*self.0 as &dyn Any).downcast_ref()
     }
 
     /// Returns how many bytes the message has on the network.

@@ -31,15 +31,8 @@ impl<C: KvTestbed> Script<C> {
     /// Executes an operation and records it in the history. Returns the value for a get, and an
     /// empty string otherwise. Never returns if the client crashes before it gets the reply.
     pub async fn call(&self, client: Client, op: KvOp) -> String {
-        let start = |node: &mut Node, cx: &mut Cx<'_>, op| match node {
-            Node::KvClerk(clerk) => clerk.start(cx, request(op)),
-            _ => unreachable!("{} is a client", client.id),
-        };
-        let reply = |node: &Node| match node {
-            Node::KvClerk(clerk) => clerk.reply().map(str::to_string),
-            _ => None,
-        };
-        self.execute((client.id, client.number), op, C::calls_mut, start, reply).await
+        let client = (client.id, client.number);
+        self.execute(client, op, C::calls_mut, Node::start_kv, Node::kv_reply).await
     }
 
     /// Returns the value of a key, or an empty string if the key has none.
@@ -80,11 +73,23 @@ impl<C: KvTestbed> Script<C> {
     }
 }
 
-/// Converts an operation of a history to a request.
-fn request(op: KvOp) -> Op {
-    match op {
-        KvOp::Get { key } => Op::Get { key },
-        KvOp::Put { key, value } => Op::Put { key, value },
-        KvOp::Append { key, value } => Op::Append { key, value },
+impl Node {
+    /// Lets a client of a key/value store start an operation.
+    #[doc(hidden)]
+    pub fn start_kv(&mut self, cx: &mut Cx<'_>, op: KvOp) {
+        let Self::KvClerk(clerk) = self else { unreachable!("{} is a client", cx.me) };
+        let request = match op {
+            KvOp::Get { key } => Op::Get { key },
+            KvOp::Put { key, value } => Op::Put { key, value },
+            KvOp::Append { key, value } => Op::Append { key, value },
+        };
+        clerk.start(cx, request);
+    }
+
+    /// Returns the reply that a client of a key/value store has got.
+    #[doc(hidden)]
+    pub fn kv_reply(&self) -> Option<String> {
+        let Self::KvClerk(clerk) = self else { return None };
+        clerk.reply().map(str::to_string)
     }
 }
