@@ -3,9 +3,11 @@
 //! Each server is a gateway and a member, with clients of its own that send random commands all the time. A script adds
 //! groups, gives the [orders](Order) that people give, and injects faults. [`GroupLab`] has its functions.
 
-mod clients;
+pub(crate) mod clients;
+mod commands;
 mod history;
 mod lab;
+mod model;
 mod server;
 mod slot_monitor;
 
@@ -14,29 +16,33 @@ pub use clients::Workload;
 pub use lab::{GroupLab, Order};
 
 use crate::Outcome;
-use crate::gateway_cluster::{self, GatewayCluster};
 use crate::kv_cluster::Setup;
 use crate::node::{AnyMessage, Node};
+use crate::raft_cluster::show_config;
 use crate::run::{Options, Testbed};
 use crate::scenario::Scenario;
 use crate::simulation::{ClusterMonitor, EventCounts, Simulation, StepObserver};
 use clients::Clients;
-use kvraft::rsm::{self, Config, NoAnswer, Seq, SessionId};
+use kvraft::rsm::{self, Config, NoAnswer, Reads, Seq, SessionId};
 use kvraft::store::{Command, Response};
 use kvraft_groups::{Reply, Request};
 use labgob::Bytes;
 use labrpc::{NodeId, Trace, World};
-use server::{Message, ServerWithClients};
+use server::{Boot, Message, ServerWithClients};
 use slot_monitor::SlotMonitor;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// What a client gets for a command.
 pub type Answer = Result<rsm::Outcome<Response>, NoAnswer>;
 
 /// The hash tag of the [large slot](Settings::large_keys).
 pub const LARGE: &str = "{large}";
+
+/// A script waits this long for an answer. A server gives up earlier, unless it crashes.
+pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 
 /// The settings of a store.
 #[derive(Clone, Debug)]
@@ -86,27 +92,35 @@ impl Settings {
 }
 
 /// What a script lets a server do.
-enum Errand {
+pub(crate) enum ScriptCall {
     Command(Command, Option<(SessionId, Seq)>),
     Request(Request),
 }
 
 /// What the servers, the script and the monitors all see.
 #[derive(Default)]
-struct Shared {
+pub(crate) struct Shared {
     /// The group and the address of each server. Of two servers with the same address, the later one has replaced the other.
     servers: Vec<(usize, String)>,
-    clients: Clients,
+    pub clients: Clients,
     slots: SlotMonitor,
-    /// The errands that haven't begun, each with its server and its number.
-    errands: Vec<(NodeId, u64, Errand)>,
-    answers: BTreeMap<u64, Answer>,
+    /// The script's calls that haven't begun, each with its server and its number.
+    script_calls: Vec<(NodeId, u64, ScriptCall)>,
+    last_call: u64,
+    pub answers: BTreeMap<u64, Answer>,
     replies: BTreeMap<u64, Reply>,
     /// The replies to the script in each server's latest step. They are lost if it ends in a crash.
     unsynced: Vec<(NodeId, Reply)>,
 }
 
 impl Shared {
+    /// Gives a server a call for its next step, and returns the number of the call.
+    pub fn enqueue(&mut self, server: NodeId, call: ScriptCall) -> u64 {
+        self.last_call += 1;
+        self.script_calls.push((server, self.last_call, call));
+        self.last_call
+    }
+
     fn server_at(&self, address: &str) -> Option<NodeId> {
         self.servers.iter().rposition(|(_, it)| it == address).map(|it| NodeId::new(it as u16))
     }
@@ -116,12 +130,13 @@ impl Shared {
 pub struct GroupCluster {
     /// The settings for the next groups. The first group fixes the keys and the workload.
     pub settings: Settings,
-    simulation: Simulation,
+    pub(crate) simulation: Simulation,
     /// The number of servers in a group.
     size: usize,
-    has_monitors: bool,
-    shared: Rc<RefCell<Shared>>,
-    last_errand: u64,
+    pub(crate) has_monitors: bool,
+    pub(crate) shared: Rc<RefCell<Shared>>,
+    /// The level of the program with which each server starts next.
+    pub(crate) levels: Vec<Rc<Cell<u16>>>,
     /// How many histories were too hard to check.
     undecided: Cell<u64>,
 }
@@ -140,7 +155,7 @@ impl GroupCluster {
             size: setup.servers,
             has_monitors: setup.monitors,
             shared,
-            last_errand: 0,
+            levels: Vec::new(),
             undecided: Cell::new(0),
         }
     }
@@ -168,35 +183,55 @@ impl GroupCluster {
 
     /// Starts a cluster that is on its own, and returns its number. It gets the addresses of the group `replaces`, or new ones.
     pub fn add_group(&mut self, replaces: Option<usize>) -> usize {
+        let (group, seed) = (self.groups(), self.simulation.world().seed());
+        if group == 0 {
+            let clients = Clients::new(self.settings.workload, self.settings.first_keys());
+            self.shared.borrow_mut().clients = clients;
+        }
+        let monitor = ClusterMonitor::new(self.servers(group), self.has_monitors, seed);
+        self.simulation.monitor(monitor.named(format!("group {group}")));
+        self.boot_group(replaces, rsm::MIN_RESULTS);
+        group
+    }
+
+    /// Starts the servers of the next group. They don't remember results that are longer than `min_results`.
+    pub(crate) fn boot_group(&mut self, replaces: Option<usize>, min_results: usize) {
         let group = self.groups();
         let ids = self.servers(group);
         let addresses = match replaces {
             Some(old) => self.addresses(old),
             None => ids.iter().map(NodeId::to_string).collect(),
         };
-        let keys = if group == 0 { self.settings.first_keys() } else { Vec::new() };
-        if group == 0 {
-            self.shared.borrow_mut().clients = Clients::new(self.settings.workload, keys.clone());
-        }
         self.shared.borrow_mut().servers.extend(addresses.iter().map(|it| (group, it.clone())));
-        let seed = self.simulation.world().seed();
-        let monitor = ClusterMonitor::new(ids.clone(), self.has_monitors, seed);
-        self.simulation.monitor(monitor.named(format!("group {group}")));
         let servers: Vec<_> = ids.into_iter().zip(addresses).collect();
         for _ in &servers {
-            let (servers, keys) = (servers.clone(), keys.clone());
-            let (settings, shared) = (self.settings.clone(), Rc::clone(&self.shared));
+            let boot = Boot {
+                servers: servers.clone(),
+                settings: self.settings.clone(),
+                keys: if group == 0 { self.settings.first_keys() } else { Vec::new() },
+                min_results,
+                level: Rc::new(Cell::new(u16::MAX)),
+                shared: Rc::clone(&self.shared),
+            };
+            self.levels.push(Rc::clone(&boot.level));
             self.simulation.act(|world| {
-                world.add(move |cx| {
-                    let shared = Rc::clone(&shared);
-                    Node::server(cx, |cx| {
-                        ServerWithClients::boot(cx, &servers, &settings, &keys, shared)
-                    })
-                })
+                world.add(move |cx| Node::server(cx, |cx| ServerWithClients::boot(cx, &boot)))
             });
         }
-        group
     }
+}
+
+/// Returns the configuration of the real server, with small limits.
+pub(crate) fn config(scenario: &Scenario, part_bytes: usize) -> Config {
+    let raft = raft::Config {
+        max_in_flight: 4,
+        pre_vote: true,
+        check_quorum: true,
+        batching: true,
+        ..raft::Config::default()
+    };
+    let (max_raft_state, part_bytes) = (scenario.max_raft_state, Some(part_bytes));
+    Config { raft, max_raft_state, reads: Reads::Index, part_bytes, shares_room: true }
 }
 
 /// Looks at each step whose writes are durable.
@@ -219,12 +254,15 @@ impl Testbed for GroupCluster {
     type Implementation = ();
 
     fn of_scenario((): (), scenario: &Scenario, seed: u64, options: &Options) -> Self {
-        let config = Config { part_bytes: Some(1_000), ..gateway_cluster::config(scenario) };
+        let config = config(scenario, 1_000);
         Self::new(&Setup { config, ..Setup::of(scenario, options) }, seed, options.trace.clone())
     }
 
     fn config(scenario: &Scenario, options: &Options) -> serde_json::Value {
-        GatewayCluster::config(scenario, options)
+        let mut shown = show_config(scenario, options, &config(scenario, 1_000).raft);
+        shown["max_raft_state"] = scenario.max_raft_state.into();
+        shown["reads"] = "index".into();
+        shown
     }
 
     fn simulation(&self) -> &Simulation {
@@ -236,7 +274,7 @@ impl Testbed for GroupCluster {
     }
 
     fn operations(&self) -> u64 {
-        self.shared.borrow().clients.calls as u64
+        self.shared.borrow().clients.calls() as u64
     }
 
     fn event_counts(&self) -> EventCounts {

@@ -1,6 +1,7 @@
 //! The functions that scripts call.
 
-use super::{Answer, Errand, GroupCluster, Shared};
+use super::clients::Stage;
+use super::{ANSWER_LIMIT, Answer, GroupCluster, ScriptCall, Shared};
 use crate::node::Node;
 use crate::script::Script;
 use crate::{Failure, Outcome, ensure};
@@ -18,10 +19,7 @@ use std::time::Duration;
 /// The handle with which a script controls its groups.
 pub type GroupLab = Script<GroupCluster>;
 
-/// A script waits this long for an answer. A server gives up earlier, unless it crashes.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-
-/// A script waits this long for anything else.
+/// A script waits this long for anything but an answer.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// What a person asks of a store. The numbers are those of groups in the [cluster](GroupCluster), not in the plan.
@@ -93,7 +91,7 @@ impl GroupLab {
 
     /// Lets the clients send no new commands, or lets them go on.
     pub fn stop_clients(&self, stop: bool) {
-        self.shared(|it| it.clients.have_stopped = stop);
+        self.shared(|it| it.clients.stage = if stop { Stage::Over } else { Stage::Random });
     }
 
     /// Destroys all machines of a group.
@@ -125,22 +123,20 @@ impl GroupLab {
         })
     }
 
-    /// Lets a server do an errand, and waits until `take` has its result, or the server is down.
-    async fn errand<T>(
+    /// Lets a server do a call, and waits until `take` has its result, or the server is down.
+    async fn submit<T>(
         &self,
         server: NodeId,
-        errand: Errand,
+        call: ScriptCall,
         take: impl Fn(&mut Shared, u64) -> Option<T>,
     ) -> Option<T> {
-        self.cluster_mut().last_errand += 1;
-        let (number, end) = (self.cluster().last_errand, self.now() + ANSWER_LIMIT);
-        self.shared(|it| it.errands.push((server, number, errand)));
+        let (number, end) = (self.shared(|it| it.enqueue(server, call)), self.now() + ANSWER_LIMIT);
         self.world(|world| world.poke(server, Node::on_wakeup));
         loop {
             self.sleep_ms(4).await;
             let result = self.shared(|it| take(it, number));
             if result.is_some() || self.now() >= end || !self.is_up(server) {
-                self.shared(|it| it.errands.retain(|(_, of, _)| *of != number));
+                self.shared(|it| it.script_calls.retain(|(_, of, _)| *of != number));
                 return result;
             }
         }
@@ -149,7 +145,7 @@ impl GroupLab {
     /// Sends a request to a server, as other groups do.
     pub async fn request(&self, server: NodeId, request: Request) -> Option<Reply> {
         let id = request.id;
-        self.errand(server, Errand::Request(request), |it, _| it.replies.remove(&id)).await
+        self.submit(server, ScriptCall::Request(request), |it, _| it.replies.remove(&id)).await
     }
 
     /// Lets a client of a server do a command, perhaps in a session of its own. The command is in no history.
@@ -159,8 +155,8 @@ impl GroupLab {
         command: Command,
         once: Option<(SessionId, Seq)>,
     ) -> Answer {
-        let errand = Errand::Command(command, once);
-        let answer = self.errand(server, errand, |it, number| it.answers.remove(&number)).await;
+        let call = ScriptCall::Command(command, once);
+        let answer = self.submit(server, call, |it, number| it.answers.remove(&number)).await;
         answer.unwrap_or(Err(NoAnswer::NoMajority))
     }
 
@@ -260,7 +256,7 @@ impl GroupLab {
         }
         let read = self.shared(|it| it.clients.read_all());
         let response = self.call(members[0], read.command.clone()).await?;
-        self.shared(|it| it.clients.finish(read, Ok(rsm::Outcome::Done(response))));
+        self.shared(|it| it.clients.finish(members[0], read, Ok(rsm::Outcome::Done(response))));
         // A group that has left may know only addresses of destroyed ones.
         let has_losses = self.shared(|it| !it.slots.destroyed.is_empty());
         for &server in members.iter().chain(others.iter().filter(|_| !has_losses)) {

@@ -1,7 +1,7 @@
 //! Drives a gateway and its member as the real server does, and runs their clients.
 
-use super::clients::Call;
-use super::{Errand, Settings, Shared, StoreReplica};
+use super::clients::{Call, Clients, ServerInfo};
+use super::{ScriptCall, Settings, Shared, StoreReplica};
 use crate::node::{LabServer, state_of_store};
 use crate::simulation::{RecordingRaft, Replica};
 use kvraft::rsm::{self, Gateway, NoAnswer, Once, OnceOp, Server, Service};
@@ -11,7 +11,7 @@ use labgob::Bytes;
 use labrpc::{Context, Instant, Kind, NodeId, Process, Wire};
 use raft::Raft;
 use serde::{Deserialize, Serialize};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
@@ -21,6 +21,9 @@ type Own = <StoreGateway as Process>::Message;
 
 /// The sender of the script's requests.
 const SCRIPT: usize = usize::MAX;
+
+/// How long a client waits if it has no command for its server.
+const IDLE: Duration = Duration::from_millis(50);
 
 /// A message within a group, or between two groups.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -47,7 +50,20 @@ impl Wire for Message {
 /// What waits for the command of a session.
 enum Waiter {
     Client(Call),
-    Errand(u64),
+    Script(u64),
+}
+
+/// What a server starts with.
+pub struct Boot {
+    /// The servers of its group, with their addresses.
+    pub servers: Vec<(NodeId, String)>,
+    pub settings: Settings,
+    /// The keys with which its store begins.
+    pub keys: Vec<Bytes>,
+    pub min_results: usize,
+    /// The level of its program.
+    pub level: Rc<Cell<u16>>,
+    pub shared: Rc<RefCell<Shared>>,
 }
 
 pub struct ServerWithClients {
@@ -56,25 +72,23 @@ pub struct ServerWithClients {
     waiters: BTreeMap<usize, Waiter>,
     /// When each of the other sessions sends its next command, and the scan that it continues.
     pauses: Vec<(Instant, usize, Option<Call>)>,
-    /// Whether the clients have something to do.
+    /// Whether the clients need wake-ups.
     are_active: bool,
     shared: Rc<RefCell<Shared>>,
 }
 
 impl ServerWithClients {
-    /// Starts a server whose store begins with some keys. It doesn't touch `shared`: monitors boot copies of servers.
-    pub fn boot(
-        cx: &mut Context<'_, Message>,
-        servers: &[(NodeId, String)],
-        settings: &Settings,
-        keys: &[Bytes],
-        shared: Rc<RefCell<Shared>>,
-    ) -> Self {
+    /// Starts a server. It doesn't touch `shared`: monitors boot copies of servers.
+    pub fn boot(cx: &mut Context<'_, Message>, boot: &Boot) -> Self {
+        let Boot { servers, settings, keys, min_results, level, shared } = boot;
         let mut store = Store::large(settings.max_data);
         for key in keys {
             store.apply(&Command::Put { key: key.clone(), value: key.clone() });
         }
-        let store = Once::with_min_sessions(store, settings.min_sessions);
+        let store = Once::with_min_sessions(store, settings.min_sessions)
+            .with_min_results(*min_results)
+            // An earlier program would refuse the disk.
+            .with_max_level(level.get().max(cx.disk.level()));
         let ids: Vec<_> = servers.iter().map(|(id, _)| *id).collect();
         let mut gateway = cx.within(Message::Own, |cx| {
             let server = Server::boot(cx, &ids, store, settings.config.clone());
@@ -82,10 +96,10 @@ impl ServerWithClients {
         });
         let parcel_bytes = settings.parcel_bytes * (1 + 2 * (cx.me.index() % ids.len() % 3));
         let member =
-            Member::new(servers.to_vec(), cx.rng.next_u64()).with_parcel_bytes(parcel_bytes);
+            Member::new(servers.clone(), cx.rng.next_u64()).with_parcel_bytes(parcel_bytes);
         let pauses = (0..settings.workload.clients).map(|_| (cx.now, gateway.open(), None));
         let (pauses, waiters) = (pauses.collect(), BTreeMap::new());
-        Self { gateway, member, waiters, pauses, are_active: true, shared }
+        Self { gateway, member, waiters, pauses, are_active: true, shared: Rc::clone(shared) }
     }
 
     fn step(
@@ -98,11 +112,13 @@ impl ServerWithClients {
         shared.unsynced.retain(|(server, _)| *server != cx.me);
         cx.within(Message::Own, |cx| {
             event(self, cx, shared);
-            self.run_errands(cx, shared);
+            self.run_script_calls(cx, shared);
             self.run_clients(cx, shared);
             self.member.advance(&mut self.gateway, cx);
             self.take_answers(cx, shared);
         });
+        let expiring = self.gateway.server().service().service().values().expiring();
+        shared.clients.set_progress(cx.me, self.waiters.len(), expiring);
         while let Some((address, request)) = self.member.next_request() {
             let to = shared.server_at(&address).expect("plans have only addresses of servers");
             cx.send(to, Message::Request(request));
@@ -115,16 +131,16 @@ impl ServerWithClients {
         }
     }
 
-    fn run_errands(&mut self, cx: &mut Context<'_, Own>, shared: &mut Shared) {
+    fn run_script_calls(&mut self, cx: &mut Context<'_, Own>, shared: &mut Shared) {
         let me = cx.me;
-        for (_, number, errand) in shared.errands.extract_if(.., |(server, ..)| *server == me) {
-            match errand {
-                Errand::Command(command, once) => {
+        for (_, number, call) in shared.script_calls.extract_if(.., |(server, ..)| *server == me) {
+            match call {
+                ScriptCall::Command(command, once) => {
                     let session = self.gateway.open();
                     self.member.start(&mut self.gateway, cx, session, command, once);
-                    self.waiters.insert(session, Waiter::Errand(number));
+                    self.waiters.insert(session, Waiter::Script(number));
                 }
-                Errand::Request(request) => {
+                ScriptCall::Request(request) => {
                     self.member.on_request(&mut self.gateway, cx, SCRIPT, request);
                 }
             }
@@ -140,22 +156,30 @@ impl ServerWithClients {
             && let Some(due) = self.pauses.iter().position(|(at, ..)| *at <= cx.now)
         {
             let (_, session, scan) = self.pauses.swap_remove(due);
-            let has_groups = self.gateway.server().service().service().membership().is_some();
-            let writes = self.member.writes(&self.gateway);
-            let call = scan.unwrap_or_else(|| shared.clients.call(cx.rng, writes, has_groups));
+            let service = self.gateway.server().service();
+            let info = ServerInfo {
+                writes: self.member.writes(&self.gateway),
+                level: service.level(),
+                has_groups: service.service().membership().is_some(),
+            };
+            let Some(call) = scan.or_else(|| shared.clients.call(cx.rng, info)) else {
+                self.pauses.push((cx.now + IDLE, session, None));
+                continue;
+            };
             cx.note("client calls", format_args!("{:?} {:?}", call.command, call.once));
             self.member.start(&mut self.gateway, cx, session, call.command.clone(), call.once);
             self.waiters.insert(session, Waiter::Client(call));
             if shared.clients.leaves(cx.rng) {
-                self.leave(cx);
+                self.leave(cx, &shared.clients);
             }
         }
     }
 
     /// Lets a client leave while it waits for an answer. Another one takes over its session at once.
-    fn leave(&mut self, cx: &mut Context<'_, Own>) {
-        let mut waiters = self.waiters.iter();
-        if let Some((&session, _)) = waiters.find(|(_, it)| matches!(it, Waiter::Client(_))) {
+    fn leave(&mut self, cx: &mut Context<'_, Own>, clients: &Clients) {
+        let may_leave =
+            |it: &Waiter| matches!(it, Waiter::Client(call) if clients.may_abandon(call));
+        if let Some((&session, _)) = self.waiters.iter().find(|(_, it)| may_leave(it)) {
             cx.note("client leaves", format_args!("session {session}"));
             self.waiters.remove(&session);
             self.member.close(&mut self.gateway, session);
@@ -164,21 +188,26 @@ impl ServerWithClients {
     }
 
     fn take_answers(&mut self, cx: &mut Context<'_, Own>, shared: &mut Shared) {
-        while let Some((session, answer)) = self.member.next_finished() {
+        while let Some((mut session, answer)) = self.member.next_finished() {
             match self.waiters.remove(&session).expect("the session has sent a command") {
                 Waiter::Client(call) => {
                     let what = match &answer {
-                        Ok(_) => "client gets",
+                        Ok(rsm::Outcome::Done(_)) => "client gets",
+                        Ok(rsm::Outcome::Refused(_)) => "client is refused",
                         Err(NoAnswer::Forgotten) => "session forgotten",
                         Err(_) => "client gets no answer",
                     };
                     cx.note(what, format_args!("{:?} {answer:?}", call.command));
-                    let scan = shared.clients.finish(call, answer);
+                    let scan = shared.clients.finish(cx.me, call, answer);
+                    if shared.clients.leaves_when_answered(cx.rng) {
+                        self.member.close(&mut self.gateway, session);
+                        session = self.gateway.open();
+                    }
                     let longest = if scan.is_some() { 5 } else { shared.clients.workload.pause_ms };
                     let pause = Duration::from_millis(cx.rng.below(longest + 1));
                     self.pauses.push((cx.now + pause, session, scan));
                 }
-                Waiter::Errand(number) => {
+                Waiter::Script(number) => {
                     shared.answers.insert(number, answer);
                     self.member.close(&mut self.gateway, session);
                 }

@@ -140,6 +140,8 @@ fn refusals_are_no_progress() {
     let message = failure(Queue::default(), |_| QueueOp::Take);
     let expected = "progress: after the faults, only 0 operations were done";
     assert!(message.contains(expected), "{message}");
+    let outcome = check_service(Queue::default(), 0, |_| QueueOp::Take);
+    assert_eq!(outcome.unwrap_err().property, "progress");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The random commands of the clients.
+//! The random commands of the clients. Each uses the keys of one pair, and writes the value `number`.
 
 use kvraft::rsm::Stamp;
 use kvraft::store::{Command, Existing, Expires, OldDeadline};
@@ -7,8 +7,8 @@ use labrpc::Rng;
 use std::time::Duration;
 
 /// Returns a scan of all keys, or a write with a long value or a long result.
-pub fn varied_command(rng: &mut Rng, number: usize, keys: [&str; 2]) -> Command {
-    let key: Bytes = keys[rng.below(2) as usize].into();
+pub fn varied(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
+    let key = keys[rng.below(2) as usize].clone();
     let long = format!("{number}{}", "-".repeat(rng.below(400) as usize));
     match rng.below(4) {
         0 => Command::Scan { after: None, limit: u32::MAX },
@@ -18,20 +18,22 @@ pub fn varied_command(rng: &mut Rng, number: usize, keys: [&str; 2]) -> Command 
     }
 }
 
-/// Returns a random command. `number` is the value that it writes.
-pub fn random_command(rng: &mut Rng, number: usize, keys: [&str; 2]) -> Command {
+/// Reads both keys. That leaves few possible orders, so the history is checked quickly.
+pub fn read_both(keys: &[Bytes; 2]) -> Command {
+    Command::All(keys.clone().map(|key| Command::Get { key }).into())
+}
+
+/// Returns a command of the level 0.
+pub fn random(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
     match rng.below(10) {
-        // Reads of all keys leave few possible orders, so the history is checked quickly.
-        0..3 => Command::All(keys.map(|key| Command::Get { key: key.into() }).into()),
-        3..5 => {
-            Command::All((0..rng.below(4)).map(|_| single_command(rng, number, keys)).collect())
-        }
-        _ => single_command(rng, number, keys),
+        0..3 => read_both(keys),
+        3..5 => Command::All((0..rng.below(4)).map(|_| single(rng, number, keys)).collect()),
+        _ => single(rng, number, keys),
     }
 }
 
-fn single_command(rng: &mut Rng, number: usize, keys: [&str; 2]) -> Command {
-    let key: Bytes = keys[rng.below(2) as usize].into();
+fn single(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
+    let key = keys[rng.below(2) as usize].clone();
     let value = number.to_string().as_str().into();
     match rng.below(11) {
         0 => Command::Get { key },
@@ -50,9 +52,9 @@ fn single_command(rng: &mut Rng, number: usize, keys: [&str; 2]) -> Command {
 }
 
 /// Returns a command of the level 1: about keys that expire, or with expected values.
-pub fn expiring_command(rng: &mut Rng, number: usize, keys: [&str; 2]) -> Command {
-    let [key, other] = if rng.chance(1, 2) { keys } else { [keys[1], keys[0]] };
-    let (key, stamp) = (Bytes::from(key), Stamp::default());
+pub fn expiring(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
+    let [key, other] = if rng.chance(1, 2) { [0, 1] } else { [1, 0] };
+    let (key, other, stamp) = (keys[key].clone(), keys[other].clone(), Stamp::default());
     let soon = Expires::In(Duration::from_millis(1 << rng.below(12)));
     let set = |rng: &mut Rng, expires| Command::SetFor {
         key: key.clone(),
@@ -77,8 +79,26 @@ pub fn expiring_command(rng: &mut Rng, number: usize, keys: [&str; 2]) -> Comman
         8..10 => Command::TimeLeft { key, stamp },
         _ => {
             // As a lock is taken.
-            let then = vec![set(rng, soon), Command::Get { key: other.into() }];
+            let then = vec![set(rng, soon), Command::Get { key: other }];
             Command::When { expected: vec![(key, None)], versions: Vec::new(), then, stamp }
+        }
+    }
+}
+
+/// Returns a command with one key, of which groups get batches. If `is_plain`, it is a put or a get.
+pub fn for_groups(rng: &mut Rng, number: usize, keys: &[Bytes; 2], is_plain: bool) -> Command {
+    let (key, stamp) = (keys[rng.below(2) as usize].clone(), Stamp::default());
+    let value = number.to_string().as_str().into();
+    match rng.below(if is_plain { 2 } else { 12 }) {
+        0 => Command::Put { key, value },
+        1..4 => Command::Get { key },
+        4..7 => Command::Append { key, value },
+        7 | 8 => Command::Add { key, amount: 1 },
+        9 => Command::Delete { key },
+        10 => Command::TimeLeft { key, stamp },
+        _ => {
+            let expires = Expires::In(Duration::from_millis(rng.between(20..1_000)));
+            Command::SetFor { key, value, only_if: None, returns_old: false, expires, stamp }
         }
     }
 }

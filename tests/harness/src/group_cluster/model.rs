@@ -4,20 +4,33 @@
 //! which can take effect at any moment from the earliest possible deadline on, or never. So a history isn't
 //! linearizable if a key vanishes too early or comes back.
 
-use super::clients::Answer;
-use kvraft::rsm::Outcome;
+use kvraft::rsm::NoAnswer;
 use kvraft::store::{Command, Existing, Expires, Failure, OldDeadline, Response};
 use labgob::Bytes;
 use linearizability::Model;
 
-/// An operation in the history of a pair.
+/// An operation in the history of a pair. The numbers are those of operations.
 #[derive(Clone, Debug)]
 pub enum Op {
-    /// The command with this number.
-    Command(u64, Command),
-    /// A key expires, if the command with this number has set its present deadline.
+    /// These commands are done at one moment.
+    Commands(u64, Vec<Command>),
+    /// A key expires, if the operation with this number has set its present deadline.
     Expire(Bytes, u64),
+    /// Watches the first key.
+    Watch(u64),
+    /// Is done only if the first key hasn't changed since this `Watch`. It may also fail without a reason.
+    When(u64, Command),
+    Clear,
 }
+
+impl Op {
+    pub fn is_read(&self) -> bool {
+        matches!(self, Self::Commands(_, commands) if commands.iter().all(Command::is_read))
+    }
+}
+
+/// The response to each command of an operation, or the answer that its session is forgotten.
+pub type Ret = Result<Vec<Response>, NoAnswer>;
 
 /// A key's value, and the number of the command that has set its deadline.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -35,7 +48,7 @@ type Values = [Option<Entry>; 2];
 /// never will. So the model's state lists the possible states. The check takes much less time than if the command could
 /// still take effect at any time.
 pub struct Pair {
-    pub keys: [&'static str; 2],
+    pub keys: [Bytes; 2],
     /// Whether the history has no command of a forgotten session, so there is always a single state. Then reads change
     /// nothing, which makes the check of many overlapping reads faster.
     pub is_certain: bool,
@@ -43,7 +56,7 @@ pub struct Pair {
 
 impl Pair {
     fn place(&self, key: &Bytes) -> usize {
-        let place = self.keys.iter().position(|it| it.as_bytes() == &**key);
+        let place = self.keys.iter().position(|it| it == key);
         place.expect("a command uses the keys of one pair")
     }
 
@@ -96,7 +109,7 @@ fn apply_to(entry: &mut Option<Entry>, number: u64, command: &Command) -> Respon
         Command::TimeLeft { .. } => match (value, deadline) {
             (None, _) => Response::Integer(-2),
             (Some(_), None) => Response::Integer(-1),
-            (Some(_), Some(_)) => Response::Integer(0), // or more, see `without_time`
+            (Some(_), Some(_)) => Response::Integer(0), // The clients record no more than that.
         },
         Command::Delete { .. } => integer(entry.take().is_some().into()),
         Command::Put { value, .. } => {
@@ -151,53 +164,52 @@ fn apply_to(entry: &mut Option<Entry>, number: u64, command: &Command) -> Respon
     }
 }
 
-/// Returns an answer without how much time is left: the model only knows whether a key expires.
-pub fn without_time(command: &Command, answer: Answer) -> Answer {
-    match (command, answer) {
-        (Command::TimeLeft { .. }, Ok(Outcome::Done(Response::Integer(left)))) => {
-            Ok(Outcome::Done(Response::Integer(left.min(0))))
-        }
-        (_, answer) => answer,
-    }
-}
-
 impl Model for Pair {
     type Op = Op;
-    type Ret = Answer;
-    type State = Vec<Values>;
+    type Ret = Ret;
+    /// The possible values, and the watches that are still valid.
+    type State = (Vec<Values>, Vec<u64>);
 
     fn initial(&self) -> Self::State {
-        vec![Values::default()]
+        (vec![Values::default()], Vec::new())
     }
 
-    fn step(&self, states: &Self::State, op: &Op, answer: Option<&Answer>) -> Option<Self::State> {
-        let mut next = states.clone();
+    fn step(&self, state: &Self::State, op: &Op, ret: Option<&Ret>) -> Option<Self::State> {
+        let (mut next, mut watches) = state.clone();
+        let mut apply = |number: u64, commands: &[Command]| {
+            next.retain_mut(|values| {
+                let responses: Vec<_> =
+                    commands.iter().map(|it| self.apply(values, number, it)).collect();
+                !matches!(ret, Some(Ok(found)) if *found != responses)
+            });
+        };
         match op {
+            Op::Commands(number, commands) => apply(*number, commands),
+            Op::When(watch, _) if !watches.contains(watch) => return None,
+            Op::When(watch, command) => apply(*watch, std::slice::from_ref(command)),
+            Op::Watch(number) => watches.insert(watches.partition_point(|it| it < number), *number),
+            Op::Clear => next = vec![Values::default()],
             Op::Expire(key, number) => {
                 for values in &mut next {
                     values[self.place(key)].take_if(|it| it.deadline == Some(*number));
                 }
-                if next == *states {
+                if next == state.0 {
                     return None;
                 }
             }
-            Op::Command(number, command) => {
-                next.retain_mut(|values| {
-                    let response = self.apply(values, *number, command);
-                    let outcome = answer.and_then(|answer| answer.as_ref().ok());
-                    outcome.is_none_or(|outcome| *outcome.reply() == response)
-                });
-            }
         }
-        if let Some(Err(_)) = answer {
-            next.extend_from_slice(states);
+        if let Some(Err(_)) = ret {
+            next.extend_from_slice(&state.0);
         }
         next.sort_unstable();
         next.dedup();
-        (!next.is_empty()).then_some(next)
+        if next.first()?[0] != state.0[0][0] {
+            watches.clear();
+        }
+        Some((next, watches))
     }
 
-    fn is_read(&self, op: &Op, _: Option<&Answer>) -> bool {
-        self.is_certain && matches!(op, Op::Command(_, command) if command.is_read())
+    fn is_read(&self, op: &Op, _: Option<&Ret>) -> bool {
+        self.is_certain && op.is_read()
     }
 }
