@@ -62,7 +62,10 @@ pub struct BySlot<T>(BTreeMap<Slot, T>);
 impl<T: Clone + PartialEq> BySlot<T> {
     /// Gives all slots the same value.
     pub fn all(value: T) -> Self {
-        Self([(0, value)].into())
+        // To collect a map would compile a sort for each type of values.
+        let mut runs = BTreeMap::new();
+        runs.insert(0, value);
+        Self(runs)
     }
 
     /// Returns the value of a slot.
@@ -117,9 +120,13 @@ impl<T: Clone + PartialEq> BySlot<T> {
 
     /// Converts all values.
     pub fn map<U: Clone + PartialEq>(&self, convert: impl Fn(&T) -> U) -> BySlot<U> {
-        let mut runs: Vec<_> = self.0.iter().map(|(start, it)| (*start, convert(it))).collect();
-        runs.dedup_by(|later, earlier| later.1 == earlier.1);
-        BySlot(runs.into_iter().collect())
+        let mut runs = BTreeMap::new();
+        for (start, value) in self.0.iter().map(|(start, it)| (*start, convert(it))) {
+            if runs.last_key_value().is_none_or(|(_, last)| *last != value) {
+                runs.insert(start, value);
+            }
+        }
+        BySlot(runs)
     }
 }
 

@@ -1,10 +1,12 @@
-//! Handles clients' requests until their operations are in the log.
+//! Takes the requests of clients, and replies to them.
 
-use super::{Cx, Server, send_reply};
+use super::{Cx, Server};
 use crate::rsm::mark::Mark;
 use crate::rsm::message::CommandRef;
-use crate::rsm::waiting::{WaitingClient, WaitsFor};
-use crate::rsm::{Answer, Lookup, Reads, Request, Service, Stamp};
+use crate::rsm::waiting::{WaitingClient, WaitingClients, WaitsFor};
+use crate::rsm::{
+    Answer, ClientId, ClientMessage, Lookup, Message, Outcome, Reads, Reply, Request, Seq, Service,
+};
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, LogId, NotLeader};
 
@@ -106,8 +108,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Lets the service add this leader's clock reading to an operation; see [`Service::stamp`].
     pub(super) fn stamp(&self, now: Instant, op: &mut S::Op) {
-        if let Some(term) = self.leading_term {
-            S::stamp(op, Stamp::new(term, now.since(self.leading_since)));
+        if let Some(stamp) = self.present_stamp(now) {
+            S::stamp(op, stamp);
         }
     }
 
@@ -145,4 +147,94 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
         Ok(id)
     }
+
+    /// Replies to the client that waits for the entry that has just been applied. If another entry
+    /// has replaced the entry of a waiting client, that client must retry:
+    ///
+    /// 1. A leader proposes the command of client C at index 2.
+    /// 2. It is deposed, and its successor puts the command of client D at index 2.
+    /// 3. That command is applied. C must not get D's result.
+    pub(super) fn reply_to_waiting(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        applied: LogId,
+        mut answer: Option<Answer<S::Reply>>,
+    ) {
+        while let Some((id, waiting)) = self.waiting.take_entry_up_to(applied.index) {
+            let WaitingClient { node, client, seq, .. } = waiting;
+            let answer = if id == applied {
+                // There is no answer to a stale request: its client no longer waits.
+                let Some(answer) = answer.take() else { continue };
+                answer
+            } else {
+                cx.note("entry replaced", format_args!("{id}, {client:?}"));
+                Answer::NotLeader { leader: None }
+            };
+            send_reply::<S, R>(cx, node, client, seq, answer);
+        }
+    }
+
+    /// Tells waiting clients to retry. `next` removes one client at a time, and returns `None` at
+    /// the end.
+    pub(super) fn tell_to_retry<T>(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        mut next: impl FnMut(&mut WaitingClients<S::Op>) -> Option<(T, WaitingClient<S::Op>)>,
+    ) {
+        while let Some((_, WaitingClient { node, client, seq, .. })) = next(&mut self.waiting) {
+            cx.note("tells client to retry", format_args!("{client:?} {seq:?}"));
+            send_reply::<S, R>(cx, node, client, seq, Answer::NotLeader { leader: None });
+        }
+    }
+
+    /// Serves the reads that Raft has confirmed, as soon as their read index has been applied. Returns whether it has
+    /// proposed a read, because that must not see what has expired.
+    pub(super) fn serve_reads(&mut self, cx: &mut Cx<'_, S, R>) -> bool {
+        let mut has_proposed = false;
+        if self.parts.is_loading() {
+            return has_proposed;
+        }
+        while let Some((id, decided)) = self.raft.next_read() {
+            let Some(waiting) = self.waiting.take(WaitsFor::Read(id)) else { continue };
+            match decided {
+                Ok(index) => self.confirmed_reads.push_back((index, waiting)),
+                Err(NotLeader { leader }) => {
+                    let WaitingClient { node, client, seq, .. } = waiting;
+                    cx.note("read cancelled", format_args!("{client:?} {seq:?}"));
+                    send_reply::<S, R>(cx, node, client, seq, Answer::NotLeader { leader });
+                }
+            }
+        }
+        // Reads are in the order of their indexes, so it is enough to look at the first.
+        while self.confirmed_reads.front().is_some_and(|(index, _)| *index <= self.applied) {
+            let (_, mut waiting) =
+                self.confirmed_reads.pop_front().expect("the queue is not empty");
+            let mut op = waiting.read.take().expect("only reads are confirmed");
+            if self.sees_expired(&op, cx.now) {
+                self.read_after_tick(cx, op, waiting);
+                has_proposed = true;
+                continue;
+            }
+            if S::needs(&op) > 0 {
+                self.stamp(cx.now, &mut op);
+            }
+            let answer = match self.read(cx, &op) {
+                Some(Outcome::Done(reply)) => Answer::Done(reply),
+                Some(Outcome::Refused(reply)) => Answer::Refused(reply),
+                None => continue,
+            };
+            send_reply::<S, R>(cx, waiting.node, waiting.client, waiting.seq, answer);
+        }
+        has_proposed
+    }
+}
+
+pub(super) fn send_reply<S: Service, R: Consensus>(
+    cx: &mut Cx<'_, S, R>,
+    node: NodeId,
+    client: ClientId,
+    seq: Seq,
+    answer: Answer<S::Reply>,
+) {
+    cx.send(node, Message::Client(ClientMessage::Reply(Reply { client, seq, answer })));
 }

@@ -4,7 +4,9 @@
 //! leader proposes a *tick* before the next operation, and before a read that would still see it. It also does so without clients:
 //! memory must be freed, and after a change of leaders, time goes on from the last tick.
 
-use super::{CommandRef, Cx, Server, WaitingClient, WaitsFor, send_reply};
+use super::requests::send_reply;
+use super::{CommandRef, Cx, Server};
+use crate::rsm::waiting::{WaitingClient, WaitsFor};
 use crate::rsm::{Answer, Request, Service, Stamp};
 use labrpc::Instant;
 use labrpc::times;
@@ -36,7 +38,7 @@ pub struct Ticks {
 
 impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns the reading of this leader's clock, or `None` if this server doesn't lead.
-    fn present_stamp(&self, now: Instant) -> Option<Stamp> {
+    pub(super) fn present_stamp(&self, now: Instant) -> Option<Stamp> {
         self.leading_term.map(|term| Stamp::new(term, now.since(self.leading_since)))
     }
 

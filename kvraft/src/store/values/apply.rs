@@ -40,6 +40,7 @@ impl Values {
 
     /// Does a command. `depth` is the number of commands that contain it.
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+    #[allow(clippy::too_many_lines, reason = "it has an arm for each command")]
     fn run(
         &mut self,
         command: &Command,
