@@ -163,14 +163,14 @@ fn commands_and_responses() {
 
 fn answer() -> impl Strategy<Value = Answer<Response>> {
     let response = || {
-        prop_oneof![
+        one_of![
             Just(Response::Stored),
             prop::option::of(random::key()).prop_map(Response::Value),
             any::<i64>().prop_map(Response::Integer),
         ]
     };
     let leader = prop::option::of(any::<u16>().prop_map(NodeId::new));
-    prop_oneof![
+    one_of![
         response().prop_map(Answer::Done),
         response().prop_map(Answer::Refused),
         leader.prop_map(|leader| Answer::NotLeader { leader }),

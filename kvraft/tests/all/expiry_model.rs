@@ -139,7 +139,7 @@ enum Step {
 
 fn expires() -> impl Strategy<Value = Expires> {
     let time = || (0..20_u64).prop_map(Duration::from_millis);
-    prop_oneof![
+    one_of![
         4 => time().prop_map(Expires::In),
         1 => time().prop_map(Expires::Later),
         1 => Just(Expires::Keep),
@@ -150,8 +150,8 @@ fn expires() -> impl Strategy<Value = Expires> {
 /// One of the commands that the first release didn't have, without a stamp.
 fn later_command() -> impl Strategy<Value = Command> {
     let stamp = Stamp::default();
-    let existing = option::of(prop_oneof![Just(Existing::Missing), Just(Existing::Present)]);
-    let only_if = option::of(prop_oneof![
+    let existing = option::of(one_of![Just(Existing::Missing), Just(Existing::Present)]);
+    let only_if = option::of(one_of![
         Just(OldDeadline::Missing),
         Just(OldDeadline::Present),
         Just(OldDeadline::Sooner),
@@ -160,7 +160,7 @@ fn later_command() -> impl Strategy<Value = Command> {
     ]);
     let set = (key(), key(), existing, any::<bool>(), expires());
     let value = |number: i8| number.to_string().as_str().into();
-    prop_oneof![
+    one_of![
         6 => set.prop_map(move |(key, value, only_if, returns_old, expires)| {
             Command::SetFor { key, value, only_if, returns_old, expires, stamp }
         }),
@@ -178,9 +178,9 @@ fn later_command() -> impl Strategy<Value = Command> {
 }
 
 fn any_command() -> impl Strategy<Value = Command> {
-    let several = || vec(prop_oneof![later_command(), command()], 0..4);
+    let several = || vec(one_of![later_command(), command()], 0..4);
     let expected = vec((key(), Just(None)), 0..2);
-    prop_oneof![
+    one_of![
         6 => later_command(),
         3 => command(),
         1 => several().prop_map(Command::All),
@@ -191,7 +191,7 @@ fn any_command() -> impl Strategy<Value = Command> {
 }
 
 fn step() -> impl Strategy<Value = Step> {
-    prop_oneof![
+    one_of![
         6 => any_command().prop_map(Step::Apply),
         2 => (0..15_u64).prop_map(Step::Pass),
         1 => (1..200_usize).prop_map(Step::Save),

@@ -240,12 +240,12 @@ fn a_group_takes_sessions_from_a_busier_one() {
 }
 
 fn slots() -> impl Strategy<Value = std::ops::Range<Slot>> {
-    let slot = || prop_oneof![0..4_u16, SLOT - 1..SLOT + 2, SLOTS - 2..SLOTS + 2, Just(Slot::MAX)];
+    let slot = || one_of![0..4_u16, SLOT - 1..SLOT + 2, SLOTS - 2..SLOTS + 2, Just(Slot::MAX)];
     (slot(), slot()).prop_map(|(start, end)| start..end)
 }
 
 fn any_op() -> impl Strategy<Value = GroupOp> {
-    let number = prop_oneof![0..3_u64, Just(u64::MAX)];
+    let number = one_of![0..3_u64, Just(u64::MAX)];
     (0..8, slots(), number, 0..4_u64, any::<bool>()).prop_map(
         |(kind, slots, number, group, is_last)| {
             let route =

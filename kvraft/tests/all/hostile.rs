@@ -31,11 +31,11 @@ enum Input {
 // ---- random input ------------------------------------------------------------------------------
 
 fn number() -> impl Strategy<Value = u64> {
-    prop_oneof![10 => 0..6_u64, 1 => any::<u64>(), 1 => Just(u64::MAX)]
+    one_of![10 => 0..6_u64, 1 => any::<u64>(), 1 => Just(u64::MAX)]
 }
 
 fn op() -> impl Strategy<Value = Op> {
-    prop_oneof![
+    one_of![
         number().prop_map(Op::Put),
         number().prop_map(Op::Take),
         number().prop_map(Op::Gift),
@@ -52,7 +52,7 @@ fn request() -> impl Strategy<Value = Request<Op>> {
 }
 
 fn answer() -> impl Strategy<Value = Answer<u64>> {
-    prop_oneof![
+    one_of![
         1 => number().prop_map(Answer::Done),
         1 => number().prop_map(Answer::Refused),
         4 => prop::option::of(0..6_u16)
@@ -69,12 +69,12 @@ fn reply() -> impl Strategy<Value = Reply<u64>> {
 }
 
 fn command() -> impl Strategy<Value = Bytes> {
-    let valid = prop_oneof![
+    let valid = one_of![
         Just(Command::NoOp),
         request().prop_map(Command::Client),
         op().prop_map(Command::Internal),
     ];
-    prop_oneof![
+    one_of![
         6 => valid.prop_map(|command| Bytes::from(labgob::encode(&command))),
         1 => vec(any::<u8>(), 0..8).prop_map(Bytes::from),
     ]
@@ -90,19 +90,19 @@ fn state() -> impl Strategy<Value = Bytes> {
         }
         Bytes::from(purse.save())
     });
-    prop_oneof![12 => valid, 1 => vec(any::<u8>(), 0..8).prop_map(Bytes::from)]
+    one_of![12 => valid, 1 => vec(any::<u8>(), 0..8).prop_map(Bytes::from)]
 }
 
 /// Generates log ids. The highest index is `u64::MAX / 4`, because Raft refuses messages with
 /// higher ones.
 fn id() -> impl Strategy<Value = LogId> {
-    let index = prop_oneof![12 => 0..6_u64, 1 => 0..=u64::MAX / 4];
+    let index = one_of![12 => 0..6_u64, 1 => 0..=u64::MAX / 4];
     (0..5_u64, index).prop_map(|(term, index)| LogId::new(term, index))
 }
 
 fn action() -> impl Strategy<Value = Action> {
     let leader = || prop::option::of((0..4_u16).prop_map(NodeId::new));
-    prop_oneof![
+    one_of![
         4 => (0..5_u64).prop_map(|term| Action::Lead(Term::new(term))),
         2 => leader().prop_map(Action::Follow),
         6 => (id(), prop::option::weighted(0.5, command()))
@@ -115,7 +115,7 @@ fn action() -> impl Strategy<Value = Action> {
 }
 
 fn message() -> impl Strategy<Value = PurseMessage> {
-    prop_oneof![
+    one_of![
         6 => vec(action(), 0..4).prop_map(|actions| Message::Raft(Actions(actions))),
         4 => request().prop_map(|request| ClientMessage::Request(request).into()),
         1 => reply().prop_map(|reply| ClientMessage::Reply(reply).into()),
@@ -123,7 +123,7 @@ fn message() -> impl Strategy<Value = PurseMessage> {
 }
 
 fn input() -> impl Strategy<Value = Input> {
-    prop_oneof![
+    one_of![
         23 => (0..6_u16, message()).prop_map(|(from, message)| Input::Message(from, message)),
         2 => op().prop_map(Input::Internal),
         1 => Just(Input::Wakeup),
@@ -202,7 +202,7 @@ proptest! {
 
     #[test]
     fn invalid_input_never_makes_a_server_panic(
-        max_raft_state in prop::option::of(prop_oneof![Just(1_usize), 2..40_usize]),
+        max_raft_state in prop::option::of(one_of![Just(1_usize), 2..40_usize]),
         index in any::<bool>(),
         is_single in any::<bool>(),
         inputs in vec(input(), 1..40),
@@ -232,7 +232,7 @@ enum ClerkInput {
 }
 
 fn clerk_input() -> impl Strategy<Value = ClerkInput> {
-    prop_oneof![
+    one_of![
         2 => (0..6_u16, reply()).prop_map(|(from, reply)| ClerkInput::Reply(from, reply)),
         6 => (0..6_u16, answer()).prop_map(|(from, answer)| ClerkInput::Matching(from, answer)),
         3 => (0..200_u64).prop_map(ClerkInput::Wait),

@@ -218,7 +218,7 @@ fn set_term(message: &mut Message, term: Term) {
 // ---- random inputs ---------------------------------------------------------------------------
 
 fn number() -> impl Strategy<Value = u64> {
-    prop_oneof![
+    one_of![
         12 => 0..10_u64,
         1 => prop::sample::select(vec![u64::MAX, u64::MAX - 1, u64::MAX / 4, u64::MAX / 4 + 1]),
         1 => any::<u64>(),
@@ -235,12 +235,12 @@ fn index() -> impl Strategy<Value = Index> {
 
 /// Generates the number of a round: mostly 0 (no round) or another small number.
 fn round() -> impl Strategy<Value = u64> {
-    prop_oneof![2 => Just(0_u64), 4 => 0..4_u64, 1 => number()]
+    one_of![2 => Just(0_u64), 4 => 0..4_u64, 1 => number()]
 }
 
 fn id() -> impl Strategy<Value = LogId> {
     let near = (0..4_u64, 0..10_u64).prop_map(|(term, index)| LogId::new(term, index));
-    prop_oneof![
+    one_of![
         4 => near,
         1 => Just(LogId::BEFORE_FIRST),
         1 => (term(), index()).prop_map(|(term, index)| LogId { term, index }),
@@ -253,7 +253,7 @@ fn entries() -> impl Strategy<Value = Entries> {
         list
     });
     let random = vec((number(), vec(any::<u8>(), 0..3)), 0..4);
-    let entries = prop_oneof![4 => valid, 1 => random].prop_map(|list| {
+    let entries = one_of![4 => valid, 1 => random].prop_map(|list| {
         let mut entries = Entries::default();
         for (term, command) in &list {
             entries.push(Term::new(*term), command);
@@ -261,22 +261,21 @@ fn entries() -> impl Strategy<Value = Entries> {
         entries
     });
     // Entries with a wrong count, and with bytes that can't be decoded.
-    let garbage = (prop_oneof![0..4_u32, any::<u32>()], vec(any::<u8>(), 0..12)).prop_map(
-        |(count, bytes)| {
+    let garbage =
+        (one_of![0..4_u32, any::<u32>()], vec(any::<u8>(), 0..12)).prop_map(|(count, bytes)| {
             let bytes = labgob::encode(&(count, Bytes::from(bytes)));
             labgob::decode(&bytes).expect("the bytes are not decoded yet")
-        },
-    );
-    prop_oneof![6 => entries, 1 => garbage]
+        });
+    one_of![6 => entries, 1 => garbage]
 }
 
 fn message() -> impl Strategy<Value = Message> {
     let conflict = (prop::option::of(term()), index())
         .prop_map(|(term, first)| AppendOutcome::Conflict { term, first });
     let matched = index().prop_map(AppendOutcome::Matched);
-    let outcome = prop_oneof![3 => matched, 2 => conflict, 1 => Just(AppendOutcome::Stale)];
+    let outcome = one_of![3 => matched, 2 => conflict, 1 => Just(AppendOutcome::Stale)];
     let state = vec(any::<u8>(), 0..4).prop_map(Bytes::from);
-    prop_oneof![
+    one_of![
         1 => (term(), id()).prop_map(|(term, last)| RequestVote { term, last }.into_message()),
         1 => (term(), any::<bool>())
             .prop_map(|(term, granted)| RequestVoteReply { term, granted }.into_message()),
@@ -321,7 +320,7 @@ into_message! {
 fn input() -> impl Strategy<Value = Input> {
     let from = 0..SERVERS + 1;
     let relative_term = prop::option::weighted(0.8, -1..=1_i8);
-    prop_oneof![
+    one_of![
         14 => (from, message(), relative_term)
             .prop_map(|(from, message, relative_term)| {
                 Input::Message { from, message, relative_term }
@@ -384,10 +383,10 @@ proptest! {
         mut terms in vec(1..4_u64, 0..8),
         commit in 0..8_u64,
         snapshot in any::<bool>(),
-        tail in prop_oneof![Just(0_u64), 1..4_u64],
+        tail in one_of![Just(0_u64), 1..4_u64],
         tail_bytes in 0..8_usize,
-        max_in_flight in prop_oneof![Just(1_usize), Just(3)],
-        max_entries in prop_oneof![Just(1_usize), Just(64)],
+        max_in_flight in one_of![Just(1_usize), Just(3)],
+        max_entries in one_of![Just(1_usize), Just(64)],
         pre_vote in any::<bool>(),
         check_quorum in any::<bool>(),
         batching in any::<bool>(),

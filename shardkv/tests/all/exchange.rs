@@ -328,7 +328,7 @@ impl Cluster {
 fn event() -> impl Strategy<Value = Event> {
     let gid = || GIDS;
     let gids = || vec(GIDS, 1..3);
-    prop_oneof![
+    one_of![
         2 => gids().prop_map(Event::Join),
         1 => gids().prop_map(Event::Leave),
         3 => (0..SHARDS, gid()).prop_map(|(shard, gid)| Event::Move(shard, gid)),

@@ -37,19 +37,24 @@ enum Input {
 // ---- hostile input -----------------------------------------------------------------------------
 
 fn number() -> impl Strategy<Value = u64> {
-    prop_oneof![12 => 0..5_u64, 1 => any::<u64>(), 1 => Just(u64::MAX)]
+    one_of![12 => 0..5_u64, 1 => any::<u64>(), 1 => Just(u64::MAX)]
 }
 
 fn shard() -> impl Strategy<Value = Shard> {
-    prop_oneof![8 => 0..SHARDS, 1 => any::<u16>()].prop_map(Shard::new)
+    one_of![8 => 0..SHARDS, 1 => any::<u16>()].prop_map(Shard::new)
+}
+
+/// Parses the pattern once. A `&str` as a strategy parses it for each value.
+fn matching(pattern: &str) -> impl Strategy<Value = String> + use<> {
+    prop::string::string_regex(pattern).unwrap()
 }
 
 fn text() -> impl Strategy<Value = String> {
-    prop_oneof!["[0-5]", Just(String::new()), "[xy]{1,2}"]
+    one_of![matching("[0-5]"), Just(String::new()), matching("[xy]{1,2}")]
 }
 
 fn kv_op() -> impl Strategy<Value = kv::Op> {
-    prop_oneof![
+    one_of![
         text().prop_map(|key| kv::Op::Get { key }),
         (text(), text()).prop_map(|(key, value)| kv::Op::Append { key, value }),
     ]
@@ -79,12 +84,12 @@ fn config() -> impl Strategy<Value = Config> {
 }
 
 fn contents() -> impl Strategy<Value = Bytes> {
-    let valid = vec(("[0-5]", "[xy]"), 0..3).prop_map(|values| {
+    let valid = vec((matching("[0-5]"), matching("[xy]")), 0..3).prop_map(|values| {
         let values = values.iter().map(|(key, value)| (key.as_str(), value.as_str()));
         Bytes::from(labgob::encode(&fixtures::with_values(values)))
     });
     let garbage = vec(any::<u8>(), 0..6).prop_map(Bytes::from);
-    prop_oneof![3 => Just(Bytes::from(&[0, 0])), 6 => valid, 2 => garbage]
+    one_of![3 => Just(Bytes::from(&[0, 0])), 6 => valid, 2 => garbage]
 }
 
 fn op() -> impl Strategy<Value = StoreOp> {
@@ -93,7 +98,7 @@ fn op() -> impl Strategy<Value = StoreOp> {
     });
     let dropped = (number(), shard())
         .prop_map(|(since, shard)| StoreOp::Drop { since: ConfigNum::new(since), shard });
-    prop_oneof![
+    one_of![
         4 => kv_op().prop_map(StoreOp::Client),
         3 => config().prop_map(StoreOp::Configure),
         6 => install,
@@ -115,7 +120,7 @@ fn leader() -> impl Strategy<Value = Option<NodeId>> {
 
 fn from_master() -> impl Strategy<Value = Answer<shardmaster::Reply>> {
     let num = || number().prop_map(ConfigNum::new);
-    prop_oneof![
+    one_of![
         8 => config().prop_map(|config| Answer::Done(shardmaster::Reply::Config(config))),
         1 => num().prop_map(|num| Answer::Done(shardmaster::Reply::Made(num))),
         1 => num().prop_map(|num| Answer::Refused(shardmaster::Reply::Unchanged(num))),
@@ -124,7 +129,7 @@ fn from_master() -> impl Strategy<Value = Answer<shardmaster::Reply>> {
 }
 
 fn from_group() -> impl Strategy<Value = Answer<StoreReply>> {
-    let reply = prop_oneof![
+    let reply = one_of![
         4 => Just(StoreReply::Installed),
         1 => Just(StoreReply::Behind),
         1 => Just(StoreReply::Invalid),
@@ -143,7 +148,7 @@ fn from_group() -> impl Strategy<Value = Answer<StoreReply>> {
 }
 
 fn action() -> impl Strategy<Value = Action> {
-    let command = prop_oneof![
+    let command = one_of![
         1 => Just(Command::NoOp),
         3 => request().prop_map(Command::Client),
         4 => op().prop_map(Command::Own),
@@ -151,16 +156,16 @@ fn action() -> impl Strategy<Value = Action> {
     let command = command.prop_map(|command| Bytes::from(labgob::encode(&command)));
     let garbage = vec(any::<u8>(), 0..8).prop_map(Bytes::from);
     let state = {
-        let gid = prop_oneof![8 => Just(1_u64), 1 => 0..3_u64].prop_map(Gid::new);
+        let gid = one_of![8 => Just(1_u64), 1 => 0..3_u64].prop_map(Gid::new);
         // This has the same encoding as a `Store`.
-        let shards = vec((shard(), prop_oneof![Just(0_u8), Just(3)]), 0..5);
+        let shards = vec((shard(), one_of![Just(0_u8), Just(3)]), 0..5);
         (gid, config(), shards).prop_map(|(gid, config, shards)| {
             let shards: std::collections::BTreeMap<Shard, (u8, [u8; 2])> =
                 shards.into_iter().map(|(shard, phase)| (shard, (phase, [0, 0]))).collect();
             Bytes::from(labgob::encode(&(gid, config, shards)))
         })
     };
-    prop_oneof![
+    one_of![
         4 => (1..5_u64).prop_map(|term| Action::Lead(Term::new(term))),
         1 => Just(Action::Follow),
         1 => any::<bool>().prop_map(Action::Hold),
@@ -174,7 +179,7 @@ fn action() -> impl Strategy<Value = Action> {
 fn message() -> impl Strategy<Value = Msg> {
     let id = || (0..3_u64, number()).prop_map(|(c, s)| (ClientId::new(c), Seq::new(s)));
     let query = number().prop_map(|num| shardmaster::Op::Query { num: Some(ConfigNum::new(num)) });
-    prop_oneof![
+    one_of![
         4 => vec(action(), 0..4).prop_map(|actions| Message::Raft(Actions(actions))),
         6 => request().prop_map(|request| Message::Store(ClientMessage::Request(request))),
         1 => (id(), from_group()).prop_map(|((client, seq), answer)| {
@@ -190,8 +195,8 @@ fn message() -> impl Strategy<Value = Msg> {
 }
 
 fn input() -> impl Strategy<Value = Input> {
-    let from = prop_oneof![1..3_u16, 10..13_u16, 20..23_u16];
-    prop_oneof![
+    let from = one_of![1..3_u16, 10..13_u16, 20..23_u16];
+    one_of![
         14 => (from, message()).prop_map(|(from, message)| Input::Message(from, message)),
         8 => from_master().prop_map(Input::FromMaster),
         5 => from_group().prop_map(Input::FromGroup),
