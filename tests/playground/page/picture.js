@@ -1,10 +1,5 @@
 // Draws servers, links and messages.
 
-// The colours of the trace viewer.
-const TERM_COLOURS = ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#f0e442"];
-const termColour = (term) => (term ? TERM_COLOURS[(term - 1) % TERM_COLOURS.length] : "#6b7380");
-const termTextColour = (term) => (!term || termColour(term) === TERM_COLOURS[0] ? "#ffffff" : "#111111");
-
 const RADIUS = 25;
 const RING = RADIUS + 6;
 const circle = (r) => `M${-r} 0a${r} ${r} 0 1 0 ${2 * r} 0a${r} ${r} 0 1 0 ${-2 * r} 0`;

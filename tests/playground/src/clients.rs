@@ -2,12 +2,12 @@
 
 use crate::action::CLIENTS;
 use harness::Failure;
+use harness::client_history::ClientHistory;
 use harness::node::{Cx, Node};
 use harness::simulation::Simulation;
 use harness::simulation::state_history::ClientCall;
-use kvraft::kv::Op;
 use labrpc::{CrashPoint, NodeId};
-use linearizability::{History, KvOp, OperationId, Verdict, check_kv};
+use linearizability::{Kv, KvOp, OperationId, Verdict, check_kv};
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -18,9 +18,8 @@ pub struct Clients {
     pub all: Vec<Client>,
     /// The servers that a client asks, unless its operation names one.
     servers: Vec<NodeId>,
-    history: History<KvOp, String>,
-    /// The same operations, with their times.
-    pub calls: Vec<ClientCall>,
+    /// Each operation has a client of its own in the history, where a client can't give one up.
+    history: ClientHistory<Kv>,
     /// Whether the checker has given up on the history.
     pub is_undecided: bool,
 }
@@ -46,13 +45,24 @@ impl Clients {
             let id = simulation.act(|world| world.add(move |cx| boot(cx, &known.borrow())));
             Client { id, servers, waits_for: None }
         });
-        Self {
-            all: all.into(),
-            servers,
-            history: History::default(),
-            calls: Vec::new(),
-            is_undecided: false,
+        Self { all: all.into(), servers, history: ClientHistory::new(Kv), is_undecided: false }
+    }
+
+    /// Returns all operations with their times, each as a sentence such as `A reads x: 1`.
+    pub fn calls(&self) -> Vec<ClientCall> {
+        let mut calls = self.history.client_calls();
+        for (call, operation) in calls.iter_mut().zip(self.history.operations()) {
+            let name = CLIENTS[call.node.index() - self.all[0].id.index()];
+            call.what = match (&operation.op, operation.ret().map(String::as_str)) {
+                (KvOp::Get { key }, None) => format!("{name} reads {key}"),
+                (KvOp::Get { key }, Some("")) => format!("{name} reads {key}: no value"),
+                (KvOp::Get { key }, Some(value)) => format!("{name} reads {key}: {value}"),
+                (KvOp::Put { key, value } | KvOp::Append { key, value }, _) => {
+                    format!("{name} writes {key}={value}")
+                }
+            };
         }
+        calls
     }
 
     /// Lets a client give up its operation, which may still be done.
@@ -72,60 +82,37 @@ impl Clients {
         value: Option<&str>,
         only: Option<NodeId>,
     ) {
-        let (name, client) = (CLIENTS[client], &mut self.all[client]);
+        let client = &mut self.all[client];
         let servers = only.map_or_else(|| self.servers.clone(), |it| vec![it]);
         if client.servers.replace(servers.clone()) != servers || client.waits_for.is_some() {
             reboot(simulation, client.id);
         }
-        let (op, request, what) = match value {
-            Some(value) => {
-                let request = Op::Put { key: key.into(), value: value.into() };
-                (KvOp::put(key, value), request, format!("{name} writes {key}={value}"))
-            }
-            None => (KvOp::get(key), Op::Get { key: key.into() }, format!("{name} reads {key}")),
-        };
-        // Each operation has a client of its own in the history, where a client can't give one up.
-        let place = self.calls.len();
-        client.waits_for = Some((self.history.call(place as u64, op), place));
-        let (node, began) = (client.id, simulation.world().now());
-        self.calls.push(ClientCall { node, began, ended: None, what, is_read: value.is_none() });
-        simulation.act(|world| {
-            world.poke(node, |node, cx| {
-                if let Node::KvClerk(clerk) = node {
-                    clerk.start(cx, request);
-                }
-            })
-        });
+        let op = value.map_or_else(|| KvOp::get(key), |value| KvOp::put(key, value));
+        let (number, now) = (self.history.operations().len() as u64, simulation.world().now());
+        client.waits_for = Some(self.history.begin(number, client.id, now, op.clone()));
+        simulation.act(|world| world.poke(client.id, |node, cx| node.start_kv(cx, op)));
     }
 
     /// Records the reply that a node has, if it is a client that waits for it. Fails if the history isn't linearizable.
     pub fn on_reply(&mut self, simulation: &mut Simulation, id: NodeId) {
-        let Some(Node::KvClerk(clerk)) = simulation.world().node(id) else { return };
+        let Some(reply) = simulation.world().node(id).and_then(Node::kv_reply) else { return };
         let client = self.all.iter_mut().find(|it| it.id == id);
-        let (Some(reply), Some((operation, place))) =
-            (clerk.reply(), client.and_then(|it| it.waits_for.take()))
-        else {
-            return;
-        };
-        self.history.finish(operation, reply.into());
-        let call = &mut self.calls[place];
-        call.ended = Some(simulation.world().now());
-        if !call.is_read {
+        let Some(call) = client.and_then(|it| it.waits_for.take()) else { return };
+        self.history.end(call, simulation.world().now(), reply);
+        let operations = self.history.operations();
+        if self.is_undecided || !matches!(operations[call.1].op, KvOp::Get { .. }) {
             return;
         }
-        call.what = format!("{}: {}", call.what, if reply.is_empty() { "no value" } else { reply });
-        if self.is_undecided {
-            return;
-        }
-        match check_kv(self.history.operations(), CHECK_LIMIT).verdict {
+        match check_kv(operations, CHECK_LIMIT).verdict {
             Verdict::Linearizable => {}
             Verdict::Undecided(_) => self.is_undecided = true,
             Verdict::NotLinearizable(violation) => {
-                let others =
-                    violation.witnesses.iter().map(|it| self.describe(*it)).collect::<Vec<_>>();
+                let calls = self.calls();
+                let others: Vec<_> =
+                    violation.witnesses.iter().map(|it| describe(&calls[*it])).collect();
                 let facts = format!(
                     "no order of the operations explains {}{}{}",
-                    self.describe(violation.operation),
+                    describe(&calls[violation.operation]),
                     if others.is_empty() { "" } else { " together with " },
                     others.join(" and ")
                 );
@@ -133,13 +120,12 @@ impl Clients {
             }
         }
     }
+}
 
-    fn describe(&self, place: usize) -> String {
-        let ClientCall { what, began, ended, .. } = &self.calls[place];
-        let ms = |at: &labrpc::SimTime| at.as_nanos() / 1_000_000;
-        let ended = ended.as_ref().map_or("on".into(), |at| format!("to {} ms", ms(at)));
-        format!("\"{what}\" (from {} ms {ended})", ms(began))
-    }
+fn describe(ClientCall { what, began, ended, .. }: &ClientCall) -> String {
+    let ms = |at: &labrpc::SimTime| at.as_nanos() / 1_000_000;
+    let ended = ended.as_ref().map_or("on".into(), |at| format!("to {} ms", ms(at)));
+    format!("\"{what}\" (from {} ms {ended})", ms(began))
 }
 
 /// Gives a client a new clerk. A clerk repeats its operation until it has a reply.

@@ -4,12 +4,14 @@ use crate::action::CLIENTS;
 use crate::rules::Rule;
 use crate::run::Run;
 use crate::situations::Kind;
-use harness::node::Node;
-use kvraft::rsm::Service;
-use kvraft::store::Store;
+use harness::node::{AnyMessage, Node};
+use kvraft::kv;
+use kvraft::rsm::{self, ClientMessage, Request, Service, operation_in};
+use kvraft::store::{Command, Response, Store};
 use labrpc::{Event, NodeId, Record, SimTime, World};
-use raft::Index;
+use raft::{AppendOutcome, Index, Message};
 use serde_json::{Value, json};
+use shardkv::StoreOp;
 
 /// How many entries of each log, events, and operations of clients a frame has.
 const ENTRIES: u64 = 40;
@@ -32,22 +34,6 @@ const NOTES: [&str; 14] = [
     "starts transfer",
     "transfer done",
     "voted",
-];
-
-/// What the text of a message contains, and how the page draws it. The first row that fits counts.
-const MESSAGES: [(&str, &str); 12] = [
-    ("Raft(RequestVote {", "vote"),
-    ("granted: true", "yes"),
-    ("granted: false", "no"),
-    ("entries: [],", "heartbeat"),
-    ("Raft(AppendEntries {", "append"),
-    ("outcome: Matched", "yes"),
-    ("Raft(AppendEntriesReply", "no"),
-    ("Raft(InstallSnapshot {", "snapshot"),
-    ("Raft(InstallSnapshotReply", "yes"),
-    ("op: Install {", "snapshot"),
-    ("(Request(", "request"),
-    ("", "answer"),
 ];
 
 fn ms(at: SimTime) -> f64 {
@@ -93,15 +79,19 @@ impl Run {
             world.ids().take(self.plan.servers).map(|id| self.server(world, id)).collect();
         let flights = self.flights.0.borrow();
         let flights = flights.iter().map(|it| {
-            let kind = MESSAGES.iter().find(|(text, _)| it.text.contains(text)).map(|(_, kind)| kind);
-            json!({ "from": it.from, "to": it.to, "sent": ms(it.sent), "isLost": it.is_lost, "kind": kind, "text": it.text })
+            let (kind, text) = (shape(&it.message), format!("{:?}", it.message));
+            json!({ "from": it.from, "to": it.to, "sent": ms(it.sent), "isLost": it.is_lost, "kind": kind, "text": text })
         });
-        let calls = self.clients.calls.iter().enumerate().rev().take(CALLS).map(|(place, call)| {
-            let waits =
-                self.clients.all.iter().any(|it| it.waits_for.is_some_and(|(_, of)| of == place));
-            let state = if waits { "waits" } else { call.ended.map_or("gave up", |_| "done") };
-            json!({ "began": ms(call.began), "what": call.what, "state": state })
-        });
+        let calls =
+            self.clients.calls().into_iter().enumerate().rev().take(CALLS).map(|(place, call)| {
+                let waits = self
+                    .clients
+                    .all
+                    .iter()
+                    .any(|it| it.waits_for.is_some_and(|(_, of)| of == place));
+                let state = if waits { "waits" } else { call.ended.map_or("gave up", |_| "done") };
+                json!({ "began": ms(call.began), "what": call.what, "state": state })
+            });
         let events = world.trace().records().rev().filter_map(|it| self.event(it)).take(EVENTS);
         let told = self
             .plan
@@ -148,7 +138,7 @@ impl Run {
             view.log().start.max(Index::new(status.last.index.get().saturating_sub(ENTRIES)));
         let entries = Index::span(first, status.last.index).filter_map(|index| {
             let (term, command) = view.entry(disk, index)?;
-            Some(json!([index, term, short(&node.describe(command).unwrap_or_default())]))
+            Some(json!([index, term, self.label(node, command).unwrap_or("no-op".into())]))
         });
         let (simulation, size) = (
             self.simulation(),
@@ -167,17 +157,63 @@ impl Run {
             "state": state(node),
         })
     }
+
+    /// Describes a server's log entry: `x=1` for a put, and otherwise the name of the operation. Returns `None` for a no-op.
+    fn label(&self, node: &Node, command: &[u8]) -> Option<String> {
+        let name = if self.plan.situation.kind != Kind::Sharded {
+            match operation_in(command)? {
+                Command::Put { key, value } => {
+                    return Some(format!("{}={}", key.escape_ascii(), value.escape_ascii()));
+                }
+                _ => "get", // Clients send nothing else.
+            }
+        } else if node.group_status().is_some() {
+            match operation_in(command)? {
+                StoreOp::Client(kv::Op::Put { key, value }) => {
+                    return Some(format!("{key}={value}"));
+                }
+                StoreOp::Client(_) => "get",
+                StoreOp::Configure(_) => "configure",
+                StoreOp::Install { .. } => "install",
+                StoreOp::Drop { .. } => "drop",
+            }
+        } else {
+            match operation_in(command)? {
+                shardmaster::Op::Join { .. } => "join",
+                shardmaster::Op::Leave { .. } => "leave",
+                shardmaster::Op::Move { .. } => "move",
+                shardmaster::Op::Query { .. } => "query",
+            }
+        };
+        Some(name.into())
+    }
 }
 
-/// Shortens the description of a command: `x=1` for a put, and otherwise the name of the operation.
-fn short(command: &str) -> String {
-    match command.split('"').collect::<Vec<_>>()[..] {
-        [put, key, _, value, _] if put.contains("Put {") => format!("{key}={value}"),
-        _ => {
-            let name = command.trim_start_matches(|it: char| !it.is_ascii_uppercase());
-            let name = name.split(|it: char| !it.is_ascii_alphabetic()).next().unwrap_or_default();
-            if name.is_empty() { command.into() } else { name.to_lowercase() }
-        }
+/// Returns how the page draws a message.
+fn shape(message: &AnyMessage) -> &'static str {
+    use ClientMessage::Request as Asks;
+    use shardkv::Message as Sharded;
+    let single = message.downcast_ref::<rsm::Message<Message, Command, Response>>();
+    match (single, message.downcast_ref::<Sharded<Message>>()) {
+        (Some(rsm::Message::Raft(message)), _) | (_, Some(Sharded::Raft(message))) => match message
+        {
+            Message::RequestVote(_) => "vote",
+            Message::RequestVoteReply(reply) if reply.granted => "yes",
+            Message::AppendEntries(append) if append.entries.is_empty() => "heartbeat",
+            Message::AppendEntries(_) => "append",
+            Message::AppendEntriesReply(reply)
+                if matches!(reply.outcome, AppendOutcome::Matched(_)) =>
+            {
+                "yes"
+            }
+            Message::InstallSnapshot(_) => "snapshot",
+            Message::InstallSnapshotReply(_) => "yes",
+            _ => "no",
+        },
+        (_, Some(Sharded::Store(Asks(Request { op: StoreOp::Install { .. }, .. })))) => "snapshot",
+        (Some(rsm::Message::Client(Asks(_))), _)
+        | (_, Some(Sharded::Master(Asks(_)) | Sharded::Store(Asks(_)))) => "request",
+        _ => "answer",
     }
 }
 

@@ -6,7 +6,7 @@ use crate::plan::{END_MS, MAX_ACTIONS, Plan, words};
 use crate::rules::{CONTROLS, Controls, Hurried};
 use crate::situations::{DELAY_MS, GROUPS, Kind, SHARDS};
 use harness::kv_cluster::{self, KvCluster, KvImpl, Lab3, ReferenceKv};
-use harness::node::Node;
+use harness::node::{AnyMessage, Node};
 use harness::run::{Report, Testbed};
 use harness::scenario::Scenario;
 use harness::script::Script;
@@ -51,7 +51,7 @@ pub struct Flight {
     pub to: NodeId,
     pub sent: SimTime,
     pub is_lost: bool,
-    pub text: String,
+    pub message: AnyMessage,
 }
 
 /// The messages that were sent within the last [`DELAY_MS`].
@@ -72,7 +72,7 @@ impl StepObserver for Flights {
             to,
             sent,
             is_lost: world.links().is_cut(from, to),
-            text: format!("{message:?}"),
+            message: message.clone(),
         }));
         Ok(())
     }
@@ -301,7 +301,7 @@ impl Run {
             ..Report::empty(scenario, self.plan.seed)
         };
         if let Some(states) = &mut report.states {
-            states.calls.clone_from(&self.clients.calls);
+            states.calls = self.clients.calls();
         }
         harness::viewer::html(&report, &self.plan.command())
     }

@@ -219,8 +219,9 @@ fn lessons_show_what_they_say() {
 #[test]
 fn the_built_page_has_the_present_files_and_is_small() {
     let page = read("../../docs/playground.html");
-    for file in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("page")).unwrap() {
-        let path = file.unwrap().path();
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let own = std::fs::read_dir(folder.join("page")).unwrap().map(|it| it.unwrap().path());
+    for path in own.chain([folder.join("../viewer/src/page/terms.js")]) {
         let text = std::fs::read_to_string(&path).unwrap();
         assert!(page.contains(&text), "{} has changed: run tests/playground/build", path.display());
     }

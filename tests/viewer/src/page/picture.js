@@ -6,10 +6,6 @@ const MICROSECOND = 1e3;
 const MAX_ARROWS = 900; // If more messages are in view, bars show how many arrive.
 const FONT = "system-ui, 'Segoe UI', 'DejaVu Sans', sans-serif";
 
-// The colours of Okabe and Ito, which colour-blind readers can tell apart.
-const TERM_COLOURS = ["#0072b2", "#e69f00", "#009e73", "#cc79a7", "#56b4e9", "#f0e442"];
-const termColour = (term) => (term ? TERM_COLOURS[(term - 1) % TERM_COLOURS.length] : "#8b93a0");
-const termTextColour = (term) => (["#0072b2", "#8b93a0"].includes(termColour(term)) ? "#ffffff" : "#111111");
 const ROLE_HEIGHTS = [5, 9, 16]; // Follower, candidate, leader.
 
 const view = {
