@@ -35,7 +35,6 @@ mod tests;
 
 pub use new_folder::fill_new_folder;
 
-use crate::frame::Hello;
 use crate::journal::replace_file;
 use new_folder::is_not_ready;
 use serde::{Deserialize, Serialize};
@@ -114,6 +113,21 @@ impl Membership {
             Self::Joined(id) | Self::Complete(id) => Some(id),
         }
     }
+}
+
+/// How a server introduces itself to another.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Hello {
+    /// The sender's number in the list of servers, from 0.
+    pub from: u16,
+    /// The receiver's number in the list of servers, from 0.
+    pub to: u16,
+    /// The addresses of all servers, in the order of their numbers.
+    pub servers: Vec<String>,
+    /// What the sender knows of the cluster.
+    pub membership: Membership,
+    /// The number of each server's latest folder, as far as the sender knows.
+    pub folders: Vec<u32>,
 }
 
 /// This server's place in the cluster, and what it knows of the others.

@@ -1,6 +1,5 @@
 //! What servers send each other: a length, a kind, and the encoded content.
 
-use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::mem;
 use std::ops::Range;
@@ -24,7 +23,7 @@ const HEADER: usize = 5;
 /// The kind of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// [`Hello`]: the first frame of a connection, and again when something in it changes.
+    /// An introduction: the first frame of a connection, and again when something in it changes.
     Hello = 0,
     /// A message of the process.
     Message = 1,
@@ -34,21 +33,6 @@ pub(crate) enum Kind {
     Part = 3,
     /// The last part of a long message.
     LastPart = 4,
-}
-
-/// How a server introduces itself to another.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Hello {
-    /// The sender's number in the list of servers, from 0.
-    pub from: u16,
-    /// The receiver's number in the list of servers, from 0.
-    pub to: u16,
-    /// The addresses of all servers, in the order of their numbers.
-    pub servers: Vec<String>,
-    /// What the sender knows of the cluster.
-    pub membership: super::cluster::Membership,
-    /// The number of each server's latest folder, as far as the sender knows.
-    pub folders: Vec<u32>,
 }
 
 /// Appends a frame whose content `write` appends.

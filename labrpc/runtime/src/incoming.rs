@@ -1,6 +1,7 @@
 //! The incoming connections on the port for other servers.
 
-use crate::frame::{self, FrameReader, Hello, Kind, write_frame};
+use crate::cluster::Hello;
+use crate::frame::{self, FrameReader, Kind, write_frame};
 use crate::stream::Stream;
 use labrpc::Instant;
 use slab::Slab;
@@ -14,7 +15,7 @@ const READ_AT_ONCE: usize = 1 << 20;
 const INTRODUCTION_LIMIT: Duration = Duration::from_secs(3);
 
 /// How many connections may wait for the other side to introduce itself.
-const MAX_STRANGERS: usize = 16;
+const MAX_UNIDENTIFIED: usize = 16;
 
 /// A connection that another server has opened.
 pub(crate) struct Incoming {
@@ -104,11 +105,11 @@ impl Incoming {
 
 /// Returns when the next connection must be closed because the other side has not introduced itself.
 pub(crate) fn next_expiry(connections: &Slab<Incoming>) -> Option<Instant> {
-    strangers(connections).map(|(_, incoming)| incoming.since + INTRODUCTION_LIMIT).min()
+    unidentified(connections).map(|(_, incoming)| incoming.since + INTRODUCTION_LIMIT).min()
 }
 
 /// Closes the connections whose other side has not introduced itself in time.
-pub(crate) fn drop_strangers(connections: &mut Slab<Incoming>, now: Instant) {
+pub(crate) fn drop_unidentified(connections: &mut Slab<Incoming>, now: Instant) {
     connections.retain(|_, incoming| {
         incoming.hello.is_some() || now < incoming.since + INTRODUCTION_LIMIT
     });
@@ -124,13 +125,14 @@ pub(crate) fn has_newer(connections: &Slab<Incoming>, from: u16, since: Instant)
 /// Closes the oldest connection without an introduction if there are too many. A newer one is more
 /// likely to come from a server.
 pub(crate) fn make_room(connections: &mut Slab<Incoming>) {
-    if strangers(connections).count() >= MAX_STRANGERS
-        && let Some((oldest, _)) = strangers(connections).min_by_key(|(_, incoming)| incoming.since)
+    if unidentified(connections).count() >= MAX_UNIDENTIFIED
+        && let Some((oldest, _)) =
+            unidentified(connections).min_by_key(|(_, incoming)| incoming.since)
     {
         connections.remove(oldest);
     }
 }
 
-fn strangers(connections: &Slab<Incoming>) -> impl Iterator<Item = (usize, &Incoming)> {
+fn unidentified(connections: &Slab<Incoming>) -> impl Iterator<Item = (usize, &Incoming)> {
     connections.iter().filter(|(_, incoming)| incoming.hello.is_none())
 }

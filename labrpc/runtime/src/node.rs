@@ -1,9 +1,9 @@
 //! The event loop that runs one process.
 
 use crate::clients::{Clients, Frontend};
-use crate::cluster::{self, Cluster};
+use crate::cluster::{self, Cluster, Hello};
 use crate::durable;
-use crate::frame::{Hello, Kind};
+use crate::frame::Kind;
 use crate::incoming::{self, Incoming};
 use crate::journal::Journal;
 use crate::links::{self, Links};
@@ -265,7 +265,7 @@ where
             self.take_steps()?;
             self.refuse_old_copy();
             // Only now, because introductions may have arrived during the last sync.
-            incoming::drop_strangers(&mut self.incoming, self.state.clock.now());
+            incoming::drop_unidentified(&mut self.incoming, self.state.clock.now());
             if !self.finish_batch()? {
                 return Ok(());
             }

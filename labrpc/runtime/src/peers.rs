@@ -4,8 +4,8 @@
 //! reads from the connections that the others open. A message that can't be sent is dropped, as a
 //! network may do, and the process repeats it if it still matters.
 
-use crate::cluster::Cluster;
-use crate::frame::{self, FrameReader, Hello, Kind, Messages, write_frame};
+use crate::cluster::{Cluster, Hello};
+use crate::frame::{self, FrameReader, Kind, Messages, write_frame};
 use crate::lookup::Lookup;
 use crate::options::Options;
 use crate::stream::Stream;

@@ -10,8 +10,8 @@ mod clients;
 mod disk;
 
 use crate::clients::READ_AT_ONCE;
-use crate::cluster::Membership;
-use crate::frame::{FrameReader, Hello, Kind, preamble, write_frame};
+use crate::cluster::{Hello, Membership};
+use crate::frame::{FrameReader, Kind, preamble, write_frame};
 use crate::listener::Listeners;
 use crate::stream::Stream;
 use crate::{

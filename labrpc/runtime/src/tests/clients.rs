@@ -17,7 +17,7 @@ fn converse(mut client: impl Read + Write) {
     assert!(answer == question);
 }
 
-fn connect_patiently(address: SocketAddr) -> TcpStream {
+fn connect_with_timeout(address: SocketAddr) -> TcpStream {
     let socket = connect(address);
     socket.set_write_timeout(Some(STUCK)).unwrap();
     socket.set_read_timeout(Some(STUCK)).unwrap();
@@ -26,10 +26,10 @@ fn connect_patiently(address: SocketAddr) -> TcpStream {
 
 #[test]
 fn a_client_may_send_everything_before_it_reads() {
-    converse(connect_patiently(Servers::start(1, 1, None).clients[0]));
+    converse(connect_with_timeout(Servers::start(1, 1, None).clients[0]));
     let folder = certificates(1);
     let servers = Servers::start(1, 1, Some(folder.path()));
-    let socket = connect_patiently(servers.clients[0]);
+    let socket = connect_with_timeout(servers.clients[0]);
     converse(crate::connect_client(folder.path(), socket).unwrap());
 }
 
@@ -44,7 +44,7 @@ fn the_client_with_the_most_unread_answers_is_disconnected() {
     let talker = Talker::new(1, Instant::ZERO + 1000 * SECOND, channel().0);
     let thread = thread::spawn(|| node.run(|_| talker, Echo::default()).unwrap());
 
-    let (mut small, mut large) = (connect_patiently(address), connect_patiently(address));
+    let (mut small, mut large) = (connect_with_timeout(address), connect_with_timeout(address));
     let question = vec![b'x'; 4 << 20];
     small.write_all(&question).unwrap();
     let error = (0..100).find_map(|_| large.write_all(&question).err()).expect("it reads nothing");
