@@ -1,8 +1,8 @@
 //! Runs commands such as `kvraft join`, and checks that the store is at rest.
 
-use crate::ballast::Ballast;
 use crate::clients::{LIMITS, Trouble};
 use crate::connection::{Address, Connection, Reply};
+use crate::fixed_keys::FixedKeys;
 use crate::groups::{GROUP_FIGURES, Groups, in_group};
 use crate::servers::{QUESTION_LIMIT, in_a_group};
 use kvraft::slots::{Slot, slot_of};
@@ -132,10 +132,10 @@ impl Admin {
     /// Waits until no slot has to move, and each server has as many keys as the slots of its group.
     ///
     /// # Errors
-    /// If no slot arrives for long, or a key of the ballast is missing.
+    /// If no slot arrives for long, or one of the fixed keys is missing.
     pub fn wait_for_rest(
         &self,
-        ballast: &Ballast,
+        fixed_keys: &FixedKeys,
         groups: &mut Groups,
         recovery: Duration,
     ) -> Result<(), String> {
@@ -143,7 +143,7 @@ impl Admin {
         let (mut fewest, mut since) = (u64::MAX, start);
         loop {
             let status = self.status()?;
-            let why = match self.find_unrest(&status, ballast, groups) {
+            let why = match self.find_unrest(&status, fixed_keys, groups) {
                 Ok(None) => {
                     self.on_rest(&status, start.elapsed());
                     return Ok(());
@@ -177,7 +177,7 @@ impl Admin {
     fn find_unrest(
         &self,
         status: &Value,
-        ballast: &Ballast,
+        fixed_keys: &FixedKeys,
         groups: &Groups,
     ) -> Result<Option<String>, Trouble> {
         let rows = status["groups"].as_array().ok_or(Trouble::Lost)?;
@@ -186,7 +186,8 @@ impl Admin {
         if !status["moves"].is_null() || !rows.iter().all(is_done) {
             return Ok(Some("slots aren't in their places".into()));
         }
-        let keys = ballast.scan(&mut Connection::open(&self.groups[0].1[0], LIMITS.end)?, 1000)?;
+        let keys =
+            fixed_keys.scan(&mut Connection::open(&self.groups[0].1[0], LIMITS.end)?, 1000)?;
         for (peers, servers) in &self.groups {
             // A group that has left has no row.
             let row = rows.iter().find(|row| row["servers"][0].as_str() == peers.split(',').next());

@@ -1,7 +1,7 @@
 //! What clients do.
 
-use crate::ballast;
 use crate::connection::{Address, Connection, Reply};
+use crate::fixed_keys;
 use crate::groups::Groups;
 use crate::locks::Locks;
 use crate::record::{Record, check_error};
@@ -135,7 +135,7 @@ impl Round {
         let tag = match name {
             "twin-a" | "twin-b" => "twins",
             // This key is used while its slot moves in several parcels.
-            "1" => ballast::TAG,
+            "1" => fixed_keys::TAG,
             name => name,
         };
         format!("{{{tag}}}{}-{name}", self.number)

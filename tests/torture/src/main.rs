@@ -12,7 +12,7 @@
 //! | `servers` | the server processes of one group |
 //! | `admin` | commands such as `kvraft join`, and the check that the store is at rest |
 //! | `moves` | which slots move, and which groups leave and join |
-//! | `ballast` | keys that only move |
+//! | `fixed_keys` | keys that only move |
 //! | `disk` | disks that lose power, die, hang and fill up |
 //! | `syncs` | syncs that are slow, or wait until the power is cut |
 //! | `damage` | damaged files, which a server must notice |
@@ -30,12 +30,12 @@
 )]
 
 mod admin;
-mod ballast;
 mod clients;
 mod connection;
 mod damage;
 mod disk;
 mod faults;
+mod fixed_keys;
 mod groups;
 mod locks;
 mod moves;

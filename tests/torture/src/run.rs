@@ -2,10 +2,10 @@
 
 use crate::Settings;
 use crate::admin::Admin;
-use crate::ballast::Ballast;
 use crate::clients::{Client, Round, Trouble};
 use crate::connection::Address;
 use crate::faults::{Counts, Fault, Faults};
+use crate::fixed_keys::FixedKeys;
 use crate::groups::{Groups, in_group};
 use crate::record::Figures;
 use crate::servers::{Servers, Setup, State};
@@ -31,7 +31,7 @@ const LONGEST_ATTEMPT: Duration = Duration::from_secs(10);
 /// What a run with several groups has in addition.
 struct Store {
     admin: Admin,
-    ballast: Ballast,
+    fixed_keys: FixedKeys,
 }
 
 struct Run<'a> {
@@ -79,7 +79,7 @@ pub fn run(settings: &Settings) -> Result<(), String> {
     print_setup(seed, &setup, settings.clients, folder.path());
     let groups = Groups::new(folder.path(), &setup)?;
     let admin = program.map(|program| Admin::new(program, folder.path(), &groups));
-    let store = admin.map(|admin| Store { admin, ballast: Ballast::new(seed) });
+    let store = admin.map(|admin| Store { admin, fixed_keys: FixedKeys::new(seed) });
     let possible = Fault::possible(&groups.all, &settings.only);
     if possible.is_empty() {
         return Err("--only: none of these faults is possible here: see 'Needs' in --help".into());
@@ -199,11 +199,11 @@ impl Run<'_> {
 
     /// Starts all servers, fills the first group, and lets the others join. The first round begins while their slots still
     /// move. Crashes during the creation of a cluster take long, and runs with one group test them.
-    fn create_store(&mut self, Store { admin, ballast }: &Store) -> Result<(), String> {
+    fn create_store(&mut self, Store { admin, fixed_keys }: &Store) -> Result<(), String> {
         let count = self.settings.servers.into();
         self.groups.each(|_, servers| (0..count).try_for_each(|it| servers.start(it)))?;
         let first = &self.groups.addresses()[..1];
-        self.wait_for_answers(first, "start", |server, _| ballast.fill(server))?;
+        self.wait_for_answers(first, "start", |server, _| fixed_keys.fill(server))?;
         for group in 1..self.groups.all.len() {
             admin.join(group, &mut self.groups, self.settings.recovery)?;
         }
@@ -217,7 +217,7 @@ impl Run<'_> {
     fn summary(&self) -> String {
         let Figures { answered, unknown, longest_gap } = self.answers;
         let store =
-            self.store.map(|it| format!("; {}, {}", it.ballast, it.admin)).unwrap_or_default();
+            self.store.map(|it| format!("; {}, {}", it.fixed_keys, it.admin)).unwrap_or_default();
         format!(
             "round {}: {answered} operations, {unknown} more without outcome; {}{store}; at most {:.1} s without service, {:.1} s to recover",
             self.rounds,
@@ -250,7 +250,7 @@ impl Run<'_> {
                 scope.spawn(|| client.run());
             }
             if let Some(store) = self.store {
-                scope.spawn(|| store.ballast.watch(round));
+                scope.spawn(|| store.fixed_keys.watch(round));
             }
             let result = self.inject_faults(scope, round, updates).and_then(|()| {
                 let recovery = self.wait_for_answers(&round.servers, "fault", write)?;
@@ -324,10 +324,12 @@ impl Run<'_> {
     /// Checks the answers of a round and what the servers have, once the clients have stopped.
     fn check_round(&mut self, round: &Round) -> Result<(), String> {
         let servers = &round.servers[..];
-        if let Some(Store { admin, ballast }) = self.store {
-            admin.wait_for_rest(ballast, &mut self.groups, self.settings.recovery)?;
+        if let Some(Store { admin, fixed_keys }) = self.store {
+            admin.wait_for_rest(fixed_keys, &mut self.groups, self.settings.recovery)?;
             let server = &servers[self.rounds as usize % servers.len()];
-            self.wait_for_answers(slice::from_ref(server), "move", |it, _| ballast.read_all(it))?;
+            self.wait_for_answers(slice::from_ref(server), "move", |it, _| {
+                fixed_keys.read_all(it)
+            })?;
         }
         self.wait_for_answers(servers, "write", |server, _| round.read_all(server))?;
         // Any server can answer for one that lags behind, so this needs a check of its own.

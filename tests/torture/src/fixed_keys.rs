@@ -22,13 +22,13 @@ const SMALL_VALUE: u64 = 2 << 10;
 /// How many keys one command or pipeline reads or writes.
 const BATCH: usize = 20;
 
-pub struct Ballast {
+pub struct FixedKeys {
     values: BTreeMap<String, String>,
     /// How many scans have ended while clients worked.
     scans: AtomicU64,
 }
 
-impl Ballast {
+impl FixedKeys {
     pub fn new(seed: u64) -> Self {
         let mut rng = Rng::stream(seed, [5, 0, 0]);
         let large = (0..LARGE_KEYS).map(|it| (format!("{{{TAG}}}large-{it}"), LARGE_VALUE));
@@ -78,7 +78,7 @@ impl Ballast {
     }
 
     /// Returns all keys of the store, from a scan with pages of this size. Checks that none comes twice, and that the
-    /// ballast is among them.
+    /// fixed keys are among them.
     pub fn scan(
         &self,
         connection: &mut Connection,
@@ -140,7 +140,7 @@ impl Ballast {
     }
 }
 
-impl fmt::Display for Ballast {
+impl fmt::Display for FixedKeys {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} scans", self.scans.load(Ordering::Relaxed))
     }
