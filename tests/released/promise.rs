@@ -7,7 +7,7 @@ impl Drop for Promise {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!(
-                "\nA promise to users of commit 64f9412 is broken: {}. Repair the program, not the test: \
+                "\nA promise to users of a released version is broken: {}. Repair the program, not the test: \
                  tests/released/README.md\n",
                 self.0
             );

@@ -1,4 +1,4 @@
-//! Programs that users of commit `64f9412` have written for real servers. If one doesn't compile or fails, repair the
+//! Programs that users of 0.1.0 and 0.3.0 have written for real servers. If one doesn't compile or fails, repair the
 //! library, not the program: `tests/released/README.md`.
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
@@ -11,6 +11,9 @@ mod promise;
 #[path = "../../../tests/released/programs/queue.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod queue;
+#[path = "../../../tests/released/programs/queue_embedded.rs"]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+mod queue_embedded;
 #[path = "../../../tests/released/programs/queue_server.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod queue_server;
@@ -19,6 +22,7 @@ use promise::Promise;
 use std::env;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// The variable with the arguments of the server, one per line.
@@ -80,4 +84,43 @@ fn processes_on_real_nodes() {
     let _promise = Promise("processes and frontends of users run on real nodes");
     let folder = tempfile::tempdir().unwrap();
     node::a_node_keeps_its_number(folder.path(), free_port(21_500));
+}
+
+/// Runs the program `kvraft`, which must end with this status and print this text.
+fn kvraft(arguments: &[&str], status: i32, part: &str) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kvraft"));
+    let output = command.args(arguments).env_remove("KVRAFT_PASSWORD").output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.code() == Some(status) && text.contains(part), "{text}");
+}
+
+/// Saves the state of a service of which the program `kvraft` knows nothing.
+fn back_up(address: &str, file: &Path) {
+    let [file, folder] = [file, &file.with_extension("new")].map(|it| it.display().to_string());
+    kvraft(&["status", address], 0, " leader ");
+    kvraft(&["backup", &file, address], 0, "MB");
+    kvraft(&["restore", &file, &folder], 1, "of another service");
+}
+
+#[test]
+fn a_service_can_be_backed_up() {
+    let _promise = Promise("a program calls its service, and restores it from a backup");
+    let folder = tempfile::tempdir().unwrap();
+    let address = format!("127.0.0.1:{}", free_port(20_000));
+    let backup = |file: &Path| back_up(&address, file);
+    queue_embedded::a_queue_is_called_and_restored(folder.path(), &address, backup);
+}
+
+#[test]
+fn the_store_in_a_program() {
+    let _promise = Promise("a program calls the store that runs in it");
+    let folder = tempfile::tempdir().unwrap();
+    let address = format!("127.0.0.1:{}", free_port(20_500));
+    queue_embedded::a_key_of_the_store_expires(folder.path(), &address);
+}
+
+#[test]
+fn parts_of_a_server() {
+    let _promise = Promise("the public items of `kvraft_server` keep their paths");
+    queue_embedded::parts_work_alone(tempfile::tempdir().unwrap().path());
 }

@@ -3,8 +3,6 @@
 mod answers;
 #[cfg(unix)]
 mod backup;
-#[cfg(unix)]
-mod embedded;
 mod frontend;
 #[cfg(unix)]
 mod groups;
@@ -14,7 +12,8 @@ mod info;
 #[cfg(unix)]
 mod monitoring;
 mod pieces;
-mod processes;
+#[cfg(unix)]
+mod ports;
 #[cfg(unix)]
 mod program;
 #[cfg(unix)]

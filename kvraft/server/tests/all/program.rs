@@ -9,6 +9,8 @@
 mod names;
 mod terminal;
 
+pub use crate::ports::free_port;
+
 use kvraft::recorded::Setup;
 use kvraft::rsm::Gateway;
 use kvraft::store::Store;
@@ -22,25 +24,9 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread::sleep;
 use std::time::Duration;
 use tempfile::TempDir;
-
-/// Returns the first of five ports that are free, as are those higher by 10000. No other test gets them, and hardly
-/// another process that runs these tests.
-pub fn free_port() -> u16 {
-    static USED: AtomicU16 = AtomicU16::new(0);
-    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let start = 10_500 + (std::process::id() % 90) as u16 * 100;
-    loop {
-        let first = start + USED.fetch_add(5, Ordering::Relaxed);
-        assert!(first < 22_000, "no free ports");
-        if (first..first + 5).all(|port| is_free(port) && is_free(port + 10_000)) {
-            return first;
-        }
-    }
-}
 
 /// Starts a server after a shell command. Its log is the file `log` in its folder.
 pub fn start(folder: &Path, before: &str, id: u16, peers: &str, more: &[&str]) -> Child {

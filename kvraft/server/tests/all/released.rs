@@ -1,14 +1,17 @@
-//! What users of commit `64f9412` have: data and command lines. `tests/released/README.md` explains it.
+//! What users of 0.1.0 and 0.3.0 have: data and command lines. `tests/released/README.md` explains it.
 
-#![expect(clippy::disallowed_methods, reason = "real servers need real time")]
+#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the servers are real")]
 
 #[path = "../../../../tests/released/commands.rs"]
 mod commands;
 
+use crate::answers;
+use crate::ports::{GROUPS_SAMPLE, can_bind};
 use crate::program::{connect, converse, free_port, run, start, stop};
 use commands::promise::Promise;
+use ring::digest::{SHA256, digest};
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, Command};
 use std::thread::sleep;
@@ -23,7 +26,7 @@ fn unpack(name: &str) -> TempDir {
     let folder = TempDir::new().unwrap();
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/data");
     let mut tar = Command::new("tar");
-    tar.arg("-xzf").arg(data.join(name)).arg("-C").arg(folder.path());
+    tar.arg("-xf").arg(data.join(name)).arg("-C").arg(folder.path());
     assert!(tar.status().unwrap().success());
     folder
 }
@@ -108,15 +111,136 @@ fn folders_of_killed_servers() {
 fn backups() {
     let _promise = Promise("a new version can restore a backup");
     let folder = unpack("stopped.tar.gz");
-    let path = |name: &str| folder.path().join(name).display().to_string();
-    let (is_done, output) = run(&["restore", &path("backup"), &path("new")]);
-    assert!(is_done, "{output}");
     let port = free_port();
-    let server = start(&folder.path().join("new"), ":", 1, &format!("127.0.0.1:{port}"), &[]);
+    let servers = start_restored(&folder.path().join("backup"), &[port]);
     check_values(port);
     let once = format!("ONCE {SESSION} 2 INCRBY a 100\r\n");
     converse(connect(port), &once, "-UNKNOWN outcome: the servers remember");
+    servers.into_iter().for_each(stop);
+}
+
+/// Checks all keys of a sample of 0.3.0: their values, and the time that they have left.
+fn check_expected(folder: &Path, port: u16) {
+    let expected = fs::read(folder.join("expected.json")).unwrap();
+    let expected: serde_json::Value = serde_json::from_slice(&expected).unwrap();
+    let [values, left] = ["values", "left"].map(|name| expected[name].as_object().unwrap());
+    // With groups, each has one of these keys.
+    get(port, "session/0");
+    get(port, "session/2");
+    let mut client = BufReader::new(connect(port));
+    let hex =
+        |bytes: &[u8]| bytes.iter().map(|it| format!("{it:02x}")).collect::<Vec<_>>().concat();
+    let keys: Vec<&str> = values.keys().map(String::as_str).collect();
+    let gets = format!("GET {}\r\n", keys.join("\r\nGET "));
+    client.get_mut().write_all(gets.as_bytes()).unwrap();
+    for (key, expected) in values {
+        let mut line = String::new();
+        client.read_line(&mut line).unwrap();
+        let length = line[1..].trim_end().parse().unwrap_or_else(|_| panic!("{key}: {line}"));
+        let mut value = vec![0; length + 2];
+        client.read_exact(&mut value).unwrap();
+        value.truncate(length);
+        let found = match expected.as_str().unwrap().split_once(':') {
+            Some(("hex", _)) => format!("hex:{}", hex(&value)),
+            Some(_) => format!("sha256:{length}:{}", hex(digest(&SHA256, &value).as_ref())),
+            None => String::from_utf8(value).unwrap(),
+        };
+        assert_eq!(found, *expected, "{key}");
+    }
+    let mut number = |command: &str| -> i64 {
+        client.get_mut().write_all(format!("{command}\r\n").as_bytes()).unwrap();
+        let answer = answers::read(&mut client);
+        answer[1..].parse().unwrap_or_else(|_| panic!("{command}: {answer}"))
+    };
+    assert_eq!(usize::try_from(number("DBSIZE")), Ok(values.len()));
+    for (key, most) in left {
+        let (left, most) = (number(&format!("TTL {key}")), most.as_i64().unwrap());
+        let least = if most < 0 { most } else { most - 600 };
+        assert!((least..=most).contains(&left), "{key} has {left} s instead of {most}");
+    }
+}
+
+/// Runs the program, which must succeed.
+fn kvraft(arguments: &[&str]) {
+    let (is_done, output) = run(arguments);
+    assert!(is_done, "{arguments:?}: {output}");
+}
+
+/// Restores a backup with one server for each group, and starts them.
+fn start_restored(backup: &Path, ports: &[u16]) -> Vec<Child> {
+    let folder = |port: &u16| backup.with_extension(port.to_string()).display().to_string();
+    let folders: Vec<String> = ports.iter().map(folder).collect();
+    let mut arguments = vec!["restore", backup.to_str().unwrap()];
+    arguments.extend(folders.iter().map(String::as_str));
+    kvraft(&arguments);
+    let start = |port| start(folder(port).as_ref(), ":", 1, &format!("127.0.0.1:{port}"), &[]);
+    ports.iter().map(start).collect()
+}
+
+#[test]
+fn keys_that_expire() {
+    let _promise = Promise("keys keep the time that they had left, in folders and in backups");
+    let folder = unpack("expiry-0.3.0.tar.xz");
+    let port = free_port();
+    let mut servers = start_restored(&folder.path().join("expiry.backup"), &[port + 3]);
+    servers.extend(start_all(folder.path(), port));
+    check_expected(folder.path(), port + 2);
+    check_expected(folder.path(), port + 3);
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn groups_in_the_middle_of_a_move() {
+    let _promise =
+        Promise("groups that were killed while slots moved end the move, and lose nothing");
+    let folder = unpack("groups-0.3.0.tar.xz");
+    // The last port is a lock, because other processes may run this test too.
+    let (port, last) = (GROUPS_SAMPLE.start, GROUPS_SAMPLE.end - 1);
+    let lock = (0..1200).find_map(|_| {
+        sleep(Duration::from_millis(100));
+        let lock = std::net::TcpListener::bind(("127.0.0.1", last)).ok()?;
+        (port..last).all(|port| can_bind(port) && can_bind(port + 10_000)).then_some(lock)
+    });
+    assert!(lock.is_some(), "another program uses the ports {GROUPS_SAMPLE:?}");
+    let servers = [("group-1", port), ("group-2", port + 3)]
+        .map(|(name, port)| start_all(&folder.path().join(name), port));
+    let store = peers(port).join(",");
+    (port..last).for_each(|port| drop(get(port, "persisted")));
+    kvraft(&["status", &store, "--wait", "60s"]);
+    // The same wish as before, only faster.
+    kvraft(&["move", "0-8191", "--to", "2", "--speed", "32MB", "--wait", "--store", &store]);
+    check_expected(folder.path(), port + 5);
+    servers.into_iter().flatten().for_each(stop);
+}
+
+#[test]
+fn backups_of_groups() {
+    let _promise = Promise("a new version can restore a backup with several groups");
+    let folder = unpack("groups-0.3.0.tar.xz");
+    let port = free_port();
+    let servers = start_restored(&folder.path().join("groups.backup"), &[port, port + 1]);
+    let [first, second, _] = peers(port);
+    // Until the groups have joined, each serves only its own keys.
+    get(port, "session/0");
+    get(port + 1, "session/2");
+    kvraft(&["join", &second, "--store", &first]);
+    check_expected(folder.path(), port + 1);
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn lines_of_the_log() {
+    let _promise = Promise("a line of the log keeps its format and its target");
+    let (folder, port) = (TempDir::new().unwrap(), free_port());
+    let server = start(folder.path(), "unset RUST_LOG", 1, &peers(port)[0], &[]);
+    converse(connect(port), "SET a 1\r\n", "+OK\r\n");
     stop(server);
+    let log = fs::read_to_string(folder.path().join("log")).unwrap();
+    let log = log.replace(|it: char| it.is_ascii_digit(), "0");
+    for end in ["figures] server 0 leads", "serve] stopped"] {
+        let line = format!("[0000-00-00T00:00:00Z INFO  kvraft_server::{end}");
+        assert!(log.lines().any(|it| it == line), "{log}");
+    }
 }
 
 #[test]

@@ -6,15 +6,14 @@
     reason = "real servers need real time and sockets"
 )]
 
-#[path = "../../examples/embedded.rs"]
-#[allow(clippy::print_stdout, reason = "an example prints")]
-mod example;
+#[path = "../all/ports.rs"]
+mod ports;
 
-use crate::program::{free_port, run};
+use crate::{Op, Tickets};
 use clap::Parser;
-use example::{Op, Tickets};
 use kvraft_server::serve::{Serve, run_service};
 use kvraft_server::{CallError, Running, TextProtocol};
+use ports::free_port;
 use signal_hook::consts::SIGTERM;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -34,7 +33,7 @@ fn start_alone(folder: &tempfile::TempDir, port: u16) -> Result<Running<Tickets>
 #[test]
 fn the_example_runs() {
     let folder = tempfile::tempdir().unwrap();
-    example::run(folder.path(), free_port()).unwrap();
+    crate::run(folder.path(), free_port()).unwrap();
 }
 
 #[test]
@@ -146,27 +145,4 @@ fn a_server_frees_its_ports() {
         let server = Running::start(&arguments, Tickets::default()).unwrap();
         assert_eq!(server.call(Op::Take), Ok(ticket));
     }
-}
-
-/// The program `kvraft` knows nothing of the service.
-#[test]
-fn a_service_can_be_backed_up() {
-    let folder = tempfile::tempdir().unwrap();
-    let port = free_port();
-    let address = format!("127.0.0.1:{port}");
-    let server = start_alone(&folder, port).unwrap();
-    assert_eq!(server.call(Op::Take), Ok(1));
-    let (is_done, output) = run(&["status", &address]);
-    assert!(is_done && output.contains(" leader "), "{output}");
-    let more = tempfile::tempdir().unwrap();
-    let (file, restored) = (more.path().join("file"), more.path().join("restored"));
-    let (is_done, output) = run(&["backup", file.to_str().unwrap(), &address]);
-    assert!(is_done, "{output}");
-    server.stop().unwrap();
-
-    let (is_done, output) = run(&["restore", file.to_str().unwrap(), restored.to_str().unwrap()]);
-    assert!(!is_done && output.contains("of another service"), "{output}");
-    kvraft_server::restore(&file, &restored, Tickets::default()).unwrap();
-    let server = Running::start(&Serve::new(1, &[&address], restored), Tickets::default());
-    assert_eq!(server.unwrap().call(Op::Take), Ok(2));
 }

@@ -2,10 +2,6 @@
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the processes are real")]
 
-#[path = "../../examples/lock_server.rs"]
-#[allow(dead_code, reason = "the test doesn't call `main`")]
-mod lock_server;
-
 use clap::Parser;
 use kvraft_server::serve::Serve;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -26,7 +22,7 @@ const ARGUMENTS: &str = "LOCK_SERVER_ARGUMENTS";
 #[test]
 fn run_server() {
     if let Ok(arguments) = std::env::var(ARGUMENTS) {
-        lock_server::serve(&Serve::parse_from(arguments.lines())).unwrap();
+        crate::serve(&Serve::parse_from(arguments.lines())).unwrap();
     }
 }
 
@@ -54,7 +50,7 @@ fn start(id: u16, first: u16, folder: &Path) -> Server {
         folder.display()
     );
     let process = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "processes::run_server", "--quiet"])
+        .args(["--exact", "tests::run_server", "--quiet"])
         .env(ARGUMENTS, arguments)
         .env("RUST_LOG", "error")
         .stdin(Stdio::piped())
