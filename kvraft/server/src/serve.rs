@@ -1,39 +1,25 @@
 //! `kvraft serve`: one server.
 
-#[expect(clippy::disallowed_types, reason = "it checks which addresses this machine has")]
-mod addresses;
-mod monitoring;
+pub(crate) mod config_file;
+mod logger;
 mod signals;
 
-pub use crate::address::host_and_port;
+#[doc(inline)]
+pub use replicated::{backup::prepare_to_rejoin, host_and_port};
 pub use signals::on_stop;
 
 use crate::access::Access;
-use crate::dispatch::{Direct, Dispatch};
-use crate::health::{self, Questions};
-use crate::member::Groups;
-use crate::metrics::{Monitoring, Pages, Published};
-use crate::shared::{MAX_ALL_INPUT, Shared};
-use crate::{Connection, Figures, GatewayFrontend, Protocol, Server, ServerMessage};
-use addresses::{Addresses, only_here, server_address};
-use kvraft::recorded::{self, Setup};
-use kvraft::rsm::{Config, Reads, Service};
+use crate::groups::member::Groups;
+use crate::redis::connection::{Connection, MAX_ALL_INPUT, Shared};
+use kvraft::rsm::Service;
 use kvraft::store::Store;
-use labrpc::Context;
-use runtime::{
-    Certificates, Frontend, Journal, JournalOptions, Node, Options, RecordingOptions,
-    mark_rejoining,
-};
+use logger::time_of_day;
+use replicated::dispatch::Direct;
+use replicated::{Options, Prepared, Protocol};
 use std::io::Read;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
-
-/// After a snapshot, the log keeps its latest entries for followers that are a little behind: one
-/// entry for this many bytes of `--log-limit`.
-const LIMIT_PER_KEPT_ENTRY: u64 = 8 << 10;
+use std::path::PathBuf;
 
 /// Run one server of a cluster
 #[derive(clap::Parser, Debug)]
@@ -170,6 +156,40 @@ impl Serve {
         Self { id: number.to_string(), peers, data: data.into(), ..defaults }
     }
 
+    /// Returns the plain options. `checks_password` is [`Protocol::CHECKS_PASSWORD`].
+    fn options(&self, checks_password: bool) -> Result<Options, String> {
+        if self.config.is_some() {
+            return Err(
+                "--config: this program doesn't pass its arguments to with_config_file".into()
+            );
+        }
+        if !checks_password && self.access.password_file.is_some() {
+            return Err("--password-file: this service has no passwords".into());
+        }
+        let peers = words(&self.peers);
+        Ok(Options {
+            me: position(&self.id, &peers)?,
+            peers,
+            through: self.through.clone(),
+            listen: self.listen.clone(),
+            metrics: self.metrics.clone(),
+            certificates: self.access.certificates.clone(),
+            password: if checks_password { self.access.password()? } else { None },
+            data: self.data.clone(),
+            record: self.record.record,
+            log_limit: self.log_limit,
+            part_bytes: self.part_bytes,
+            max_data: self.max_data,
+            max_output: self.max_output,
+            max_clients: self.max_clients,
+        })
+    }
+
+    /// Opens the sockets and the folder of a server.
+    pub(crate) fn prepare<S: Service, C: Protocol<S>>(&self) -> Result<Prepared, String> {
+        Prepared::new::<S, C>(self.options(C::CHECKS_PASSWORD)?)
+    }
+
     /// Returns what makes the frontend of the store on the server's thread, and the initial state of the store.
     pub(crate) fn store(
         &self,
@@ -194,12 +214,6 @@ impl Serve {
 /// Creates the state for a Redis client that has just connected.
 type Connect = Box<dyn FnMut() -> Connection>;
 
-/// Returns the time since 1970.
-#[expect(clippy::disallowed_types, reason = "clients send such times, as in `EXPIREAT`")]
-fn time_of_day() -> Duration {
-    std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()
-}
-
 /// Runs one server of the key/value store, as [`run_service`] does.
 ///
 /// # Errors
@@ -207,7 +221,7 @@ fn time_of_day() -> Duration {
 pub fn run(arguments: &Serve) -> Result<(), String> {
     let mut prepared = prepare_process::<Store, Connection>(arguments)?;
     let (protocol, store) = arguments.store(&mut prepared)?;
-    prepared.run(store, protocol(), |frontend| frontend).inspect(|()| log::info!("stopped"))
+    prepared.run(store, protocol()).inspect(|()| log::info!("stopped"))
 }
 
 /// Runs one server of a replicated service, until it is told to stop by a signal or by the end of
@@ -225,17 +239,13 @@ pub fn run_service<S: Service, C: Protocol<S>>(
     connect: impl FnMut() -> C + 'static,
 ) -> Result<(), String> {
     let prepared = prepare_process::<S, C>(arguments)?;
-    prepared
-        .run(service, (connect, Direct), |frontend| frontend)
-        .inspect(|()| log::info!("stopped"))
+    prepared.run(service, (connect, Direct)).inspect(|()| log::info!("stopped"))
 }
 
 /// Prepares a server that has its process for itself: with a log, and with signals that stop it.
 fn prepare_process<S: Service, C: Protocol<S>>(arguments: &Serve) -> Result<Prepared, String> {
-    let level = env_logger::Env::default().default_filter_or("info");
-    // This fails if the program has a logger.
-    let _ = env_logger::Builder::from_env(level).try_init();
-    let prepared = prepare::<S, C>(arguments)?;
+    logger::install();
+    let prepared = arguments.prepare::<S, C>()?;
     let stopper = prepared.node.stopper();
     let on_signal = stopper.clone();
     let signals = on_stop(move || on_signal.stop());
@@ -252,148 +262,22 @@ fn prepare_process<S: Service, C: Protocol<S>>(arguments: &Serve) -> Result<Prep
     Ok(prepared)
 }
 
-/// A server that has its sockets and its folder, but doesn't run yet.
-pub(crate) struct Prepared {
-    pub node: Node,
-    setup: Setup,
-    figures: Figures,
-    questions: Questions,
-    is_recorded: bool,
-    monitoring: Vec<Monitoring>,
-}
-
-/// Opens the sockets and the folder of a server.
-pub(crate) fn prepare<S: Service, C: Protocol<S>>(arguments: &Serve) -> Result<Prepared, String> {
-    let (mut options, [servers, clients]) = options(arguments, C::CHECKS_PASSWORD)?;
-    let (count, port) = (options.servers.len(), options.clients.port());
-    let config = config(arguments, options.me);
-    let setup = Setup::of::<S>(count as u16, config, arguments.max_data);
-    options.recording = arguments.record.record.map(|limit| RecordingOptions {
-        limit,
-        program: recorded::program(),
-        setup: labgob::encode(&setup),
-    });
-    let is_recorded = options.recording.is_some();
-    let certificates = options.certificates.clone();
-    let mut node = Node::new(options).map_err(|error| error.to_string())?;
-    node.also_listen(&servers, &clients);
-    node.limit_unsent(arguments.max_output);
-    let (health, questions) = health::connect(node.stopper());
-    let health = Arc::new(health);
-    let pages = Pages { figures: Published::default(), health, certificates, password: None };
-    let Serve { metrics, access, .. } = arguments;
-    let monitoring = monitoring::start(metrics.as_ref(), access, C::CHECKS_PASSWORD, &pages)?;
-    let mut figures = Figures::new(port, pages.figures);
-    figures.servers = words(&arguments.peers);
-    Ok(Prepared { node, setup, figures, questions, is_recorded, monitoring })
-}
-
-impl Prepared {
-    /// Runs the server until it is stopped. `wrap` makes the frontend from that of the clients.
-    pub fn run<S: Service, C: Protocol<S>, D: Dispatch<S>, F: Frontend<Server<S>>>(
-        self,
-        service: S,
-        (connect, dispatch): (impl FnMut() -> C + 'static, D),
-        wrap: impl FnOnce(GatewayFrontend<C, D>) -> F,
-    ) -> Result<(), String> {
-        // The port for monitoring is closed at the end.
-        let Self { node, setup, figures, questions, is_recorded, monitoring: _monitoring } = self;
-        let mut frontend =
-            GatewayFrontend::with_dispatch(connect, dispatch, figures).with_health(questions);
-        if is_recorded {
-            frontend = frontend.with_recording();
-        }
-        let boot = move |cx: &mut Context<'_, ServerMessage<S>>| setup.boot(cx, service);
-        node.run(boot, wrap(frontend)).map_err(|error| error.to_string())
-    }
-}
-
-/// Prepares an empty folder for a server that has lost its own. All other servers must have kept theirs: see
-/// [`raft::prepare_to_rejoin`]. They refuse the old folder from then on.
-///
-/// # Errors
-/// If the folder can't be written.
-pub fn prepare_to_rejoin(folder: &Path) -> Result<(), String> {
-    let journal = Journal::open(folder, JournalOptions::default());
-    let mut journal = journal.map_err(|error| error.to_string())?;
-    raft::prepare_to_rejoin(&mut journal);
-    journal.sync().and_then(|()| mark_rejoining(folder)).map_err(|error| error.to_string())
-}
-
-/// The addresses of a server beside the first ones, for servers and for clients. A host name can have several.
-type MoreAddresses = [Vec<SocketAddr>; 2];
-
-/// Checks the arguments, and returns the options for the runtime. `checks_password` is
-/// [`Protocol::CHECKS_PASSWORD`].
-fn options(arguments: &Serve, checks_password: bool) -> Result<(Options, MoreAddresses), String> {
-    if arguments.config.is_some() {
-        return Err("--config: this program doesn't pass its arguments to with_config_file".into());
-    }
-    let Serve { id, through, access, .. } = arguments;
-    let peers = words(&arguments.peers);
-    let (me, count) = (addresses::position(id, &peers)?, peers.len());
-    if !through.is_empty() && through.len() != count {
-        return Err(format!("--through has {} addresses, and --peers {count}", through.len()));
-    }
-    let has_certificates = access.certificates.is_some();
-    let Addresses { servers, names, listen } =
-        Addresses::find(&peers, me.into(), arguments.listen.as_ref(), has_certificates)?;
-    let why_open = if checks_password {
-        let has_password = access.password()?.is_some();
-        let why = "there is no password: add --password-file FILE, or set KVRAFT_PASSWORD";
-        Some(why).filter(|_| !has_password)
-    } else if access.password_file.is_none() {
-        Some("this service has no passwords")
-    } else {
-        return Err("--password-file: this service has no passwords".into());
+/// Returns the index of a server in the list of all. `id` is its number there, from 1, or its host name. That can be
+/// with or without its domain.
+fn position(id: &str, peers: &[String]) -> Result<u16, String> {
+    let is_host = |peer: &String| {
+        let host = host_and_port(peer).map_or("", |(host, _)| host);
+        let (short, long) = if id.len() < host.len() { (id, host) } else { (host, id) };
+        long.strip_prefix(short).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
-    let mut clients = why_open.map_or_else(|| listen.clone(), |why| only_here(&listen, why));
-    let mut listen =
-        listen.into_iter().map(server_address).collect::<Result<Vec<SocketAddr>, _>>()?;
-    let options = Options {
-        me,
-        servers: if through.is_empty() { servers } else { through.clone() },
-        names,
-        listen: listen.remove(0),
-        clients: clients.remove(0),
-        max_clients: arguments.max_clients,
-        certificates: access
-            .certificates
-            .as_ref()
-            .map(|it| Certificates::load(it, me))
-            .transpose()?,
-        folder: arguments.data.clone(),
-        journal: JournalOptions { segment_bytes: arguments.log_limit },
-        recording: None,
-    };
-    Ok((options, [listen, clients]))
-}
-
-/// Returns settings for real networks. The default ones are for the tests of the labs.
-fn config(arguments: &Serve, me: u16) -> Config {
-    let &Serve { log_limit, part_bytes, .. } = arguments;
-    let raft = raft::Config {
-        election_timeout: Duration::from_millis(500)..Duration::from_secs(1),
-        heartbeat: Duration::from_millis(100),
-        retry: Duration::from_millis(500),
-        max_entries: 1024,
-        max_in_flight: 4,
-        snapshot_tail: log_limit / LIMIT_PER_KEPT_ENTRY,
-        snapshot_tail_bytes: log_limit as usize / 4,
-        pre_vote: true,
-        check_quorum: true,
-        batching: true,
-        // Server 1 becomes the first leader of a new cluster, as in the examples of the documentation.
-        first_election_delay: Duration::from_secs(if me == 0 { 0 } else { 3 }),
-        ..raft::Config::default()
-    };
-    Config {
-        raft,
-        max_raft_state: Some(log_limit as usize),
-        reads: Reads::Index,
-        part_bytes: Some(part_bytes),
-        shares_room: true,
-    }
+    let found = id.parse().map_or_else(
+        |_| peers.iter().position(is_host).filter(|at| !peers[at + 1..].iter().any(is_host)),
+        |number: usize| number.checked_sub(1).filter(|at| *at < peers.len()),
+    );
+    found.map(|at| at as u16).ok_or_else(|| {
+        let count = peers.len();
+        format!("--id: '{id}' is neither a number from 1 to {count} nor the host of one server in --peers")
+    })
 }
 
 #[cfg(test)]
@@ -401,10 +285,10 @@ mod tests {
     use super::*;
     use clap::Parser;
 
-    fn options(more: &str, checks_password: bool) -> Result<Options, String> {
+    fn options(more: &str, checks_password: bool) -> Result<runtime::Options, String> {
         let arguments = format!("kvraft --id 1 {more}");
         let arguments = Serve::parse_from(arguments.split(' '));
-        super::options(&arguments, checks_password).map(|(options, _)| options)
+        arguments.options(checks_password)?.for_runtime(checks_password).map(|(options, _)| options)
     }
 
     #[test]
@@ -415,7 +299,7 @@ mod tests {
             let arguments = ["kvraft"].into_iter().chain(text.split(' '));
             let Serve { id, peers, max_data, log_limit, .. } = Serve::try_parse_from(arguments)?;
             let peers = words(&peers);
-            Ok::<_, clap::Error>((addresses::position(&id, &peers), peers, max_data, log_limit))
+            Ok::<_, clap::Error>((position(&id, &peers), peers, max_data, log_limit))
         };
         let expected = parse(expected).unwrap();
         assert_eq!(expected.0, Ok(1));
@@ -434,13 +318,13 @@ mod tests {
             assert!(why_not.contains(why), "{why_not}");
         }
         for id in ["0", "3", "db", "db3", ""] {
-            let why = addresses::position(id, &expected.1).unwrap_err();
+            let why = position(id, &expected.1).unwrap_err();
             assert!(
                 why.contains("neither a number from 1 to 2 nor the host of one server"),
                 "{why}"
             );
         }
-        assert!(addresses::position("db1", &["db1:1", "db1:2"].map(String::from)).is_err());
+        assert!(position("db1", &["db1:1", "db1:2"].map(String::from)).is_err());
     }
 
     /// A host can have another address after each start, above all a container.

@@ -1,9 +1,9 @@
 //! A text protocol for services of your own: one request per line, one answer per line.
 
-use crate::Inspector;
-use crate::protocol::{NodeInfo, Protocol, is_web_request};
-use crate::resp::Parser;
+use crate::redis::inspector::Inspector;
 use kvraft::rsm::{NoAnswer, Service};
+use replicated::resp::{Parser, is_web_request};
+use replicated::{NodeInfo, Protocol};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// A request, with its line break, has at most this many bytes.

@@ -80,10 +80,10 @@ pub fn level(package: &str) -> usize {
     layers.iter().position(|it| *it == package).map_or(0, |at| at + 1)
 }
 
-/// Returns the folder of a package that the simulator doesn't contain. `None` for all others.
+/// Returns the folder with the tests of a package that the simulator doesn't contain. `None` for all others.
 fn package_folder(package: &str) -> Option<&'static str> {
     match package {
-        "kvraft-server" => Some("kvraft/server"),
+        "kvraft-server" | "replicated" => Some("kvraft/server"),
         "runtime" => Some("labrpc/runtime"),
         _ => None,
     }
@@ -116,6 +116,11 @@ impl Bug {
     /// contain this code.
     pub fn needs_tests(&self) -> bool {
         package_folder(&self.package).is_some()
+    }
+
+    /// Returns the package whose tests look for the bug. Those of `kvraft-server` run the servers of `replicated`.
+    pub fn tested_package(&self) -> &str {
+        if self.package == "replicated" { "kvraft-server" } else { &self.package }
     }
 
     fn parse(path: &Path, text: &str) -> Result<Self, String> {

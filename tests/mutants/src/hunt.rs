@@ -122,7 +122,7 @@ impl Hunt {
         let fuzz = self.fuzz_time.map(|time| self.fuzz(bug, &program, time)).transpose()?;
         let package_tests = self
             .package_tests
-            .then(|| tree.test_package(&bug.package, &[], TEST_LIMITS))
+            .then(|| tree.test_package(bug.tested_package(), &[], TEST_LIMITS))
             .transpose()?;
         Ok(Examined { build_errors: None, scenarios, fuzz, package_tests })
     }
@@ -161,7 +161,7 @@ impl Hunt {
     /// Runs the tests that the bug's file names, and if they pass, all others of the package. Reports the first that
     /// fails.
     fn run_tests(&self, bug: &Bug, tree: &Tree) -> Result<Examined, AnyError> {
-        let run = |tests| tree.test_package(&bug.package, tests, TEST_LIMITS);
+        let run = |tests| tree.test_package(bug.tested_package(), tests, TEST_LIMITS);
         let mut tests = run(&bug.expects)?;
         if tests == PackageTests::Pass || self.package_tests {
             tests = run(&[])?;

@@ -11,7 +11,7 @@
 //! seed gives the same run in both builds. So if only the build with the bug fails, the bug is the
 //! cause.
 //!
-//! This program doesn't contain the packages `kvraft-server` and `runtime`. For a bug there, the tests of that
+//! This program doesn't contain the packages `kvraft-server`, `replicated` and `runtime`. For a bug there, the tests of that
 //! package run instead.
 
 mod bug;
@@ -119,7 +119,7 @@ fn mutants(arguments: &Arguments) -> Result<bool, AnyError> {
     };
     let needs_tests = |bug: &&Bug| hunt.package_tests || hunt.scenarios && bug.needs_tests();
     let packages: BTreeSet<&str> =
-        bugs.iter().filter(needs_tests).map(|bug| &*bug.package).collect();
+        bugs.iter().filter(needs_tests).map(Bug::tested_package).collect();
     for package in packages {
         let tree = &trees.lock().unwrap_or_else(PoisonError::into_inner)[0];
         if let PackageTests::Fail(why) | PackageTests::NotBuilt(why) =

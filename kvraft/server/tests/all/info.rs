@@ -1,7 +1,9 @@
 //! The lines of `INFO` that tools for Redis read.
 
-use crate::{answers::show, frontend::start};
+use crate::{answers::show, frontend::start, server::Node};
 use allocation_counter::measure;
+use kvraft::store::Store;
+use kvraft_server::Protocol;
 use labrpc::NodeId;
 use runtime::{Frontend, Status};
 use std::collections::BTreeSet;
@@ -43,6 +45,8 @@ fn tools_for_redis_find_their_lines() {
     for line in LINES.iter().chain(&["total_commands_processed:0", "master_repl_offset:1"]) {
         assert!(lines.contains(line), "{line} is missing in {info}");
     }
+    let version = concat!("kvraft_version:", env!("CARGO_PKG_VERSION"));
+    assert!(lines.contains(&version), "the package `replicated` needs this version too");
     let mut names = BTreeSet::new();
     for (name, _) in lines.iter().filter_map(|line| line.split_once(':')) {
         assert!(names.insert(name), "{name} is there twice, which redis_exporter can't read");
@@ -67,4 +71,16 @@ fn info_makes_only_what_the_client_wants() {
     // It would be 1,200 bytes more for each command if each asked the system.
     let memory = cost("memory").bytes_total;
     assert!(memory < 2_900_000, "{memory} bytes");
+}
+
+#[test]
+fn the_inspector_of_replicated_needs_a_login() {
+    fn ask(mut client: impl Protocol<Store>, requests: &[u8]) -> Vec<String> {
+        client.receive(requests);
+        assert!(client.next_command(&Node).is_none() && client.is_closing());
+        show(client.output()).iter().map(|answer| format!("{answer:.7}")).collect()
+    }
+    let client = replicated::inspector::Inspector::new(Some("a".into()));
+    let answers = ask(client, b"INFO\nAUTH b\nBGSAVE\nAUTH a\nINFO\nSNAPSHOTPART 1\n*x\r\nINFO\n");
+    assert_eq!(answers, ["-NOAUTH", "-WRONGP", "-NOAUTH", "+OK", "\"# Ever", "-ERR th", "-ERR Pr"]);
 }

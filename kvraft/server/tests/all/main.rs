@@ -7,6 +7,7 @@ mod frontend;
 #[cfg(unix)]
 mod groups;
 mod guide;
+mod health;
 mod hostile;
 mod info;
 #[cfg(unix)]

@@ -1,0 +1,250 @@
+//! Where the servers are, and where this one listens.
+
+use runtime::Lookup;
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::time::Duration;
+
+/// The log target, by which users filter.
+const LOG: &str = "kvraft_server::serve::addresses";
+
+/// The port for other servers is this much higher than the port for clients.
+const SERVER_PORT_OFFSET: u16 = 10_000;
+
+/// How long a server waits at its start until host names are found. Then it goes on without them, and looks them up
+/// again while it runs.
+const LOOKUP_LIMIT: Duration = Duration::from_secs(3);
+
+/// The addresses that a server needs.
+pub(crate) struct Addresses {
+    /// See [`runtime::Options::servers`].
+    pub servers: Vec<SocketAddr>,
+    /// See [`runtime::Options::names`].
+    pub names: Vec<String>,
+    /// Where this server accepts clients, if they log in. There is at least one address.
+    pub listen: Vec<SocketAddr>,
+}
+
+impl Addresses {
+    /// Finds the addresses of all servers. `me` is the index of this one, and `listen` the address that its user has
+    /// chosen for it.
+    pub fn find(
+        peers: &[String],
+        me: usize,
+        listen: Option<&String>,
+        has_certificates: bool,
+    ) -> Result<Self, String> {
+        let hosts = Host::find("--peers", peers)?;
+        let known: Vec<_> = hosts.iter().filter_map(Host::address).collect();
+        check_distinct(&known)?;
+        check_loopback(&known, has_certificates)?;
+        let mut listen = match listen {
+            Some(listen) => find_here("--listen", listen)?,
+            None => own_addresses(&hosts, me, has_certificates)?,
+        };
+        check_loopback(&listen[..1], has_certificates)?;
+        listen.retain(|address| has_certificates || address.ip().is_loopback());
+        let (mut servers, mut names) = (Vec::new(), Vec::new());
+        for host in &hosts {
+            let unknown = || (Ipv4Addr::UNSPECIFIED, host.port).into();
+            let server = server_address(host.address().unwrap_or_else(unknown))?;
+            // A host name is kept as it is, because its address can change.
+            let name = format!("{}:{}", host.name, server.port());
+            names.push(if host.is_name() { name } else { server.to_string() });
+            servers.push(server);
+        }
+        Ok(Self { servers, names, listen })
+    }
+}
+
+/// Splits the text of an address such as `db1:7001`.
+pub fn host_and_port(text: &str) -> Result<(&str, u16), String> {
+    let is_host = |host: &str| {
+        !host.is_empty() && host.chars().all(|it| it.is_alphanumeric() || "-_.:[]%".contains(it))
+    };
+    let split = text.rsplit_once(':').filter(|(host, _)| is_host(host));
+    split
+        .and_then(|(host, port)| Some((host, port.parse().ok()?)))
+        .ok_or_else(|| format!("'{text}' is not a host and port, such as db1:7001"))
+}
+
+/// Returns the addresses of a host and port on this machine. `option` is where the user has written them.
+pub(crate) fn find_here(option: &str, text: &String) -> Result<Vec<SocketAddr>, String> {
+    Host::find(option, std::slice::from_ref(text))?.remove(0).found.map(here)
+}
+
+/// Keeps the addresses that this machine has, unless it has none of them. Without IPv6, `localhost` may be `::1` as well.
+fn here(mut found: Vec<SocketAddr>) -> Vec<SocketAddr> {
+    let is_here = |address: &SocketAddr| TcpListener::bind((address.ip(), 0)).is_ok();
+    if found.iter().any(is_here) {
+        found.retain(is_here);
+    }
+    found
+}
+
+/// A host and port.
+struct Host<'a> {
+    text: &'a str,
+    name: &'a str,
+    port: u16,
+    /// Its addresses, at least one, or why they aren't known yet.
+    found: Result<Vec<SocketAddr>, String>,
+}
+
+impl<'a> Host<'a> {
+    /// Looks up hosts, all at the same time.
+    fn find(option: &str, texts: &'a [String]) -> Result<Vec<Self>, String> {
+        let split = texts.iter().map(|text| host_and_port(text)).collect::<Result<Vec<_>, _>>();
+        let split = split.map_err(|why| format!("{option}: {why}"))?;
+        let lookups: Vec<_> = texts.iter().map(|text| Lookup::start(text)).collect();
+        let mut limit = LOOKUP_LIMIT;
+        let find = |((text, (name, port)), lookup): ((&'a String, _), Lookup)| {
+            let found = lookup.wait(limit).unwrap_or_else(|| {
+                limit = Duration::ZERO; // The others have had the same time.
+                Err(ErrorKind::TimedOut.into())
+            });
+            let found = found.map_err(|error| format!("{option}: can't find '{text}': {error}"));
+            Self { text, name, port, found }
+        };
+        Ok(texts.iter().zip(split).zip(lookups).map(find).collect())
+    }
+
+    fn is_name(&self) -> bool {
+        self.text.parse::<SocketAddr>().is_err()
+    }
+
+    /// Returns the first address, if the host has been found.
+    fn address(&self) -> Option<SocketAddr> {
+        self.found.as_ref().ok().map(|found| found[0])
+    }
+
+    /// Returns whether the host is another machine, as far as this one knows.
+    fn is_elsewhere(&self) -> bool {
+        self.address().is_none_or(|address| !address.ip().is_loopback())
+    }
+}
+
+/// Returns where a server listens if its user hasn't chosen an address: at all addresses that its name has here.
+///
+/// On Debian and others, the name of a machine is 127.0.1.1 on this machine itself. If other machines take part, that is
+/// never meant.
+fn own_addresses(
+    hosts: &[Host<'_>],
+    me: usize,
+    has_certificates: bool,
+) -> Result<Vec<SocketAddr>, String> {
+    let Host { name, port, found, .. } = &hosts[me];
+    let is_for_others = hosts[me].is_name() && !name.contains("localhost");
+    let mut others = hosts.iter().enumerate().filter(|(number, _)| *number != me);
+    let needs_all = is_for_others && has_certificates && others.any(|(_, it)| it.is_elsewhere());
+    let why = match found {
+        Ok(found) if !is_for_others || found.iter().any(|it| !it.ip().is_loopback()) => {
+            return Ok(here(found.clone()));
+        }
+        Ok(found) => {
+            format!("other machines can't reach '{name}', because it is {} here", found[0].ip())
+        }
+        Err(why) if needs_all => why.clone(),
+        Err(why) => return Err(format!("{why}. Use --listen to name an address of this machine")),
+    };
+    if needs_all {
+        log::warn!(target: LOG, "{why}. So this server listens on all addresses. To choose one, use --listen");
+        return Ok(vec![(Ipv4Addr::UNSPECIFIED, *port).into()]);
+    }
+    log::info!(target: LOG, "{why}. If they should, add --listen 0.0.0.0:{port}");
+    found.clone()
+}
+
+/// Returns where a server accepts clients if they don't have to log in: only on its own machine. `why` is the reason.
+pub(crate) fn only_here(listen: &[SocketAddr], why: &str) -> Vec<SocketAddr> {
+    let mut local = listen.to_vec();
+    local.retain(|address| address.ip().is_loopback());
+    if local.is_empty() {
+        local.push((Ipv4Addr::LOCALHOST, listen[0].port()).into());
+    }
+    if local != listen {
+        log::warn!(target: LOG, "clients can connect only from this machine, at {}, because {why}", local[0]);
+    }
+    local
+}
+
+/// Checks that no two servers need the same port.
+fn check_distinct(clients: &[SocketAddr]) -> Result<(), String> {
+    let servers = clients.iter().copied().map(server_address).collect::<Result<Vec<_>, _>>()?;
+    let mut all = [clients, &servers].concat();
+    all.sort_unstable();
+    match all.windows(2).find(|pair| pair[0] == pair[1]) {
+        Some(pair) => Err(format!(
+            "--peers: {} is needed twice. Each server uses the port that is given, and the \
+             one that is higher by {SERVER_PORT_OFFSET}",
+            pair[0]
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Refuses addresses that other machines can reach, unless the servers have certificates.
+fn check_loopback(addresses: &[SocketAddr], has_certificates: bool) -> Result<(), String> {
+    match addresses.iter().find(|address| !(has_certificates || address.ip().is_loopback())) {
+        Some(address) => Err(format!(
+            "{address} can be reached from other machines, so the servers need certificates. Make \
+             them with 'kvraft certificates --peers … --out FOLDER', copy them to the servers, and \
+             add --certificates FOLDER"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Returns the address for other servers that belongs to one for clients.
+pub(crate) fn server_address(mut address: SocketAddr) -> Result<SocketAddr, String> {
+    let port = address.port().checked_add(SERVER_PORT_OFFSET).filter(|_| address.port() > 0);
+    address.set_port(port.ok_or_else(|| format!("{address} needs a port from 1 to 55535"))?);
+    Ok(address)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns where the first server listens. Each server has a name and an address, or none that is known.
+    fn listen(servers: &[(&str, &str)], has_certificates: bool) -> Result<String, String> {
+        let hosts = servers.iter().map(|&(text, ip)| Host {
+            text,
+            name: host_and_port(text).unwrap().0,
+            port: 7001,
+            found: ip
+                .parse()
+                .map(|ip| vec![SocketAddr::new(ip, 7001)])
+                .map_err(|_| "unknown".into()),
+        });
+        let found = own_addresses(&hosts.collect::<Vec<_>>(), 0, has_certificates)?;
+        Ok(found[0].ip().to_string())
+    }
+
+    #[test]
+    fn a_server_listens_where_others_can_reach_it() {
+        let other = ("db2:7001", "192.0.2.2");
+        let all = Ok("0.0.0.0".to_string());
+        for (name, ip, expected) in [
+            ("db1:7001", "192.0.2.1", "192.0.2.1"),
+            ("db1:7001", "127.0.1.1", "0.0.0.0"),
+            ("db1:7001", "", "0.0.0.0"),
+            // The user has asked for these.
+            ("localhost:7001", "127.0.0.1", "127.0.0.1"),
+            ("127.0.0.1:7001", "127.0.0.1", "127.0.0.1"),
+        ] {
+            assert_eq!(listen(&[(name, ip), other], true), Ok(expected.into()));
+        }
+        assert_eq!(listen(&[("db1:7001", "127.0.1.1"), ("db2:7001", "")], true), all);
+        // Here all servers are on one machine.
+        let near = [("db1:7001", "127.0.1.1"), ("db2:7001", "127.0.1.2")];
+        assert_eq!(listen(&near, true), Ok("127.0.1.1".into()));
+        assert_eq!(listen(&[near[0], other], false), Ok("127.0.1.1".into()));
+        // Perhaps the name is wrong, and a cluster keeps the names with which it begins.
+        for (servers, has_certificates) in
+            [(vec![("db1:7001", ""), other], false), (vec![("db1:7001", "")], true)]
+        {
+            assert!(listen(&servers, has_certificates).unwrap_err().contains("--listen"));
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! What stands between the clients of a server and its gateway.
+
+use crate::protocol::{Server, ServerMessage};
+use kvraft::rsm::{Finished, Seq, Service, SessionId};
+use labrpc::{Context, Instant};
+use runtime::Output;
+
+pub type Cx<'a, S> = Context<'a, ServerMessage<S>>;
+
+/// A line of `INFO`, such as the Raft term of the server.
+pub struct Figure {
+    pub(crate) name: &'static str,
+    pub(crate) kind: Kind,
+    pub(crate) value: String,
+    pub(crate) help: &'static str,
+}
+
+pub enum Kind {
+    /// A number that only grows, until the server starts again.
+    Counter,
+    /// Any other number.
+    Gauge,
+    /// Not a measurement, so it is not among the metrics.
+    Text,
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "most values are numbers")]
+pub fn figure(name: &'static str, kind: Kind, value: impl ToString, help: &'static str) -> Figure {
+    Figure { name, kind, value: value.to_string(), help }
+}
+
+/// Takes the operations of a server's clients to where they are done. By default, that is the server's own gateway.
+pub trait Dispatch<S: Service> {
+    /// Starts an operation in a session of the gateway.
+    fn start(
+        &mut self,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+        session: usize,
+        op: S::Op,
+        once: Option<(SessionId, Seq)>,
+    ) {
+        server.start_in(cx, session, op, once);
+    }
+
+    /// Frees a session. Returns whether its operation had no outcome yet.
+    fn close(&mut self, server: &mut Server<S>, session: usize) -> bool {
+        server.close(session)
+    }
+
+    /// Does all that is possible now.
+    fn advance(&mut self, _server: &mut Server<S>, _cx: &mut Cx<'_, S>) {}
+
+    /// Returns the next operation that has finished.
+    fn next_finished(&mut self, server: &mut Server<S>) -> Option<Finished<S::Reply>> {
+        server.next_finished()
+    }
+
+    /// Returns when to call [`advance`](Self::advance) at the latest.
+    fn next_wakeup(&self) -> Option<Instant> {
+        None
+    }
+
+    /// Returns whether it knows where operations have to go.
+    fn is_ready(&self, _server: &Server<S>) -> bool {
+        true
+    }
+
+    /// Returns whether an operation would be done at one moment, or needn't be.
+    fn is_atomic(&self, _server: &Server<S>, _op: &S::Op) -> bool {
+        true
+    }
+
+    /// Returns the count of writes with which a client's own session begins.
+    fn writes(&self, server: &Server<S>) -> u64 {
+        server.server().service().writes()
+    }
+
+    /// Returns its own figures.
+    fn figures(&self, _server: &Server<S>) -> Vec<Figure> {
+        Vec::new()
+    }
+
+    // ---- links: connections from other clusters, which it takes over from their protocol ------
+
+    /// Returns whether [`add_link`](Self::add_link) is possible.
+    fn takes_links(&self) -> bool {
+        false
+    }
+
+    /// Takes over the connection of a client, and first sends it these bytes.
+    fn add_link(&mut self, _client: usize, _output: Vec<u8>) {}
+
+    /// Takes bytes from a link.
+    fn receive(&mut self, _client: usize, _bytes: &[u8]) {}
+
+    /// Returns whether to read more from a link now.
+    fn wants_input(&self, _client: usize) -> bool {
+        false
+    }
+
+    /// Forgets a link that has ended.
+    fn remove_link(&mut self, _client: usize) {}
+
+    /// Returns whether all requests of links are answered.
+    fn is_idle(&self) -> bool {
+        true
+    }
+
+    /// Sends its own requests, and returns the next replies for a link. All writes so far are durable.
+    fn next_output(&mut self) -> Option<Output<'_>> {
+        None
+    }
+}
+
+/// Gives all operations to the server's own gateway.
+#[derive(Clone, Copy, Debug)]
+pub struct Direct;
+
+impl<S: Service> Dispatch<S> for Direct {}

@@ -1,0 +1,466 @@
+//! Connects the clients of a server with its gateway, whatever protocol they speak.
+
+use crate::calls::{Callable, OnCalled};
+use crate::dispatch::{Cx, Direct, Dispatch};
+use crate::figures::Figures;
+use crate::health::Questions;
+use crate::info::{Effect, NodeView};
+use crate::protocol::{CallError, Protocol, Server};
+use kvraft::rsm::{NoAnswer, Outcome, Service};
+use labrpc::{Instant, NodeId};
+use raft::Consensus;
+use runtime::{Frontend, Output, Status};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// The log target, by which users filter.
+const LOG: &str = "kvraft_server::frontend";
+
+/// A warning that writes are refused is logged again only after this much time without refusals.
+const WARNING_PAUSE: Duration = Duration::from_secs(60);
+
+/// All clients of a server. `C` is the [`Protocol`] that they speak.
+pub struct GatewayFrontend<C, D = Direct> {
+    connect: Box<dyn FnMut() -> C>,
+    dispatch: D,
+    /// The clients, indexed by the numbers of their connections. Links of `dispatch` aren't here.
+    clients: Vec<Option<Client<C>>>,
+    /// The connection that uses each session of the gateway. `None` if the program uses it.
+    by_session: Vec<Option<usize>>,
+    /// Connections that have new input or a new answer.
+    touched: Vec<usize>,
+    /// Connections with new output.
+    with_output: Vec<usize>,
+    /// Sessions whose clients have left.
+    left: Vec<usize>,
+    in_progress: usize,
+    figures: Figures,
+    /// The questions of monitoring, which need reads.
+    health: Questions,
+    /// The encoded calls of the gateway since [`take_calls`](Frontend::take_calls) was last called.
+    /// `None` if the server isn't recorded.
+    calls: Option<Vec<u8>>,
+    /// Whether the log says that the server [has stopped](kvraft::rsm::Server::has_stopped).
+    has_logged_stop: bool,
+    /// Whether the server could not vote at the last step, because it had [lost its disk](raft::prepare_to_rejoin).
+    was_rejoining: bool,
+    /// Whether the server [had lost its state](kvraft::rsm::Server::has_lost_state) at the last step.
+    had_lost_state: bool,
+    /// The server that [needed an update](kvraft::rsm::Server::outdated) at the last step.
+    outdated: Option<NodeId>,
+    /// Until then, refused writes are not logged again: see [`WARNING_PAUSE`].
+    next_warning: Instant,
+}
+
+struct Client<C> {
+    connection: C,
+    /// The client's session in the gateway. `None` before the first operation.
+    session: Option<usize>,
+    /// When the operation under way began.
+    started: Option<Instant>,
+}
+
+impl<C> GatewayFrontend<C> {
+    /// Creates the frontend of a server without clients. `connect` creates the state for a client
+    /// that has just connected.
+    pub fn new(connect: impl FnMut() -> C + 'static, figures: Figures) -> Self {
+        Self::with_dispatch(connect, Direct, figures)
+    }
+}
+
+impl<C, D> GatewayFrontend<C, D> {
+    pub(crate) fn with_dispatch(
+        connect: impl FnMut() -> C + 'static,
+        dispatch: D,
+        figures: Figures,
+    ) -> Self {
+        Self {
+            connect: Box::new(connect),
+            dispatch,
+            clients: Vec::new(),
+            by_session: Vec::new(),
+            touched: Vec::new(),
+            with_output: Vec::new(),
+            left: Vec::new(),
+            in_progress: 0,
+            figures,
+            health: Questions::default(),
+            calls: None,
+            has_logged_stop: false,
+            was_rejoining: false,
+            had_lost_state: false,
+            outdated: None,
+            next_warning: Instant::ZERO,
+        }
+    }
+
+    /// Keeps the calls of the gateway, for a server that is recorded.
+    #[must_use]
+    pub fn with_recording(self) -> Self {
+        Self { calls: Some(Vec::new()), ..self }
+    }
+
+    /// Answers the questions of monitoring.
+    #[must_use]
+    pub(crate) fn with_health(self, health: Questions) -> Self {
+        Self { health, ..self }
+    }
+
+    /// Gives each result to the client that waits for it.
+    fn take_results<S: Service>(
+        &mut self,
+        server: &mut Server<S>,
+        now: Instant,
+        on_called: OnCalled<'_, S::Reply>,
+    ) where
+        C: Protocol<S>,
+        D: Dispatch<S>,
+    {
+        while let Some((session, outcome)) = self.dispatch.next_finished(server) {
+            self.in_progress -= 1;
+            let result = outcome.map(|outcome| match outcome {
+                Outcome::Done(reply) | Outcome::Refused(reply) => reply,
+            });
+            let is_answer = result.is_ok();
+            let (requests, started) = if let Some(client) = self.by_session[session] {
+                let Some(Client { connection, started, .. }) = &mut self.clients[client] else {
+                    continue;
+                };
+                self.touched.push(client);
+                (connection.finish(result), started.take().expect("an operation is under way"))
+            } else {
+                self.left.push(session);
+                if self.health.on_result(session, is_answer, server) {
+                    continue;
+                }
+                (1, on_called(session, result))
+            };
+            if is_answer {
+                self.figures.on_answers(requests, started, now);
+            } else {
+                self.figures.unanswered += requests as u64;
+            }
+        }
+    }
+
+    /// Logs when a server can't take its full part in the cluster.
+    fn log_changes<S: Service>(&mut self, server: &Server<S>) {
+        if let Some(reason) = server.server().stop_reason()
+            && !std::mem::replace(&mut self.has_logged_stop, true)
+        {
+            log::error!(target: LOG,
+                "this server takes no part in the cluster any more, because it can't read {reason}. \
+                 If the servers run different versions of the program, run the latest on all of them, \
+                 and start this one again. If it is a service of your own, its 'load' may not know what \
+                 an older version has saved: correct it, and nothing is lost"
+            );
+        }
+        let has_lost_state = server.server().has_lost_state();
+        if std::mem::replace(&mut self.had_lost_state, has_lost_state) != has_lost_state {
+            if has_lost_state {
+                log::error!(target: LOG,
+                    "the snapshot in the data folder is damaged, so this server fetches the state \
+                     from another one. Check the disk"
+                );
+            } else {
+                log::info!(target: LOG, "this server has a complete state again");
+            }
+        }
+        let rejoins = !server.server().may_vote();
+        if std::mem::replace(&mut self.was_rejoining, rejoins) != rejoins {
+            if rejoins {
+                log::warn!(target: LOG,
+                    "this server has lost an earlier folder. First it needs an answer from every other \
+                     server. Then it fetches all data, and can't vote until it has the log"
+                );
+            } else {
+                log::info!(target: LOG, "this server has the log again, and is a full member of the cluster");
+            }
+        }
+        let outdated = server.server().outdated();
+        if std::mem::replace(&mut self.outdated, outdated) != outdated
+            && let Some(other) = outdated
+        {
+            log::warn!(target: LOG,
+                "server {} gets no new data, because clients have used commands that its program doesn't know. \
+                 Update it. If it has this version already, see its log",
+                other.index() + 1
+            );
+        }
+    }
+
+    /// Logs a warning when this server leads and begins to refuse writes. The runtime warns of a
+    /// full disk.
+    fn log_refusals<S: Service>(&mut self, server: &Server<S>, cx: &Cx<'_, S>)
+    where
+        C: Protocol<S>,
+    {
+        let server = server.server();
+        if server.leading_term().is_none() {
+            return;
+        }
+        let size = C::data_size(server.service().service());
+        let reason = if let Some((size, limit)) = size.filter(|(size, limit)| size >= limit) {
+            format!("the data has {size} bytes, and --max-data is {limit}. Delete keys")
+        } else if server.is_behind(&*cx.disk) {
+            let bytes = cx.disk.raft_state_bytes();
+            format!("the log has {bytes} bytes. Clients write faster than the disk can save")
+        } else {
+            return;
+        };
+        if cx.now >= self.next_warning {
+            log::warn!(target: LOG, "writes are refused: {reason}");
+        }
+        self.next_warning = cx.now + WARNING_PAUSE;
+    }
+
+    /// Returns a session for an operation that no client has sent.
+    fn open_for_program<S: Service>(&mut self, server: &mut Server<S>) -> usize {
+        let session = server.open();
+        use_session(&mut self.by_session, session, None);
+        self.in_progress += 1;
+        session
+    }
+
+    /// Lets the gateway record its calls if the server is recorded, and takes those so far.
+    fn take_calls_of<S: Service>(&mut self, server: &mut Server<S>) {
+        if let Some(calls) = &mut self.calls {
+            server.take_calls(calls);
+        }
+    }
+
+    /// Starts the next operation of a client.
+    fn start<S: Service>(
+        &mut self,
+        client: usize,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+        status: &Status,
+    ) where
+        C: Protocol<S>,
+        D: Dispatch<S>,
+    {
+        let Some(Client { connection, session, started }) = &mut self.clients[client] else {
+            return;
+        };
+        let view = NodeView::new::<C>(server, &self.dispatch, status, &self.figures, cx);
+        let mut command = connection.next_command(&view);
+        while let Some(op) = &command
+            && !can_send(server, &self.dispatch, op, connection.once().is_some())
+        {
+            connection.refuse();
+            command = connection.next_command(&view);
+        }
+        match view.into_effect() {
+            Some(Effect::Save) => server.save(cx),
+            Some(Effect::KeepParts) => server.on_part_read(cx.now),
+            Some(Effect::Link) => {
+                self.dispatch.add_link(client, std::mem::take(connection.output()));
+                self.left.extend(*session);
+                self.clients[client] = None;
+                return;
+            }
+            None => {}
+        }
+        if let Some(command) = command {
+            let session = *session.get_or_insert_with(|| server.open());
+            use_session(&mut self.by_session, session, Some(client));
+            self.in_progress += 1;
+            *started = Some(cx.now);
+            self.dispatch.start(server, cx, session, command, connection.once());
+        }
+        if !connection.output().is_empty() || connection.is_closing() {
+            self.with_output.push(client);
+        }
+    }
+}
+
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend<C, D> {
+    fn start_call(
+        &mut self,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+        op: S::Op,
+    ) -> Result<usize, CallError> {
+        self.take_calls_of(server);
+        if !can_send(server, &self.dispatch, &op, false) {
+            return Err(CallError::NotDone);
+        }
+        if !self.dispatch.is_atomic(server, &op) {
+            return Err(CallError::CrossSlot);
+        }
+        let session = self.open_for_program(server);
+        self.dispatch.start(server, cx, session, op, None);
+        Ok(session)
+    }
+
+    fn advance_with(
+        &mut self,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+        status: &Status,
+        on_called: OnCalled<'_, S::Reply>,
+    ) {
+        self.take_calls_of(server);
+        if let Some(last_sent) = status.last_sent {
+            self.figures.on_sent(last_sent);
+        }
+        // This comes first, because a new client may have the number of a client that has left. It
+        // must not get the old client's answers.
+        for session in std::mem::take(&mut self.left) {
+            self.in_progress -= usize::from(self.dispatch.close(server, session));
+        }
+        loop {
+            self.dispatch.advance(server, cx);
+            self.take_results(server, cx.now, on_called);
+            if self.touched.is_empty() {
+                break;
+            }
+            for client in std::mem::take(&mut self.touched) {
+                self.start(client, server, cx, status);
+            }
+        }
+        if let Some(read) = self.health.next_read(server, cx.now) {
+            // Health is that of this server's own group.
+            let session = self.open_for_program(server);
+            server.start(cx, session, read);
+            self.health.on_read(session, cx.now);
+        }
+        self.take_calls_of(server);
+        self.figures.on_leader(server.leader());
+        self.log_changes(server);
+        self.log_refusals(server, cx);
+        if self.figures.is_due(cx.now) {
+            let metrics =
+                NodeView::new::<C>(server, &self.dispatch, status, &self.figures, cx).metrics();
+            self.figures.publish(metrics, cx.now);
+        }
+    }
+}
+
+/// Notes which client uses a session of the gateway.
+fn use_session(by_session: &mut Vec<Option<usize>>, session: usize, client: Option<usize>) {
+    if session >= by_session.len() {
+        by_session.resize(session + 1, None);
+    }
+    by_session[session] = client;
+}
+
+/// Returns whether the gateway can send an operation to the leader. While the server fetches its first state, the
+/// gateway can't number writes, so the client must have a session of its own. It may also know no leader for long,
+/// because the server needs an answer from all others first.
+fn can_send<S: Service>(
+    server: &Server<S>,
+    dispatch: &impl Dispatch<S>,
+    op: &S::Op,
+    has_session: bool,
+) -> bool {
+    let can_number = has_session || S::is_read(op);
+    dispatch.is_ready(server)
+        && (server.server().has_state() || can_number && server.leader().is_some())
+}
+
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for GatewayFrontend<C, D> {
+    fn open(&mut self, client: usize) {
+        if client >= self.clients.len() {
+            self.clients.resize_with(client + 1, || None);
+        }
+        let connection = (self.connect)();
+        self.clients[client] = Some(Client { connection, session: None, started: None });
+    }
+
+    fn open_from(&mut self, client: usize, address: SocketAddr) {
+        self.open(client);
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.set_address(address);
+        }
+    }
+
+    fn receive(&mut self, client: usize, bytes: &[u8]) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.receive(bytes);
+            self.touched.push(client);
+        } else {
+            self.dispatch.receive(client, bytes);
+        }
+    }
+
+    fn wants_input(&self, client: usize) -> bool {
+        match &self.clients[client] {
+            Some(Client { connection, .. }) => connection.wants_input(),
+            None => self.dispatch.wants_input(client),
+        }
+    }
+
+    fn is_stranger(&self, client: usize) -> bool {
+        self.clients[client].as_ref().is_some_and(|client| client.connection.is_stranger())
+    }
+
+    fn is_answered(&self, client: usize) -> bool {
+        self.clients[client].as_ref().is_none_or(|client| client.started.is_none())
+    }
+
+    fn close(&mut self, client: usize) {
+        self.dispatch.remove_link(client);
+        let client = self.clients[client].take();
+        self.left.extend(client.and_then(|client| client.session));
+    }
+
+    fn advance(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>, status: &Status) {
+        self.advance_with(server, cx, status, &mut |_, _| {
+            unreachable!("the program calls nothing")
+        });
+    }
+
+    fn next_wakeup(&self) -> Option<Instant> {
+        self.dispatch.next_wakeup()
+    }
+
+    fn take_calls(&mut self, calls: &mut Vec<u8>) {
+        if let Some(own) = &mut self.calls {
+            calls.append(own);
+        }
+    }
+
+    fn memory(&self, server: &Server<S>) -> Option<Vec<u8>> {
+        server.memory()
+    }
+
+    fn forgetful(&self, server: &Server<S>) -> Option<u16> {
+        let raft = Consensus::view(server.server().raft())?;
+        raft.forgetful().map(|server| server.index() as u16)
+    }
+
+    fn next_output(&mut self) -> Option<Output<'_>> {
+        while let Some(client) = self.with_output.pop() {
+            // The client may have left since.
+            if self.clients[client].is_some() {
+                let Client { connection, started, .. } = self.clients[client].as_mut()?;
+                // The operation under way is answered first.
+                let close = started.is_none() && connection.is_closing();
+                let has_more = started.is_none() && !connection.wants_input();
+                return Some(Output { client, bytes: connection.output(), close, has_more });
+            }
+        }
+        self.dispatch.next_output()
+    }
+
+    fn too_many_clients(&self) -> &'static [u8] {
+        b"-ERR max number of clients reached\r\n"
+    }
+
+    fn is_idle(&self) -> bool {
+        self.in_progress == usize::from(self.health.is_reading()) && self.dispatch.is_idle()
+    }
+
+    fn give_up(&mut self) {
+        for (number, client) in self.clients.iter_mut().enumerate() {
+            if let Some(Client { connection, started, .. }) = client
+                && started.take().is_some()
+            {
+                connection.finish(Err(NoAnswer::NoMajority));
+                self.with_output.push(number);
+            }
+        }
+    }
+}

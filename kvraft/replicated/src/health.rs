@@ -1,0 +1,140 @@
+//! Whether a server can serve clients now, for `GET /health`.
+//!
+//! Only a read that a majority confirms shows that. Other threads put their questions into an inbox. The server does one
+//! read for all questions that wait, in the same way as for a client.
+
+use crate::protocol::Server;
+use crossbeam_channel::{Receiver, never, unbounded};
+use kvraft::rsm::Service;
+use labrpc::Instant;
+use runtime::Stopper;
+use std::time::Duration;
+
+/// How long the read may take.
+pub const LIMIT: Duration = Duration::from_secs(2);
+
+/// How much longer to wait for a server that says nothing. It looks at the time twice a second.
+const MARGIN: Duration = Duration::from_secs(1);
+
+/// `Ok` if a server can serve clients now, otherwise the reason in plain words.
+pub type Health = Result<(), &'static str>;
+
+type Question = oneshot::Sender<Health>;
+
+/// Returns a function with which other threads ask a server. It waits until the server has done a read, for three seconds at
+/// most.
+pub(crate) fn connect(server: Stopper) -> (impl Fn() -> Health + Send + Sync, Questions) {
+    let (questions, inbox) = unbounded();
+    let ask = move || {
+        if server.is_stopping() {
+            return Err("this server stops");
+        }
+        let (question, answer) = oneshot::channel();
+        // If the server has ended, this drops the question, and `answer` reports that.
+        let _ = questions.send(question);
+        server.wake();
+        answer.recv_timeout(LIMIT + MARGIN).unwrap_or_else(|error| match error {
+            oneshot::RecvTimeoutError::Timeout => {
+                Err("this server hangs, for example in a sync of its disk")
+            }
+            oneshot::RecvTimeoutError::Disconnected => Err("this server has stopped"),
+        })
+    };
+    (ask, Questions::new(inbox))
+}
+
+/// The questions to a server that aren't answered yet.
+pub struct Questions {
+    inbox: Receiver<Question>,
+    waiting: Vec<Question>,
+    /// The session of the read under way, and when it began.
+    read: Option<(usize, Instant)>,
+}
+
+impl Default for Questions {
+    /// Creates the state of a server that is never asked.
+    fn default() -> Self {
+        Self::new(never())
+    }
+}
+
+impl Questions {
+    pub fn new(inbox: Receiver<Question>) -> Self {
+        Self { inbox, waiting: Vec::new(), read: None }
+    }
+
+    /// Answers the questions whose answer is known. Returns a read if the others need one.
+    pub fn next_read<S: Service>(&mut self, server: &Server<S>, now: Instant) -> Option<S::Op> {
+        self.waiting.extend(self.inbox.try_iter());
+        if self.waiting.is_empty() {
+            return None;
+        }
+        let is_late = self.read.is_some_and(|(_, began)| now.since(began) >= LIMIT);
+        if let Some(why) = obstacle(server).or_else(|| is_late.then(|| no_answer(server))) {
+            self.answer(Err(why));
+        } else if self.read.is_none() {
+            let read = S::health_read();
+            if read.is_none() {
+                self.answer(server.leader().map(|_| ()).ok_or_else(|| no_answer(server)));
+            }
+            return read;
+        }
+        None
+    }
+
+    /// Notes that the read has begun.
+    pub fn on_read(&mut self, session: usize, now: Instant) {
+        self.read = Some((session, now));
+    }
+
+    /// Takes the result of an operation if it is the read. Returns whether it is.
+    pub fn on_result<S: Service>(
+        &mut self,
+        session: usize,
+        is_answer: bool,
+        server: &Server<S>,
+    ) -> bool {
+        let is_read = self.read.take_if(|(own, _)| *own == session).is_some();
+        if is_read {
+            self.answer(if is_answer { Ok(()) } else { Err(no_answer(server)) });
+        }
+        is_read
+    }
+
+    /// Returns whether a read is under way.
+    pub fn is_reading(&self) -> bool {
+        self.read.is_some()
+    }
+
+    fn answer(&mut self, health: Health) {
+        for question in self.waiting.drain(..) {
+            // The other thread may no longer wait.
+            let _ = question.send(health);
+        }
+    }
+}
+
+/// Returns why a server refuses some clients, although it may pass on their reads.
+fn obstacle<S: Service>(server: &Server<S>) -> Option<&'static str> {
+    let server = server.server();
+    if server.has_stopped() {
+        Some("this server has stopped, because it can't read a snapshot: see its log")
+    } else if !server.may_vote() {
+        Some("this server rejoins: it has lost its folder, and can't vote yet")
+    } else if !server.has_state() {
+        Some("this server loads its state from another one")
+    } else {
+        None
+    }
+}
+
+/// Returns why a read has had no answer.
+fn no_answer<S: Service>(server: &Server<S>) -> &'static str {
+    if server.server().is_loading() {
+        "this server loads its state"
+    } else if server.leader().is_none() {
+        "this server knows no leader"
+    } else {
+        "no majority of the servers answers"
+    }
+}

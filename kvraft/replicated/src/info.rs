@@ -1,0 +1,312 @@
+//! Figures about a server, for clients that send `INFO` and for monitoring.
+
+use crate::dispatch::Kind::{Counter, Gauge, Text};
+use crate::dispatch::{Dispatch, Figure, figure};
+use crate::figures::{Figures, mean};
+use crate::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
+use kvraft::rsm::Service;
+use labrpc::{Context, Instant, NodeId, Persister};
+use raft::Consensus;
+use runtime::Status;
+use std::borrow::Cow;
+use std::cell::{Cell, OnceCell};
+use std::fmt::Write;
+use std::time::Duration;
+
+/// The data of a server from which `INFO` and the metrics are made.
+pub(crate) struct NodeView<'a, S: Service> {
+    server: &'a Server<S>,
+    dispatch: &'a dyn Dispatch<S>,
+    status: &'a Status,
+    figures: &'a Figures,
+    now: Instant,
+    me: NodeId,
+    disk: &'a dyn Persister,
+    /// A cell, because clients ask through a shared reference: see [`NodeInfo::save`].
+    effect: Cell<Option<Effect>>,
+    /// See [`Protocol::data_size`].
+    data_size: fn(&S) -> Option<(usize, usize)>,
+    /// See [`Protocol::keys`] and [`Protocol::expiring_keys`].
+    keys: [fn(&S) -> usize; 2],
+    /// How much memory this process uses. The system needs longer for that than for all other figures.
+    memory: OnceCell<Option<u64>>,
+}
+
+/// What the server must do for a client's command, besides answering it.
+#[derive(Clone, Copy)]
+pub(crate) enum Effect {
+    /// Save the state.
+    Save,
+    /// Keep the parts of the saved state for a while.
+    KeepParts,
+    /// Take over the connection, which comes from another cluster.
+    Link,
+}
+
+impl<'a, S: Service> NodeView<'a, S> {
+    pub fn new<C: Protocol<S>>(
+        server: &'a Server<S>,
+        dispatch: &'a dyn Dispatch<S>,
+        status: &'a Status,
+        figures: &'a Figures,
+        cx: &'a Context<'_, ServerMessage<S>>,
+    ) -> Self {
+        Self {
+            server,
+            dispatch,
+            status,
+            figures,
+            now: cx.now,
+            me: cx.me,
+            disk: &*cx.disk,
+            effect: Cell::new(None),
+            data_size: C::data_size,
+            keys: [C::keys, C::expiring_keys],
+            memory: OnceCell::new(),
+        }
+    }
+
+    /// Returns what the server must do for the commands that have used this view.
+    pub fn into_effect(self) -> Option<Effect> {
+        self.effect.into_inner()
+    }
+}
+
+/// A section of `INFO`: its name, and what makes its lines.
+type Section<T> = (&'static str, fn(&T) -> Vec<Figure>);
+
+/// A line that tools for Redis expect. If it is a measurement, the metrics have it under another name.
+fn redis(name: &'static str, value: impl ToString) -> Figure {
+    figure(name, Text, value, "")
+}
+
+fn seconds(time: Duration) -> String {
+    format!("{}.{:06}", time.as_secs(), time.subsec_micros())
+}
+
+impl<S: Service> NodeInfo for NodeView<'_, S> {
+    fn writes(&self) -> Option<u64> {
+        let is_known = self.server.server().has_state() && self.dispatch.is_ready(self.server);
+        is_known.then(|| self.dispatch.writes(self.server))
+    }
+
+    fn level(&self) -> u16 {
+        self.server.server().disk_level()
+    }
+
+    fn save(&self) -> bool {
+        let can_save = self.server.server().can_save(self.now, self.disk);
+        if can_save {
+            self.effect.set(Some(Effect::Save));
+        }
+        can_save
+    }
+
+    fn link(&self) -> bool {
+        let is_possible = self.dispatch.takes_links();
+        if is_possible {
+            self.effect.set(Some(Effect::Link));
+        }
+        is_possible
+    }
+
+    fn part(&self, set: u64, number: u32) -> Option<Vec<u8>> {
+        self.effect.set(self.effect.get().or(Some(Effect::KeepParts)));
+        self.disk.part(set, number).map(Cow::into_owned)
+    }
+
+    fn info(&self, section: Option<&str>) -> String {
+        let mut text = String::new();
+        for (name, figures) in Self::SECTIONS {
+            if section.is_none_or(|section| section.eq_ignore_ascii_case(name)) {
+                let _ = write!(text, "# {name}\r\n");
+                for Figure { name, value, .. } in figures(self) {
+                    let _ = write!(text, "{name}:{value}\r\n");
+                }
+                text.push_str("\r\n");
+            }
+        }
+        text
+    }
+}
+
+impl<S: Service> NodeView<'_, S> {
+    /// The sections of `INFO`. Only those that a client wants are made, because it can ask for thousands at a time.
+    const SECTIONS: [Section<Self>; 11] = [
+        ("Server", Self::about_server),
+        ("Clients", Self::about_clients),
+        ("Raft", Self::about_raft),
+        ("Disk", Self::about_disk),
+        ("Stats", Self::about_requests),
+        ("Memory", Self::about_memory),
+        ("Persistence", |view| vec![redis("loading", u8::from(view.writes().is_none()))]),
+        ("Replication", Self::about_replication),
+        ("Cluster", |_| vec![redis("cluster_enabled", 0)]),
+        ("Groups", |view| view.dispatch.figures(view.server)),
+        ("Keyspace", Self::about_keys),
+    ];
+
+    /// Returns the figures in the text format of Prometheus.
+    pub fn metrics(&self) -> String {
+        let mut text = String::new();
+        let figures = Self::SECTIONS.iter().flat_map(|(_, figures)| figures(self));
+        for Figure { name, kind, value, help } in figures {
+            let (suffix, kind) = match kind {
+                Counter => ("_total", "counter"),
+                Gauge => ("", "gauge"),
+                Text => continue,
+            };
+            let _ = write!(
+                text,
+                "# HELP kvraft_{name}{suffix} {help}\n# TYPE kvraft_{name}{suffix} {kind}\n\
+                 kvraft_{name}{suffix} {value}\n"
+            );
+        }
+        let latencies = &self.figures.answered;
+        let name = "kvraft_latency_seconds";
+        let _ = write!(
+            text,
+            "# HELP {name} Time from a request to its answer.\n# TYPE {name} histogram\n"
+        );
+        for (limit, count) in latencies.cumulative() {
+            let _ = writeln!(text, "{name}_bucket{{le=\"{}\"}} {count}", seconds(limit));
+        }
+        let (count, sum) = (latencies.count(), seconds(latencies.total));
+        let _ = write!(
+            text,
+            "{name}_bucket{{le=\"+Inf\"}} {count}\n{name}_sum {sum}\n{name}_count {count}\n"
+        );
+        text
+    }
+
+    fn service(&self) -> &S {
+        self.server.server().service().service()
+    }
+
+    fn memory(&self) -> Option<u64> {
+        *self.memory.get_or_init(memory)
+    }
+
+    #[rustfmt::skip]
+    fn about_server(&self) -> Vec<Figure> {
+        let uptime = self.now.since(Instant::ZERO).as_secs();
+        let mut figures = vec![
+            // Client libraries choose their features by this version.
+            figure("redis_version", Text, REDIS_VERSION, ""),
+            figure("kvraft_version", Text, env!("CARGO_PKG_VERSION"), ""),
+            figure("program_level", Gauge, self.service().level(), "Highest level that this program knows."),
+            figure("folder_level", Gauge, self.level(), "Level that a program needs for the data folder."),
+            figure("process_id", Text, std::process::id(), ""),
+            figure("tcp_port", Text, self.figures.port, ""),
+            figure("uptime_in_seconds", Gauge, uptime, "Time since the server has started."),
+        ];
+        figures.extend(self.memory().map(|it| figure("memory_bytes", Gauge, it, "Memory in use.")));
+        figures.push(redis("redis_mode", "standalone"));
+        figures
+    }
+
+    /// Redis refuses writes when `used_memory` reaches `maxmemory`. Here, the size of the data matters.
+    fn about_memory(&self) -> Vec<Figure> {
+        let data = (self.data_size)(self.service());
+        let data = data
+            .into_iter()
+            .flat_map(|(bytes, limit)| [redis("used_memory", bytes), redis("maxmemory", limit)]);
+        let rss = self.memory().map(|bytes| redis("used_memory_rss", bytes));
+        data.chain(rss).chain([redis("maxmemory_policy", "noeviction")]).collect()
+    }
+
+    /// Clients can send writes to any server, so each one describes itself as a primary without replicas.
+    fn about_replication(&self) -> Vec<Figure> {
+        vec![
+            redis("role", "master"),
+            redis("connected_slaves", 0),
+            redis("master_repl_offset", self.writes().unwrap_or(0)),
+        ]
+    }
+
+    fn about_keys(&self) -> Vec<Figure> {
+        // Like Redis, an empty server has no line: tools divide by the number of keys.
+        let [keys, expires] = self.keys.map(|count| count(self.service()));
+        let text = format!("keys={keys},expires={expires},avg_ttl=0");
+        let line = (keys > 0).then(|| redis("db0", text));
+        line.into_iter().collect()
+    }
+
+    fn about_clients(&self) -> Vec<Figure> {
+        vec![figure("connected_clients", Gauge, self.status.clients, "Connections from clients.")]
+    }
+
+    #[rustfmt::skip]
+    fn about_raft(&self) -> Vec<Figure> {
+        let server = self.server.server();
+        let raft = Consensus::status(server.raft());
+        let leader = self.server.leader().map_or(0, |leader| leader.index() + 1);
+        let address = self.server.leader().and_then(|id| self.figures.servers.get(id.index()));
+        let (connected, changes) = (self.status.connected_servers, self.figures.leader_changes);
+        vec![
+            figure("server_id", Gauge, self.me.index() + 1, "Number of this server."),
+            figure("servers", Gauge, self.figures.servers.len(), "Servers in the cluster."),
+            figure("leader_id", Gauge, leader, "Number of the leader; 0 if this server knows none."),
+            figure("leader_address", Text, address.map_or("", String::as_str), ""),
+            figure("leader_changes", Counter, changes, "How often this server has learned of a new leader."),
+            figure("term", Gauge, raft.term.get(), "Raft term."),
+            figure("last_index", Gauge, raft.last.index.get(), "Last entry in the log."),
+            figure("commit_index", Gauge, raft.commit.get(), "Last entry known to be committed."),
+            figure("applied_index", Gauge, server.applied().get(), "Last entry applied to the state."),
+            figure("rejoining", Gauge, u64::from(!server.may_vote()), "1 if this server has lost its folder, and can't vote yet."),
+            figure("stopped", Gauge, u64::from(server.has_stopped()), "1 if this server can't read a snapshot, and takes no part any more."),
+            figure("connected_servers", Gauge, connected, "Connections to other servers."),
+            figure("refused_messages", Counter, server.refused(), "Invalid messages from servers."),
+        ]
+    }
+
+    #[rustfmt::skip]
+    fn about_disk(&self) -> Vec<Figure> {
+        let Status { syncs, sync_time, longest_sync, disk_bytes, has_room, .. } = self.status;
+        let saved = self.server.server().saved_state();
+        let (set, parts, up_to) = saved.map_or((0, 0, 0), |(it, up_to)| (it.set, it.parts, up_to.get()));
+        let data = (self.data_size)(self.service());
+        let data = data.into_iter().flat_map(|(bytes, limit)| [
+            figure("data_bytes", Gauge, bytes, "Size of all keys and values."),
+            figure("max_data_bytes", Gauge, limit, "From this size on, writes are refused."),
+        ]);
+        data.chain([
+            figure("log_bytes", Gauge, self.disk.raft_state_bytes(), "Size of the log since the latest snapshot."),
+            figure("disk_bytes", Gauge, disk_bytes, "Size of the data folder."),
+            figure("disk_has_room", Gauge, u64::from(*has_room), "0 while the disk is nearly full."),
+            figure("snapshot_index", Gauge, up_to, "Last entry that the saved state covers."),
+            figure("snapshot_parts", Gauge, parts, "Number of its parts."),
+            figure("snapshot_id", Text, set, ""),
+            figure("syncs", Counter, syncs, "How often the disk was synced."),
+            figure("sync_seconds", Counter, seconds(*sync_time), "Time that all syncs took."),
+            figure("sync_mean_seconds", Gauge, seconds(mean(*sync_time, *syncs)), "Mean time of a sync."),
+            figure("sync_longest_seconds", Gauge, seconds(*longest_sync), "Time of the longest sync."),
+        ]).collect()
+    }
+
+    #[rustfmt::skip]
+    fn about_requests(&self) -> Vec<Figure> {
+        let (answered, unanswered) = (self.figures.answered.count(), self.figures.unanswered);
+        let (recent, time) = self.figures.recent(self.now);
+        let per_second = recent.count() as f64 / time.as_secs_f64().max(1.0);
+        let (mean, p99) = (seconds(recent.mean()), seconds(recent.p99()));
+        vec![
+            figure("answered_requests", Counter, answered, "Requests that the service has answered."),
+            figure("unanswered_requests", Counter, unanswered, "Requests without an answer in time."),
+            figure("requests_per_second", Gauge, format!("{per_second:.1}"), "Recently answered requests."),
+            figure("latency_mean_seconds", Gauge, mean, "Mean time of recent requests."),
+            figure("latency_p99_seconds", Gauge, p99, "Time within which 99 % of them were answered."),
+            figure("step_longest_seconds", Gauge, seconds(self.status.longest_step), "Time of the longest step. The server does nothing else meanwhile."),
+            redis("total_commands_processed", answered + unanswered),
+            redis("instantaneous_ops_per_sec", format!("{per_second:.0}")),
+        ]
+    }
+}
+
+/// Returns how much memory this process uses, in bytes. Returns `None` if the system isn't Linux.
+fn memory() -> Option<u64> {
+    let status = std::fs::read_to_string("/proc/self/status").ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    let kilobytes: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;
+    Some(kilobytes * 1024)
+}

@@ -1,0 +1,156 @@
+//! The Redis commands that `kvraft status` and `kvraft backup` send to a server of any service.
+
+use crate::password::is_equal;
+use crate::protocol::{NodeInfo, Protocol};
+use crate::resp::{Arguments, NOT_AN_INTEGER, Parsed, Parser, SYNTAX_ERROR, Writer};
+use kvraft::rsm::{NoAnswer, Service};
+use std::collections::BTreeSet;
+
+pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
+
+pub const NO_KEYS: &str = "ERR this server has no keys: its service has a protocol of its own";
+
+const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+
+/// The largest size of a command, and how many bytes of answers a client gets before others have their turn.
+const LIMIT: usize = 64 << 10;
+
+/// A client that can send only the commands of this module.
+#[derive(Default)]
+pub struct Inspector {
+    parser: Parser,
+    writer: Writer,
+    password: Option<String>,
+    is_authenticated: bool,
+    is_closing: bool,
+}
+
+impl Inspector {
+    /// Creates the state for a client that has just connected. It needs the password, if there is one.
+    pub fn new(password: Option<String>) -> Self {
+        Self { is_authenticated: password.is_none(), password, ..Self::default() }
+    }
+}
+
+impl<S: Service> Protocol<S> for Inspector {
+    const CHECKS_PASSWORD: bool = true;
+
+    fn is_stranger(&self) -> bool {
+        !self.is_authenticated
+    }
+
+    fn receive(&mut self, bytes: &[u8]) {
+        self.parser.receive(bytes);
+    }
+
+    fn wants_input(&self) -> bool {
+        !self.is_closing && self.writer.output.len() < LIMIT
+    }
+
+    fn next_command(&mut self, node: &dyn NodeInfo) -> Option<S::Op> {
+        while Protocol::<S>::wants_input(self) {
+            let writer = &mut self.writer;
+            match self.parser.peek(self.is_authenticated, LIMIT) {
+                Ok(Parsed::Incomplete) => break,
+                Ok(Parsed::Command(it)) => match (&it[0].to_ascii_lowercase()[..], it.len()) {
+                    (b"auth", _) => {
+                        self.is_authenticated |= auth(it, self.password.as_deref(), writer);
+                    }
+                    _ if !self.is_authenticated => writer.error(NO_LOGIN),
+                    (b"info", _) => info(it, node, writer),
+                    (b"bgsave", 1) => save(node, writer),
+                    (b"snapshotpart", 3) => snapshot_part(it, node, writer),
+                    _ => writer.error(NO_KEYS),
+                },
+                Ok(Parsed::TooLarge(_)) => writer.error(NO_KEYS),
+                Err(error) => {
+                    writer.error(&format!("ERR {error}"));
+                    self.is_closing = true;
+                }
+            }
+            self.parser.consume();
+        }
+        None
+    }
+
+    fn finish(&mut self, _: Result<S::Reply, NoAnswer>) -> usize {
+        unreachable!("no operation is ever under way")
+    }
+
+    fn output(&mut self) -> &mut Vec<u8> {
+        &mut self.writer.output
+    }
+
+    fn is_closing(&self) -> bool {
+        self.is_closing
+    }
+}
+
+/// Answers `AUTH`, and returns whether the client has logged in. `expected` is the server's password.
+pub fn auth(arguments: Arguments<'_>, expected: Option<&str>, writer: &mut Writer) -> bool {
+    let login = match arguments.len() {
+        2 if expected.is_none() => Err(
+            "ERR AUTH <password> called without any password configured for the default user. Are \
+             you sure your configuration is correct?",
+        ),
+        2 => Ok((b"default".as_slice(), &arguments[1])),
+        3 => Ok((&arguments[1], &arguments[2])),
+        _ => Err(SYNTAX_ERROR),
+    };
+    let login = login.inspect_err(|error| writer.error(error));
+    let is_valid = login.is_ok_and(|login| check_login(login, expected, writer));
+    if is_valid {
+        writer.status("OK");
+    }
+    is_valid
+}
+
+/// Returns whether a user and a password are right. If not, writes an error.
+pub fn check_login(
+    (user, password): (&[u8], &[u8]),
+    expected: Option<&str>,
+    writer: &mut Writer,
+) -> bool {
+    let is_valid =
+        expected.is_none_or(|it| is_equal(it.as_bytes(), password)) && user == b"default";
+    if !is_valid {
+        writer.error(WRONG_PASSWORD);
+    }
+    is_valid
+}
+
+/// Answers `INFO`.
+pub fn info(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) {
+    // Each section is shown once. Otherwise, repeated names could make the answer huge.
+    let name = |name: &[u8]| String::from_utf8_lossy(name).to_ascii_lowercase();
+    let sections: BTreeSet<String> = arguments.from(1).map(name).collect();
+    let is_all = |name: &String| matches!(name.as_str(), "all" | "default" | "everything");
+    writer.text(&if sections.is_empty() || sections.iter().any(is_all) {
+        node.info(None)
+    } else {
+        sections.iter().map(|section| node.info(Some(section))).collect()
+    });
+}
+
+/// Answers `BGSAVE`.
+pub fn save(node: &dyn NodeInfo, writer: &mut Writer) {
+    if node.save() {
+        writer.status("Background saving started");
+    } else {
+        writer.error(
+            "ERR can't save now: a save, load or transfer is in progress, or nothing has changed",
+        );
+    }
+}
+
+/// Answers `SNAPSHOTPART id number` with a part of the saved state. `INFO` shows its id, and how many parts it has.
+pub fn snapshot_part(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) {
+    let number = |index| str::from_utf8(&arguments[index]).ok()?.parse::<u64>().ok();
+    let (Some(set), Some(number)) = (number(1), number(2)) else {
+        return writer.error(NOT_AN_INTEGER);
+    };
+    match u32::try_from(number).ok().and_then(|number| node.part(set, number)) {
+        Some(part) => writer.bulk(&part),
+        None => writer.null(),
+    }
+}

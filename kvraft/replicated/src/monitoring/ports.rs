@@ -1,0 +1,73 @@
+//! The ports for monitoring, and who can use them.
+
+use super::{Monitoring, Pages};
+use crate::addresses::find_here;
+use std::net::SocketAddr;
+
+/// Opens the ports at an address. `pages` has the password for clients. `checks_password` is
+/// [`Protocol::CHECKS_PASSWORD`](crate::Protocol).
+pub(crate) fn start(
+    address: &String,
+    checks_password: bool,
+    pages: &Pages,
+) -> Result<Vec<Monitoring>, String> {
+    let found = find_here("--metrics", address)?;
+    let has_certificates = pages.certificates.is_some();
+    let password = password(pages.password.as_deref(), has_certificates, checks_password, &found)?;
+    let start = |address: SocketAddr| {
+        // Programs on this machine need no password.
+        let password = password.filter(|_| !address.ip().is_loopback()).map(String::from);
+        Monitoring::start(address, Pages { password, ..pages.clone() })
+            .map_err(|error| format!("--metrics: can't listen on {address}: {error}"))
+    };
+    found.into_iter().map(start).collect()
+}
+
+/// Returns the password for other machines, if they can reach one of these addresses.
+fn password<'a>(
+    password: Option<&'a str>,
+    has_certificates: bool,
+    checks_password: bool,
+    found: &[SocketAddr],
+) -> Result<Option<&'a str>, String> {
+    let Some(open) = found.iter().find(|it| !it.ip().is_loopback()) else { return Ok(None) };
+    let why = if checks_password {
+        if password.is_some() && has_certificates {
+            return Ok(password);
+        }
+        "the figures need certificates and a password: add --certificates FOLDER and --password-file \
+         FILE, or use"
+    } else {
+        "the figures need a password, but this service has none. Use"
+    };
+    Err(format!(
+        "--metrics: other machines can reach {open}, so {why} an address such as 127.0.0.1"
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_machines_need_a_password_for_the_figures() {
+        let (with_all, no_certificates) = ((Some("secret"), true), (Some("secret"), false));
+        let no_password = (None, true);
+        for (access, address, checks_password, expected) in [
+            ((None, false), "127.0.0.1:1", true, Ok(None)),
+            (with_all, "[::1]:1", true, Ok(None)),
+            (with_all, "192.0.2.1:1", true, Ok(Some("secret"))),
+            (with_all, "0.0.0.0:1", true, Ok(Some("secret"))),
+            (no_certificates, "192.0.2.1:1", true, Err("add --certificates FOLDER")),
+            (no_password, "[::]:1", true, Err("add --certificates FOLDER")),
+            (with_all, "192.0.2.1:1", false, Err("this service has none")),
+        ] {
+            let found = password(access.0, access.1, checks_password, &[address.parse().unwrap()]);
+            match (&found, expected) {
+                (Ok(found), Ok(expected)) => assert_eq!(*found, expected),
+                (Err(why), Err(part)) if why.contains(part) && why.contains(address) => {}
+                _ => panic!("{found:?} with {address} {access:?}"),
+            }
+        }
+    }
+}

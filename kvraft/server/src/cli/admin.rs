@@ -1,0 +1,190 @@
+//! Lets commands such as `kvraft join` speak with the groups of a store.
+
+use crate::client::Client;
+use crate::output::Progress;
+use kvraft::handover::Phase;
+use kvraft::slots::Slot;
+use kvraft::store::group::{GroupId, Plan};
+use kvraft_groups::admin::{self, NoReply, Overview, Transport};
+use kvraft_groups::{Reply, Request};
+use kvraft_server::access::Access;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
+
+/// The time between two looks at the groups while slots move.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// How long to wait for the next slot, in addition to the time for its bytes.
+const STALL_LIMIT: Duration = Duration::from_secs(60);
+
+/// How many bytes per second even slow servers move, unless the plan says fewer.
+const SLOWEST: u64 = 5_000_000;
+
+pub type Admin = admin::Admin<Links>;
+
+/// Links to servers, by their addresses. Each request blocks the thread.
+pub struct Links {
+    certificates: Option<PathBuf>,
+    password: Option<String>,
+    open: BTreeMap<String, Client>,
+    progress: Progress,
+}
+
+impl Transport for Links {
+    async fn ask(&mut self, server: &str, request: Request) -> Result<Reply, NoReply> {
+        let mut client = match self.open.remove(server) {
+            Some(client) => client,
+            None => {
+                Client::connect(server, self.certificates.as_deref(), self.password.as_deref())?
+                    .into_link()?
+            }
+        };
+        let reply = client.request(&request)?;
+        self.open.insert(server.into(), client);
+        Ok(reply)
+    }
+
+    fn show_progress(&mut self, step: &str, done: u64, all: u64) {
+        self.progress.show(&format!("{step}: {} %", done * 100 / all.max(1)));
+    }
+}
+
+pub fn connect(access: &Access) -> Result<Admin, String> {
+    let (certificates, password) = (access.certificates.clone(), access.password()?);
+    let links =
+        Links { certificates, password, open: BTreeMap::new(), progress: Progress::default() };
+    let seed = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
+    Ok(Admin::new(links, seed))
+}
+
+/// Runs a function of an [`Admin`] to its end.
+pub fn finish<T>(work: impl Future<Output = T>) -> T {
+    match pin!(work).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(result) => result,
+        Poll::Pending => unreachable!("links block instead of waiting"),
+    }
+}
+
+/// Removes the line with the progress of the last function.
+pub fn end_progress(admin: &mut Admin) {
+    admin.transport.progress = Progress::default();
+}
+
+/// Returns the overview of a store that is known to have groups.
+pub fn overview(admin: &mut Admin, servers: &[String]) -> Result<Overview, String> {
+    finish(admin.overview(servers))?.ok_or_else(|| format!("{} has no groups", servers.join(",")))
+}
+
+/// Waits until no slot has to move. Fails if none moves for long.
+#[expect(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "this program waits for others"
+)]
+pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, String> {
+    let began = std::time::Instant::now();
+    let (mut progress, mut timer) = (Progress::default(), StallTimer::default());
+    loop {
+        let overview = overview(admin, servers)?;
+        if overview.is_at_rest() {
+            return Ok(overview);
+        }
+        let (slots, bytes) = (misplaced(&overview), bytes_to_move(&overview));
+        progress
+            .show(&format!("{slots} slots with {:.1} MB still have to move", bytes as f64 / 1e6));
+        if let Some(waited) = timer.ends(began.elapsed(), slots, bytes, overview.plan.speed) {
+            return Err(format!(
+                "no slot has moved for {} s. 'kvraft status' shows what is missing: a group may be down or full, or a low \
+                 --speed makes it pause after a large slot. The moves go on as soon as they can",
+                waited.as_secs()
+            ));
+        }
+        std::thread::sleep(PAUSE);
+    }
+}
+
+/// Decides how long to wait for the next slot.
+#[derive(Default)]
+struct StallTimer {
+    /// How many slots have to move, and since when.
+    slots: (usize, Duration),
+    /// The most bytes that had to move. All may be in one slot, after which its group pauses.
+    bytes: u64,
+}
+
+impl StallTimer {
+    /// Takes what has to move now. Returns for how long no slot has moved, if that is too long.
+    fn ends(&mut self, now: Duration, slots: usize, bytes: u64, speed: u64) -> Option<Duration> {
+        if slots != self.slots.0 {
+            self.slots = (slots, now);
+        }
+        self.bytes = self.bytes.max(bytes);
+        let limit =
+            STALL_LIMIT.saturating_add(Duration::from_secs(self.bytes / speed.clamp(1, SLOWEST)));
+        Some(now.saturating_sub(self.slots.1)).filter(|waited| *waited >= limit)
+    }
+}
+
+/// Returns how many slots aren't known to be served by the group that should have them.
+pub fn misplaced(overview: &Overview) -> usize {
+    let missing = |(slots, id): (Range<Slot>, &GroupId)| {
+        let Some(group) = overview.membership(*id) else { return slots.len() };
+        group
+            .slots()
+            .within(slots)
+            .filter(|(_, it)| !it.is(Phase::Serving))
+            .map(|(run, _)| run.len())
+            .sum()
+    };
+    overview.plan.wishes.runs().map(missing).sum()
+}
+
+pub fn bytes_to_move(overview: &Overview) -> u64 {
+    overview.surveys.values().flatten().map(|survey| survey.bytes_to_give).sum()
+}
+
+/// Returns the slots that a group should have, as people write them.
+pub fn wished_slots(plan: &Plan, id: GroupId) -> String {
+    show_slots(plan.wishes.runs().filter(|(_, wish)| **wish == id).map(|(slots, _)| slots))
+}
+
+/// Writes slots as in `0-99,200`, or as `none`.
+pub fn show_slots(slots: impl Iterator<Item = Range<Slot>>) -> String {
+    let show = |run: Range<Slot>| match run.len() {
+        1 => run.start.to_string(),
+        _ => format!("{}-{}", run.start, run.end - 1),
+    };
+    let runs: Vec<_> = slots.map(show).collect();
+    if runs.is_empty() { "none".into() } else { runs.join(",") }
+}
+
+/// Writes addresses as in `127.0.0.1:7001 7002 7003`: a host that is repeated stands once.
+pub fn show_servers(servers: &[String]) -> String {
+    let mut last = None;
+    let mut show = |server| {
+        let (host, port) = str::rsplit_once(server, ':').unwrap_or_default();
+        if last.replace(host) == Some(host) { port } else { server }
+    };
+    servers.iter().map(|server| show(server)).collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wait_outlasts_the_pause_after_a_large_slot() {
+        let mut timer = StallTimer::default();
+        let mut ends = |seconds, slots, bytes| {
+            timer.ends(Duration::from_secs(seconds), slots, bytes, 30_000).map(|it| it.as_secs())
+        };
+        assert_eq!(ends(0, 9, 3_000_000), None);
+        assert_eq!(ends(1, 8, 0), None);
+        assert_eq!(ends(160, 8, 0), None, "the pause takes 100 s");
+        assert_eq!(ends(161, 8, 0), Some(160));
+    }
+}

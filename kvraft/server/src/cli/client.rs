@@ -1,0 +1,290 @@
+//! A client for commands that ask servers, such as `kvraft status`.
+
+use kvraft_groups::admin::NoReply;
+use kvraft_groups::{Ask, Reply, Request};
+use kvraft_server::access::Access;
+use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
+use kvraft_server::serve::words;
+use std::collections::BTreeMap;
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::path::Path;
+use std::thread;
+use std::time::Duration;
+
+/// How long a server may take for an answer.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How many times as long a server may take if it has to wait for others. It gives up earlier.
+const LONG_WAITS: usize = 6;
+
+const CLOSED: &str = "the server has closed the connection";
+
+/// The cluster that `kvraft` starts.
+pub const DEFAULT_SERVERS: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
+
+/// The servers that a command asks.
+#[derive(clap::Args)]
+pub struct Servers {
+    /// Addresses of all servers
+    #[arg(value_name = "HOST:PORT", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
+    named: Vec<String>,
+    /// The same, as other commands name them
+    #[arg(
+        long,
+        value_name = "HOST:PORT,…",
+        value_delimiter = ',',
+        conflicts_with = "named",
+        hide = true
+    )]
+    store: Vec<String>,
+    #[command(flatten)]
+    pub access: Access,
+}
+
+impl Servers {
+    pub fn new(servers: Vec<String>, access: Access) -> Self {
+        Self { named: servers, store: Vec::new(), access }
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        words(if self.store.is_empty() { &self.named } else { &self.store })
+    }
+
+    /// Connects to each server in turn, and asks for its state. Returns each address with the result.
+    ///
+    /// # Errors
+    /// If the password can't be read.
+    pub fn ask(&self) -> Result<impl Iterator<Item = (String, Answer)>, String> {
+        let password = self.access.password()?;
+        let ask = move |server: String| {
+            let answer = self.ask_one(&server, password.as_deref());
+            (server, answer)
+        };
+        Ok(self.addresses().into_iter().map(ask))
+    }
+
+    /// Asks all servers for their states, at the same time.
+    ///
+    /// # Errors
+    /// If the password can't be read.
+    pub fn states(&self) -> Result<Vec<State>, String> {
+        let password = self.access.password()?;
+        let ask = |server: String| {
+            let answer = self.ask_one(&server, password.as_deref());
+            (server, answer.map(|(info, _)| info))
+        };
+        thread::scope(|scope| {
+            let servers = self.addresses().into_iter();
+            let threads: Vec<_> = servers.map(|server| scope.spawn(|| ask(server))).collect();
+            Ok(threads.into_iter().map(|it| it.join().expect("a thread has panicked")).collect())
+        })
+    }
+
+    fn ask_one(&self, server: &str, password: Option<&str>) -> Answer {
+        let mut client = Client::connect(server, self.access.certificates.as_deref(), password)?;
+        Ok((client.info()?, client))
+    }
+
+    /// Asks the leader for its state. `info` is the state of a server, which names the leader.
+    pub fn ask_leader(&self, info: &Info) -> Answer {
+        let leader = info.get("leader_address").filter(|it| !it.is_empty());
+        self.ask_one(leader.ok_or("it knows no leader")?, self.access.password()?.as_deref())
+    }
+}
+
+/// The state of a server and the connection to it, or why it doesn't answer.
+pub type Answer = Result<(Info, Client), String>;
+
+/// The address of a server, with its state or the reason why it doesn't answer.
+pub type State = (String, Result<Info, String>);
+
+/// What a server answers to `INFO`.
+pub type Info = BTreeMap<String, String>;
+
+/// Returns whether a server says that its store has groups.
+pub fn has_groups(info: &Info) -> bool {
+    info.contains_key("plan_version")
+}
+
+/// Returns a number from the answer of a server.
+pub fn number(info: &Info, key: &str) -> Option<u64> {
+    info.get(key)?.parse().ok()
+}
+
+trait Socket: Read + Write {}
+impl<T: Read + Write> Socket for T {}
+
+/// A connection to one server.
+pub struct Client {
+    socket: BufReader<Box<dyn Socket>>,
+}
+
+impl Client {
+    /// Connects to a server, with TLS if there is a folder with certificates. Logs in if there is a
+    /// password.
+    pub fn connect(
+        server: &str,
+        certificates: Option<&Path>,
+        password: Option<&str>,
+    ) -> Result<Self, NoReply> {
+        let connect = || -> io::Result<Self> {
+            let socket = open(server)?;
+            socket.set_read_timeout(Some(TIMEOUT))?;
+            let socket: Box<dyn Socket> = match certificates {
+                Some(folder) => {
+                    Box::new(runtime::connect_client(folder, socket).map_err(io::Error::other)?)
+                }
+                None => Box::new(socket),
+            };
+            let mut client = Self { socket: BufReader::new(socket) };
+            if let Some(password) = password {
+                client.command(&["AUTH", password])?;
+            }
+            Ok(client)
+        };
+        connect().map_err(|error| describe(&error))
+    }
+
+    pub fn info(&mut self) -> Result<Info, String> {
+        let text = self.command(&["INFO"]).map_err(|error| describe(&error))?.unwrap_or_default();
+        let text = String::from_utf8_lossy(&text);
+        let fields = text.lines().filter_map(|line| line.split_once(':'));
+        Ok(fields.map(|(key, value)| (key.to_string(), value.to_string())).collect())
+    }
+
+    /// Turns the connection into a [link], for [`request`](Self::request).
+    pub fn into_link(mut self) -> Result<Self, NoReply> {
+        match self.command(&[link::COMMAND]) {
+            Err(error) if error.to_string().starts_with('-') => {
+                Err(NoReply::Refusal(link::explain(&error.to_string())))
+            }
+            result => result.map(|_| self).map_err(|error| describe(&error)),
+        }
+    }
+
+    /// Sends a request over a link, and returns the reply.
+    pub fn request(&mut self, request: &Request) -> Result<Reply, NoReply> {
+        let (mut bytes, mut frames) = (Vec::new(), Frames::default());
+        write_frame(request, &mut bytes);
+        self.socket.get_mut().write_all(&bytes).map_err(|error| describe(&error))?;
+        let mut waits = if request.ask == Ask::Survey { 1 } else { LONG_WAITS };
+        loop {
+            if let Some(reply) = frames.next(MAX_FRAME).map_err(NoReply::Refusal)? {
+                return Ok(reply);
+            }
+            match self.socket.fill_buf() {
+                Ok([]) => return Err(NoReply::Silence(CLOSED.into())),
+                Ok(bytes) => {
+                    let length = bytes.len();
+                    frames.receive(bytes);
+                    self.socket.consume(length);
+                }
+                Err(error) if error.kind() != ErrorKind::WouldBlock => {
+                    return Err(describe(&error));
+                }
+                Err(_) if waits > 1 => waits -= 1,
+                Err(_) => return Err(NoReply::Silence("no answer in time".into())),
+            }
+        }
+    }
+
+    /// Sends a command. Returns the text, number or bytes in the answer, or `None` if the answer is null.
+    pub fn command(&mut self, words: &[&str]) -> io::Result<Option<Vec<u8>>> {
+        let mut command = Vec::new();
+        write!(command, "*{}\r\n", words.len())?;
+        for word in words {
+            write!(command, "${}\r\n{word}\r\n", word.len())?;
+        }
+        self.socket.get_mut().write_all(&command)?;
+        let mut line = String::new();
+        if self.socket.read_line(&mut line)? == 0 {
+            return Err(io::Error::new(ErrorKind::UnexpectedEof, CLOSED));
+        }
+        let line = line.trim_end();
+        let Some(length) = line.strip_prefix('$') else {
+            return match line.strip_prefix(['+', ':']) {
+                Some(status) => Ok(Some(status.into())),
+                None => Err(io::Error::other(match line {
+                    // This byte begins a TLS alert.
+                    line if line.starts_with('\x15') => "it uses TLS: add --certificates FOLDER",
+                    line if line.starts_with("-NOAUTH") => {
+                        "it needs a password: add --password-file FILE"
+                    }
+                    line => line,
+                })),
+            };
+        };
+        if length == "-1" {
+            return Ok(None);
+        }
+        let length: u64 = length.parse().map_err(io::Error::other)?;
+        let mut bytes = Vec::new();
+        self.socket.by_ref().take(length + 2).read_to_end(&mut bytes)?;
+        if bytes.len() as u64 != length + 2 {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        bytes.truncate(length as usize);
+        Ok(Some(bytes))
+    }
+}
+
+/// Connects to the first address of a host that answers. `localhost` can be `::1` and `127.0.0.1`.
+fn open(server: &str) -> io::Result<TcpStream> {
+    let mut result = Err(ErrorKind::NotFound.into());
+    for address in server.to_socket_addrs()? {
+        result = TcpStream::connect_timeout(&address, TIMEOUT);
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
+}
+
+/// Describes an error. Those of the kinds `Other` and `InvalidData` come from this file and from TLS, never from the network.
+fn describe(error: &io::Error) -> NoReply {
+    match error.kind() {
+        ErrorKind::Other | ErrorKind::InvalidData => {
+            NoReply::Refusal(format!("no answer: {error}"))
+        }
+        ErrorKind::WouldBlock => NoReply::Silence("no answer within a second".into()),
+        _ => NoReply::Silence(format!("no answer: {error}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    /// Asks a server for a link. It sends these bytes, and closes the connection.
+    fn link_to_server_that_says(answer: &'static [u8]) -> NoReply {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                let (mut socket, _) = listener.accept().unwrap();
+                socket.write_all(answer).unwrap();
+                socket.shutdown(std::net::Shutdown::Write).unwrap();
+                io::copy(&mut socket, &mut io::sink()).ok();
+            });
+            Client::connect(&address, None, None).and_then(Client::into_link).err().unwrap()
+        })
+    }
+
+    #[test]
+    fn any_answer_is_a_refusal_and_no_answer_is_silence() {
+        let answers: [&[u8]; 5] = [
+            b"-NOAUTH Authentication required.\r\n",
+            b"-LOADING the data\r\n",
+            b"HTTP/1.1 403 Forbidden\r\n",
+            b"\x15\x03\x03\x00\x02\x02\x32",
+            b"\xff\xfe\r\n",
+        ];
+        for answer in answers {
+            let error = link_to_server_that_says(answer);
+            assert!(matches!(error, NoReply::Refusal(_)), "{}: {error:?}", answer.escape_ascii());
+        }
+        assert!(matches!(link_to_server_that_says(b""), NoReply::Silence(_)));
+    }
+}

@@ -1,0 +1,243 @@
+//! `kvraft join`, `leave`, `move` and `balance`: change which groups a store has, and where its slots are.
+
+use crate::admin::{self, Admin, finish, show_servers, wait_for_rest, wished_slots};
+use crate::client::{DEFAULT_SERVERS, Servers, has_groups, number};
+use crate::output::{print_line, warn};
+use kvraft::slots::{SLOTS, Slot};
+use kvraft::store::group::{Group, Plan, Standing};
+use kvraft_groups::Survey;
+use kvraft_server::access::Access;
+use kvraft_server::serve::{host_and_port, size, words};
+use std::ops::Range;
+
+/// `join` warns of commands for several slots that are younger than this, in seconds: a job may run once a day.
+const LATELY: u64 = 25 * 3600;
+
+/// The store that a command changes.
+#[derive(clap::Args)]
+pub struct Store {
+    /// Addresses of servers of the store, of any one group
+    #[arg(long = "store", value_name = "HOST:PORT,…", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
+    addresses: Vec<String>,
+    /// How many bytes each group gives away in a second, from now on, such as 10MB [at first: 32MB]
+    #[arg(long, value_name = "BYTES", value_parser = |text: &str| size(text.trim_end_matches("/s"), 1_000..=u64::MAX))]
+    speed: Option<u64>,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(clap::Args)]
+pub struct Wait {
+    /// Wait until all slots have moved
+    #[arg(long)]
+    wait: bool,
+}
+
+#[derive(clap::Args)]
+pub struct Join {
+    /// Addresses of servers of the new group: a running cluster without keys
+    #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
+    servers: Vec<String>,
+    /// Join even if clients have lately sent commands that several groups refuse
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    wait: Wait,
+    #[command(flatten)]
+    store: Store,
+}
+
+#[derive(clap::Args)]
+pub struct Leave {
+    /// The number of the group, as 'kvraft status' shows it, or several as in 1,2
+    #[arg(value_name = "GROUP", value_delimiter = ',', required = true)]
+    groups: Vec<u32>,
+    /// The group is gone for good. The others serve its slots again, WITHOUT the keys that only it had
+    #[arg(long)]
+    lost: bool,
+    #[command(flatten)]
+    store: Store,
+}
+
+#[derive(clap::Args)]
+pub struct Move {
+    /// Slots from 0 to 16383, such as 0-99,200. The command CLUSTER KEYSLOT returns the slot of a key
+    #[arg(value_delimiter = ',', required = true, value_parser = parse_slots)]
+    slots: Vec<Range<Slot>>,
+    /// The number of the group that gets them
+    #[arg(long, value_name = "GROUP")]
+    to: u32,
+    #[command(flatten)]
+    wait: Wait,
+    #[command(flatten)]
+    store: Store,
+}
+
+#[derive(clap::Args)]
+pub struct Balance {
+    #[command(flatten)]
+    wait: Wait,
+    #[command(flatten)]
+    store: Store,
+}
+
+fn parse_slots(text: &str) -> Result<Range<Slot>, String> {
+    if text.trim().is_empty() {
+        return Ok(0..0); // a comma at the end
+    }
+    let (first, last) = text.split_once(['-', '–']).unwrap_or((text, text));
+    let [first, last] = [first, last].map(|it| it.trim().parse().ok().filter(|slot| *slot < SLOTS));
+    let slots = first
+        .zip(last)
+        .filter(|(first, last)| first <= last)
+        .map(|(first, last): (Slot, Slot)| first..last + 1);
+    slots
+        .ok_or_else(|| format!("expected a slot from 0 to {}, or several as in 100-199", SLOTS - 1))
+}
+
+fn addresses(list: &[String]) -> Result<Vec<String>, String> {
+    let servers = words(list);
+    servers.iter().try_for_each(|server| host_and_port(server).map(drop))?;
+    if servers.is_empty() {
+        Err("name a server, such as 127.0.0.1:7001".into())
+    } else {
+        Ok(servers)
+    }
+}
+
+impl Store {
+    /// Returns an admin, and the survey of the named cluster.
+    fn connect(&self) -> Result<(Admin, Survey), String> {
+        let (mut admin, named) = (admin::connect(&self.access)?, addresses(&self.addresses)?);
+        admin.speed = self.speed;
+        let advice = |why| format!("{why}. Name servers of the store with --store");
+        let survey = finish(admin.survey(&named, None)).map_err(advice)?;
+        Ok((admin, survey))
+    }
+}
+
+/// Prints each group with the slots that it should have.
+pub fn print_plan(plan: &Plan) -> Result<(), String> {
+    for group in plan.groups.iter().filter(|it| it.standing == Standing::Stays) {
+        let (servers, slots) = (show_servers(&group.servers), wished_slots(plan, group.id));
+        let servers = if servers.is_empty() { "(has to join again)" } else { &servers };
+        print_line!("group {}  {servers}  slots {slots}", group.number)?;
+    }
+    Ok(())
+}
+
+/// Warns if a group doesn't answer, and returns whether there is such a one.
+fn warn_of_silence(admin: &mut Admin, servers: &[String]) -> bool {
+    let Ok(overview) = admin::overview(admin, servers) else { return false };
+    let silent = overview.plan.living().find(|group| overview.membership(group.id).is_none());
+    if let Some(Group { number, .. }) = silent {
+        warn(&format!(
+            "kvraft: group {number} doesn't answer. Its own slots, and all for groups that have none yet, move when it is \
+             back, or given up"
+        ));
+    }
+    silent.is_some()
+}
+
+fn report(
+    admin: &mut Admin,
+    before: &Survey,
+    plan: &Plan,
+    Wait { wait }: &Wait,
+) -> Result<(), String> {
+    admin::end_progress(admin);
+    print_plan(plan)?;
+    let is_one_silent = warn_of_silence(admin, &before.servers);
+    if *wait {
+        wait_for_rest(admin, &before.servers)?;
+        print_line!("All slots are in their places.")
+    } else if is_one_silent {
+        print_line!("'kvraft status' shows where the slots are.")
+    } else if before.membership.as_ref().is_some_and(|it| it.plan().wishes == plan.wishes) {
+        print_line!("This command moves no slot. 'kvraft status' shows where they are.")
+    } else {
+        print_line!("Slots move while clients go on. 'kvraft status' shows how far they are.")
+    }
+}
+
+pub fn join(arguments: &Join) -> Result<(), String> {
+    let new = addresses(&arguments.servers)?;
+    let (mut admin, before) = arguments.store.connect()?;
+    check_commands(&before.servers, &arguments.store.access, arguments.force)?;
+    let (plan, _) = finish(admin.join(&before.servers, &new))?;
+    report(&mut admin, &before, &plan, &arguments.wait)
+}
+
+/// Warns if a second group would refuse what clients have sent lately. There is no way back to one cluster.
+fn check_commands(servers: &[String], access: &Access, force: bool) -> Result<(), String> {
+    let states = Servers::new(servers.to_vec(), access.clone()).states()?;
+    let infos = states.iter().filter_map(|(_, info)| info.as_ref().ok());
+    let lately = infos
+        .filter(|info| !has_groups(info))
+        .filter_map(|info| {
+            number(info, "cross_slot_seconds_ago").zip(number(info, "cross_slot_commands"))
+        })
+        .filter(|(ago, _)| *ago < LATELY);
+    let Some((ago, count)) = lately.reduce(|one, other| (one.0.min(other.0), one.1 + other.1))
+    else {
+        return Ok(());
+    };
+    let warning = format!(
+        "clients have sent commands that need keys of several slots at one moment, such as MSET or a transaction: {count} so \
+         far, the last one {ago} s ago. With groups, these fail with CROSSSLOT. Give such keys the same hash tag, as in \
+         {{user-7}}:name"
+    );
+    if !force {
+        return Err(format!("{warning}. Nothing has changed; --force joins nevertheless"));
+    }
+    warn(&format!("kvraft: {warning}"));
+    Ok(())
+}
+
+pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), String> {
+    let (mut admin, Survey { servers, .. }) = store.connect()?;
+    let plan = if lost {
+        finish(admin.give_up(&servers, groups))
+    } else {
+        finish(admin.leave(&servers, groups))
+    }?;
+    print_plan(&plan)?;
+    for group in groups.iter().filter(|_| !lost) {
+        print_line!("The slots of group {group} move away, also if this command is stopped.")?;
+    }
+    // The named servers may be those that leave, and be stopped soon.
+    let mut asked: Vec<_> = plan.living().collect();
+    asked.sort_by_key(|it| it.standing != Standing::Stays);
+    let asked: Vec<_> = asked.iter().flat_map(|it| it.servers.clone()).collect();
+    warn_of_silence(&mut admin, &asked);
+    let plan = wait_for_rest(&mut admin, &asked)?.plan;
+    if let Some(group) = plan.groups.iter().find(|it| groups.contains(&it.number)) {
+        return Err(format!(
+            "group {} stays in the store: it has joined again, or another group was lost meanwhile. Don't stop its servers",
+            group.number
+        ));
+    }
+    groups.iter().try_for_each(|group| {
+        if lost {
+            print_line!(
+                "The others serve the slots of group {group}. Never start its servers again."
+            )
+        } else {
+            print_line!(
+                "Group {group} has left. Its servers can be stopped when no client uses them."
+            )
+        }
+    })
+}
+
+pub fn move_slots(Move { slots, to, wait, store }: &Move) -> Result<(), String> {
+    let (mut admin, before) = store.connect()?;
+    let plan = finish(admin.move_slots(&before.servers, slots, *to))?;
+    report(&mut admin, &before, &plan, wait)
+}
+
+pub fn balance(Balance { wait, store }: &Balance) -> Result<(), String> {
+    let (mut admin, before) = store.connect()?;
+    let plan = finish(admin.balance(&before.servers))?;
+    report(&mut admin, &before, &plan, wait)
+}

@@ -1,0 +1,98 @@
+//! The backup of a store with groups.
+//!
+//! It has a header of its own, and then the number of groups. For each group follow its number, a length, and the backup of
+//! one cluster.
+
+#[cfg(doc)]
+use crate::{BackupWriter, restore};
+use kvraft::store::Store;
+use replicated::backup::{SEVERAL_HEADER, cannot_restore, damaged, fill};
+use runtime::fill_new_folder;
+use std::fs::File;
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::path::Path;
+
+/// Writes the backup of a store with groups.
+pub struct GroupsWriter<'a>(&'a mut File);
+
+impl<'a> GroupsWriter<'a> {
+    /// Begins a backup of this many groups.
+    ///
+    /// # Errors
+    /// If the file can't be written.
+    pub fn new(file: &'a mut File, groups: usize) -> io::Result<Self> {
+        file.write_all(&[&SEVERAL_HEADER[..], &(groups as u64).to_le_bytes()].concat())?;
+        Ok(Self(file))
+    }
+
+    /// Adds a group. `write` appends its backup to the file, with a [`BackupWriter`].
+    ///
+    /// # Errors
+    /// If `write` fails, or the file can't be written.
+    pub fn add(
+        &mut self,
+        number: u32,
+        write: impl FnOnce(&mut File) -> io::Result<()>,
+    ) -> io::Result<()> {
+        self.0.write_all(&[u64::from(number), 0].map(u64::to_le_bytes).concat())?;
+        let start = self.0.stream_position()?;
+        write(self.0)?;
+        let length = self.0.stream_position()? - start;
+        self.0.seek(SeekFrom::Start(start - 8))?;
+        self.0.write_all(&length.to_le_bytes())?;
+        self.0.seek(SeekFrom::End(0)).map(drop)
+    }
+}
+
+/// Returns the number of each group in a backup, and where its own backup begins. Returns nothing if the store has no groups.
+fn find_groups(file: &Path) -> Result<Vec<(u64, u64)>, String> {
+    // A pipe can be read only once.
+    if !file.is_file() {
+        return Ok(Vec::new());
+    }
+    let file = File::open(file).map_err(|error| error.to_string())?;
+    let find = || {
+        let mut groups = Vec::new();
+        if read(&file)? == *SEVERAL_HEADER {
+            let number = || read(&file).map(u64::from_le_bytes);
+            for _ in 0..number()?.max(1) {
+                let (number, length) = (number()?, number()?);
+                let start = (&file).stream_position()?;
+                groups.push((number, start));
+                (&file).seek(SeekFrom::Start(start.saturating_add(length)))?;
+            }
+            if (&file).stream_position()? != file.metadata()?.len() {
+                return Err(io::Error::other("its length is wrong"));
+            }
+        }
+        Ok(groups)
+    };
+    find().map_err(damaged)
+}
+
+fn read<const N: usize>(mut file: &File) -> io::Result<[u8; N]> {
+    let mut bytes = [0; N];
+    file.read_exact(&mut bytes).map(|()| bytes)
+}
+
+/// Returns the numbers of the groups in a backup. Returns nothing if its store has no groups.
+///
+/// # Errors
+/// If the file can't be read, or is damaged.
+pub fn groups_in_backup(file: &Path) -> Result<Vec<u64>, String> {
+    let groups = find_groups(file).map_err(cannot_restore(file))?;
+    Ok(groups.into_iter().map(|(number, _)| number).collect())
+}
+
+/// Does what [`restore`] does, for a server of one group. The groups find each other when they join again.
+///
+/// # Errors
+/// As [`restore`], and if the backup has no such group.
+pub fn restore_group(file: &Path, group: u64, folder: &Path) -> Result<(), String> {
+    let restore = || {
+        let found = find_groups(file)?.into_iter().find(|(number, _)| *number == group);
+        let (_, start) = found.ok_or_else(|| format!("it has no group {group}"))?;
+        fill_new_folder(folder, |folder| fill(file, start, folder, Store::default()))
+    };
+    restore().map_err(cannot_restore(file))
+}

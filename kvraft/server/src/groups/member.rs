@@ -1,0 +1,321 @@
+//! Drives the [`Member`] of a server with real connections, so that its cluster can be one of several groups.
+
+use super::link::{Frames, MAX_FRAME, MAX_OVERHEAD, write_frame};
+use super::outgoing::{News, Outgoing};
+use crate::redis::shared::Shared;
+use kvraft::handover::Phase;
+use kvraft::rsm::{Finished, Seq, SessionId};
+use kvraft::store::{Command, Response, Store, group};
+use kvraft_groups::{Answer, Ask, Member, Request, membership};
+use labrpc::{Instant, NodeId};
+use raft::{Consensus, Index};
+use replicated::dispatch::Kind::{Counter, Gauge};
+use replicated::dispatch::{Cx, Dispatch, Figure, figure};
+use runtime::{Links, Output};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// The log target, by which users filter.
+const LOG: &str = "kvraft_server::member";
+
+type Server = replicated::Server<Store>;
+
+/// How many requests of a link that may have long replies are under way together. The next ones wait until the other side has read
+/// the replies: some bytes of reads could otherwise take gigabytes.
+const MAX_LONG: usize = 64;
+
+/// Each this many bytes of a request count as one such request.
+const LONG_BYTES: usize = 256 << 10;
+
+/// How much the unread input of all links can exceed `--max-input`. A parcel must arrive whatever that limit is: no group
+/// serves its slots meanwhile.
+const SPARE_INPUT: usize = 4 * MAX_FRAME;
+
+/// Takes the commands of a server's clients to the groups that have their keys.
+pub struct Groups {
+    member: Member,
+    shared: Rc<Shared>,
+    outgoing: Outgoing,
+    /// Links that others have opened. Unlike the number of a connection, their number is never used again, so a late reply can't
+    /// reach the next one.
+    incoming: BTreeMap<usize, Incoming>,
+    by_client: BTreeMap<usize, usize>,
+    last_link: usize,
+    /// Links with new input.
+    with_input: Vec<usize>,
+    /// Links with new output.
+    with_output: Vec<usize>,
+    /// Whether this server has found out if the store has groups.
+    is_informed: bool,
+    now: Instant,
+}
+
+/// A link that another server or a command has opened.
+#[derive(Default)]
+struct Incoming {
+    client: usize,
+    input: Frames,
+    /// How much this link adds to the input of all clients.
+    counted: usize,
+    heard_at: Option<Instant>,
+    /// The ids of its requests under way that are long or [may have long replies](MAX_LONG), and how much each counts.
+    long: Vec<(u64, usize)>,
+    /// Whether its next requests wait for these.
+    is_held_back: bool,
+    output: Vec<u8>,
+    is_closing: bool,
+}
+
+impl Incoming {
+    fn close(&mut self, why: &str) {
+        log::warn!(target: LOG, "closed a link from another group: {why}");
+        (self.is_closing, self.input) = (true, Frames::default());
+    }
+}
+
+fn has_short_response(command: &Command) -> bool {
+    match command {
+        Command::Put { .. }
+        | Command::Append { .. }
+        | Command::Add { .. }
+        | Command::Delete { .. } => true,
+        Command::All(commands) => commands.iter().all(has_short_response),
+        Command::Group { op, .. } => op.command().is_none_or(has_short_response),
+        // These count as long. That only limits how many are under way together.
+        Command::Get { .. }
+        | Command::Set { .. }
+        | Command::SetFor { .. }
+        | Command::Scan { .. }
+        | Command::When { .. }
+        | Command::AddFloat { .. }
+        | Command::Write { .. }
+        | Command::Exists { .. }
+        | Command::Length { .. }
+        | Command::Count
+        | Command::Tick(_)
+        | Command::Expire { .. }
+        | Command::TimeLeft { .. }
+        | Command::Clear
+        | Command::Watch { .. } => false,
+    }
+}
+
+impl Groups {
+    /// Creates the state for a server that has just started. `servers` are the addresses of its cluster.
+    pub fn new(shared: Rc<Shared>, links: Links, servers: Vec<String>) -> Self {
+        let servers = (0..).map(NodeId::new).zip(servers).collect();
+        Self {
+            member: Member::new(servers, shared.new_client().get()),
+            outgoing: Outgoing::new(links, shared.password.as_deref()),
+            shared,
+            incoming: BTreeMap::new(),
+            by_client: BTreeMap::new(),
+            last_link: 0,
+            with_input: Vec::new(),
+            with_output: Vec::new(),
+            is_informed: false,
+            now: Instant::ZERO,
+        }
+    }
+
+    /// Notes whether the store has groups. After a start, a server whose folder is marked for them learns that only from its log.
+    fn look_at(&mut self, server: &Server) {
+        let replica = server.server();
+        let has_caught_up = || {
+            let commit = Consensus::status(replica.raft()).commit;
+            server.leader().is_some() && commit > Index::BEFORE_FIRST && replica.applied() >= commit
+        };
+        if membership(server).is_some() {
+            self.shared.use_groups();
+        }
+        let is_unmarked = replica.has_state() && replica.disk_level() < group::LEVEL;
+        self.is_informed =
+            self.is_informed || self.shared.has_groups() || is_unmarked || has_caught_up();
+    }
+
+    fn read_links(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
+        for number in std::mem::take(&mut self.with_input) {
+            let Some(link) = self.incoming.get_mut(&number) else { continue };
+            link.heard_at = Some(cx.now);
+            while !link.is_closing {
+                link.is_held_back = link.long.iter().map(|it| it.1).sum::<usize>() >= MAX_LONG;
+                if link.is_held_back {
+                    break;
+                }
+                let unread = link.input.unread();
+                match link.input.next(MAX_FRAME) {
+                    Ok(None) => break,
+                    Ok(Some(Request { id, ask: Ask::Reach(address), .. })) => {
+                        self.outgoing.try_to_reach(cx.now, &address, (number, id));
+                    }
+                    Ok(Some(request)) => {
+                        let is_short =
+                            matches!(&request.ask, Ask::Do(op) if has_short_response(&op.op));
+                        let weight =
+                            usize::from(!is_short) + (unread - link.input.unread()) / LONG_BYTES;
+                        link.long.extend((weight > 0).then_some((request.id, weight)));
+                        self.member.on_request(server, cx, number, request);
+                    }
+                    Err(why) => {
+                        link.close(&why);
+                        self.with_output.push(number);
+                    }
+                }
+            }
+            let unread = link.input.unread();
+            self.shared.count_input(std::mem::replace(&mut link.counted, unread), unread);
+            if unread > MAX_OVERHEAD {
+                self.limit_input();
+            }
+        }
+    }
+
+    /// Closes links with long input while all together have too much. The one that has been silent longest goes first.
+    fn limit_input(&mut self) {
+        let limit = self.shared.max_input().saturating_add(SPARE_INPUT);
+        while self.incoming.values().map(|it| it.counted).sum::<usize>() > limit {
+            let long = self.incoming.iter_mut().filter(|(_, it)| it.counted > MAX_OVERHEAD);
+            let Some((number, link)) = long.min_by_key(|(_, it)| it.heard_at) else { break };
+            link.close("the links have sent too much at a time for --max-input");
+            self.shared.count_input(std::mem::take(&mut link.counted), 0);
+            self.with_output.push(*number);
+        }
+    }
+}
+
+impl Dispatch<Store> for Groups {
+    fn start(
+        &mut self,
+        server: &mut Server,
+        cx: &mut Cx<'_, Store>,
+        session: usize,
+        command: Command,
+        once: Option<(SessionId, Seq)>,
+    ) {
+        self.member.start(server, cx, session, command, once);
+    }
+
+    fn close(&mut self, server: &mut Server, session: usize) -> bool {
+        self.member.close(server, session)
+    }
+
+    fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
+        self.now = cx.now;
+        self.look_at(server);
+        self.read_links(server, cx);
+        self.outgoing.read(cx.now, |news| match news {
+            News::Reply(from, reply) => self.member.on_reply(cx.now, from, reply),
+            News::Lost(address) => self.member.on_lost(cx.now, address),
+            News::Reached((link, id), result) => {
+                self.member.reply(server, link, id, Answer::Reached(result));
+            }
+        });
+        self.member.advance(server, cx);
+        while let Some((address, request)) = self.member.next_request() {
+            self.outgoing.add(cx.now, address, &request);
+        }
+        while let Some((number, reply)) = self.member.next_reply() {
+            let Some(link) = self.incoming.get_mut(&number) else { continue };
+            self.with_output.extend(link.output.is_empty().then_some(number));
+            write_frame(&reply, &mut link.output);
+            if let Some(at) = link.long.iter().position(|(id, _)| *id == reply.id) {
+                link.long.swap_remove(at);
+            }
+        }
+    }
+
+    fn next_finished(&mut self, _: &mut Server) -> Option<Finished<Response>> {
+        self.member.next_finished()
+    }
+
+    fn next_wakeup(&self) -> Option<Instant> {
+        self.member.next_wakeup().into_iter().chain(self.outgoing.next_wakeup(self.now)).min()
+    }
+
+    fn is_ready(&self, server: &Server) -> bool {
+        self.is_informed || server.server().disk_level() < group::LEVEL
+    }
+
+    fn is_atomic(&self, server: &Server, command: &Command) -> bool {
+        if membership(server).is_some() {
+            self.shared.use_groups();
+        }
+        command.is_for_all_keys() || self.shared.allows_together(&[], std::slice::from_ref(command))
+    }
+
+    fn writes(&self, server: &Server) -> u64 {
+        self.member.writes(server)
+    }
+
+    #[rustfmt::skip]
+    fn figures(&self, server: &Server) -> Vec<Figure> {
+        let (count, ago) = self.shared.cross_slot_commands();
+        let mut figures = vec![
+            figure("groups", Gauge, membership(server).map_or(1, |it| it.plan().living().count()), "Groups of the store."),
+            figure("cross_slot_commands", Counter, count, "Commands that need keys of several slots at one moment. Several groups refuse them."),
+        ];
+        figures.extend(ago.map(|ago| figure("cross_slot_seconds_ago", Gauge, ago.as_secs(), "Time since the last such command.")));
+        if let Some(group) = membership(server) {
+            let slots = |phase| group.slots().runs().filter(|(_, it)| it.is(phase)).map(|(run, _)| run.len()).sum::<usize>();
+            figures.extend([
+                figure("group", Gauge, group.plan().group(group.me()).map_or(0, |it| it.number), "Number of this server's group; 0 if it isn't in the store."),
+                figure("plan_version", Gauge, group.plan().version, "Grows when groups join or leave, or slots should move."),
+                figure("served_slots", Gauge, slots(Phase::Serving), "Slots that this group serves."),
+                figure("leaving_slots", Gauge, slots(Phase::Leaving), "Slots on their way from this group to another. No group serves them."),
+                figure("forwarded_requests", Counter, self.member.forwarded(), "Requests that this server has sent to other groups."),
+            ]);
+        }
+        figures
+    }
+
+    fn takes_links(&self) -> bool {
+        true
+    }
+
+    fn add_link(&mut self, client: usize, output: Vec<u8>) {
+        self.last_link += 1;
+        self.by_client.insert(client, self.last_link);
+        self.incoming.insert(self.last_link, Incoming { client, output, ..Incoming::default() });
+        self.with_output.push(self.last_link);
+    }
+
+    fn receive(&mut self, client: usize, bytes: &[u8]) {
+        if let Some(number) = self.by_client.get(&client) {
+            let link = self.incoming.get_mut(number).expect("a link is in both tables");
+            link.input.receive(if link.is_closing { &[] } else { bytes });
+            self.with_input.push(*number);
+        }
+    }
+
+    fn wants_input(&self, client: usize) -> bool {
+        self.by_client.get(&client).is_some_and(|number| !self.incoming[number].is_held_back)
+    }
+
+    fn remove_link(&mut self, client: usize) {
+        if let Some(link) = self.by_client.remove(&client).and_then(|it| self.incoming.remove(&it))
+        {
+            self.shared.count_input(link.counted, 0);
+        }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.member.is_idle()
+    }
+
+    fn next_output(&mut self) -> Option<Output<'_>> {
+        self.outgoing.flush();
+        while let Some(number) = self.with_output.pop() {
+            if self.incoming.contains_key(&number) {
+                let Incoming { client, output, is_closing, is_held_back, .. } =
+                    self.incoming.get_mut(&number)?;
+                return Some(Output {
+                    client: *client,
+                    bytes: output,
+                    close: *is_closing,
+                    has_more: *is_held_back,
+                });
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,200 @@
+//! The links that a server opens to servers of other groups.
+
+use super::link::{self, Frames, MAX_FRAME, write_frame};
+use kvraft_groups::{Reply, Request};
+use labrpc::Instant;
+use replicated::host_and_port;
+use replicated::resp::Writer;
+use runtime::Links;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The log target, by which users filter.
+const LOG: &str = "kvraft_server::member::outgoing";
+
+/// After a link has failed, requests to its server fail at once for this time.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// How long a server may take to accept a link.
+const GREETING_LIMIT: Duration = Duration::from_secs(4);
+
+/// The longest answer to a greeting.
+const MAX_ANSWER: usize = 1 << 10;
+
+/// How many links can be tried together for `kvraft join`.
+const MAX_TRIALS: usize = 64;
+
+/// The incoming link that has asked whether a server can be reached, and the id of its request.
+type Asker = (usize, u64);
+
+pub enum News<'a> {
+    Reply(&'a str, Reply),
+    /// Requests to this address may be lost.
+    Lost(&'a str),
+    Reached(Asker, Result<(), String>),
+}
+
+pub struct Outgoing {
+    sockets: Links,
+    /// The commands that begin a link, and the answers that they must get.
+    greeting: (Vec<u8>, Vec<u8>),
+    links: BTreeMap<usize, Link>,
+    by_address: BTreeMap<String, usize>,
+    /// When and why the last link to an address has failed, until another one is open.
+    failures: BTreeMap<String, (Instant, String)>,
+    /// Addresses to which requests were dropped.
+    dropped: BTreeSet<String>,
+    refused: Vec<(Asker, String)>,
+}
+
+struct Link {
+    address: String,
+    /// What the server has answered to the greeting so far, and when to give up. `None` once it has accepted the link.
+    opening: Option<(Vec<u8>, Instant)>,
+    asker: Option<Asker>,
+    input: Frames,
+    output: Vec<u8>,
+}
+
+impl Outgoing {
+    pub fn new(sockets: Links, password: Option<&str>) -> Self {
+        let (mut greeting, mut answers) = (Writer::default(), Writer::default());
+        let login = password.map(|password| vec!["AUTH", password]);
+        for command in login.into_iter().chain([vec![link::COMMAND]]) {
+            greeting.array(command.len());
+            for word in command {
+                greeting.bulk(word.as_bytes());
+            }
+            answers.status("OK");
+        }
+        let (links, by_address, failures, dropped, refused) = Default::default();
+        let greeting = (greeting.output, answers.output);
+        Self { sockets, greeting, links, by_address, failures, dropped, refused }
+    }
+
+    fn open(&mut self, now: Instant, address: &str, asker: Option<Asker>) -> usize {
+        let number = self.sockets.open(now, address, self.greeting.0.clone());
+        let (address, opening) = (address.into(), Some((Vec::new(), now + GREETING_LIMIT)));
+        let (input, output) = Default::default();
+        self.links.insert(number, Link { address, opening, asker, input, output });
+        number
+    }
+
+    /// Opens a link only to see whether that is possible.
+    pub fn try_to_reach(&mut self, now: Instant, address: &str, asker: Asker) {
+        if let Err(why) = host_and_port(address) {
+            self.refused.push((asker, why));
+        } else if self.links.len() >= self.by_address.len() + MAX_TRIALS {
+            self.refused.push((asker, "too many connections are being tried".into()));
+        } else {
+            self.open(now, address, Some(asker));
+        }
+    }
+
+    /// Adds a request. [`flush`](Self::flush) sends it.
+    pub fn add(&mut self, now: Instant, address: String, request: &Request) {
+        let number = if let Some(number) = self.by_address.get(&address) {
+            *number
+        } else if self.failures.get(&address).is_some_and(|(at, _)| now < *at + PAUSE) {
+            self.dropped.insert(address);
+            return;
+        } else {
+            let number = self.open(now, &address, None);
+            self.by_address.insert(address, number);
+            number
+        };
+        write_frame(request, &mut self.links.get_mut(&number).expect("it is open").output);
+    }
+
+    pub fn flush(&mut self) {
+        for (number, link) in &mut self.links {
+            if link.opening.is_none() && !link.output.is_empty() {
+                self.sockets.send(*number, &std::mem::take(&mut link.output));
+            }
+        }
+    }
+
+    /// Passes on all that has happened.
+    pub fn read(&mut self, now: Instant, mut take: impl FnMut(News<'_>)) {
+        for (asker, why) in self.refused.drain(..) {
+            take(News::Reached(asker, Err(why)));
+        }
+        while let Some(address) = self.dropped.pop_first() {
+            take(News::Lost(&address));
+        }
+        let Self { sockets, links, greeting, failures, .. } = self;
+        let mut ended = BTreeMap::new();
+        sockets.read(now, |number, bytes| {
+            let link = links.get_mut(&number).expect("each socket has a link");
+            let was_opening = link.opening.is_some();
+            match bytes.and_then(|bytes| link.receive(bytes, &greeting.1, &mut take)) {
+                Err(why) => drop(ended.entry(number).or_insert(Err(why))),
+                Ok(()) if !was_opening || link.opening.is_some() => {}
+                Ok(()) if link.asker.is_some() => drop(ended.insert(number, Ok(()))),
+                Ok(()) if failures.remove(&link.address).is_some() => {
+                    log::info!(target: LOG, "reaches {} of another group again", link.address);
+                }
+                Ok(()) => {}
+            }
+        });
+        for (number, link) in &self.links {
+            if link.opening.as_ref().is_some_and(|(_, until)| now >= *until) {
+                ended.entry(*number).or_insert_with(|| Err("it doesn't answer".into()));
+            }
+        }
+        for (number, result) in ended {
+            self.sockets.close(number);
+            let Link { address, asker, .. } = self.links.remove(&number).expect("it was there");
+            match (asker, result) {
+                (Some(asker), result) => take(News::Reached(asker, result)),
+                (None, result) => {
+                    take(News::Lost(&address));
+                    self.on_failure(now, address, result.err().unwrap_or_default());
+                }
+            }
+        }
+    }
+
+    fn on_failure(&mut self, now: Instant, address: String, why: String) {
+        self.by_address.remove(&address);
+        if self.failures.get(&address).is_none_or(|(_, last)| *last != why) {
+            log::warn!(target: LOG, "can't reach {address} of another group: {why}");
+        }
+        self.failures.insert(address, (now, why));
+    }
+
+    pub fn next_wakeup(&self, now: Instant) -> Option<Instant> {
+        if !self.dropped.is_empty() || !self.refused.is_empty() {
+            return Some(now);
+        }
+        let limits = self.links.values().filter_map(|link| Some(link.opening.as_ref()?.1));
+        limits.chain(self.sockets.next_wakeup(now)).min()
+    }
+}
+
+impl Link {
+    fn receive(
+        &mut self,
+        bytes: &[u8],
+        expected: &[u8],
+        take: &mut impl FnMut(News<'_>),
+    ) -> Result<(), String> {
+        let Some((answers, _)) = &mut self.opening else {
+            self.input.receive(bytes);
+            while let Some(reply) = self.input.next(MAX_FRAME)? {
+                take(News::Reply(&self.address, reply));
+            }
+            return Ok(());
+        };
+        answers.extend(bytes.iter().take(MAX_ANSWER));
+        if answers == expected {
+            self.opening = None;
+        } else if !expected.starts_with(answers) {
+            let text = String::from_utf8_lossy(answers);
+            return Err(link::explain(
+                text.lines().find(|line| *line != "+OK").unwrap_or_default(),
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,29 @@
+//! The Redis commands of the key/value store.
+//!
+//! Each module uses only modules below it:
+//!
+//! | module | contents |
+//! |---|---|
+//! | `inspector` | refuses the commands for keys, for a service of your own |
+//! | [`connection`] | finds one client's requests in the table of all commands, and runs those that need no store |
+//! | `batch`, `watched` | commands that the store does together, and the keys that a client watches |
+//! | `commands` | what each command sends to the store |
+//! | `answer` | makes the answers from the responses of the store |
+//! | `shared`, [`cursors`] | what all connections of a server share, such as the cursors of `SCAN` |
+//! | `scripts` | recognises the Lua scripts of lock libraries |
+//! | `meaning`, [`glob`] | responses that mean something else than they say, and the patterns of `SCAN` |
+
+mod answer;
+mod batch;
+mod commands;
+pub mod connection;
+pub mod cursors;
+pub mod glob;
+pub(crate) mod inspector;
+mod meaning;
+mod scripts;
+pub(crate) mod shared;
+mod watched;
+
+// The parser counts the size of a command as the store does.
+const _: () = assert!(replicated::resp::OVERHEAD == kvraft::store::OVERHEAD);

@@ -1,0 +1,25 @@
+//! What each command for the store sends there. The table in `connection` names these functions.
+
+pub(crate) mod arguments;
+pub(crate) mod expiry;
+pub(crate) mod keys;
+pub(crate) mod locks;
+pub(crate) mod strings;
+
+use super::shared::Shared;
+use arguments::{Built, Extra};
+use kvraft::store::Command;
+use replicated::resp::Arguments;
+
+/// Appends what a client's command asks the store.
+pub(crate) type Build = fn(Arguments<'_>, &Shared, &mut Vec<Command>) -> Built;
+
+/// A command for the store.
+#[derive(Clone, Copy)]
+pub(crate) struct Ask {
+    pub build: Build,
+    pub is_write: bool,
+    /// Whether the store does it without other commands, because it may need several pages.
+    pub is_alone: bool,
+    pub extra: fn(Arguments<'_>) -> Extra,
+}

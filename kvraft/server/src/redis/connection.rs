@@ -1,0 +1,130 @@
+//! The state of a client's connection.
+
+mod about;
+mod login;
+mod requests;
+mod table;
+
+pub use crate::redis::shared::{MAX_ALL_INPUT, Shared};
+#[doc(inline)]
+pub use replicated::{NodeInfo, REDIS_VERSION};
+
+use crate::redis::batch::Batch;
+use crate::redis::shared::KeyOrder;
+use crate::redis::watched::Watched;
+use replicated::resp::{Parser, Writer};
+use std::mem;
+use std::rc::Rc;
+
+/// How many bytes of answers a client gets before others have their turn. Its next commands wait until then.
+const MAX_OUTPUT: usize = 1 << 20;
+
+/// One client: turns its requests into commands for the store, and the responses into answers.
+///
+/// The answers have the order of the client's commands. Only one command for the store is under way
+/// at a time, and later ones wait. Then the store does consecutive writes together, in one log
+/// entry. It also does consecutive reads together.
+///
+/// ```
+/// use kvraft::store::{Command, Response};
+/// use kvraft_server::{Connection, NodeInfo, Protocol, Shared};
+///
+/// struct Node;
+/// impl NodeInfo for Node {
+///     fn info(&self, _: Option<&str>) -> String {
+///         String::new()
+///     }
+///     fn writes(&self) -> Option<u64> {
+///         Some(0)
+///     }
+/// }
+///
+/// let mut client = Connection::new(&Shared::new(None, 0));
+/// client.receive(b"PING\r\nAPPEND x 1\r\n");
+/// let append = Command::Append { key: "x".into(), value: "1".into() };
+/// assert_eq!(client.next_command(&Node), Some(append));
+/// client.finish(Ok(Response::Integer(1)));
+/// assert_eq!(client.output(), b"+PONG\r\n:1\r\n");
+/// ```
+pub struct Connection {
+    parser: Parser,
+    writer: Writer,
+    /// Commands for the store that aren't answered yet.
+    batch: Batch,
+    /// The commands since `MULTI`.
+    transaction: Option<Batch>,
+    watched: Watched,
+    /// Whether a command since `MULTI` was refused, so that `EXEC` must refuse the whole transaction.
+    is_aborted: bool,
+    is_authenticated: bool,
+    /// Whether to close the connection once the output is sent.
+    is_closing: bool,
+    /// The order of the keys when the batch began.
+    key_order: KeyOrder,
+    id: usize,
+    shared: Rc<Shared>,
+    /// How much this client adds to the input of all clients.
+    input: usize,
+}
+
+impl Connection {
+    /// Creates the state for a client that has just connected.
+    pub fn new(shared: &Rc<Shared>) -> Self {
+        Self {
+            parser: Parser::default(),
+            writer: Writer::default(),
+            batch: Batch::default(),
+            transaction: None,
+            watched: Watched::default(),
+            is_aborted: false,
+            is_authenticated: shared.password.is_none(),
+            is_closing: false,
+            key_order: shared.key_order.get(),
+            id: shared.add_client(),
+            shared: Rc::clone(shared),
+            input: 0,
+        }
+    }
+
+    /// Tells the other clients how much memory the input of this one takes.
+    fn count_input(&mut self) {
+        let waiting = self.batch.input + self.transaction.as_ref().map_or(0, |it| it.input);
+        let input = self.parser.memory() + waiting + self.watched.size;
+        self.shared.count_input(self.input, input);
+        self.input = input;
+    }
+
+    /// Exchanges the input that isn't handled yet, and the output.
+    pub(crate) fn swap_buffers(&mut self, input: &mut Parser, output: &mut Vec<u8>) {
+        mem::swap(&mut self.parser, input);
+        mem::swap(&mut self.writer.output, output);
+    }
+
+    fn accepts_commands(&self) -> bool {
+        !self.is_closing && self.writer.output.len() < MAX_OUTPUT
+    }
+
+    /// Refuses a command. Returns `false` if that must wait until the batch is answered.
+    fn refuse_command(&mut self, error: &str) -> bool {
+        let is_next = self.batch.is_empty();
+        if is_next {
+            self.is_aborted |= self.transaction.is_some();
+            self.writer.error(error);
+        }
+        is_next
+    }
+
+    /// Refuses the commands that the store has got last.
+    pub(crate) fn refuse_all(&mut self, error: &str) {
+        for _ in 0..mem::take(&mut self.batch).replies() {
+            self.writer.error(error);
+        }
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.shared.count_input(self.input, 0);
+        self.shared.clients.borrow_mut().remove(&self.id);
+    }
+}

@@ -1,0 +1,352 @@
+//! The table of all commands. An entry has all that the server knows of its command.
+
+use super::Connection;
+use crate::redis::commands::arguments::{Extra, wrong_arity};
+use crate::redis::commands::expiry::{self, EX, EXAT, PX, PXAT};
+use crate::redis::commands::{Ask, Build, keys, locks, strings};
+use InMulti::{Aborts, AtOnce, Ends, Queued, Refused};
+use replicated::resp::{Arguments, Writer};
+use replicated::{NodeInfo, inspector};
+use std::fmt::Write;
+use std::iter;
+
+/// A command that clients can send.
+pub(super) struct Entry {
+    pub name: &'static str,
+    /// The number of arguments, including the name. If it is negative, its absolute value is the minimum.
+    arity: i64,
+    /// Which arguments are keys.
+    keys: Keys,
+    summary: &'static str,
+    action: Action,
+    /// The subcommands, such as `GET` of `CONFIG GET`, each with its `arity`.
+    subcommands: &'static [(&'static str, i64, Run)],
+    pub in_multi: InMulti,
+    pub needs_login: bool,
+}
+
+/// The index of the first key, the index of the last key (negative: counted from the end), and the
+/// distance between two keys.
+type Keys = (i64, i64, i64);
+
+const NO_KEY: Keys = (0, 0, 0);
+const ONE_KEY: Keys = (1, 1, 1);
+const ALL_KEYS: Keys = (1, -1, 1);
+const PAIRS: Keys = (1, -1, 2);
+
+/// What to do with a command.
+#[derive(Clone, Copy)]
+pub(super) enum Action {
+    /// Ask the store.
+    Ask(Ask),
+    /// Answer the command without the store.
+    Run(Run),
+}
+
+type Run = fn(&mut Connection, Arguments<'_>, &dyn NodeInfo);
+
+/// What happens to a command after `MULTI`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum InMulti {
+    /// It waits for `EXEC`.
+    Queued,
+    /// It runs at once.
+    AtOnce,
+    /// It runs at once, and ends the transaction even if it is invalid.
+    Ends,
+    /// It is refused, and the transaction goes on.
+    Refused,
+    /// It is refused, and so is the transaction.
+    Aborts,
+}
+
+const fn ask(build: Build, is_write: bool) -> Action {
+    Action::Ask(Ask { build, is_write, is_alone: false, extra: |_| Extra::default() })
+}
+
+const fn read(build: Build) -> Action {
+    ask(build, false)
+}
+
+const fn write(build: Build) -> Action {
+    ask(build, true)
+}
+
+const fn run(run: Run) -> Action {
+    Action::Run(run)
+}
+
+/// The action of a command whose arity demands a subcommand.
+const SUBCOMMAND: Action = run(|_, _, _| unreachable!("there is a subcommand"));
+
+const fn entry(
+    name: &'static str,
+    arity: i64,
+    keys: Keys,
+    summary: &'static str,
+    action: Action,
+) -> Entry {
+    Entry {
+        name,
+        arity,
+        keys,
+        summary,
+        action,
+        subcommands: &[],
+        in_multi: Queued,
+        needs_login: true,
+    }
+}
+
+/// The commands. The most frequent ones come first, because `Entry::named` searches from the start.
+#[rustfmt::skip]
+const COMMANDS: &[Entry] = &[
+    entry("get", 2, ONE_KEY, "Returns the value of a key", read(strings::get)),
+    entry("set", -3, ONE_KEY, "Sets the value of a key: SET key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]", write(strings::set)).extra(strings::old_value_if_asked),
+    entry("append", 3, ONE_KEY, "Appends to the value of a key, and returns its length", write(strings::append)),
+    entry("del", -2, ALL_KEYS, "Deletes keys, and returns how many there were", write(keys::delete)),
+    entry("incr", 2, ONE_KEY, "Adds 1 to the value of a key", write(strings::increment)),
+    entry("incrby", 3, ONE_KEY, "Adds a number to the value of a key", write(strings::increment)),
+    entry("mget", -2, ALL_KEYS, "Returns the values of several keys", read(keys::get_all)),
+    entry("mset", -3, PAIRS, "Sets the values of several keys at one moment", write(strings::set_all)),
+    entry("exists", -2, ALL_KEYS, "Returns how many of the keys have a value", read(keys::exists)),
+    entry("unlink", -2, ALL_KEYS, "Like DEL", write(keys::delete)),
+    entry("setnx", 3, ONE_KEY, "Sets the value of a key that has none. Returns 1, or 0 if it has one", write(strings::set_new)),
+    entry("decr", 2, ONE_KEY, "Subtracts 1 from the value of a key", write(strings::decrement)),
+    entry("decrby", 3, ONE_KEY, "Subtracts a number from the value of a key", write(strings::decrement)),
+    entry("getset", 3, ONE_KEY, "Sets the value of a key, and returns the old one", write(strings::replace)).extra(strings::old_value),
+    // If its value doesn't fit into the answer to a transaction, the store still deletes it.
+    entry("getdel", 2, ONE_KEY, "Deletes a key, and returns its value", write(strings::take)).extra(strings::old_value).in_multi(Aborts),
+    entry("strlen", 2, ONE_KEY, "Returns the length of the value of a key", read(strings::length)),
+    entry("touch", -2, ALL_KEYS, "Like EXISTS", read(keys::exists)),
+    entry("type", 2, ONE_KEY, "Returns string, or none if the key has no value", read(keys::kind)),
+    entry("expire", -3, ONE_KEY, "Lets a key expire after some seconds: EXPIRE key seconds [NX | XX | GT | LT]", write(|a, s, to| expiry::expire(a, s, to, EX))),
+    entry("pexpire", -3, ONE_KEY, "Like EXPIRE, in milliseconds", write(|a, s, to| expiry::expire(a, s, to, PX))),
+    entry("expireat", -3, ONE_KEY, "Like EXPIRE, with a time in seconds since 1970", write(|a, s, to| expiry::expire(a, s, to, EXAT))),
+    entry("pexpireat", -3, ONE_KEY, "Like EXPIREAT, in milliseconds", write(|a, s, to| expiry::expire(a, s, to, PXAT))),
+    entry("ttl", 2, ONE_KEY, "Returns after how many seconds a key expires: -1 if never, -2 if it has no value", read(|a, s, to| expiry::time_left(a, s, to, EX))),
+    entry("pttl", 2, ONE_KEY, "Like TTL, in milliseconds", read(|a, s, to| expiry::time_left(a, s, to, PX))),
+    entry("expiretime", 2, ONE_KEY, "Returns when a key expires, in seconds since 1970: -1 if never, -2 if it has no value", read(|a, s, to| expiry::time_left(a, s, to, EXAT))),
+    entry("pexpiretime", 2, ONE_KEY, "Like EXPIRETIME, in milliseconds", read(|a, s, to| expiry::time_left(a, s, to, PXAT))),
+    entry("persist", 2, ONE_KEY, "Lets a key never expire. Returns 1 if it would have expired", write(expiry::persist)),
+    entry("getex", -2, ONE_KEY, "Returns the value of a key, and decides when it expires: GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]", write(expiry::get_and_expire)).extra(strings::old_value),
+    entry("setex", 4, ONE_KEY, "Sets a value that expires: SETEX key seconds value", write(|a, s, to| strings::set_for(a, s, to, EX))),
+    entry("psetex", 4, ONE_KEY, "Like SETEX, in milliseconds", write(|a, s, to| strings::set_for(a, s, to, PX))),
+    entry("msetnx", -3, PAIRS, "Sets the values of several keys if none of them has one. Returns 1 or 0", write(strings::set_all_new)).extra(strings::repeated_keys),
+    entry("getrange", 4, ONE_KEY, "Returns a part of a value: GETRANGE key start end", read(strings::get_range)),
+    entry("setrange", 4, ONE_KEY, "Replaces a part of a value, and returns its length: SETRANGE key offset value", write(strings::set_range)).extra(strings::gap),
+    entry("incrbyfloat", 3, ONE_KEY, "Adds a number with a fraction to the value of a key", write(strings::add_float)),
+    entry("keys", 2, NO_KEY, "Returns all keys that match a pattern. SCAN is better for many keys", read(keys::list)).alone(),
+    entry("randomkey", 1, NO_KEY, "Returns a key. Not each is equally likely", read(keys::random)).alone(),
+    entry("flushdb", -1, NO_KEY, "Deletes all keys: FLUSHDB [ASYNC | SYNC]", write(keys::clear)),
+    entry("flushall", -1, NO_KEY, "Like FLUSHDB", write(keys::clear)),
+    entry("dbsize", 1, NO_KEY, "Returns the number of keys", read(keys::count)),
+    entry("scan", -2, NO_KEY, "Returns some of the keys, and where to go on: SCAN cursor [MATCH pattern] [COUNT number] [TYPE string]", read(keys::scan)).extra(keys::whole_batch),
+    entry("multi", 1, NO_KEY, "Begins a transaction: the commands up to EXEC are done together", run(|c, _, _| c.multi())).in_multi(AtOnce),
+    entry("exec", 1, NO_KEY, "Does the commands of a transaction at one moment", run(|c, _, node| c.exec(node))).in_multi(Ends),
+    entry("discard", 1, NO_KEY, "Drops the commands of a transaction", run(|c, _, _| c.discard())).in_multi(AtOnce),
+    entry("watch", -2, ALL_KEYS, "Lets the next EXEC do nothing if one of the keys has changed by then", write(keys::watch)).in_multi(Refused),
+    entry("unwatch", 1, NO_KEY, "Forgets the keys of WATCH", run(|c, _, _| c.unwatch())),
+    entry("evalsha", -3, NO_KEY, "Runs the script of a lock library: EVALSHA hash count key [key ...] argument [argument ...]", write(locks::by_hash)).extra(locks::repeated_token),
+    entry("eval", -3, NO_KEY, "Like EVALSHA, with the text of the script", write(locks::by_text)).extra(locks::repeated_token),
+    entry("script", -2, NO_KEY, "Tells the server which scripts the client will run: SCRIPT LOAD text | EXISTS hash ... | FLUSH", SUBCOMMAND).with(&[
+        ("load", 3, |c, a, _| c.shared.scripts.borrow_mut().load(&a[2], &mut c.writer)),
+        ("exists", -3, |c, a, _| c.shared.scripts.borrow().exists(a.skip(2), &mut c.writer)),
+        ("flush", -2, |c, _, _| c.shared.scripts.borrow_mut().flush(&mut c.writer)),
+    ]),
+    entry("session", 1, NO_KEY, "Returns the name of a new session for ONCE", run(|c, _, node| c.open_session(node))),
+    entry("once", -4, NO_KEY, "Does a write once, however often it is sent: ONCE session number command [argument ...]", run(|c, a, _| c.run_once(a))).in_multi(AtOnce),
+    entry("ping", -1, NO_KEY, "Returns PONG, or its argument", run(|c, a, _| c.ping(a))),
+    entry("echo", 2, NO_KEY, "Returns its argument", run(|c, a, _| c.writer.bulk(&a[1]))),
+    entry("select", 2, NO_KEY, "Selects a database. There is only number 0", run(|c, a, _| c.select(a))),
+    entry("auth", -2, NO_KEY, "Logs in: AUTH [default] password", run(|c, a, _| c.auth(a))).without_login(),
+    entry("hello", -1, NO_KEY, "Selects the version of the protocol: HELLO [2 | 3 [AUTH default password] [SETNAME name]]", run(|c, a, _| c.hello(a))).without_login(),
+    entry("client", -2, NO_KEY, "Describes connections: CLIENT ID | INFO | LIST [ID id ...] | GETNAME | SETNAME name | SETINFO option value", SUBCOMMAND).with(&[
+        ("id", 2, |c, _, _| c.writer.count(c.id)),
+        ("info", 2, |c, _, _| c.writer.text(&c.describe_clients(|id| id == c.id))),
+        ("list", -2, |c, a, _| c.list_clients(a)),
+        ("getname", 2, |c, _, _| c.get_name()),
+        ("setname", 3, |c, a, _| c.rename(&a[2])),
+        ("setinfo", 4, |c, a, _| c.set_info(&a[2], &a[3])),
+        ("no-evict", 3, |c, a, _| c.ignore_switch(&a[2])),
+        ("no-touch", 3, |c, a, _| c.ignore_switch(&a[2])),
+    ]),
+    entry("command", -1, NO_KEY, "Describes the commands: COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...]]", run(|c, _, _| describe_all(&mut c.writer))).with(&[
+        ("count", 2, |c, _, _| count(&mut c.writer)),
+        ("list", 2, |c, _, _| list(&mut c.writer)),
+        ("info", -2, |c, a, _| describe_some(a, &mut c.writer)),
+        ("docs", -2, |c, a, _| document(a, &mut c.writer)),
+    ]),
+    entry("config", -2, NO_KEY, "Returns settings: CONFIG GET pattern ...", SUBCOMMAND).with(&[("get", -3, |c, a, _| c.config(a))]),
+    entry("bgsave", 1, NO_KEY, "Saves the state of this server, for a backup", run(|c, _, node| inspector::save(node, &mut c.writer))),
+    entry("snapshotpart", -3, NO_KEY, "Returns a part of the saved state: SNAPSHOTPART id number [GROUP]", run(Connection::snapshot_part)),
+    entry("grouplink", 1, NO_KEY, "Begins the protocol in which groups speak with each other", run(|c, _, node| c.link(node))).in_multi(Aborts),
+    entry("cluster", -2, NO_KEY, "Returns the slot of a key: CLUSTER KEYSLOT key. Clients need no other subcommand", run(|c, a, _| c.cluster(a))),
+    entry("info", -1, NO_KEY, "Describes the server: INFO [section ...]", run(|c, a, node| inspector::info(a, node, &mut c.writer))),
+    entry("role", 1, NO_KEY, "Returns that this server takes writes", run(|c, _, node| c.role(node))),
+    entry("reset", 1, NO_KEY, "Returns the connection to its first state", run(|c, _, _| c.reset())).in_multi(AtOnce).without_login(),
+    entry("quit", -1, NO_KEY, "Closes the connection", run(|c, _, _| c.quit())).in_multi(AtOnce).without_login(),
+];
+
+impl Entry {
+    const fn with(self, subcommands: &'static [(&'static str, i64, Run)]) -> Self {
+        Self { subcommands, ..self }
+    }
+
+    const fn in_multi(self, in_multi: InMulti) -> Self {
+        Self { in_multi, ..self }
+    }
+
+    const fn without_login(self) -> Self {
+        Self { needs_login: false, ..self }
+    }
+
+    const fn extra(self, extra: fn(Arguments<'_>) -> Extra) -> Self {
+        let Action::Ask(ask) = self.action else { panic!("the command asks no store") };
+        Self { action: Action::Ask(Ask { extra, ..ask }), ..self }
+    }
+
+    /// Lets the store do this command alone: not with others, and not in a transaction.
+    const fn alone(self) -> Self {
+        let Action::Ask(ask) = self.action else { panic!("the command asks no store") };
+        Self { action: Action::Ask(Ask { is_alone: true, ..ask }), in_multi: Aborts, ..self }
+    }
+
+    fn named(name: &[u8]) -> Option<&'static Self> {
+        COMMANDS.iter().find(|entry| entry.is_named(name))
+    }
+
+    /// Returns the entry of a command, or the text of an error.
+    pub fn find(arguments: Arguments<'_>) -> Result<&'static Self, String> {
+        Self::named(&arguments[0]).ok_or_else(|| unknown_command(arguments))
+    }
+
+    /// Returns what to do. Returns the text of an error if the subcommand is unknown, or if the number of arguments is wrong.
+    pub fn action(&self, arguments: Arguments<'_>) -> Result<Action, String> {
+        let fits = |arity: i64| {
+            let expected = arity.unsigned_abs() as usize;
+            arguments.len() == expected || arity < 0 && arguments.len() > expected
+        };
+        let (Some(subcommand), [_, ..]) = (arguments.get(1), self.subcommands) else {
+            return fits(self.arity).then_some(self.action).ok_or_else(|| wrong_arity(self.name));
+        };
+        let found =
+            self.subcommands.iter().find(|it| it.0.as_bytes().eq_ignore_ascii_case(subcommand));
+        let &(name, arity, action) = found.ok_or_else(|| self.unknown_subcommand(subcommand))?;
+        fits(arity)
+            .then_some(run(action))
+            .ok_or_else(|| wrong_arity(&format!("{}|{name}", self.name)))
+    }
+
+    fn is_named(&self, name: &[u8]) -> bool {
+        self.name.as_bytes().eq_ignore_ascii_case(name)
+    }
+
+    /// Returns the name, and those of the subcommands, such as `config|get`.
+    fn names(&self) -> impl Iterator<Item = String> {
+        let subcommands = self.subcommands.iter().map(|it| format!("{}|{}", self.name, it.0));
+        iter::once(self.name.into()).chain(subcommands)
+    }
+
+    fn unknown_subcommand(&self, name: &[u8]) -> String {
+        let known: Vec<&str> = self.subcommands.iter().map(|it| it.0).collect();
+        let known = format!("{} {}", self.name, known.join(", ")).to_ascii_uppercase();
+        format!("ERR unknown subcommand '{:.128}'. Try {known}.", String::from_utf8_lossy(name))
+    }
+
+    /// Returns the group in which `redis-cli` shows the command, as in `help @string`.
+    fn group(&self) -> &'static str {
+        match self.action {
+            Action::Ask(_) => "string",
+            Action::Run(_) => "connection",
+        }
+    }
+
+    /// Writes the description of this command for the answer to `COMMAND`.
+    fn describe(&self, writer: &mut Writer) {
+        writer.array(10);
+        writer.bulk(self.name.as_bytes());
+        writer.integer(self.arity);
+        match self.action {
+            Action::Ask(Ask { is_write, .. }) => {
+                writer.set(1);
+                writer.status(if is_write { "write" } else { "readonly" });
+            }
+            Action::Run(_) => writer.set(0),
+        }
+        let (first, last, step) = self.keys;
+        for number in [first, last, step] {
+            writer.integer(number);
+        }
+        // Libraries expect four more lists: permission categories, tips, key specifications and
+        // subcommands. All are empty.
+        writer.set(0);
+        for _ in 0..3 {
+            writer.array(0);
+        }
+    }
+}
+
+/// Returns the error of Redis for an unknown command, with 128 bytes of its arguments.
+fn unknown_command(arguments: Arguments<'_>) -> String {
+    let shown = |bytes: &[u8], length| {
+        String::from_utf8_lossy(&bytes[..bytes.len().min(length)]).into_owned()
+    };
+    let mut list = String::new();
+    for argument in arguments.from(1) {
+        let Some(room) = 128_usize.checked_sub(list.len()).filter(|&room| room > 0) else { break };
+        let _ = write!(list, "'{}' ", shown(argument, room));
+    }
+    let name = shown(&arguments[0], 128);
+    format!("ERR unknown command '{name}', with args beginning with: {list}")
+}
+
+/// Answers `COMMAND`.
+fn describe_all(writer: &mut Writer) {
+    writer.array(COMMANDS.len());
+    for entry in COMMANDS {
+        entry.describe(writer);
+    }
+}
+
+/// Answers `COMMAND INFO`.
+fn describe_some(arguments: Arguments<'_>, writer: &mut Writer) {
+    if arguments.len() == 2 {
+        return describe_all(writer);
+    }
+    writer.array(arguments.len() - 2);
+    for name in arguments.from(2) {
+        match Entry::named(name) {
+            Some(entry) => entry.describe(writer),
+            None => writer.null(),
+        }
+    }
+}
+
+/// Answers `COMMAND COUNT`.
+fn count(writer: &mut Writer) {
+    writer.count(COMMANDS.len());
+}
+
+/// Answers `COMMAND LIST`.
+fn list(writer: &mut Writer) {
+    let names: Vec<String> = COMMANDS.iter().flat_map(Entry::names).collect();
+    writer.array(names.len());
+    for name in names {
+        writer.bulk(name.as_bytes());
+    }
+}
+
+/// Answers `COMMAND DOCS`.
+fn document(arguments: Arguments<'_>, writer: &mut Writer) {
+    let is_wanted =
+        |entry: &&Entry| arguments.len() == 2 || arguments.from(2).any(|name| entry.is_named(name));
+    writer.map(COMMANDS.iter().filter(is_wanted).count());
+    for entry in COMMANDS.iter().filter(is_wanted) {
+        writer.bulk(entry.name.as_bytes());
+        writer.map(2);
+        for text in ["summary", entry.summary, "group", entry.group()] {
+            writer.bulk(text.as_bytes());
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Commands about a server whose service has no Redis commands.
+
+use super::connection::{Connection, Shared};
+use kvraft::rsm::{NoAnswer, Service};
+use replicated::inspector::NO_KEYS;
+use replicated::resp::Parser;
+use replicated::{NodeInfo, Protocol};
+use std::rc::Rc;
+
+/// A client that asks about a server, such as `kvraft status`, `kvraft backup` or an exporter for Redis. Commands for keys
+/// are refused.
+pub struct Inspector(Connection);
+
+impl Inspector {
+    /// Creates the state for a client that has just connected.
+    pub fn new(shared: &Rc<Shared>) -> Self {
+        Self(Connection::new(shared))
+    }
+
+    /// Creates the state that these clients of a server share.
+    pub(crate) fn shared(password: Option<String>) -> Rc<Shared> {
+        let shared = Shared::new(password, 0);
+        shared.limit_input(0); // Their commands are short.
+        shared
+    }
+
+    /// Answers the complete commands in `input`, for a client that has no state. Returns whether to close the connection.
+    pub(crate) fn answer(input: &mut Parser, output: &mut Vec<u8>, node: &dyn NodeInfo) -> bool {
+        let mut inspector = Self::new(&Self::shared(None));
+        inspector.0.swap_buffers(input, output);
+        inspector.refuse_commands(node);
+        inspector.0.swap_buffers(input, output);
+        inspector.0.is_closing()
+    }
+
+    fn refuse_commands(&mut self, node: &dyn NodeInfo) {
+        while self.0.next_command(node).is_some() {
+            self.0.refuse_all(NO_KEYS);
+        }
+    }
+}
+
+impl<S: Service> Protocol<S> for Inspector {
+    const CHECKS_PASSWORD: bool = true;
+
+    fn is_stranger(&self) -> bool {
+        self.0.is_stranger()
+    }
+
+    fn receive(&mut self, bytes: &[u8]) {
+        self.0.receive(bytes);
+    }
+
+    fn wants_input(&self) -> bool {
+        self.0.wants_input()
+    }
+
+    fn next_command(&mut self, node: &dyn NodeInfo) -> Option<S::Op> {
+        self.refuse_commands(node);
+        None
+    }
+
+    fn finish(&mut self, _: Result<S::Reply, NoAnswer>) -> usize {
+        unreachable!("no operation is ever under way")
+    }
+
+    fn output(&mut self) -> &mut Vec<u8> {
+        self.0.output()
+    }
+
+    fn is_closing(&self) -> bool {
+        self.0.is_closing()
+    }
+}

@@ -1,0 +1,29 @@
+//! Responses of the store that mean something else than they say. Their encoding is released, so they get no variants.
+
+use kvraft::store::Response;
+use kvraft::store::group::UNANSWERED;
+use std::slice;
+
+/// Returns whether no group has answered a command. It may have been done, although the response is a failure.
+pub(crate) fn is_unanswered(response: &Response) -> bool {
+    *response == UNANSWERED
+}
+
+/// The response to a [`When`](kvraft::store::Command::When).
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Condition<'a> {
+    /// The store has done nothing. The response is a missing value.
+    NotMet,
+    /// The responses to its commands, or one failure for all.
+    Met(&'a [Response]),
+}
+
+impl<'a> Condition<'a> {
+    pub fn of(response: &'a Response) -> Self {
+        match response {
+            Response::Value(None) => Self::NotMet,
+            Response::All(responses) => Self::Met(responses),
+            response => Self::Met(slice::from_ref(response)),
+        }
+    }
+}
