@@ -1,6 +1,6 @@
 //! Meanings that are encoded in spare values of older types.
 //!
-//! Users match [`PartMessage`] and [`Response`] completely, and a server closes the connection at a message that it can't
+//! Users match [`PartMessage`] and `Response` completely, and a server closes the connection at a message that it can't
 //! decode. So these types get no variants. Only this file knows which of their values stand for something else. The types
 //! of the meanings stand beside the code that uses them.
 //!
@@ -8,17 +8,14 @@
 //! |---|---|
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`SessionId::OWN`] | client 0, since `u64::MAX` |
-//! | [`Response::UNANSWERED`] | [`Failure::Nested`] |
-//! | [`GroupOp::DELETE_LEFTOVERS`] | [`GroupOp::Forget`] of no slots |
-//! | [`Refusal`] | its bytes, as a [`Response::Value`] |
-//! | [`IndexProgress`] | [`Response::Integer`] |
-//! | [`Receipt`] | [`Response::Stored`] or [`Response::Value`] |
-//! | [`Walked`] | [`Response::All`] with two responses |
+//! | `Response::UNANSWERED` | `Failure::Nested` |
+//! | `GroupOp::DELETE_LEFTOVERS` | `GroupOp::Forget` of no slots |
+//! | `Refusal` | its bytes, as a `Response::Value` |
+//! | `IndexProgress` | `Response::Integer` |
+//! | `Receipt` | `Response::Stored` or `Response::Value` |
+//! | `Walked` | `Response::All` with two responses |
 
 use crate::rsm::{ClientId, Notice, PartMessage, PeerMessage, SessionId};
-use crate::slots::{SLOTS, Slot};
-use crate::store::group::{GroupOp, IndexProgress, Receipt, Refusal, Walked};
-use crate::store::{Failure, Response};
 
 /// The set of the parts that contain a [`Notice`]. Earlier versions ignore parts that they haven't asked for.
 const NOTICES: u64 = u64::MAX;
@@ -52,69 +49,78 @@ impl SessionId {
     pub(crate) const OWN: Self = Self { client: ClientId::new(0), since: u64::MAX };
 }
 
-impl Response {
-    /// The response to a command that no group has answered. It may have been done, or may still be done.
-    pub(crate) const UNANSWERED: Self = Self::Failed(Failure::Nested);
-}
+#[cfg(feature = "store")]
+mod store {
+    use crate::slots::{SLOTS, Slot};
+    use crate::store::group::{GroupOp, IndexProgress, Receipt, Refusal, Walked};
+    use crate::store::{Failure, Response};
 
-impl GroupOp {
-    /// Deletes some keys of the slots that the group has forgotten.
-    #[doc(hidden)]
-    pub const DELETE_LEFTOVERS: Self = Self::Forget { slots: 0..0, number: 0 };
-}
-
-impl Refusal {
-    /// Decodes the response of a refused operation. Returns `None` if the group lacks room.
-    pub fn of(response: &Response) -> Option<Self> {
-        let Response::Value(Some(bytes)) = response else { return None };
-        labgob::decode(bytes).ok()
-    }
-}
-
-impl From<Refusal> for Response {
-    fn from(refusal: Refusal) -> Self {
-        Self::Value(Some(labgob::encode(&refusal).into()))
-    }
-}
-
-impl IndexProgress {
-    /// Decodes the response to [`GroupOp::Index`].
-    pub fn of(response: &Response) -> Self {
-        if *response == Response::Integer(0) { Self::Partial } else { Self::Complete }
+    impl Response {
+        /// The response to a command that no group has answered. It may have been done, or may still be done.
+        pub(crate) const UNANSWERED: Self = Self::Failed(Failure::Nested);
     }
 
-    pub(crate) fn encode(self) -> Response {
-        Response::Integer((self == Self::Complete).into())
+    impl GroupOp {
+        /// Deletes some keys of the slots that the group has forgotten.
+        #[doc(hidden)]
+        pub const DELETE_LEFTOVERS: Self = Self::Forget { slots: 0..0, number: 0 };
     }
-}
 
-impl Receipt {
-    /// Decodes the response to [`GroupOp::Take`]. Returns `None` if it is invalid.
-    pub fn of(response: Response) -> Option<Self> {
-        match response {
-            Response::Stored => Some(Self::Complete),
-            Response::Value(key) => Some(Self::ContinueAfter(key)),
-            _ => None,
+    impl Refusal {
+        /// Decodes the response of a refused operation. Returns `None` if the group lacks room.
+        pub fn of(response: &Response) -> Option<Self> {
+            let Response::Value(Some(bytes)) = response else { return None };
+            labgob::decode(bytes).ok()
         }
     }
 
-    pub(crate) fn encode(self) -> Response {
-        match self {
-            Self::Complete => Response::Stored,
-            Self::ContinueAfter(key) => Response::Value(key),
+    impl From<Refusal> for Response {
+        fn from(refusal: Refusal) -> Self {
+            Self::Value(Some(labgob::encode(&refusal).into()))
         }
     }
-}
 
-impl Walked {
-    /// Decodes a group's response to a command for all keys. Returns `None` if it is invalid.
-    pub fn of(response: Response) -> Option<Self> {
-        let Response::All(both) = response else { return None };
-        let [result, Response::Integer(next)] = <[_; 2]>::try_from(both).ok()? else { return None };
-        Some(Self { result, next: Slot::try_from(next).unwrap_or(SLOTS) })
+    impl IndexProgress {
+        /// Decodes the response to [`GroupOp::Index`].
+        pub fn of(response: &Response) -> Self {
+            if *response == Response::Integer(0) { Self::Partial } else { Self::Complete }
+        }
+
+        pub(crate) fn encode(self) -> Response {
+            Response::Integer((self == Self::Complete).into())
+        }
     }
 
-    pub(crate) fn encode(self) -> Response {
-        Response::All(vec![self.result, Response::Integer(self.next.into())])
+    impl Receipt {
+        /// Decodes the response to [`GroupOp::Take`]. Returns `None` if it is invalid.
+        pub fn of(response: Response) -> Option<Self> {
+            match response {
+                Response::Stored => Some(Self::Complete),
+                Response::Value(key) => Some(Self::ContinueAfter(key)),
+                _ => None,
+            }
+        }
+
+        pub(crate) fn encode(self) -> Response {
+            match self {
+                Self::Complete => Response::Stored,
+                Self::ContinueAfter(key) => Response::Value(key),
+            }
+        }
+    }
+
+    impl Walked {
+        /// Decodes a group's response to a command for all keys. Returns `None` if it is invalid.
+        pub fn of(response: Response) -> Option<Self> {
+            let Response::All(both) = response else { return None };
+            let [result, Response::Integer(next)] = <[_; 2]>::try_from(both).ok()? else {
+                return None;
+            };
+            Some(Self { result, next: Slot::try_from(next).unwrap_or(SLOTS) })
+        }
+
+        pub(crate) fn encode(self) -> Response {
+            Response::All(vec![self.result, Response::Integer(self.next.into())])
+        }
     }
 }

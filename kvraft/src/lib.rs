@@ -47,15 +47,34 @@
 //! `scenarios` runs whole clusters under faults and checks the histories of their clients for
 //! linearizability.
 
+#![cfg_attr(not(feature = "store"), allow(dead_code, rustdoc::broken_intra_doc_links))]
+
 #[doc(hidden)]
 pub mod balance;
+#[cfg(feature = "store")]
 mod clerk;
+#[cfg(feature = "rsm")]
 mod encodings;
+#[cfg(feature = "rsm")]
 pub mod handover;
 pub mod kv;
+#[cfg(feature = "store")]
 pub mod recorded;
+#[cfg(feature = "rsm")]
 pub mod rsm;
+/// The types that solutions of the labs share. The feature `rsm` adds the replicated services.
+#[cfg(not(feature = "rsm"))]
+pub mod rsm {
+    mod config;
+    mod ids;
+
+    pub use config::{Config, Reads};
+    pub use ids::{ClientId, Seq};
+}
+#[cfg(feature = "store")]
 pub mod slots;
+#[cfg(feature = "store")]
 pub mod store;
 
+#[cfg(feature = "store")]
 pub use clerk::Clerk;

@@ -8,7 +8,8 @@ use crate::store::{
 };
 use labgob::Bytes;
 use labrpc::{Context, CrashPoint, Fingerprint, Network, NodeId, World};
-use raft::Raft;
+use raft::{Consensus, Raft};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::any::type_name;
 use std::time::Duration;
@@ -38,6 +39,14 @@ impl Setup {
         cx: &mut Context<'_, MessageOf<Once<S>, Raft>>,
         service: S,
     ) -> Gateway<S, Raft> {
+        self.boot_over(cx, service)
+    }
+
+    fn boot_over<S: Service, R: Consensus>(
+        &self,
+        cx: &mut Context<'_, MessageOf<Once<S>, R>>,
+        service: S,
+    ) -> Gateway<S, R> {
         let servers: Vec<NodeId> = (0..self.servers).map(NodeId::new).collect();
         let server = Server::boot(cx, &servers, Once::new(service), self.config.clone());
         Gateway::new(cx, server)
@@ -54,8 +63,19 @@ impl Setup {
         memory: Option<&[u8]>,
         service: S,
     ) -> Result<Gateway<S, Raft>, String> {
+        self.replay_over(cx, memory, service)
+    }
+
+    /// Does what [`replay`](Self::replay) does. `R` must wrap [`Raft`], and be encoded like it.
+    #[doc(hidden)]
+    pub fn replay_over<S: Service, R: Consensus + Serialize + DeserializeOwned>(
+        &self,
+        cx: &mut Context<'_, MessageOf<Once<S>, R>>,
+        memory: Option<&[u8]>,
+        service: S,
+    ) -> Result<Gateway<S, R>, String> {
         match memory {
-            None => Ok(self.boot(cx, service)),
+            None => Ok(self.boot_over(cx, service)),
             Some(memory) => Gateway::resume(cx, memory, Once::new(service), self.config.clone()),
         }
     }
@@ -72,7 +92,14 @@ impl Setup {
 /// ```
 /// assert_eq!(kvraft::recorded::program(), kvraft::recorded::program());
 /// ```
+#[inline] // Only a package that calls this function compiles its server.
 pub fn program() -> String {
+    program_over::<Raft>()
+}
+
+/// Returns [`program`]. `R` must wrap [`Raft`] and change nothing.
+#[doc(hidden)]
+pub fn program_over<R: Consensus + 'static>() -> String {
     let mut world = World::new(1, Network::unreliable());
     let servers = [0, 1, 2].map(NodeId::new);
     let config = Config {
@@ -90,7 +117,7 @@ pub fn program() -> String {
     let setup = Setup::of::<Store>(3, config, usize::MAX);
     for _ in servers {
         let setup = setup.clone();
-        world.add(move |cx| setup.boot(cx, Store::large(usize::MAX)));
+        world.add(move |cx| setup.boot_over::<_, R>(cx, Store::large(usize::MAX)));
     }
     for number in 0..40_u8 {
         world.poke(servers[usize::from(number) % 3], |gateway, cx| {

@@ -8,8 +8,8 @@
 //! 2. the shard moves to group B, and the clerk learns of the move;
 //! 3. the clerk sends the append to B. Under another number, B would do it again.
 
+use crate::lab::shard_of;
 use crate::message::{Message, answers_client, answers_query};
-use crate::shard::shard_of;
 use crate::store::{StoreOp, StoreReply};
 use kvraft::kv;
 use kvraft::rsm::{self, ClientId, ClientMessage, Outcome};

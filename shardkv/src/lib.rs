@@ -210,7 +210,8 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `shard` | the states of a shard, as a diagram: [`State`], [`Contents`], [`shard_of`] |
+//! | `lab` | what all solutions have in common: [`shard_of`], [`Phase`] |
+//! | `shard` | the states of a shard, as a diagram: [`State`], [`Contents`] |
 //! | `store` | a group's part of the store: [`Store`], [`StoreOp`], [`StoreReply`] |
 //! | `migrate` | the leader's work: `ShardMigrator` |
 //! | `group`, `master` | the servers: [`Group`], [`MasterServer`] |
@@ -259,19 +260,36 @@
 //! `scenarios` runs whole clusters under faults and checks the histories of their clients for
 //! linearizability.
 
+#![cfg_attr(not(feature = "reference"), allow(rustdoc::broken_intra_doc_links))]
+
+#[cfg(feature = "reference")]
 mod clerk;
+#[cfg(feature = "reference")]
 mod group;
+mod lab;
+#[cfg(feature = "reference")]
 mod master;
+#[cfg(feature = "reference")]
 mod message;
+#[cfg(feature = "reference")]
 mod migrate;
+#[cfg(feature = "reference")]
 mod shard;
+#[cfg(feature = "reference")]
 mod store;
 
+#[cfg(feature = "reference")]
 pub use clerk::Clerk;
+#[cfg(feature = "reference")]
 pub use group::Group;
 #[cfg(feature = "groups")]
 pub use kvraft_groups as groups;
+pub use lab::{Phase, shard_of};
+#[cfg(feature = "reference")]
 pub use master::MasterServer;
+#[cfg(feature = "reference")]
 pub use message::{MasterMessage, Message, StoreMessage};
-pub use shard::{Contents, Phase, State, shard_of};
+#[cfg(feature = "reference")]
+pub use shard::{Contents, State};
+#[cfg(feature = "reference")]
 pub use store::{Store, StoreOp, StoreReply};

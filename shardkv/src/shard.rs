@@ -26,29 +26,12 @@
 //! shard that stays at its group keeps its state, and is served without a pause. *Install* and
 //! *drop* name the configuration in which the shard moves, and have no effect in any other.
 
-use crate::StoreReply;
+use crate::{Phase, StoreReply};
 use kvraft::rsm::Sessions;
 use kvraft::store::Values;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
-use shardmaster::{ConfigNum, Gid, Shard};
-
-/// Returns the shard of a key: its first byte modulo the number of shards, as in the labs. The
-/// empty key is in shard 0. Shards from 256 on never have keys.
-///
-/// ```
-/// use shardkv::shard_of;
-/// use shardmaster::Shard;
-/// assert_eq!(shard_of("0", 10), Shard::new(8));
-/// assert_eq!(shard_of("", 10), Shard::new(0));
-/// ```
-///
-/// # Panics
-/// If `shards` is 0.
-pub fn shard_of(key: impl AsRef<[u8]>, shards: usize) -> Shard {
-    let first = key.as_ref().first().map_or(0, |byte| usize::from(*byte));
-    Shard::new((first % shards) as u16)
-}
+use shardmaster::{ConfigNum, Gid};
 
 /// The contents of a shard. Values and sessions move together. Otherwise the new owner could repeat
 /// a request that the old owner has done.
@@ -98,24 +81,6 @@ pub enum State {
     /// No group owns the shard. The last owner keeps it for the next owner, even if the group has
     /// left the configuration, and tells clients to ask the master.
     Parked(Contents),
-}
-
-/// The name of a [`State`], without its data.
-///
-/// ```
-/// use shardkv::{Contents, Phase, State};
-/// assert_eq!(State::Serving(Contents::default()).phase(), Phase::Serving);
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Phase {
-    /// See [`State::Serving`].
-    Serving,
-    /// See [`State::Awaited`].
-    Awaited,
-    /// See [`State::Leaving`].
-    Leaving,
-    /// See [`State::Parked`].
-    Parked,
 }
 
 impl State {

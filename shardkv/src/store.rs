@@ -1,6 +1,7 @@
 //! A group's part of the store, as a replicated service.
 
-use crate::shard::{Contents, Phase, State, shard_of};
+use crate::lab::{Phase, shard_of};
+use crate::shard::{Contents, State};
 use kvraft::handover::{self, Install, Place};
 use kvraft::kv;
 use kvraft::rsm::{Outcome, Service, Sessions};

@@ -5,6 +5,14 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
+/// The number of shards in the labs.
+///
+/// ```
+/// use shardmaster::{Master, SHARDS};
+/// assert_eq!(Master::default().latest().shards.len(), usize::from(SHARDS));
+/// ```
+pub const SHARDS: u16 = 10;
+
 /// The id of a replica group. In the labs, gid 0 means "no group". This crate uses `None` instead.
 ///
 /// ```

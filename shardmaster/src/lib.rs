@@ -70,10 +70,16 @@
 //! `tests/all` tests one master alone. The package `scenarios` runs clusters of masters under
 //! faults.
 
+#![cfg_attr(not(feature = "reference"), allow(dead_code, rustdoc::broken_intra_doc_links))]
+
 mod balance;
 mod config;
+#[cfg(feature = "reference")]
 mod master;
+mod op;
 
 pub use balance::balance;
-pub use config::{Config, ConfigNum, Gid, Shard};
-pub use master::{Master, Op, Problem, Reply, SHARDS};
+pub use config::{Config, ConfigNum, Gid, SHARDS, Shard};
+#[cfg(feature = "reference")]
+pub use master::Master;
+pub use op::{Op, Problem, Reply};

@@ -33,9 +33,12 @@
 //! | `shardcfg` | [`shards::Config`] |
 //! | `InitConfig`, `Query`, `ChangeConfigTo`, `InitController` | [`shards::Controller`] |
 
+#![cfg_attr(not(feature = "reference"), allow(dead_code, rustdoc::broken_intra_doc_links))]
+
 mod client;
 mod machine;
 mod op;
+#[cfg(feature = "rsm")]
 pub mod reference;
 pub mod shards;
 

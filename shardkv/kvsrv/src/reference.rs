@@ -4,20 +4,25 @@
 //! snapshots in parts, full disks and updates.
 
 mod clerk;
+#[cfg(feature = "reference")]
 mod controller;
+#[cfg(feature = "reference")]
 mod group;
 mod leaders;
+#[cfg(feature = "reference")]
 mod lock;
+#[cfg(feature = "reference")]
 pub mod once;
 mod rsm;
+#[cfg(feature = "reference")]
+mod shard_clerk;
 mod store;
 
-pub use clerk::{Clerk, ReplicatedClerk, ShardClerk};
-pub use controller::Controller;
-pub use group::Group;
-pub use lock::Lock;
+pub use clerk::{Clerk, ReplicatedClerk};
 pub use rsm::Rsm;
 pub use store::Store;
+#[cfg(feature = "reference")]
+pub use {controller::Controller, group::Group, lock::Lock, shard_clerk::ShardClerk};
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Tests the program `grader`.
 //!
-//! `grade_all` and `endless_compilation_is_stopped` compile submissions. They take minutes, and only `.ci/tools` runs
+//! `grade_all` and `endless_compilation_is_stopped` compile submissions. They take minutes, and only `.ci/run` runs
 //! them.
 
 use grader::grade::{Grade, Reason};

@@ -5,13 +5,16 @@
 mod client;
 mod implementation;
 mod lab;
+#[cfg(feature = "reference")]
 mod reference;
 
 pub use client::{Client, KvTestbed};
 pub use implementation::Lab3;
 pub(crate) use lab::check_disk;
 pub use lab::{ELECTION_MS, KvLab};
+#[cfg(feature = "reference")]
 pub(crate) use reference::text;
+#[cfg(feature = "reference")]
 pub use reference::{KvClerkNode, ReferenceKv};
 
 use crate::Outcome;
@@ -92,11 +95,6 @@ pub struct KvImpl {
 }
 
 impl KvImpl {
-    /// Selects the reference solution.
-    pub fn reference() -> Self {
-        Self::of::<ReferenceKv<raft::Raft>>()
-    }
-
     /// Selects the solution `L`.
     pub fn of<L: Lab3>() -> Self {
         Self {

@@ -9,7 +9,10 @@ mod counter;
 mod implementation;
 mod lab;
 mod model;
+#[cfg(feature = "moves")]
+mod moves;
 mod port;
+#[cfg(feature = "reference")]
 mod reference;
 mod server;
 
@@ -18,7 +21,10 @@ pub use controller::ControllerHandle;
 pub use counter::{Counted, Counter, Increment, Submitter};
 pub use implementation::{KvsrvImpl, MovesLab, OnceLab, RsmLab, VersionsLab};
 pub use lab::KvsrvLab;
-pub use reference::{ReferenceKvsrv, ReferenceRsm};
+#[cfg(feature = "moves")]
+pub use moves::ReferenceRsm;
+#[cfg(feature = "reference")]
+pub use reference::ReferenceKvsrv;
 
 use crate::Outcome;
 use crate::client_history::ClientHistory;

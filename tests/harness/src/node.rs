@@ -4,28 +4,21 @@
 //! objects. So clusters, monitors, scripts and scenarios are compiled only once, and a new
 //! implementation compiles in seconds.
 
-use crate::simulation::{RecordingRaft, Replica};
+#[cfg(feature = "reference")]
+mod store;
+
+#[cfg(feature = "reference")]
+pub use store::StoreReplica;
+
+use crate::simulation::Replica;
 use kvraft::kv;
-use kvraft::rsm::{self, Once, Service};
-use kvraft::store::Store;
 use labrpc::{Codec, Context, Instant, Kind, NodeId, Process, Wire};
-use raft::{Index, LogId, NotLeader, Raft};
+use raft::{Index, LogId, NotLeader};
 use shardkv::Phase;
 use shardmaster::{Config, Gid, Op, Reply, Shard};
 use std::any::Any;
 use std::borrow::Cow;
 use std::fmt;
-
-/// The replica in a server of this workspace's store.
-pub type StoreReplica = rsm::Server<Once<Store>, RecordingRaft<Raft>>;
-
-/// Returns all that must be the same in replicas of the store that have applied the same entries.
-pub(crate) fn state_of_store(replica: &StoreReplica) -> Vec<u8> {
-    let mut state = replica.service().save();
-    // The size isn't saved, but decides which writes are refused.
-    state.extend(replica.service().service().values().size().to_le_bytes());
-    state
-}
 
 /// A server of a replicated service.
 pub trait LabServer: Process {
@@ -60,9 +53,19 @@ pub trait LabServer: Process {
 
     /// Returns the replica of this workspace's store. Servers of the labs keep the default, `None`.
     #[doc(hidden)]
-    fn store_replica(&self) -> Option<&StoreReplica> {
+    fn store_replica(&self) -> Option<&dyn AnyStoreReplica> {
         None
     }
+}
+
+/// The replica in a server of this workspace's store, which labs don't compile.
+#[doc(hidden)]
+pub trait AnyStoreReplica: Any {
+    /// Returns the last entry of a snapshot, while the replica has the state of that snapshot.
+    fn snapshot_of_state(&self) -> Option<Index>;
+
+    /// Returns all that must be the same in replicas that have applied the same entries.
+    fn state(&self) -> Vec<u8>;
 }
 
 /// The shards of a group, as seen by one of its servers.
@@ -284,7 +287,7 @@ impl<P: LabServer<Message: Wire + 'static>> LabServer for Wrapped<P> {
         self.process.group_status()
     }
 
-    fn store_replica(&self) -> Option<&StoreReplica> {
+    fn store_replica(&self) -> Option<&dyn AnyStoreReplica> {
         self.process.store_replica()
     }
 }
@@ -412,15 +415,10 @@ impl Node {
         self.as_server()?.group_status()
     }
 
-    /// Returns the replica of this workspace's store, unless it loads a snapshot.
-    pub(crate) fn store_replica(&self) -> Option<&StoreReplica> {
-        self.as_server()?.store_replica().filter(|replica| !replica.is_loading())
-    }
-
     /// Returns the replica of this workspace's store and the last entry of a snapshot, while it has the state of that one.
-    pub(crate) fn store_at_snapshot(&self) -> Option<(&StoreReplica, Index)> {
+    pub(crate) fn store_at_snapshot(&self) -> Option<(&dyn AnyStoreReplica, Index)> {
         let replica = self.as_server()?.store_replica()?;
-        Some((replica, replica.snapshot_of_service()?))
+        Some((replica, replica.snapshot_of_state()?))
     }
 
     /// Returns whether this is a client that has the reply to its latest operation.

@@ -3,6 +3,8 @@
 //! [`RaftLab`] has the functions that scripts call.
 
 mod lab;
+#[cfg(feature = "reference")]
+mod reference;
 mod server;
 
 pub use lab::{RaftLab, Retry};
@@ -76,11 +78,6 @@ pub struct RaftImpl {
 }
 
 impl RaftImpl {
-    /// Selects the reference solution.
-    pub fn reference() -> Self {
-        Self::of::<raft::Raft>()
-    }
-
     /// Selects the Raft `R`.
     pub fn of<R: Consensus + 'static>() -> Self {
         Self {

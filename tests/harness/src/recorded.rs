@@ -8,19 +8,20 @@ mod safety;
 mod timeline;
 
 use crate::panics::catch_panic;
+use crate::simulation::RecordingRaft;
 use crate::simulation::state_history::{
     Cluster, LogChange, State, StateHistory, StateRecorder, state_of,
 };
 use crate::{Failure, viewer};
 use hidden::Hidden;
-use kvraft::recorded::{Setup, program};
+use kvraft::recorded::{Setup, program_over};
 use kvraft::rsm::{self, Gateway, OnceOp, Service};
 use labrpc::recording::{Input, Recording, Step};
 use labrpc::{
     Context, Disk, Event, Fingerprint, Instant, NodeId, Note, Persister, Process, Record, SimTime,
     Wire,
 };
-use raft::{Consensus, Index, Raft, View};
+use raft::{Consensus, Index, Raft};
 use safety::Observer;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,8 @@ use std::time::Duration;
 use std::{fs, io, mem};
 use timeline::{Sent, Timeline};
 
-type Replica<S> = Gateway<S, Raft>;
+/// With this Raft, a replay of the store uses the code that was compiled for the simulated server.
+type Replica<S> = Gateway<S, RecordingRaft<Raft>>;
 type Message<S> = <Replica<S> as Process>::Message;
 
 /// Runs with more steps are shown only in part, unless the caller chooses a period.
@@ -264,7 +266,8 @@ fn replay_lives<S: Service>(
     run: &mut RecordedRun,
 ) -> (Vec<Life<Message<S>>>, bool) {
     let mut lives: Vec<Life<Message<S>>> = Vec::new();
-    let (mut last, mut is_other_program, program) = (None, false, program());
+    let (mut last, mut is_other_program) = (None, false);
+    let program = program_over::<RecordingRaft<Raft>>();
     for (name, recording) in recordings {
         let (recording, setup) = match recording {
             Ok(contents) => contents,
@@ -403,8 +406,9 @@ fn replay_life<S: Service>(
     states: &mut StateRecorder,
     shown: &Range<u64>,
 ) -> (Life<Message<S>>, Disk, Option<Failure>) {
-    let boot =
-        |cx: &mut Context<'_, _>, memory: Option<&[u8]>| setup.replay(cx, memory, service(setup));
+    let boot = |cx: &mut Context<'_, _>, memory: Option<&[u8]>| {
+        setup.replay_over(cx, memory, service(setup))
+    };
     let mut replay = recording.replay(boot, Gateway::repeat);
     let start = &recording.start;
     let mut life = Life {
@@ -436,7 +440,7 @@ fn replay_life<S: Service>(
                 continue;
             }
             let (raft, applied) = (gateway.server().raft(), gateway.server().applied());
-            let now = state_of(Some(raft), &raft.status(), start.me, raft.leader(), applied);
+            let now = state_of(raft.view(), &raft.status(), start.me, raft.leader(), applied);
             let log = log_change(gateway, disk, state.is_none(), states);
             let change = (state != Some(now) || log.is_some()).then_some((now, log));
             state = Some(now);
@@ -491,7 +495,7 @@ fn log_change<S: Service>(
     is_first: bool,
     states: &mut StateRecorder,
 ) -> Option<LogChange> {
-    let raft = gateway.server().raft();
+    let raft = gateway.server().raft().view()?;
     let log = raft.log();
     let from = if is_first {
         Index::new(log.end.get().saturating_sub(MAX_FIRST_ENTRIES))

@@ -5,12 +5,14 @@
 mod implementation;
 mod lab;
 mod master_model;
+#[cfg(feature = "reference")]
 mod reference;
 mod shard_monitor;
 
 pub use implementation::{GroupInfo, Lab4A, Lab4B};
 pub use lab::{Admin, ShardLab};
 pub use master_model::{Configs, MasterModel, fewest_moves};
+#[cfg(feature = "reference")]
 pub use reference::{MasterClerkNode, ReferenceShardKv, ShardClerkNode};
 
 use crate::Outcome;
@@ -95,16 +97,6 @@ pub struct ShardImpl {
 }
 
 impl ShardImpl {
-    /// Selects the reference solution of lab 4A.
-    pub fn reference_master() -> Self {
-        Self::of_master::<ReferenceShardKv<raft::Raft>>()
-    }
-
-    /// Selects the reference solution of lab 4B.
-    pub fn reference() -> Self {
-        Self { refuses_other_servers: true, ..Self::of_store::<ReferenceShardKv<raft::Raft>>() }
-    }
-
     /// Returns whether the master must refuse a group that has left, and joins with other servers than those that have its
     /// data. The labs don't ask for that, so only the [reference](Self::reference) must.
     pub fn refuses_other_servers(&self) -> bool {

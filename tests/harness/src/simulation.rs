@@ -4,6 +4,8 @@ mod cluster_monitor;
 pub mod progress;
 mod recording_raft;
 mod replica;
+#[cfg(feature = "rsm")]
+mod rsm_replica;
 pub mod state_history;
 mod view;
 

@@ -27,6 +27,24 @@
 //!
 //! [`cli::testing`] describes how the tests are run.
 //!
+//! # Features
+//!
+//! By default, this package has all scenarios and all reference solutions. One lab compiles in a third of the time:
+//!
+//! ```toml
+//! lab = { path = "../raft-labs/tests/lab", default-features = false, features = ["lab2"] }
+//! ```
+//!
+//! | feature | scenarios | reference solutions |
+//! |---|---|---|
+//! | `lab2`, `once`, `versions` | of the skeleton with this name | none |
+//! | `lab0` | of `lab2` | Raft |
+//! | `lab3`, `lab4a`, `rsm` | of the skeleton | Raft |
+//! | `lab4b` | of `lab4a` and `lab4b` | Raft, [`kvraft::rsm`], the shard master |
+//! | `moves` | of the skeleton | Raft, those of `versions` and `rsm` |
+//! | `store` | none | Raft, and all of [`kvraft`] |
+//! | `reference`, the default | all | all, and the simulated server |
+//!
 //! # The program `lab`
 //!
 //! ```text
@@ -50,19 +68,25 @@
 //! | `steps` | events handled by servers and clients |
 //! | `CPU ms` | CPU time in milliseconds |
 
+#![cfg_attr(not(feature = "reference"), allow(dead_code, rustdoc::broken_intra_doc_links))]
+
 pub mod cli;
 
 pub use cli::main;
-pub use harness::kv_cluster::{KvClerkNode, Lab3, ReferenceKv};
-pub use harness::kvsrv_cluster::{
-    MovesLab, OnceLab, ReferenceKvsrv, ReferenceRsm, RsmLab, VersionsLab,
-};
+pub use harness::kv_cluster::Lab3;
+#[cfg(feature = "moves")]
+pub use harness::kvsrv_cluster::ReferenceRsm;
+pub use harness::kvsrv_cluster::{MovesLab, OnceLab, RsmLab, VersionsLab};
 pub use harness::node::{GroupStatus, KvClerk, LabServer, MasterClerk};
-pub use harness::shard_cluster::{
-    GroupInfo, Lab4A, Lab4B, MasterClerkNode, ReferenceShardKv, ShardClerkNode,
-};
+pub use harness::shard_cluster::{GroupInfo, Lab4A, Lab4B};
 pub use harness::simulation::{ApplyRecords, RecordingRaft, Replica};
 pub use harness::{ensure, fail, not_written};
+#[cfg(feature = "reference")]
+pub use harness::{
+    kv_cluster::{KvClerkNode, ReferenceKv},
+    kvsrv_cluster::ReferenceKvsrv,
+    shard_cluster::{MasterClerkNode, ReferenceShardKv, ShardClerkNode},
+};
 pub use scenarios::catalogue::Catalogue;
 pub use {
     harness, kvraft, kvsrv, labgob, labrpc, linearizability, raft, scenarios, shardkv, shardmaster,

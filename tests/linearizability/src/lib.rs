@@ -116,6 +116,7 @@ mod html;
 mod json;
 mod kv;
 mod model;
+mod order;
 mod register;
 mod search;
 mod text;

@@ -3,24 +3,20 @@
 //! A [`Catalogue`] holds the scenarios for one implementation. Each scenario is stored as a
 //! [`Case`], because scenarios of different labs have different types of clusters.
 
+mod labs;
 mod selection;
 
 pub use selection::{NotOne, Selection, Unknown, nearest};
 
 use crate::fuzz::{FuzzCase, FuzzTarget, System, Topic};
-use crate::scale::Measure;
+use crate::scale::{Measure, MeasureServer};
 use crate::suites::kvsrv::{self, Scripts};
-use crate::suites::part_server::groups;
-use crate::suites::{self, Scenario, ScenarioScript};
-use harness::kv_cluster::{KvImpl, Lab3};
-use harness::kvsrv_cluster::{KvsrvImpl, MovesLab, OnceLab, ReferenceKvsrv, RsmLab, VersionsLab};
-use harness::raft_cluster::RaftImpl;
+use crate::suites::{Scenario, ScenarioScript};
+use harness::kvsrv_cluster::KvsrvImpl;
 use harness::run::{self, Monitors, Options, Report, Testbed};
-use harness::shard_cluster::{Lab4A, Lab4B, ShardImpl};
 use harness::{ENDLESS, Failure, NOT_DETERMINISTIC};
 use kvraft::rsm::Reads;
 use labrpc::Trace;
-use raft::Consensus;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -152,7 +148,8 @@ pub struct Catalogue {
     fuzzing: BTreeMap<System, FuzzTarget>,
     solutions: BTreeMap<Topic, KvsrvImpl>,
     scale: Option<Measure>,
-    is_reference: bool,
+    /// Only the reference has a server.
+    server: Option<MeasureServer>,
     program: String,
     reads: Reads,
     is_graded: bool,
@@ -166,95 +163,11 @@ impl Catalogue {
             fuzzing: BTreeMap::new(),
             solutions: BTreeMap::new(),
             scale: None,
-            is_reference: false,
+            server: None,
             program: PROGRAM.to_string(),
             reads: Reads::Log,
             is_graded: false,
         }
-    }
-
-    /// Returns the scenarios of lab 2 and part 2x, to test the Raft `R`.
-    pub fn of_raft<R: Consensus + 'static>() -> Self {
-        Self::raft(RaftImpl::of::<R>())
-    }
-
-    /// Returns the scenarios of lab 3 and part 3x, to test the key/value store `L`.
-    ///
-    /// To test the Raft `R` with the reference store on top, use
-    /// [`ReferenceKv<R>`](harness::kv_cluster::ReferenceKv) as `L`.
-    pub fn of_kv<L: Lab3>() -> Self {
-        Self::kv(KvImpl::of::<L>())
-    }
-
-    /// Returns the scenarios of lab 4A, to test the shard master `L`.
-    pub fn of_master<L: Lab4A>() -> Self {
-        Self::master(ShardImpl::of_master::<L>())
-    }
-
-    /// Returns the scenarios of lab 4B and part 4x, to test the sharded store `L`.
-    pub fn of_shards<L: Lab4B>() -> Self {
-        Self::store(ShardImpl::of_store::<L>())
-    }
-
-    /// Returns the scenarios of the part `once`, to test the solution `L` of lab 2 of 2024.
-    pub fn of_once<L: OnceLab>() -> Self {
-        Self::topic(Topic::Once, KvsrvImpl::of_once::<L>(), vec![kvsrv::once::scenarios()])
-    }
-
-    /// Returns the scenarios of the parts `versions` and `lock`, to test the solution `L` of lab 2 since 2025.
-    pub fn of_versions<L: VersionsLab>() -> Self {
-        let solution = KvsrvImpl::of_versions::<L>();
-        let versions = Self::topic(Topic::Versions, solution, vec![kvsrv::versions::scenarios()]);
-        versions.and(Self::topic(Topic::Lock, solution, vec![kvsrv::lock::scenarios()]))
-    }
-
-    /// Returns the scenarios of the parts `rsm`, `replicas` and `snapshots`, to test the solution `L` of lab 4 since 2025.
-    pub fn of_rsm<L: RsmLab>() -> Self {
-        let rsm = Self::topic(Topic::Rsm, KvsrvImpl::of_rsm::<L>(), vec![kvsrv::rsm::scenarios()]);
-        let store = vec![kvsrv::replicas::scenarios(), kvsrv::snapshots::scenarios()];
-        rsm.and(Self::topic(Topic::Replicas, KvsrvImpl::of_replicas::<L>(), store))
-    }
-
-    /// Returns the scenarios of the parts `moves`, `recovery` and `controllers`, to test the solution `L` of lab 5 since 2025.
-    pub fn of_moves<L: MovesLab>() -> Self {
-        let parts =
-            [kvsrv::moves::scenarios, kvsrv::recovery::scenarios, kvsrv::controllers::scenarios];
-        Self::topic(Topic::Moves, KvsrvImpl::of_moves::<L>(), parts.map(|part| part()).into())
-    }
-
-    /// Returns all scenarios, to test the reference implementation.
-    pub fn reference() -> Self {
-        let whole = Self::raft(RaftImpl::reference())
-            .and(Self::kv(KvImpl::reference()))
-            .and(Self::master(ShardImpl::reference_master()))
-            .and(Self::store(ShardImpl::reference()))
-            .and(Self::of_once::<ReferenceKvsrv>())
-            .and(Self::of_versions::<ReferenceKvsrv>())
-            .and(Self::of_rsm::<ReferenceKvsrv>())
-            .and(Self::of_moves::<ReferenceKvsrv>())
-            .and(Self::new(suites::server().into_iter().map(|it| Case::of(it, ())).collect()))
-            .and(Self::new(groups::scenarios().into_iter().map(|it| Case::of(it, ())).collect()));
-        Self { is_reference: true, ..whole }
-    }
-
-    fn raft(raft: RaftImpl) -> Self {
-        let all = suites::lab2().into_iter().chain(suites::lab2x());
-        Self::of(all, raft, FuzzTarget::Raft(raft))
-    }
-
-    fn kv(kv: KvImpl) -> Self {
-        let all = suites::lab3().into_iter().chain(suites::lab3x());
-        Self::of(all, kv, FuzzTarget::Kv(kv))
-    }
-
-    fn master(master: ShardImpl) -> Self {
-        Self::of(suites::lab4a().into_iter(), master, FuzzTarget::ShardMaster(master))
-    }
-
-    fn store(store: ShardImpl) -> Self {
-        let all = suites::lab4b().into_iter().chain(suites::lab4x());
-        let whole = Self::of(all, store, FuzzTarget::ShardKv(store));
-        Self { scale: Some(Measure::of(store)), ..whole }
     }
 
     fn topic(topic: Topic, solution: KvsrvImpl, parts: Vec<Scripts>) -> Self {
@@ -281,7 +194,13 @@ impl Catalogue {
     /// Returns whether the catalogue tests the reference implementation. Only the reference reports
     /// all [rare events](crate::fuzz::events).
     pub fn is_reference(&self) -> bool {
-        self.is_reference
+        self.server.is_some()
+    }
+
+    /// Returns what measures the throughput of the real server, or `None` if the catalogue has no server.
+    #[doc(hidden)]
+    pub fn scale_of_server(&self) -> Option<MeasureServer> {
+        self.server
     }
 
     /// Returns the [throughput measurement](crate::scale), or `None` if the catalogue has no
@@ -371,37 +290,5 @@ impl Catalogue {
         };
         let graded = if self.is_graded { " --graded" } else { "" };
         format!("{} replay {name} --seed {seed}{reads}{graded}", self.program)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::collections::BTreeSet;
-
-    #[test]
-    fn config_describes_the_cluster() {
-        let catalogue = Catalogue::reference();
-        let config = &catalogue.find("snapshot_install_unreliable_2d").unwrap().config();
-        assert_eq!(config["network"], "unreliable");
-        assert_eq!(config["snapshot_every"], 10);
-        assert_eq!(config["election_timeout_ms"], serde_json::json!([400, 800]));
-    }
-
-    #[test]
-    fn names_are_unique_and_grouped_by_part() {
-        let catalogue = Catalogue::reference();
-        let names: BTreeSet<&str> = catalogue.cases().iter().map(Case::name).collect();
-        assert_eq!(names.len(), catalogue.cases().len());
-        for case in catalogue.cases() {
-            let Scenario { name, part, about, .. } = case.scenario;
-            assert!(name.ends_with(&format!("_{part}")), "{name} is of part {part}");
-            assert!(about_part(part).is_some(), "part {part} has no title");
-            assert!(!about.is_empty() && !about.ends_with('.'), "{name}: {about:?}");
-        }
-        let (mut parts, all) = (catalogue.parts(), catalogue.parts().len());
-        parts.sort_unstable();
-        parts.dedup();
-        assert_eq!(parts.len(), all);
     }
 }

@@ -16,6 +16,7 @@
 
 mod draw;
 pub mod events;
+#[cfg(feature = "reference")]
 mod groups;
 mod json;
 mod kv;
@@ -24,14 +25,20 @@ mod master;
 mod patterns;
 mod phases;
 mod raft;
+#[cfg(feature = "reference")]
 mod server;
 mod shards;
 pub mod shrink;
 mod subject;
+#[cfg(not(feature = "reference"))]
+mod without_server;
 
 pub use json::InvalidCase;
 pub use kvsrv::Topic;
 pub use subject::{AnyCase, CaseRunner, Subject};
+
+#[cfg(not(feature = "reference"))]
+use {without_server as groups, without_server as server};
 
 use crate::suites::Scenario;
 use harness::kv_cluster::KvImpl;
@@ -258,24 +265,6 @@ pub enum FuzzTarget {
 }
 
 impl FuzzTarget {
-    /// Returns the reference implementation of a system.
-    ///
-    /// ```
-    /// use harness::run::Options;
-    /// use scenarios::fuzz::{FuzzCase, FuzzTarget, System};
-    /// let case = FuzzCase::draw(System::Raft, 3);
-    /// let report = FuzzTarget::reference(case.system).run(&case, &Options::default());
-    /// assert!(report.outcome.is_ok());
-    /// ```
-    pub fn reference(system: System) -> Self {
-        match system {
-            System::Raft => Self::Raft(RaftImpl::reference()),
-            System::Kv => Self::Kv(KvImpl::reference()),
-            System::ShardMaster => Self::ShardMaster(ShardImpl::reference_master()),
-            System::ShardKv => Self::ShardKv(ShardImpl::reference()),
-        }
-    }
-
     /// Returns the system that this target implements.
     pub fn system(&self) -> System {
         match self {

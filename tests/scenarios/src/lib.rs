@@ -8,6 +8,11 @@
 //! | [`fuzz`] | random clusters, workloads and faults |
 //! | [`load`], [`scale`] | measure the cost of Raft and the throughput of the sharded store |
 
+#![cfg_attr(
+    not(feature = "reference"),
+    allow(dead_code, unused_imports, unused_macros, rustdoc::broken_intra_doc_links)
+)]
+
 pub mod catalogue;
 pub mod fuzz;
 pub mod load;

@@ -18,10 +18,8 @@
 //! assert_eq!(points.credit(40, 50), 0);
 //! ```
 
-use crate::suites::{
-    kvsrv, part_2a, part_2b, part_2c, part_2d, part_2x, part_3a, part_3b, part_3x, part_4a,
-    part_4b, part_4x, part_server,
-};
+#[allow(clippy::wildcard_imports, reason = "the features decide which parts exist")]
+use crate::suites::*;
 
 /// The points of a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,65 +50,26 @@ pub(crate) const SLOW: u32 = 2;
 
 /// Returns the points of a scenario, or `None` if it isn't graded.
 pub fn of(scenario: &str) -> Option<Points> {
-    let parts = [
-        part_2a::POINTS,
-        part_2b::POINTS,
-        part_2c::POINTS,
-        part_2d::POINTS,
-        part_2x::POINTS,
-        part_3a::POINTS,
-        part_3b::POINTS,
-        part_3x::POINTS,
-        part_4a::POINTS,
-        part_4b::POINTS,
-        part_4x::POINTS,
-        part_server::POINTS,
-        part_server::groups::POINTS,
+    let labs: &[&[&[(&str, Points)]]] = &[
+        #[cfg(feature = "lab2")]
+        &[part_2a::POINTS, part_2b::POINTS, part_2c::POINTS, part_2d::POINTS, part_2x::POINTS],
+        #[cfg(feature = "lab3")]
+        &[part_3a::POINTS, part_3b::POINTS, part_3x::POINTS],
+        #[cfg(feature = "lab4a")]
+        &[part_4a::POINTS],
+        #[cfg(feature = "lab4b")]
+        &[part_4b::POINTS, part_4x::POINTS],
+        #[cfg(feature = "once")]
+        &[kvsrv::once::POINTS],
+        #[cfg(feature = "versions")]
+        &[kvsrv::versions::POINTS, kvsrv::lock::POINTS],
+        #[cfg(feature = "rsm")]
+        &[kvsrv::rsm::POINTS, kvsrv::replicas::POINTS, kvsrv::snapshots::POINTS],
+        #[cfg(feature = "moves")]
+        &[kvsrv::moves::POINTS, kvsrv::recovery::POINTS, kvsrv::controllers::POINTS],
+        #[cfg(feature = "reference")]
+        &[part_server::POINTS, part_server::groups::POINTS],
     ];
-    let mut graded = parts.into_iter().chain(kvsrv::POINTS).flatten();
+    let mut graded = labs.iter().copied().flatten().copied().flatten();
     graded.find(|(name, _)| *name == scenario).map(|(_, points)| *points)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::catalogue::Catalogue;
-    use std::collections::BTreeMap;
-
-    #[test]
-    fn every_lab_has_a_hundred_points() {
-        let catalogue = Catalogue::reference();
-        let (mut by_lab, mut beyond) = (BTreeMap::new(), BTreeMap::new());
-        for case in catalogue.cases() {
-            let Some(worth) = of(case.name()) else { continue };
-            assert!(worth.points > 0 && worth.cost > 0, "{}", case.name());
-            let lab = match case.scenario.part {
-                "once" => "once",
-                "versions" | "lock" => "versions",
-                "rsm" | "replicas" | "snapshots" => "rsm",
-                "moves" | "recovery" | "controllers" => "moves",
-                part => &part[..1],
-            };
-            *by_lab.entry(lab).or_insert(0) += worth.points;
-            if case.scenario.part.ends_with('x') {
-                *beyond.entry(lab).or_insert(0) += worth.points;
-            }
-        }
-        let labs = ["2", "3", "4", "once", "versions", "rsm", "moves"];
-        assert_eq!(by_lab, BTreeMap::from(labs.map(|lab| (lab, 100))));
-        assert_eq!(beyond, BTreeMap::from([("2", 25), ("3", 25), ("4", 25)]));
-    }
-
-    #[test]
-    fn a_failing_seed_costs_what_the_table_says() {
-        let three = Points { points: 3, cost: 5 };
-        assert_eq!(three.credit(100, 100), 300);
-        assert_eq!(three.credit(99, 100), 285);
-        assert_eq!(three.credit(81, 100), 15);
-        assert_eq!(three.credit(80, 100), 0);
-        assert_eq!(three.credit(0, 100), 0);
-        assert_eq!(three.credit(0, 0), 0);
-        let by_share = Points { points: 3, cost: 1 };
-        assert_eq!(by_share.credit(1, 3), 100);
-    }
 }

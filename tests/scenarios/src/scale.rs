@@ -16,6 +16,7 @@
 //! the throughput is steady. All figures are in simulated time, so they are the same on every
 //! machine.
 
+#[cfg(feature = "reference")]
 pub mod server;
 
 use harness::run::Testbed;
@@ -31,6 +32,10 @@ use shardmaster::{Config, Shard};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
+
+/// Measures the real server with a seed. Returns the number of clients, and their operations per second.
+#[doc(hidden)]
+pub type MeasureServer = fn(Scale, u64) -> Outcome<(usize, f64)>;
 
 /// The number of shards: one for each possible first character of a key, 0x20 to 0x7F.
 pub const SHARDS: u16 = 96;

@@ -6,24 +6,44 @@
 mod background;
 mod generic;
 pub mod kvsrv;
+#[cfg(feature = "lab2")]
 pub mod part_2a;
+#[cfg(feature = "lab2")]
 pub mod part_2b;
+#[cfg(feature = "lab2")]
 pub mod part_2c;
+#[cfg(feature = "lab2")]
 pub mod part_2d;
+#[cfg(feature = "lab2")]
 pub mod part_2x;
+#[cfg(feature = "lab3")]
 pub mod part_3a;
+#[cfg(feature = "lab3")]
 pub mod part_3b;
+#[cfg(feature = "lab3")]
 pub mod part_3x;
+#[cfg(feature = "lab4a")]
 pub mod part_4a;
+#[cfg(feature = "lab4b")]
 pub mod part_4b;
+#[cfg(feature = "lab4b")]
 pub mod part_4x;
+#[cfg(feature = "reference")]
 pub mod part_server;
 
-use harness::gateway_cluster::GatewayCluster;
-use harness::kv_cluster::KvCluster;
-use harness::raft_cluster::RaftCluster;
+#[doc(hidden)]
+pub use generic::{check_appends, token};
 pub use harness::scenario::{Scenario, ScenarioScript};
-use harness::shard_cluster::ShardCluster;
+#[cfg(feature = "lab4a")]
+pub use part_4a::scenarios as lab4a;
+#[cfg(feature = "reference")]
+pub use part_server::scenarios as server;
+#[cfg(feature = "lab3")]
+pub use {kv_lab::lab3, part_3x::scenarios as lab3x};
+#[cfg(feature = "lab2")]
+pub use {part_2x::scenarios as lab2x, raft_lab::lab2};
+#[cfg(feature = "lab4b")]
+pub use {part_4b::scenarios as lab4b, part_4x::scenarios as lab4x};
 
 /// Defines the function `scenarios`, which returns the scenarios of a part, their points, and a
 /// macro that lists their names. Takes the part, the name of that macro, the type of the cluster, and
@@ -101,43 +121,24 @@ macro_rules! scenarios {
 }
 pub(crate) use scenarios;
 
-/// Returns the scenarios of lab 2.
-pub fn lab2() -> Vec<ScenarioScript<RaftCluster>> {
-    let parts = [part_2a::scenarios, part_2b::scenarios, part_2c::scenarios, part_2d::scenarios];
-    parts.into_iter().flat_map(|part| part()).collect()
+#[cfg(feature = "lab2")]
+mod raft_lab {
+    use super::{ScenarioScript, part_2a, part_2b, part_2c, part_2d};
+
+    /// Returns the scenarios of the parts 2A to 2D.
+    pub fn lab2() -> Vec<ScenarioScript<harness::raft_cluster::RaftCluster>> {
+        let parts =
+            [part_2a::scenarios, part_2b::scenarios, part_2c::scenarios, part_2d::scenarios];
+        parts.into_iter().flat_map(|part| part()).collect()
+    }
 }
 
-/// Returns the scenarios of part 2x.
-pub fn lab2x() -> Vec<ScenarioScript<RaftCluster>> {
-    part_2x::scenarios()
-}
+#[cfg(feature = "lab3")]
+mod kv_lab {
+    use super::{ScenarioScript, part_3a, part_3b};
 
-/// Returns the scenarios of lab 3.
-pub fn lab3() -> Vec<ScenarioScript<KvCluster>> {
-    part_3a::scenarios().into_iter().chain(part_3b::scenarios()).collect()
-}
-
-/// Returns the scenarios of part 3x.
-pub fn lab3x() -> Vec<ScenarioScript<KvCluster>> {
-    part_3x::scenarios()
-}
-
-/// Returns the scenarios of lab 4A.
-pub fn lab4a() -> Vec<ScenarioScript<ShardCluster>> {
-    part_4a::scenarios()
-}
-
-/// Returns the scenarios of lab 4B.
-pub fn lab4b() -> Vec<ScenarioScript<ShardCluster>> {
-    part_4b::scenarios()
-}
-
-/// Returns the scenarios of part 4x.
-pub fn lab4x() -> Vec<ScenarioScript<ShardCluster>> {
-    part_4x::scenarios()
-}
-
-/// Returns the scenarios of the real server.
-pub fn server() -> Vec<ScenarioScript<GatewayCluster>> {
-    part_server::scenarios()
+    /// Returns the scenarios of the parts 3A and 3B.
+    pub fn lab3() -> Vec<ScenarioScript<harness::kv_cluster::KvCluster>> {
+        part_3a::scenarios().into_iter().chain(part_3b::scenarios()).collect()
+    }
 }

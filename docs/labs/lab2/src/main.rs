@@ -1,8 +1,8 @@
-//! The program `lab` for this Raft. `cargo run --release -- --help` lists its commands.
+//! The program `lab` for this Raft. `cargo run -- --help` lists its commands.
 
 use lab::Catalogue;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    lab::main(&Catalogue::of_raft::<lab2::Raft>())
+    lab::main(&Catalogue::of_raft::<lab2::Raft>().with_program("cargo run --"))
 }

@@ -1,8 +1,8 @@
-//! The program `lab` for this store. `cargo run --release -- --help` lists its commands.
+//! The program `lab` for this store. `cargo run -- --help` lists its commands.
 
 use lab::Catalogue;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    lab::main(&Catalogue::of_shards::<lab4b::Lab>())
+    lab::main(&Catalogue::of_shards::<lab4b::Lab>().with_program("cargo run --"))
 }

@@ -1,10 +1,8 @@
-//! The clerks of a single server, of a replicated store and of a sharded one.
+//! The clerks of a single server and of a replicated store.
 
-use super::controller::current;
 use super::leaders::Leaders;
 use super::{PAUSE, TIMEOUT};
-use crate::shards::{Config, GroupOp, GroupReply, shard_of};
-use crate::{Kv, Op, Reply, Rpc, Submitted};
+use crate::{Op, Reply, Rpc, Submitted};
 use labrpc::NodeId;
 
 /// Returns what a clerk reports. `is_repeated` says that an earlier request for the same operation has no known outcome:
@@ -12,7 +10,7 @@ use labrpc::NodeId;
 /// 1. The server does a put, and its reply gets lost.
 /// 2. The clerk repeats the put, which fails because the version is higher now.
 /// 3. The clerk would get the same reply if its first request was lost, and another client has done a put.
-fn reported(reply: Reply, is_repeated: bool) -> Reply {
+pub(super) fn reported(reply: Reply, is_repeated: bool) -> Reply {
     if is_repeated && reply == Reply::WrongVersion { Reply::Maybe } else { reply }
 }
 
@@ -62,39 +60,6 @@ impl crate::Clerk for ReplicatedClerk {
                 return reported(reply, is_repeated);
             }
             self.leaders.rpc.sleep(PAUSE).await;
-        }
-    }
-}
-
-/// The clerk of a sharded store.
-pub struct ShardClerk {
-    leaders: Leaders<GroupOp, GroupReply>,
-    configs: Kv,
-    config: Option<Config>,
-}
-
-impl ShardClerk {
-    /// Creates a clerk. `configs` is the server in which controllers store configurations.
-    pub fn new(rpc: Rpc<GroupOp, Submitted<GroupReply>>, configs: Kv) -> Self {
-        Self { leaders: Leaders::new(rpc), configs, config: None }
-    }
-}
-
-impl crate::Clerk for ShardClerk {
-    async fn call(&mut self, op: Op) -> Reply {
-        let (shard, op) = (shard_of(op.key()), GroupOp::Client(op));
-        // It stays set at the next owner, which gets the shard with the put that the last owner has done.
-        let mut is_repeated = false;
-        loop {
-            if let Some(config) = &self.config {
-                let reply = self.leaders.ask(config.servers(shard), &op, &mut is_repeated).await;
-                if let Some(GroupReply::Client(reply)) = reply {
-                    return reported(reply, is_repeated);
-                }
-                self.configs.sleep(PAUSE).await;
-            }
-            // A group that doesn't answer may have left, and be switched off for good.
-            self.config = Some(current(&self.configs).await.0);
         }
     }
 }

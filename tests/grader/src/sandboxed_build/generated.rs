@@ -1,6 +1,7 @@
 //! Generates the cargo workspace in which a submission is compiled.
 
 use super::SandboxedBuild;
+use crate::lab::AnyLab;
 use crate::rules::Allow;
 use crate::submission::AnyCrate;
 use serde_json::{Value, json};
@@ -78,7 +79,11 @@ impl SandboxedBuild {
     /// Returns a dependency on a package of this workspace.
     pub(super) fn real(&self, package: &str) -> Value {
         let folder = if package == "lab" { "tests/lab" } else { package };
-        json!({ "path": self.root.join(folder) })
+        // One build serves all labs, so it has the scenarios of all, and the solutions that any of them builds on.
+        let labs = AnyLab::all().map(AnyLab::package);
+        let features: Vec<&str> = labs.chain(["store"]).filter(|_| package == "lab").collect();
+        let has_all_solutions = self.allowed.contains(&Allow::Reference);
+        json!({ "path": self.root.join(folder), "default-features": has_all_solutions, "features": features })
     }
 
     fn manifest(&self, name: &str, dependencies: &Value) -> String {

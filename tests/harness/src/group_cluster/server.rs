@@ -1,8 +1,8 @@
 //! Drives a gateway and its member as the real server does, and runs their clients.
 
 use super::clients::{Call, Clients, ServerInfo};
-use super::{ScriptCall, Settings, Shared, StoreReplica};
-use crate::node::{LabServer, state_of_store};
+use super::{ScriptCall, Settings, Shared};
+use crate::node::{AnyStoreReplica, LabServer};
 use crate::simulation::{RecordingRaft, Replica};
 use kvraft::rsm::{self, Gateway, NoAnswer, Once, OnceOp, Server, Service};
 use kvraft::store::{Command, Store};
@@ -259,14 +259,14 @@ impl LabServer for ServerWithClients {
 
     fn state(&self) -> Option<Vec<u8>> {
         let replica = self.gateway.server();
-        (!replica.is_loading()).then(|| state_of_store(replica))
+        (!replica.is_loading()).then(|| replica.state())
     }
 
     fn describe(&self, command: &[u8]) -> Option<String> {
         rsm::describe::<OnceOp<Command>>(command)
     }
 
-    fn store_replica(&self) -> Option<&StoreReplica> {
+    fn store_replica(&self) -> Option<&dyn AnyStoreReplica> {
         Some(self.gateway.server())
     }
 }

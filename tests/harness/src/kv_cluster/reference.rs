@@ -1,19 +1,26 @@
 //! The reference solution of lab 3, over any Raft.
 
-use super::Lab3;
+use super::{KvImpl, Lab3};
 use crate::node::{KvClerk, LabServer};
-use crate::simulation::{ApplyRecords, RecordingRaft, Replica};
+use crate::simulation::{RecordingRaft, Replica};
 use kvraft::Clerk;
 use kvraft::kv::{Op, Reply};
 use kvraft::rsm::{self, ClientId, ClientMessage, Message, Server};
 use kvraft::store::{Command, Failure, Response, Store};
 use labrpc::{Context, Instant, NodeId, Process};
-use raft::{Consensus, Status, View};
+use raft::Consensus;
 use std::marker::PhantomData;
 
 /// The reference solution of lab 3 over the Raft `R`.
 #[derive(Clone, Copy, Debug)]
 pub struct ReferenceKv<R>(PhantomData<R>);
+
+impl KvImpl {
+    /// Selects the reference solution.
+    pub fn reference() -> Self {
+        Self::of::<ReferenceKv<raft::Raft>>()
+    }
+}
 
 type KvMessage<R> = Message<<R as Consensus>::Message, Command, Response>;
 
@@ -57,29 +64,6 @@ impl<R: Consensus> LabServer for Server<Store, RecordingRaft<R>> {
 
     fn describe(&self, command: &[u8]) -> Option<String> {
         rsm::describe::<Command>(command)
-    }
-}
-
-impl<S: rsm::Service, R: Consensus> Replica for Server<S, RecordingRaft<R>> {
-    fn status(&self) -> Status {
-        Consensus::status(self.raft())
-    }
-
-    fn view(&self) -> Option<&dyn View> {
-        Consensus::view(self.raft())
-    }
-
-    fn apply_records(&self) -> &ApplyRecords {
-        self.raft().apply_records()
-    }
-
-    fn refused(&self) -> u64 {
-        self.refused()
-    }
-
-    fn unfinished_reads(&self) -> u64 {
-        // While the server loads its state, it doesn't take finished reads from its Raft.
-        if self.is_loading() { 0 } else { self.raft().unfinished_reads() }
     }
 }
 

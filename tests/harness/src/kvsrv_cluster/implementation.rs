@@ -3,12 +3,11 @@
 use super::client::{AnyClerk, AnyLock, Plain, Versioned};
 use super::controller::AnyController;
 use super::counter::Counter;
-use super::server::{Data, Message, MessageOf, Replicated, Single};
+use super::server::{Data, Message, Replicated, Single};
 use crate::node::{AnyMessage, Cx, Node};
 use crate::simulation::Replica;
 use kvraft::kv;
 use kvraft::rsm::Config;
-use kvsrv::reference::Store;
 use kvsrv::shards::{Controller, Gid, GroupOp, GroupReply};
 use kvsrv::{Clerk, Driver, Kv, Lock, Op, Reply, Rpc, Rsm, StateMachine, Submitted};
 use labrpc::{Codec, NodeId, Wire};
@@ -137,31 +136,6 @@ impl KvsrvImpl {
         }
     }
 
-    /// Selects the sharded store of `L`.
-    pub fn of_moves<L: MovesLab>() -> Self {
-        let answer = |cx: &mut Cx<'_>| {
-            let answer = |store: &mut Store, message| match message {
-                Message::ConfigRequest(call, op) => Message::ConfigReply(call, store.apply(op)),
-                other => panic!("a client has sent {other:?} to the server of configurations"),
-            };
-            Node::server::<_, MessageOf<L::Group, L::Rsm>>(cx, |cx| Single::boot(cx, answer))
-        };
-        Self {
-            single: Some(answer),
-            clerk: Some(|driver, servers| {
-                let configs = configs(&driver, servers[0]);
-                Box::new(Versioned(L::clerk(Rpc::new(driver), configs)))
-            }),
-            controller: Some(|driver, server| {
-                let configs = configs(&driver, server);
-                Box::new(L::controller(Rpc::new(driver), configs))
-            }),
-            ..Self::replicated::<L::Group, L::Rsm>(|cx, gid, servers, config| {
-                replica::<_, L::Rsm>(cx, servers, L::group(gid), config)
-            })
-        }
-    }
-
     fn single<M: StateMachine + Default>() -> Self {
         let boot = |cx: &mut Cx<'_>| {
             let answer = |machine: &mut M, message| match message {
@@ -173,7 +147,7 @@ impl KvsrvImpl {
         Self { single: Some(boot), ..Self::with_messages::<M::Op, M::Reply, ()>() }
     }
 
-    fn replicated<M: StateMachine, R: Rsm<M>>(boot: BootReplica) -> Self {
+    pub(super) fn replicated<M: StateMachine, R: Rsm<M>>(boot: BootReplica) -> Self {
         let messages = Self::with_messages::<M::Op, Submitted<M::Reply>, R::Message>();
         Self { replica: Some(boot), ..messages }
     }
@@ -192,21 +166,11 @@ impl KvsrvImpl {
     }
 }
 
-fn replica<M: StateMachine, R: Rsm<M, Raft: Replica>>(
+pub(super) fn replica<M: StateMachine, R: Rsm<M, Raft: Replica>>(
     cx: &mut Cx<'_>,
     servers: &[NodeId],
     machine: M,
     config: &Config,
 ) -> Node {
     Node::server(cx, |cx| Replicated::<M, R>::boot(cx, servers, machine, config))
-}
-
-/// Returns a client of the server that stores configurations.
-fn configs(driver: &Rc<dyn Driver>, server: NodeId) -> Kv {
-    let own = Rc::clone(driver);
-    let call = move |op| -> kvsrv::Pending<'static, Reply> {
-        let mut clerk = kvsrv::reference::Clerk::new(Rpc::new(Rc::clone(&own)), server);
-        Box::pin(async move { clerk.call(op).await })
-    };
-    Kv::new(Rc::clone(driver), Box::new(call))
 }

@@ -1,12 +1,9 @@
 //! The reference solutions, over any Raft.
 
-use super::{MovesLab, OnceLab, RsmLab, VersionsLab};
-use crate::simulation::RecordingRaft;
+use super::{KvsrvImpl, MovesLab, OnceLab, ReferenceRsm, RsmLab, VersionsLab};
 use kvraft::kv;
 use kvraft::rsm::Request;
-use kvsrv::reference::{
-    Clerk, Controller, Group, Lock, ReplicatedClerk, Rsm, ShardClerk, Store, once,
-};
+use kvsrv::reference::{Clerk, Controller, Group, Lock, ReplicatedClerk, ShardClerk, Store, once};
 use kvsrv::shards::{Gid, GroupOp, GroupReply};
 use kvsrv::{Kv, Op, Reply, Rpc, StateMachine, Submitted};
 use labrpc::NodeId;
@@ -17,8 +14,20 @@ use std::marker::PhantomData;
 #[derive(Clone, Copy, Debug)]
 pub struct ReferenceKvsrv<R = Raft>(PhantomData<R>);
 
-/// The reference solution of the replicated state machine, for the state machine `M` over the Raft `R`.
-pub type ReferenceRsm<M, R = Raft> = Rsm<M, RecordingRaft<R>>;
+impl KvsrvImpl {
+    /// Selects the reference solutions of `once`, `versions`, `rsm`, `replicas` and `moves`. Unlike the generic functions, this
+    /// one compiles them here, with optimisation.
+    #[doc(hidden)]
+    pub fn references() -> [Self; 5] {
+        [
+            Self::of_once::<ReferenceKvsrv>(),
+            Self::of_versions::<ReferenceKvsrv>(),
+            Self::of_rsm::<ReferenceKvsrv>(),
+            Self::of_replicas::<ReferenceKvsrv>(),
+            Self::of_moves::<ReferenceKvsrv>(),
+        ]
+    }
+}
 
 impl<R: 'static> OnceLab for ReferenceKvsrv<R> {
     type Server = once::Server;

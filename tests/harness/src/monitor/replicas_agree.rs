@@ -5,7 +5,7 @@
 //! moments aren't those at which Raft sees it: see [`SnapshotsAgree`].
 
 use super::{Digest, Monitor, Step, digest};
-use crate::node::{Node, state_of_store};
+use crate::node::Node;
 use crate::{Outcome, ensure};
 use labrpc::NodeId;
 use raft::Index;
@@ -60,6 +60,6 @@ impl SnapshotsAgree {
         if self.checked.insert(id, (life, index)) == Some((life, index)) {
             return Ok(());
         }
-        self.states.compare(id, index, &state_of_store(replica))
+        self.states.compare(id, index, &replica.state())
     }
 }

@@ -98,7 +98,8 @@ impl Observer {
     /// Call this after each step. `step` is its number.
     pub fn add<S: Service>(&mut self, step: usize, at: Instant, server: &Replica<S>, disk: &Disk) {
         let server = server.server();
-        let (raft, status) = (server.raft(), server.raft().status());
+        let raft = server.raft().view().expect("the reference Raft shows its state");
+        let status = server.raft().status();
         let state = State {
             term: status.term,
             is_leader: status.is_leader,

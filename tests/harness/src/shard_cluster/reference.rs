@@ -1,6 +1,6 @@
 //! The reference solution of lab 4, over any Raft.
 
-use super::{GroupInfo, Lab4A, Lab4B};
+use super::{GroupInfo, Lab4A, Lab4B, ShardImpl};
 use crate::Failure;
 use crate::kv_cluster::text;
 use crate::node::{GroupStatus, KvClerk, LabServer, MasterClerk};
@@ -18,6 +18,18 @@ use std::marker::PhantomData;
 /// The reference solution of lab 4 over the Raft `R`.
 #[derive(Clone, Copy, Debug)]
 pub struct ReferenceShardKv<R>(PhantomData<R>);
+
+impl ShardImpl {
+    /// Selects the reference solution of lab 4A.
+    pub fn reference_master() -> Self {
+        Self::of_master::<ReferenceShardKv<raft::Raft>>()
+    }
+
+    /// Selects the reference solution of lab 4B.
+    pub fn reference() -> Self {
+        Self { refuses_other_servers: true, ..Self::of_store::<ReferenceShardKv<raft::Raft>>() }
+    }
+}
 
 type Cx<'a, R> = Context<'a, Message<<R as Consensus>::Message>>;
 

@@ -4,13 +4,19 @@ use super::{ApplyRecords, Replica};
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Persister};
 use raft::{Applied, Config, Consensus, Index, LogId, NotLeader, ReadId, Status, Term, View};
+use serde::{Deserialize, Serialize};
 
 /// Wraps a Raft, and records the commands and snapshots that the Raft hands to its service. It
 /// implements [`Consensus`], so a server can use it like any other Raft.
-#[derive(Clone, Debug)]
+///
+/// It is encoded like the Raft alone, so that it can replay the recording of a real server.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
 pub struct RecordingRaft<R> {
     raft: R,
+    #[serde(skip)]
     apply_records: ApplyRecords,
+    #[serde(skip)]
     unfinished_reads: u64,
 }
 

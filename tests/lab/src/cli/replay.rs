@@ -1,6 +1,18 @@
 //! `lab replay`: repeats one run, and shows its trace.
 
+#[cfg(feature = "reference")]
 mod recorded;
+#[cfg(not(feature = "reference"))]
+mod recorded {
+    use super::{Arguments, Console, Stop, bad};
+
+    pub fn replay(arguments: &Arguments, _: &mut Console<'_>) -> Result<u8, Stop> {
+        Err(bad(format!(
+            "{} is a folder, but this program has no server to replay recordings with; use `lab` in the labs' repository",
+            arguments.name
+        )))
+    }
+}
 
 use super::arguments::RunMode;
 use super::explain;

@@ -8,7 +8,8 @@ use harness::{Failure, Outcome};
 use kvraft::rsm::Reads;
 use scenarios::catalogue::Catalogue;
 use scenarios::scale::{
-    Figures, LATENCY_SHARE, Latencies, Measure, SHARDS, Saturation, Scale, WORTH_DOUBLING, server,
+    Figures, LATENCY_SHARE, Latencies, Measure, MeasureServer, SHARDS, Saturation, Scale,
+    WORTH_DOUBLING,
 };
 use std::time::Duration;
 
@@ -56,8 +57,8 @@ pub fn scale(
     )?;
     console.out.flush()?;
     let mut outcome = table(measure, scale, arguments, console)?;
-    if outcome.is_ok() && catalogue.is_reference() {
-        outcome = server_table(scale, arguments, console)?;
+    if let (Ok(()), Some(server)) = (&outcome, catalogue.scale_of_server()) {
+        outcome = server_table(server, scale, arguments, console)?;
     }
     match outcome {
         Ok(()) => Ok(WELL),
@@ -132,6 +133,7 @@ fn table(
 
 /// Prints the throughput of the real server.
 fn server_table(
+    server: MeasureServer,
     scale: Scale,
     arguments: &Arguments,
     console: &mut Console<'_>,
@@ -146,11 +148,11 @@ fn server_table(
     let mut first = None;
     for &groups in &arguments.groups {
         let scale = Scale { groups: usize::from(groups), clients_per_group, ..scale };
-        let ops = match server::throughput(scale, arguments.seed) {
-            Ok(ops) => ops,
+        let (clients, ops) = match server(scale, arguments.seed) {
+            Ok(figures) => figures,
             Err(failure) => return Ok(Err(on_group(groups, failure))),
         };
-        let (clients, speedup) = (server::clients(scale), ops / *first.get_or_insert(ops));
+        let speedup = ops / *first.get_or_insert(ops);
         writeln!(console.out, "{groups:>6} {clients:>8} {ops:>8.0} {speedup:>8.2}")?;
         console.out.flush()?;
     }

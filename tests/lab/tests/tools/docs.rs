@@ -1,6 +1,6 @@
 //! Checks that the program prints the output that the docs quote.
 //!
-//! In a fenced block that begins with `$ cargo run --release -- …`, the lines after the command are compared
+//! In a fenced block that begins with a command of the program, the lines after the command are compared
 //! with its output. A line `...` stands for any number of lines, and `…` in a line for any text.
 
 use lab::Catalogue;
@@ -14,19 +14,17 @@ use std::path::{Path, PathBuf};
 #[allow(unused_qualifications, reason = "written for a crate of its own")]
 mod lab0;
 
-const COMMAND: &str = "$ cargo run --release -- ";
-
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
 /// Returns the commands on a page, each with the output that the page quotes.
-fn examples(page: &str) -> Vec<(String, Vec<String>)> {
+fn examples(page: &str, program: &str) -> Vec<(String, Vec<String>)> {
     let mut examples = Vec::new();
     for block in page.split("\n```").skip(1).step_by(2) {
         let mut lines = block.lines().skip(1).map(str::to_string).peekable();
         while let Some(line) = lines.next() {
-            let Some(arguments) = line.strip_prefix(COMMAND) else { continue };
+            let Some(arguments) = line.strip_prefix(&format!("$ {program} ")) else { continue };
             let mut output = Vec::new();
             while let Some(line) = lines.next_if(|line| !line.starts_with("$ ")) {
                 output.push(line);
@@ -68,7 +66,7 @@ fn output_matches(quoted: &[String], output: &[&str]) -> bool {
 
 fn check(page: &str, catalogue: &Catalogue) {
     let text = fs::read_to_string(root().join(page)).expect("the page exists");
-    let examples = examples(&text);
+    let examples = examples(&text, catalogue.program());
     assert!(!examples.is_empty(), "{page} quotes no output");
     for (arguments, quoted) in examples {
         let (mut out, mut err) = (Vec::new(), Vec::new());
@@ -90,7 +88,7 @@ fn the_readme_quotes_real_output() {
 
 #[test]
 fn the_first_chapter_quotes_real_output() {
-    check("docs/labs/lab0.md", &Catalogue::of_raft::<lab0::Raft>());
+    check("docs/labs/lab0.md", &Catalogue::of_raft::<lab0::Raft>().with_program("cargo run --"));
 }
 
 /// Only the format is checked: this case fails only with a planted bug.

@@ -1,6 +1,7 @@
 //! The operations of one part, as the search sees them.
 
 use super::{Kind, Rules, Times};
+use crate::order::sort_numbers;
 
 /// The operations, numbered for the search: first the completed ones in the order of their returns,
 /// then the others by class and call.
@@ -36,17 +37,19 @@ impl<'a, R: Rules> Part<'a, R> {
     pub fn new(rules: &'a R, mut operations: Vec<Times>) -> Self {
         // A read that never returned explains nothing.
         operations.retain(|it| it.2.is_some() || rules.kind(it.0) != Kind::Read);
-        operations.sort_by_cached_key(|(place, call, returned)| match returned {
-            Some(at) => (0, *at, *place),
-            None => (1 + u64::from(rules.class(*place)), *call, *place),
+        let mut order: Vec<u32> = (0..operations.len() as u32).collect();
+        sort_numbers(&mut order, &|it| match operations[it as usize] {
+            (place, _, Some(returned)) => (0, returned, place),
+            (place, call, None) => (1 + u64::from(rules.class(place)), call, place),
         });
+        let operations: Vec<Times> = order.iter().map(|it| operations[*it as usize]).collect();
         let places: Vec<u32> = operations.iter().map(|it| it.0).collect();
         let calls: Vec<u64> = operations.iter().map(|it| it.1).collect();
         let returns: Vec<u64> = operations.iter().map_while(|it| it.2).collect();
         let classes: Vec<u32> = places.iter().map(|place| rules.class(*place)).collect();
         let kinds = places.iter().map(|place| rules.kind(*place)).collect();
         let mut called: Vec<u32> = (0..returns.len() as u32).collect();
-        called.sort_by_key(|it| calls[*it as usize]);
+        sort_numbers(&mut called, &|it| (calls[it as usize], 0, 0));
         let count = |at: &u64| called.partition_point(|it| calls[*it as usize] <= *at) as u32;
         let until = returns.iter().map(count).collect();
         let (first, end) = (returns.len(), places.len());
@@ -69,7 +72,7 @@ impl<'a, R: Rules> Part<'a, R> {
     pub fn writes(&self) -> Vec<u32> {
         let mut writes: Vec<u32> = (0..self.places.len() as u32).collect();
         writes.retain(|it| self.kind(*it) != Kind::Read);
-        writes.sort_by_key(|it| self.classes[*it as usize]);
+        sort_numbers(&mut writes, &|it| (0, 0, self.classes[it as usize]));
         writes.dedup_by_key(|it| self.classes[*it as usize]);
         writes
     }

@@ -173,17 +173,3 @@ pub(super) const GROUPS: &[Event] = events! {
     200: "fetches snapshot" "a server gets a snapshot in parts from another one";
     OPTIONAL: "history not decided" "the check of a pair of keys takes too long, and ends without a result";
 };
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::collections::BTreeSet;
-
-    #[test]
-    fn names_are_unique_in_each_system() {
-        for system in System::ALL {
-            let names: BTreeSet<&str> = of(system).map(|event| event.name).collect();
-            assert_eq!(names.len(), of(system).count(), "{system}");
-        }
-    }
-}

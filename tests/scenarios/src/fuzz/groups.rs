@@ -3,7 +3,7 @@
 use super::draw::{LINK_FAULTS, any_scale, pick, some_of};
 use super::phases::recover;
 use super::server::{draw_losses, lose_disk, max_drift_ppm};
-use super::{FuzzCase, Subject, System};
+use super::{FuzzCase, Subject};
 use crate::suites::Scenario;
 use harness::Outcome;
 use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings, Workload};
@@ -15,9 +15,6 @@ use labrpc::{Chance, Fault, FaultKind, Network, Plan, Rng, SimTime};
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
-
-/// The `system` in the settings of these cases. The first group has the place of the shard master.
-pub(super) const SETTINGS: System = System::ShardKv;
 
 /// Draws the settings of a case.
 pub(super) fn draw(seed: u64) -> FuzzCase {
@@ -40,7 +37,7 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
         reads: Reads::Index,
         fault_phase_ms: any_scale(rng, 1_500..6_000),
         recovery_limit_ms: 60_000,
-        ..FuzzCase::without_faults(SETTINGS, seed, rng)
+        ..FuzzCase::without_faults(Subject::Groups.system(), seed, rng)
     };
     let mut faults = Vec::new();
     let mut kinds = some_of(rng, &FaultKind::ALL);

@@ -5,7 +5,7 @@
 
 use super::draw::{any_scale, pick, some_of};
 use super::phases::{recover, wait_until};
-use super::{FuzzCase, Subject, System};
+use super::{FuzzCase, Subject};
 use crate::suites::Scenario;
 use crate::suites::part_server::{cut, may_vote, replace_disk};
 use harness::gateway_cluster::{GatewayCluster, GatewayLab, Workload};
@@ -16,9 +16,6 @@ use harness::{Outcome, ensure};
 use kvraft::rsm::{Config, Reads};
 use labrpc::{Chance, CrashPoint, Fault, FaultKind, Network, NodeId, Plan, Rng, SimTime};
 use std::time::Duration;
-
-/// The `system` in the settings of these cases: one whose only nodes are the servers.
-pub(super) const SETTINGS: System = System::Raft;
 
 /// Draws the settings of a case.
 pub(super) fn draw(seed: u64) -> FuzzCase {
@@ -39,7 +36,7 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
         batching: true,
         reads: Reads::Index,
         fault_phase_ms: any_scale(rng, 1_000..8_000),
-        ..FuzzCase::without_faults(SETTINGS, seed, rng)
+        ..FuzzCase::without_faults(Subject::Server.system(), seed, rng)
     };
     let (servers, minority) = (case.servers_of(0), (case.servers - 1) / 2);
     let mut faults = Vec::new();

@@ -73,11 +73,13 @@ impl Subject {
     }
 
     /// Returns the `system` in the settings of a case.
-    fn system(self) -> System {
+    pub(super) fn system(self) -> System {
         match self {
             Self::Lab(system) => system,
-            Self::Server => server::SETTINGS,
-            Self::Groups => groups::SETTINGS,
+            // Its only nodes are the servers.
+            Self::Server => System::Raft,
+            // The first group has the place of the shard master.
+            Self::Groups => System::ShardKv,
             Self::Kvsrv(topic) => topic.system(),
         }
     }

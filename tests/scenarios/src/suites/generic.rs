@@ -23,13 +23,13 @@ pub(super) struct Load {
 }
 
 /// Returns a string for a client to write. It's unique in a run if no client uses a number twice.
-pub(super) fn token(client: u64, number: u64) -> String {
+pub fn token(client: u64, number: u64) -> String {
     format!("x {client} {number} y")
 }
 
 /// Checks that a value contains these appends of a client, each once and in order. The value may
 /// also contain other appends.
-pub(super) fn check_appends(value: &str, client: u64, numbers: Range<u64>) -> Outcome {
+pub fn check_appends(value: &str, client: u64, numbers: Range<u64>) -> Outcome {
     // If the value is correct, this single pass is enough. If not, the loop below finds the error.
     let prefix = format!("x {client} ");
     let appends =
@@ -170,21 +170,4 @@ pub(super) async fn speed(lab: KvLab) -> Outcome {
         "an append took {each:?} on average, more than a third of a heartbeat interval (33.3 ms)"
     );
     lab.check_disks()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn value_must_contain_each_append_once_and_in_order() {
-        let value = |numbers: &[u64]| numbers.iter().map(|n| token(1, *n)).collect::<String>();
-        let property = |value: &str| check_appends(value, 1, 1..4).map_err(|it| it.property);
-        assert_eq!(property(&(value(&[0, 1, 2]) + &token(2, 1) + &value(&[3, 4]))), Ok(()));
-        for broken in [&[1, 2][..], &[1, 2, 2, 3], &[]] {
-            assert_eq!(property(&value(broken)), Err("exactly once".to_string()), "{broken:?}");
-        }
-        assert_eq!(property(&value(&[1, 3, 2])), Err("order of appends".to_string()));
-        assert_eq!(property("x 1 11 y"), Err("exactly once".to_string()));
-    }
 }

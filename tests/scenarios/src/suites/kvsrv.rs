@@ -5,19 +5,28 @@
 //! between operations and fewer are needed, since each scenario runs on many seeds. And memory is the size of a server's
 //! snapshot, which is exact, so small values and few clients are enough.
 
+pub(crate) mod appends;
+#[cfg(feature = "moves")]
 pub mod controllers;
 pub(crate) mod load;
+#[cfg(feature = "versions")]
 pub mod lock;
+#[cfg(feature = "moves")]
 pub mod moves;
+#[cfg(feature = "once")]
 pub mod once;
+#[cfg(feature = "moves")]
 pub mod recovery;
+#[cfg(feature = "rsm")]
 pub mod replicas;
+#[cfg(feature = "rsm")]
 pub mod rsm;
-mod sharded;
+pub(crate) mod sharded;
+#[cfg(feature = "rsm")]
 pub mod snapshots;
+#[cfg(feature = "versions")]
 pub mod versions;
 
-use crate::points::Points;
 use crate::suites::ScenarioScript;
 use harness::kvsrv_cluster::KvsrvCluster;
 
@@ -32,18 +41,6 @@ pub const PARTS: [(&str, &str); 9] = [
     ("moves", "a controller moves shards between groups"),
     ("recovery", "a controller completes the work of a failed one"),
     ("controllers", "several controllers at once"),
-];
-
-pub(crate) const POINTS: [&[(&str, Points)]; 9] = [
-    once::POINTS,
-    versions::POINTS,
-    lock::POINTS,
-    rsm::POINTS,
-    replicas::POINTS,
-    snapshots::POINTS,
-    moves::POINTS,
-    recovery::POINTS,
-    controllers::POINTS,
 ];
 
 /// Returns whether this is one of the [`PARTS`].

@@ -3,8 +3,9 @@
 use harness::run::Options;
 use labrpc::{Fault, NodeId};
 use scenarios::catalogue::Catalogue;
-use scenarios::fuzz::{AnyCase, FuzzCase, FuzzTarget, Subject, System, Topic};
+use scenarios::fuzz::{AnyCase, FuzzCase, FuzzTarget, Subject, System, Topic, events};
 use serde_json::json;
+use std::collections::BTreeSet;
 
 #[test]
 fn runs_are_deterministic_and_pass() {
@@ -180,5 +181,13 @@ fn lost_disks_and_lasting_faults_leave_a_majority() {
                 assert!(2 * harmed < case.servers, "{system} with seed {seed}");
             }
         }
+    }
+}
+
+#[test]
+fn names_are_unique_in_each_system() {
+    for system in System::ALL {
+        let names: BTreeSet<&str> = events::of(system).map(|event| event.name).collect();
+        assert_eq!(names.len(), events::of(system).count(), "{system}");
     }
 }

@@ -1,11 +1,10 @@
 //! Tests that graded runs check every submission in the same way. Also tests that a failing run
 //! reports the first step that wasn't durable, although it checks only a sample of the steps.
 
-use crate::wrapped_raft::{HIDDEN, LATE, SHOWN, WRONG, WrappedRaft};
+use crate::wrapped_raft::{IS_FORGETFUL, SHOWS, Shows, WrappedRaft};
 use harness::kv_cluster::ReferenceKv;
 use harness::run::{Monitors, Options, Report};
 use labrpc::Trace;
-use raft::Consensus;
 use scenarios::catalogue::Catalogue;
 
 const NOT_DURABLE: &str = "persist before sending";
@@ -14,8 +13,9 @@ fn graded() -> Options {
     Options { monitors: Monitors::Graded, ..Options::default() }
 }
 
-fn run<R: Consensus + 'static>(scenario: &str, seed: u64, options: &Options) -> Report {
-    Catalogue::of_raft::<R>().find(scenario).expect("a scenario").run(seed, options)
+fn run(shows: Shows, scenario: &str, seed: u64, options: &Options) -> Report {
+    SHOWS.set(shows);
+    Catalogue::of_raft::<WrappedRaft>().find(scenario).expect("a scenario").run(seed, options)
 }
 
 /// Returns the property that a run violated, or `None` if the run passed.
@@ -25,12 +25,13 @@ fn violated(report: &Report) -> Option<&str> {
 
 #[test]
 fn sampled_run_reports_the_first_step_that_is_not_durable() {
+    IS_FORGETFUL.set(true);
     let mut found = 0;
     for seed in 0..40 {
         let options = Options { trace: Trace::all(), ..Options::default() };
-        let sampled = run::<WrappedRaft<true, SHOWN>>("initial_election_2a", seed, &options);
+        let sampled = run(Shows::All, "initial_election_2a", seed, &options);
         let options = Options { check_durability_every_step: true, ..options };
-        let checked = run::<WrappedRaft<true, SHOWN>>("initial_election_2a", seed, &options);
+        let checked = run(Shows::All, "initial_election_2a", seed, &options);
         assert_eq!(violated(&checked), Some(NOT_DURABLE), "seed {seed}");
         let last_event = checked.trace.last().map(|record| record.number);
         let failed_at = checked.outcome.as_ref().unwrap_err().event;
@@ -46,8 +47,9 @@ fn sampled_run_reports_the_first_step_that_is_not_durable() {
 
 #[test]
 fn grades_check_disks_only_where_servers_crash() {
+    IS_FORGETFUL.set(true);
     let failures = |scenario: &str, options: &Options| {
-        let runs = (0..20).map(|seed| run::<WrappedRaft<true, SHOWN>>(scenario, seed, options));
+        let runs = (0..20).map(|seed| run(Shows::All, scenario, seed, options));
         runs.filter(|report| violated(report).is_some()).count()
     };
     for scenario in ["initial_election_2a", "basic_agree_2b"] {
@@ -59,46 +61,42 @@ fn grades_check_disks_only_where_servers_crash() {
 
 #[test]
 fn grades_require_a_correct_view() {
-    fn check<const VIEW: u8>(scenario: &str, expected: &str) {
-        let plain = run::<WrappedRaft<false, VIEW>>(scenario, 3, &Options::default());
-        let graded = run::<WrappedRaft<false, VIEW>>(scenario, 3, &graded());
+    fn check(shows: Shows, scenario: &str, expected: &str) {
+        let plain = run(shows, scenario, 3, &Options::default());
+        let graded = run(shows, scenario, 3, &graded());
         assert_eq!(plain.fingerprint, graded.fingerprint, "{scenario}");
         assert_eq!(violated(&graded), Some("view"), "{scenario}");
         let facts = graded.outcome.unwrap_err().facts;
         assert!(facts.contains(expected), "{scenario}: {facts}");
     }
     for scenario in ["initial_election_2a", "basic_agree_2b", "persist1_2c"] {
-        let shown = run::<WrappedRaft<false, SHOWN>>(scenario, 3, &graded());
+        let shown = run(Shows::All, scenario, 3, &graded());
         assert_eq!(violated(&shown), None, "{scenario}");
-        let hidden = run::<WrappedRaft<false, HIDDEN>>(scenario, 3, &Options::default());
+        let hidden = run(Shows::Nothing, scenario, 3, &Options::default());
         assert_eq!(violated(&hidden), None, "{scenario}");
-        check::<HIDDEN>(scenario, "Consensus::view");
-        check::<LATE>(scenario, "Consensus::view");
+        check(Shows::Nothing, scenario, "Consensus::view");
+        check(Shows::Late, scenario, "Consensus::view");
         // A wrong view fails every run that the grader would fail, at the first step that shows it.
         let options = Options { trace: Trace::all(), ..Options::default() };
-        let wrong = run::<WrappedRaft<false, WRONG>>(scenario, 3, &options);
+        let wrong = run(Shows::Wrong, scenario, 3, &options);
         assert_eq!(violated(&wrong), Some("view"), "{scenario}");
         let last_event = wrong.trace.last().map(|record| record.number);
         assert_eq!(wrong.outcome.as_ref().err().map(|why| why.event), last_event, "{scenario}");
-        assert_eq!(
-            run::<WrappedRaft<false, WRONG>>(scenario, 3, &graded()).outcome,
-            wrong.outcome,
-            "{scenario}"
-        );
+        assert_eq!(run(Shows::Wrong, scenario, 3, &graded()).outcome, wrong.outcome, "{scenario}");
     }
 }
 
 #[test]
 fn grades_require_a_view_below_a_service_too() {
-    let run = |catalogue: &Catalogue, name: &str, options: &Options| {
+    let catalogue = Catalogue::of_kv::<ReferenceKv<WrappedRaft>>();
+    let run = |shows: Shows, name: &str, options: &Options| {
+        SHOWS.set(shows);
         catalogue.find(name).unwrap().run(2, options)
     };
     for name in ["basic_3a", "snapshot_recover_3b"] {
-        let hidden = Catalogue::of_kv::<ReferenceKv<WrappedRaft<false, HIDDEN>>>();
-        assert_eq!(violated(&run(&hidden, name, &Options::default())), None, "{name}");
-        assert_eq!(violated(&run(&hidden, name, &graded())), Some("view"), "{name}");
-        let shown = Catalogue::of_kv::<ReferenceKv<WrappedRaft<false, SHOWN>>>();
-        assert_eq!(violated(&run(&shown, name, &graded())), None, "{name}");
+        assert_eq!(violated(&run(Shows::Nothing, name, &Options::default())), None, "{name}");
+        assert_eq!(violated(&run(Shows::Nothing, name, &graded())), Some("view"), "{name}");
+        assert_eq!(violated(&run(Shows::All, name, &graded())), None, "{name}");
     }
 }
 

@@ -1,5 +1,7 @@
 //! Tests of the scenarios and of fuzzing, with the reference implementation.
 
+mod catalogue;
+mod checks;
 mod fuzz_cases;
 mod graded;
 mod recorded;

@@ -223,13 +223,14 @@ fn a_snapshot_after_every_entry() {
 thread_local! {
     /// The highest index that any server has applied in the current case.
     static APPLIED: Cell<Index> = const { Cell::new(Index::BEFORE_FIRST) };
+    /// Whether election timeouts are very short.
+    static HAS_SHORT_TIMEOUTS: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Wraps the reference Raft, and panics if a read misses an entry that any server had applied
-/// before the read began. Clients rarely notice such a read. `SHORT` makes election timeouts very
-/// short.
+/// before the read began. Clients rarely notice such a read.
 #[derive(Clone)]
-struct CheckedReads<const SHORT: bool> {
+struct CheckedReads {
     raft: Raft,
     /// The unfinished reads, each with the lowest index that it may return.
     unfinished: VecDeque<(ReadId, Index)>,
@@ -237,11 +238,11 @@ struct CheckedReads<const SHORT: bool> {
 
 type Cx<'a> = Context<'a, Message>;
 
-impl<const SHORT: bool> Consensus for CheckedReads<SHORT> {
+impl Consensus for CheckedReads {
     type Message = Message;
 
     fn boot(cx: &mut Cx<'_>, peers: &[NodeId], mut config: Config) -> Self {
-        if SHORT {
+        if HAS_SHORT_TIMEOUTS.get() {
             config.election_timeout = ms(30)..ms(80);
             (config.heartbeat, config.retry) = (ms(15), ms(20));
         }
@@ -302,10 +303,11 @@ impl<const SHORT: bool> Consensus for CheckedReads<SHORT> {
 }
 
 /// Runs random cases with reads by `ReadIndex` and with late messages.
-fn check_reads<const SHORT: bool>() {
-    let kv = KvImpl::of::<ReferenceKv<CheckedReads<SHORT>>>();
+fn check_reads(has_short_timeouts: bool) {
+    let kv = KvImpl::of::<ReferenceKv<CheckedReads>>();
     let events = run_cases(FuzzTarget::Kv(kv), |case| {
         APPLIED.set(Index::BEFORE_FIRST);
+        HAS_SHORT_TIMEOUTS.set(has_short_timeouts);
         (case.reads, case.clients, case.pause_ms) = (Reads::Index, 10, 0);
         // Messages are late only during the phase with faults. Afterwards, they would prevent
         // almost all elections with short timeouts.
@@ -318,13 +320,13 @@ fn check_reads<const SHORT: bool>() {
 
 #[test]
 fn reads_see_everything_applied_before() {
-    check_reads::<false>();
+    check_reads(false);
 }
 
 /// New leaders are elected faster than messages travel, so replies often arrive in a later term.
 #[test]
 fn reads_with_short_election_timeouts() {
-    check_reads::<true>();
+    check_reads(true);
 }
 
 // ---- a dead leader -----------------------------------------------------------------------------

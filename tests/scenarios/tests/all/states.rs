@@ -1,7 +1,7 @@
 //! Tests of the server states that are recorded for the trace viewer. Recording must not change a
 //! run, and the records must match the servers.
 
-use crate::wrapped_raft::{HIDDEN, WrappedRaft};
+use crate::wrapped_raft::{SHOWS, Shows, WrappedRaft};
 use harness::node::Node;
 use harness::raft_cluster::{Applier, RaftImpl, RaftLab, Setup};
 use harness::run::Options;
@@ -182,14 +182,15 @@ fn recorded_states_are_those_of_the_servers() {
 
 #[test]
 fn without_a_view_the_applied_entries_are_recorded() {
-    let states = final_states(&run_with_faults::<WrappedRaft<false, HIDDEN>>(1));
+    SHOWS.set(Shows::Nothing);
+    let states = final_states(&run_with_faults::<WrappedRaft>(1));
     assert_eq!(states.len(), 3);
     for (state, log) in states.values() {
         assert_eq!(state.vote, None);
         assert_eq!(log.last().map(|(index, ..)| *index), Some(state.applied.get()));
     }
     let options = Options { trace: Trace::all(), ..recorded() };
-    let catalogue = Catalogue::of_raft::<WrappedRaft<false, HIDDEN>>();
+    let catalogue = Catalogue::of_raft::<WrappedRaft>();
     let report = catalogue.find("backup_2b").unwrap().run(1, &options);
     assert!(harness::viewer::html(&report, "replay backup_2b --seed 1").contains("backup_2b"));
 }

@@ -4,30 +4,42 @@ use labrpc::{Context, Instant, NodeId, Persister};
 use raft::{
     Applied, Config, Consensus, Index, LogId, Message, NotLeader, Raft, Status, Term, View,
 };
+use std::cell::Cell;
 use std::ops::Range;
 
 type Cx<'a> = Context<'a, Message>;
 
-/// Makes `Consensus::view` return `None`.
-pub const HIDDEN: u8 = 0;
-/// Makes `Consensus::view` return the view of the reference.
-pub const SHOWN: u8 = 1;
-/// Makes `Consensus::view` return a wrong view, in which a snapshot covers the whole log.
-pub const WRONG: u8 = 2;
-/// Makes `Consensus::view` return `None` in the first two terms, then the view of the reference.
-pub const LATE: u8 = 3;
+/// What `Consensus::view` returns.
+#[derive(Clone, Copy)]
+pub enum Shows {
+    /// `None`.
+    Nothing,
+    /// The view of the reference.
+    All,
+    /// A wrong view, in which a snapshot covers the whole log.
+    Wrong,
+    /// `None` in the first two terms, then the view of the reference.
+    Late,
+}
 
-/// The reference Raft. If it is `FORGETFUL`, it loses its vote when it restarts. `VIEW` is one of
-/// the constants above, and selects what the monitors see.
+// With type parameters instead, each choice would compile the servers again.
+thread_local! {
+    /// What the monitors see of the Rafts on this thread.
+    pub static SHOWS: Cell<Shows> = const { Cell::new(Shows::All) };
+    /// Whether the Rafts on this thread lose their votes when they restart.
+    pub static IS_FORGETFUL: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The reference Raft, changed by [`SHOWS`] and [`IS_FORGETFUL`].
 #[derive(Clone)]
-pub struct WrappedRaft<const FORGETFUL: bool, const VIEW: u8>(Raft);
+pub struct WrappedRaft(Raft);
 
-impl<const FORGETFUL: bool, const VIEW: u8> Consensus for WrappedRaft<FORGETFUL, VIEW> {
+impl Consensus for WrappedRaft {
     type Message = Message;
 
     fn boot(cx: &mut Cx<'_>, peers: &[NodeId], config: Config) -> Self {
         let saved = labgob::decode::<(Term, Option<NodeId>)>(cx.disk.state());
-        if let (true, Ok((term, Some(_)))) = (FORGETFUL, saved) {
+        if let (true, Ok((term, Some(_)))) = (IS_FORGETFUL.get(), saved) {
             cx.disk.save_state(&labgob::encode(&(term, None::<NodeId>)));
         }
         Self(Raft::boot(cx, peers, config))
@@ -62,17 +74,17 @@ impl<const FORGETFUL: bool, const VIEW: u8> Consensus for WrappedRaft<FORGETFUL,
     }
 
     fn view(&self) -> Option<&dyn View> {
-        match VIEW {
-            HIDDEN => None,
-            WRONG => Some(self),
-            LATE if self.0.status().term < Term::new(3) => None,
+        match SHOWS.get() {
+            Shows::Nothing => None,
+            Shows::Wrong => Some(self),
+            Shows::Late if self.0.status().term < Term::new(3) => None,
             _ => Some(&self.0),
         }
     }
 }
 
-/// The wrong view that [`WRONG`] selects.
-impl<const FORGETFUL: bool, const VIEW: u8> View for WrappedRaft<FORGETFUL, VIEW> {
+/// The wrong view that [`Shows::Wrong`] selects.
+impl View for WrappedRaft {
     fn voted_for(&self) -> Option<NodeId> {
         None
     }

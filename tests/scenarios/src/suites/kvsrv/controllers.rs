@@ -1,11 +1,10 @@
 //! Lab 5C since 2025: several controllers at once.
 
 use super::moves::SMALL;
-use super::sharded::{CHANGE, Sharded, toggled};
+use super::sharded::{CHANGE, Sharded, try_change};
 use crate::suites::scenarios;
-use harness::kvsrv_cluster::{ControllerHandle, KvsrvCluster, KvsrvLab};
+use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
 use harness::{Outcome, ensure};
-use kvsrv::shards::Gid;
 
 scenarios! { "controllers" names_controllers, KvsrvCluster;
     concurrent_controllers: 3 reliable 300, 4 results ["TestConcurrentReliable5C"]
@@ -29,20 +28,6 @@ scenarios! { "controllers" names_controllers, KvsrvCluster;
         ["TestPartitionRecoveryUnreliableClerks5C"]
         "stalled controllers and five clients, over a network that loses requests and replies"
         => overtaken(1, 5);
-}
-
-/// Lets a controller recover, and try to make a group join or leave.
-pub(crate) async fn try_change(
-    lab: &KvsrvLab,
-    mut controller: ControllerHandle,
-    gid: Gid,
-) -> Outcome {
-    controller.recover().await;
-    let config = controller.query().await?;
-    if config.groups.keys().any(|other| *other != gid) {
-        controller.change_to(toggled(lab, &config, gid)).await;
-    }
-    Ok(())
 }
 
 async fn concurrent(lab: KvsrvLab, rounds: u64) -> Outcome {

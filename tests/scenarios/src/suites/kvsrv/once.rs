@@ -1,11 +1,11 @@
 //! Lab 2 of 2024: a single server with get, put and append, which does each operation once.
 
-use super::load::{Pace, Workers, keys};
+use super::appends::{append, get, put, use_keys};
+use super::load::{Workers, keys};
 use crate::suites::generic::{check_appends, token};
 use crate::suites::scenarios;
-use harness::kvsrv_cluster::{Client, KvsrvCluster, KvsrvLab};
+use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
 use harness::{Outcome, ensure};
-use kvraft::kv::Op;
 use std::rc::Rc;
 
 scenarios! { "once" names_once, KvsrvCluster;
@@ -36,39 +36,6 @@ const LARGE: usize = 10_000;
 
 /// How many bytes a server may keep beside large values.
 const SLACK: usize = 1_000;
-
-async fn get(client: &Client, key: &str) -> String {
-    client.call_plain(Op::Get { key: key.into() }).await
-}
-
-async fn put(client: &Client, key: &str, value: String) {
-    client.call_plain(Op::Put { key: key.into(), value }).await;
-}
-
-async fn append(client: &Client, key: &str, value: String) -> String {
-    client.call_plain(Op::Append { key: key.into(), value }).await
-}
-
-/// Does random operations on these keys: 40 % appends, 10 % puts and 50 % gets.
-pub(crate) async fn use_keys(
-    lab: KvsrvLab,
-    client: Client,
-    mut pace: Pace,
-    keys: Rc<[String]>,
-) -> Outcome {
-    let mut round = 0;
-    while pace.goes_on(&lab).await {
-        round += 1;
-        let (key, value) =
-            (&keys[lab.below(keys.len() as u64) as usize], token(client.number, round));
-        match lab.below(10) {
-            0..4 => drop(append(&client, key, value).await),
-            4 => put(&client, key, value).await,
-            _ => drop(get(&client, key).await),
-        }
-    }
-    Ok(())
-}
 
 /// Lets clients share two keys for three seconds. The history shows whether each operation was done once.
 async fn generic(lab: KvsrvLab, clients: usize) -> Outcome {

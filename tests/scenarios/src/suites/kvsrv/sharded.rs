@@ -217,3 +217,17 @@ pub fn toggled(lab: &KvsrvLab, config: &Config, gid: Gid) -> Config {
         config.with(gid, lab.group(gid))
     }
 }
+
+/// Lets a controller recover, and try to make a group join or leave.
+pub(crate) async fn try_change(
+    lab: &KvsrvLab,
+    mut controller: ControllerHandle,
+    gid: Gid,
+) -> Outcome {
+    controller.recover().await;
+    let config = controller.query().await?;
+    if config.groups.keys().any(|other| *other != gid) {
+        controller.change_to(toggled(lab, &config, gid)).await;
+    }
+    Ok(())
+}

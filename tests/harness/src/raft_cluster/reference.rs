@@ -1,0 +1,10 @@
+//! The reference solution of the Raft lab.
+
+use super::RaftImpl;
+
+impl RaftImpl {
+    /// Selects the reference solution.
+    pub fn reference() -> Self {
+        Self::of::<raft::Raft>()
+    }
+}
