@@ -345,8 +345,9 @@ impl Simulation {
     /// Returns how often each rare event occurred. Some events are counted by observers. The others
     /// are notes of nodes, which are counted only after [`World::count_notes`].
     pub fn event_counts(&self) -> EventCounts {
-        let mut counts: EventCounts = self.world.notes().collect();
-        for (event, times) in self.observers.iter().flat_map(|it| it.event_counts()) {
+        let (mut counts, observed) =
+            (EventCounts::new(), self.observers.iter().flat_map(|it| it.event_counts()));
+        for (event, times) in self.world.notes().chain(observed) {
             *counts.entry(event).or_default() += times;
         }
         counts

@@ -65,7 +65,8 @@ impl SandboxedBuild {
     /// Returns the package of the program that runs a solution. `catalogue` is the Rust expression that creates the
     /// solution's catalogue.
     pub(super) fn judge(&self, name: &str, mut dependencies: Value, catalogue: &str) -> Package {
-        dependencies["judge"] = json!({ "path": self.root.join("tests/judge") });
+        dependencies["judge"] =
+            json!({ "path": self.root.join("tests/judge"), "default-features": false });
         let main = format!(
             "use judge::Catalogue;\nfn main() -> std::process::ExitCode {{\n    judge::main(&{catalogue})\n}}\n"
         );

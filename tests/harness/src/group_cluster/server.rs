@@ -9,10 +9,10 @@ use kvraft::store::{Command, Store};
 use kvraft_groups::{Member, Reply, Request};
 use labgob::Bytes;
 use labrpc::{Context, Instant, Kind, NodeId, Process, Wire};
+use litemap::LiteMap;
 use raft::Raft;
 use serde::{Deserialize, Serialize};
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -69,7 +69,7 @@ pub struct Boot {
 pub struct ServerWithClients {
     gateway: StoreGateway,
     member: Member,
-    waiters: BTreeMap<usize, Waiter>,
+    waiters: LiteMap<usize, Waiter>,
     /// When each of the other sessions sends its next command, and the scan that it continues.
     pauses: Vec<(Instant, usize, Option<Call>)>,
     /// Whether the clients need wake-ups.
@@ -98,7 +98,7 @@ impl ServerWithClients {
         let member =
             Member::new(servers.clone(), cx.rng.next_u64()).with_parcel_bytes(parcel_bytes);
         let pauses = (0..settings.workload.clients).map(|_| (cx.now, gateway.open(), None));
-        let (pauses, waiters) = (pauses.collect(), BTreeMap::new());
+        let (pauses, waiters) = (pauses.collect(), LiteMap::new());
         Self { gateway, member, waiters, pauses, are_active: true, shared: Rc::clone(shared) }
     }
 

@@ -6,14 +6,15 @@ use crate::{Outcome, fail};
 use kvraft::handover::Phase;
 use kvraft::slots::{BySlot, Slot};
 use kvraft::store::group::{Membership, Plan};
+use litemap::LiteMap;
 use raft::Index;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 #[derive(Default)]
 pub struct SlotMonitor {
     /// The state of each group after the last entry that any of its servers has applied.
-    latest: BTreeMap<usize, (Index, Membership)>,
+    latest: LiteMap<usize, (Index, Membership)>,
     /// The groups whose machines the script has destroyed.
     pub destroyed: BTreeSet<usize>,
     pub events: EventCounts,

@@ -7,7 +7,7 @@ use kvsrv::shards::{
 };
 use kvsrv::{Op, Pending, Rpc, Submitted};
 use labrpc::NodeId;
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 use std::time::Duration;
 
 /// A controller of any type.
@@ -40,7 +40,7 @@ impl<C: Controller> AnyController for C {
 #[derive(Default)]
 pub struct Configs {
     given: Vec<Config>,
-    returned: BTreeMap<ConfigNum, Config>,
+    returned: LiteMap<ConfigNum, Config>,
 }
 
 /// A controller.

@@ -6,10 +6,10 @@ use crate::panics::throw;
 use crate::simulation::Replica;
 use kvsrv::{Op, Reply, Rsm, StateMachine, Submitted, Ticket};
 use labrpc::{Context, Instant, Kind, NodeId, Process, Wire};
+use litemap::LiteMap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -123,7 +123,7 @@ pub struct Replicated<M, R> {
     rsm: R,
     tickets: u64,
     /// The client and the number of each request without a result.
-    open: BTreeMap<Ticket, (NodeId, u64)>,
+    open: LiteMap<Ticket, (NodeId, u64)>,
     /// Since when, and for how many steps, the oldest of them has been open at a server that doesn't lead.
     overdue: Option<(Ticket, Instant, u32)>,
     machine: PhantomData<M>,
@@ -137,7 +137,7 @@ impl<M: StateMachine, R: Rsm<M, Raft: Replica>> Replicated<M, R> {
         config: &kvraft::rsm::Config,
     ) -> Self {
         let rsm = cx.within(Message::Raft, |cx| R::boot(cx, servers, machine, config));
-        Self { rsm, tickets: 0, open: BTreeMap::new(), overdue: None, machine: PhantomData }
+        Self { rsm, tickets: 0, open: LiteMap::new(), overdue: None, machine: PhantomData }
     }
 
     fn reply(&mut self, cx: &mut Context<'_, MessageOf<M, R>>) {

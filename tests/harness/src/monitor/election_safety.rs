@@ -3,12 +3,12 @@
 use super::{Monitor, Step};
 use crate::{Outcome, ensure};
 use labrpc::NodeId;
+use litemap::LiteMap;
 use raft::Term;
-use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub struct ElectionSafety {
-    leaders: BTreeMap<Term, NodeId>,
+    leaders: LiteMap<Term, NodeId>,
 }
 
 impl Monitor for ElectionSafety {

@@ -9,8 +9,8 @@ use super::by_index::ByIndex;
 use super::{Digest, Monitor, Step, digest};
 use crate::{Outcome, ensure, fail};
 use labrpc::NodeId;
+use litemap::LiteMap;
 use raft::{Index, LogId, Term};
-use std::collections::BTreeMap;
 
 #[derive(Clone, Copy)]
 struct Entry {
@@ -27,7 +27,7 @@ pub struct LogMatching {
     /// The first entry seen at each index.
     first: ByIndex<Entry>,
     /// The few entries that have the same index as one in `first`, but another term.
-    others: BTreeMap<LogId, Entry>,
+    others: LiteMap<LogId, Entry>,
 }
 
 impl LogMatching {

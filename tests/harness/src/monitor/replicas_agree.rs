@@ -8,8 +8,8 @@ use super::{Digest, Monitor, Step, digest};
 use crate::node::Node;
 use crate::{Outcome, ensure};
 use labrpc::NodeId;
+use litemap::LiteMap;
 use raft::Index;
-use std::collections::BTreeMap;
 
 /// The state is checked at the multiples of this index, because encoding it takes time.
 const CHECKED_ONE_IN: u64 = 16;
@@ -17,7 +17,7 @@ const CHECKED_ONE_IN: u64 = 16;
 #[derive(Default)]
 pub struct ReplicasAgree {
     /// The digest of the first server's state at each checked index.
-    states: BTreeMap<Index, Digest>,
+    states: LiteMap<Index, Digest>,
 }
 
 impl ReplicasAgree {
@@ -51,7 +51,7 @@ impl Monitor for ReplicasAgree {
 pub(crate) struct SnapshotsAgree {
     states: ReplicasAgree,
     /// The life of each server, and the snapshot, at its latest check.
-    checked: BTreeMap<NodeId, (u32, Index)>,
+    checked: LiteMap<NodeId, (u32, Index)>,
 }
 
 impl SnapshotsAgree {

@@ -6,8 +6,8 @@ use crate::node::{Cx, Node};
 use crate::script::{Script, ServerId};
 use crate::{Failure, Outcome, ensure, fail};
 use labrpc::{CrashPoint, Trace};
+use litemap::LiteMap;
 use raft::{LogId, Status, Term};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// What [`RaftLab::one`] does if a command is not applied within two seconds.
@@ -101,7 +101,7 @@ impl RaftLab {
     pub async fn check_one_leader(&self) -> Outcome<usize> {
         for _ in 0..10 {
             self.sleep_between(450..550).await;
-            let mut leaders: BTreeMap<Term, usize> = BTreeMap::new();
+            let mut leaders: LiteMap<Term, usize> = LiteMap::new();
             for (server, status) in self.connected() {
                 if status.is_leader
                     && let Some(other) = leaders.insert(status.term, server)
@@ -109,7 +109,7 @@ impl RaftLab {
                     fail!("one leader", "n{other} and n{server} both lead {}", status.term);
                 }
             }
-            if let Some((_, &leader)) = leaders.last_key_value() {
+            if let Some((_, &leader)) = leaders.last() {
                 return Ok(leader);
             }
         }

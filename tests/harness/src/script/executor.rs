@@ -1,9 +1,10 @@
 //! Runs the tasks of a script, one at a time, in a fixed order.
 
 use labrpc::SimTime;
+use litemap::LiteMap;
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::collections::{BinaryHeap, VecDeque};
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -40,7 +41,7 @@ struct Tasks {
     spawned: Vec<TaskId>,
     joiners: Vec<Vec<TaskId>>,
     sleeping: BinaryHeap<Reverse<(SimTime, TaskId)>>,
-    waiting: BTreeMap<Signal, Vec<TaskId>>,
+    waiting: LiteMap<Signal, Vec<TaskId>>,
 }
 
 /// Runs the tasks of one script.

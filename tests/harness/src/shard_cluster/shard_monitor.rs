@@ -7,28 +7,28 @@ use crate::node::{GroupStatus, Node};
 use crate::simulation::{EventCounts, StepObserver};
 use crate::{Outcome, ensure};
 use labrpc::{Fingerprint, NodeId, World};
+use litemap::LiteMap;
 use shardkv::Phase;
 use shardmaster::{Config, Gid, Shard};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// Checks all groups of a store.
 #[derive(Default)]
 pub(super) struct ShardMonitor {
-    groups: BTreeMap<Gid, Group>,
+    groups: LiteMap<Gid, Group>,
     /// All configurations that any group has reached.
-    configs: BTreeMap<u64, Config>,
+    configs: LiteMap<u64, Config>,
     /// The group that serves each shard.
-    serving: BTreeMap<Shard, Gid>,
+    serving: LiteMap<Shard, Gid>,
     /// The groups that have the contents of each shard: the one that serves it, earlier ones that
     /// have not deleted it yet, or both.
-    holders: BTreeMap<Shard, BTreeSet<Gid>>,
+    holders: LiteMap<Shard, LiteMap<Gid, ()>>,
     /// The group that received each shard last, and the number of restarts of its servers until
     /// then.
-    received: BTreeMap<Shard, (Gid, u32)>,
+    received: LiteMap<Shard, (Gid, u32)>,
     events: EventCounts,
 }
 
-type Phases = BTreeMap<Shard, Phase>;
+type Phases = LiteMap<Shard, Phase>;
 
 /// The state of a group, according to its most advanced server.
 #[derive(Default)]
@@ -38,9 +38,9 @@ struct Group {
     phases: Phases,
     /// For each log index, a digest of the group's state after this entry. The digests of all
     /// servers of the group must agree.
-    digests: BTreeMap<u64, u64>,
+    digests: LiteMap<u64, u64>,
     /// For each server, its number of restarts and its last applied index, as of the latest check.
-    checked: BTreeMap<NodeId, (u32, u64)>,
+    checked: LiteMap<NodeId, (u32, u64)>,
 }
 
 impl StepObserver for ShardMonitor {
@@ -96,7 +96,9 @@ impl ShardMonitor {
         let before = std::mem::take(&mut group.phases);
         let has_new_config = std::mem::replace(&mut group.config, num) < num;
         group.applied = now.applied;
-        group.phases = now.phases.iter().copied().collect();
+        for &(shard, phase) in &now.phases {
+            group.phases.insert(shard, phase);
+        }
         self.count_events(gid, &before, has_new_config);
         self.check_holders(gid, &before, now)?;
         self.check_serving(gid, &before, now)
@@ -114,7 +116,7 @@ impl ShardMonitor {
             );
         }
         for shard in phases.keys().filter(|shard| has(shard)) {
-            self.holders.entry(*shard).or_default().insert(gid);
+            self.holders.entry(*shard).or_default().insert(gid, ());
         }
         for shard in before.keys().filter(|shard| !has(shard)) {
             let Some(holders) = self.holders.get_mut(shard) else { continue };

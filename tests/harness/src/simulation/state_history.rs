@@ -7,6 +7,7 @@
 use super::{ClusterMonitor, Replica};
 use crate::node::Node;
 use labrpc::{Disk, Event, NodeId, Process, Record, SimTime, World};
+use litemap::LiteMap;
 use raft::{Index, LogId, Status, Term, View};
 use std::collections::BTreeMap;
 
@@ -111,12 +112,12 @@ pub struct StateHistory {
 pub struct StateRecorder {
     history: StateHistory,
     /// The state of each server after its latest step.
-    servers: BTreeMap<NodeId, Known>,
+    servers: LiteMap<NodeId, Known>,
     /// The time at which each leader was elected, by the cluster's number, the term and the server.
-    leaders: BTreeMap<(usize, Term, NodeId), SimTime>,
+    leaders: LiteMap<(usize, Term, NodeId), SimTime>,
     /// The position of each command in the history. Each cluster has its own table, because the
     /// same bytes may be different commands in different clusters.
-    commands: BTreeMap<usize, BTreeMap<Vec<u8>, usize>>,
+    commands: LiteMap<usize, BTreeMap<Vec<u8>, usize>>,
 }
 
 #[derive(Clone, Debug)]
