@@ -50,15 +50,15 @@ function drawLogs({ servers }, isSharded) {
 function drawPromises({ failure, isUndecided }, now) {
   const names = new Set([...Object.keys(PROMISES), ...(failure ? [failure.property] : [])]);
   refill($("#promises"), [failure?.property, isUndecided], () => [...names].map((name) => {
-    const hasFallen = failure?.property === name;
-    const title = hasFallen ? `✕ ${name} has fallen`
+    const isViolated = failure?.property === name;
+    const title = isViolated ? `✕ ${name} is violated`
       : isUndecided && name === "linearizability" ? `? ${name}: too many open writes to check` : `✓ ${name}`;
-    return element("li", { class: hasFallen ? "fallen" : null }, element("details", { open: hasFallen ? "" : null },
+    return element("li", { class: isViolated ? "violated" : null }, element("details", { open: isViolated ? "" : null },
       element("summary", {}, title), element("p", {}, PROMISES[name] ?? "A further check of the simulator.")));
   }));
   $("#banner").hidden = !failure;
   if (!failure) return;
-  $("#banner strong").textContent = `At ${now} ms, ${failure.property} has fallen:`;
+  $("#banner strong").textContent = `At ${now} ms, ${failure.property} is violated:`;
   // The monitor quotes the bytes of commands.
   $("#banner span").textContent = failure.facts.replace(/the command .* at index (\d+), but .* was applied there before/s,
     "another command at index $1 than other servers") + ".";
@@ -70,6 +70,6 @@ function drawPanels(frame, now, isSharded) {
   drawPromises(frame, now);
   refill($("#story"), frame.story, () => [frame.story ?? ""]);
   refill($("#events"), frame.events, () => frame.events.map(([at, text]) =>
-    line(at, element("span", { class: text.includes("broke a rule") ? "fallen" : null }, text))));
+    line(at, element("span", { class: text.includes("broke a rule") ? "violated" : null }, text))));
   refill($("#calls"), frame.calls, () => frame.calls.map((call) => line(call.began, call.what, element("i", {}, call.state))));
 }

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 /// Replay a run of docs/playground.html
 ///
-/// The exit status is 0 if all promises hold, 1 if one falls, and 2 after an error.
+/// The exit status is 0 if all promises hold, 1 if one is violated, and 2 after an error.
 #[derive(Parser)]
 #[command(version)]
 struct Arguments {

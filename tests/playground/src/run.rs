@@ -21,13 +21,13 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Runs a plan to its end with the Raft `R`, and returns the first promise that falls. Only [`Reference`](crate::Reference)
+/// Runs a plan to its end with the Raft `R`, and returns the first promise that is violated. Only [`Reference`](crate::Reference)
 /// breaks the rules that the plan names.
 pub fn check<R: Consensus + 'static>(plan: &Plan) -> Outcome {
     panics::catch_panic(|| Run::of::<R>(plan.clone()).outcome())
 }
 
-/// A simulated store with its clients and monitors. It stops when a promise falls.
+/// A simulated store with its clients and monitors. It stops when a promise is violated.
 pub struct Run {
     /// The plan. It ends at the present time.
     pub(crate) plan: Plan,
@@ -165,7 +165,7 @@ impl Run {
         }
     }
 
-    /// Returns the promise that has fallen, if one has.
+    /// Returns the promise that is violated, if there is one.
     pub fn outcome(&self) -> Outcome {
         self.simulation().outcome()
     }
@@ -175,7 +175,7 @@ impl Run {
         self.simulation().world().fingerprint()
     }
 
-    /// Runs until a time, including the actions at that time, or until a promise falls.
+    /// Runs until a time, including the actions at that time, or until a promise is violated.
     pub(crate) fn advance(&mut self, until: u64) {
         CONTROLS.set(Rc::clone(&self.controls));
         let until = until.clamp(self.plan.until, END_MS);

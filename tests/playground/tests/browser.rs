@@ -81,17 +81,20 @@ fn each_switch_shows_the_promise_that_falls() {
     for (rule, banner) in [
         (
             "forget-vote",
-            "At 300 ms, election safety has fallen: n0 and n1 are both leaders of term 1.",
+            "At 300 ms, election safety is violated: n0 and n1 are both leaders of term 1.",
         ),
-        ("any-log", "At 590 ms, leader completeness has fallen: n2 became leader"),
-        ("no-check", "state machine safety has fallen: n0 applied another command at index 2 than"),
-        ("old-terms", "At 1160 ms, leader completeness has fallen: n4 became leader"),
-        ("local-reads", "At 940 ms, linearizability has fallen: no order"),
+        ("any-log", "At 590 ms, leader completeness is violated: n2 became leader"),
+        (
+            "no-check",
+            "state machine safety is violated: n0 applied another command at index 2 than",
+        ),
+        ("old-terms", "At 1160 ms, leader completeness is violated: n4 became leader"),
+        ("local-reads", "At 940 ms, linearizability is violated: no order"),
     ] {
         click(&mut page, &format!("[data-rule={rule}]"));
         wait_until(&mut page, "!$('#banner').hidden");
         assert!(page.text("$('#banner').textContent").contains(banner), "{rule}");
-        assert_eq!(page.count("document.querySelectorAll('#promises .fallen').length"), 1);
+        assert_eq!(page.count("document.querySelectorAll('#promises .violated').length"), 1);
         check_fingerprint(&mut page);
         click(&mut page, &format!("input[value={rule}]"));
         assert_eq!(page.value("$('#banner').hidden"), true, "{rule} is still broken");

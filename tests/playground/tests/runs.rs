@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
 
-/// Each rule, a situation that needs it, and the promise that falls without it.
+/// Each rule, a situation that needs it, and the promise that is violated without it.
 const RULES: [[&str; 3]; 5] = [
     ["forget-vote", "two-votes", "election safety"],
     ["any-log", "stale-candidate", "leader completeness"],

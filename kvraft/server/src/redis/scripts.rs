@@ -96,7 +96,7 @@ impl Scripts {
 fn unknown(script: &str) -> String {
     format!(
         "ERR unknown script {script}: this store has no Lua, and runs only the scripts of some lock \
-         libraries. docs/SERVER.md lists them, and shows a lock and a rate limit without scripts"
+         libraries. docs/CLIENTS.md lists them, and shows a lock and a rate limit without scripts"
     )
 }
 

@@ -45,7 +45,7 @@ fn leads_somewhere(page: &Path, link: &str) -> bool {
 #[test]
 fn links_and_paths_lead_somewhere() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let mut pages = vec![root.join("README.md")];
+    let mut pages = vec![root.join("README.md"), root.join("tests/README.md")];
     add_pages(&root.join("docs"), &mut pages);
     let mut broken = Vec::new();
     for page in &pages {
