@@ -7,7 +7,6 @@ use super::{FuzzCase, Subject};
 use crate::suites::Scenario;
 use harness::Outcome;
 use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings, Workload};
-use harness::kv_cluster::Setup;
 use harness::run::{self, Options, Report, rerun_with_full_checks};
 use kvraft::rsm::{Config, Reads};
 use kvraft::slots::{SLOTS, Slot, slot_of};
@@ -87,13 +86,8 @@ fn settings(case: &FuzzCase, config: Config) -> Settings {
 
 /// Runs a case.
 pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
-    let setup = Setup {
-        servers: case.servers,
-        network: Network::reliable(),
-        config: Config { shares_room: true, ..case.rsm_config() },
-        monitors: options.monitors.are_on(),
-        limits: case.limits(),
-    };
+    let mut setup = super::kv::setup(case, options);
+    (setup.network, setup.config.shares_room) = (Network::reliable(), true);
     // The clients are no nodes here.
     let (mut case, servers) = (case.clone(), case.all_servers().len());
     let has_only_servers = |fault: &Fault| fault.nodes().iter().all(|it| it.index() < servers);

@@ -12,16 +12,18 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 pub(super) fn run(kv: KvImpl, case: &FuzzCase, options: &Options) -> Report {
-    let setup = Setup {
+    let cluster = || KvCluster::new(kv, setup(case, options), case.seed, options.trace.clone());
+    run_case(case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
+}
+
+pub(super) fn setup(case: &FuzzCase, options: &Options) -> Setup {
+    Setup {
         servers: case.servers,
         network: case.network.clone(),
         config: case.rsm_config(),
         monitors: options.monitors.are_on(),
         limits: case.limits(),
-    };
-    let cluster = || KvCluster::new(kv, setup, case.seed, options.trace.clone());
-    let case_of_script = case.clone();
-    run_case(case, options, cluster, move |lab| Box::pin(script(lab, case_of_script)))
+    }
 }
 
 async fn script(lab: KvLab, case: FuzzCase) -> Outcome {

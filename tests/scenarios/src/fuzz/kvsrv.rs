@@ -9,7 +9,6 @@ use crate::suites::kvsrv::appends::use_keys;
 use crate::suites::kvsrv::load::{Holder, Pace, compete, keys, use_lock};
 use crate::suites::kvsrv::sharded::try_change;
 use harness::Outcome;
-use harness::kv_cluster::Setup;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvImpl, KvsrvLab, Submitter};
 use harness::run::{self, Options, Report, rerun_with_full_checks};
 use harness::scenario::ScriptFuture;
@@ -155,13 +154,7 @@ impl Topic {
     pub(super) fn run(self, solution: KvsrvImpl, case: &FuzzCase, options: &Options) -> Report {
         let scenario = Scenario { servers: case.servers, ..Subject::Kvsrv(self).scenario() };
         rerun_with_full_checks(options, |options| {
-            let setup = Setup {
-                servers: case.servers,
-                network: case.network.clone(),
-                config: case.rsm_config(),
-                monitors: options.monitors.are_on(),
-                limits: case.limits(),
-            };
+            let setup = super::kv::setup(case, options);
             let (groups, trace) = (case.clusters(), options.trace.clone());
             let cluster = || KvsrvCluster::new(solution, setup, groups, case.seed, trace);
             let script = |lab| -> ScriptFuture { Box::pin(script(lab, self, case.clone())) };

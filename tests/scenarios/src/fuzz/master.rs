@@ -20,8 +20,7 @@ const SHARDS: u16 = 4;
 pub(super) fn run(master: ShardImpl, case: &FuzzCase, options: &Options) -> Report {
     let setup = Setup { shards: SHARDS, ..setup(case, options) };
     let cluster = || ShardCluster::new(master, setup, case.seed, options.trace.clone());
-    let case_of_script = case.clone();
-    run_case(case, options, cluster, move |lab| Box::pin(script(lab, case_of_script)))
+    run_case(case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 
 pub(super) fn setup(case: &FuzzCase, options: &Options) -> Setup {

@@ -22,8 +22,7 @@ pub(super) fn run(raft: RaftImpl, case: &FuzzCase, options: &Options) -> Report 
         limits: case.limits(),
     };
     let cluster = || RaftCluster::new(raft, setup, case.seed, options.trace.clone());
-    let case_of_script = case.clone();
-    run_case(case, options, cluster, move |lab| Box::pin(script(lab, case_of_script)))
+    run_case(case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 
 async fn client(lab: RaftLab, case: FuzzCase, me: usize, stop: Rc<Cell<bool>>) {

@@ -9,11 +9,10 @@ use super::{FuzzCase, Subject};
 use crate::suites::Scenario;
 use crate::suites::part_server::{cut, may_vote, replace_disk};
 use harness::gateway_cluster::{GatewayCluster, GatewayLab, Workload};
-use harness::kv_cluster::Setup;
 use harness::run::{self, Options, Report, Testbed, rerun_with_full_checks};
 use harness::script::Script;
 use harness::{Outcome, ensure};
-use kvraft::rsm::{Config, Reads};
+use kvraft::rsm::Reads;
 use labrpc::{Chance, CrashPoint, Fault, FaultKind, Network, NodeId, Plan, Rng, SimTime};
 use std::time::Duration;
 
@@ -112,13 +111,8 @@ pub(super) fn draw_losses(case: &FuzzCase, rng: &mut Rng, cluster: usize) -> Vec
 
 /// Runs a case.
 pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
-    let setup = Setup {
-        servers: case.servers,
-        network: case.network.clone(),
-        config: Config { shares_room: true, ..case.rsm_config() },
-        monitors: options.monitors.are_on(),
-        limits: case.limits(),
-    };
+    let mut setup = super::kv::setup(case, options);
+    setup.config.shares_room = true;
     let workload = Workload {
         clients: case.clients,
         pause_ms: case.pause_ms.max(1),

@@ -20,8 +20,7 @@ const FIRST_GID: u64 = 100;
 pub(super) fn run(store: ShardImpl, case: &FuzzCase, options: &Options) -> Report {
     let setup = setup(case, options);
     let cluster = || ShardCluster::new(store, setup, case.seed, options.trace.clone());
-    let case_of_script = case.clone();
-    run_case(case, options, cluster, move |lab| Box::pin(script(lab, case_of_script, store)))
+    run_case(case, options, cluster, |lab| Box::pin(script(lab, case.clone(), store)))
 }
 
 /// Changes the configuration until told to stop. All groups may leave for a while, but a group

@@ -1,6 +1,7 @@
 //! Tests of random fuzzing cases and of their file format.
 
 use harness::run::Options;
+use harness::simulation::EventCounts;
 use labrpc::{Fault, NodeId};
 use scenarios::catalogue::Catalogue;
 use scenarios::fuzz::{AnyCase, FuzzCase, FuzzTarget, Subject, System, Topic, events};
@@ -21,17 +22,23 @@ fn runs_are_deterministic_and_pass() {
     }
 }
 
+/// Runs a random case twice. It must pass, and both runs must be the same. Returns its events.
+fn run_twice(catalogue: &Catalogue, subject: Subject, seed: u64) -> EventCounts {
+    let run = AnyCase::draw(subject, seed).runner(catalogue).expect("the reference");
+    let one = run(&Options::default());
+    let other = run(&Options { count_events: true, ..Options::default() });
+    assert_eq!(one.outcome, Ok(()), "{subject} with seed {seed}");
+    assert_eq!(one.fingerprint, other.fingerprint, "{subject} with seed {seed}");
+    other.events
+}
+
 #[test]
 fn cases_of_the_server_are_deterministic_and_pass() {
     let (catalogue, mut undecided) = (Catalogue::reference(), 0);
     for seed in 0..100 {
-        let run = AnyCase::draw(Subject::Server, seed).runner(&catalogue).expect("the reference");
-        let one = run(&Options::default());
-        let other = run(&Options { count_events: true, ..Options::default() });
-        assert_eq!(one.outcome, Ok(()), "seed {seed}");
-        assert_eq!(one.fingerprint, other.fingerprint, "seed {seed}");
-        assert!(!other.events.is_empty(), "seed {seed}: no events");
-        undecided += other.events.get("history not decided").copied().unwrap_or_default();
+        let events = run_twice(&catalogue, Subject::Server, seed);
+        assert!(!events.is_empty(), "seed {seed}: no events");
+        undecided += events.get("history not decided").copied().unwrap_or_default();
     }
     assert!(undecided < 5, "{undecided} of 100 cases or more check too little");
 }
@@ -40,12 +47,8 @@ fn cases_of_the_server_are_deterministic_and_pass() {
 fn cases_with_groups_are_deterministic_and_pass() {
     let catalogue = Catalogue::reference();
     for seed in 0..20 {
-        let run = AnyCase::draw(Subject::Groups, seed).runner(&catalogue).expect("the reference");
-        let one = run(&Options::default());
-        let other = run(&Options { count_events: true, ..Options::default() });
-        assert_eq!(one.outcome, Ok(()), "seed {seed}");
-        assert_eq!(one.fingerprint, other.fingerprint, "seed {seed}");
-        assert!(!other.events.contains_key("history not decided"), "seed {seed}");
+        let events = run_twice(&catalogue, Subject::Groups, seed);
+        assert!(!events.contains_key("history not decided"), "seed {seed}");
     }
 }
 
@@ -54,11 +57,7 @@ fn cases_of_the_later_labs_are_deterministic_and_pass() {
     let catalogue = Catalogue::reference();
     for subject in Topic::all().map(Subject::Kvsrv) {
         for seed in 0..20 {
-            let run = AnyCase::draw(subject, seed).runner(&catalogue).expect("the reference");
-            let one = run(&Options::default());
-            let other = run(&Options { count_events: true, ..Options::default() });
-            assert_eq!(one.outcome, Ok(()), "{subject} with seed {seed}");
-            assert_eq!(one.fingerprint, other.fingerprint, "{subject} with seed {seed}");
+            run_twice(&catalogue, subject, seed);
         }
     }
 }

@@ -2,6 +2,7 @@
 //! cases, some with settings that [`FuzzCase::draw`] never chooses, and the number of messages per
 //! operation.
 
+use crate::wrapped_raft::{APPLIED, HAS_READS, HAS_SHORT_TIMEOUTS, WrappedRaft};
 use harness::kv_cluster::{self, Client, KvImpl, KvLab, ReferenceKv};
 use harness::node::Node;
 use harness::raft_cluster::{self, RaftImpl};
@@ -9,20 +10,18 @@ use harness::run::Options;
 use harness::shard_cluster::{self, ShardImpl, ShardLab};
 use harness::{Outcome, ensure};
 use kvraft::rsm::{self, Reads};
-use labrpc::{Context, Fault, Instant, Network, NodeId, Persister, SimTime, Trace, World};
-use raft::{
-    Applied, Config, Consensus, Index, LogId, Message, NotLeader, Raft, ReadId, Status, View,
-};
+use labrpc::{Fault, Network, SimTime, Trace, World};
+use raft::{Config, Index};
 use scenarios::fuzz::{FuzzCase, FuzzTarget, System};
 use scenarios::load::{self, Load};
 use shardkv::{Phase, shard_of};
 use shardmaster::Gid;
 use std::cell::Cell;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-const fn ms(millis: u64) -> Duration {
+pub const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
@@ -220,92 +219,11 @@ fn a_snapshot_after_every_entry() {
 
 // ---- random reads ------------------------------------------------------------------------------
 
-thread_local! {
-    /// The highest index that any server has applied in the current case.
-    static APPLIED: Cell<Index> = const { Cell::new(Index::BEFORE_FIRST) };
-    /// Whether election timeouts are very short.
-    static HAS_SHORT_TIMEOUTS: Cell<bool> = const { Cell::new(false) };
-}
-
-/// Wraps the reference Raft, and panics if a read misses an entry that any server had applied
-/// before the read began. Clients rarely notice such a read.
-#[derive(Clone)]
-struct CheckedReads {
-    raft: Raft,
-    /// The unfinished reads, each with the lowest index that it may return.
-    unfinished: VecDeque<(ReadId, Index)>,
-}
-
-type Cx<'a> = Context<'a, Message>;
-
-impl Consensus for CheckedReads {
-    type Message = Message;
-
-    fn boot(cx: &mut Cx<'_>, peers: &[NodeId], mut config: Config) -> Self {
-        if HAS_SHORT_TIMEOUTS.get() {
-            config.election_timeout = ms(30)..ms(80);
-            (config.heartbeat, config.retry) = (ms(15), ms(20));
-        }
-        Self { raft: Raft::boot(cx, peers, config), unfinished: VecDeque::new() }
-    }
-
-    fn read(&mut self, cx: &mut Cx<'_>) -> Option<Result<ReadId, NotLeader>> {
-        let read = self.raft.read(cx);
-        self.unfinished.extend(read.and_then(Result::ok).map(|read| (read, APPLIED.get())));
-        read
-    }
-
-    fn next_read(&mut self) -> Option<(ReadId, Result<Index, NotLeader>)> {
-        let (read, result) = self.raft.next_read()?;
-        let (next, needed) = self.unfinished.pop_front().expect("the read has started");
-        assert_eq!(read, next, "reads finish out of order");
-        assert!(
-            result.is_ok_and(|index| index >= needed) || result.is_err(),
-            "{read}: {result:?} instead of {needed}"
-        );
-        Some((read, result))
-    }
-
-    fn next_applied<'a>(&'a mut self, disk: &'a dyn Persister) -> Option<Applied<'a>> {
-        let applied = self.raft.next_applied(disk)?;
-        let (Applied::Command { id, .. } | Applied::Snapshot { last: id, .. }) = applied;
-        APPLIED.set(APPLIED.get().max(id.index));
-        Some(applied)
-    }
-
-    fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
-        self.raft.on_message(cx, from, message);
-    }
-
-    fn on_wakeup(&mut self, cx: &mut Cx<'_>) {
-        self.raft.on_wakeup(cx);
-    }
-
-    fn next_wakeup(&self) -> Option<Instant> {
-        self.raft.next_wakeup()
-    }
-
-    fn propose(&mut self, cx: &mut Cx<'_>, command: &[u8]) -> Result<LogId, NotLeader> {
-        self.raft.propose(cx, command)
-    }
-
-    fn snapshot(&mut self, cx: &mut Cx<'_>, upto: Index, state: &[u8]) {
-        self.raft.snapshot(cx, upto, state);
-    }
-
-    fn status(&self) -> Status {
-        self.raft.status()
-    }
-
-    fn view(&self) -> Option<&dyn View> {
-        self.raft.view()
-    }
-}
-
 /// Runs random cases with reads by `ReadIndex` and with late messages.
 fn check_reads(has_short_timeouts: bool) {
-    let kv = KvImpl::of::<ReferenceKv<CheckedReads>>();
+    let kv = KvImpl::of::<ReferenceKv<WrappedRaft>>();
     let events = run_cases(FuzzTarget::Kv(kv), |case| {
+        HAS_READS.set(true);
         APPLIED.set(Index::BEFORE_FIRST);
         HAS_SHORT_TIMEOUTS.set(has_short_timeouts);
         (case.reads, case.clients, case.pause_ms) = (Reads::Index, 10, 0);
