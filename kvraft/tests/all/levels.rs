@@ -1,5 +1,6 @@
 //! Programs of different versions in one cluster: servers with a new operation, and others that don't know it.
 
+use crate::full_disk::SERVERS;
 use crate::sum::{Op, Sum};
 use kvraft::rsm::{Config, Gateway, NoAnswer, Once, Server};
 use labrpc::{CrashPoint, Disk, Network, NodeId, Persister, World};
@@ -9,8 +10,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
-
-const SERVERS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
 
 /// Three servers, each with the level of the program that its next start uses.
 struct Cluster {

@@ -1,13 +1,9 @@
 //! Tests of the store, and of one server or one clerk alone. Tests of clusters under faults are in
 //! `tests/scenarios`.
 
-/// Chooses as `prop_oneof!` does, but through boxes: a type for each list of strategies takes long to compile.
-macro_rules! one_of {
-    ($($weight:literal => $strategy:expr),+ $(,)?) => {
-        proptest::strategy::Union::new_weighted(vec![$(($weight, $strategy.boxed())),+])
-    };
-    ($($strategy:expr),+ $(,)?) => { one_of![$(1 => $strategy),+] };
-}
+#[macro_use]
+#[path = "../../../raft/tests/all/macros.rs"]
+mod macros;
 
 mod bytes;
 mod expiry;

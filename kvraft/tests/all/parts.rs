@@ -33,6 +33,10 @@ fn save(world: &mut World<Replica>, server: NodeId) {
     assert!(world.node(server).unwrap().saved_state().is_some());
 }
 
+fn keys(world: &World<Replica>, server: NodeId) -> usize {
+    world.node(server).unwrap().service().values().keys().count()
+}
+
 /// Nothing changes between the two, so the second must not delete the parts of the first.
 #[test]
 fn a_state_that_is_saved_twice_can_be_loaded() {
@@ -57,8 +61,9 @@ fn a_state_that_is_saved_twice_can_be_loaded() {
     assert_eq!(keys, ["1", "2", "3", "4"].map(Into::into));
 }
 
-/// Starts three servers. Returns the leader and the others.
-fn start_three(world: &mut World<Replica>) -> (NodeId, [NodeId; 2]) {
+/// Starts three servers. Returns their world, the leader and the others.
+fn start_three(seed: u64) -> (World<Replica>, NodeId, [NodeId; 2]) {
+    let mut world = World::new(seed, Network::reliable());
     let ids = [0, 1, 2].map(NodeId::new);
     let raft = raft::Config { pre_vote: true, ..raft::Config::default() };
     let config = Config { raft, part_bytes: Some(5), ..Config::default() };
@@ -70,75 +75,66 @@ fn start_three(world: &mut World<Replica>) -> (NodeId, [NodeId; 2]) {
     world.run_for(2 * SECOND);
     let leads = |id| world.node(id).unwrap().leading_term().is_some();
     let leader = ids.into_iter().position(leads).expect("there is a leader");
-    (ids[leader], [ids[(leader + 1) % 3], ids[(leader + 2) % 3]])
+    (world, ids[leader], [ids[(leader + 1) % 3], ids[(leader + 2) % 3]])
 }
 
 /// Starts three servers, and lets one of them miss so much that it needs a snapshot of the leader. Returns
-/// the leader and this follower, which has crashed.
-fn fall_behind(world: &mut World<Replica>) -> (NodeId, NodeId) {
-    let (leader, [follower, other]) = start_three(world);
+/// their world, the leader and this follower, which has crashed.
+fn fall_behind(seed: u64) -> (World<Replica>, NodeId, NodeId) {
+    let (mut world, leader, [follower, other]) = start_three(seed);
     for seq in 1..=300 {
-        write_to(world, leader, seq);
+        write_to(&mut world, leader, seq);
         world.run_for(SECOND / 100);
         // It has a snapshot of its own before it misses the rest.
         if seq == 100 {
-            save(world, follower);
+            save(&mut world, follower);
             world.crash(follower, CrashPoint::Now);
         }
     }
     for server in [leader, other] {
-        save(world, server);
+        save(&mut world, server);
     }
-    (leader, follower)
+    (world, leader, follower)
 }
 
 /// Like [`fall_behind`], but the follower has restarted, and has fetched some parts.
-fn fetch(world: &mut World<Replica>) -> (NodeId, NodeId) {
-    let (leader, follower) = fall_behind(world);
+fn fetch(seed: u64) -> (World<Replica>, NodeId, NodeId) {
+    let (mut world, leader, follower) = fall_behind(seed);
     world.restart(follower).unwrap();
     let has_part = |world: &World<Replica>, number| {
         let saved = world.node(leader).and_then(Replica::saved_state);
         saved.is_some_and(|(saved, _)| world.disk(follower).part(saved.set, number).is_some())
     };
     world.run_until(5 * SECOND, |world| has_part(world, 20)).unwrap();
-    assert!(!has_part(world, 100), "the fetch is still in progress");
-    (leader, follower)
+    assert!(!has_part(&world, 100), "the fetch is still in progress");
+    (world, leader, follower)
 }
 
 #[test]
 fn a_follower_fetches_from_the_next_leader_if_the_first_crashes() {
     for seed in 0..10 {
-        let mut world = World::new(seed, Network::reliable());
-        let (leader, follower) = fetch(&mut world);
+        let (mut world, leader, follower) = fetch(seed);
         world.crash(leader, CrashPoint::Now);
-        let is_complete = |world: &World<Replica>| {
-            world.node(follower).unwrap().service().values().keys().count() == 300
-        };
-        world.run_until(5 * SECOND, is_complete).unwrap();
+        world.run_until(5 * SECOND, |world| keys(world, follower) == 300).unwrap();
     }
 }
 
 /// The leader no longer has the parts that the follower asks for, and can't say so.
 #[test]
 fn a_fetch_begins_anew_if_the_leader_has_a_later_snapshot() {
-    let mut world = World::new(1, Network::reliable());
-    let (leader, follower) = fetch(&mut world);
+    let (mut world, leader, follower) = fetch(1);
     world.cut(follower, leader);
     world.run_for(5 * SECOND);
     write_to(&mut world, leader, 301);
     save(&mut world, leader);
     world.mend(follower, leader);
-    let is_complete = |world: &World<Replica>| {
-        world.node(follower).unwrap().service().values().keys().count() == 301
-    };
-    world.run_until(5 * SECOND, is_complete).unwrap();
+    world.run_until(5 * SECOND, |world| keys(world, follower) == 301).unwrap();
 }
 
 #[test]
 fn a_fetch_goes_on_after_a_crash() {
     for seed in 0..10 {
-        let mut world = World::new(seed, Network::reliable());
-        let (leader, follower) = fetch(&mut world);
+        let (mut world, leader, follower) = fetch(seed);
         let (saved, _) = world.node(leader).unwrap().saved_state().unwrap();
         world.crash(follower, CrashPoint::Now);
         world.restart(follower).unwrap();
@@ -153,8 +149,7 @@ fn a_fetch_goes_on_after_a_crash() {
 /// The state that it saves is older than the one that it is offered.
 #[test]
 fn a_follower_that_saves_its_state_fetches_at_once() {
-    let mut world = World::new(1, Network::reliable());
-    let (leader, [follower, _]) = start_three(&mut world);
+    let (mut world, leader, [follower, _]) = start_three(1);
     for seq in 1..=700 {
         write_to(&mut world, leader, seq);
         world.run_for(SECOND / 100);
@@ -173,17 +168,13 @@ fn a_follower_that_saves_its_state_fetches_at_once() {
 /// Otherwise the follower would need the new snapshot too.
 #[test]
 fn a_leader_delays_its_next_snapshot_during_a_fetch() {
-    let mut world = World::new(1, Network::reliable());
-    let (leader, follower) = fall_behind(&mut world);
+    let (mut world, leader, follower) = fall_behind(1);
     let saved = |world: &World<Replica>| world.node(leader).unwrap().saved_state().unwrap();
     let old = saved(&world);
     write_to(&mut world, leader, 301);
     world.poke(leader, Replica::save);
     world.restart(follower).unwrap();
-    let is_complete = |world: &World<Replica>| {
-        world.node(follower).unwrap().service().values().keys().count() == 301
-    };
-    world.run_until(5 * SECOND, is_complete).unwrap();
+    world.run_until(5 * SECOND, |world| keys(world, follower) == 301).unwrap();
     assert_eq!(saved(&world), old);
     world.run_for(5 * SECOND);
     assert_ne!(saved(&world), old);
@@ -197,11 +188,10 @@ fn a_long_log_is_applied_in_several_steps() {
     (1..=10_000).for_each(|seq| write(&mut world, seq));
     world.crash(ME, CrashPoint::Now);
     world.restart(ME).unwrap();
-    let keys = |world: &World<Replica>| world.node(ME).unwrap().service().values().keys().count();
-    world.run_until(SECOND, |world| keys(world) > 0).unwrap();
-    assert!(keys(&world) < 5_000, "{} entries were applied in one step", keys(&world));
+    world.run_until(SECOND, |world| keys(world, ME) > 0).unwrap();
+    assert!(keys(&world, ME) < 5_000, "{} entries were applied in one step", keys(&world, ME));
     let now = world.now();
-    world.run_until(SECOND, |world| keys(world) == 10_000).unwrap();
+    world.run_until(SECOND, |world| keys(world, ME) == 10_000).unwrap();
     assert_eq!(world.now(), now, "the next steps follow at once");
 }
 
@@ -213,8 +203,7 @@ fn a_damaged_snapshot_is_replaced() {
     for (before, meanwhile, others_save) in
         [(0, 0, true), (0, 0, false), (5, 0, true), (5, 5, false), (0, 200, true), (5, 200, true)]
     {
-        let mut world = World::new(1, Network::reliable());
-        let (leader, [damaged, other]) = start_three(&mut world);
+        let (mut world, leader, [damaged, other]) = start_three(1);
         let mut seq = 0;
         let mut write = |world: &mut World<Replica>, count: u64| {
             for _ in 0..count {
@@ -252,8 +241,7 @@ fn a_damaged_snapshot_is_replaced() {
 /// one, whose parts don't fit on the disk, and then the next leader an earlier one.
 #[test]
 fn on_a_full_disk_the_replacement_does_not_wait_for_other_parts() {
-    let mut world = World::new(1, Network::reliable());
-    let (leader, [damaged, other]) = start_three(&mut world);
+    let (mut world, leader, [damaged, other]) = start_three(1);
     write_to(&mut world, leader, 1);
     world.run_for(SECOND);
     save(&mut world, damaged);
@@ -299,8 +287,7 @@ fn on_a_full_disk_the_replacement_does_not_wait_for_other_parts() {
 /// The leader's snapshot is older than the damaged one, so some entries would be missing.
 #[test]
 fn an_older_snapshot_is_no_replacement() {
-    let mut world = World::new(1, Network::reliable());
-    let (leader, [damaged, _]) = start_three(&mut world);
+    let (mut world, leader, [damaged, _]) = start_three(1);
     write_to(&mut world, leader, 1);
     save(&mut world, leader);
     let (old, index) = world.node(leader).unwrap().saved_state().unwrap();
@@ -319,8 +306,7 @@ fn an_older_snapshot_is_no_replacement() {
 /// After a power cut, only the server with a damaged snapshot has the latest entry, so no other can lead.
 #[test]
 fn a_server_without_state_leads_if_no_other_can() {
-    let mut world = World::new(1, Network::reliable());
-    let (leader, [damaged, behind]) = start_three(&mut world);
+    let (mut world, leader, [damaged, behind]) = start_three(1);
     write_to(&mut world, leader, 1);
     write_to(&mut world, leader, 2);
     world.run_for(SECOND);

@@ -384,30 +384,7 @@ fn message(kind: &str, fields: &Fields) -> Result<Message, Box<dyn Error>> {
 
 // ---- the scripts -----------------------------------------------------------------------------
 
-/// Defines a test for each script.
-macro_rules! scripts {
-    ($($name:ident)*) => {
-        $(
-            #[test]
-            fn $name() -> std::io::Result<()> {
-                let name = stringify!($name);
-                goldenscript::run(&mut Runner::default(), format!("tests/scripts/{name}.txt"))
-            }
-        )*
-
-        #[test]
-        fn every_script_has_a_test() -> std::io::Result<()> {
-            let listed = [$(stringify!($name)),*];
-            for file in std::fs::read_dir("tests/scripts")? {
-                let name = file?.file_name().into_string().expect("a UTF-8 file name");
-                assert!(listed.iter().any(|listed| name == format!("{listed}.txt")), "{name}");
-            }
-            Ok(())
-        }
-    };
-}
-
-scripts! {
+scripts! { Runner, "tests/scripts", every_script_has_a_test:
     a_disk_that_was_set_back_is_noticed
 
     // Elections: sections 5.1, 5.2 and 5.4.1.

@@ -6,11 +6,10 @@
     reason = "real servers need real time and sockets"
 )]
 
-use crate::program::{connect, converse, free_port, run, start, stop};
+use crate::program::{connect, converse, free_port, run, start, stop, wait_for};
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
-use std::time::Duration;
 use tempfile::TempDir;
 
 #[test]
@@ -41,7 +40,7 @@ fn a_new_cluster_begins_with_a_backup() {
     converse(connect(port), "MGET a b\r\nAPPEND b 3\r\n", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n:2\r\n");
     // Keys go on with the time that they had left.
     converse(connect(port), "EXPIRE long 4000 GT\r\nEXPIRE long 5001 GT\r\n", ":0\r\n:1\r\n");
-    assert!(wait_for(|| {
+    assert!(wait_for(60, || {
         let (mut client, mut answer) = (connect(port), [0; 2]);
         client.write_all(b"EXISTS short\r\n").unwrap();
         client.read_exact(&mut answer).unwrap();
@@ -150,12 +149,12 @@ fn refuses_old_copy() -> bool {
         let lags = status.lines().skip(1).map(|line| line.split_whitespace().nth(5) == Some("0"));
         lags.filter(|has_all| *has_all).count() == 3
     };
-    wait_for(has_all);
+    wait_for(60, has_all);
     stop(third);
     fs::remove_dir_all(&data[2]).unwrap();
     fs::rename(copy, &data[2]).unwrap();
     let mut old = start(3);
-    let is_refused = wait_for(|| old.try_wait().unwrap().is_some());
+    let is_refused = wait_for(60, || old.try_wait().unwrap().is_some());
     if is_refused {
         let log = fs::read_to_string(data[2].join("log")).unwrap();
         assert!(log.contains("an old copy of it"), "{log}");
@@ -165,14 +164,6 @@ fn refuses_old_copy() -> bool {
     stop(first);
     stop(second);
     is_refused
-}
-
-/// Returns false if that takes more than a minute.
-fn wait_for(mut is_done: impl FnMut() -> bool) -> bool {
-    (0..600).any(|_| {
-        std::thread::sleep(Duration::from_millis(100));
-        is_done()
-    })
 }
 
 #[test]
@@ -202,13 +193,10 @@ fn a_server_that_has_lost_its_folder_takes_part_again() {
     assert!(is_done, "{output}");
     let back = start(3);
     let mut status = String::new();
-    for _ in 0..600 {
+    wait_for(60, || {
         status = run(&["status", &peers]).1;
-        if status.matches("follower").count() == 2 {
-            break;
-        }
-        std::thread::sleep(Duration::from_millis(100));
-    }
+        status.matches("follower").count() == 2
+    });
     assert_eq!(status.matches("follower").count(), 2, "{status}");
     // Now the cluster needs it.
     stop(second);

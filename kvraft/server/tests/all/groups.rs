@@ -1,12 +1,8 @@
 //! Stores with several groups, with real servers. Each group has one server: the simulator tests their elections.
 
-#![allow(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "real servers need real time and sockets"
-)]
+#![expect(clippy::disallowed_types, reason = "real servers need sockets")]
 
-use crate::program::{connect, free_port, run, start, stop};
+use crate::program::{connect, free_port, run, start, stop, wait_for};
 use kvraft::rsm::{OnceOp, Seq};
 use kvraft::slots::slot_of;
 use kvraft::store::group::{GroupOp, Route};
@@ -21,7 +17,6 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 use tempfile::TempDir;
 
 /// With two groups, the first has the key `bar`, and the second has `foo`.
@@ -74,14 +69,11 @@ impl Client {
 /// Repeats a read on new connections until it has this answer: servers need a moment after their start.
 fn expect_soon(port: u16, command: &str, expected: &str) {
     let mut answer = String::new();
-    for _ in 0..300 {
+    let is_expected = wait_for(30, || {
         answer = Client::new(port).ask(command);
-        if answer == expected {
-            return;
-        }
-        std::thread::sleep(Duration::from_millis(100));
-    }
-    panic!("{command} is answered with {answer}");
+        answer == expected
+    });
+    assert!(is_expected, "{command} is answered with {answer}");
 }
 
 /// Runs the program, and checks whether it succeeds and what it prints.

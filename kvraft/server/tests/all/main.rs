@@ -1,5 +1,10 @@
 //! Tests of clients' connections without sockets, and of real servers.
 
+#[macro_use]
+#[path = "../../../../raft/tests/all/macros.rs"]
+#[expect(unused_macros, reason = "these tests need only `scripts!`")]
+mod macros;
+
 mod answers;
 #[cfg(unix)]
 mod backup;

@@ -1,13 +1,11 @@
 //! What monitoring and load balancers ask, with real servers.
 
-#![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
+#![expect(clippy::disallowed_types, reason = "the servers are real")]
 
-use crate::program::{connect, free_port, run, start, stop};
+use crate::program::{connect, free_port, run, start, stop, wait_for};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Child;
-use std::thread::sleep;
-use std::time::Duration;
 use tempfile::TempDir;
 
 /// Sends a request, and returns the answer, or nothing if the connection breaks.
@@ -22,21 +20,17 @@ fn get(mut client: impl Read + Write, page: &str) -> String {
 /// while there is an election.
 fn wait_for_health(port: u16, expected: Result<(), &[&str]>) {
     let mut answer = String::new();
-    for _ in 0..600 {
+    let is_expected = wait_for(60, || {
         answer = get(connect(port), "/health");
-        let is_expected = match expected {
+        match expected {
             Ok(()) => answer.starts_with("HTTP/1.1 200 OK\r\n"),
             Err(parts) => {
                 answer.starts_with("HTTP/1.1 503 Service Unavailable\r\n")
                     && parts.iter().any(|part| answer.contains(part))
             }
-        };
-        if is_expected {
-            return;
         }
-        sleep(Duration::from_millis(100));
-    }
-    panic!("the last answer is {answer}");
+    });
+    assert!(is_expected, "the last answer is {answer}");
 }
 
 fn start_alone(folder: &TempDir, port: u16, more: &[&str]) -> Child {

@@ -52,6 +52,24 @@ fn start_alone(folder: &TempDir, port: u16, more: &[&str]) -> Child {
     start(folder.path(), ":", 1, &format!("127.0.0.1:{port}"), more)
 }
 
+/// Like [`start_alone`], with a new folder and a free port.
+fn start_new(more: &[&str]) -> (TempDir, u16, Child) {
+    let (folder, port) = (TempDir::new().unwrap(), free_port());
+    let server = start_alone(&folder, port, more);
+    (folder, port, server)
+}
+
+/// Waits for a condition. Returns false if that takes more than so many seconds.
+pub fn wait_for(seconds: u32, mut is_done: impl FnMut() -> bool) -> bool {
+    for _ in 0..10 * seconds {
+        if is_done() {
+            return true;
+        }
+        sleep(Duration::from_millis(100));
+    }
+    false
+}
+
 /// Stops a server as a user does. It must end well.
 pub fn stop(mut server: Child) {
     drop(server.stdin.take());
@@ -105,16 +123,12 @@ fn clients_that_never_log_in_make_room_for_others() {
     converse(&known, "AUTH a\r\n", "+OK\r\n");
     let _silent: Vec<_> = (0..20).map(|_| connect(port)).collect();
     let mut answer = [0; 5];
-    for _ in 0..100 {
+    wait_for(10, || {
         // A client that is refused may get an error, or its connection is reset.
         let mut client = connect(port);
-        if client.write_all(b"AUTH a\r\n").and_then(|()| client.read_exact(&mut answer)).is_ok()
+        client.write_all(b"AUTH a\r\n").and_then(|()| client.read_exact(&mut answer)).is_ok()
             && &answer == b"+OK\r\n"
-        {
-            break;
-        }
-        sleep(Duration::from_millis(100));
-    }
+    });
     assert_eq!(&answer, b"+OK\r\n");
     converse(&mut known, "PING\r\n", "+PONG\r\n");
     stop(server);
@@ -122,9 +136,7 @@ fn clients_that_never_log_in_make_room_for_others() {
 
 #[test]
 fn a_server_whose_log_was_deleted_does_not_start() {
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
-    let server = start_alone(&folder, port, &[]);
+    let (folder, port, server) = start_new(&[]);
     converse(connect(port), "SET a 1\r\n", "+OK\r\n");
     stop(server);
     for entry in fs::read_dir(folder.path()).unwrap().map(Result::unwrap) {
@@ -139,9 +151,7 @@ fn a_server_whose_log_was_deleted_does_not_start() {
 
 #[test]
 fn a_server_that_stops_sends_all_of_an_answer() {
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
-    let mut server = start_alone(&folder, port, &[]);
+    let (_folder, port, mut server) = start_new(&[]);
     let mut client = connect(port);
     // The system keeps less than this for a connection.
     let value = "x".repeat(7 << 20);
@@ -159,9 +169,7 @@ fn a_server_that_stops_sends_all_of_an_answer() {
 /// Some clients then close their direction, as `nc -N` does.
 #[test]
 fn a_client_that_sends_everything_at_once_gets_all_answers() {
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
-    let server = start_alone(&folder, port, &[]);
+    let (_folder, port, server) = start_new(&[]);
     // The answers are larger than what a client gets in one turn.
     let (value, gets) = ("x".repeat(60_000), 100);
     let commands = format!("SET a {value}\r\n{}SET b 1\r\n", "GET a\r\n".repeat(gets));
@@ -180,9 +188,7 @@ fn a_client_that_sends_everything_at_once_gets_all_answers() {
 
 #[test]
 fn a_server_shows_its_limits_and_logs_when_it_reaches_one() {
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
-    let server = start_alone(&folder, port, &["--max-data", "100"]);
+    let (folder, port, server) = start_new(&["--max-data", "100"]);
     let mut client = BufReader::new(connect(port));
     converse(client.get_mut(), &format!("SET a {}\r\n", "x".repeat(100)), "+OK\r\n");
     converse(client.get_mut(), "SET b 1\r\n", "-OOM command not allowed: the store");
@@ -369,12 +375,7 @@ fn servers_with_certificates_serve_clients_with_a_password() {
     let servers_and_access =
         [addresses.each_ref().map(String::as_str).as_slice(), &access].concat();
     let status = || run(&[&["status"], servers_and_access.as_slice()].concat()).1;
-    for _ in 0..300 {
-        if status().matches("follower").count() == 2 {
-            break;
-        }
-        sleep(Duration::from_millis(100));
-    }
+    wait_for(30, || status().matches("follower").count() == 2);
     assert!(status().contains("leader"), "{}", status());
 
     let certificates = folder.path().join("certificates");
@@ -398,9 +399,7 @@ fn servers_with_certificates_serve_clients_with_a_password() {
     // The connection may also be reset.
     let _ = plain.read_to_end(&mut answer);
     assert!(!answer.contains(&b'+'), "{answer:?}");
-    for server in servers {
-        stop(server);
-    }
+    servers.into_iter().for_each(stop);
 }
 
 #[test]

@@ -88,29 +88,7 @@ impl goldenscript::Runner for Runner {
     }
 }
 
-macro_rules! scripts {
-    ($($name:ident)*) => {
-        $(
-            #[test]
-            fn $name() -> std::io::Result<()> {
-                let path = concat!("tests/scripts/", stringify!($name), ".txt");
-                goldenscript::run(&mut Runner::default(), path)
-            }
-        )*
-
-        #[test]
-        fn every_script_is_run() -> std::io::Result<()> {
-            let listed = [$(concat!(stringify!($name), ".txt")),*];
-            for file in std::fs::read_dir("tests/scripts")? {
-                let name = file?.file_name().into_string().expect("a name in Unicode");
-                assert!(listed.contains(&name.as_str()), "{name}");
-            }
-            Ok(())
-        }
-    };
-}
-
-scripts! {
+scripts! { Runner, "tests/scripts", every_script_is_run:
     values
     batches
     transactions

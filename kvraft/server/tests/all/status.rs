@@ -1,12 +1,8 @@
 //! `kvraft status` in scripts, with real servers.
 
-#![expect(clippy::disallowed_methods, reason = "the servers are real")]
-
-use crate::program::{free_port, start, stop};
+use crate::program::{free_port, start, stop, wait_for};
 use serde_json::Value;
 use std::process::Command;
-use std::thread::sleep;
-use std::time::Duration;
 use tempfile::TempDir;
 
 /// Returns the exit status, the output and the errors.
@@ -28,13 +24,8 @@ fn scripts_learn_how_many_servers_are_up() {
     let start = |id: u16| start(&folder.path().join(id.to_string()), ":", id, &peers, &[]);
     // An election may be in progress.
     let wait_for_check = |expected: i32| {
-        for _ in 0..600 {
-            if status(&["--check", &peers]).0 == expected {
-                return;
-            }
-            sleep(Duration::from_millis(100));
-        }
-        panic!("not {expected}: {:?}", status(&["--check", &peers]));
+        let check = || status(&["--check", &peers]);
+        assert!(wait_for(60, || check().0 == expected), "not {expected}: {:?}", check());
     };
 
     let mut servers = Vec::from([1, 2, 3].map(start));

@@ -10,17 +10,30 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-const SMALL: Options = Options { segment_bytes: 1024 };
+pub const SMALL: Options = Options { segment_bytes: 1024 };
 
 fn open(folder: &Path) -> Result<Journal, JournalError> {
     Journal::open(folder, SMALL)
 }
 
+pub fn new_journal() -> (TempDir, Journal) {
+    let folder = new_folder();
+    let journal = open(folder.path()).unwrap();
+    (folder, journal)
+}
+
+/// Returns a new journal in a recorded folder, when its spare segment is ready.
+pub fn recorded_journal(options: Options) -> (Recorded, Journal) {
+    let recorded = Recorded::new(new_folder(), options, Rng::new(1));
+    let mut journal = recorded.open();
+    journal.spare.wait().unwrap();
+    (recorded, journal)
+}
+
 /// Returns the disks after each of four small batches, the positions between these batches, and the
 /// folder.
 fn four_batches() -> (Vec<Disk>, Vec<usize>, TempDir) {
-    let folder = new_folder();
-    let mut journal = open(folder.path()).unwrap();
+    let (folder, mut journal) = new_journal();
     let (mut disks, mut ends) = (vec![journal.disk.clone()], vec![0]);
     for index in 1..5 {
         journal.save_state(&[index as u8]);
@@ -81,8 +94,7 @@ fn a_damaged_batch_before_a_valid_one_is_refused() {
 /// Without the second batch, the log would have the old record again.
 #[test]
 fn a_damaged_batch_at_the_end_of_a_segment_is_refused() {
-    let folder = new_folder();
-    let mut journal = open(folder.path()).unwrap();
+    let (folder, mut journal) = new_journal();
     journal.append(1, b"old");
     journal.sync().unwrap();
     let end = journal.current.used;
@@ -104,8 +116,7 @@ fn a_damaged_batch_at_the_end_of_a_segment_is_refused() {
 #[test]
 fn a_record_that_looks_like_batches_is_not_taken_for_them() {
     let (_, _, other) = four_batches();
-    let folder = new_folder();
-    let mut journal = open(folder.path()).unwrap();
+    let (folder, mut journal) = new_journal();
     journal.append(1, &fs::read(segment(&other, 1)).unwrap());
     journal.sync().unwrap();
     drop(journal);
@@ -147,8 +158,7 @@ fn the_last_batch_is_written_again_at_the_start() {
 
 #[test]
 fn a_missing_segment_or_snapshot_is_refused() {
-    let folder = new_folder();
-    let mut journal = open(folder.path()).unwrap();
+    let (folder, mut journal) = new_journal();
     journal.save_snapshot(b"everything before 1");
     for index in 1..50 {
         journal.append(index, &[0; 100]);
@@ -175,8 +185,7 @@ fn a_missing_segment_or_snapshot_is_refused() {
 
 #[test]
 fn deleted_files_that_come_back_are_ignored() {
-    let folder = new_folder();
-    let mut journal = open(folder.path()).unwrap();
+    let (folder, mut journal) = new_journal();
     let mut old = BTreeMap::new();
     for index in 1..60 {
         journal.append(index, &[0; 100]);
@@ -212,8 +221,7 @@ fn deleted_files_that_come_back_are_ignored() {
 
 #[test]
 fn only_one_server_can_use_a_folder() {
-    let folder = new_folder();
-    let journal = open(folder.path()).unwrap();
+    let (folder, journal) = new_journal();
     let error = open(folder.path()).err().unwrap();
     assert!(matches!(error, JournalError::InUse(_)));
     assert!(error.to_string().contains("stop it, or choose another folder"), "{error}");
@@ -286,9 +294,7 @@ fn each_start_syncs_the_parent_of_the_folder() {
 
 #[test]
 fn a_failed_sync_is_final() {
-    let recorded = Recorded::new(new_folder(), SMALL, Rng::new(1));
-    let mut journal = recorded.open();
-    journal.spare.wait().unwrap();
+    let (recorded, mut journal) = recorded_journal(SMALL);
     recorded.with_recorder(|recorder| recorder.syncs_left = 0);
     journal.append(1, b"a");
     let error = journal.sync().unwrap_err().to_string();
@@ -318,8 +324,7 @@ fn the_next_segment_is_created_ahead_of_time() {
 
 #[test]
 fn old_segments_become_new_ones() {
-    let folder = new_folder();
-    let mut journal = open(folder.path()).unwrap();
+    let (folder, mut journal) = new_journal();
     let mut old = BTreeMap::new();
     let mut reused = 0;
     for index in 1..200 {
@@ -417,9 +422,7 @@ fn a_batch_that_waits_for_space_is_in_the_last_segment() {
 /// Otherwise, a small disk would stay full for ever.
 #[test]
 fn a_segment_that_was_cut_is_filled_again_when_there_is_room_for_it() {
-    let recorded = Recorded::new(new_folder(), Options { segment_bytes: 1 << 18 }, Rng::new(1));
-    let mut journal = recorded.open();
-    journal.spare.wait().unwrap();
+    let (recorded, mut journal) = recorded_journal(Options { segment_bytes: 1 << 18 });
     recorded.with_recorder(|recorder| recorder.capacity = recorder.used_bytes());
     journal.save_snapshot(&vec![1; 150_000]);
     journal.sync().unwrap();
@@ -432,9 +435,7 @@ fn a_segment_that_was_cut_is_filled_again_when_there_is_room_for_it() {
 
 #[test]
 fn an_empty_snapshot_gets_room_on_a_full_disk() {
-    let recorded = Recorded::new(new_folder(), SMALL, Rng::new(1));
-    let mut journal = recorded.open();
-    journal.spare.wait().unwrap();
+    let (recorded, mut journal) = recorded_journal(SMALL);
     recorded.with_recorder(|recorder| recorder.capacity = recorder.used_bytes());
     journal.save_snapshot(b"");
     journal.sync().unwrap();
@@ -443,8 +444,7 @@ fn an_empty_snapshot_gets_room_on_a_full_disk() {
 /// Runs `write` and a sync many times. Returns the greatest size of the segments beyond three times
 /// the live data, in segments.
 fn excess(mut write: impl FnMut(&mut Journal, u64)) -> f64 {
-    let folder = new_folder();
-    let mut journal = open(folder.path()).unwrap();
+    let (folder, mut journal) = new_journal();
     let mut excess = 0.0_f64;
     for step in 0..3000 {
         write(&mut journal, step);

@@ -18,9 +18,7 @@ fn check_goes_on(port: u16) {
 
 #[test]
 fn a_hangup_does_not_stop_a_server() {
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
-    let mut server = start_alone(&folder, port, &[]);
+    let (_folder, port, mut server) = start_new(&[]);
     connect(port);
     send("-HUP", &server);
     check_goes_on(port);

@@ -1,15 +1,14 @@
 //! One test for each rule. `power_cuts.rs` combines them at random.
 
-use super::super::power_cuts::{Recorded, new_folder, part_contents};
+use super::super::power_cuts::{new_folder, part_contents};
+use super::super::tests::{SMALL, new_journal, recorded_journal};
 use super::super::{Journal, Options};
 use super::HEADER_BYTES;
-use labrpc::{Persister, Rng};
+use labrpc::Persister;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
-
-const SMALL: Options = Options { segment_bytes: 1024 };
 
 fn open(folder: &TempDir) -> Journal {
     Journal::open(folder.path(), SMALL).unwrap()
@@ -34,6 +33,13 @@ fn keep(journal: &mut Journal, sets: &[u64]) {
     journal.parts.wait_for_all().unwrap();
 }
 
+/// Waits for the thread that writes the parts.
+fn wait_until(mut is_done: impl FnMut() -> bool) {
+    while !is_done() {
+        std::thread::yield_now();
+    }
+}
+
 /// Returns how many parts can be read, all of which must be right.
 fn readable(journal: &Journal, set: u64) -> usize {
     let parts = (0..20).filter_map(|number| Some((number, journal.part(set, number)?)));
@@ -42,8 +48,7 @@ fn readable(journal: &Journal, set: u64) -> usize {
 
 #[test]
 fn parts_are_read_back() {
-    let folder = new_folder();
-    let mut journal = open(&folder);
+    let (folder, mut journal) = new_journal();
     save(&mut journal, 1, 3);
     save(&mut journal, 2, 5);
     keep(&mut journal, &[1, 2]);
@@ -59,8 +64,7 @@ fn parts_are_read_back() {
 
 #[test]
 fn a_damaged_or_cut_part_is_missing() {
-    let folder = new_folder();
-    let mut journal = open(&folder);
+    let (folder, mut journal) = new_journal();
     save(&mut journal, 1, 4);
     let ends = journal.parts.files[&1].ends.clone();
     drop(journal);
@@ -88,8 +92,7 @@ fn a_damaged_or_cut_part_is_missing() {
 /// The next start writes the last part again, so that must be the newest.
 #[test]
 fn a_part_that_is_written_again_is_the_last() {
-    let folder = new_folder();
-    let mut journal = open(&folder);
+    let (folder, mut journal) = new_journal();
     save(&mut journal, 1, 4);
     save(&mut journal, 1, 2);
     drop(journal);
@@ -98,8 +101,7 @@ fn a_part_that_is_written_again_is_the_last() {
 
 #[test]
 fn a_reused_file_shows_no_old_parts() {
-    let folder = new_folder();
-    let mut journal = open(&folder);
+    let (folder, mut journal) = new_journal();
     save(&mut journal, 1, 9);
     keep(&mut journal, &[1]);
     save(&mut journal, 2, 9);
@@ -118,8 +120,7 @@ fn a_reused_file_shows_no_old_parts() {
 /// A server can give up a set before any snapshot names it.
 #[test]
 fn the_file_of_an_incomplete_set_is_reused_at_once() {
-    let folder = new_folder();
-    let mut journal = open(&folder);
+    let (folder, mut journal) = new_journal();
     save(&mut journal, 1, 9);
     keep(&mut journal, &[1]);
     save(&mut journal, 2, 3);
@@ -132,8 +133,7 @@ fn the_file_of_an_incomplete_set_is_reused_at_once() {
 /// The journal reads the next part before anybody asks for it.
 #[test]
 fn a_part_that_was_written_again_is_read_anew() {
-    let folder = new_folder();
-    let mut journal = open(&folder);
+    let (_folder, mut journal) = new_journal();
     save(&mut journal, 1, 2);
     assert!(journal.part(1, 0).is_some());
     let new = vec![7; part_contents(1, 1).len()];
@@ -144,8 +144,7 @@ fn a_part_that_was_written_again_is_read_anew() {
 
 #[test]
 fn a_forgotten_set_can_be_saved_again() {
-    let folder = new_folder();
-    let mut journal = open(&folder);
+    let (_folder, mut journal) = new_journal();
     save(&mut journal, 1, 9);
     journal.keep_parts(&[]);
     assert_eq!(readable(&journal, 1), 0);
@@ -157,16 +156,12 @@ fn a_forgotten_set_can_be_saved_again() {
 
 #[test]
 fn the_next_sync_reports_a_failed_write() {
-    let recorded = Recorded::new(new_folder(), SMALL, Rng::new(1));
-    let mut journal = recorded.open();
-    journal.spare.wait().unwrap();
+    let (recorded, mut journal) = recorded_journal(SMALL);
     recorded.with_recorder(|recorder| recorder.syncs_left = 0);
     for number in 0..3 {
         journal.save_part(1, number, b"a part");
     }
-    while !journal.parts.thread.as_ref().unwrap().is_finished() {
-        std::thread::yield_now();
-    }
+    wait_until(|| journal.parts.thread.as_ref().unwrap().is_finished());
     recorded.with_recorder(|recorder| recorder.syncs_left = u64::MAX);
     journal.append(1, b"a");
     let error = journal.sync().unwrap_err().to_string();
@@ -190,8 +185,7 @@ fn the_last_part_is_written_again_at_the_start() {
 
 #[test]
 fn the_files_shrink_with_the_state() {
-    let folder = new_folder();
-    let mut journal = open(&folder);
+    let (folder, mut journal) = new_journal();
     for (set, parts) in [20, 19, 18, 1, 1, 1, 2, 3].into_iter().enumerate() {
         let set = set as u64;
         save(&mut journal, set, parts);
@@ -209,9 +203,7 @@ fn the_files_shrink_with_the_state() {
 
 #[test]
 fn says_when_the_next_set_has_no_room() {
-    let recorded = Recorded::new(new_folder(), SMALL, Rng::new(1));
-    let mut journal = recorded.open();
-    journal.spare.wait().unwrap();
+    let (recorded, mut journal) = recorded_journal(SMALL);
     let set_capacity = |journal: &mut Journal, free: u64| {
         let capacity = fs::read_dir(recorded.path()).unwrap();
         let used: u64 = capacity.map(|file| file.unwrap().metadata().unwrap().len()).sum();
@@ -228,15 +220,11 @@ fn says_when_the_next_set_has_no_room() {
 
     // A part waits until there is space.
     journal.save_part(2, 0, &part_contents(2, 0));
-    while !journal.parts.is_stuck() {
-        std::thread::yield_now();
-    }
+    wait_until(|| journal.parts.is_stuck());
     set_capacity(&mut journal, 0);
     assert_eq!((journal.has_room(), journal.parts_in_progress()), (false, 1));
     set_capacity(&mut journal, 10 * size);
-    while journal.parts_in_progress() > 0 {
-        std::thread::yield_now();
-    }
+    wait_until(|| journal.parts_in_progress() == 0);
     save(&mut journal, 2, 7);
     keep(&mut journal, &[2]);
     journal.spare.wait().unwrap();
@@ -266,28 +254,20 @@ fn says_when_the_next_set_has_no_room() {
 
 #[test]
 fn a_part_gets_the_space_of_the_next_segment_although_free_space_is_unknown() {
-    let recorded = Recorded::new(new_folder(), Options { segment_bytes: 1 << 18 }, Rng::new(1));
-    let mut journal = recorded.open();
-    journal.spare.wait().unwrap();
+    let (recorded, mut journal) = recorded_journal(Options { segment_bytes: 1 << 18 });
     recorded.with_recorder(|recorder| {
         (recorder.capacity, recorder.hides_free_space) = (recorder.used_bytes(), true);
     });
     journal.save_part(1, 0, &vec![1; 100_000]);
-    while !journal.parts.is_stuck() {
-        std::thread::yield_now();
-    }
+    wait_until(|| journal.parts.is_stuck());
     journal.check_room().unwrap();
-    while journal.parts_in_progress() > 0 {
-        std::thread::yield_now();
-    }
+    wait_until(|| journal.parts_in_progress() == 0);
 }
 
 /// A server begins to save its next state in the step in which it names the parts of the last one.
 #[test]
 fn a_snapshot_does_not_wait_for_later_parts() {
-    let recorded = Recorded::new(new_folder(), SMALL, Rng::new(1));
-    let mut journal = recorded.open();
-    journal.spare.wait().unwrap();
+    let (recorded, mut journal) = recorded_journal(SMALL);
     save(&mut journal, 1, 1);
     keep(&mut journal, &[1]);
     save(&mut journal, 2, 1);
@@ -302,8 +282,7 @@ fn a_snapshot_does_not_wait_for_later_parts() {
 
 #[test]
 fn a_folder_on_a_full_disk_opens() {
-    let folder = new_folder();
-    let mut journal = open(&folder);
+    let (folder, mut journal) = new_journal();
     // The file ends with the last part, or in the middle of one that was being written.
     for (set, more) in [(1, 0), (2, 50)] {
         save(&mut journal, set, 3);
