@@ -58,7 +58,7 @@ mod encodings;
 #[cfg(feature = "rsm")]
 pub mod handover;
 pub mod kv;
-#[cfg(feature = "store")]
+#[cfg(feature = "rsm")]
 pub mod recorded;
 #[cfg(feature = "rsm")]
 pub mod rsm;

@@ -1,18 +1,17 @@
 //! The setup and the version of a real server, as stored in its [recording](labrpc::recording).
 
-use crate::rsm::{
-    Config, Gateway, MIN_RESULTS, MIN_SESSIONS, MessageOf, Once, Reads, Server, Service,
-};
-use crate::store::{
-    Command, Existing, MAX_COMMAND, MAX_KEY, MAX_PAGE, MAX_SESSIONS, MAX_STATE, MAX_VALUE, Store,
-};
-use labgob::Bytes;
-use labrpc::{Context, CrashPoint, Fingerprint, Network, NodeId, World};
+#[cfg(feature = "store")]
+mod program;
+
+#[cfg(feature = "store")]
+pub use program::{program, program_over};
+
+use crate::rsm::{Config, Gateway, MessageOf, Once, Server, Service};
+use labrpc::{Context, NodeId};
 use raft::{Consensus, Raft};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::any::type_name;
-use std::time::Duration;
 
 /// How a server boots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,7 +22,7 @@ pub struct Setup {
     pub servers: u16,
     /// The server's configuration.
     pub config: Config,
-    /// The limit of a [large](Store::large) store.
+    /// The limit of a [large](crate::store::Store::large) store.
     pub max_data: usize,
 }
 
@@ -83,99 +82,5 @@ impl Setup {
     /// Returns the type of the recorded service if it isn't `S`.
     pub fn other_service<S: Service>(&self) -> Option<&str> {
         (self.service != type_name::<S>()).then_some(&self.service)
-    }
-}
-
-/// Returns the program's version, a hash of its behaviour, and its [level](Service::level). The hash covers the limits and a short
-/// simulated run, in which three servers elect a leader, do all commands of level 0, and replace the leader.
-///
-/// ```
-/// assert_eq!(kvraft::recorded::program(), kvraft::recorded::program());
-/// ```
-#[inline] // Only a package that calls this function compiles its server.
-pub fn program() -> String {
-    program_over::<Raft>()
-}
-
-/// Returns [`program`]. `R` must wrap [`Raft`] and change nothing.
-#[doc(hidden)]
-pub fn program_over<R: Consensus + 'static>() -> String {
-    let mut world = World::new(1, Network::unreliable());
-    let servers = [0, 1, 2].map(NodeId::new);
-    let config = Config {
-        raft: raft::Config {
-            pre_vote: true,
-            check_quorum: true,
-            batching: true,
-            ..Default::default()
-        },
-        max_raft_state: Some(2000),
-        reads: Reads::Index,
-        part_bytes: Some(500),
-        shares_room: true,
-    };
-    let setup = Setup::of::<Store>(3, config, usize::MAX);
-    for _ in servers {
-        let setup = setup.clone();
-        world.add(move |cx| setup.boot_over::<_, R>(cx, Store::large(usize::MAX)));
-    }
-    for number in 0..40_u8 {
-        world.poke(servers[usize::from(number) % 3], |gateway, cx| {
-            let session = gateway.open();
-            gateway.start(cx, session, command(number));
-        });
-        world.run_for(Duration::from_millis(100));
-        let leader = world.node(servers[1]).and_then(Gateway::leader);
-        if number == 20
-            && let Some(leader) = leader
-        {
-            world.crash(leader, CrashPoint::Now);
-            world.restart(leader).expect("its disk is there");
-        }
-    }
-    let mut hash = Fingerprint::default();
-    hash.word(world.fingerprint());
-    for server in servers.iter().filter_map(|id| world.node(*id)) {
-        hash.bytes(&server.server().service().save());
-    }
-    let limits = [
-        MIN_SESSIONS,
-        MIN_RESULTS,
-        MAX_KEY,
-        MAX_VALUE,
-        MAX_COMMAND,
-        MAX_STATE,
-        MAX_SESSIONS,
-        MAX_PAGE,
-    ];
-    for limit in limits {
-        hash.word(limit as u64);
-    }
-    format!(
-        "{} {:016x}, level {}",
-        env!("CARGO_PKG_VERSION"),
-        hash.value(),
-        Store::default().level()
-    )
-}
-
-/// Returns one of the commands in the run of [`program`]. The run has all commands of level 0.
-fn command(number: u8) -> Command {
-    let (key, value) = (Bytes::from([number % 7].as_slice()), Bytes::from(vec![number; 100]));
-    match number % 10 {
-        0 => Command::Put { key, value },
-        1 => Command::Delete { key },
-        2 => Command::Add { key: "counter".into(), amount: number.into() },
-        3 => Command::Set { key, value, only_if: Some(Existing::Missing), returns_old: true },
-        4 => Command::Set { key, value, only_if: Some(Existing::Present), returns_old: false },
-        5 => Command::All(vec![
-            Command::Get { key: key.clone() },
-            Command::Exists { key: key.clone() },
-            Command::Length { key: key.clone() },
-            Command::Count,
-            Command::Scan { after: Some(key.clone()), limit: 2 },
-            Command::Append { key, value },
-        ]),
-        _ => Command::Append { key, value },
     }
 }

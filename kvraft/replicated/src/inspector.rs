@@ -1,9 +1,8 @@
 //! The Redis commands that `kvraft status` and `kvraft backup` send to a server of any service.
 
 use crate::password::is_equal;
-use crate::protocol::{NodeInfo, Protocol};
-use crate::resp::{Arguments, NOT_AN_INTEGER, Parsed, Parser, SYNTAX_ERROR, Writer};
-use kvraft::rsm::{NoAnswer, Service};
+use crate::protocol::NodeInfo;
+use crate::resp::{Arguments, NOT_AN_INTEGER, SYNTAX_ERROR, Writer};
 use std::collections::BTreeSet;
 
 pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
@@ -11,80 +10,6 @@ pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
 pub const NO_KEYS: &str = "ERR this server has no keys: its service has a protocol of its own";
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
-
-/// The largest size of a command, and how many bytes of answers a client gets before others have their turn.
-const LIMIT: usize = 64 << 10;
-
-/// A client that can send only the commands of this module.
-#[derive(Default)]
-pub struct Inspector {
-    parser: Parser,
-    writer: Writer,
-    password: Option<String>,
-    is_authenticated: bool,
-    is_closing: bool,
-}
-
-impl Inspector {
-    /// Creates the state for a client that has just connected. It needs the password, if there is one.
-    pub fn new(password: Option<String>) -> Self {
-        Self { is_authenticated: password.is_none(), password, ..Self::default() }
-    }
-}
-
-impl<S: Service> Protocol<S> for Inspector {
-    const CHECKS_PASSWORD: bool = true;
-
-    fn is_stranger(&self) -> bool {
-        !self.is_authenticated
-    }
-
-    fn receive(&mut self, bytes: &[u8]) {
-        self.parser.receive(bytes);
-    }
-
-    fn wants_input(&self) -> bool {
-        !self.is_closing && self.writer.output.len() < LIMIT
-    }
-
-    fn next_command(&mut self, node: &dyn NodeInfo) -> Option<S::Op> {
-        while Protocol::<S>::wants_input(self) {
-            let writer = &mut self.writer;
-            match self.parser.peek(self.is_authenticated, LIMIT) {
-                Ok(Parsed::Incomplete) => break,
-                Ok(Parsed::Command(it)) => match (&it[0].to_ascii_lowercase()[..], it.len()) {
-                    (b"auth", _) => {
-                        self.is_authenticated |= auth(it, self.password.as_deref(), writer);
-                    }
-                    _ if !self.is_authenticated => writer.error(NO_LOGIN),
-                    (b"info", _) => info(it, node, writer),
-                    (b"bgsave", 1) => save(node, writer),
-                    (b"snapshotpart", 3) => snapshot_part(it, node, writer),
-                    _ => writer.error(NO_KEYS),
-                },
-                Ok(Parsed::TooLarge(_)) => writer.error(NO_KEYS),
-                Err(error) => {
-                    writer.error(&format!("ERR {error}"));
-                    self.is_closing = true;
-                }
-            }
-            self.parser.consume();
-        }
-        None
-    }
-
-    fn finish(&mut self, _: Result<S::Reply, NoAnswer>) -> usize {
-        unreachable!("no operation is ever under way")
-    }
-
-    fn output(&mut self) -> &mut Vec<u8> {
-        &mut self.writer.output
-    }
-
-    fn is_closing(&self) -> bool {
-        self.is_closing
-    }
-}
 
 /// Answers `AUTH`, and returns whether the client has logged in. `expected` is the server's password.
 pub fn auth(arguments: Arguments<'_>, expected: Option<&str>, writer: &mut Writer) -> bool {

@@ -23,7 +23,8 @@ pub struct Options {
     pub certificates: Option<PathBuf>,
     pub password: Option<String>,
     pub data: PathBuf,
-    pub record: Option<u64>,
+    /// The size limit of recordings in bytes, and the version of the program that they name.
+    pub record: Option<(u64, String)>,
     pub log_limit: u64,
     pub part_bytes: usize,
     pub max_data: usize,

@@ -9,7 +9,7 @@ use crate::monitoring::{Monitoring, Pages, Published, ports};
 use crate::options::Options;
 use crate::protocol::Protocol;
 use crossbeam_channel::{Receiver, never};
-use kvraft::recorded::{self, Setup};
+use kvraft::recorded::Setup;
 use kvraft::rsm::Service;
 use runtime::{Node, RecordingOptions};
 use std::sync::Arc;
@@ -34,9 +34,9 @@ impl Prepared {
 
     fn open(options: Options, setup: Setup, checks_password: bool) -> Result<Self, String> {
         let (mut runtime, [servers, clients]) = options.for_runtime(checks_password)?;
-        runtime.recording = options.record.map(|limit| RecordingOptions {
+        runtime.recording = options.record.clone().map(|(limit, program)| RecordingOptions {
             limit,
-            program: recorded::program(),
+            program,
             setup: labgob::encode(&setup),
         });
         let (port, certificates) = (runtime.clients.port(), runtime.certificates.clone());

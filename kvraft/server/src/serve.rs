@@ -176,7 +176,7 @@ impl Serve {
             certificates: self.access.certificates.clone(),
             password: if checks_password { self.access.password()? } else { None },
             data: self.data.clone(),
-            record: self.record.record,
+            record: self.record.record.map(|limit| (limit, kvraft::recorded::program())),
             log_limit: self.log_limit,
             part_bytes: self.part_bytes,
             max_data: self.max_data,

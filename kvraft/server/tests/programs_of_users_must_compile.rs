@@ -18,7 +18,6 @@ mod queue_embedded;
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod queue_server;
 
-use kvraft_server::{Running, serve::Serve};
 use promise::Promise;
 use std::env;
 use std::io::{BufRead, BufReader, Write};
@@ -124,16 +123,4 @@ fn the_store_in_a_program() {
 fn parts_of_a_server() {
     let _promise = Promise("the public items of `kvraft_server` keep their paths");
     queue_embedded::parts_work_alone(tempfile::tempdir().unwrap().path());
-}
-
-/// This is no promise yet. It stands here because this program has the server of the queue.
-#[test]
-fn the_package_replicated_answers_status_and_backup() {
-    let folder = tempfile::tempdir().unwrap();
-    let address = format!("127.0.0.1:{}", free_port(19_500));
-    let options = Serve::new(1, &[&address], folder.path().join("data"));
-    let connect = || replicated::inspector::Inspector::new(None);
-    let server = Running::start_with(&options, queue::Queue::default(), connect).unwrap();
-    while server.call(queue::Op::Count).is_err() {}
-    back_up(&address, &folder.path().join("backup"));
 }

@@ -1,9 +1,7 @@
 //! The lines of `INFO` that tools for Redis read.
 
-use crate::{answers::show, frontend::start, server::Node};
+use crate::{answers::show, frontend::start};
 use allocation_counter::measure;
-use kvraft::store::Store;
-use kvraft_server::Protocol;
 use labrpc::NodeId;
 use runtime::{Frontend, Status};
 use std::collections::BTreeSet;
@@ -71,16 +69,4 @@ fn info_makes_only_what_the_client_wants() {
     // It would be 1,200 bytes more for each command if each asked the system.
     let memory = cost("memory").bytes_total;
     assert!(memory < 2_900_000, "{memory} bytes");
-}
-
-#[test]
-fn the_inspector_of_replicated_needs_a_login() {
-    fn ask(mut client: impl Protocol<Store>, requests: &[u8]) -> Vec<String> {
-        client.receive(requests);
-        assert!(client.next_command(&Node).is_none() && client.is_closing());
-        show(client.output()).iter().map(|answer| format!("{answer:.7}")).collect()
-    }
-    let client = replicated::inspector::Inspector::new(Some("a".into()));
-    let answers = ask(client, b"INFO\nAUTH b\nBGSAVE\nAUTH a\nINFO\nSNAPSHOTPART 1\n*x\r\nINFO\n");
-    assert_eq!(answers, ["-NOAUTH", "-WRONGP", "-NOAUTH", "+OK", "\"# Ever", "-ERR th", "-ERR Pr"]);
 }
