@@ -56,7 +56,7 @@ use view::View;
 type Cx<'a, R> = Context<'a, MessageOf<Once<Store>, R>>;
 
 /// How many operations of other servers can be under way together.
-const MAX_GUESTS: usize = 100_000;
+const MAX_REQUESTS: usize = 100_000;
 
 /// How far a session can be ahead of all counts of writes that a server has heard of. Groups raise their counts to it. At the
 /// highest number, a slot could no longer tell which sessions are older than its arrival.
@@ -75,7 +75,7 @@ pub struct Member {
     router: Router,
     mover: Mover,
     /// The sessions of the gateway that do operations of other servers, each with the sender and the id of its request.
-    guests: BTreeMap<usize, (usize, u64)>,
+    requests: BTreeMap<usize, (usize, u64)>,
     replies: VecDeque<(usize, Reply)>,
     finished: VecDeque<Finished<Response>>,
 }
@@ -95,7 +95,7 @@ impl Member {
             calls: Calls::new(rng.next_u64()),
             router: Router::new(rng.next_u64()),
             mover: Mover::new(rng.next_u64()),
-            guests: BTreeMap::new(),
+            requests: BTreeMap::new(),
             replies: VecDeque::new(),
             finished: VecDeque::new(),
         }
@@ -165,7 +165,7 @@ impl Member {
 
     /// Returns whether no operation of another server is under way.
     pub fn is_idle(&self) -> bool {
-        self.guests.is_empty() && self.replies.is_empty()
+        self.requests.is_empty() && self.replies.is_empty()
     }
 
     /// Handles a request. `from` is any number by which the driver knows the sender.
@@ -187,10 +187,10 @@ impl Member {
                 TRY_AGAIN
             }
             Ask::Do(op)
-                if matches!(op.op, Command::Group { .. }) && self.guests.len() < MAX_GUESTS =>
+                if matches!(op.op, Command::Group { .. }) && self.requests.len() < MAX_REQUESTS =>
             {
                 let session = gateway.open();
-                self.guests.insert(session, (from, id));
+                self.requests.insert(session, (from, id));
                 return gateway.start_once(cx, session, op);
             }
             Ask::Probe(group) => {
@@ -268,7 +268,7 @@ impl Member {
     fn take_results<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant) {
         let mut ended = Vec::new();
         while let Some((session, outcome)) = gateway.next_finished() {
-            if let Some((to, id)) = self.guests.remove(&session) {
+            if let Some((to, id)) = self.requests.remove(&session) {
                 self.reply(gateway, to, id, outcome.into());
             } else if let Some(id) = self.calls.local.remove(&session) {
                 self.calls.on_answer(now, id, outcome.into());

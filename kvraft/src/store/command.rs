@@ -1,6 +1,6 @@
 //! The commands to the store. `properties.rs` describes each one, and `values/apply.rs` does it.
 
-use super::group::GroupOp;
+use super::group::op::GroupOp;
 #[cfg(doc)]
 use super::{Failure, MAX_COMMAND, MAX_PAGE, Response};
 use crate::rsm::Stamp;

@@ -18,12 +18,13 @@
 //! `kvraft_groups` sends the operations of this module, and explains why a client's write is done once.
 
 mod membership;
-mod op;
+pub(super) mod op;
 mod plan;
 
-pub use super::values::KEYS_AT_ONCE;
 pub use membership::{Membership, Whereabouts};
-pub use op::{GroupOp, IndexProgress, Parcel, Receipt, Refusal, Route, Walked};
+pub use op::{
+    GroupOp, IndexProgress, KEYS_AT_ONCE, LEVEL, Parcel, Receipt, Refusal, Route, Walked,
+};
 pub use plan::{Group, GroupId, Plan, Standing};
 
 use super::properties::Scope;
@@ -32,9 +33,6 @@ use super::{Command, Response, Store};
 use crate::rsm::{Outcome, Stamp};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
-
-/// The [level](crate::rsm::Service::level) that servers need for groups.
-pub const LEVEL: u16 = 2;
 
 /// The response to a command that no group has answered. It may have been done, or may still be done. A
 /// [`Failure`](super::Failure) of its own would break programs that match all of them.
