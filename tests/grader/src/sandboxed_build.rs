@@ -182,7 +182,7 @@ impl SandboxedBuild {
         let judge = format!("judge-{}", lab.package());
         let crates = with_dependencies(submission, lab);
         let mut packages: Vec<Package> = crates.iter().flat_map(|it| self.packages(it)).collect();
-        let dependencies = json!({ lab.package(): { "path": format!("../{}", lab.package()) } });
+        let dependencies = json!({ "lab": self.real("lab"), lab.package(): { "path": format!("../{}", lab.package()) } });
         packages.push(self.judge(&judge, dependencies, lab.catalogue()));
         self.write(&folder, &packages)?;
         copy(&self.shared.join(BASE).join("target"), &folder.join("target"))?;

@@ -5,7 +5,6 @@ use crate::judge_process::JudgeProcess;
 use crate::seeds::Seeds;
 use judge::protocol::{Response, Task};
 use labrpc::first_difference;
-use scenarios::catalogue::PROGRAM;
 use scenarios::points;
 use scenarios::suites::Scenario;
 use std::fmt::Write;
@@ -160,12 +159,12 @@ fn outcomes(first: &Response, second: &Response) -> String {
     }
 }
 
-/// Returns the command that shows a failure again.
+/// Returns the command that shows a failure again. It uses the build of the student's tests.
 fn replay_command(scenario: &str, seed: u64, reason: &Reason) -> String {
     if *reason == Reason::NotDeterministic {
-        format!("{PROGRAM} determinism {scenario} --seeds {}", seed + 1)
+        format!("cargo run -- determinism {scenario} --seeds {}", seed + 1)
     } else {
-        format!("{PROGRAM} replay {scenario} --seed {seed} --graded")
+        format!("cargo run -- replay {scenario} --seed {seed} --graded")
     }
 }
 
@@ -191,9 +190,9 @@ mod tests {
     #[test]
     fn the_replay_command_depends_on_the_reason() {
         let command = |reason| replay_command("re_election_2a", 3, &reason);
-        let replay = "cargo run --release -- replay re_election_2a --seed 3 --graded";
+        let replay = "cargo run -- replay re_election_2a --seed 3 --graded";
         assert_eq!(command(Reason::Panic), replay);
-        let determinism = "cargo run --release -- determinism re_election_2a --seeds 4";
+        let determinism = "cargo run -- determinism re_election_2a --seeds 4";
         assert_eq!(command(Reason::NotDeterministic), determinism);
     }
 

@@ -45,7 +45,7 @@ fn facts(name: &str, seed: u64) -> Facts {
     Facts {
         text: format!("n1 and n2 both lead term {seed} (event 81, at 0.304000 s)"),
         output: String::new(),
-        replay: format!("cargo run --release -- replay {name} --seed {seed}"),
+        replay: format!("cargo run -- replay {name} --seed {seed}"),
         picture: None,
     }
 }

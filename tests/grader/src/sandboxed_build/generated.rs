@@ -123,9 +123,12 @@ impl SandboxedBuild {
 /// Returns cargo's release profile for the programs that run submissions. It optimizes little, because each program
 /// only makes a few thousand runs of some milliseconds each. The packages in `own` get line numbers for backtraces.
 fn profile(own: &[&str]) -> Value {
-    let lines: BTreeMap<&str, Value> =
-        own.iter().map(|name| (*name, json!({ "debug": "line-tables-only" }))).collect();
-    json!({ "opt-level": 1, "debug": false, "codegen-units": 16, "package": lines })
+    const UNOPTIMIZED: [&str; 7] =
+        ["clap_builder", "console", "indicatif", "lab", "libc", "scenarios", "viewer"];
+    let lines = own.iter().map(|name| (*name, json!({ "debug": "line-tables-only" })));
+    let unoptimized = UNOPTIMIZED.map(|name| (name, json!({ "opt-level": 0 })));
+    let packages: BTreeMap<&str, Value> = lines.chain(unoptimized).collect();
+    json!({ "opt-level": 1, "debug": false, "codegen-units": 1, "package": packages })
 }
 
 fn toml_of(value: &Value) -> String {

@@ -8,7 +8,7 @@
 
 seed 9: not written yet
   not written yet: lab 2C: a restart (event 7, at 0.100000 s)
-  replay: cargo run --release -- replay rejoin_2b --seed 9
+  replay: cargo run -- replay rejoin_2b --seed 9
 
 hidden seed #1: not written yet
 

@@ -16,7 +16,7 @@
 seed 3: failed: election safety
   &lt;/script&gt;&lt;/pre&gt;&lt;b onclick=&quot;x()&quot;&gt;&amp;amp; ]]&gt; &#39;bold&#39;[31m 
   ü → 🦀 in the facts
-  replay: cargo run --release -- replay re_election_2a --seed 3
+  replay: cargo run -- replay re_election_2a --seed 3
   output:
     &lt;/script&gt;&lt;/pre&gt;&lt;b onclick=&quot;x()&quot;&gt;&amp;amp; ]]&gt; &#39;bold&#39;[31m 
     ü → 🦀
@@ -33,23 +33,23 @@ hidden seed #2: not deterministic: two runs on the same seed differ
 
 seed 0: failed: election safety
   n1 and n2 both lead term 0 (event 81, at 0.304000 s)
-  replay: cargo run --release -- replay basic_agree_2b --seed 0
+  replay: cargo run -- replay basic_agree_2b --seed 0
 
 seed 1: failed: election safety
   n1 and n2 both lead term 1 (event 81, at 0.304000 s)
-  replay: cargo run --release -- replay basic_agree_2b --seed 1
+  replay: cargo run -- replay basic_agree_2b --seed 1
 
 seed 2: failed: election safety
   n1 and n2 both lead term 2 (event 81, at 0.304000 s)
-  replay: cargo run --release -- replay basic_agree_2b --seed 2
+  replay: cargo run -- replay basic_agree_2b --seed 2
 
 seed 3: failed: election safety
   n1 and n2 both lead term 3 (event 81, at 0.304000 s)
-  replay: cargo run --release -- replay basic_agree_2b --seed 3
+  replay: cargo run -- replay basic_agree_2b --seed 3
 
 seed 4: failed: election safety
   n1 and n2 both lead term 4 (event 81, at 0.304000 s)
-  replay: cargo run --release -- replay basic_agree_2b --seed 4
+  replay: cargo run -- replay basic_agree_2b --seed 4
 
 … and 7 more
 </failure>
