@@ -1,4 +1,4 @@
-//! Programs that users of commit `64f9412` have written for the libraries. If one doesn't compile or fails, repair the
+//! Programs that users of 0.1.0 and 0.3.0 have written for the libraries. If one doesn't compile or fails, repair the
 //! library, not the program: `tests/released/README.md`.
 
 #[path = "../../released/promise.rs"]
@@ -15,12 +15,14 @@ macro_rules! programs {
     };
 }
 programs! {
+    "../../released/programs/groups.rs" groups
     "../../released/programs/histories.rs" histories
     "../../released/programs/protocol.rs" protocol
     "../../released/programs/queue.rs" queue
     "../../released/programs/queue_in_simulator.rs" queue_in_simulator
     "../../released/programs/raft_by_hand.rs" raft_by_hand
     "../../released/programs/student.rs" student
+    "../../released/programs/student_since_2024.rs" student_since_2024
 }
 
 use promise::Promise;
@@ -59,4 +61,11 @@ fn histories_of_users() {
 fn solutions_of_students() {
     let _promise = Promise("solutions of students compile and can be tested");
     student::scenarios_run();
+    student_since_2024::scenarios_run();
+}
+
+#[test]
+fn programs_on_groups() {
+    let _promise = Promise("the items of `shardkv::groups` keep their paths");
+    groups::a_new_member_has_nothing_to_send();
 }
