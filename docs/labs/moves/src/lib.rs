@@ -22,7 +22,7 @@ pub struct Lab;
 
 impl MovesLab for Lab {
     type Group = Group;
-    /// The reference solution of lab 4, until you replace it with your own.
+    /// The reference solution of the lab `rsm`, until you replace it with your own.
     type Rsm = lab::ReferenceRsm<Group>;
     type Clerk = Clerk;
     type Controller = Controller;

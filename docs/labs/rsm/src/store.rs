@@ -13,7 +13,7 @@ impl StateMachine for Store {
     type Reply = Reply;
 
     fn apply(&mut self, _op: Op) -> Reply {
-        not_written!("lab 4B: do a get or a put, as in lab 2")
+        not_written!("lab 4B: do a get or a put, as in the lab `versions`")
     }
 
     fn snapshot(&self) -> Vec<u8> {
