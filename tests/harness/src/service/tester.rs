@@ -1,8 +1,5 @@
 //! Tests a replicated service on many seeds, and shows the smallest run that fails.
 
-#[cfg(test)]
-mod tests;
-
 use super::watched::Watched;
 use super::{HASH_MAP, check_calls, explain};
 use crate::failure::UNDECIDED;

@@ -7,6 +7,7 @@ mod graded;
 mod recorded;
 mod reference;
 mod server;
+mod service;
 mod shrink;
 mod states;
 mod wrapped_raft;

@@ -1,9 +1,11 @@
 //! Services with known bugs, which the tester must find, and correct ones.
 
-use super::*;
-use kvraft::rsm::{Outcome, Sessions};
+use harness::service::{check_service, test_service};
+use kvraft::rsm::{Outcome, Service, Sessions};
+use labrpc::Rng;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
+use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
@@ -205,7 +207,7 @@ fn an_endless_loop_is_reported_while_it_runs() {
         test_service(counter(Bug::EndlessLoop), 7..8, |_| Add(Bug::EndlessLoop));
     }
     let mut test = Command::new(std::env::current_exe().expect("this program has a path"));
-    test.args(["--exact", "service::tester::tests::an_endless_loop_is_reported_while_it_runs"]);
+    test.args(["--exact", "service::an_endless_loop_is_reported_while_it_runs"]);
     test.env(IS_CHILD, "1").stdout(Stdio::null()).stderr(Stdio::piped());
     let mut test = test.spawn().expect("it starts");
     let mut line = String::new();
