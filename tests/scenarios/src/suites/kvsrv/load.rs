@@ -138,3 +138,17 @@ pub(super) fn check_speed(done: u64, least: u64, what: &str) -> Outcome {
     ensure!(done >= least, "speed", "there were only {done} {what}; at least {least} are expected");
     Ok(())
 }
+
+/// Checks each reply, with a clerk that has no reason to repeat a request.
+pub(super) async fn check_replies(client: &Client) -> Outcome {
+    client.expect(Op::get("x"), Reply::NoKey).await?;
+    client.expect(Op::put("x", "a", 0), Reply::Ok).await?;
+    client.check("x", "a", 1).await?;
+    for wrong in [0, 2] {
+        client.expect(Op::put("x", "b", wrong), Reply::WrongVersion).await?;
+    }
+    client.expect(Op::put("x", "", 1), Reply::Ok).await?;
+    client.check("x", "", 2).await?;
+    client.expect(Op::put("y", "a", 1), Reply::NoKey).await?;
+    client.expect(Op::get("y"), Reply::NoKey).await
+}

@@ -80,7 +80,7 @@ async fn init_query_moves(lab: KvsrvLab) -> Outcome {
 
 async fn static_one_group_moves(lab: KvsrvLab) -> Outcome {
     let store = Sharded::start(&lab, SMALL).await?;
-    super::versions::check_replies(&store.client).await?;
+    super::load::check_replies(&store.client).await?;
     lab.shut_down(&[lab.leader_of(&lab.servers()).await?]);
     store.check_keys().await
 }

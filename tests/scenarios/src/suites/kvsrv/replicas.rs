@@ -1,7 +1,6 @@
 //! Lab 4B since 2025: the store with versions on a replicated state machine.
 
-use super::load::{Puts, check_speed, competitors, keys};
-use super::versions::check_replies;
+use super::load::{Puts, check_replies, check_speed, competitors, keys};
 use crate::suites::scenarios;
 use harness::kv_cluster::ELECTION_MS;
 use harness::kvsrv_cluster::{Client, KvsrvCluster, KvsrvLab};

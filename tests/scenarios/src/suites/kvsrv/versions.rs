@@ -1,8 +1,8 @@
 //! Lab 2 since 2025: a single server with versions.
 
-use super::load::{Puts, check_speed, competitors, keys};
+use super::load::{Puts, check_replies, check_speed, competitors, keys};
 use crate::suites::scenarios;
-use harness::kvsrv_cluster::{Client, KvsrvCluster, KvsrvLab};
+use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
 use harness::{Outcome, ensure};
 use kvsrv::{Op, Reply};
 
@@ -15,20 +15,6 @@ scenarios! { "versions" names_versions, KvsrvCluster;
         "the server keeps nothing for a client";
     unreliable_net_versions: 1 unreliable plain, 20 results ["TestUnreliableNet"]
         "a put whose reply is lost takes effect once, and returns `Maybe`";
-}
-
-/// Checks each reply, with a clerk that has no reason to repeat a request.
-pub(super) async fn check_replies(client: &Client) -> Outcome {
-    client.expect(Op::get("x"), Reply::NoKey).await?;
-    client.expect(Op::put("x", "a", 0), Reply::Ok).await?;
-    client.check("x", "a", 1).await?;
-    for wrong in [0, 2] {
-        client.expect(Op::put("x", "b", wrong), Reply::WrongVersion).await?;
-    }
-    client.expect(Op::put("x", "", 1), Reply::Ok).await?;
-    client.check("x", "", 2).await?;
-    client.expect(Op::put("y", "a", 1), Reply::NoKey).await?;
-    client.expect(Op::get("y"), Reply::NoKey).await
 }
 
 async fn reliable_put_versions(lab: KvsrvLab) -> Outcome {
