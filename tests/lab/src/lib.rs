@@ -29,7 +29,7 @@
 //!
 //! # Features
 //!
-//! By default, this package has all scenarios and all reference solutions. One lab compiles in a third of the time:
+//! By default, this package has all scenarios and all reference solutions. With the feature of one lab, it compiles only what that lab needs:
 //!
 //! ```toml
 //! lab = { path = "../raft-labs/tests/lab", default-features = false, features = ["lab2"] }
