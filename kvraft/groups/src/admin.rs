@@ -6,7 +6,8 @@
 mod loss;
 
 use super::encodings::Outcome;
-use super::{Answer, Ask, MAX_LEAD, Name, Reply, Request, Survey, is_fulfilled};
+use super::{Answer, Ask, MAX_LEAD, Name, Reply, Request, Survey};
+use crate::view::is_fulfilled_by;
 use kvraft::balance::balance;
 use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
 use kvraft::slots::{BySlot, SLOTS, Slot};
@@ -78,9 +79,7 @@ impl Overview {
 
     /// Returns whether all slots are where the plan wants them, and no group is left to remove.
     pub fn is_at_rest(&self) -> bool {
-        let groups =
-            self.surveys.keys().filter_map(|id| Some((*id, self.membership(*id)?.clone())));
-        is_fulfilled(&self.plan, &groups.collect())
+        is_fulfilled_by(&self.plan, &|id| self.membership(id))
             && self.plan.groups.iter().all(|it| it.standing == Standing::Stays)
     }
 }
@@ -467,16 +466,17 @@ fn without(previous: &Plan, groups: &[&Group], standing: Standing) -> Result<Pla
 /// Gives each group that stays the same number of slots, with as few moves as possible.
 fn spread(plan: &mut Plan) {
     let staying = plan.groups.iter().filter(|it| it.standing == Standing::Stays);
-    let ids: BTreeMap<_, GroupId> = staying.map(|it| (it.number, it.id)).collect();
-    let gids = plan.wishes.map(|id| ids.iter().find(|(_, it)| *it == id).map(|(gid, _)| *gid));
+    // The numbers decide between groups with equal shares.
+    let groups: Vec<_> = staying.map(|it| (it.number, it.id)).collect();
+    let gids = plan.wishes.map(|id| groups.iter().copied().find(|(_, it)| it == id));
     let mut before = Vec::with_capacity(SLOTS.into());
     for (slots, gid) in gids.runs() {
         before.resize(slots.end.into(), *gid);
     }
     let (mut wishes, mut start) = (BySlot::default(), 0);
-    for run in balance(&before, &ids.keys().copied().collect()).chunk_by(PartialEq::eq) {
+    for run in balance(&before, &groups.into_iter().collect()).chunk_by(PartialEq::eq) {
         let end = start + run.len() as Slot;
-        wishes.set(start..end, run[0].map(|gid| ids[&gid]).unwrap_or_default());
+        wishes.set(start..end, run[0].map(|(_, id)| id).unwrap_or_default());
         start = end;
     }
     plan.wishes = wishes;

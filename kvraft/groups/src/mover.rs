@@ -13,8 +13,8 @@ use kvraft::store::group::{GroupId, GroupOp, Membership, Receipt, Standing};
 use kvraft::store::{Store, Values};
 use labgob::Bytes;
 use labrpc::{Context, Instant};
+use litemap::LiteMap;
 use raft::Consensus;
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ pub(super) struct Mover {
     pub parcel_bytes: usize,
     /// The client id of the latest lane.
     last_id: u64,
-    lanes: BTreeMap<GroupId, Lane>,
+    lanes: LiteMap<GroupId, Lane>,
     /// When to look for work. `None` unless this server leads.
     look_at: Option<Instant>,
     /// When the group last began to give slots away, and their size. The speed of the plan may change while it pauses.
@@ -71,7 +71,7 @@ struct Own<'a> {
 
 impl Mover {
     pub fn new(random: u64) -> Self {
-        let (lanes, given) = (BTreeMap::new(), (Instant::ZERO, 0));
+        let (lanes, given) = (LiteMap::new(), (Instant::ZERO, 0));
         Self { parcel_bytes: PARCEL_BYTES, last_id: random, lanes, look_at: None, given }
     }
 
@@ -116,7 +116,7 @@ impl Mover {
         let Some(group) = store.membership().filter(|_| leads) else {
             if self.look_at.take().is_some() {
                 // When this server leads again, the receiver may no longer be ready.
-                for lane in self.lanes.values_mut() {
+                for (_, lane) in &mut self.lanes {
                     lane.step = Step::Idle;
                 }
             }

@@ -13,6 +13,7 @@ use kvraft::slots::{SLOTS, Slot, slot_of};
 use kvraft::store::group::{GroupId, GroupOp, Refusal, Route, UNANSWERED, Walked};
 use kvraft::store::{Command, Response, Walk};
 use labrpc::{Context, Instant};
+use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
@@ -201,8 +202,8 @@ type Piece = (Vec<usize>, Vec<(Slot, u64)>);
 
 impl Job {
     /// Returns the pieces of the next round. A command for all keys has its rounds alone, after all earlier parts.
-    fn split(&self, view: &View) -> BTreeMap<GroupId, Piece> {
-        let mut pieces = BTreeMap::<GroupId, Piece>::new();
+    fn split(&self, view: &View) -> LiteMap<GroupId, Piece> {
+        let mut pieces = LiteMap::<GroupId, Piece>::new();
         let open = self.parts.iter().enumerate().skip(self.first_open);
         for (number, part) in open.filter(|(_, part)| part.response.is_none()) {
             let slot = match (part.slot, part.command.walk()) {

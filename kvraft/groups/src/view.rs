@@ -6,6 +6,7 @@ use kvraft::handover::Phase;
 use kvraft::slots::{BySlot, Slot};
 use kvraft::store::group::{GroupId, Membership, Plan};
 use labrpc::Instant;
+use litemap::LiteMap;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
@@ -26,7 +27,7 @@ pub(super) struct View {
     routes: BySlot<(u64, GroupId)>,
     /// What each group has said last. This includes the group of this server.
     pub groups: BTreeMap<GroupId, Membership>,
-    contacts: BTreeMap<GroupId, Contact>,
+    contacts: LiteMap<GroupId, Contact>,
     asked_at: Option<Instant>,
     /// Whether something waits for news.
     pub is_urgent: bool,
@@ -46,8 +47,15 @@ struct Contact {
 /// Returns whether each group that should have slots has this plan, and serves them. No slot moves from then on, until the plan
 /// changes.
 pub fn is_fulfilled(plan: &Plan, groups: &BTreeMap<GroupId, Membership>) -> bool {
+    is_fulfilled_by(plan, &|id| groups.get(&id))
+}
+
+pub(super) fn is_fulfilled_by<'a>(
+    plan: &Plan,
+    groups: &dyn Fn(GroupId) -> Option<&'a Membership>,
+) -> bool {
     plan.wishes.runs().all(|(slots, id)| {
-        groups.get(id).is_some_and(|group| {
+        groups(*id).is_some_and(|group| {
             group.plan().version == plan.version
                 && group.slots().within(slots).all(|(_, it)| it.is(Phase::Serving))
         })

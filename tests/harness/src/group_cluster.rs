@@ -28,10 +28,10 @@ use kvraft::store::{Command, Response};
 use kvraft_groups::{Reply, Request};
 use labgob::Bytes;
 use labrpc::{NodeId, Trace, World};
+use litemap::LiteMap;
 use server::{Boot, Message, ServerWithClients};
 use slot_monitor::SlotMonitor;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -107,8 +107,8 @@ pub(crate) struct Shared {
     /// The script's calls that haven't begun, each with its server and its number.
     script_calls: Vec<(NodeId, u64, ScriptCall)>,
     last_call: u64,
-    pub answers: BTreeMap<u64, Answer>,
-    replies: BTreeMap<u64, Reply>,
+    pub answers: LiteMap<u64, Answer>,
+    replies: LiteMap<u64, Reply>,
     /// The replies to the script in each server's latest step. They are lost if it ends in a crash.
     unsynced: Vec<(NodeId, Reply)>,
 }

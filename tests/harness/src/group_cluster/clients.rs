@@ -13,7 +13,7 @@ use kvraft::store::Command;
 use labgob::Bytes;
 use labrpc::{NodeId, Rng, SimTime};
 use linearizability::Operation;
-use std::collections::{BTreeMap, BTreeSet};
+use litemap::LiteMap;
 use std::ops::Range;
 
 /// The clients stop writing to a pair of keys when it has this many writes with an unknown outcome. Each of them can double
@@ -74,7 +74,7 @@ pub(super) struct Call {
 #[derive(Clone)]
 enum Kind {
     /// For each pair: the place of the operation in its history, and the places of its commands in the request.
-    Pairs(BTreeMap<usize, (usize, Vec<usize>)>),
+    Pairs(LiteMap<usize, (usize, Vec<usize>)>),
     Count,
     /// A page of a scan over all groups, with the first keys of the store that the earlier pages had.
     Scan(Vec<Bytes>),
@@ -136,11 +136,11 @@ pub struct Clients {
     calls: usize,
     pub(super) answered: usize,
     writes: usize,
-    servers: BTreeMap<NodeId, Progress>,
+    servers: LiteMap<NodeId, Progress>,
     /// The slots whose keys were destroyed.
     lost_slots: Vec<Range<Slot>>,
     /// The pairs in them that clients had used by then. Later pairs begin empty, so their histories are checked.
-    lost_pairs: BTreeSet<usize>,
+    lost_pairs: Vec<usize>,
     /// The keys with which the store began, in order.
     first_keys: Vec<Bytes>,
     /// The history of each pair.
@@ -383,7 +383,7 @@ impl Clients {
             self.clock += 1;
             return Call { command: scan.clone(), once: None, kind: Kind::AtomicScan(self.clock) };
         }
-        let mut parts = BTreeMap::<usize, (usize, Vec<usize>)>::new();
+        let mut parts = LiteMap::<usize, (usize, Vec<usize>)>::new();
         for (place, (pair, _)) in commands.iter().enumerate() {
             parts.entry(*pair).or_default().1.push(place);
         }
@@ -408,7 +408,8 @@ impl Clients {
             let [key, _] = keys_of(pair);
             (pair, self.record(pair, Op::Watch), Command::Watch { key })
         };
-        Call { command, once: None, kind: Kind::Pairs([(pair, (operation, vec![0]))].into()) }
+        let parts = LiteMap::from_sorted_store_unchecked(vec![(pair, (operation, vec![0]))]);
+        Call { command, once: None, kind: Kind::Pairs(parts) }
     }
 }
 

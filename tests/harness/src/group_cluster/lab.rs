@@ -100,7 +100,7 @@ impl GroupLab {
             self.world(|world| world.lose_disk(server));
         }
         self.shared(|shared| {
-            shared.slots.destroyed.insert(group);
+            shared.slots.destroyed.push(group);
             shared.clients.on_loss(shared.slots.only_at(group));
         });
     }

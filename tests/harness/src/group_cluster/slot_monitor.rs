@@ -8,7 +8,6 @@ use kvraft::slots::{BySlot, Slot};
 use kvraft::store::group::{Membership, Plan};
 use litemap::LiteMap;
 use raft::Index;
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 #[derive(Default)]
@@ -16,7 +15,7 @@ pub struct SlotMonitor {
     /// The state of each group after the last entry that any of its servers has applied.
     latest: LiteMap<usize, (Index, Membership)>,
     /// The groups whose machines the script has destroyed.
-    pub destroyed: BTreeSet<usize>,
+    pub destroyed: Vec<usize>,
     pub events: EventCounts,
 }
 

@@ -5,8 +5,8 @@ use crate::panics::throw;
 use crate::{Failure, Outcome, ensure, fail};
 use kvsrv::{Rpc, StateMachine, Submitted};
 use labrpc::NodeId;
+use litemap::LiteMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The id of the first increment. With small ids, log entries would be too short to need a snapshot.
@@ -56,7 +56,7 @@ impl StateMachine for Counter {
 pub struct Increments {
     submitted: u64,
     /// The increments that have succeeded, by the value that they returned.
-    counted: BTreeMap<u64, Increment>,
+    counted: LiteMap<u64, Increment>,
 }
 
 impl Increments {
@@ -65,7 +65,7 @@ impl Increments {
     }
 
     fn highest(&self) -> u64 {
-        self.counted.keys().next_back().copied().unwrap_or_default()
+        self.counted.last().map_or(0, |(value, _)| *value)
     }
 }
 
@@ -139,7 +139,8 @@ impl KvsrvLab {
             let is_there = self.poll(10, 5_000, has_all).await;
             let value = counter.0.len();
             ensure!(is_there, "progress", "{server}'s counter stays at {value}, below {highest}");
-            for (&value, by) in self.cluster().increments.counted.range(..=highest) {
+            let counted = &self.cluster().increments.counted;
+            for (&value, by) in counted.iter().take_while(|(value, _)| **value <= highest) {
                 let applied = counter.0[value as usize - 1];
                 ensure!(
                     applied == *by,

@@ -8,6 +8,7 @@ use super::safety::Observer;
 use super::{Life, Moment};
 use crate::simulation::state_history::StateChange;
 use labrpc::{Event, Fingerprint, Instant, Loss, NodeId, Record, SimTime, Wire};
+use litemap::LiteMap;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -77,7 +78,7 @@ impl<M: Wire> Timeline<M> {
             period.start.as_nanos() as u64..period.end.as_nanos().min(u64::MAX.into()) as u64;
         let mut unread: BTreeMap<Key, Vec<(u64, M)>> = BTreeMap::new();
         let mut moments: Vec<(u64, NodeId, Moment)> = Vec::new();
-        let mut up: BTreeMap<NodeId, Vec<Range<u64>>> = BTreeMap::new();
+        let mut up: LiteMap<NodeId, Vec<Range<u64>>> = LiteMap::new();
         for (clock, Life { node, times: (first, last), moments: own, sent, .. }) in self.lives {
             for Sent { at, to, hash, message } in sent {
                 unread.entry((node, to, hash)).or_default().push((time(clock, at), message));
@@ -229,7 +230,7 @@ fn records(
     period: &Range<u64>,
 ) -> (Vec<Record>, Vec<StateChange>) {
     let (mut records, mut changes) = (Vec::new(), Vec::new());
-    let mut lives: BTreeMap<NodeId, u32> = BTreeMap::new();
+    let mut lives: LiteMap<NodeId, u32> = LiteMap::new();
     for (number, (at, node, moment)) in (1..).zip(moments) {
         let Moment { mut event, notes, state, .. } = moment;
         if let Event::Boot { life } = &mut event {

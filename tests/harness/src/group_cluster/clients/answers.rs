@@ -26,7 +26,7 @@ impl Clients {
         self.lost_slots.extend(slots);
         for pair in 0..self.pairs.len() {
             if !self.pairs[pair].is_empty() && self.is_lost(&keys_of(pair)[0]) {
-                self.lost_pairs.insert(pair);
+                self.lost_pairs.push(pair);
             }
         }
     }
