@@ -15,29 +15,25 @@ pub use crate::numbered::{Crate, Submission};
 
 use crate::lab::AnyLab;
 use labrpc::Fingerprint;
+use manifest::Found;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 use tree::Tree;
 
-/// A submission.
+/// A [`Submission`] with any labs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AnySubmission {
-    /// The name of the folder, or of the archive without its extension.
     pub name: String,
-    /// The labs' crates, in order. There is at least one, and no lab occurs twice.
     pub crates: Vec<AnyCrate>,
 }
 
-/// A lab's crate.
+/// A [`Crate`] of any lab.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AnyCrate {
-    /// The lab.
     pub lab: AnyLab,
-    /// The library's source files by path, such as `src/log/mod.rs`.
     pub files: BTreeMap<String, String>,
-    /// The crate's dependencies: packages of this workspace, `serde`, or earlier labs of the same submission.
     pub dependencies: BTreeSet<String>,
 }
 
@@ -49,38 +45,35 @@ impl AnySubmission {
     /// twice, or needs something that the grader doesn't support. The error is a list of lines for the
     /// student.
     pub fn read(path: &Path) -> Result<Self, Vec<String>> {
-        let (name, tree) = files_of(path).map_err(|why| vec![why])?;
-        Self::of(name, &tree)
+        Self::of(name_of(path), &files_of(path).map_err(|why| vec![why])?)
     }
 
     fn of(name: String, tree: &Tree) -> Result<Self, Vec<String>> {
-        let mut found: BTreeMap<AnyLab, Vec<manifest::Found<'_>>> = BTreeMap::new();
+        let mut found: BTreeMap<AnyLab, Vec<Found<'_>>> = BTreeMap::new();
         let (mut others, mut errors) = (Vec::new(), Vec::new());
         for (file, text) in tree.manifests() {
-            match manifest::find(file, text) {
-                Ok(manifest::Package::Lab(it)) => found.entry(it.lab).or_default().push(it),
-                Ok(manifest::Package::Other(package)) => others.push(format!("`{package}`")),
-                Ok(manifest::Package::None) => {}
+            match manifest::parse(file, text) {
+                Ok(Some((package, manifest))) => match AnyLab::of_package(&package) {
+                    Some(lab) => found.entry(lab).or_default().push(Found { file, lab, manifest }),
+                    None => others.push(format!("`{package}`")),
+                },
+                Ok(None) => {}
                 Err(why) => errors.push(why),
             }
         }
         let labs: BTreeSet<AnyLab> = found.keys().copied().collect();
         let mut crates = Vec::new();
         for (lab, places) in found {
-            match &places[..] {
-                [one] => match one.read(tree, &labs) {
-                    Ok(it) => crates.push(it),
-                    Err(mut lines) => errors.append(&mut lines),
-                },
-                several => {
-                    let places: Vec<_> =
-                        several.iter().map(|it| format!("`{}`", it.file)).collect();
-                    errors.push(format!(
-                        "`{}` occurs more than once: keep only one of {}",
-                        lab.package(),
-                        places.join(", ")
-                    ));
-                }
+            let [one] = &places[..] else {
+                let places: Vec<_> = places.iter().map(|it| format!("`{}`", it.file)).collect();
+                let (package, places) = (lab.package(), places.join(", "));
+                errors
+                    .push(format!("`{package}` occurs more than once: keep only one of {places}"));
+                continue;
+            };
+            match one.read(tree, &labs) {
+                Ok(it) => crates.push(it),
+                Err(lines) => errors.extend(lines),
             }
         }
         if crates.is_empty() && errors.is_empty() {
@@ -121,16 +114,15 @@ pub fn name_of(path: &Path) -> String {
     }
 }
 
-/// Returns the submission's name and files.
-fn files_of(path: &Path) -> Result<(String, Tree), String> {
+fn files_of(path: &Path) -> Result<Tree, String> {
     let unreadable = |error| format!("can't read `{}`: {error}", path.display());
     let metadata = fs::metadata(path).map_err(unreadable)?;
     if metadata.is_dir() {
-        return Ok((name_of(path), Tree::of_folder(path)?));
+        return Tree::of_folder(path);
     }
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     match archive::Format::of(&name).filter(|_| metadata.is_file()) {
-        Some((format, stem)) => Ok((stem.to_string(), archive::read(path, format)?)),
+        Some((format, _)) => archive::read(path, format),
         None => Err(format!("`{name}` isn't a folder, .zip, .tar, .tar.gz or .tgz")),
     }
 }

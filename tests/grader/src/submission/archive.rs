@@ -9,7 +9,6 @@ use std::io::{self, Cursor, Read};
 use std::path::Path;
 use zip::ZipArchive;
 
-/// An archive format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
     Zip,
@@ -17,7 +16,6 @@ pub enum Format {
     TarGz,
 }
 
-/// File extensions.
 const EXTENSIONS: [(&str, Format); 4] = [
     (".zip", Format::Zip),
     (".tar.gz", Format::TarGz),
@@ -35,13 +33,12 @@ impl Format {
     }
 }
 
-/// Reads an archive.
 pub fn read(path: &Path, format: Format) -> Result<Tree, String> {
     let file = File::open(path).map_err(|error| broken(&error))?;
     match format {
-        Format::Zip => read_zip(Limited::new(file)),
-        Format::Tar => read_tar(Limited::new(file)),
-        Format::TarGz => read_tar(Limited::new(MultiGzDecoder::new(file))),
+        Format::Zip => read_zip(file),
+        Format::Tar => read_tar(file),
+        Format::TarGz => read_tar(MultiGzDecoder::new(file)),
     }
 }
 
@@ -49,33 +46,12 @@ fn broken(error: &dyn std::error::Error) -> String {
     format!("the archive is damaged or has the wrong extension: {error}")
 }
 
-/// A reader that fails when it has read the maximum size of a submission.
-struct Limited<R> {
-    inner: R,
-    left: u64,
-}
-
-impl<R> Limited<R> {
-    fn new(inner: R) -> Self {
-        Self { inner, left: tree::BYTES }
-    }
-}
-
-impl<R: Read> Read for Limited<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let most = buffer.len().min(usize::try_from(self.left).unwrap_or(usize::MAX));
-        if most == 0 && !buffer.is_empty() {
-            return Err(io::Error::other(tree::too_large()));
-        }
-        let read = self.inner.read(&mut buffer[..most])?;
-        self.left -= read as u64;
-        Ok(read)
-    }
-}
-
-fn read_zip(mut file: Limited<impl Read>) -> Result<Tree, String> {
+fn read_zip(file: File) -> Result<Tree, String> {
     let mut bytes = Vec::new();
-    file.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    file.take(tree::BYTES).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+    if bytes.len() as u64 == tree::BYTES {
+        return Err(tree::too_large());
+    }
     let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(|error| broken(&error))?;
     let mut tree = Tree::default();
     for number in 0..archive.len() {
@@ -91,12 +67,12 @@ fn read_zip(mut file: Limited<impl Read>) -> Result<Tree, String> {
     Ok(tree)
 }
 
-fn read_tar(stream: Limited<impl Read>) -> Result<Tree, String> {
-    let mut archive = tar::Archive::new(stream);
+fn read_tar(stream: impl Read) -> Result<Tree, String> {
+    let mut archive = tar::Archive::new(stream.take(tree::BYTES));
     let mut tree = Tree::default();
     let result = add_entries(&mut archive, &mut tree);
     // Reaching the limit can look like a damaged archive.
-    if archive.into_inner().left == 0 {
+    if archive.into_inner().limit() == 0 {
         return Err(tree::too_large());
     }
     result.map(|()| tree)
@@ -112,9 +88,7 @@ fn add_entries(archive: &mut tar::Archive<impl Read>, tree: &mut Tree) -> Result
         }
         if kind.is_file() && tree::is_needed(&name) {
             let size = entry.size();
-            let before = tree.bytes();
-            tree.add(name, entry)?;
-            if tree.bytes() - before != size {
+            if tree.add(name, entry)? != size {
                 return Err(broken(&io::Error::from(io::ErrorKind::UnexpectedEof)));
             }
         }

@@ -10,33 +10,21 @@ use crate::sandboxed_build::PACKAGES;
 use std::collections::{BTreeMap, BTreeSet};
 use toml::{Table, Value};
 
-/// What a manifest describes.
-pub enum Package<'a> {
-    Lab(Found<'a>),
-    Other(String),
-    /// The manifest of a workspace.
-    None,
-}
-
 /// A lab's package.
 pub struct Found<'a> {
     /// The path of the manifest.
     pub file: &'a str,
     pub lab: AnyLab,
-    manifest: Table,
+    pub manifest: Table,
 }
 
-/// Parses a manifest.
-pub fn find<'a>(file: &'a str, text: &[u8]) -> Result<Package<'a>, String> {
+/// Parses a manifest. Returns it with the name of its package, or `None` if it only describes a workspace.
+pub fn parse(file: &str, text: &[u8]) -> Result<Option<(String, Table)>, String> {
     let text = str::from_utf8(text).map_err(|_| format!("`{file}` isn't UTF-8"))?;
     let manifest: Table =
         text.parse().map_err(|error| format!("`{file}` isn't a valid manifest: {error}"))?;
     let name = manifest.get("package").and_then(|it| it.get("name")).and_then(Value::as_str);
-    Ok(match name.map(|name| (name, AnyLab::of_package(name))) {
-        Some((_, Some(lab))) => Package::Lab(Found { file, lab, manifest }),
-        Some((name, None)) => Package::Other(name.to_string()),
-        None => Package::None,
-    })
+    Ok(name.map(str::to_string).map(|name| (name, manifest)))
 }
 
 impl Found<'_> {
@@ -61,36 +49,32 @@ impl Found<'_> {
     /// Returns errors about settings that the grader doesn't support.
     fn unsupported(&self, tree: &Tree) -> Vec<String> {
         let mut errors = Vec::new();
+        let mut refuse = |why: &str| errors.push(why.to_string());
         let at = |table: &str, key: &str| self.manifest.get(table).and_then(|it| it.get(key));
-        let build = at("package", "build");
         let has_script = tree.has(&format!("{}build.rs", self.folder()));
-        if build.map_or(has_script, |it| it.as_bool() != Some(false)) {
-            errors.push("the grader runs no build scripts: remove yours".to_string());
+        if at("package", "build").map_or(has_script, |it| it.as_bool() != Some(false)) {
+            refuse("the grader runs no build scripts: remove yours");
         }
         if ["proc-macro", "proc_macro"].iter().any(|key| at("lib", key).is_some()) {
-            errors.push("a lab can't be a procedural macro: remove `proc-macro`".to_string());
+            refuse("a lab can't be a procedural macro: remove `proc-macro`");
         }
         let (package, path) = (self.lab.package(), at("lib", "path").and_then(Value::as_str));
         if path.is_some_and(|path| path != "src/lib.rs") {
-            errors.push("the grader compiles `src/lib.rs`: remove `path` from `[lib]`".to_string());
+            refuse("the grader compiles `src/lib.rs`: remove `path` from `[lib]`");
         }
         if at("lib", "name").and_then(Value::as_str).is_some_and(|name| name != package) {
-            errors
-                .push(format!("the library must be named `{package}`: remove `name` from `[lib]`"));
+            refuse(&format!("the library must be named `{package}`: remove `name` from `[lib]`"));
         }
         for table in ["patch", "replace"] {
             if self.manifest.contains_key(table) {
-                errors.push(format!("the grader can't replace packages: remove `[{table}]`"));
+                refuse(&format!("the grader can't replace packages: remove `[{table}]`"));
             }
         }
         if self.manifest.contains_key("target") {
-            errors.push(
-                "the grader ignores `[target]`: move its dependencies to `[dependencies]`"
-                    .to_string(),
-            );
+            refuse("the grader ignores `[target]`: move its dependencies to `[dependencies]`");
         }
         if tree.below(&format!("{}.cargo/", self.folder())).next().is_some() {
-            errors.push("the grader uses its own settings: remove the folder `.cargo`".to_string());
+            refuse("the grader uses its own settings: remove the folder `.cargo`");
         }
         errors
     }

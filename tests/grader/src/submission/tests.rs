@@ -3,8 +3,6 @@ use crate::lab::Lab;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use std::io::{Cursor, Write as _};
-use std::path::PathBuf;
-use tempfile::TempDir;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
@@ -28,54 +26,41 @@ fn errors_of(manifest: &str, others: &[(&str, &str)]) -> String {
     of(&files).unwrap_err().join("\n")
 }
 
-/// Writes a file into a new temporary folder.
-fn file(name: &str, content: &[u8]) -> (TempDir, PathBuf) {
+/// Reads a submission from a file with this name and content.
+fn read(name: &str, content: &[u8]) -> Result<AnySubmission, Vec<String>> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join(name);
     fs::write(&path, content).unwrap();
-    (folder, path)
-}
-
-fn read(name: &str, content: &[u8]) -> Result<AnySubmission, Vec<String>> {
-    let (_folder, path) = file(name, content);
     AnySubmission::read(&path)
 }
 
-fn zipped(files: &[(&str, &[u8])]) -> Vec<u8> {
+fn zipped(files: &[(&str, impl AsRef<[u8]>)]) -> Vec<u8> {
     let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, content) in files {
         zip.start_file(*name, SimpleFileOptions::default()).unwrap();
-        zip.write_all(content).unwrap();
+        zip.write_all(content.as_ref()).unwrap();
     }
     zip.finish().unwrap().into_inner()
 }
 
 /// Packs a tar with paths that the `tar` crate would refuse.
-fn tarred(files: &[(&str, &[u8])]) -> Vec<u8> {
+fn tarred(files: &[(&str, impl AsRef<[u8]>)]) -> Vec<u8> {
     let mut tar = tar::Builder::new(Vec::new());
     for (name, content) in files {
-        append(&mut tar, name, tar::EntryType::Regular, content);
+        let mut header = tar::Header::new_ustar();
+        header.as_mut_bytes()[..name.len()].copy_from_slice(name.as_bytes());
+        header.set_entry_type(tar::EntryType::Regular);
+        header.set_size(content.as_ref().len() as u64);
+        header.set_cksum();
+        tar.append(&header, content.as_ref()).unwrap();
     }
     tar.into_inner().unwrap()
-}
-
-fn append(tar: &mut tar::Builder<Vec<u8>>, name: &str, kind: tar::EntryType, content: &[u8]) {
-    let mut header = tar::Header::new_ustar();
-    header.as_mut_bytes()[..name.len()].copy_from_slice(name.as_bytes());
-    header.set_entry_type(kind);
-    header.set_size(content.len() as u64);
-    header.set_cksum();
-    tar.append(&header, content).unwrap();
 }
 
 fn gzipped(content: &[u8]) -> Vec<u8> {
     let mut gz = GzEncoder::new(Vec::new(), Compression::fast());
     gz.write_all(content).unwrap();
     gz.finish().unwrap()
-}
-
-fn bytes<'a>(files: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a [u8])> {
-    files.iter().map(|(name, text)| (*name, text.as_bytes())).collect()
 }
 
 #[test]
@@ -115,7 +100,7 @@ fn only_library_sources_count() {
 #[test]
 fn every_format_gives_the_same_submission() {
     let files = [("x/lab/Cargo.toml", MANIFEST), ("x/lab/src/lib.rs", "pub struct Raft;")];
-    let mut packed = bytes(&files);
+    let mut packed = files.map(|(name, text)| (name, text.as_bytes())).to_vec();
     // Files that people pack by accident.
     packed.push(("__MACOSX/x/lab/src/._lib.rs", b"\xff\xfe"));
     packed.push(("x/lab/target/package/lab2/Cargo.toml", MANIFEST.as_bytes()));
@@ -128,15 +113,14 @@ fn every_format_gives_the_same_submission() {
     assert_eq!(read("ann.tar.gz", &gzipped(&tar)).unwrap(), expected);
     assert_eq!(read("ann.TGZ", &gzipped(&tar)).unwrap(), expected);
     // An archive packed on Windows has backslashes in its paths.
-    let backslashes =
-        zipped(&[("lab\\Cargo.toml", MANIFEST.as_bytes()), ("lab\\src\\lib.rs", b"")]);
+    let backslashes = zipped(&[("lab\\Cargo.toml", MANIFEST), ("lab\\src\\lib.rs", "")]);
     assert_eq!(read("ann.zip", &backslashes).unwrap().crates.len(), 1);
 }
 
 #[test]
 fn paths_out_of_an_archive_are_refused() {
     for name in ["../src/lib.rs", "a/../../src/lib.rs", "/src/lib.rs", "C:/src/lib.rs"] {
-        let files = bytes(&[("Cargo.toml", MANIFEST), (name, "")]);
+        let files = [("Cargo.toml", MANIFEST), (name, "")];
         for (packed, content) in [("a.zip", zipped(&files)), ("a.tar.gz", gzipped(&tarred(&files)))]
         {
             let errors = read(packed, &content).unwrap_err();
@@ -201,7 +185,7 @@ fn archive_bombs_are_refused() {
 #[test]
 fn too_many_files_are_refused() {
     let names: Vec<_> = (0..3000).map(|number| format!("src/{number}.rs")).collect();
-    let files: Vec<_> = names.iter().map(|name| (name.as_str(), &b""[..])).collect();
+    let files: Vec<_> = names.iter().map(|name| (name.as_str(), "")).collect();
     for (name, content) in [("a.zip", zipped(&files)), ("a.tar", tarred(&files))] {
         let errors = read(name, &content).unwrap_err();
         assert!(errors[0].contains("more than 2000"), "{errors:?}");
@@ -210,7 +194,7 @@ fn too_many_files_are_refused() {
 
 #[test]
 fn errors_name_the_problem() {
-    let whole = tarred(&bytes(&LAB2));
+    let whole = tarred(&LAB2);
     let cut = &whole[..whole.len() - 1024 - 506];
     for (name, content) in [
         ("a.tar", cut),
@@ -218,7 +202,7 @@ fn errors_name_the_problem() {
         ("a.tar.gz", b"no gzip"),
         ("a.tar", &[b'x'; 600]),
         ("a.zip", b"no zip"),
-        ("a.zip", &zipped(&bytes(&LAB2))[..100]),
+        ("a.zip", &zipped(&LAB2)[..100]),
     ] {
         let errors = read(name, content).unwrap_err();
         assert!(errors[0].contains("damaged"), "{name}: {errors:?}");
@@ -231,7 +215,7 @@ fn errors_name_the_problem() {
     );
     let errors = of(&[("Cargo.toml", "[package\n")]).unwrap_err();
     assert!(errors[0].starts_with("`Cargo.toml` isn't a valid manifest"), "{errors:?}");
-    let twice = tarred(&bytes(&[LAB2[0], LAB2[1], LAB2[1]]));
+    let twice = tarred(&[LAB2[0], LAB2[1], LAB2[1]]);
     assert!(read("a.tar", &twice).unwrap_err()[0].contains("occurs twice"));
 }
 
@@ -272,7 +256,6 @@ fn labs_can_be_four_folders_deep() {
 
 #[test]
 fn unsupported_settings_are_refused() {
-    let with = |more: &str| errors_of(&format!("{MANIFEST}{more}"), &[]);
     for (more, errors) in [
         ("rand = \"0.9\"", "doesn't have the dependency `rand`: use only serde, lab, labgob"),
         ("lab2 = { path = \".\" }", "a lab can only depend on earlier labs, not on `lab2`"),
@@ -284,7 +267,7 @@ fn unsupported_settings_are_refused() {
         ("[patch.crates-io]\nserde = { path = \"x\" }", "remove `[patch]`"),
         ("[target.'cfg(unix)'.dependencies]\nlibc = \"0.2\"", "the grader ignores `[target]`"),
     ] {
-        let lines = with(more);
+        let lines = errors_of(&format!("{MANIFEST}{more}"), &[]);
         assert!(lines.starts_with("`a/Cargo.toml`: ") && lines.contains(errors), "{more}: {lines}");
     }
     let script = MANIFEST.replace("\"lab2\"", "\"lab2\"\nbuild = \"x.rs\"");

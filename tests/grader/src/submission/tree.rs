@@ -56,8 +56,8 @@ impl Tree {
         Ok(())
     }
 
-    /// Adds a file that [is needed](is_needed).
-    pub fn add(&mut self, name: String, content: impl Read) -> Result<(), String> {
+    /// Adds a file that [is needed](is_needed). Returns its size in bytes.
+    pub fn add(&mut self, name: String, content: impl Read) -> Result<u64, String> {
         if name.len() > NAME_BYTES || name.chars().any(char::is_control) {
             return Err(format!(
                 "`{}…`: a path can have at most {NAME_BYTES} bytes and no control characters",
@@ -69,13 +69,13 @@ impl Tree {
         }
         let mut bytes = Vec::new();
         let read = content.take(FILE_BYTES + 1).read_to_end(&mut bytes);
-        read.map_err(|error| format!("can't read `{name}`: {error}"))?;
-        if bytes.len() as u64 > FILE_BYTES {
+        let size = read.map_err(|error| format!("can't read `{name}`: {error}"))? as u64;
+        if size > FILE_BYTES {
             return Err(format!(
                 "`{name}` is larger than {FILE_BYTES} bytes, the limit for a source file"
             ));
         }
-        self.bytes += bytes.len() as u64;
+        self.bytes += size;
         if self.bytes > BYTES {
             return Err(too_large());
         }
@@ -83,7 +83,7 @@ impl Tree {
             return Err(format!("`{name}` occurs twice: pack the submission again"));
         }
         self.files.insert(name, bytes);
-        Ok(())
+        Ok(size)
     }
 
     /// Returns the paths and contents of all manifests that are at most [`DEPTH`] folders deep.
@@ -100,11 +100,6 @@ impl Tree {
     pub fn below<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = (&'a str, &'a [u8])> {
         let files = self.files.range(prefix.to_string()..);
         files.map_while(move |(name, bytes)| Some((name.strip_prefix(prefix)?, bytes.as_slice())))
-    }
-
-    /// Returns the size of all files in bytes.
-    pub fn bytes(&self) -> u64 {
-        self.bytes
     }
 
     /// Whether there is a file with this path.
@@ -126,15 +121,11 @@ pub fn too_large() -> String {
 /// If the path leads out of the archive.
 pub fn clean(name: &str) -> Result<String, String> {
     let name = name.replace('\\', "/");
-    let outside = || {
-        Err(format!("`{name}` is outside of the archive: pack the submission's folder as it is"))
-    };
-    if name.starts_with('/') || name.chars().nth(1) == Some(':') {
-        return outside();
-    }
     let parts: Vec<_> = name.split('/').filter(|part| !["", "."].contains(part)).collect();
-    if parts.contains(&"..") {
-        return outside();
+    if name.starts_with('/') || name.chars().nth(1) == Some(':') || parts.contains(&"..") {
+        return Err(format!(
+            "`{name}` is outside of the archive: pack the submission's folder as it is"
+        ));
     }
     Ok(parts.join("/"))
 }
