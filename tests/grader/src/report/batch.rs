@@ -2,10 +2,10 @@
 
 use super::page::{address, frame, text};
 use super::text::{Verdict, clean, points, scenarios, was_run};
-use crate::grade::AnyGrade;
-use crate::grade::ScenarioGrade;
+use crate::grade::{AnyGrade, ScenarioGrade};
 use crate::lab::{AnyLab, all_parts};
 use scenarios::suites::kvsrv;
+use std::collections::BTreeSet;
 use std::fmt::Write;
 
 /// Returns a table in the format of RFC 4180: name, status, points, possible points, and the points
@@ -100,53 +100,30 @@ fn submissions(body: &mut String, grades: &[AnyGrade]) {
     *body += "</tbody>\n</table>\n";
 }
 
-/// How many submissions passed a scenario on every seed.
-struct PassRate<'a> {
-    lab: AnyLab,
-    scenario: &'a str,
-    passed: usize,
-    of: usize,
-}
-
-/// Returns the pass rate of each scenario, in the order of the labs.
-fn pass_rates(grades: &[AnyGrade]) -> Vec<PassRate<'_>> {
-    let mut pass_rates: Vec<PassRate> = Vec::new();
-    let labs = grades.iter().flat_map(|grade| &grade.labs);
-    for (lab, scenario) in
-        labs.flat_map(|it| it.scenarios.iter().map(|scenario| (it.lab, scenario)))
-    {
-        let (name, verdict) = (scenario.name.as_str(), Verdict::of(scenario));
-        if verdict == Verdict::NotRun {
-            continue;
-        }
-        let known = pass_rates.iter().position(|it| it.lab == lab && it.scenario == name);
-        let at = known.unwrap_or(pass_rates.len());
-        if known.is_none() {
-            pass_rates.push(PassRate { lab, scenario: name, passed: 0, of: 0 });
-        }
-        pass_rates[at].of += 1;
-        pass_rates[at].passed += usize::from(verdict == Verdict::Passed);
-    }
-    pass_rates.sort_by_key(|it| it.lab);
-    pass_rates
-}
-
+/// Adds a table of how many submissions passed each scenario on every seed, in the order of the labs.
 fn difficulty(body: &mut String, grades: &[AnyGrade]) {
-    let pass_rates = pass_rates(grades);
-    if pass_rates.is_empty() {
+    let labs = grades.iter().flat_map(|grade| &grade.labs);
+    let all = labs.flat_map(|lab| lab.scenarios.iter().map(|it| (lab.lab, it)));
+    let mut run: Vec<_> = all.filter(|(_, it)| Verdict::of(it) != Verdict::NotRun).collect();
+    if run.is_empty() {
         return;
     }
+    run.sort_by_key(|(lab, _)| *lab);
     *body += "<h2>Scenarios</h2>\n\
               <p>The submissions that passed a scenario on every seed.</p>\n\
               <table>\n<thead><tr><th>lab</th><th>scenario</th><th class=\"n\">passed</th><th></th>\
               </tr></thead>\n<tbody>\n";
-    for PassRate { lab, scenario, passed, of } in pass_rates {
+    let mut shown = BTreeSet::new();
+    for (lab, scenario) in run.iter().filter(|(lab, it)| shown.insert((*lab, it.name.clone()))) {
+        let same = run.iter().filter(|(other, it)| other == lab && it.name == scenario.name);
+        let of = same.clone().count();
+        let passed = same.filter(|(_, it)| Verdict::of(it) == Verdict::Passed).count();
         let _ = writeln!(
             body,
             "<tr><td>{}</td><td><code>{}</code></td><td class=\"n\">{passed} of {of}</td>\
              <td class=\"bar\"><div><i style=\"width:{}%\"></i></div></td></tr>",
             lab.title(),
-            text(scenario),
+            text(&scenario.name),
             passed * 100 / of,
         );
     }

@@ -8,8 +8,7 @@ use super::text::{
     Verdict, by_part, clean, describe, number, of_points, points, scoring, shown_failures,
     unwritten,
 };
-use crate::grade::AnyGrade;
-use crate::grade::ScenarioGrade;
+use crate::grade::{AnyGrade, ScenarioGrade};
 use serde::Serialize;
 
 #[derive(Serialize)]
@@ -44,9 +43,7 @@ pub fn text(grade: &AnyGrade) -> String {
         test_name_format: "text",
         tests: grade.labs.iter().flat_map(|lab| tests(&lab.scenarios)).collect(),
     };
-    let mut text = serde_json::to_string_pretty(&results).expect("results can be serialized");
-    text.push('\n');
-    text
+    serde_json::to_string_pretty(&results).expect("results can be serialized") + "\n"
 }
 
 /// Returns the text about the whole submission.
@@ -78,10 +75,7 @@ fn tests(scenarios: &[ScenarioGrade]) -> impl Iterator<Item = Test> {
             number: format!("{}.{}", clean(&scenario.part).to_uppercase(), before + 1),
             score: number(scenario.credit()),
             max_score: scenario.points,
-            status: match Verdict::of(scenario) {
-                Verdict::Passed => "passed",
-                Verdict::Failed | Verdict::NotRun => "failed",
-            },
+            status: if Verdict::of(scenario) == Verdict::Passed { "passed" } else { "failed" },
             output: describe(scenario),
             visibility: "visible",
         }

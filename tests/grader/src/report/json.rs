@@ -1,8 +1,7 @@
 //! `grade.json`: the grade as data, with points.
 
 use super::text::number;
-use crate::grade::{AnyGrade, AnyLabGrade};
-use crate::grade::{ScenarioGrade, Stopped};
+use crate::grade::{AnyGrade, AnyLabGrade, ScenarioGrade, Stopped};
 use crate::lab::AnyLab;
 use crate::parts::Parts;
 use serde::Serialize;
@@ -53,9 +52,7 @@ pub fn text(grade: &AnyGrade) -> String {
         remarks,
         labs: labs.iter().map(lab_object).collect(),
     };
-    let mut text = serde_json::to_string_pretty(&object).expect("a grade can be serialized");
-    text.push('\n');
-    text
+    serde_json::to_string_pretty(&object).expect("a grade can be serialized") + "\n"
 }
 
 fn lab_object(grade: &AnyLabGrade) -> LabObject<'_> {

@@ -4,8 +4,7 @@
 //! suite contains the error.
 
 use super::text::{Verdict, clean, describe, of_points, points, scenarios, seeds, stage};
-use crate::grade::{AnyGrade, AnyLabGrade};
-use crate::grade::{ScenarioGrade, Stopped};
+use crate::grade::{AnyGrade, AnyLabGrade, ScenarioGrade, Stopped};
 use linearizability::escape;
 use std::fmt::Write;
 

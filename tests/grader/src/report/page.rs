@@ -7,8 +7,7 @@ use super::text::{
     Verdict, by_part, clean, more, of_points, points, scenarios, scoring, seeds, shown_failures,
     unwritten, was_run,
 };
-use crate::grade::{AnyGrade, AnyLabGrade};
-use crate::grade::{Facts, RunFailure, ScenarioGrade, Stopped};
+use crate::grade::{AnyGrade, AnyLabGrade, Facts, RunFailure, ScenarioGrade, Stopped};
 use linearizability::{PAGE_STYLE, escape};
 use scenarios::catalogue::about_part;
 use std::fmt::Write;

@@ -3,8 +3,9 @@
 //! `UPDATE_GOLDENFILES=1 cargo test -p grader --lib report` updates the files in `tests/golden`.
 
 use super::text::{number, points};
-use crate::grade::{AnyGrade, AnyLabGrade};
-use crate::grade::{Facts, Reason, RunFailure, ScenarioGrade, SeedName, Stage, Stopped};
+use crate::grade::{
+    AnyGrade, AnyLabGrade, Facts, Reason, RunFailure, ScenarioGrade, SeedName, Stage, Stopped,
+};
 use crate::lab::AnyLab;
 use crate::parts::Parts;
 use serde_json::Value;
@@ -102,17 +103,14 @@ fn not_run(mut scenario: ScenarioGrade) -> ScenarioGrade {
 /// Returns the grade of a submission that doesn't compile.
 fn stopped() -> AnyGrade {
     let why = vec!["error[E0308]: expected `Vec<u8>`".to_string(), format!(" --> {HOSTILE}")];
+    let scenarios = vec![not_run(scenario("re_election_2a", "a new leader comes", 5, 5))];
     AnyGrade {
         submission: "=carol".to_string(),
         visible: 1,
         hidden: 29,
-        parts: Parts::all(),
         stopped: Some(Stopped { at: Stage::Compilation, why }),
-        remarks: Vec::new(),
-        labs: vec![AnyLabGrade {
-            lab: AnyLab::Lab2,
-            scenarios: vec![not_run(scenario("re_election_2a", "a new leader comes", 5, 5))],
-        }],
+        labs: vec![AnyLabGrade { lab: AnyLab::Lab2, scenarios }],
+        ..nothing()
     }
 }
 
@@ -312,27 +310,24 @@ fn a_score_has_two_digits_at_most() {
 
 #[test]
 fn names_are_quoted_in_the_table() {
-    let names =
-        ["a, b", "=1+1", "+x", "-y", "@z", " =1", "\t=1", "\"q\"", "two\nlines", "\u{0}=2", "ü"];
-    let named = |name: &str| AnyGrade { submission: name.to_string(), ..nothing() };
-    let table = written_batch(&names.map(named))["grades.csv"].clone();
-    let rest = ",can't be graded,0.00,0,,,,,,,,,,,\r\n";
     let fields = [
-        "\"a, b\"",
-        "'=1+1",
-        "'+x",
-        "'-y",
-        "'@z",
-        "' =1",
-        "'\t=1",
-        "\"\"\"q\"\"\"",
-        "\"two\nlines\"",
-        "'=2",
-        "ü",
+        ("a, b", "\"a, b\""),
+        ("=1+1", "'=1+1"),
+        ("+x", "'+x"),
+        ("-y", "'-y"),
+        ("@z", "'@z"),
+        (" =1", "' =1"),
+        ("\t=1", "'\t=1"),
+        ("\"q\"", "\"\"\"q\"\"\""),
+        ("two\nlines", "\"two\nlines\""),
+        ("\u{0}=2", "'=2"),
+        ("ü", "ü"),
     ];
+    let grades = fields.map(|(name, _)| AnyGrade { submission: name.to_string(), ..nothing() });
+    let rest = ",can't be graded,0.00,0,,,,,,,,,,,\r\n";
     let header = "submission,status,points,of,2A,2B,2C,2D,2X,3A,3B,3X,4A,4B,4X\r\n";
-    let expected = fields.iter().fold(header.to_string(), |all, name| all + name + rest);
-    assert_eq!(table, expected);
+    let expected = fields.iter().fold(header.to_string(), |all, (_, field)| all + field + rest);
+    assert_eq!(written_batch(&grades)["grades.csv"], expected);
 }
 
 #[test]
@@ -379,10 +374,7 @@ fn well_formed(text: &str) -> Result<(), String> {
     if let Some(c) = text.chars().find(|c| !held(*c)) {
         return Err(format!("the character {c:?}"));
     }
-    let body = match text.strip_prefix("<?xml version=\"1.0\" encoding=\"UTF-8\"?>") {
-        Some(body) => body,
-        None => text,
-    };
+    let body = text.strip_prefix("<?xml version=\"1.0\" encoding=\"UTF-8\"?>").unwrap_or(text);
     let (mut open, mut roots) = (Vec::new(), 0);
     let mut rest = body.trim();
     while !rest.is_empty() {
@@ -399,22 +391,16 @@ fn well_formed(text: &str) -> Result<(), String> {
             }
             continue;
         }
-        let (inner, is_empty) = match tag.strip_suffix('/') {
-            Some(inner) => (inner, true),
-            None => (tag, false),
-        };
+        let inner = tag.strip_suffix('/').unwrap_or(tag);
         let name = inner.split_whitespace().next().ok_or("a tag without a name")?;
         attributes(&inner[name.len()..])?;
         roots += usize::from(open.is_empty());
-        if !is_empty {
+        if !tag.ends_with('/') {
             open.push(name);
         }
     }
-    if open.is_empty() && roots == 1 {
-        Ok(())
-    } else {
-        Err(format!("{roots} roots, {open:?} open"))
-    }
+    let is_complete = open.is_empty() && roots == 1;
+    if is_complete { Ok(()) } else { Err(format!("{roots} roots, {open:?} open")) }
 }
 
 fn attributes(text: &str) -> Result<(), String> {

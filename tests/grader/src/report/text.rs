@@ -1,7 +1,6 @@
 //! Functions that several of the report's files use.
 
-use crate::grade::AnyGrade;
-use crate::grade::{Reason, RunFailure, ScenarioGrade, Stage};
+use crate::grade::{AnyGrade, Reason, RunFailure, ScenarioGrade, Stage};
 use std::fmt::Write;
 
 /// At most this many failing seeds of a scenario are shown.
@@ -150,23 +149,20 @@ fn describe_failure(failure: &RunFailure) -> String {
 
 /// Explains how points are counted.
 pub fn scoring(grade: &AnyGrade) -> String {
-    let plural = |number: u64| if number == 1 { "" } else { "s" };
     let AnyGrade { visible, hidden, .. } = grade;
     let only = grade.parts.titles().map(|it| format!("Only these parts are graded: {it}. "));
-    let mut text = only.unwrap_or_default();
-    let _ = write!(text, "Each scenario is run on {visible} public seed{}", plural(*visible));
-    match visible {
-        0 => {}
-        1 => text += " (0)",
-        _ => _ = write!(text, " (0 to {})", visible - 1),
-    }
-    let _ = write!(
-        text,
-        " and {hidden} hidden seed{}. Each seed has an equal share of the points, and a failing seed costs several \
-         shares: at × 5, all points are lost when a fifth of the seeds fail; at × 2, when half of them fail. Points \
-         are rounded down to hundredths. Seeds are skipped, and count as failed, when no points are left to win or \
-         runs take too long.",
-        plural(*hidden),
+    let only = only.unwrap_or_default();
+    let public = match visible {
+        0 => "0 public seeds".to_string(),
+        1 => "1 public seed (0)".to_string(),
+        _ => format!("{visible} public seeds (0 to {})", visible - 1),
+    };
+    let plural = if *hidden == 1 { "" } else { "s" };
+    let mut text = format!(
+        "{only}Each scenario is run on {public} and {hidden} hidden seed{plural}. Each seed has an equal share of the \
+         points, and a failing seed costs several shares: at × 5, all points are lost when a fifth of the seeds fail; \
+         at × 2, when half of them fail. Points are rounded down to hundredths. Seeds are skipped, and count as \
+         failed, when no points are left to win or runs take too long."
     );
     if *hidden > 0 {
         text += " For hidden seeds, only the reason of a failure is shown.";
