@@ -6,6 +6,7 @@
 //! | 1 | a submission couldn't be graded, for example because the disk is full |
 //! | 2 | wrong arguments, or nothing can be graded on this machine |
 
+use crate::Stopwatch;
 use crate::grade::AnyGrade;
 use crate::judge_process::JudgeProcess;
 use crate::lab::AnyLab;
@@ -24,14 +25,11 @@ use process::child::Limits;
 use process::workers::in_order;
 use std::fmt::Display;
 use std::fs;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::num::NonZeroUsize;
 use std::path::{Component, Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
-
-#[allow(clippy::disallowed_types, reason = "the table shows how long each submission took")]
-type Stopwatch = std::time::Instant;
 
 /// The wall-clock limit of a run, as a multiple of its CPU limit. It is high because the machine may be busy.
 const REAL_PER_CPU: u32 = 20;
@@ -185,13 +183,9 @@ fn parts(arguments: &Arguments) -> Result<Parts, String> {
 }
 
 fn hidden_seeds(path: &Path) -> Result<Vec<u64>, String> {
-    let mut text = String::new();
-    let result = if path == Path::new("-") {
-        io::stdin().read_to_string(&mut text)
-    } else {
-        fs::File::open(path).and_then(|mut file| file.read_to_string(&mut text))
-    };
-    result.map_err(cannot_use(path))?;
+    let is_stdin = path == Path::new("-");
+    let text = if is_stdin { io::read_to_string(io::stdin()) } else { fs::read_to_string(path) };
+    let text = text.map_err(cannot_use(path))?;
     Seeds::parse(&text).map_err(|error| format!("{}: {error}", path.display()))
 }
 
@@ -375,12 +369,9 @@ fn clear_results(folder: &Path) -> io::Result<()> {
 
 /// Returns a progress bar on standard error. The bar is hidden if standard error isn't a terminal.
 fn progress_bar() -> ProgressBar {
-    let bar = ProgressBar::new(0);
     let template = "{elapsed:>4} [{bar:30}] {human_pos} of {human_len} seeds; {msg}";
-    if let Ok(style) = ProgressStyle::with_template(template) {
-        bar.set_style(style.progress_chars("=> "));
-    }
-    bar
+    let style = ProgressStyle::with_template(template).expect("the template is valid");
+    ProgressBar::new(0).with_style(style.progress_chars("=> "))
 }
 
 fn show(bar: &ProgressBar, name: &str, step: AnyStep) {

@@ -27,3 +27,6 @@ pub mod seeds;
 pub mod shared_state;
 pub mod submission;
 pub mod submission_grader;
+
+#[allow(clippy::disallowed_types, reason = "compilers and submissions take real time")]
+type Stopwatch = std::time::Instant;

@@ -9,6 +9,7 @@ mod generated;
 
 pub use generated::PACKAGES;
 
+use crate::Stopwatch;
 use crate::lab::AnyLab;
 use crate::rules::Allow;
 use crate::submission::{AnyCrate, AnySubmission};
@@ -24,9 +25,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
-
-#[allow(clippy::disallowed_types, reason = "a compiler takes real time")]
-type Stopwatch = std::time::Instant;
 
 /// The wall-clock time for compiling all crates of a submission together.
 pub const COMPILE_TIME: Duration = Duration::from_secs(900);
@@ -119,7 +117,7 @@ impl SandboxedBuild {
     /// If this workspace doesn't compile.
     pub fn build_base(&self) -> io::Result<()> {
         let folder = self.shared.join(BASE);
-        let dependencies = json!({ "lab": self.real("lab"), "serde": serde() });
+        let dependencies = json!({ "serde": serde() });
         let base = self.judge(BASE, dependencies, "Catalogue::of_raft::<lab::raft::Raft>()");
         self.write(&folder, &[base])?;
         let output = self.cargo(&folder, BASE, self.jobs, BASE_TIME)?;
@@ -182,7 +180,7 @@ impl SandboxedBuild {
         let judge = format!("judge-{}", lab.package());
         let crates = with_dependencies(submission, lab);
         let mut packages: Vec<Package> = crates.iter().flat_map(|it| self.packages(it)).collect();
-        let dependencies = json!({ "lab": self.real("lab"), lab.package(): { "path": format!("../{}", lab.package()) } });
+        let dependencies = json!({ lab.package(): { "path": format!("../{}", lab.package()) } });
         packages.push(self.judge(&judge, dependencies, lab.catalogue()));
         self.write(&folder, &packages)?;
         copy(&self.shared.join(BASE).join("target"), &folder.join("target"))?;
@@ -191,26 +189,21 @@ impl SandboxedBuild {
             // With one compiler at a time, the errors always come in the same order.
             output = self.cargo(&folder, &judge, 1, time.saturating_sub(began.elapsed()))?;
         }
+        let refuse = |why: &str| Err(BuildError::Submission(vec![why.into()]));
         let result = match output.end {
-            End::Exited(0) if uses_foreign_files(&folder, &crates)? => {
-                Err(BuildError::Submission(vec![FOREIGN_FILES.into()]))
-            }
+            End::Exited(0) if uses_foreign_files(&folder, &crates)? => refuse(FOREIGN_FILES),
             End::Exited(0) => {
                 let kept = self.folder.join(format!("{name}.judge"));
                 fs::rename(program(&folder, &judge), &kept)?;
                 Ok(kept)
             }
             End::Exited(_) => Err(BuildError::Submission(self.errors(&output, &folder)?)),
-            End::OutOfCpuTime | End::OutOfTime | End::Idle => {
-                let minutes = COMPILE_TIME.as_secs() / 60;
-                Err(BuildError::Submission(vec![format!(
-                    "compiling took too long: all crates of a submission have {minutes} minutes together"
-                )]))
-            }
-            End::TooMuchOutput => {
-                Err(BuildError::Submission(vec!["the compiler printed too many errors".into()]))
-            }
-            End::Signaled(_) => Err(BuildError::Submission(vec![CRASHED.into()])),
+            End::OutOfCpuTime | End::OutOfTime | End::Idle => refuse(&format!(
+                "compiling took too long: all crates of a submission have {} minutes together",
+                COMPILE_TIME.as_secs() / 60
+            )),
+            End::TooMuchOutput => refuse("the compiler printed too many errors"),
+            End::Signaled(_) => refuse(CRASHED),
         };
         fs::remove_dir_all(&folder)?;
         result
@@ -285,6 +278,7 @@ impl SandboxedBuild {
         let Toolchain { sysroot, cargo_home } = &self.toolchain;
         let home = folder.join("home");
         fs::create_dir_all(&home)?;
+        let path = [sysroot.join("bin"), "/usr/local/bin".into(), "/usr/bin".into(), "/bin".into()];
         let mut command = child::limited(&sysroot.join("bin/cargo"), limits);
         command
             .args(["build", "--release", "--offline", "--quiet", "--color", "never", "--package"])
@@ -292,7 +286,7 @@ impl SandboxedBuild {
             .args(["--jobs", &jobs.to_string()])
             .current_dir(folder)
             .env_clear()
-            .env("PATH", path(sysroot))
+            .env("PATH", std::env::join_paths(path).unwrap_or_default())
             .env("CARGO_HOME", cargo_home)
             .env("CARGO_TARGET_DIR", folder.join("target"))
             .env("CARGO_ENCODED_RUSTFLAGS", self.flags())
@@ -344,17 +338,13 @@ fn remove_leftovers(shared: &Path) -> io::Result<()> {
 /// Returns a crate and its direct and indirect dependencies in the same submission.
 fn with_dependencies(submission: &AnySubmission, lab: AnyLab) -> Vec<&AnyCrate> {
     let mut wanted = BTreeSet::from([lab]);
-    loop {
-        let found: Vec<_> =
-            submission.crates.iter().filter(|it| wanted.contains(&it.lab)).collect();
-        let below = found.iter().flat_map(|it| &it.dependencies);
-        let before = wanted.len();
-        let below: Vec<AnyLab> = below.filter_map(|name| AnyLab::of_package(name)).collect();
-        wanted.extend(below);
-        if wanted.len() == before {
-            return found;
+    // A crate depends only on earlier ones.
+    for it in submission.crates.iter().rev() {
+        if wanted.contains(&it.lab) {
+            wanted.extend(it.dependencies.iter().filter_map(|name| AnyLab::of_package(name)));
         }
     }
+    submission.crates.iter().filter(|it| wanted.contains(&it.lab)).collect()
 }
 
 fn program(folder: &Path, package: &str) -> PathBuf {
@@ -430,12 +420,4 @@ impl Toolchain {
             .ok_or_else(|| io::Error::other("cannot find cargo's home folder: set CARGO_HOME"))?;
         Ok(Self { sysroot, cargo_home })
     }
-}
-
-/// Returns the `PATH` for the compiler and the linker.
-fn path(sysroot: &Path) -> OsString {
-    let bin = sysroot.join("bin");
-    let folders =
-        [bin.as_os_str(), OsStr::new("/usr/local/bin"), "/usr/bin".as_ref(), "/bin".as_ref()];
-    std::env::join_paths(folders).unwrap_or_default()
 }

@@ -1,5 +1,6 @@
 //! Grades one scenario: runs it on every seed, twice.
 
+use crate::Stopwatch;
 use crate::grade::{Facts, Reason, RunFailure, ScenarioGrade, SeedName};
 use crate::judge_process::JudgeProcess;
 use crate::seeds::Seeds;
@@ -9,9 +10,6 @@ use scenarios::points;
 use scenarios::suites::Scenario;
 use std::fmt::Write;
 use std::io;
-
-#[allow(clippy::disallowed_types, reason = "real programs take real time")]
-type Stopwatch = std::time::Instant;
 
 /// After this many timeouts, the remaining seeds of a scenario are skipped, because they would take hours.
 const MAX_TIMEOUTS: usize = 2;
@@ -96,16 +94,13 @@ impl ScenarioGrader<'_> {
                 }
             }
         };
-        Ok(Some(match name {
-            SeedName::Hidden(_) => {
-                RunFailure { seed: name, reason: reason.without_details(), facts: None }
-            }
-            SeedName::Visible(_) => {
-                let replay = replay_command(scenario, seed, &reason);
-                let facts = Facts { text, output: first.printed, replay, picture: None };
-                RunFailure { seed: name, reason, facts: Some(facts) }
-            }
-        }))
+        if name.visible().is_none() {
+            let reason = reason.without_details();
+            return Ok(Some(RunFailure { seed: name, reason, facts: None }));
+        }
+        let replay = replay_command(scenario, seed, &reason);
+        let facts = Facts { text, output: first.printed, replay, picture: None };
+        Ok(Some(RunFailure { seed: name, reason, facts: Some(facts) }))
     }
 
     /// Describes where two runs on the same seed differ. To find the difference, makes more runs with traces.

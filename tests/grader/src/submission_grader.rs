@@ -2,7 +2,8 @@
 
 pub use crate::numbered::{Step, SubmissionGrader, unreadable};
 
-use crate::grade::{AnyGrade, AnyLabGrade, Facts, Reason, ScenarioGrade, Stage, Stopped};
+use crate::Stopwatch;
+use crate::grade::{AnyGrade, AnyLabGrade, Reason, ScenarioGrade, Stage, Stopped};
 use crate::judge_process::JudgeProcess;
 use crate::lab::AnyLab;
 use crate::parts::Parts;
@@ -10,7 +11,7 @@ use crate::rules::{Allow, Rules};
 use crate::sandboxed_build::{BuildError, COMPILE_TIME, SandboxedBuild};
 use crate::scenario_grader::{ScenarioGrader, ungraded};
 use crate::shared_state;
-use crate::submission::{AnyCrate, AnySubmission};
+use crate::submission::AnySubmission;
 use judge::protocol::Task;
 use process::workers::in_order;
 use scenarios::catalogue::{Case, Catalogue};
@@ -20,39 +21,27 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-#[allow(clippy::disallowed_types, reason = "a compiler takes real time")]
-type Stopwatch = std::time::Instant;
-
 /// How many scenarios of a lab are run first. If all their runs time out, the lab's other scenarios are skipped.
 const FIRST: usize = 4;
 
 /// At most this many failed runs of a lab are drawn as a timeline.
 const MAX_PICTURES: usize = 8;
 
-/// Grades one submission.
+/// A [`SubmissionGrader`] for any labs.
 pub(crate) struct AnyGrader<'a> {
-    /// Compiles the submission.
     pub build: &'a SandboxedBuild,
-    /// The rules of the batch.
     pub rules: &'a Rules,
-    /// The submission.
     pub submission: &'a AnySubmission,
-    /// The submission's name, usable as a folder's name.
     pub name: &'a str,
-    /// The number of parallel runs.
     pub jobs: usize,
-    /// Called at each step, to show the progress.
     pub progress: &'a (dyn Fn(AnyStep) + Sync),
 }
 
-/// A step of grading, for a progress bar.
+/// A [`Step`] for any lab.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AnyStep {
-    /// A lab is being compiled.
     Compiling(AnyLab),
-    /// This many seeds are going to be run.
     Running(u64),
-    /// One seed is finished.
     Finished,
 }
 
@@ -63,13 +52,9 @@ impl AnyGrader<'_> {
     /// If something fails that isn't the submission's fault.
     pub fn grade(&self, folder: &Path) -> io::Result<AnyGrade> {
         let mut grade = ungraded_submission(self.rules, &self.submission.name);
-        let crates: Vec<&AnyCrate> = self
-            .submission
-            .crates
-            .iter()
-            .filter(|it| self.rules.parts.include_any(it.lab))
-            .collect();
-        if crates.is_empty() {
+        let labs = self.submission.crates.iter().map(|it| it.lab);
+        let labs: Vec<AnyLab> = labs.filter(|lab| self.rules.parts.include_any(*lab)).collect();
+        if labs.is_empty() {
             let parts = self.rules.parts.titles().unwrap_or_default();
             let why = vec![format!("it contains none of the graded parts, {parts}")];
             return Ok(AnyGrade { stopped: Some(Stopped { at: Stage::Reading, why }), ..grade });
@@ -78,24 +63,24 @@ impl AnyGrader<'_> {
             let why = shared_state::find_any(self.submission);
             if !why.is_empty() {
                 grade.stopped = Some(Stopped { at: Stage::Inspection, why });
-                grade.labs = crates.iter().map(|it| self.skipped_lab(it.lab)).collect();
+                grade.labs = labs.into_iter().map(|lab| self.skipped_lab(lab)).collect();
                 return Ok(grade);
             }
         }
         let mut errors = Vec::new();
         let deadline = Stopwatch::now() + self.rules.budget;
         let mut compile_time = COMPILE_TIME;
-        for it in crates {
-            (self.progress)(AnyStep::Compiling(it.lab));
-            let name = format!("{}-{}", self.name, it.lab.package());
+        for lab in labs {
+            (self.progress)(AnyStep::Compiling(lab));
+            let name = format!("{}-{}", self.name, lab.package());
             let began = Stopwatch::now();
-            let result = self.build.build_any(self.submission, it.lab, &name, compile_time);
+            let result = self.build.build_any(self.submission, lab, &name, compile_time);
             compile_time = compile_time.saturating_sub(began.elapsed());
             grade.labs.push(match result {
-                Ok(program) => self.run_lab(it.lab, program, deadline, folder)?,
+                Ok(program) => self.run_lab(lab, program, deadline, folder)?,
                 Err(BuildError::Submission(why)) => {
                     errors.extend(why);
-                    self.skipped_lab(it.lab)
+                    self.skipped_lab(lab)
                 }
                 Err(BuildError::Internal(error)) => return Err(error),
             });
@@ -198,19 +183,16 @@ fn draw_failures(
     grades: &mut [ScenarioGrade],
     folder: &Path,
 ) -> io::Result<()> {
-    let mut pictures = 0;
-    for grade in grades {
-        let drawn = grade.failures.iter_mut().find_map(|failure| {
+    let drawn = grades.iter_mut().filter_map(|ScenarioGrade { name, failures, .. }| {
+        let first = failures.iter_mut().find_map(|failure| {
             let (Reason::Property(_) | Reason::Panic) = failure.reason else { return None };
             failure.facts.as_mut().zip(failure.seed.visible())
         });
-        let Some((facts, seed)) = drawn else { continue };
-        if pictures == MAX_PICTURES {
-            return Ok(());
-        }
-        pictures += 1;
+        Some((name, first?))
+    });
+    for (name, (facts, seed)) in drawn.take(MAX_PICTURES) {
         let task = Task::Page { replay: facts.replay.clone() };
-        let Ok(response) = process.run(&grade.name, seed, task)?.response else { continue };
+        let Ok(response) = process.run(name, seed, task)?.response else { continue };
         // To draw a run, more of the submission's code is called. If that code fails, the page shows another failure.
         if response.failure.as_ref().is_none_or(|(_, text)| *text != facts.text) {
             continue;
@@ -222,10 +204,10 @@ fn draw_failures(
             facts.text += "\nBacktrace, innermost call first:\n";
             facts.text += &calls.join("\n");
         }
-        let file = format!("pictures/{}-{seed}.html", grade.name);
+        let file = format!("pictures/{name}-{seed}.html");
         fs::create_dir_all(folder.join("pictures"))?;
         fs::write(folder.join(&file), response.text)?;
-        *facts = Facts { picture: Some(file), ..facts.clone() };
+        facts.picture = Some(file);
     }
     Ok(())
 }

@@ -65,6 +65,8 @@ impl SandboxedBuild {
     /// Returns the package of the program that runs a solution. `catalogue` is the Rust expression that creates the
     /// solution's catalogue.
     pub(super) fn judge(&self, name: &str, mut dependencies: Value, catalogue: &str) -> Package {
+        // The features of `lab` select the scenarios, and a submission need not depend on `lab`.
+        dependencies["lab"] = self.real("lab");
         dependencies["judge"] =
             json!({ "path": self.root.join("tests/judge"), "default-features": false });
         let main = format!(
@@ -78,7 +80,7 @@ impl SandboxedBuild {
     }
 
     /// Returns a dependency on a package of this workspace.
-    pub(super) fn real(&self, package: &str) -> Value {
+    fn real(&self, package: &str) -> Value {
         let folder = if package == "lab" { "tests/lab" } else { package };
         // One build serves all labs, so it has the scenarios of all, and the solutions that any of them builds on.
         let labs = AnyLab::all().map(AnyLab::package);
@@ -141,4 +143,23 @@ pub(super) fn serde() -> Value {
 
 fn library(name: String, manifest: String, source: String) -> Package {
     Package { name, manifest, files: BTreeMap::from([("src/lib.rs".to_string(), source)]) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_judge_has_the_scenarios_if_a_submission_does_not_depend_on_lab() {
+        let (root, shared) = (Path::new(env!("CARGO_MANIFEST_DIR")), tempfile::tempdir().unwrap());
+        for allowed in [[].into(), [Allow::Reference].into()] {
+            let build = SandboxedBuild::new(&root.join("../.."), shared.path(), 1, &allowed);
+            let dependencies = json!({ "lab2": { "path": "../lab2" } });
+            let judge = build.unwrap().judge("judge-lab2", dependencies, AnyLab::Lab2.catalogue());
+            let manifest: Value = toml::from_str(&judge.manifest).unwrap();
+            let lab = &manifest["dependencies"]["lab"];
+            assert_eq!(lab["default-features"], allowed.contains(&Allow::Reference), "{manifest}");
+            assert!(lab["features"].as_array().unwrap().contains(&json!("lab2")), "{manifest}");
+        }
+    }
 }
