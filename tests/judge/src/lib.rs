@@ -13,8 +13,7 @@ use harness::run::{Monitors, Options, Report};
 use harness::{panics, viewer};
 use labrpc::Trace;
 use protocol::{Request, Response, Task};
-use std::fmt::Write as _;
-use std::io::{self, Read, Write};
+use std::io::{self, Write};
 use std::process::ExitCode;
 
 /// Handles one request. The exit status is 2 after an error, and 0 even if the submission fails the
@@ -30,8 +29,7 @@ pub fn main(catalogue: &Catalogue) -> ExitCode {
 }
 
 fn handle_request(catalogue: &Catalogue) -> io::Result<()> {
-    let mut input = String::new();
-    io::stdin().read_to_string(&mut input)?;
+    let input = io::read_to_string(io::stdin())?;
     let Request { secret, scenario, seed, task, threads } = serde_json::from_str(&input)?;
     // From here on, only this function's variables have the secret.
     drop(input);
@@ -65,9 +63,6 @@ fn text(report: &Report, task: &Task) -> String {
     match task {
         Task::CheckSandbox | Task::Verdict => String::new(),
         Task::Page { replay } => viewer::html(report, replay),
-        Task::Trace => report.trace.iter().fold(String::new(), |mut text, record| {
-            let _ = writeln!(text, "{record}");
-            text
-        }),
+        Task::Trace => report.trace.iter().map(|record| record.to_string() + "\n").collect(),
     }
 }

@@ -73,7 +73,6 @@ const VARIABLES: [&str; 5] =
     ["LAB_SEED", "LAB_SEEDS", "UPDATE_GOLDENFILES", "RUST_BACKTRACE", "RUST_TEST_THREADS"];
 
 /// The largest file that a program may write, in bytes.
-#[cfg(unix)]
 const FILE_SIZE: u64 = 1 << 30;
 
 /// How long to wait between two checks whether a program has ended: at first, and at most.
@@ -92,9 +91,10 @@ impl Program {
         for variable in VARIABLES {
             command.env_remove(variable);
         }
-        let child = command.spawn().map_err(|error| cannot_run(&self.file, &error))?;
-        let mut child = Guard { child, is_group: false };
-        child.wait(limits, || None)
+        let child = command.spawn().map_err(|error| {
+            io::Error::new(error.kind(), format!("cannot run {}: {error}", self.file.display()))
+        })?;
+        Guard { child, is_group: false }.wait(limits, || None)
     }
 }
 
@@ -115,8 +115,9 @@ pub fn communicate(
     single_process: bool,
 ) -> io::Result<Output> {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    #[cfg(unix)]
     if !single_process {
-        in_a_group(&mut command);
+        std::os::unix::process::CommandExt::process_group(&mut command, 0);
     }
     let mut child = Guard { child: command.spawn()?, is_group: !single_process };
     let pipes = (child.child.stdin.take(), child.child.stdout.take(), child.child.stderr.take());
@@ -153,15 +154,6 @@ fn read_up_to(mut pipe: impl Read, max: usize, too_much: &AtomicBool) -> Vec<u8>
         too_much.store(true, Ordering::Relaxed);
     }
     bytes
-}
-
-#[allow(clippy::disallowed_methods, reason = "a real program takes real time")]
-fn sleep(time: Duration) {
-    thread::sleep(time);
-}
-
-fn cannot_run(file: &Path, error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("cannot run {}: {error}", file.display()))
 }
 
 /// A process that is blocked for this long without using CPU time counts as idle.
@@ -217,7 +209,8 @@ impl Guard {
             if began.elapsed() > limits.real {
                 return Ok(End::OutOfTime);
             }
-            sleep(pause);
+            #[allow(clippy::disallowed_methods, reason = "a real program takes real time")]
+            thread::sleep(pause);
             pause = (2 * pause).min(POLL.1);
         }
     }
@@ -226,41 +219,23 @@ impl Guard {
 impl Drop for Guard {
     fn drop(&mut self) {
         // Even if the program has ended, other processes of its group may still run.
-        if self.is_group {
-            kill_group(self.child.id());
+        if cfg!(unix) && self.is_group {
+            let kill = ["-c", "kill -s KILL -- -$0 2>/dev/null", &self.child.id().to_string()];
+            let _ = Command::new("/bin/sh").args(kill).status();
         }
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
 }
 
-/// Starts the program as the leader of a new process group.
-#[cfg(unix)]
-fn in_a_group(command: &mut Command) {
-    use std::os::unix::process::CommandExt;
-    command.process_group(0);
-}
-
-#[cfg(not(unix))]
-fn in_a_group(_: &mut Command) {}
-
-/// Kills all processes that are left in a process group.
-#[cfg(unix)]
-fn kill_group(leader: u32) {
-    let mut kill = Command::new("/bin/sh");
-    kill.args(["-c", "kill -s KILL -- -$0 2>/dev/null", &leader.to_string()]);
-    let _ = kill.status();
-}
-
-#[cfg(not(unix))]
-fn kill_group(_: u32) {}
-
 /// Returns a command that runs a program with limits on CPU time, memory, stack and file size.
 ///
 /// A shell sets the limits and then `exec`s the program, so both have the same process id. Limits
-/// that the system doesn't support are skipped.
-#[cfg(unix)]
+/// that the system doesn't support are skipped. Only Unix supports any.
 pub fn limited(file: &Path, limits: Limits) -> Command {
+    if !cfg!(unix) {
+        return Command::new(file);
+    }
     let (seconds, kilobytes) = (limits.cpu.as_secs().max(1), limits.memory / 1024);
     let blocks = FILE_SIZE / 512;
     let script = format!(
@@ -270,12 +245,6 @@ pub fn limited(file: &Path, limits: Limits) -> Command {
     let mut command = Command::new("/bin/sh");
     command.arg("-c").arg(script).arg(file);
     command
-}
-
-/// Returns a command without limits, because this system doesn't support them.
-#[cfg(not(unix))]
-pub fn limited(file: &Path, _: Limits) -> Command {
-    Command::new(file)
 }
 
 #[cfg(unix)]
@@ -319,6 +288,12 @@ mod tests {
         (end, read(out), read(err))
     }
 
+    fn communicate_with(script: &str, input: &[u8], limits: Limits, is_single: bool) -> Output {
+        let mut command = limited(Path::new("/bin/sh"), limits);
+        command.args(["-c", script]);
+        communicate(command, input, limits, 1_000, is_single).unwrap()
+    }
+
     #[test]
     fn limits_end_a_program() {
         let (end, out, err) = sh("echo out; echo err >&2; exit 3", LIMITS);
@@ -340,9 +315,7 @@ mod tests {
     #[test]
     fn communicate_limits_the_output() {
         let run = |script: &str, input: &str| {
-            let mut command = limited(Path::new("/bin/sh"), LIMITS);
-            command.args(["-c", script]);
-            let it = communicate(command, input.as_bytes(), LIMITS, 1_000, false).unwrap();
+            let it = communicate_with(script, input.as_bytes(), LIMITS, false);
             let text = |bytes| String::from_utf8(bytes).unwrap();
             (it.end, text(it.stdout), text(it.stderr))
         };
@@ -356,22 +329,16 @@ mod tests {
 
     #[test]
     fn child_processes_are_killed_too() {
-        let mut command = limited(Path::new("/bin/sh"), LIMITS);
-        command.args(["-c", "sleep 600 & sleep 600"]);
         let short = Limits { real: Duration::from_millis(200), ..LIMITS };
         // This returns only when both `sleep`s have closed the pipes, so both must be killed.
-        let output = communicate(command, &[], short, 1_000, false).unwrap();
+        let output = communicate_with("sleep 600 & sleep 600", &[], short, false);
         assert_eq!(output.end, End::OutOfTime);
     }
 
     #[cfg(target_os = "linux")]
     #[test]
     fn a_blocked_program_is_idle_and_a_busy_one_is_not() {
-        let end = |script: &str| {
-            let mut command = limited(Path::new("/bin/sh"), LIMITS);
-            command.args(["-c", script]);
-            communicate(command, &[], LIMITS, 1_000, true).unwrap().end
-        };
+        let end = |script| communicate_with(script, &[], LIMITS, true).end;
         assert_eq!(end("exec sleep 600"), End::Idle);
         assert_eq!(end("while :; do :; done"), End::OutOfCpuTime);
     }
