@@ -10,8 +10,8 @@ use linearizability::{KvOp, OperationId};
 use std::io;
 use std::ops::Range;
 use std::slice;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::thread::{Scope, sleep};
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub struct Round {
     /// `None` while a server may run an earlier version, without keys that expire.
     locks: Option<Locks>,
     pub is_over: AtomicBool,
-    failure: Mutex<Option<String>>,
+    failure: OnceLock<String>,
 }
 
 /// Why a client can't go on as before.
@@ -84,13 +84,13 @@ impl Round {
             record: Record::new(),
             locks: (!groups.is_mixed()).then(Locks::default),
             is_over: AtomicBool::new(false),
-            failure: Mutex::new(None),
+            failure: OnceLock::new(),
         }
     }
 
     /// Ends the round because an answer is wrong, or a server has failed.
     pub fn fail(&self, why: String) {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(why);
+        self.failure.get_or_init(|| why);
         self.is_over.store(true, Ordering::Relaxed);
     }
 
@@ -100,7 +100,7 @@ impl Round {
 
     /// Returns the first failure that was noticed.
     pub fn failure(&self) -> Option<String> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.failure.get().cloned()
     }
 
     pub fn keys(&self) -> Vec<String> {
@@ -159,10 +159,6 @@ impl Round {
         Ok(Sent { round: self, operations: ids.into_iter().zip(operations).collect() })
     }
 
-    fn reads(&self) -> Vec<KvOp> {
-        (0..KEYS).map(|key| KvOp::get(self.key(&key.to_string()))).collect()
-    }
-
     /// Reads all keys from one server. Returns whether it has answered.
     pub fn read_all(&self, server: &Address) -> Result<bool, Trouble> {
         let connection = &mut Connection::open(server, LIMITS.end)?;
@@ -189,7 +185,8 @@ impl Round {
     ) -> Result<(), String> {
         let send = || {
             let mut connection = Connection::open(server, LIMITS.end)?;
-            let sent = self.send(0, &mut connection, self.reads(), false)?;
+            let reads = (0..KEYS).map(|key| KvOp::get(self.key(&key.to_string()))).collect();
+            let sent = self.send(0, &mut connection, reads, false)?;
             Ok::<_, Trouble>((connection, sent))
         };
         // A paused server can't begin with TLS.
@@ -299,26 +296,20 @@ pub struct Client<'a> {
 impl<'a> Client<'a> {
     pub fn new(id: u64, round: &'a Round) -> Self {
         let unfilled = 0..if id == 1 && round.has_large_keys { LARGE_KEYS } else { 0 };
-        Self {
-            id,
-            round,
-            rng: Rng::stream(round.seed, [1, round.number, id]),
-            written: 0,
-            unfilled,
-            session: None,
-        }
+        let rng = Rng::stream(round.seed, [1, round.number, id]);
+        Self { id, round, rng, written: 0, unfilled, session: None }
     }
 
     /// Uses random servers until the round is over.
     pub fn run(mut self) {
-        while !self.is_over() {
+        while !self.round.is_over() {
             let server = self.rng.pick(&self.round.servers).expect("there are servers");
             let Ok(mut connection) = Connection::open(server, self.rng.duration(&LIMITS)) else {
                 sleep(self.rng.duration(&(Duration::ZERO..Duration::from_millis(100))));
                 continue;
             };
             // A few clients come and go.
-            while !self.is_over() && !self.rng.chance(1, 1000) {
+            while !self.round.is_over() && !self.rng.chance(1, 1000) {
                 match self.act(&mut connection) {
                     Ok(_) => {}
                     Err(Trouble::Lost) => break,
@@ -328,38 +319,31 @@ impl<'a> Client<'a> {
         }
     }
 
-    fn is_over(&self) -> bool {
-        self.round.is_over()
-    }
-
     /// Does one thing. Returns whether it has an outcome.
     fn act(&mut self, connection: &mut Connection) -> Result<bool, Trouble> {
         let is_pending = self.session.as_ref().is_some_and(|session| session.pending.is_some());
         if is_pending && self.rng.chance(1, 2) {
             return self.write_once(connection);
         }
-        match self.rng.below(20) {
-            0 => self.increment(connection),
-            1 => {
+        match (self.rng.below(20), &self.round.locks) {
+            (0, _) => self.increment(connection),
+            (1, _) => {
                 let value = self.short_value();
                 let is_put = self.rng.chance(1, 8);
                 let write =
                     |key| if is_put { KvOp::put(key, &*value) } else { KvOp::append(key, &*value) };
                 self.round.use_twins(self.id, connection, Some(&write))
             }
-            2 => self.round.use_twins(self.id, connection, None),
-            3..6 => self.write_once(connection),
-            7 if let Some(locks) = &self.round.locks => {
+            (2, _) => self.round.use_twins(self.id, connection, None),
+            (3..=5, _) => self.write_once(connection),
+            (7, Some(locks)) => {
                 self.written += 1;
                 let owner = format!("{}.{}", self.id, self.written);
                 locks.use_one(connection, &self.round.key("lock"), &owner, &mut self.rng)
             }
-            6 => {
-                let operations = (0..self.rng.between(2..20)).map(|_| self.operation()).collect();
-                self.round.send(self.id, connection, operations, false)?.receive(connection)
-            }
-            _ => {
-                let operations = vec![self.operation()];
+            (choice, _) => {
+                let count = if choice == 6 { self.rng.between(2..20) } else { 1 };
+                let operations = (0..count).map(|_| self.operation()).collect();
                 self.round.send(self.id, connection, operations, false)?.receive(connection)
             }
         }
@@ -403,9 +387,7 @@ impl<'a> Client<'a> {
             None => match connection.ask(&["SESSION"])? {
                 Reply::Value(Some(name)) => Session { name, number: 0, pending: None },
                 Reply::Error(error) if error.starts_with("LOADING ") => return Ok(false),
-                reply => {
-                    return Err(Trouble::Wrong(format!("SESSION was answered with {reply:?}")));
-                }
+                reply => return Err(format!("SESSION was answered with {reply:?}").into()),
             },
         };
         let record = &self.round.record;
@@ -438,10 +420,10 @@ impl<'a> Client<'a> {
 
     fn increment(&mut self, connection: &mut Connection) -> Result<bool, Trouble> {
         let record = &self.round.record;
-        let increment = record.call_increment();
+        let highest = record.call_increment();
         let key = self.round.key("counter");
         match connection.ask(&["INCR", &key]).inspect_err(|_| record.on_lost(1))? {
-            Reply::Integer(result) => Ok(record.finish_increment(&increment, result)?),
+            Reply::Integer(result) => Ok(record.finish_increment(highest, result)?),
             Reply::Error(error) => Ok(record.on_error(&error)?),
             reply => Err(Trouble::Wrong(format!("INCR was answered with {reply:?}"))),
         }

@@ -60,17 +60,13 @@ pub fn check(
 
 /// Damages a file with parts of a snapshot, if there is one.
 pub fn damage_snapshot(data: &Path, rng: &mut Rng) -> Result<(), String> {
-    let mut damage = || -> io::Result<()> {
-        let entries = fs::read_dir(data)?.collect::<io::Result<Vec<_>>>()?;
-        let mut files: Vec<_> = entries.into_iter().map(|entry| entry.path()).collect();
-        files.retain(|file| set(file).is_some() && file.metadata().is_ok_and(|it| it.len() > 0));
-        files.sort();
-        if let Some(file) = rng.pick(&files) {
-            damage(file, rng)?;
-        }
-        Ok(())
-    };
-    damage().map_err(|error| format!("can't damage files in {}: {error}", data.display()))
+    let failed = |error| format!("can't damage files in {}: {error}", data.display());
+    let entries: Vec<_> = fs::read_dir(data).and_then(Iterator::collect).map_err(failed)?;
+    let mut files: Vec<_> = entries.iter().map(fs::DirEntry::path).collect();
+    files.retain(|file| set(file).is_some() && file.metadata().is_ok_and(|it| it.len() > 0));
+    files.sort();
+    let Some(file) = rng.pick(&files) else { return Ok(()) };
+    damage(file, rng).map(drop).map_err(failed)
 }
 
 /// Copies the files of a folder, and returns their new places if they aren't empty.

@@ -132,11 +132,16 @@ impl Counts {
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let counts = self.0.iter().map(|count| count.load(Ordering::Relaxed));
-        let counts = counts.zip(Fault::ALL).filter(|(count, _)| *count > 0);
-        let counts: Vec<_> = counts.map(|(count, (_, name))| format!("{count} {name}")).collect();
+        let seen = Fault::ALL.into_iter().filter(|(fault, _)| self.get(*fault) > 0);
+        let counts: Vec<_> = seen.map(|(it, name)| format!("{} {name}", self.get(it))).collect();
         write!(f, "faults: {}", counts.join(", "))
     }
+}
+
+/// Returns a random time below one of these limits, in milliseconds.
+pub fn draw_time(rng: &mut Rng, limits: &[u64]) -> Duration {
+    let limit = *rng.pick(limits).expect("there are limits");
+    rng.duration(&(Duration::ZERO..Duration::from_millis(limit)))
 }
 
 /// Injects faults into the servers of a group, which all run, and repairs them.
@@ -162,21 +167,19 @@ impl Faults<'_> {
         round: &'scope Round,
         end: Instant,
     ) -> Result<(), String> {
-        let mut next = Instant::now() + self.draw([100, 500, 1000]);
+        let mut next = Instant::now() + draw_time(&mut self.rng, &[100, 500, 1000]);
         loop {
             let now = Instant::now();
             let is_over = now >= end || round.is_over();
             self.servers.check()?;
             for server in 0..self.repairs.len() {
-                if self.repairs[server].is_some_and(|at| is_over || at <= now) {
-                    self.repairs[server] = None;
+                if self.repairs[server].take_if(|at| is_over || *at <= now).is_some() {
                     // While a server catches up, it depends on others.
-                    next = next.min(now + self.draw([100, 1000, 4000]));
+                    next = next.min(now + draw_time(&mut self.rng, &[100, 1000, 4000]));
                     self.repair(scope, round, server)?;
                 }
             }
-            if self.network_repair.is_some_and(|at| is_over || at <= now) {
-                self.network_repair = None;
+            if self.network_repair.take_if(|at| is_over || *at <= now).is_some() {
                 self.repair_network();
             }
             if is_over {
@@ -184,16 +187,10 @@ impl Faults<'_> {
             }
             if next <= now {
                 self.inject(round)?;
-                next = Instant::now() + self.draw([100, 1000, 4000]);
+                next = Instant::now() + draw_time(&mut self.rng, &[100, 1000, 4000]);
             }
             sleep(Duration::from_millis(5));
         }
-    }
-
-    /// Returns a random time below one of these limits, in milliseconds.
-    fn draw(&mut self, limits: [u64; 3]) -> Duration {
-        let limit = *self.rng.pick(&limits).expect("there are limits");
-        self.rng.duration(&(Duration::ZERO..Duration::from_millis(limit)))
     }
 
     /// Draws the servers that a fault hits.
@@ -261,7 +258,7 @@ impl Faults<'_> {
             _ => {}
         }
         for victim in victims {
-            let lasts = self.draw([50, 2000, 6000]);
+            let lasts = draw_time(&mut self.rng, &[50, 2000, 6000]);
             let limit = lasts + Duration::from_secs(5);
             match fault {
                 Fault::Kill | Fault::GroupKill => self.servers.kill(victim),
@@ -287,7 +284,8 @@ impl Faults<'_> {
 
     /// Cuts or slows down the links between `victims` and the other servers.
     fn disturb_network(&mut self, fault: Fault, victims: &[usize]) {
-        let (lasts, is_reverse) = (self.draw([50, 2000, 10_000]), self.rng.chance(1, 2));
+        let (lasts, is_reverse) =
+            (draw_time(&mut self.rng, &[50, 2000, 10_000]), self.rng.chance(1, 2));
         let delay = *self.rng.pick(&[1, 10, 100]).expect("there are delays");
         let Some(network) = &self.servers.network else { return };
         let is_everywhere = victims.len() == self.repairs.len();
@@ -313,7 +311,7 @@ impl Faults<'_> {
             _ => &[1, 10, 100].map(LinkState::Slow),
         };
         let state = *self.rng.pick(states).expect("there are states");
-        self.network_repair = Some(Instant::now() + self.draw([50, 2000, 10_000]));
+        self.network_repair = Some(Instant::now() + draw_time(&mut self.rng, &[50, 2000, 10_000]));
         let Some(network) = &self.servers.network else { return };
         network.set_entrances(|it| if victims.contains(&it) { state } else { LinkState::Open });
     }

@@ -33,11 +33,8 @@ impl Groups {
         }
         let group = |group| {
             let own = folder.join(folder_name(group));
-            Servers::new(
-                if setup.groups == 1 { folder } else { &own },
-                setup,
-                certificates.as_deref(),
-            )
+            let folder = if setup.groups == 1 { folder } else { &own };
+            Servers::new(folder, setup, certificates.as_deref())
         };
         Ok(Self { all: (0..setup.groups.into()).map(group).collect::<Result<_, _>>()? })
     }
@@ -89,10 +86,5 @@ impl Groups {
         let mut steps = 0;
         self.each(|_, servers| servers.replay().map(|more| steps += more))?;
         Ok(steps)
-    }
-
-    /// Ends all servers, and keeps their recordings.
-    pub fn keep_recordings(&mut self) -> Result<(), String> {
-        self.each(|_, servers| servers.keep_recordings())
     }
 }

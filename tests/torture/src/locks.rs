@@ -11,43 +11,31 @@ use labrpc::Rng;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Who surely held a lock, and when.
+/// The last client that surely held the lock, and until when. The times of all earlier ones are over.
 #[derive(Default)]
-pub struct Locks(Mutex<Vec<Hold>>);
-
-struct Hold {
-    owner: String,
-    from: Instant,
-    until: Instant,
-}
+pub struct Locks(Mutex<Option<(String, Instant)>>);
 
 impl Locks {
     /// Notes that a client holds the lock, unless its time is over already.
     fn on_held(&self, owner: &str, until: Instant) -> Result<(), Trouble> {
-        let mut holds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let from = Instant::now();
-        if from >= until {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let now = Instant::now();
+        if now >= until {
             return Ok(());
         }
-        if let Some(other) = holds.iter().find(|it| it.from < until && from < it.until) {
+        if let Some((other, end)) = last.as_ref().filter(|(_, end)| now < *end) {
             return Err(Trouble::Wrong(format!(
-                "{owner} got the lock {:?} before the time of {} was over",
-                other.until - from,
-                other.owner
+                "{owner} got the lock {:?} before the time of {other} was over",
+                *end - now
             )));
         }
-        // Others can't be held any more.
-        holds.retain(|it| it.until + Duration::from_secs(60) > from);
-        holds.push(Hold { owner: owner.into(), from, until });
+        *last = Some((owner.into(), until));
         Ok(())
     }
 
     /// Notes that a client is about to release the lock.
     fn on_release(&self, owner: &str) {
-        let mut holds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        for hold in holds.iter_mut().filter(|it| it.owner == owner) {
-            hold.until = hold.until.min(Instant::now());
-        }
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).take_if(|(last, _)| last == owner);
     }
 
     /// Tries to take a lock, and uses it. `owner` must be unique. Returns whether there was an answer.

@@ -9,7 +9,7 @@
 //! | `run` | rounds: faults, recovery, and the check of all answers |
 //! | `faults` | what happens to which server, and when |
 //! | `groups` | the servers of all groups |
-//! | `servers` | the server processes of one group |
+//! | `servers` | the server processes of one group, and the replay of their recordings |
 //! | `admin` | commands such as `kvraft join`, and the check that the store is at rest |
 //! | `moves` | which slots move, and which groups leave and join |
 //! | `fixed_keys` | keys that only move |
@@ -20,7 +20,6 @@
 //! | `clients` | what clients do |
 //! | `locks` | locks with a time limit |
 //! | `record` | what clients were answered |
-//! | `recordings` | the recordings of the servers, and their replay |
 //! | `connection` | the Redis protocol, as a client speaks it |
 
 #![allow(
@@ -41,7 +40,6 @@ mod locks;
 mod moves;
 mod network;
 mod record;
-mod recordings;
 mod run;
 mod servers;
 mod syncs;

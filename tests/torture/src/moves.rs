@@ -2,7 +2,7 @@
 
 use crate::admin::Admin;
 use crate::clients::Round;
-use crate::faults::{Counts, Fault};
+use crate::faults::{Counts, Fault, draw_time};
 use kvraft::slots::{Slot, slot_of};
 use labrpc::Rng;
 use std::thread::sleep;
@@ -22,24 +22,18 @@ pub fn run(admin: &Admin, round: &Round, end: Instant, mut rng: Rng, counts: &Co
     while !is_over() {
         if let Some(words) = draw_command(admin, &slots, &mut rng) {
             // A command can be stopped at any point.
-            let kill_at = draw_moment(&mut rng, &[50, 2000, 5000, 5000]);
+            let kill_at = Instant::now() + draw_time(&mut rng, &[50, 2000, 5000, 5000]);
             match admin.run(&words, || Instant::now() >= kill_at || is_over()) {
                 Ok(true) => counts.add(Fault::Move),
                 Ok(false) => {}
                 Err(why) => round.fail(why),
             }
         }
-        let next = draw_moment(&mut rng, &[100, 500, 2000]);
+        let next = Instant::now() + draw_time(&mut rng, &[100, 500, 2000]);
         while Instant::now() < next && !is_over() {
             sleep(Duration::from_millis(10));
         }
     }
-}
-
-/// Returns a random moment before one of these limits, in milliseconds from now.
-fn draw_moment(rng: &mut Rng, limits: &[u64]) -> Instant {
-    let limit = *rng.pick(limits).expect("there are limits");
-    Instant::now() + rng.duration(&(Duration::ZERO..Duration::from_millis(limit)))
 }
 
 /// Returns the words of a command, or `None` if no group of the store answers. Moves are about some of `slots`.

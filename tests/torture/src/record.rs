@@ -38,12 +38,6 @@ struct Increments {
     results: BTreeSet<i64>,
 }
 
-/// An increment that has no result yet.
-pub struct Increment {
-    /// The highest result before it started.
-    highest: i64,
-}
-
 impl Record {
     pub fn new() -> Self {
         Self(Mutex::new(Contents {
@@ -101,25 +95,24 @@ impl Record {
         self.lock().figures.unknown += operations as u64;
     }
 
-    /// Notes that a client is about to add 1 to the counter.
-    pub fn call_increment(&self) -> Increment {
+    /// Notes that a client is about to add 1 to the counter. Returns the highest result so far.
+    pub fn call_increment(&self) -> i64 {
         let increments = &mut self.lock().increments;
         increments.started += 1;
-        Increment { highest: increments.results.last().copied().unwrap_or_default() }
+        increments.results.last().copied().unwrap_or_default()
     }
 
-    /// Notes the result of an increment. Returns true.
+    /// Notes the result of an increment, before which the highest result was `highest`. Returns true.
     ///
     /// # Errors
     /// If increments were lost or repeated.
-    pub fn finish_increment(&self, increment: &Increment, result: i64) -> Result<bool, String> {
+    pub fn finish_increment(&self, highest: i64, result: i64) -> Result<bool, String> {
         let mut contents = self.lock();
         contents.on_answer();
         let Increments { started, results } = &mut contents.increments;
-        if result <= increment.highest {
+        if result <= highest {
             return Err(format!(
-                "INCR returned {result}, although {} was returned before it was sent",
-                increment.highest
+                "INCR returned {result}, although {highest} was returned before it was sent"
             ));
         }
         if result > *started {
@@ -231,11 +224,11 @@ mod tests {
     fn lost_and_repeated_increments_are_found() {
         let record = Record::new();
         let (one, two) = (record.call_increment(), record.call_increment());
-        record.finish_increment(&one, 2).unwrap();
-        record.finish_increment(&two, 2).unwrap_err(); // the same again
-        record.finish_increment(&two, 3).unwrap_err(); // one was done twice
+        record.finish_increment(one, 2).unwrap();
+        record.finish_increment(two, 2).unwrap_err(); // the same again
+        record.finish_increment(two, 3).unwrap_err(); // one was done twice
         let three = record.call_increment();
-        record.finish_increment(&three, 1).unwrap_err(); // one was lost
-        record.finish_increment(&three, 3).unwrap();
+        record.finish_increment(three, 1).unwrap_err(); // one was lost
+        record.finish_increment(three, 3).unwrap();
     }
 }

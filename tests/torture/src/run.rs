@@ -14,7 +14,6 @@ use labrpc::Rng;
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 use std::slice;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, Scope, sleep};
 use std::time::{Duration, Instant};
@@ -27,6 +26,9 @@ const REPORT_EVERY: Duration = Duration::from_secs(60);
 
 /// An attempt to use a server can't last longer, unless this whole program was stopped meanwhile.
 const LONGEST_ATTEMPT: Duration = Duration::from_secs(10);
+
+/// Set by the first signal, such as Ctrl-C. The run then ends after its round.
+static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// What a run with several groups has in addition.
 struct Store {
@@ -43,7 +45,6 @@ struct Run<'a> {
     store: Option<&'a Store>,
     /// The kinds of faults from which each round draws some.
     possible: Vec<Fault>,
-    is_interrupted: Arc<AtomicBool>,
     end: Instant,
     rounds: u64,
     faults: Counts,
@@ -68,10 +69,8 @@ pub fn run(settings: &Settings) -> Result<(), String> {
     let setup = draw_setup(settings, seed);
     let folder = tempfile::Builder::new().prefix("torture-").tempdir();
     let folder = folder.map_err(|error| format!("can't create a folder for the data: {error}"))?;
-    let is_interrupted = Arc::new(AtomicBool::new(false));
-    let on_signal = Arc::clone(&is_interrupted);
-    ctrlc::set_handler(move || {
-        if on_signal.swap(true, Ordering::Relaxed) {
+    ctrlc::set_handler(|| {
+        if IS_INTERRUPTED.swap(true, Ordering::Relaxed) {
             std::process::exit(130);
         }
     })
@@ -91,7 +90,6 @@ pub fn run(settings: &Settings) -> Result<(), String> {
         groups,
         store: store.as_ref(),
         possible,
-        is_interrupted,
         end: Instant::now() + settings.time,
         rounds: 0,
         faults: Counts::default(),
@@ -104,15 +102,13 @@ pub fn run(settings: &Settings) -> Result<(), String> {
         Ok(steps) => println!("replayed the last {steps} steps\nno violation"),
         Err(_) => println!("FAILED"),
     }
-    let kept = if result.is_err() { run.groups.keep_recordings() } else { Ok(()) };
-    let first = run.groups.all[0].folder().to_path_buf();
+    let Err(why) = result else { return Ok(()) };
+    let kept = run.groups.each(|_, servers| servers.keep_recordings());
+    let data = where_data_is(run.groups.all[0].folder(), setup.uses_disks, kept);
     drop(run);
-    result.map(drop).map_err(|why| {
-        let _ = folder.keep();
-        let commands = store.map(|it| format!("\nThe commands are in {}", it.admin.log.display()));
-        let data = where_data_is(&first, setup.uses_disks, kept);
-        format!("{why}\n{data}{}", commands.unwrap_or_default())
-    })
+    let _ = folder.keep();
+    let commands = store.map(|it| format!("\nThe commands are in {}", it.admin.log.display()));
+    Err(format!("{why}\n{data}{}", commands.unwrap_or_default()))
 }
 
 fn print_setup(seed: u64, setup: &Setup, clients: u16, folder: &Path) {
@@ -131,14 +127,9 @@ fn print_setup(seed: u64, setup: &Setup, clients: u16, folder: &Path) {
 
 /// Draws how the servers run.
 fn draw_setup(settings: &Settings, seed: u64) -> Setup {
-    let disks = if settings.no_disks {
-        Err("--no-disks".into())
-    } else {
-        disk::prepare(usize::from(settings.groups * settings.servers))
-    };
-    if let Err(why) = &disks
-        && !settings.no_disks
-    {
+    let count = usize::from(settings.groups * settings.servers);
+    let disks = (!settings.no_disks).then(|| disk::prepare(count));
+    if let Some(Err(why)) = &disks {
         println!("skipped: disks that fail or lose power need Linux and root ({why})");
     }
     let mut rng = Rng::stream(seed, [0; 3]);
@@ -149,7 +140,7 @@ fn draw_setup(settings: &Settings, seed: u64) -> Setup {
         log_limit: (64 << 10) << rng.below(7).min(rng.below(7)),
         part_bytes: *rng.pick(&[1 << 10, 32 << 10, 256 << 10]).expect("there are sizes"),
         uses_tls: rng.chance(1, 3),
-        uses_disks: disks.is_ok(),
+        uses_disks: disks == Some(Ok(())),
         uses_proxy: rng.chance(2, 3),
         earlier: settings.update_from.clone(),
     }
@@ -180,9 +171,12 @@ impl Run<'_> {
         }
         let is_terminal = io::stdout().is_terminal();
         let mut reported = Instant::now();
-        while self.rounds == 0 || Instant::now() < self.end && !self.is_interrupted() {
+        let is_interrupted = || IS_INTERRUPTED.load(Ordering::Relaxed);
+        while self.rounds == 0 || Instant::now() < self.end && !is_interrupted() {
             self.rounds += 1;
-            self.round()?;
+            let round = Round::new(self.seed, self.rounds, &self.groups);
+            let result = self.run_round(&round);
+            result.map_err(|why| format!("{why}\n{}", round.record.save(self.folder)))?;
             if is_terminal {
                 print!("\r\x1b[K{}", self.summary());
                 let _ = io::stdout().flush();
@@ -210,10 +204,6 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn is_interrupted(&self) -> bool {
-        self.is_interrupted.load(Ordering::Relaxed)
-    }
-
     fn summary(&self) -> String {
         let Figures { answered, unknown, longest_gap } = self.answers;
         let store =
@@ -225,12 +215,6 @@ impl Run<'_> {
             longest_gap.as_secs_f64(),
             self.longest_recovery.as_secs_f64()
         )
-    }
-
-    fn round(&mut self) -> Result<(), String> {
-        let round = Round::new(self.seed, self.rounds, &self.groups);
-        let result = self.run_round(&round);
-        result.map_err(|why| format!("{why}\n{}", round.record.save(self.folder)))
     }
 
     fn run_round(&mut self, round: &Round) -> Result<(), String> {
@@ -357,9 +341,7 @@ impl Run<'_> {
     ) -> Result<Duration, String> {
         let (mut waited, mut last) = (Duration::ZERO, Instant::now());
         for (server, address) in servers.iter().enumerate() {
-            let mut attempts = 0;
-            loop {
-                attempts += 1;
+            for attempts in 1_u64.. {
                 let result = attempt(address, format!("{after}.{server}.{attempts}|"));
                 waited += last.elapsed().min(LONGEST_ATTEMPT);
                 last = Instant::now();

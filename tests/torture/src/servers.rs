@@ -1,13 +1,13 @@
 //! The server processes of one group.
 
 mod ports;
+mod recordings;
 mod updates;
 
 use crate::connection::Address;
 use crate::damage;
 use crate::disk::Disk;
 use crate::network::Network;
-use crate::recordings;
 use crate::syncs::{self, Last, Plan};
 use kvraft_server::serve::prepare_to_rejoin;
 use labrpc::Rng;
@@ -16,7 +16,6 @@ use runtime::JournalOptions;
 use std::fs::{self, File};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::sleep;
@@ -160,7 +159,7 @@ impl Servers {
         if let Some(disk) = self.disks.get_mut(server) {
             disk.repair()?;
         }
-        let folder = self.folder.join((server + 1).to_string());
+        let folder = self.data(server);
         let listen = self.entrance(server).map(|_| self.addresses[server].socket.to_string());
         let certificates = &self.addresses[server].certificates;
         let through = self.network.as_ref().map(|network| {
@@ -195,6 +194,10 @@ impl Servers {
         self.processes[server] =
             Server { process: Some(process), state: State::Running, may_end: false };
         Ok(())
+    }
+
+    fn data(&self, server: usize) -> PathBuf {
+        self.folder.join((server + 1).to_string())
     }
 
     fn log(&self, server: usize) -> PathBuf {
@@ -303,7 +306,7 @@ impl Servers {
     /// server, because the others can replace it.
     pub fn damage(&mut self, server: usize, rng: &mut Rng) -> Result<(), String> {
         self.kill(server);
-        let data = self.folder.join((server + 1).to_string());
+        let data = self.data(server);
         let options = JournalOptions { segment_bytes: self.log_limit };
         damage::check(&data, &self.folder.join("damaged"), options, rng)?;
         if server == 0 { damage::damage_snapshot(&data, rng) } else { Ok(()) }
@@ -313,7 +316,7 @@ impl Servers {
     pub fn lose_folder(&mut self, server: usize) -> Result<(), String> {
         self.kill(server);
         self.lost = Some(server);
-        let data = self.folder.join((server + 1).to_string());
+        let data = self.data(server);
         let clear = || -> io::Result<()> {
             for entry in fs::read_dir(&data)? {
                 let path = entry?.path();
@@ -329,30 +332,6 @@ impl Servers {
     pub fn awaits_rejoin(&mut self) -> bool {
         self.lost = self.lost.filter(|&server| self.figure(server, "rejoining") != Some(0));
         self.lost.is_some()
-    }
-
-    /// Ends all servers, and copies their recordings to the folder `recordings`.
-    pub fn keep_recordings(&mut self) -> Result<(), String> {
-        let copies = self.folder.join("recordings");
-        for server in 0..self.processes.len() {
-            self.kill(server);
-            if let Some(disk) = self.disks.get_mut(server) {
-                disk.repair()?;
-            }
-            let name = (server + 1).to_string();
-            recordings::copy(&self.folder.join(&name), &copies.join(&name))
-                .map_err(|error| format!("can't copy the recordings of server {name}: {error}"))?;
-        }
-        Ok(())
-    }
-
-    /// Repeats what all servers have recorded. They must have ended. Returns the number of steps.
-    pub fn replay(&self) -> Result<usize, String> {
-        let servers = 1..=self.processes.len();
-        let data: Vec<_> = servers.map(|server| self.folder.join(server.to_string())).collect();
-        // After a panic, the data is still there.
-        catch_unwind(|| recordings::check(&data))
-            .unwrap_or_else(|_| Err("the replay panicked".into()))
     }
 
     /// Tells a server to stop, and doesn't wait for it.
@@ -412,14 +391,9 @@ impl Servers {
     /// say so, and can be started again.
     pub fn check(&mut self) -> Result<(), String> {
         for server in 0..self.processes.len() {
-            let Server { process: Some(process), state, .. } = &mut self.processes[server] else {
-                continue;
-            };
-            let Ok(Some(status)) = process.try_wait() else { continue };
-            let state = *state;
-            if state == State::Down {
-                continue;
-            }
+            let state = self.state(server);
+            let process = self.processes[server].process.as_mut().filter(|_| state != State::Down);
+            let Some(Ok(Some(status))) = process.map(Child::try_wait) else { continue };
             if !self.reports_disk(server, status) {
                 return Err(self.explain(server, &format!("ended by itself with {status}")));
             }
@@ -440,8 +414,8 @@ impl Servers {
 
     /// Returns the leader, if a server that runs knows it.
     pub fn leader(&self) -> Option<usize> {
-        let running = (0..self.processes.len()).filter(|&it| self.state(it) == State::Running);
-        running.into_iter().find_map(|it| self.figure(it, "leader_id")?.checked_sub(1))
+        let mut running = (0..self.processes.len()).filter(|&it| self.state(it) == State::Running);
+        running.find_map(|it| self.figure(it, "leader_id")?.checked_sub(1))
     }
 
     /// Asks a server for a figure about its Raft.

@@ -8,17 +8,7 @@ use std::process::Command;
 fn answers_are_right_while_servers_are_killed_and_paused() {
     // A slow machine may take long to recover, which isn't an error here.
     let mut torture = Command::new(env!("CARGO_BIN_EXE_torture"));
-    torture.args([
-        "--for",
-        "5s",
-        "--seed",
-        "3",
-        "--clients",
-        "4",
-        "--recovery",
-        "5m",
-        "--no-disks",
-    ]);
+    torture.args("--for 5s --seed 3 --clients 4 --recovery 5m --no-disks".split(' '));
     let output = torture.output().unwrap();
     let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
     assert!(output.status.success(), "{stdout}{stderr}");

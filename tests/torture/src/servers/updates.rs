@@ -35,13 +35,9 @@ impl Servers {
     /// while, and must not skip that write.
     fn return_too_old(&mut self, server: usize, earlier: PathBuf) -> Result<(), String> {
         self.wait_until_stopped(server)?;
-        let write = || {
-            Connection::open(&self.addresses[0], 10 * SECOND)
-                .ok()?
-                .ask(&["PERSIST", "updated"])
-                .ok()
-        };
-        retry(|| write().filter(|reply| *reply == Reply::Integer(0))).ok_or_else(|| {
+        let write =
+            || Connection::open(&self.addresses[0], 10 * SECOND)?.ask(&["PERSIST", "updated"]);
+        retry(|| write().ok().filter(|reply| *reply == Reply::Integer(0))).ok_or_else(|| {
             self.explain(0, "takes no new kind of write, although all running servers know it")
         })?;
         self.start_program(server, Some(earlier))?;
