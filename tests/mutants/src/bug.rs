@@ -236,14 +236,10 @@ mod tests {
                 check(catalogue.find(name).is_some(), format!("there is no scenario `{name}`"));
             }
             for test in &bug.tests {
-                let text: String = ["", "tests"]
-                    .map(|floor| workspace().join(floor).join(&test.package).join("tests"))
-                    .iter()
-                    .map(|folder| {
-                        sources(&folder.join(format!("{}.rs", test.target)))
-                            + &sources(&folder.join(&test.target))
-                    })
-                    .collect();
+                let places = ["", "tests"].map(|it| workspace().join(it).join(&test.package));
+                let programs = places.map(|it| it.join("tests").join(&test.target));
+                let read = |path: PathBuf| sources(&path.with_extension("rs")) + &sources(&path);
+                let text = programs.map(read).concat();
                 let function = test.name.rsplit("::").next().unwrap();
                 check(text.contains(function), format!("there is no test `{}`", test.name));
             }

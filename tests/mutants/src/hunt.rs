@@ -79,6 +79,22 @@ impl Finding {
     pub fn is_expected(&self) -> bool {
         self.caught.as_ref().is_some_and(|caught| caught.is_expected)
     }
+
+    /// Records a failure if the same run passes without the bug. An expected failure replaces an unexpected
+    /// one.
+    fn consider(&mut self, bug: &Bug, subject: &Subject, seed: u64, failure: (String, String)) {
+        let (property, facts) = failure;
+        let is_expected = bug.expects.contains(&property);
+        if self.is_expected() || (self.caught.is_some() && !is_expected) {
+            return;
+        }
+        if subject.run(seed).failure.is_some() {
+            self.notes.push(format!("the original fails {subject} with seed {seed} too"));
+            return;
+        }
+        let (by, seed, cpu) = (subject.to_string(), Some(seed), Some(self.cpu));
+        self.caught = Some(Catch { by, seed, property, facts, is_expected, cpu });
+    }
 }
 
 /// After this many [notes](Finding::notes), no more scenarios run: most notes report a timeout, and
@@ -105,11 +121,7 @@ impl Hunt {
 
     fn examine_planted(&self, bug: &Bug, tree: &Tree) -> Result<Examined, AnyError> {
         if bug.needs_tests() {
-            return if self.scenarios {
-                self.run_tests(bug, tree)
-            } else {
-                Ok(Examined::default())
-            };
+            return self.run_tests(bug, tree);
         }
         let program = match tree.build()? {
             Ok(program) => program,
@@ -161,6 +173,9 @@ impl Hunt {
     /// Runs the tests that the bug's file names, and if they pass, all others of the package. Reports the first that
     /// fails.
     fn run_tests(&self, bug: &Bug, tree: &Tree) -> Result<Examined, AnyError> {
+        if !self.scenarios {
+            return Ok(Examined::default());
+        }
         let run = |tests| tree.test_package(bug.tested_package(), tests, TEST_LIMITS);
         let mut tests = run(&bug.expects)?;
         if tests == PackageTests::Pass || self.package_tests {
@@ -271,15 +286,15 @@ fn run(
         let outcome: Outcome = serde_json::from_slice(line)?;
         let (subject, seed) = all.next().ok_or("the program did more runs than it should")?;
         finding.cpu += outcome.cpu;
-        if let Some((property, facts)) = outcome.failure {
-            consider(bug, subject, seed, property, facts, finding);
+        if let Some(failure) = outcome.failure {
+            finding.consider(bug, subject, seed, failure);
         }
     }
     match (said.end, all.next()) {
         (End::Exited(0), _) | (_, None) => {}
         (End::Exited(101) | End::Signaled(_), Some((subject, seed))) => {
             let facts = String::from_utf8_lossy(&said.stderr).into_owned();
-            consider(bug, subject, seed, "crash".to_string(), facts, finding);
+            finding.consider(bug, subject, seed, ("crash".to_string(), facts));
         }
         (End::Exited(_), _) => return Err(String::from_utf8_lossy(&said.stderr).into()),
         (_, Some((subject, seed))) => {
@@ -287,26 +302,4 @@ fn run(
         }
     }
     Ok(())
-}
-
-/// Records a failure if the same run passes without the bug. An expected failure replaces an unexpected
-/// one.
-fn consider(
-    bug: &Bug,
-    subject: &Subject,
-    seed: u64,
-    property: String,
-    facts: String,
-    finding: &mut Finding,
-) {
-    let is_expected = bug.expects.contains(&property);
-    if finding.is_expected() || (finding.caught.is_some() && !is_expected) {
-        return;
-    }
-    if subject.run(seed).failure.is_some() {
-        finding.notes.push(format!("the original fails {subject} with seed {seed} too"));
-        return;
-    }
-    let (by, seed, cpu) = (subject.to_string(), Some(seed), Some(finding.cpu));
-    finding.caught = Some(Catch { by, seed, property, facts, is_expected, cpu });
 }

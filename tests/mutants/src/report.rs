@@ -63,20 +63,17 @@ impl Report {
             self.wrong.push(name);
             return Ok(());
         }
-        let mut text = String::new();
+        let (mut text, mut is_wrong) = (String::new(), false);
         for (finding, column) in [(scenarios, 0), (fuzz, 2)] {
             let Some(finding) = finding else { continue };
             let is_test = finding.caught.as_ref().is_some_and(|caught| caught.seed.is_none());
             if finding.is_expected() {
                 self.caught[if column == 0 && is_test { 1 } else { column }] += 1;
             }
-            let is_wrong = match bug.equivalent {
+            is_wrong |= match bug.equivalent {
                 Some(_) => finding.caught.is_some(),
-                None => !finding.is_expected() && (column == 0 || column == 2 && self.must_fuzz),
+                None => !finding.is_expected() && (column == 0 || self.must_fuzz),
             };
-            if is_wrong && !self.wrong.contains(&name) {
-                self.wrong.push(name.clone());
-            }
             finding.notes.iter().for_each(|note| eprintln!("{name}: {note}"));
             let title = if text.is_empty() { &name } else { "  random cases" };
             let _ = writeln!(text, "{title:40} {}", sentence(bug, finding));
@@ -95,11 +92,10 @@ impl Report {
             let _ = writeln!(text, "{:40} {sentence}", "  tests");
             if let PackageTests::Fail(_) = tests {
                 self.caught[3] += 1;
-                if bug.equivalent.is_some() && !self.wrong.contains(&name) {
-                    self.wrong.push(name.clone());
-                }
+                is_wrong |= bug.equivalent.is_some();
             }
         }
+        self.wrong.extend(is_wrong.then(|| name.clone()));
         if let Some((_, rows)) = &mut self.table {
             eprint!("{text}");
             let test = package_tests.as_ref().map(|it| format!(" {} |", test_cell(bug, it)));
@@ -124,11 +120,8 @@ impl Report {
             println!();
         }
         let Self { bugs, caught: [scenarios, directed, fuzz, package], equivalent, .. } = self;
-        let by_package = if package > 0 {
-            format!(", by tests of the package: {package}")
-        } else {
-            String::new()
-        };
+        let by_package = (package > 0).then(|| format!(", by tests of the package: {package}"));
+        let by_package = by_package.unwrap_or_default();
         println!(
             "Bugs: {bugs}, equivalent to the original: {equivalent}. Caught as expected by scenarios: \
              {scenarios}, by directed tests: {directed}, by random cases: {fuzz}{by_package}."
