@@ -43,11 +43,11 @@ fn add_silent_steps<C: Explorable>(system: &mut System<C>, path: Vec<Action>) ->
     let (mut state, mut complete) = (system.first(), Vec::new());
     for action in path {
         loop {
-            let silent = system.silent_actions(&state);
+            let silent = system.silent(&state);
             if silent.is_empty() {
                 break;
             }
-            for step in silent {
+            for (step, _) in silent {
                 complete.push(step);
                 state = after(system, &state, step);
             }

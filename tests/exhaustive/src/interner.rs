@@ -4,11 +4,13 @@
 //! "collapse" compression.
 
 use labrpc::Fingerprint;
-use std::hash::{BuildHasherDefault, Hash, Hasher};
+use std::hash::{BuildHasher, BuildHasherDefault, Hash, Hasher};
 
 /// The stored results of a function, by its arguments.
 #[expect(clippy::disallowed_types, reason = "never iterated, and the hasher has no random seed")]
-pub type Memo<K, V> = std::collections::HashMap<K, V, BuildHasherDefault<StableHasher>>;
+pub type Memo<K, V> = std::collections::HashMap<K, V, Hashing>;
+
+type Hashing = BuildHasherDefault<StableHasher>;
 
 /// A hasher that gives the same hashes with every version of the standard library.
 #[derive(Default)]
@@ -73,7 +75,7 @@ impl<T: Hash + Eq> Interner<T> {
     /// Returns the slot that has a value's number, or the free slot for it.
     fn slot(&self, item: &T) -> usize {
         let mask = self.slots.len() - 1;
-        let mut slot = hash(item) as usize & mask;
+        let mut slot = Hashing::default().hash_one(item) as usize & mask;
         while self.slots[slot] != FREE && self.items[self.slots[slot] as usize] != *item {
             slot = (slot + 1) & mask;
         }
@@ -84,16 +86,14 @@ impl<T: Hash + Eq> Interner<T> {
         self.slots = vec![FREE; self.slots.len() * 2];
         let mask = self.slots.len() - 1;
         for (number, item) in (0..).zip(&self.items) {
-            let mut slot = hash(item) as usize & mask;
+            let mut slot = Hashing::default().hash_one(item) as usize & mask;
             while self.slots[slot] != FREE {
                 slot = (slot + 1) & mask;
             }
             self.slots[slot] = number;
         }
     }
-}
 
-impl<T> Interner<T> {
     /// Returns the value with this number.
     pub fn get(&self, number: u32) -> &T {
         &self.items[number as usize]
@@ -103,12 +103,6 @@ impl<T> Interner<T> {
     pub fn len(&self) -> usize {
         self.items.len()
     }
-}
-
-fn hash<T: Hash>(item: &T) -> u64 {
-    let mut hasher = StableHasher::default();
-    item.hash(&mut hasher);
-    hasher.finish()
 }
 
 #[cfg(test)]

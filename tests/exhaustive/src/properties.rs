@@ -158,20 +158,13 @@ impl History {
         if !after.is_leader {
             return Ok(());
         }
-        let term = usize::try_from(after.term).unwrap_or(usize::MAX);
-        let Some(known) = term.checked_sub(1).and_then(|term| self.leaders.get_mut(term)) else {
-            ensure!(term > 0, "election safety", "{} is leader of term 0", after.me);
-            // The term is beyond the bound. Only a Raft that skips terms gets there.
-            return Ok(());
-        };
-        let leader = *known.get_or_insert(after.me);
-        ensure!(
-            leader == after.me,
-            "election safety",
-            "{leader} and {} are both leaders of term {}",
-            after.me,
-            after.term
-        );
+        let Observation { me, term, .. } = *after;
+        ensure!(term > 0, "election safety", "{me} is leader of term 0");
+        let at = usize::try_from(term - 1).unwrap_or(usize::MAX);
+        // Only a Raft that skips terms gets beyond the bound.
+        let Some(known) = self.leaders.get_mut(at) else { return Ok(()) };
+        let first = *known.get_or_insert(me);
+        ensure!(first == me, "election safety", "{first} and {me} are both leaders of term {term}");
         Ok(())
     }
 

@@ -8,6 +8,7 @@ use harness::Failure;
 
 /// The states found so far, in the order in which they were found. A state takes 28 bytes, its origin
 /// 4, and its slots in the hash table 5 to 11.
+#[derive(Default)]
 struct Found {
     states: Interner<State>,
     /// For each state, the number of the state from which it was reached.
@@ -20,20 +21,6 @@ struct Found {
 }
 
 impl Found {
-    fn new(first: State, covering: bool) -> Self {
-        let mut found = Self {
-            states: Interner::default(),
-            origins: vec![0],
-            uncovered: covering.then(Memo::default),
-            is_covered: vec![false],
-        };
-        found.states.add(first);
-        if let Some(uncovered) = &mut found.uncovered {
-            uncovered.insert(first.servers, vec![0]);
-        }
-        found
-    }
-
     /// Adds a state, unless it is already known or another state covers it.
     fn add<C: Explorable>(&mut self, system: &System<C>, state: State, origin: u32) {
         let Self { states, origins, uncovered, is_covered } = self;
@@ -68,7 +55,8 @@ pub fn search<C: Explorable>(
     max_states: usize,
     on_progress: &mut dyn FnMut(Progress),
 ) -> Report {
-    let mut found = Found::new(system.first(), covering);
+    let mut found = Found { uncovered: covering.then(Memo::default), ..Found::default() };
+    found.add(system, system.first(), 0);
     let mut progress = Progress { states: 1, explored: 0, transitions: 0, depth: 0 };
     let (mut at, mut level_end) = (0_usize, 1);
     let verdict = loop {

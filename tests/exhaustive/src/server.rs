@@ -4,6 +4,9 @@
 //! it shows a time one hour later, so that all timers have expired. Therefore servers that differ only
 //! in their timers can count as equal.
 
+use super::Explorable;
+use super::interner::Interner;
+use super::network::Envelope;
 use super::properties::Observation;
 use harness::panics::catch_panic;
 use harness::{Outcome, ensure, fail};
@@ -28,9 +31,9 @@ pub struct Server<C> {
 
 /// An event at a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Event<M> {
-    /// A message arrives.
-    Message(M),
+pub enum Event {
+    /// The message in the [`Envelope`] with this number arrives.
+    Message(u32),
     /// All timers expire.
     Timeout,
     /// A client proposes this command.
@@ -55,7 +58,7 @@ pub struct Step<C: Consensus> {
     pub partial_disks: Vec<Disk>,
 }
 
-impl<C: Consensus> Server<C> {
+impl<C: Explorable> Server<C> {
     /// Starts a server from a disk.
     pub fn boot(me: NodeId, peers: &[NodeId], disk: Disk, notes: &mut Notes) -> Outcome<Step<C>> {
         catch_panic(|| {
@@ -72,7 +75,8 @@ impl<C: Consensus> Server<C> {
     pub fn step(
         &self,
         peers: &[NodeId],
-        event: Event<(NodeId, C::Message)>,
+        envelopes: &Interner<Envelope<C::Message>>,
+        event: Event,
         notes: &mut Notes,
     ) -> Outcome<Step<C>> {
         match event {
@@ -94,7 +98,10 @@ impl<C: Consensus> Server<C> {
             let mut cx = Context::new(self.me, now, &mut rng, &mut disk, &mut sent, notes);
             let raft = &mut server.raft;
             match event {
-                Event::Message((from, message)) => raft.on_message(&mut cx, from, message),
+                Event::Message(number) => {
+                    let Envelope { from, message, .. } = envelopes.get(number);
+                    raft.on_message(&mut cx, *from, message.clone());
+                }
                 Event::Timeout => raft.on_wakeup(&mut cx),
                 Event::Propose(command) => {
                     // The log shows whether the proposal was accepted.

@@ -23,8 +23,7 @@ pub struct State {
 pub struct Action {
     /// The index of the server.
     slot: u8,
-    /// The event. A message is given as the number of its [`Envelope`].
-    event: Event<u32>,
+    event: Event,
     /// An index in [`Transition::interrupted`] if the server crashes during the step, otherwise `None`.
     interrupted: Option<u8>,
 }
@@ -75,7 +74,7 @@ pub struct System<C: Consensus> {
     masks: Vec<Box<[u64]>>,
     histories: Interner<History>,
     /// The results of each event at each server.
-    transitions: Memo<(u32, Event<u32>), Transition>,
+    transitions: Memo<(u32, Event), Transition>,
     /// The network after a step, by the network before the step and the messages sent.
     after_sending: Memo<(u32, u32), u32>,
     /// Maps the servers and the network to the network after all silent steps, which only send
@@ -181,18 +180,16 @@ impl<C: Explorable> System<C> {
             actions.push(Action { slot, event, interrupted: None });
             let crashes = left.crashes - u8::from(event == Event::Crash);
             if crashes > 0 {
-                let interrupted = (0..).zip(&self.transition(server, event).interrupted);
-                let possible = interrupted.filter(|(_, it)| it.crashes() <= crashes);
-                actions.extend(possible.map(|(at, _)| Action {
-                    slot,
-                    event,
-                    interrupted: Some(at),
-                }));
+                for (at, it) in (0..).zip(&self.transition(server, event).interrupted) {
+                    if it.crashes() <= crashes {
+                        actions.push(Action { slot, event, interrupted: Some(at) });
+                    }
+                }
             }
         }
     }
 
-    fn arriving(&self, network: u32, slot: u8) -> impl Iterator<Item = Event<u32>> {
+    fn arriving(&self, network: u32, slot: u8) -> impl Iterator<Item = Event> {
         let flights = self.networks.get(network).flights().iter();
         flights.filter(move |it| it.to == slot).map(|it| Event::Message(it.envelope))
     }
@@ -222,25 +219,27 @@ impl<C: Explorable> System<C> {
         let mut next = *state;
         next.servers[slot] = result.server;
         next.network = self.send(state.network, result.sent);
-        let is_unchanged =
-            self.observation_of[before as usize] == self.observation_of[result.server as usize];
-        if is_unchanged && crashes == 0 && !self.is_counted(before, event) {
-            return Ok(next);
-        }
-        let mut history = self.histories.get(state.history).clone();
-        let left = &mut history.left;
+        let known = self.histories.get(state.history);
+        let History { mut proposed, mut left, .. } = *known;
         match event {
             Event::Timeout if self.observation(before).is_leader => {
                 left.heartbeats = left.heartbeats.map(|it| it - 1);
             }
             Event::Timeout => left.elections = left.elections.map(|it| it - 1),
             Event::Message(_) => {}
-            Event::Propose(_) => history.proposed += 1,
+            Event::Propose(_) => proposed += 1,
             Event::Snapshot => left.snapshots -= 1,
             Event::Crash => left.crashes -= 1,
             Event::LoseDisk => left.lost_disks -= 1,
         }
-        history.left.crashes -= crashes;
+        left.crashes -= crashes;
+        let is_unchanged =
+            self.observation_of[before as usize] == self.observation_of[result.server as usize];
+        if is_unchanged && (proposed, left) == (known.proposed, known.left) {
+            return Ok(next);
+        }
+        let mut history = known.clone();
+        (history.proposed, history.left) = (proposed, left);
         let servers = next.servers[..self.peers.len()].iter().enumerate();
         let others = servers.filter(|&(other, _)| other != slot);
         let others = others.map(|(_, &it)| self.observation(it));
@@ -249,31 +248,18 @@ impl<C: Explorable> System<C> {
         Ok(next)
     }
 
-    /// Returns whether the bounds limit how often this event may happen.
-    fn is_counted(&self, server: u32, event: Event<u32>) -> bool {
-        match event {
-            Event::Timeout if self.observation(server).is_leader => {
-                self.bounds.heartbeats.is_some()
-            }
-            Event::Timeout => self.bounds.elections.is_some(),
-            Event::Message(_) => false,
-            Event::Propose(_) | Event::Snapshot | Event::Crash | Event::LoseDisk => true,
-        }
-    }
-
     fn observation(&self, server: u32) -> &Observation {
         self.observations.get(self.observation_of[server as usize])
     }
 
     /// Returns the results of an event at a server. The results are computed only the first time.
-    fn transition(&mut self, server: u32, event: Event<u32>) -> &Transition {
+    fn transition(&mut self, server: u32, event: Event) -> &Transition {
         let key = (server, event);
         if !self.transitions.contains_key(&key) {
             let it = self.servers.get(server);
-            let me = it.me;
-            let step = it.step(&self.peers, self.with_message(event), &mut Notes::off());
+            let step = it.step(&self.peers, &self.envelopes, event, &mut Notes::off());
             let mut interrupted = Vec::new();
-            let complete = step.map(|step| self.interrupt(step, &[], me, &mut interrupted));
+            let complete = step.map(|step| self.interrupt(step, &[], &mut interrupted));
             let transition = Transition { complete, interrupted: interrupted.into() };
             self.transitions.insert(key, transition);
         }
@@ -290,7 +276,6 @@ impl<C: Explorable> System<C> {
         &mut self,
         mut step: Step<C>,
         after_writes: &[u8],
-        me: NodeId,
         interrupted: &mut Vec<Interrupted>,
     ) -> StepResult {
         let disks = std::mem::take(&mut step.partial_disks);
@@ -299,30 +284,15 @@ impl<C: Explorable> System<C> {
             let ahead: Vec<_> = ahead.cloned().collect();
             for (write, disk) in (0..).zip(disks).skip(usize::from(ahead.is_empty())) {
                 let after_writes = [after_writes, &[write]].concat();
-                let boot = Server::boot(me, &self.peers, disk, &mut Notes::off());
+                let boot = Server::boot(step.server.me, &self.peers, disk, &mut Notes::off());
                 let result = boot.map(|mut boot| {
                     boot.sent.extend(ahead.iter().cloned());
-                    self.interrupt(boot, &after_writes, me, interrupted)
+                    self.interrupt(boot, &after_writes, interrupted)
                 });
                 interrupted.push(Interrupted { after_writes, result });
             }
         }
         self.intern_step(step)
-    }
-
-    /// Replaces the number of a message by the message.
-    fn with_message(&self, event: Event<u32>) -> Event<(NodeId, C::Message)> {
-        match event {
-            Event::Message(number) => {
-                let Envelope { from, message, .. } = self.envelopes.get(number);
-                Event::Message((*from, message.clone()))
-            }
-            Event::Timeout => Event::Timeout,
-            Event::Propose(command) => Event::Propose(command),
-            Event::Snapshot => Event::Snapshot,
-            Event::Crash => Event::Crash,
-            Event::LoseDisk => Event::LoseDisk,
-        }
     }
 
     fn intern_step(&mut self, step: Step<C>) -> StepResult {
@@ -392,13 +362,8 @@ impl<C: Explorable> System<C> {
         full
     }
 
-    /// Returns the actions that send new messages and change nothing else.
-    pub fn silent_actions(&mut self, state: &State) -> Vec<Action> {
-        self.silent(state).into_iter().map(|(action, _)| action).collect()
-    }
-
-    /// Returns the silent actions with the messages that they send.
-    fn silent(&mut self, state: &State) -> Vec<(Action, u32)> {
+    /// Returns the actions that send new messages and change nothing else, each with these messages.
+    pub fn silent(&mut self, state: &State) -> Vec<(Action, u32)> {
         let mut silent = Vec::new();
         for slot in 0..self.bounds.servers {
             let server = state.servers[usize::from(slot)];
@@ -444,7 +409,7 @@ impl<C: Explorable> System<C> {
             Event::LoseDisk => "loses its disk, and restarts with a new one".to_string(),
         };
         let mut notes = Notes::on();
-        let failure = server.step(&self.peers, self.with_message(event), &mut notes).err();
+        let failure = server.step(&self.peers, &self.envelopes, event, &mut notes).err();
         let mut lines = vec![what];
         lines.extend(notes.drain().map(|note| format!("** {}: {}", note.what, note.detail)));
         lines.extend(failure.map(|failure| format!("{}: {}", failure.property, failure.facts)));

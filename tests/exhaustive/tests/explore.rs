@@ -277,22 +277,22 @@ fn a_panic_while_a_server_is_observed_is_found() {
 }
 
 /// Runs the program and returns its exit status, standard output and standard error.
-fn run(words: &[&str]) -> (Option<i32>, String, String) {
-    let output = Command::new(env!("CARGO_BIN_EXE_exhaustive")).args(words).output();
-    let output = output.expect("the program runs");
+fn run(arguments: &str) -> (Option<i32>, String, String) {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_exhaustive"));
+    let output = program.args(arguments.split_whitespace()).output().expect("the program runs");
     let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
     (output.status.code(), text(output.stdout), text(output.stderr))
 }
 
 #[test]
 fn the_program_prints_a_report() {
-    let (status, out, err) = run(&["--terms", "1", "--heartbeats", "0"]);
+    let (status, out, err) = run("--terms 1 --heartbeats 0");
     assert_eq!((status, err.as_str()), (Some(0), ""), "{out}");
     assert!(out.starts_with("3 servers, terms up to 1, 1 command"), "{out}");
     assert!(out.contains("\n368 states") && out.contains("all properties hold"), "{out}");
-    let (status, out, _) = run(&["--terms", "1", "--heartbeats", "0", "--states", "50"]);
+    let (status, out, _) = run("--terms 1 --heartbeats 0 --states 50");
     assert!(status == Some(3) && out.contains("undecided"), "{out}");
-    let (status, out, err) = run(&["--servers", "6"]);
+    let (status, out, err) = run("--servers 6");
     assert_eq!((status, out.as_str()), (Some(2), ""));
     assert!(err.contains("--servers"), "{err}");
 }
@@ -313,7 +313,7 @@ fn copy(from: &Path, to: &Path) {
 
 /// Plants a bug in a copy of the workspace, runs `exhaustive` there, and returns its output. The bug
 /// must replace a single line.
-fn explore_planted_bug(id: &str, arguments: &[&str]) -> String {
+fn explore_planted_bug(id: &str, arguments: &str) -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("planted-bugs");
     let tree = folder.join(id);
@@ -329,8 +329,8 @@ fn explore_planted_bug(id: &str, arguments: &[&str]) -> String {
     fs::write(&file, source.replace(old, new)).expect("the source can be written");
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["run", "--release", "--offline", "--package", "exhaustive", "--target-dir"]);
-    let output = cargo.arg(folder.join("target")).arg("--").args(arguments).current_dir(&tree);
-    let output = output.output().expect("cargo runs");
+    cargo.arg(folder.join("target")).arg("--").args(arguments.split(' '));
+    let output = cargo.current_dir(&tree).output().expect("cargo runs");
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     String::from_utf8(output.stdout).expect("UTF-8")
 }
@@ -338,14 +338,12 @@ fn explore_planted_bug(id: &str, arguments: &[&str]) -> String {
 #[test]
 #[ignore = "builds the workspace and searches for a minute; run it with --release -- --ignored"]
 fn planted_bugs_are_found_in_the_sources() {
-    let words = ["--terms", "1", "--commands", "0", "--crashes", "1"];
-    let out = explore_planted_bug("forgotten_vote", &words);
+    let out = explore_planted_bug("forgotten_vote", "--terms 1 --commands 0 --crashes 1");
     assert!(out.contains("election safety: "), "{out}");
     assert!(out.contains("crashes and restarts"), "{out}");
 
-    let words = ["--terms", "4", "--elections", "4", "--commands", "2", "--heartbeats", "0"];
-    let words = [&words[..], &["--in-flight", "1"]].concat();
-    let out = explore_planted_bug("figure_8", &words);
+    let arguments = "--terms 4 --elections 4 --commands 2 --heartbeats 0 --in-flight 1";
+    let out = explore_planted_bug("figure_8", arguments);
     assert!(out.contains("leader completeness: "), "{out}");
     assert!(out.contains("without entry 1 (a), which was applied in term 3"), "{out}");
 }
@@ -353,11 +351,6 @@ fn planted_bugs_are_found_in_the_sources() {
 // ---- groups ------------------------------------------------------------------------------------
 
 const GUIDE: &str = include_str!("../../../docs/EXHAUSTIVE.md");
-
-fn explore_groups(options: &str) -> (Option<i32>, String) {
-    let (status, out, _) = run(&format!("groups {options}").split_whitespace().collect::<Vec<_>>());
-    (status, out)
-}
 
 #[test]
 fn with_all_rules_groups_do_each_write_once() {
@@ -367,14 +360,14 @@ fn with_all_rules_groups_do_each_write_once() {
         ("--slots 2 --moves 2 --writes 1", 71_210),
         ("--old-leader --writes 1", 158_042),
     ] {
-        let (status, out) = explore_groups(options);
+        let (status, out, _) = run(&format!("groups {options}"));
         assert!(
             status == Some(0) && out.starts_with(&format!("{states} states")),
             "{options}: {out}"
         );
     }
-    assert_eq!(explore_groups("--states 50").0, Some(3));
-    assert_eq!(explore_groups("--slots 3").0, Some(2));
+    assert_eq!(run("groups --states 50").0, Some(3));
+    assert_eq!(run("groups --slots 3").0, Some(2));
 }
 
 #[test]
@@ -383,13 +376,10 @@ fn each_rule_of_groups_is_needed_as_the_guide_says() {
         let start = format!("| `{}", rule.to_possible_value().unwrap().get_name());
         let row = GUIDE.lines().find(|line| line.starts_with(&start)).expect(&start);
         let cells: Vec<&str> = row.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();
-        let (status, out) = explore_groups(&format!("--without {}", cells[1]));
+        let (status, out, _) = run(&format!("groups --without {}", cells[1]));
         assert!(status == Some(1) && out.contains(&format!("\n{}: ", cells[3])), "{row}\n{out}");
     }
     let (_, quoted) = GUIDE.split_once("groups --without session-first\n").unwrap();
-    assert!(
-        explore_groups("--without session-first")
-            .1
-            .starts_with(quoted.split("...").next().unwrap())
-    );
+    let (_, out, _) = run("groups --without session-first");
+    assert!(out.starts_with(quoted.split("...").next().unwrap()), "{out}");
 }
