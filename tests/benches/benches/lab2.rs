@@ -3,7 +3,7 @@
 //!
 //! `cargo bench -p benches --bench lab2`
 
-use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
+use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use harness::raft_cluster::RaftImpl;
 use harness::run::{self, Monitors, Options};
 use raft::Config;
@@ -46,15 +46,12 @@ fn constant_load(c: &mut Criterion) {
         let mut group = c.benchmark_group(format!("constant load, {name}"));
         group.sample_size(10).measurement_time(Duration::from_secs(5));
         let load = Load::standard(config);
-        let cost =
-            load::run(RaftImpl::reference(), &load, 1, &[COMMANDS]).expect("the load runs")[0];
+        let commit =
+            || load::run(RaftImpl::reference(), &load, 1, &[COMMANDS]).expect("the load runs");
+        let cost = commit()[0];
         for (unit, amount) in [("commands", cost.commands), ("messages", cost.messages)] {
             group.throughput(Throughput::Elements(amount));
-            group.bench_function(unit, |b| {
-                b.iter(|| {
-                    load::run(RaftImpl::reference(), &load, 1, &[COMMANDS]).expect("the load runs")
-                });
-            });
+            group.bench_function(unit, |b| b.iter(commit));
         }
         group.finish();
     }
@@ -69,11 +66,7 @@ fn growth(c: &mut Criterion) {
     for mark in [10_000, 100_000] {
         group.throughput(Throughput::Elements(mark));
         group.bench_function(mark.to_string(), |b| {
-            b.iter_batched(
-                || load.clone(),
-                |load| load::run(RaftImpl::reference(), &load, 1, &[mark]).expect("the load runs"),
-                BatchSize::PerIteration,
-            );
+            b.iter(|| load::run(RaftImpl::reference(), &load, 1, &[mark]).expect("the load runs"));
         });
     }
     group.finish();

@@ -1,42 +1,26 @@
 //! Benchmarks of the scenarios of lab 4, including monitors and linearizability checks, and of the
 //! throughput of the sharded store with 1 to 16 groups.
 
+mod suite;
+
 use criterion::{BenchmarkId, Criterion, SamplingMode, criterion_group, criterion_main};
-use harness::run::{self, Monitors, Options};
+use harness::run::run;
 use harness::shard_cluster::ShardImpl;
-use kvraft::rsm::Reads;
 use scenarios::scale::{Measure, Scale};
 use scenarios::suites;
 use std::hint::black_box;
-use std::time::Duration;
 
-/// Runs all 17 scenarios of 4A and 4B with one seed, in three variants: reads through the log,
-/// reads by `ReadIndex`, and no monitors.
+/// Runs all 17 scenarios of 4A and 4B with one seed.
 fn suite(c: &mut Criterion) {
-    let mut group = c.benchmark_group("one seed of 4A-4B");
-    group.sample_size(10).measurement_time(Duration::from_secs(10));
     let (masters, stores) = (suites::lab4a(), suites::lab4b());
-    for (name, monitors, reads) in [
-        ("reads through the log", Monitors::On, Reads::Log),
-        ("reads by ReadIndex", Monitors::On, Reads::Index),
-        ("reads through the log, no monitors", Monitors::Off, Reads::Log),
-    ] {
-        let options = Options { monitors, reads, ..Options::default() };
-        let mut seed = 0;
-        group.bench_function(name, |b| {
-            b.iter(|| {
-                seed += 1;
-                for (scenarios, implementation) in
-                    [(&masters, ShardImpl::reference_master()), (&stores, ShardImpl::reference())]
-                {
-                    for scenario in scenarios {
-                        black_box(run::run(scenario, implementation, seed, &options).fingerprint);
-                    }
-                }
-            });
-        });
-    }
-    group.finish();
+    suite::measure(c, "one seed of 4A-4B", |seed, options| {
+        for scenario in &masters {
+            black_box(run(scenario, ShardImpl::reference_master(), seed, options).fingerprint);
+        }
+        for scenario in &stores {
+            black_box(run(scenario, ShardImpl::reference(), seed, options).fingerprint);
+        }
+    });
 }
 
 /// Measures the same as `lab scale`, for several numbers of groups. Criterion shows how long the

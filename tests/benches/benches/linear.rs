@@ -44,50 +44,48 @@ fn broken(operations: usize) -> Vec<KvOperation> {
     history
 }
 
-fn decoding(c: &mut Criterion) {
-    let mut group = c.benchmark_group("one key, fifty clients, decoded");
+/// Measures `check` with a history of each of these lengths.
+fn by_length(
+    c: &mut Criterion,
+    name: &str,
+    lengths: &[usize],
+    history: impl Fn(usize) -> Vec<KvOperation>,
+    check: fn(&[KvOperation]),
+) {
+    let mut group = c.benchmark_group(name);
     group.sample_size(10).measurement_time(Duration::from_secs(3));
-    for operations in [1_000, 10_000, 100_000, 1_000_000] {
-        let history = fifty(operations);
+    for &operations in lengths {
+        let history = history(operations);
         group.throughput(Throughput::Elements(operations as u64));
-        group.bench_with_input(BenchmarkId::from_parameter(operations), &history, |b, history| {
-            b.iter(|| assert_eq!(check_kv(black_box(history), 0).verdict, Verdict::Linearizable));
-        });
-    }
-    group.finish();
-
-    let mut group = c.benchmark_group("one key, fifty clients, with a violation");
-    group.sample_size(10).measurement_time(Duration::from_secs(3));
-    for operations in [1_000, 100_000] {
-        let history = broken(operations);
-        group.throughput(Throughput::Elements(operations as u64));
-        group.bench_with_input(BenchmarkId::from_parameter(operations), &history, |b, history| {
-            b.iter(|| assert_ne!(check_kv(black_box(history), 0).verdict, Verdict::Linearizable));
-        });
+        group.bench_function(operations.to_string(), |b| b.iter(|| check(black_box(&history))));
     }
     group.finish();
 }
 
+fn decoding(c: &mut Criterion) {
+    let lengths = [1_000, 10_000, 100_000, 1_000_000];
+    by_length(c, "one key, fifty clients, decoded", &lengths, fifty, |history| {
+        assert_eq!(check_kv(history, 0).verdict, Verdict::Linearizable);
+    });
+    by_length(
+        c,
+        "one key, fifty clients, with a violation",
+        &[1_000, 100_000],
+        broken,
+        |history| {
+            assert_ne!(check_kv(history, 0).verdict, Verdict::Linearizable);
+        },
+    );
+}
+
 fn searching(c: &mut Criterion) {
     for clients in [1, 3] {
-        let mut group = c.benchmark_group(format!("one key, clients: {clients}, searched"));
-        group.sample_size(10).measurement_time(Duration::from_secs(3));
-        for operations in [1_000, 10_000, 100_000] {
-            let shape = Shape { operations, clients, puts: 30, appends: 20, values: 3, ..FIFTY };
-            let history = history(&shape, &mut Rng::new(1));
-            group.throughput(Throughput::Elements(operations as u64));
-            group.bench_with_input(
-                BenchmarkId::from_parameter(operations),
-                &history,
-                |b, history| {
-                    b.iter(|| {
-                        let report = check(&Kv, black_box(history), DEFAULT_LIMIT);
-                        assert_eq!(report.verdict, Verdict::Linearizable);
-                    });
-                },
-            );
-        }
-        group.finish();
+        let name = format!("one key, clients: {clients}, searched");
+        let shape = Shape { clients, puts: 30, appends: 20, values: 3, ..FIFTY };
+        let draw = |operations| history(&Shape { operations, ..shape }, &mut Rng::new(1));
+        by_length(c, &name, &[1_000, 10_000, 100_000], draw, |history| {
+            assert_eq!(check(&Kv, history, DEFAULT_LIMIT).verdict, Verdict::Linearizable);
+        });
     }
 }
 
