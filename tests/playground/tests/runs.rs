@@ -126,18 +126,11 @@ fn random_clicks_give_the_run_of_their_link_and_of_their_test() {
         }
         let shared = call(&mut page, &json!("share"));
         let [link, test] = ["link", "test"].map(|it| shared[it].as_str().unwrap());
+        let (fingerprint, failure) = (&shown["frame"]["fingerprint"], &shown["frame"]["failure"]);
         for text in [link, test.split('"').nth(1).unwrap()] {
-            assert_eq!(
-                shown["frame"]["fingerprint"],
-                format!("{:016x}", run(text).fingerprint()),
-                "{text}"
-            );
+            assert_eq!(*fingerprint, format!("{:016x}", run(text).fingerprint()), "{text}");
         }
-        assert!(
-            !keeps_rules || shown["frame"]["failure"].is_null(),
-            "{link}: {}",
-            shown["frame"]["failure"]
-        );
+        assert!(!keeps_rules || failure.is_null(), "{link}: {failure}");
     }
 }
 
@@ -198,21 +191,13 @@ fn lessons_show_what_they_say() {
         let before = run(link);
         let after = run(&format!("{link}&until={until}"));
         assert_eq!(before.outcome(), Ok(()), "{link}");
-        let is_shown = match after.outcome() {
+        let (outcome, events) = (after.outcome(), after.events());
+        let mut later = events.iter().skip(before.events().len());
+        let is_shown = match &outcome {
             Err(failure) => failure.property == expected,
-            Ok(()) => {
-                expected.is_empty()
-                    || after.events()[before.events().len()..]
-                        .iter()
-                        .any(|it| it.1.contains(expected))
-            }
+            Ok(()) => expected.is_empty() || later.any(|it| it.1.contains(expected)),
         };
-        assert!(
-            is_shown,
-            "{link} doesn't show {expected:?}: {:?} {:#?}",
-            after.outcome(),
-            after.events()
-        );
+        assert!(is_shown, "{link} doesn't show {expected:?}: {outcome:?} {events:#?}");
     }
 }
 
