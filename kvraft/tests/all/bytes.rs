@@ -177,7 +177,7 @@ fn answer() -> impl Strategy<Value = Answer<Response>> {
     ]
 }
 
-proptest! {
+properties! {
     #[test]
     fn messages_survive_encoding(
         client in any::<u64>(), seq in any::<u64>(), op in random::command(), answer in answer(),

@@ -217,7 +217,7 @@ impl Copy {
     }
 }
 
-proptest! {
+properties! {
     #[test]
     fn replicas_agree_with_each_other_and_with_a_model(steps in vec(step(), 0..80)) {
         let (mut store, mut model, mut now) = (Store::default(), Model::default(), 0);

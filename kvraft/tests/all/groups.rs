@@ -277,7 +277,7 @@ fn any_op() -> impl Strategy<Value = GroupOp> {
     )
 }
 
-proptest! {
+properties! {
     #[test]
     fn runs_are_the_shortest_form_of_all_values(changes in prop::collection::vec((slots(), 0..3_u8), 0..8)) {
         let (mut runs, mut all) = (BySlot::all(0), vec![0; SLOTS.into()]);

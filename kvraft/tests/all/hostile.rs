@@ -197,7 +197,7 @@ impl ServerUnderTest {
     }
 }
 
-proptest! {
+properties! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
@@ -239,7 +239,7 @@ fn clerk_input() -> impl Strategy<Value = ClerkInput> {
     ]
 }
 
-proptest! {
+properties! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     /// Also checks that the clerk doesn't send requests without end, and that it asks for a wakeup

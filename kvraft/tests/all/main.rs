@@ -4,6 +4,9 @@
 #[macro_use]
 #[path = "../../../raft/tests/all/macros.rs"]
 mod macros;
+#[macro_use]
+#[path = "../../../labgob/tests/all/properties.rs"]
+mod properties;
 
 mod bytes;
 mod expiry;

@@ -46,7 +46,7 @@ fn assert_agreement_on_all_types(bytes: &[u8]) {
     assert_agreement::<Sample>(bytes);
 }
 
-proptest! {
+properties! {
     #[test]
     fn on_any_bytes(bytes in vec(any::<u8>(), 0..100)) {
         assert_agreement_on_all_types(&bytes);

@@ -41,7 +41,7 @@ fn assert_bounded_for_all_types(bytes: &[u8]) {
     assert_bounded::<Sample>(bytes, 1024);
 }
 
-proptest! {
+properties! {
     #[test]
     fn random_bytes_allocate_in_proportion(bytes in vec(any::<u8>(), 0..200)) {
         assert_bounded_for_all_types(&bytes);

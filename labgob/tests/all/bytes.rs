@@ -16,7 +16,7 @@ use serde::{
 
 /// Returns similar values, short ones and long ones.
 fn bytes() -> impl Strategy<Value = Vec<u8>> {
-    (prop_oneof![0..5_usize, 20..26_usize], vec(any::<u8>(), 0..3))
+    (one_of![0..5_usize, 20..26_usize], vec(any::<u8>(), 0..3))
         .prop_map(|(zeros, end)| [vec![0; zeros], end].concat())
 }
 
@@ -26,7 +26,7 @@ fn hash(value: &(impl Hash + ?Sized)) -> u64 {
     hasher.finish()
 }
 
-proptest! {
+properties! {
     #[test]
     fn compare_as_slices_do(a in bytes(), b in bytes()) {
         let (x, y) = (Bytes::from(a.clone()), Bytes::from(b.as_slice()));

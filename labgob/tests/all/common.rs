@@ -53,7 +53,7 @@ pub struct Sample {
 }
 
 fn command() -> impl Strategy<Value = Command> {
-    let leaf = prop_oneof![
+    let leaf = one_of![
         Just(Command::Nothing),
         any::<String>().prop_map(|key| Command::Get { key }),
         (any::<String>(), vec(any::<u8>(), 0..300))
@@ -79,7 +79,7 @@ fn tree() -> impl Strategy<Value = Tree> {
 }
 
 /// Generates values without NaN, because a NaN doesn't equal itself.
-pub fn sample() -> impl Strategy<Value = Sample> {
+pub fn sample() -> BoxedStrategy<Sample> {
     let simple = (
         any::<bool>(),
         any::<char>(),
@@ -96,7 +96,7 @@ pub fn sample() -> impl Strategy<Value = Sample> {
         tree(),
         vec(any::<u8>(), 0..600),
     );
-    (simple, compound).prop_map(|(simple, compound)| {
+    let sample = (simple, compound).prop_map(|(simple, compound)| {
         let (flag, letter, bytes, unsigned, signed, real, maybe) = simple;
         let (entries, by_name, numbers, tree, blob) = compound;
         Sample {
@@ -114,13 +114,14 @@ pub fn sample() -> impl Strategy<Value = Sample> {
             tree,
             blob: blob.into(),
         }
-    })
+    });
+    sample.boxed()
 }
 
 /// Generates bytes that look like encodings: mostly small lengths, indices and tags, and sometimes
 /// the markers of wider integers.
 pub fn hostile_bytes() -> impl Strategy<Value = Vec<u8>> {
-    let byte = prop_oneof![
+    let byte = one_of![
         6 => 0u8..5,
         2 => any::<u8>(),
         1 => 250u8..=255,

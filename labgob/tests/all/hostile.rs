@@ -90,7 +90,7 @@ enum Mutation {
 }
 
 fn mutation() -> impl Strategy<Value = Mutation> {
-    prop_oneof![
+    one_of![
         4 => any::<(Index, u8)>().prop_map(|(at, byte)| Mutation::Replace(at, byte)),
         2 => any::<(Index, u8)>().prop_map(|(at, byte)| Mutation::Insert(at, byte)),
         2 => any::<Index>().prop_map(Mutation::Remove),
@@ -108,7 +108,7 @@ fn mutate(bytes: &mut Vec<u8>, mutation: &Mutation) {
     }
 }
 
-proptest! {
+properties! {
     #[test]
     fn random_bytes_give_a_value_or_an_error(bytes in vec(any::<u8>(), 0..200)) {
         assert_sound_for_all_types(&bytes);

@@ -1,5 +1,8 @@
 //! Tests of the encoding.
 
+#[macro_use]
+mod properties;
+
 mod agreement;
 mod allocation;
 mod bytes;

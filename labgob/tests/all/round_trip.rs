@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize, Serializer, ser};
 
 use crate::common::{Command, Entry, Sample, sample};
 
-proptest! {
+properties! {
     #[test]
     fn a_decoded_value_equals_the_encoded_one(value in sample()) {
         let bytes = encode(&value);

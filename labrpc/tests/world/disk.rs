@@ -22,7 +22,7 @@ fn bytes() -> impl Strategy<Value = Vec<u8>> {
 }
 
 fn write() -> impl Strategy<Value = Write> {
-    prop_oneof![
+    one_of![
         1 => bytes().prop_map(Write::State),
         1 => bytes().prop_map(Write::Snapshot),
         6 => bytes().prop_map(|record| Write::Append { back: 0, record }),
@@ -110,7 +110,7 @@ impl Model {
     }
 }
 
-proptest! {
+properties! {
     #[test]
     fn a_disk_has_the_same_contents_as_the_model(writes in prop::collection::vec(write(), 0..200)) {
         let (mut disk, mut model) = (Disk::default(), Model::default());
@@ -127,7 +127,7 @@ proptest! {
     fn a_crash_leaves_a_prefix_of_the_writes(
         before in prop::collection::vec(write(), 0..30),
         step in prop::collection::vec(write(), 1..20),
-        point in prop_oneof![
+        point in one_of![
             Just(CrashPoint::Undone),
             (0..25_u32).prop_map(CrashPoint::AfterWrites),
             Just(CrashPoint::Unsent),

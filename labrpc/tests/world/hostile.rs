@@ -4,7 +4,7 @@ use crate::test_node::{Msg, ask, exactly, ms, received, run_to, test_nodes};
 use labrpc::{Event, Loss, Network, Trace};
 use proptest::prelude::*;
 
-proptest! {
+properties! {
     #[test]
     fn bytes_are_either_handled_or_counted_as_garbled(
         packets in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..12), 1..20),

@@ -1,6 +1,10 @@
 //! Tests of the simulator, one module per topic. `test_node` and `service` define the processes
 //! that the tests run.
 
+#[macro_use]
+#[path = "../../../labgob/tests/all/properties.rs"]
+mod properties;
+
 mod clock;
 mod connections;
 mod crash;

@@ -20,7 +20,7 @@ fn node() -> impl Strategy<Value = NodeId> {
 }
 
 fn duration() -> impl Strategy<Value = Duration> {
-    prop_oneof![(0..10_000_u64).prop_map(ms), any::<u64>().prop_map(Duration::from_nanos)]
+    one_of![(0..10_000_u64).prop_map(ms), any::<u64>().prop_map(Duration::from_nanos)]
 }
 
 fn range() -> impl Strategy<Value = Range<Duration>> {
@@ -38,7 +38,7 @@ fn network() -> impl Strategy<Value = Network> {
             let network = if reorders { network.with_long_reordering() } else { network };
             if late { network.with_late_messages() } else { network }
         });
-    let changes = prop_oneof![
+    let changes = one_of![
         3 => Just(None),
         1 => (range(), range(), chance(), (duration(), duration()), any::<bool>()).prop_map(Some),
     ];
@@ -51,7 +51,7 @@ fn network() -> impl Strategy<Value = Network> {
 }
 
 fn fault() -> impl Strategy<Value = Fault> {
-    let point = prop_oneof![
+    let point = one_of![
         Just(CrashPoint::Now),
         Just(CrashPoint::Undone),
         any::<u32>().prop_map(CrashPoint::AfterWrites),
@@ -59,7 +59,7 @@ fn fault() -> impl Strategy<Value = Fault> {
         Just(CrashPoint::Unsynced),
     ];
     let group = prop::collection::vec(node(), 0..4);
-    prop_oneof![
+    one_of![
         (node(), point).prop_map(|(node, point)| Fault::Crash { node, point }),
         node().prop_map(|node| Fault::Restart { node }),
         node().prop_map(|node| Fault::LoseDisk { node }),
@@ -89,7 +89,7 @@ fn plan() -> impl Strategy<Value = Plan> {
     prop::collection::vec((at, fault()), 0..8).prop_map(Plan::new)
 }
 
-proptest! {
+properties! {
     #[test]
     fn a_network_can_be_formatted_and_parsed(network in network()) {
         prop_assert_eq!(network.to_string().parse(), Ok(network));

@@ -375,7 +375,7 @@ fn promote(server: &mut Server, role: u8) {
     }
 }
 
-proptest! {
+properties! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]

@@ -1,13 +1,5 @@
 //! Macros for the tests of Raft and of the packages above it.
 
-/// Chooses as `prop_oneof!` does, but through boxes: a type for each list of strategies takes long to compile.
-macro_rules! one_of {
-    ($($weight:literal => $strategy:expr),+ $(,)?) => {
-        proptest::strategy::Union::new_weighted(vec![$(($weight, $strategy.boxed())),+])
-    };
-    ($($strategy:expr),+ $(,)?) => { one_of![$(1 => $strategy),+] };
-}
-
 /// Defines a test for each golden script in a folder, and the test `$check`, which finds scripts that aren't listed.
 macro_rules! scripts {
     ($runner:ty, $folder:literal, $check:ident: $($name:ident)*) => {

@@ -3,6 +3,9 @@
 
 #[macro_use]
 mod macros;
+#[macro_use]
+#[path = "../../../labgob/tests/all/properties.rs"]
+mod properties;
 
 mod driver;
 mod first_leader;

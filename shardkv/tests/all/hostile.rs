@@ -314,7 +314,7 @@ impl TestServer {
     }
 }
 
-proptest! {
+properties! {
     #![proptest_config(ProptestConfig::with_cases(800))]
 
     #[test]
@@ -380,7 +380,7 @@ fn clients_cannot_duplicate_or_delete_a_shard() {
 
 // ---- a clerk -----------------------------------------------------------------------------------
 
-proptest! {
+properties! {
     #![proptest_config(ProptestConfig::with_cases(800))]
 
     /// While an operation is in progress, the clerk must ask to be woken.

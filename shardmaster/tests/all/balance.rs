@@ -51,7 +51,7 @@ fn least_moves_by_search(before: &[Option<Gid>], groups: &BTreeSet<Gid>) -> usiz
     balanced.map(|after| moves(before, &after)).min().expect("there is a balanced assignment")
 }
 
-proptest! {
+properties! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
@@ -108,7 +108,7 @@ proptest! {
     }
 }
 
-proptest! {
+properties! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]

@@ -130,7 +130,7 @@ fn an_impossible_state_is_refused() {
     }
 }
 
-proptest! {
+properties! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 
     /// Loading corrupted bytes either fails or gives a state that works.

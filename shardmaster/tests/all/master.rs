@@ -231,7 +231,7 @@ fn the_holder_of_a_shard_is_its_owner_or_last_owner() {
 fn op() -> impl Strategy<Value = Op> {
     let gids = || vec(0..6_u64, 0..4);
     let groups = vec((0..6_u64, vec(0..9_u16, 0..3)), 0..4);
-    prop_oneof![
+    one_of![
         3 => gids().prop_map(|gids| join(&gids)),
         1 => groups.prop_map(|groups| Op::Join {
             groups: groups.into_iter().map(|(gid, ids)| (Gid::new(gid), servers(&ids))).collect(),
@@ -249,7 +249,7 @@ fn is_balanced(config: &Config) -> bool {
         && config.shards.iter().all(|owner| owner.is_none() == config.groups.is_empty())
 }
 
-proptest! {
+properties! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
