@@ -2,6 +2,7 @@
 //! later versions must still decode the bytes in these tests. Random messages must also survive
 //! encoding and decoding.
 
+use crate::encoding::golden;
 use crate::purse::{Command, Op, Purse};
 use crate::store as random;
 use kvraft::kv;
@@ -12,17 +13,8 @@ use kvraft::store::{self, Existing, Failure, Response, Store};
 use labgob::{Bytes, decode, encode};
 use labrpc::{Kind, NodeId, Wire};
 use proptest::prelude::*;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
-use std::fmt::Debug;
 
 type StoreMessage = Message<u8, store::Command, Response>;
-
-#[track_caller]
-fn golden<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, bytes: &[u8]) {
-    assert_eq!(encode(value), bytes, "encoding {value:?}");
-    assert_eq!(decode::<T>(bytes).as_ref(), Ok(value));
-}
 
 fn request<O>(client: u64, seq: u64, op: O) -> Request<O> {
     Request { client: ClientId::new(client), seq: Seq::new(seq), op }

@@ -9,6 +9,8 @@ mod macros;
 mod properties;
 
 mod bytes;
+#[path = "../../../labgob/tests/all/encoding.rs"]
+mod encoding;
 mod expiry;
 mod expiry_model;
 mod full_disk;

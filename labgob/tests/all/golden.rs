@@ -1,9 +1,11 @@
 //! Checks that the format doesn't change: each value must always have the same bytes.
 
-use std::{collections::BTreeMap, fmt::Debug};
+use std::collections::BTreeMap;
 
-use labgob::{Bytes, decode, encode, encoded_len};
+use labgob::{Bytes, decode, encode};
 use serde::{Deserialize, Serialize};
+
+use crate::encoding::golden;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Point {
@@ -24,16 +26,6 @@ enum Shape {
     Circle(u16),
     Line(u8, u8),
     Named { at: Point },
-}
-
-#[track_caller]
-fn golden<'de, T>(value: &T, bytes: &'de [u8])
-where
-    T: Serialize + Deserialize<'de> + PartialEq + Debug,
-{
-    assert_eq!(encode(value), bytes, "encoding {value:?}");
-    assert_eq!(encoded_len(value), bytes.len(), "length of {value:?}");
-    assert_eq!(decode::<T>(bytes).as_ref(), Ok(value));
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod agreement;
 mod allocation;
 mod bytes;
 mod common;
+mod encoding;
 mod golden;
 mod hostile;
 mod round_trip;

@@ -1,25 +1,17 @@
 //! The encoding of messages, log entries and snapshots. It must not change, or servers can't read
 //! their disks after an update.
 
+use crate::encoding::golden;
 use crate::fixtures::{CheckedStore, append, contents, history, pair};
 use kvraft::kv;
 use kvraft::rsm::{self, Answer, ClientId, ClientMessage, Request, Seq, Service};
 use kvraft::store::Failure;
-use labgob::{Bytes, decode, encode};
+use labgob::{Bytes, encode};
 use labrpc::{Kind, Wire};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use shardkv::{Contents, Message, State, Store, StoreOp, StoreReply};
 use shardmaster::{ConfigNum, Gid, Shard};
-use std::fmt::Debug;
 
 type Msg = Message<u8>;
-
-#[track_caller]
-fn check_encoding<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, bytes: &[u8]) {
-    assert_eq!(encode(value), bytes, "encoding {value:?}");
-    assert_eq!(decode::<T>(bytes).as_ref(), Ok(value));
-}
 
 fn reply<T>(answer: Answer<T>) -> rsm::Reply<T> {
     rsm::Reply { client: ClientId::new(1), seq: Seq::new(2), answer }
@@ -31,15 +23,15 @@ fn request<O>(op: O) -> Request<O> {
 
 #[test]
 fn messages() {
-    check_encoding(&Msg::Raft(7), &[0, 7]);
+    golden(&Msg::Raft(7), &[0, 7]);
     let query = shardmaster::Op::Query { num: None };
-    check_encoding(&Msg::from(ClientMessage::Request(request(query))), &[1, 0, 1, 2, 3, 0]);
+    golden(&Msg::from(ClientMessage::Request(request(query))), &[1, 0, 1, 2, 3, 0]);
     let made = Answer::Done(shardmaster::Reply::Made(ConfigNum::new(9)));
-    check_encoding(&Msg::from(ClientMessage::Reply(reply(made))), &[1, 1, 1, 2, 0, 0, 9]);
+    golden(&Msg::from(ClientMessage::Reply(reply(made))), &[1, 1, 1, 2, 0, 0, 9]);
     let get = StoreOp::Client(kv::Op::Get { key: "k".into() });
-    check_encoding(&Msg::from(ClientMessage::Request(request(get))), &[2, 0, 1, 2, 0, 0, 1, b'k']);
+    golden(&Msg::from(ClientMessage::Request(request(get))), &[2, 0, 1, 2, 0, 0, 1, b'k']);
     let not_yet = Answer::Refused(StoreReply::NotYet);
-    check_encoding(&Msg::from(ClientMessage::Reply(reply(not_yet))), &[2, 1, 1, 2, 1, 2]);
+    golden(&Msg::from(ClientMessage::Reply(reply(not_yet))), &[2, 1, 1, 2, 1, 2]);
 }
 
 #[test]
@@ -63,33 +55,33 @@ fn kinds_of_messages() {
 #[test]
 fn log_entries() {
     let (since, shard) = (ConfigNum::new(7), Shard::new(3));
-    check_encoding(&StoreOp::Client(append("k", "v")), &[0, 2, 1, b'k', 1, b'v']);
+    golden(&StoreOp::Client(append("k", "v")), &[0, 2, 1, b'k', 1, b'v']);
     let config = shardmaster::Config::first(1);
-    check_encoding(&StoreOp::Configure(config), &[1, 0, 1, 0, 1, 0, 0]);
+    golden(&StoreOp::Configure(config), &[1, 0, 1, 0, 1, 0, 0]);
     let contents = Bytes::from(b"xy");
-    check_encoding(&StoreOp::Install { since, shard, contents }, &[2, 7, 3, 2, b'x', b'y']);
-    check_encoding(&StoreOp::Drop { since, shard }, &[3, 7, 3]);
+    golden(&StoreOp::Install { since, shard, contents }, &[2, 7, 3, 2, b'x', b'y']);
+    golden(&StoreOp::Drop { since, shard }, &[3, 7, 3]);
 }
 
 #[test]
 fn replies() {
-    check_encoding(&StoreReply::Client(kv::Reply::Stored), &[0, 0]);
-    check_encoding(&StoreReply::WrongGroup(ConfigNum::new(7)), &[1, 7]);
-    check_encoding(&StoreReply::NotYet, &[2]);
-    check_encoding(&StoreReply::Installed, &[3]);
-    check_encoding(&StoreReply::Behind, &[4]);
-    check_encoding(&StoreReply::Applied, &[5]);
-    check_encoding(&StoreReply::Invalid, &[6]);
-    check_encoding(&StoreReply::Failed(Failure::Full), &[7, 3]);
+    golden(&StoreReply::Client(kv::Reply::Stored), &[0, 0]);
+    golden(&StoreReply::WrongGroup(ConfigNum::new(7)), &[1, 7]);
+    golden(&StoreReply::NotYet, &[2]);
+    golden(&StoreReply::Installed, &[3]);
+    golden(&StoreReply::Behind, &[4]);
+    golden(&StoreReply::Applied, &[5]);
+    golden(&StoreReply::Invalid, &[6]);
+    golden(&StoreReply::Failed(Failure::Full), &[7, 3]);
 }
 
 #[test]
 fn states_of_a_shard() {
-    check_encoding(&State::Serving(Contents::default()), &[0, 0, 0]);
-    check_encoding(&State::Awaited { from: Gid::new(9) }, &[1, 9]);
+    golden(&State::Serving(Contents::default()), &[0, 0, 0]);
+    golden(&State::Awaited { from: Gid::new(9) }, &[1, 9]);
     let (to, since) = (Gid::new(9), ConfigNum::new(7));
-    check_encoding(&State::Leaving { to, since, contents: contents(&[]) }, &[2, 9, 7, 2, 0, 0]);
-    check_encoding(&State::Parked(Contents::default()), &[3, 0, 0]);
+    golden(&State::Leaving { to, since, contents: contents(&[]) }, &[2, 9, 7, 2, 0, 0]);
+    golden(&State::Parked(Contents::default()), &[3, 0, 0]);
 }
 
 /// A shard has the same encoding in messages and in snapshots: values, then sessions.

@@ -10,6 +10,8 @@ mod properties;
 
 mod bytes;
 mod configurations;
+#[path = "../../../labgob/tests/all/encoding.rs"]
+mod encoding;
 mod exchange;
 mod fixtures;
 mod hostile;

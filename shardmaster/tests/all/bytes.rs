@@ -1,22 +1,14 @@
 //! The encoding of messages, log entries and snapshots. Each value must always have the same bytes.
 //! Invalid snapshots are refused.
 
+use crate::encoding::golden;
 use kvraft::rsm::{ClientId, Lookup, Outcome, Seq, Service, Sessions};
-use labgob::{decode, encode};
+use labgob::encode;
 use labrpc::NodeId;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use shardmaster::{Config, ConfigNum, Gid, Master, Op, Problem, Reply, Shard};
 use std::collections::BTreeMap;
-use std::fmt::Debug;
-
-#[track_caller]
-fn golden<T: Serialize + DeserializeOwned + PartialEq + Debug>(value: &T, bytes: &[u8]) {
-    assert_eq!(encode(value), bytes, "encoding {value:?}");
-    assert_eq!(decode::<T>(bytes).as_ref(), Ok(value));
-}
 
 fn groups() -> BTreeMap<Gid, Vec<NodeId>> {
     [(Gid::new(9), vec![NodeId::new(3), NodeId::new(1)]), (Gid::new(300), vec![NodeId::new(4)])]

@@ -6,4 +6,6 @@ mod properties;
 
 mod balance;
 mod bytes;
+#[path = "../../../labgob/tests/all/encoding.rs"]
+mod encoding;
 mod master;
