@@ -73,10 +73,6 @@ impl Cluster {
         &mut self.servers[id.index() - 1]
     }
 
-    fn ids(&self) -> Vec<NodeId> {
-        self.servers.iter().map(|server| server.id).collect()
-    }
-
     // ---- steps -------------------------------------------------------------------------------
 
     /// Takes one step as a driver does: runs it, makes its writes durable, sends its messages.
@@ -146,7 +142,8 @@ impl Cluster {
 
     /// Starts or restarts a server.
     pub fn boot(&mut self, id: NodeId) {
-        let (peers, config) = (self.ids(), self.config.clone());
+        let peers: Vec<NodeId> = self.servers.iter().map(|server| server.id).collect();
+        let config = self.config.clone();
         self.step(id, format_args!("boots"), |raft, cx| {
             *raft = Some(Raft::boot(cx, &peers, config));
         });
@@ -199,15 +196,11 @@ impl Cluster {
     /// Starts a read at a server.
     pub fn read(&mut self, id: NodeId) {
         let result = self.step_if_up(id, format_args!("starts a read"), Raft::read);
-        match result.map(|answer| answer.expect("reads are supported")) {
-            Some(Ok(read)) => {
-                let _ = writeln!(self.out, "    returns {read}");
-            }
-            Some(Err(not_leader)) => {
-                let _ = writeln!(self.out, "    {not_leader}");
-            }
-            None => {}
-        }
+        let _ = match result.map(|answer| answer.expect("reads are supported")) {
+            Some(Ok(read)) => writeln!(self.out, "    returns {read}"),
+            Some(Err(not_leader)) => writeln!(self.out, "    {not_leader}"),
+            None => Ok(()),
+        };
     }
 
     /// Takes a snapshot at a server. It covers the entries up to `up_to`.

@@ -97,7 +97,7 @@ impl Server {
                 self.step(|raft, cx| raft.on_lost(cx, NodeId::new(peer)));
             }
             Input::Propose(command) => {
-                self.step(|raft, cx| raft.propose(cx, &command).map_or((), |_| ()));
+                self.step(|raft, cx| _ = raft.propose(cx, &command));
             }
             Input::Read => self.read(),
             Input::Snapshot => {
@@ -276,45 +276,28 @@ fn message() -> impl Strategy<Value = Message> {
     let outcome = one_of![3 => matched, 2 => conflict, 1 => Just(AppendOutcome::Stale)];
     let state = vec(any::<u8>(), 0..4).prop_map(Bytes::from);
     one_of![
-        1 => (term(), id()).prop_map(|(term, last)| RequestVote { term, last }.into_message()),
+        1 => (term(), id())
+            .prop_map(|(term, last)| Message::RequestVote(RequestVote { term, last })),
         1 => (term(), any::<bool>())
-            .prop_map(|(term, granted)| RequestVoteReply { term, granted }.into_message()),
+            .prop_map(|(term, granted)| Message::RequestVoteReply(RequestVoteReply { term, granted })),
         4 => (term(), id(), entries(), index(), round()).prop_map(
             |(term, prev, entries, commit, round)| {
-                AppendEntries { term, prev, entries, commit, round }.into_message()
+                Message::AppendEntries(AppendEntries { term, prev, entries, commit, round })
             }
         ),
         3 => (term(), index(), outcome, round()).prop_map(|(term, prev, outcome, round)| {
-            AppendEntriesReply { term, prev, outcome, round }.into_message()
+            Message::AppendEntriesReply(AppendEntriesReply { term, prev, outcome, round })
         }),
-        1 => (term(), id(), state)
-            .prop_map(|(term, last, state)| InstallSnapshot { term, last, state }.into_message()),
+        1 => (term(), id(), state).prop_map(|(term, last, state)| {
+            Message::InstallSnapshot(InstallSnapshot { term, last, state })
+        }),
         1 => (term(), prop::option::of(index())).prop_map(|(term, matched)| {
-            InstallSnapshotReply { term, matched }.into_message()
+            Message::InstallSnapshotReply(InstallSnapshotReply { term, matched })
         }),
-        1 => (term(), id()).prop_map(|(term, last)| PreVote { term, last }.into_message()),
+        1 => (term(), id()).prop_map(|(term, last)| Message::PreVote(PreVote { term, last })),
         1 => (term(), any::<bool>())
-            .prop_map(|(term, granted)| PreVoteReply { term, granted }.into_message()),
+            .prop_map(|(term, granted)| Message::PreVoteReply(PreVoteReply { term, granted })),
     ]
-}
-
-/// Wraps the content of a message in its variant of [`Message`].
-trait IntoMessage {
-    fn into_message(self) -> Message;
-}
-
-macro_rules! into_message {
-    ($($kind:ident)*) => {
-        $(impl IntoMessage for $kind {
-            fn into_message(self) -> Message {
-                Message::$kind(self)
-            }
-        })*
-    };
-}
-into_message! {
-    RequestVote RequestVoteReply AppendEntries AppendEntriesReply InstallSnapshot
-    InstallSnapshotReply PreVote PreVoteReply
 }
 
 fn input() -> impl Strategy<Value = Input> {

@@ -12,3 +12,4 @@ mod first_leader;
 mod hostile;
 mod large_entries;
 mod scripts;
+mod simulated;

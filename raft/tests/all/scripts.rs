@@ -277,13 +277,14 @@ fn find(
     if positions.is_empty() { Err("no message in flight matches".into()) } else { Ok(positions) }
 }
 
-/// Removes the messages at these positions from `Cluster::in_flight` and returns them.
+/// Removes the messages at these ascending positions from `Cluster::in_flight` and returns them.
 fn take(cluster: &mut Cluster, positions: &[usize]) -> Vec<Envelope> {
-    let envelopes = std::mem::take(&mut cluster.in_flight);
-    let (taken, rest): (Vec<_>, Vec<_>) =
-        envelopes.into_iter().enumerate().partition(|(at, _)| positions.contains(at));
-    cluster.in_flight = rest.into_iter().map(|(_, envelope)| envelope).collect();
-    taken.into_iter().map(|(_, envelope)| envelope).collect()
+    // Each removal moves the later messages forward.
+    positions
+        .iter()
+        .enumerate()
+        .map(|(removed, at)| cluster.in_flight.remove(at - removed))
+        .collect()
 }
 
 fn config_of(fields: &Fields) -> Result<Config, Box<dyn Error>> {
