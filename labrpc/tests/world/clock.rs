@@ -3,9 +3,7 @@
 use crate::test_node::{
     TestNode, ask, at_ms, exactly, ms, received, run_to, set_timer, test_nodes, wake_ups,
 };
-use labrpc::{
-    Context, Instant, Kind, Network, NodeId, NotReached, Process, SimTime, Trace, Wire, World,
-};
+use labrpc::{Instant, Network, NotReached, SimTime, Trace, World};
 use std::time::Duration;
 
 #[test]
@@ -181,30 +179,6 @@ fn a_busy_node_that_always_wakes_up_immediately_halts_the_world_too() {
     assert!(world.halted().unwrap().starts_with("n0 woke up 1000 times at 10.0"));
 }
 
-/// A message that is sent back and forth for ever.
-#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-struct Ball;
-
-impl Wire for Ball {
-    fn kind(&self) -> Kind {
-        Kind::Request
-    }
-}
-
-#[derive(Clone)]
-struct Player;
-
-impl Process for Player {
-    type Message = Ball;
-    fn on_message(&mut self, cx: &mut Context<'_, Ball>, from: NodeId, ball: Ball) {
-        cx.send(from, ball);
-    }
-    fn on_wakeup(&mut self, _: &mut Context<'_, Ball>) {}
-    fn next_wakeup(&self) -> Option<Instant> {
-        None
-    }
-}
-
 #[test]
 #[should_panic = "the world has halted: n0 woke up 1000 times at 3.000000ms"]
 fn running_a_halted_world_for_some_time_panics() {
@@ -216,8 +190,12 @@ fn running_a_halted_world_for_some_time_panics() {
 #[test]
 fn a_million_events_at_the_same_time_halt_the_world() {
     let mut world = World::new(1, exactly(Duration::ZERO));
-    let (a, b) = (world.add(|_| Player), world.add(|_| Player));
-    world.poke(a, |_, cx| cx.send(b, Ball));
+    let echo = TestNode {
+        after_message: Some(|_, cx, from, message| cx.send(from, message)),
+        ..TestNode::default()
+    };
+    let [a, b] = [echo.clone(), echo].map(|echo| world.add(move |_| echo.clone()));
+    ask(&mut world, a, b, 1);
     while world.step() {}
     assert_eq!(
         world.halted(),
@@ -229,17 +207,16 @@ fn a_million_events_at_the_same_time_halt_the_world() {
 
 #[test]
 fn halt_at_next_step_stops_before_a_message_or_a_boot() {
-    let mut world = World::new(1, exactly(ms(5)));
+    let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
     world.set_trace(Trace::all());
-    let (a, b) = (world.add(|_| Player), world.add(|_| Player));
-    world.poke(a, |_, cx| cx.send(b, Ball));
-    let last = |world: &World<Player>| world.trace().records().last().map(ToString::to_string);
+    ask(&mut world, a, b, 1);
+    let last = |world: &World<TestNode>| world.trace().records().last().map(ToString::to_string);
 
     let mut message = world.clone();
     message.halt_at_next_step();
     assert!(message.step() && !message.step(), "only this event is processed");
     assert_eq!(message.halted(), Some("halted as requested, before a step of n1"));
-    assert!(last(&message).is_some_and(|record| record.contains("n1   <- n0   Ball")));
+    assert!(last(&message).is_some_and(|record| record.contains("n1   <- n0   Ask(1)")));
     assert_eq!((message.stepped(), message.totals().steps), (None, 3));
 
     world.halt_at_next_step();

@@ -89,8 +89,8 @@ fn the_process_sees_all_of_its_own_writes_before_it_crashes() {
 fn a_node_can_crash_during_a_wake_up() {
     let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
     world.poke(a, |process, _| {
-        (process.writes, process.asks_on_wakeup) = (2, Some(b));
-        process.timer = Some(at_ms(10));
+        (process.writes, process.timer) = (2, Some(at_ms(10)));
+        process.after_wakeup = Some(|_, cx| cx.send(NodeId::new(1), Ask(0)));
     });
     world.crash(a, CrashPoint::AfterWrites(1));
     run_to(&mut world, 100);

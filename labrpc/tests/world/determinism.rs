@@ -1,59 +1,46 @@
 //! The same seed and the same calls give the same run, on every machine and in every build profile,
 //! with or without a trace.
 
-use crate::test_node::{TestNode, ask, exactly, ms, test_nodes};
+use crate::test_node::{Cx, Msg, TestNode, ask, exactly, ms, test_nodes};
+use Msg::{Answer, Ask};
 use labrpc::{
-    Context, CrashPoint, Fault, FaultKind, FaultSchedule, Instant, Network, NodeId, Plan, Process,
-    Record, Rng, SimTime, Trace, World, first_difference,
+    CrashPoint, Fault, FaultKind, FaultSchedule, Network, NodeId, Plan, Record, Rng, SimTime,
+    Trace, World, first_difference,
 };
+use std::collections::BTreeSet;
 use std::time::Duration;
-
-/// Sends requests to random nodes at random times, and writes what it receives to its disk.
-#[derive(Clone)]
-struct Chatter {
-    nodes: u16,
-    next: Instant,
-}
-
-impl Process for Chatter {
-    type Message = crate::test_node::Msg;
-
-    fn on_message(
-        &mut self,
-        cx: &mut Context<'_, Self::Message>,
-        from: NodeId,
-        msg: Self::Message,
-    ) {
-        use crate::test_node::Msg::{Answer, Ask};
-        let (Ask(number) | Answer(number)) = msg;
-        let index = cx.disk.log().end;
-        cx.disk.append(index, &number.to_le_bytes());
-        cx.disk.trim(index.saturating_sub(8));
-        cx.note("received", format_args!("{number} from {from}"));
-        if msg == Ask(number) {
-            cx.send(from, Answer(number + 1));
-        }
-    }
-
-    fn on_wakeup(&mut self, cx: &mut Context<'_, Self::Message>) {
-        let to = NodeId::new(cx.rng.below(u64::from(self.nodes)) as u16);
-        let number = cx.rng.below(1000) as u32;
-        cx.send(to, crate::test_node::Msg::Ask(number));
-        self.next = cx.now + cx.rng.duration(&(ms(1)..ms(20)));
-    }
-
-    fn next_wakeup(&self) -> Option<Instant> {
-        Some(self.next)
-    }
-}
 
 const NODES: u16 = 4;
 
-fn chat(seed: u64) -> World<Chatter> {
+fn write_and_answer(_: &mut TestNode, cx: &mut Cx<'_>, from: NodeId, message: Msg) {
+    let (Ask(number) | Answer(number)) = message;
+    let index = cx.disk.log().end;
+    cx.disk.append(index, &number.to_le_bytes());
+    cx.disk.trim(index.saturating_sub(8));
+    cx.note("received", format_args!("{number} from {from}"));
+    if message == Ask(number) {
+        cx.send(from, Answer(number + 1));
+    }
+}
+
+fn ask_any_node(node: &mut TestNode, cx: &mut Cx<'_>) {
+    let to = NodeId::new(cx.rng.below(u64::from(NODES)) as u16);
+    let number = cx.rng.below(1000) as u32;
+    cx.send(to, Ask(number));
+    node.timer = Some(cx.now + cx.rng.duration(&(ms(1)..ms(20))));
+}
+
+/// Creates nodes that send requests to random nodes at random times, and write what they receive to their disks.
+fn chat(seed: u64) -> World<TestNode> {
     let network = Network::unreliable().with_late_messages().with_long_reordering();
     let mut world = World::new(seed, network);
     for _ in 0..NODES {
-        world.add(|cx| Chatter { nodes: NODES, next: cx.now + cx.rng.duration(&(ms(1)..ms(20))) });
+        world.add(|cx| TestNode {
+            timer: Some(cx.now + cx.rng.duration(&(ms(1)..ms(20)))),
+            after_message: Some(write_and_answer),
+            after_wakeup: Some(ask_any_node),
+            ..TestNode::default()
+        });
     }
     world
 }
@@ -72,14 +59,14 @@ fn plan(seed: u64) -> Plan {
 }
 
 /// Runs a world with all kinds of faults.
-fn run(seed: u64, trace: Trace) -> World<Chatter> {
+fn run(seed: u64, trace: Trace) -> World<TestNode> {
     let mut world = chat(seed);
     world.set_trace(trace);
     plan(seed).run(&mut world, SimTime::ZERO + ms(3000), |_| Ok(())).unwrap();
     world
 }
 
-fn lines(world: &World<Chatter>) -> Vec<String> {
+fn lines(world: &World<TestNode>) -> Vec<String> {
     world.trace().records().map(ToString::to_string).collect()
 }
 
@@ -88,10 +75,7 @@ fn runs_are_equal_if_and_only_if_their_seeds_are() {
     let prints: Vec<u64> = (0..20).map(|seed| run(seed, Trace::off()).fingerprint()).collect();
     let again: Vec<u64> = (0..20).map(|seed| run(seed, Trace::off()).fingerprint()).collect();
     assert_eq!(prints, again);
-    let mut different = prints;
-    different.sort_unstable();
-    different.dedup();
-    assert_eq!(different.len(), 20);
+    assert_eq!(BTreeSet::from_iter(prints).len(), 20);
 }
 
 #[test]
@@ -159,19 +143,15 @@ fn each_fault_changes_the_fingerprint() {
         "lose-disk n0",
         "restart n0",
     ];
-    let mut prints = vec![base.fingerprint()];
+    let mut prints = BTreeSet::from([base.fingerprint()]);
     for fault in faults {
         let mut world = base.clone();
         fault.parse::<Fault>().unwrap().apply(&mut world);
-        prints.push(world.fingerprint());
+        assert!(prints.insert(world.fingerprint()), "{fault}");
     }
     let mut other = base.clone();
     other.set_link(NodeId::new(0), NodeId::new(1), Some(Network::reliable()));
-    prints.push(other.fingerprint());
-    let all = prints.len();
-    prints.sort_unstable();
-    prints.dedup();
-    assert_eq!(prints.len(), all);
+    assert!(prints.insert(other.fingerprint()));
 }
 
 /// A small run with a known fingerprint and trace. If they change, the simulator has changed, and

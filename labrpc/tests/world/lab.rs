@@ -1,14 +1,19 @@
 //! The labs' own tests of labrpc, adapted to messages. A call fails if it gets no reply.
 
-use crate::service::{Lab, Pair, Reply, Request};
+use crate::service::{Lab, Pair, Reply, Request, SERVER};
 use crate::test_node::ms;
 use Request::{H1, H2, H3, H4, H5, H6, H7};
-use labrpc::{CrashPoint, Network};
+use labrpc::{CrashPoint, Network, NodeId};
+
+fn with_one_client() -> (Lab, NodeId) {
+    let mut lab = Lab::new(Network::reliable());
+    let client = lab.client();
+    (lab, client)
+}
 
 #[test]
 fn labrpc_basic() {
-    let mut lab = Lab::new(1, Network::reliable());
-    let client = lab.client();
+    let (mut lab, client) = with_one_client();
     assert_eq!(lab.call(client, H2(111)), Some(Reply::named(111)));
     assert_eq!(lab.call(client, H1("9099".into())), Some(Reply::Number(9099)));
     assert_eq!(lab.log(), ["111", "9099"]);
@@ -18,8 +23,7 @@ fn labrpc_basic() {
 /// `Box` and a plain value can be arguments.
 #[test]
 fn labrpc_types() {
-    let mut lab = Lab::new(1, Network::reliable());
-    let client = lab.client();
+    let (mut lab, client) = with_one_client();
     let pair = Pair { x: 3, y: -4 };
     assert_eq!(lab.call(client, H4(Box::new(pair.clone()))), Some(Reply::text("pointer")));
     assert_eq!(lab.call(client, H5(pair)), Some(Reply::text("no pointer")));
@@ -27,8 +31,7 @@ fn labrpc_types() {
 
 #[test]
 fn labrpc_disconnect() {
-    let mut lab = Lab::new(1, Network::reliable());
-    let client = lab.client();
+    let (mut lab, client) = with_one_client();
     lab.world.isolate(client);
     assert_eq!(lab.call(client, H2(111)), None);
     lab.world.rejoin(client);
@@ -38,8 +41,7 @@ fn labrpc_disconnect() {
 
 #[test]
 fn labrpc_counts() {
-    let mut lab = Lab::new(1, Network::reliable());
-    let client = lab.client();
+    let (mut lab, client) = with_one_client();
     for number in 0..17 {
         assert_eq!(lab.call(client, H2(number)), Some(Reply::named(number)));
     }
@@ -52,8 +54,7 @@ fn labrpc_counts() {
 /// call's number and the handler.
 #[test]
 fn labrpc_bytes() {
-    let mut lab = Lab::new(1, Network::reliable());
-    let client = lab.client();
+    let (mut lab, client) = with_one_client();
     let text = "lett".repeat(71);
     for _ in 0..17 {
         assert_eq!(lab.call(client, H6(text.clone())), Some(Reply::Number(284)));
@@ -72,7 +73,7 @@ fn labrpc_bytes() {
 
 #[test]
 fn labrpc_concurrent_many() {
-    let mut lab = Lab::new(1, Network::reliable());
+    let mut lab = Lab::new(Network::reliable());
     let clients: Vec<_> = (0..20).map(|_| lab.client()).collect();
     for (&client, i) in clients.iter().zip(0..) {
         lab.start_all(client, (0..10).map(|j| H2(100 * i + j)));
@@ -87,7 +88,7 @@ fn labrpc_concurrent_many() {
 
 #[test]
 fn labrpc_unreliable() {
-    let mut lab = Lab::new(1, Network::unreliable());
+    let mut lab = Lab::new(Network::unreliable());
     let clients: Vec<_> = (0..300).map(|_| lab.client()).collect();
     let calls: Vec<u64> =
         clients.iter().zip(0..).map(|(&client, i)| lab.start(client, H2(100 * i))).collect();
@@ -109,8 +110,7 @@ fn labrpc_unreliable() {
 
 #[test]
 fn labrpc_concurrent_one() {
-    let mut lab = Lab::new(1, Network::reliable());
-    let client = lab.client();
+    let (mut lab, client) = with_one_client();
     let calls: Vec<u64> = (0..20).map(|i| lab.start(client, H2(100 + i))).collect();
     lab.world.run_for(ms(100));
     for (call, i) in calls.into_iter().zip(0..) {
@@ -124,8 +124,7 @@ fn labrpc_concurrent_one() {
 /// get no reply.
 #[test]
 fn labrpc_delayed_call_does_not_block_later_calls() {
-    let mut lab = Lab::new(1, Network::reliable());
-    let client = lab.client();
+    let (mut lab, client) = with_one_client();
     lab.world.isolate(client);
     let calls: Vec<u64> = (0..20).map(|i| lab.start(client, H2(100 + i))).collect();
     lab.world.run_for(ms(100));
@@ -142,15 +141,14 @@ fn labrpc_delayed_call_does_not_block_later_calls() {
 /// gets no reply.
 #[test]
 fn labrpc_killed_server_unblocks_callers() {
-    let mut lab = Lab::new(1, Network::reliable());
-    let client = lab.client();
+    let (mut lab, client) = with_one_client();
     let call = lab.start(client, H3(99));
     lab.world.run_for(ms(1100));
     assert_eq!((lab.reply(client, call), lab.count()), (None, 1));
     let mut without_crash = lab.world.clone();
     without_crash.run_for(ms(20_000));
     assert_eq!(without_crash.node(client).unwrap().replies[&call], Reply::Number(-99));
-    lab.world.crash(lab.server, CrashPoint::Now);
+    lab.world.crash(SERVER, CrashPoint::Now);
     lab.world.run_for(ms(100_000));
     assert_eq!(lab.reply(client, call), None);
     assert_eq!(lab.call(client, H2(1)), None, "the caller isn't blocked, but the server is down");
@@ -158,8 +156,7 @@ fn labrpc_killed_server_unblocks_callers() {
 
 #[test]
 fn labrpc_benchmark() {
-    let mut lab = Lab::new(1, Network::reliable());
-    let client = lab.client();
+    let (mut lab, client) = with_one_client();
     lab.start_all(client, (0..100_000).map(|_| H2(111)));
     lab.world.run_for(ms(1_400_000));
     let replies = &lab.world.node(client).unwrap().replies;

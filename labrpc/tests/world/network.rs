@@ -1,14 +1,14 @@
 //! Random delays, loss and duplicates, and the counters of messages.
 
 use crate::test_node::{
-    ALWAYS, Msg, TestNode, ask, at_ms, exactly, ms, received, run_to, send, test_nodes, times,
-    within,
+    Msg, TestNode, ask, at_ms, exactly, ms, received, run_to, send, test_nodes, times,
 };
 use Msg::{Answer, Ask};
 use labrpc::{Chance, CrashPoint, Instant, Network, NodeId, World};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+const ALWAYS: Chance = Chance::of(1, 1);
 const MANY: u32 = 20_000;
 
 /// Sends many messages from one node to another in one step. Returns the arrival times by the
@@ -25,11 +25,15 @@ fn arrivals(seed: u64, network: Network, message: fn(u32) -> Msg) -> BTreeMap<u3
     arrivals
 }
 
+/// Returns the time from the start to each arrival.
+fn delays(arrivals: &BTreeMap<u32, Vec<Instant>>) -> Vec<Duration> {
+    arrivals.values().flatten().map(|at| at.since(Instant::ZERO)).collect()
+}
+
 /// Asserts that all delays are in `[from, to)` milliseconds, that they come close to both limits,
 /// and that their average is close to `mean`.
 fn assert_delays(arrivals: &BTreeMap<u32, Vec<Instant>>, from: u64, to: u64, mean: u64) {
-    let delays: Vec<Duration> =
-        arrivals.values().flatten().map(|at| at.since(Instant::ZERO)).collect();
+    let delays = delays(arrivals);
     let (least, most) = (*delays.iter().min().unwrap(), *delays.iter().max().unwrap());
     assert!(least >= ms(from) && most < ms(to), "{least:?} to {most:?}");
     assert!(least < ms(from) + ms(to - from) / 20 && most + ms(to - from) / 10 > ms(to));
@@ -56,8 +60,8 @@ fn a_reliable_network_takes_3_to_7_ms_and_loses_nothing() {
 fn an_unreliable_network_delays_requests_and_loses_one_message_in_ten() {
     let requests = arrivals(1, Network::unreliable(), Ask);
     assert_share(requests.len(), MANY as usize, 9, 10);
-    let delays = requests.values().flatten().map(|at| at.since(Instant::ZERO));
-    let (least, most) = (delays.clone().min().unwrap(), delays.clone().max().unwrap());
+    let delays = delays(&requests);
+    let (least, most) = (*delays.iter().min().unwrap(), *delays.iter().max().unwrap());
     assert!(least >= ms(3) && least < ms(5) && most > ms(31) && most < ms(34));
     let replies = arrivals(1, Network::unreliable(), Answer);
     assert_share(replies.len(), MANY as usize, 9, 10);
@@ -68,12 +72,8 @@ fn an_unreliable_network_delays_requests_and_loses_one_message_in_ten() {
 fn long_reordering_delays_two_of_three_replies_by_700_ms_on_average() {
     let network = exactly(Duration::ZERO).with_long_reordering();
     let replies = arrivals(1, network.clone(), Answer);
-    let held: Vec<Duration> = replies
-        .values()
-        .flatten()
-        .map(|at| at.since(Instant::ZERO))
-        .filter(|delay| !delay.is_zero())
-        .collect();
+    let mut held = delays(&replies);
+    held.retain(|delay| !delay.is_zero());
     assert_share(held.len(), MANY as usize, 2, 3);
     assert!(*held.iter().min().unwrap() >= ms(200) && *held.iter().max().unwrap() < ms(2200));
     let average = held.iter().sum::<Duration>() / held.len() as u32;
@@ -341,7 +341,11 @@ fn a_restart_resets_rpcs_in_this_life() {
 fn new_network_settings_do_not_affect_messages_in_transit() {
     let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
     ask(&mut world, a, b, 1);
-    world.set_network(Network { request_loss: ALWAYS, ..within(ms(100)..ms(200)) });
+    world.set_network(Network {
+        request_loss: ALWAYS,
+        delay: ms(100)..ms(200),
+        ..Network::reliable()
+    });
     ask(&mut world, a, b, 2);
     run_to(&mut world, 1000);
     assert_eq!((received(&world, b), times(&world, b)), (vec![(a, Ask(1))], vec![at_ms(5)]));

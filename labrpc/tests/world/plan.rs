@@ -10,6 +10,7 @@ use labrpc::{
 };
 use letters::{Node, received};
 use proptest::prelude::*;
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -355,10 +356,9 @@ fn a_random_plan_respects_its_schedule_and_ends_all_faults() {
 fn a_random_plan_contains_exactly_the_given_kinds() {
     for kind in FaultKind::ALL {
         let plan = Plan::random(&mut Rng::new(1), &schedule(5, 2, vec![kind]));
-        let verb = |fault: &Fault| fault.to_string().split(' ').next().unwrap().to_string();
-        let mut verbs: Vec<String> = plan.0.iter().map(|(_, fault)| verb(fault)).collect();
-        verbs.sort();
-        verbs.dedup();
+        let verb =
+            |(_, fault): &(_, Fault)| fault.to_string().split(' ').next().unwrap().to_string();
+        let verbs: Vec<String> = plan.0.iter().map(verb).collect();
         let expected: &[&str] = match kind {
             FaultKind::Crash => &["crash", "restart"],
             FaultKind::LoseDisk => &["lose-disk"],
@@ -374,7 +374,8 @@ fn a_random_plan_contains_exactly_the_given_kinds() {
             FaultKind::Disconnect => &["disconnect"],
             FaultKind::Network => &["network"],
         };
-        assert_eq!(verbs, expected);
+        assert!(verbs.iter().all(|verb| expected.contains(&verb.as_str())), "{verbs:?}");
+        assert!(expected.iter().all(|verb| verbs.iter().any(|it| it == verb)), "{verbs:?}");
     }
     assert_eq!(
         Plan::random(&mut Rng::new(1), &schedule(5, 0, vec![FaultKind::Crash])),
@@ -391,22 +392,24 @@ fn a_random_plan_contains_exactly_the_given_kinds() {
 fn random_partitions_have_no_empty_group_and_contain_each_node_once() {
     for (nodes, max_groups) in [(2, 2), (3, 3), (5, 3)] {
         let schedule = schedule(nodes, 0, vec![FaultKind::Partition]);
-        let mut counts = Vec::new();
+        let mut counts = BTreeSet::new();
         for (_, fault) in Plan::random(&mut Rng::new(1), &schedule).0 {
             let Fault::Partition { groups } = fault else { continue };
             assert!(groups.iter().all(|group| !group.is_empty()), "{groups:?}");
             let mut all = groups.concat();
             all.sort_unstable();
             assert_eq!(all, schedule.nodes);
-            counts.push(groups.len());
+            counts.insert(groups.len() as u64);
         }
-        counts.sort_unstable();
-        counts.dedup();
-        assert_eq!(counts, (2..=max_groups).collect::<Vec<_>>(), "with {nodes} nodes");
+        assert_eq!(counts, (2..=max_groups).collect(), "with {nodes} nodes");
     }
 }
 
 // ---- with a protocol -------------------------------------------------------------------------
+
+fn without_lost_disks() -> FaultSchedule {
+    schedule(2, 2, FaultKind::ALL.into_iter().filter(|&kind| kind != FaultKind::LoseDisk).collect())
+}
 
 /// Runs the example `letters` with a plan, and asserts that all letters arrive after the faults.
 fn deliver_letters(seed: u64, plan: &Plan) -> World<Node> {
@@ -426,10 +429,8 @@ fn deliver_letters(seed: u64, plan: &Plan) -> World<Node> {
 
 #[test]
 fn all_letters_arrive_after_a_hundred_random_plans() {
-    let kinds: Vec<_> =
-        FaultKind::ALL.into_iter().filter(|&kind| kind != FaultKind::LoseDisk).collect();
     for seed in 0..100 {
-        let plan = Plan::random(&mut Rng::stream(seed, [2, 0, 0]), &schedule(2, 2, kinds.clone()));
+        let plan = Plan::random(&mut Rng::stream(seed, [2, 0, 0]), &without_lost_disks());
         let world = deliver_letters(seed, &plan);
         assert!(world.totals().dropped > 0, "the plan had no effect");
         assert_eq!(deliver_letters(seed, &plan).fingerprint(), world.fingerprint());
@@ -438,11 +439,9 @@ fn all_letters_arrive_after_a_hundred_random_plans() {
 
 #[test]
 fn a_plan_stays_valid_if_faults_are_removed() {
-    let kinds: Vec<_> =
-        FaultKind::ALL.into_iter().filter(|&kind| kind != FaultKind::LoseDisk).collect();
     for seed in 0..50 {
         let mut rng = Rng::new(seed);
-        let mut plan = Plan::random(&mut rng, &schedule(2, 2, kinds.clone()));
+        let mut plan = Plan::random(&mut rng, &without_lost_disks());
         plan.0.retain(|_| rng.chance(1, 2));
         deliver_letters(seed, &plan);
     }

@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+pub const SERVER: NodeId = NodeId::new(0);
+
 /// A request to one of the handlers.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Request {
@@ -74,7 +76,6 @@ pub struct Node {
     pub replies: BTreeMap<u64, Reply>,
     /// The client's next requests. Each is sent when the previous call has returned.
     pub to_do: VecDeque<Request>,
-    server: Option<NodeId>,
 }
 
 impl Node {
@@ -96,9 +97,9 @@ impl Node {
         }
     }
 
-    fn call(&mut self, cx: &mut Context<'_, Message>, to: NodeId, request: Request) -> u64 {
+    fn call(&mut self, cx: &mut Context<'_, Message>, request: Request) -> u64 {
         self.calls += 1;
-        cx.send(to, Message::Call { number: self.calls, request });
+        cx.send(SERVER, Message::Call { number: self.calls, request });
         self.calls
     }
 }
@@ -119,8 +120,8 @@ impl Process for Node {
             }
             Message::Return { number, reply } => {
                 self.replies.insert(number, reply);
-                if let (Some(server), Some(next)) = (self.server, self.to_do.pop_front()) {
-                    self.call(cx, server, next);
+                if let Some(next) = self.to_do.pop_front() {
+                    self.call(cx, next);
                 }
             }
         }
@@ -141,14 +142,13 @@ impl Process for Node {
 /// A world with one server, and methods like those of the labs.
 pub struct Lab {
     pub world: World<Node>,
-    pub server: NodeId,
 }
 
 impl Lab {
-    pub fn new(seed: u64, network: Network) -> Self {
-        let mut world = World::new(seed, network);
-        let server = world.add(|_| Node::default());
-        Self { world, server }
+    pub fn new(network: Network) -> Self {
+        let mut world = World::new(1, network);
+        world.add(|_| Node::default());
+        Self { world }
     }
 
     pub fn client(&mut self) -> NodeId {
@@ -157,20 +157,15 @@ impl Lab {
 
     /// Starts a call and returns its number.
     pub fn start(&mut self, client: NodeId, request: Request) -> u64 {
-        let server = self.server;
-        self.world
-            .poke(client, |node, cx| node.call(cx, server, request))
-            .expect("the client is up")
+        self.world.poke(client, |node, cx| node.call(cx, request)).expect("the client is up")
     }
 
     /// Starts a sequence of calls. Each begins when the previous one has returned.
     pub fn start_all(&mut self, client: NodeId, requests: impl IntoIterator<Item = Request>) {
-        let server = self.server;
         let started = self.world.poke(client, |node, cx| {
-            node.server = Some(server);
             node.to_do.extend(requests);
             let first = node.to_do.pop_front().expect("a request");
-            node.call(cx, server, first);
+            node.call(cx, first);
         });
         started.expect("the client is up");
     }
@@ -190,10 +185,10 @@ impl Lab {
 
     /// Returns how many requests the server has handled.
     pub fn count(&self) -> u64 {
-        self.world.traffic(self.server).rpcs_in_this_life
+        self.world.traffic(SERVER).rpcs_in_this_life
     }
 
     pub fn log(&self) -> &[String] {
-        &self.world.node(self.server).expect("the server is up").log
+        &self.world.node(SERVER).expect("the server is up").log
     }
 }

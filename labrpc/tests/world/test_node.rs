@@ -1,8 +1,7 @@
 //! A process whose fields control what it does. It records its messages and wake-ups.
 
-use labrpc::{Chance, Context, Instant, Kind, Network, NodeId, Process, SimTime, Wire, World};
+use labrpc::{Context, Instant, Kind, Network, NodeId, Process, SimTime, Wire, World};
 use serde::{Deserialize, Serialize};
-use std::ops::Range;
 use std::time::Duration;
 
 /// A request or a reply, with a number.
@@ -31,7 +30,10 @@ impl Wire for Msg {
 /// A received message: the time by the node's clock, the sender, and the message.
 pub type Heard = (Instant, NodeId, Msg);
 
-/// A process for tests. Set its fields through `World::poke`.
+pub type Cx<'a> = Context<'a, Msg>;
+
+/// A process for tests. Each other kind of process compiles the simulator once more, so tests extend this one. Set
+/// its fields through `World::poke`.
 #[derive(Clone, Debug, Default)]
 pub struct TestNode {
     /// How many replies the node sends to each request.
@@ -42,8 +44,10 @@ pub struct TestNode {
     pub timer: Option<Instant>,
     /// Whether the timer stays set after it has fired.
     pub keeps_timer: bool,
-    /// The node that gets a request at each wake-up, if any.
-    pub asks_on_wakeup: Option<NodeId>,
+    /// Runs at the end of each step for a message.
+    pub after_message: Option<fn(&mut Self, &mut Cx<'_>, NodeId, Msg)>,
+    /// Runs at the end of each wake-up.
+    pub after_wakeup: Option<fn(&mut Self, &mut Cx<'_>)>,
     pub received: Vec<Heard>,
     /// The time of each wake-up, and how many messages had been received by then.
     pub wake_ups: Vec<(Instant, usize)>,
@@ -54,7 +58,7 @@ pub struct TestNode {
 impl Process for TestNode {
     type Message = Msg;
 
-    fn on_message(&mut self, cx: &mut Context<'_, Msg>, from: NodeId, message: Msg) {
+    fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Msg) {
         self.received.push((cx.now, from, message));
         self.write(cx);
         if let Msg::Ask(number) = message {
@@ -62,20 +66,23 @@ impl Process for TestNode {
                 cx.send(from, Msg::Answer(number));
             }
         }
+        if let Some(after_message) = self.after_message {
+            after_message(self, cx, from, message);
+        }
     }
 
-    fn on_wakeup(&mut self, cx: &mut Context<'_, Msg>) {
+    fn on_wakeup(&mut self, cx: &mut Cx<'_>) {
         self.wake_ups.push((cx.now, self.received.len()));
         if !self.keeps_timer {
             self.timer = None;
         }
         self.write(cx);
-        if let Some(to) = self.asks_on_wakeup {
-            cx.send(to, Msg::Ask(0));
+        if let Some(after_wakeup) = self.after_wakeup {
+            after_wakeup(self, cx);
         }
     }
 
-    fn on_lost(&mut self, cx: &mut Context<'_, Msg>, peer: NodeId) {
+    fn on_lost(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         self.lost.push((cx.now, peer));
     }
 
@@ -85,7 +92,7 @@ impl Process for TestNode {
 }
 
 impl TestNode {
-    fn write(&self, cx: &mut Context<'_, Msg>) {
+    fn write(&self, cx: &mut Cx<'_>) {
         for _ in 0..self.writes {
             let index = cx.disk.log().end;
             cx.disk.append(index, &index.to_le_bytes());
@@ -106,13 +113,6 @@ pub fn at_ms(millis: u64) -> Instant {
 pub fn exactly(delay: Duration) -> Network {
     Network { delay: delay..delay, ..Network::reliable() }
 }
-
-/// A reliable network with random delays in this range.
-pub fn within(delay: Range<Duration>) -> Network {
-    Network { delay, ..Network::reliable() }
-}
-
-pub const ALWAYS: Chance = Chance::of(1, 1);
 
 /// Creates a world with `N` nodes that answer each request once.
 pub fn test_nodes<const N: usize>(seed: u64, network: Network) -> (World<TestNode>, [NodeId; N]) {
