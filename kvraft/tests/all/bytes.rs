@@ -4,6 +4,7 @@
 
 use crate::encoding::golden;
 use crate::purse::{Command, Op, Purse};
+use crate::short_forms::{append, get, put};
 use crate::store as random;
 use kvraft::kv;
 use kvraft::rsm::{
@@ -28,15 +29,11 @@ fn reply<T>(client: u64, seq: u64, answer: Answer<T>) -> Reply<T> {
 fn requests_and_raft_messages() {
     let raft: StoreMessage = Message::Raft(7);
     golden(&raft, &[0, 7]);
-    let op = store::Command::Put { key: "k".into(), value: "v".into() };
-    let message: StoreMessage = ClientMessage::Request(request(300, 2, op)).into();
-    golden(&message, &[1, 0, 251, 44, 1, 2, 1, 1, b'k', 1, b'v']);
-    let get = store::Command::Get { key: "k".into() };
-    let message: StoreMessage = ClientMessage::Request(request(1, 2, get)).into();
-    golden(&message, &[1, 0, 1, 2, 0, 1, b'k']);
-    let append = store::Command::Append { key: "".into(), value: "v".into() };
-    let message: StoreMessage = ClientMessage::Request(request(1, 2, append)).into();
-    golden(&message, &[1, 0, 1, 2, 2, 0, 1, b'v']);
+    let with =
+        |client, op| -> StoreMessage { ClientMessage::Request(request(client, 2, op)).into() };
+    golden(&with(300, put("k", "v")), &[1, 0, 251, 44, 1, 2, 1, 1, b'k', 1, b'v']);
+    golden(&with(1, get("k")), &[1, 0, 1, 2, 0, 1, b'k']);
+    golden(&with(1, append("", "v")), &[1, 0, 1, 2, 2, 0, 1, b'v']);
 }
 
 #[test]
@@ -54,9 +51,8 @@ fn replies() {
 
 #[test]
 fn message_kinds() {
-    let get = store::Command::Get { key: "k".into() };
     let request: Message<raft::Message, _, Response> =
-        ClientMessage::Request(request(1, 2, get)).into();
+        ClientMessage::Request(request(1, 2, get("k"))).into();
     assert_eq!(request.kind(), Kind::Request);
     let reply: Message<raft::Message, store::Command, Response> =
         ClientMessage::Reply(reply(1, 2, Answer::NotLeader { leader: None })).into();
@@ -88,7 +84,7 @@ fn entries_are_described_in_words() {
 fn a_snapshot_contains_the_values_and_then_the_sessions() {
     let mut store = Store::default();
     assert_eq!(store.save(), [0, 0]);
-    let put = store::Command::Put { key: "k".into(), value: "v".into() };
+    let put = put("k", "v");
     store.apply(&put);
     let sessions = store.sessions(&put).expect("a put has a session");
     sessions.remember(ClientId::new(9), Seq::new(4), Response::Stored);

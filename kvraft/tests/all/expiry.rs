@@ -1,6 +1,9 @@
 //! Keys that expire, and the other commands that the first release didn't have.
 
-use crate::store::{add, append, check, failed, get, keys, put, scan, value};
+use crate::short_forms::{
+    DONE, MISSING, add, append, at, check, expire, expires, failed, get, keys, left, load, ms,
+    number, parts, put, scan, set, set_for, store, tick, value, when,
+};
 use kvraft::rsm::{ClusterClock, Outcome, Service, Stamp};
 use kvraft::store::{
     Command, Existing, Expires, Failure, MAX_COMMAND, MAX_VALUE, OVERHEAD, OldDeadline, Response,
@@ -11,60 +14,6 @@ use raft::Term;
 use std::iter;
 use std::time::Duration;
 
-// ---- short forms -------------------------------------------------------------------------------
-
-const fn ms(ms: u64) -> Duration {
-    Duration::from_millis(ms)
-}
-
-/// The stamp of the first leader after this many milliseconds.
-pub fn at(time: u64) -> Stamp {
-    Stamp::new(Term::new(1), ms(time))
-}
-
-pub fn tick(time: u64) -> Command {
-    Command::Tick(at(time))
-}
-
-/// Sets a key that expires after `after` milliseconds.
-pub fn set(time: u64, key: &str, value: &str, after: u64) -> Command {
-    set_for(time, key, value, Expires::In(ms(after)))
-}
-
-fn set_for(time: u64, key: &str, value: &str, expires: Expires) -> Command {
-    Command::SetFor {
-        key: key.into(),
-        value: value.into(),
-        only_if: None,
-        returns_old: false,
-        expires,
-        stamp: at(time),
-    }
-}
-
-pub fn expire(time: u64, key: &str, after: u64) -> Command {
-    expires(time, key, Expires::In(ms(after)), None)
-}
-
-fn expires(time: u64, key: &str, expires: Expires, only_if: Option<OldDeadline>) -> Command {
-    Command::Expire { key: key.into(), expires, only_if, stamp: at(time) }
-}
-
-fn left(time: u64, key: &str) -> Command {
-    Command::TimeLeft { key: key.into(), stamp: at(time) }
-}
-
-fn when(expected: &[(&str, Option<&str>)], then: Vec<Command>) -> Command {
-    let expected = expected.iter().map(|&(key, value)| (key.into(), value.map(Bytes::from)));
-    Command::When { expected: expected.collect(), versions: Vec::new(), then, stamp: at(0) }
-}
-
-const fn number(number: i64) -> Response {
-    Response::Integer(number)
-}
-
-const DONE: Response = Response::Stored;
-const MISSING: Response = Response::Value(None);
 const NEVER: Response = number(-1);
 
 // ---- time --------------------------------------------------------------------------------------
@@ -73,13 +22,12 @@ const NEVER: Response = number(-1);
 fn with_expired_key() -> Values {
     let mut values = Values::default();
     for key in ["0", "1", "2", "3", "k"] {
-        check(&mut values, [(set(1_000, key, "12", 50), DONE)]);
+        check(&mut values, set(1_000, key, "12", 50), DONE);
     }
-    check(
-        &mut values,
-        [(put("a", "1"), DONE), (get("k"), value("12")), (Command::Count, number(6))],
-    );
-    check(&mut values, [(expire(1_050, "a", 1_000), number(1))]);
+    check(&mut values, put("a", "1"), DONE);
+    check(&mut values, get("k"), value("12"));
+    check(&mut values, Command::Count, number(6));
+    check(&mut values, expire(1_050, "a", 1_000), number(1));
     values
 }
 
@@ -110,32 +58,28 @@ fn an_expired_key_is_gone_for_every_command() {
     ] {
         let mut values = with_expired_key();
         assert_eq!(values.keys().collect::<Vec<_>>(), [&Bytes::from("a")]);
-        check(&mut values, [(command, response)]);
+        check(&mut values, command, response);
         if values.get(b"k").is_some() {
-            check(&mut values, [(left(1_050, "k"), NEVER)]);
+            check(&mut values, left(1_050, "k"), NEVER);
         }
     }
 }
 
 #[test]
 fn time_passes_only_with_writes() {
-    check(
-        &mut Values::default(),
-        [
-            (set(5_000, "k", "1", 100), DONE),
-            (left(5_000, "k"), number(100)),
-            (left(5_099, "k"), number(1)),
-            (left(9_000, "k"), number(0)),
-            (get("k"), value("1")),
-            (tick(5_099), DONE),
-            (get("k"), value("1")),
-            (tick(5_100), DONE),
-            (get("k"), MISSING),
-            (left(0, "k"), number(-2)),
-            (set(5_100, "k", "1", 100), DONE),
-            (left(5_000, "k"), number(100)), // A late stamp doesn't turn the clock back.
-        ],
-    );
+    let mut values = Values::default();
+    check(&mut values, set(5_000, "k", "1", 100), DONE);
+    check(&mut values, left(5_000, "k"), number(100));
+    check(&mut values, left(5_099, "k"), number(1));
+    check(&mut values, left(9_000, "k"), number(0));
+    check(&mut values, get("k"), value("1"));
+    check(&mut values, tick(5_099), DONE);
+    check(&mut values, get("k"), value("1"));
+    check(&mut values, tick(5_100), DONE);
+    check(&mut values, get("k"), MISSING);
+    check(&mut values, left(0, "k"), number(-2));
+    check(&mut values, set(5_100, "k", "1", 100), DONE);
+    check(&mut values, left(5_000, "k"), number(100)); // A late stamp doesn't turn the clock back.
 }
 
 #[test]
@@ -145,16 +89,13 @@ fn times_between_milliseconds_are_rounded_as_in_redis() {
     let time_left = |micros| Command::TimeLeft { key: "k".into(), stamp: stamp(micros) };
     let mut command = set(0, "k", "1", 100);
     command.stamp(stamp(300));
-    let steps = [
-        (command, DONE),
-        (time_left(300), number(100)),
-        (time_left(99_900), number(1)),
-        (Command::Tick(stamp(100_300)), DONE),
-        (get("k"), value("1")),
-        (Command::Tick(stamp(101_000)), DONE),
-        (get("k"), MISSING),
-    ];
-    check(&mut values, steps);
+    check(&mut values, command, DONE);
+    check(&mut values, time_left(300), number(100));
+    check(&mut values, time_left(99_900), number(1));
+    check(&mut values, Command::Tick(stamp(100_300)), DONE);
+    check(&mut values, get("k"), value("1"));
+    check(&mut values, Command::Tick(stamp(101_000)), DONE);
+    check(&mut values, get("k"), MISSING);
 }
 
 #[test]
@@ -179,7 +120,7 @@ fn writes_keep_or_remove_a_deadline() {
         (put("k", vec![0; MAX_VALUE + 1]), true), // refused
     ] {
         let mut values = Values::default();
-        check(&mut values, [(set(0, "k", "1", 100), DONE)]);
+        check(&mut values, set(0, "k", "1", 100), DONE);
         values.apply(&command);
         let response = if remains { number(100) } else { NEVER };
         assert_eq!(values.apply(&left(0, "k")), response, "{command:?}");
@@ -197,17 +138,12 @@ fn a_set_for_no_time_deletes_the_key() {
         expires: Expires::In(Duration::ZERO),
         stamp: at(7),
     };
-    check(
-        &mut values,
-        [
-            (put("k", "1"), DONE),
-            (replace(Existing::Missing), value("1")),
-            (get("k"), value("1")),
-            (replace(Existing::Present), value("1")),
-            (get("k"), MISSING),
-            (set(8, "k", "1", 0), DONE),
-        ],
-    );
+    check(&mut values, put("k", "1"), DONE);
+    check(&mut values, replace(Existing::Missing), value("1"));
+    check(&mut values, get("k"), value("1"));
+    check(&mut values, replace(Existing::Present), value("1"));
+    check(&mut values, get("k"), MISSING);
+    check(&mut values, set(8, "k", "1", 0), DONE);
     assert_eq!(values, Values::default());
 }
 
@@ -232,9 +168,10 @@ fn deadlines_are_changed_under_conditions() {
     ] {
         for (only_if, expected) in conditions.into_iter().zip(expected) {
             let mut values = Values::default();
-            check(&mut values, [(expires(0, "k", new, only_if), number(0)), (put("k", "1"), DONE)]);
+            check(&mut values, expires(0, "k", new, only_if), number(0));
+            check(&mut values, put("k", "1"), DONE);
             if let Some(old) = old {
-                check(&mut values, [(expire(0, "k", old), number(1))]);
+                check(&mut values, expire(0, "k", old), number(1));
             }
             let result = values.apply(&expires(0, "k", new, only_if));
             assert_eq!(result, number(expected), "{new:?} instead of {old:?} if {only_if:?}");
@@ -245,7 +182,7 @@ fn deadlines_are_changed_under_conditions() {
                 (Expires::Never, _) if expected == 1 => -1,
                 (_, old) => old.map_or(-1, |old| i64::try_from(old).unwrap()),
             };
-            check(&mut values, [(left(0, "k"), number(after))]);
+            check(&mut values, left(0, "k"), number(after));
         }
     }
 }
@@ -254,16 +191,11 @@ fn deadlines_are_changed_under_conditions() {
 fn the_longest_times_are_no_problem() {
     let mut values = Values::default();
     let longest = Expires::In(Duration::MAX);
-    check(
-        &mut values,
-        [
-            (set_for(7, "k", "1", longest), DONE),
-            (expires(7, "k", Expires::Later(Duration::MAX), None), number(0)),
-            (left(7, "k"), number(i64::MAX)),
-            (tick(u64::MAX / 2), DONE),
-            (get("k"), value("1")),
-        ],
-    );
+    check(&mut values, set_for(7, "k", "1", longest), DONE);
+    check(&mut values, expires(7, "k", Expires::Later(Duration::MAX), None), number(0));
+    check(&mut values, left(7, "k"), number(i64::MAX));
+    check(&mut values, tick(u64::MAX / 2), DONE);
+    check(&mut values, get("k"), value("1"));
 }
 
 /// Counts freed allocations, because a slow machine must not fail the test. Each value has one.
@@ -274,10 +206,10 @@ fn keys_that_expire_together_are_freed_a_few_at_a_time() {
     for key in 0..KEYS {
         values.apply(&set(0, &format!("{key:05}"), "value", 100));
     }
-    check(&mut values, [(put("last", "value"), DONE)]);
+    check(&mut values, put("last", "value"), DONE);
     let size = values.size();
     let mut freed = |command: Command, response| {
-        -allocation_counter::measure(|| check(&mut values, [(command, response)])).count_current
+        -allocation_counter::measure(|| check(&mut values, command, response)).count_current
     };
     for (command, response) in [
         (expire(100, "last", 100), number(1)),
@@ -295,14 +227,6 @@ fn keys_that_expire_together_are_freed_a_few_at_a_time() {
 }
 
 // ---- the leader's part -------------------------------------------------------------------------
-
-pub fn store(commands: impl IntoIterator<Item = Command>) -> Store {
-    let mut store = Store::default();
-    for command in commands {
-        store.apply(&command);
-    }
-    store
-}
 
 #[test]
 fn the_leader_tells_the_time_when_a_key_expires_and_at_least_each_second() {
@@ -374,25 +298,21 @@ fn commands_are_done_when_keys_have_the_expected_values() {
         then: vec![append("a", long)],
         stamp: at(0),
     };
-    check(
-        &mut Values::default(),
-        [
-            (put("a", "1"), DONE),
-            (put("b", ""), DONE),
-            (when(&[("a", Some("1")), ("b", None)], then()), MISSING),
-            (when(&[("a", Some("2"))], then()), MISSING),
-            (get("a"), value("1")),
-            (when(&[("a", Some("1")), ("b", Some("")), ("c", None)], then()), done),
-            (get("a"), value("2")),
-            (get("b"), MISSING),
-            (when(&[], nested()), nested_done()),
-            (Command::All(nested()), nested_done()),
-            (in_if_2(Command::All(vec![])), inner(failed(Failure::Nested))),
-            (in_if_2(in_if_2(Command::All(vec![]))), refused()),
-            (in_if_2(in_if_2(in_if_2(Command::Count))), refused()),
-            (too_large, failed(Failure::TooLarge)),
-        ],
-    );
+    let mut values = Values::default();
+    check(&mut values, put("a", "1"), DONE);
+    check(&mut values, put("b", ""), DONE);
+    check(&mut values, when(&[("a", Some("1")), ("b", None)], then()), MISSING);
+    check(&mut values, when(&[("a", Some("2"))], then()), MISSING);
+    check(&mut values, get("a"), value("1"));
+    check(&mut values, when(&[("a", Some("1")), ("b", Some("")), ("c", None)], then()), done);
+    check(&mut values, get("a"), value("2"));
+    check(&mut values, get("b"), MISSING);
+    check(&mut values, when(&[], nested()), nested_done());
+    check(&mut values, Command::All(nested()), nested_done());
+    check(&mut values, in_if_2(Command::All(vec![])), inner(failed(Failure::Nested)));
+    check(&mut values, in_if_2(in_if_2(Command::All(vec![]))), refused());
+    check(&mut values, in_if_2(in_if_2(in_if_2(Command::Count))), refused());
+    check(&mut values, too_large, failed(Failure::TooLarge));
 }
 
 #[test]
@@ -414,86 +334,61 @@ fn numbers_with_fractions_are_added_to() {
         ("0", "1e-300", "0"),
         ("0", "0.00000000000000001", "0.00000000000000001"),
     ] {
-        check(
-            &mut values,
-            [(put("k", old), DONE), (add_float(amount), value(sum)), (get("k"), value(sum))],
-        );
+        check(&mut values, put("k", old), DONE);
+        check(&mut values, add_float(amount), value(sum));
+        check(&mut values, get("k"), value(sum));
     }
     for text in ["", " 1", "1 ", "x", "nan", "inf", "-infinity", "1e999", "1,5", "0x10", "1.5.2"] {
         let refused = || failed(Failure::NotAnInteger);
-        check(
-            &mut values,
-            [(put("k", text), DONE), (add_float("1"), refused()), (get("k"), value(text))],
-        );
-        check(&mut values, [(put("k", "1"), DONE), (add_float(text), refused())]);
+        check(&mut values, put("k", text), DONE);
+        check(&mut values, add_float("1"), refused());
+        check(&mut values, get("k"), value(text));
+        check(&mut values, put("k", "1"), DONE);
+        check(&mut values, add_float(text), refused());
     }
-    check(
-        &mut values,
-        [(put("k", "1.7e308"), DONE), (add_float("1.7e308"), failed(Failure::Overflow))],
-    );
-    check(
-        &mut values,
-        [(Command::Delete { key: "k".into() }, number(1)), (add_float("0.5"), value("0.5"))],
-    );
+    check(&mut values, put("k", "1.7e308"), DONE);
+    check(&mut values, add_float("1.7e308"), failed(Failure::Overflow));
+    check(&mut values, Command::Delete { key: "k".into() }, number(1));
+    check(&mut values, add_float("0.5"), value("0.5"));
 }
 
 #[test]
 fn parts_of_values_are_replaced() {
     let write =
         |offset, value: &str| Command::Write { key: "k".into(), offset, value: value.into() };
-    check(
-        &mut Values::default(),
-        [
-            (write(5, ""), number(0)),
-            (Command::Count, number(0)),
-            (write(u32::MAX, "x"), failed(Failure::TooLarge)),
-            (write(2, "ab"), number(4)),
-            (get("k"), value("\0\0ab")),
-            (write(0, "xyz"), number(4)),
-            (write(3, "123"), number(6)),
-            (get("k"), value("xyz123")),
-            (write(6, "4"), number(7)),
-            (write(9, "5"), number(10)),
-            (get("k"), value("xyz1234\0\x005")),
-            (write(9_999_999, ""), number(10)),
-            (write(u32::MAX, "x"), failed(Failure::TooLarge)),
-            (Command::Length { key: "k".into() }, number(10)),
-        ],
-    );
+    let mut values = Values::default();
+    check(&mut values, write(5, ""), number(0));
+    check(&mut values, Command::Count, number(0));
+    check(&mut values, write(u32::MAX, "x"), failed(Failure::TooLarge));
+    check(&mut values, write(2, "ab"), number(4));
+    check(&mut values, get("k"), value("\0\0ab"));
+    check(&mut values, write(0, "xyz"), number(4));
+    check(&mut values, write(3, "123"), number(6));
+    check(&mut values, get("k"), value("xyz123"));
+    check(&mut values, write(6, "4"), number(7));
+    check(&mut values, write(9, "5"), number(10));
+    check(&mut values, get("k"), value("xyz1234\0\x005"));
+    check(&mut values, write(9_999_999, ""), number(10));
+    check(&mut values, write(u32::MAX, "x"), failed(Failure::TooLarge));
+    check(&mut values, Command::Length { key: "k".into() }, number(10));
 }
 
 #[test]
 fn all_keys_are_deleted_at_once() {
     let mut values = Values::default();
-    check(&mut values, [(set(9, "a", "1", 5), DONE), (put("b", "1"), DONE)]);
+    check(&mut values, set(9, "a", "1", 5), DONE);
+    check(&mut values, put("b", "1"), DONE);
     let clear = Command::All(vec![Command::Clear, set(10, "c", "1", 5), Command::Count]);
-    check(
-        &mut values,
-        [
-            (clear, Response::All(vec![DONE, DONE, number(1)])),
-            (left(10, "c"), number(5)),
-            (tick(14), DONE),
-            (get("c"), value("1")),
-            (Command::Clear, DONE),
-            (get("c"), MISSING),
-        ],
-    );
+    check(&mut values, clear, Response::All(vec![DONE, DONE, number(1)]));
+    check(&mut values, left(10, "c"), number(5));
+    check(&mut values, tick(14), DONE);
+    check(&mut values, get("c"), value("1"));
+    check(&mut values, Command::Clear, DONE);
+    check(&mut values, get("c"), MISSING);
     assert_eq!((values.size(), &values), (0, &Values::default()));
 }
 
 // ---- saved states ------------------------------------------------------------------------------
-
-pub fn parts(store: &mut Store) -> Vec<Vec<u8>> {
-    iter::once(store.first_part()).chain(iter::from_fn(|| store.next_part(1))).collect()
-}
-
-pub fn load(parts: &[Vec<u8>]) -> Store {
-    let mut store = store([set(99, "old", "1", 5)]);
-    for (number, part) in parts.iter().enumerate() {
-        assert_eq!(store.load_part(part, number == 0), Ok(()));
-    }
-    store
-}
 
 #[test]
 fn the_encoding_of_commands() {

@@ -1,5 +1,6 @@
 //! Random commands and times, compared with a simple model and between replicas.
 
+use crate::short_forms::{at, load, tick};
 use crate::store::{command, key};
 use kvraft::rsm::{Outcome, Service, Stamp};
 use kvraft::store::{Command, Existing, Expires, Failure, OldDeadline, Response, Store, Values};
@@ -7,7 +8,6 @@ use labgob::Bytes;
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
-use raft::Term;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -206,10 +206,7 @@ struct Copy {
 
 impl Copy {
     fn load(&self) -> Store {
-        let mut store = Store::default();
-        for (number, part) in self.parts.iter().enumerate() {
-            store.load_part(part, number == 0).expect("a part that was saved");
-        }
+        let mut store = load(&self.parts);
         for command in &self.later {
             store.apply(command);
         }
@@ -239,14 +236,13 @@ properties! {
                     }
                 },
                 Step::Apply(mut command) => {
-                    let stamp = Stamp::new(Term::new(1), Duration::from_millis(now));
+                    let stamp = at(now);
                     command.stamp(stamp);
                     let mut log = vec![command.clone()];
                     if store.sees_expired(&command, stamp) {
                         prop_assert_eq!(store.time_left(stamp), Some(Duration::ZERO));
-                        let tick = Command::Tick(stamp);
-                        store.apply(&tick);
-                        log.insert(0, tick);
+                        store.apply(&tick(now));
+                        log.insert(0, tick(now));
                     }
                     model.pass(now);
                     let response = store.apply(&command);
@@ -260,7 +256,7 @@ properties! {
         let mut loaded = Store::default();
         prop_assert_eq!(loaded.load(&store.save()), Ok(()));
         prop_assert_eq!(&loaded, &store);
-        store.apply(&Command::Tick(Stamp::new(Term::new(1), Duration::from_millis(now))));
+        store.apply(&tick(now));
         model.pass(now);
         prop_assert_eq!(store.values().size(), model.values.size());
     }

@@ -27,6 +27,7 @@ mod restore;
 mod script_runner;
 mod scripted_raft;
 mod scripts;
+mod short_forms;
 mod store;
 mod sum;
 mod ticks;

@@ -1,6 +1,6 @@
 //! Snapshots in parts.
 
-use crate::store::put;
+use crate::short_forms::put;
 use crate::sum::{Op, Sum};
 use kvraft::rsm::{
     ClientId, ClientMessage, Config, Manifest, Message, PartMessage, Request, Seq, Server,

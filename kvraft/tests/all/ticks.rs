@@ -1,8 +1,7 @@
 //! What servers do without clients: tell the time, free memory, and catch up.
 
-use crate::expiry::{at, set, store, tick};
 use crate::full_disk::{Cluster, SERVERS, leader, run, start_with};
-use crate::store::put;
+use crate::short_forms::{at, put, set, store, tick};
 use allocation_counter::measure;
 use kvraft::rsm::{Actor, Once, OnceOp, Outcome, Service, Sessions};
 use kvraft::store::{Command, Store};

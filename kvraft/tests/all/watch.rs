@@ -1,7 +1,6 @@
 //! Commands that are done only if watched keys haven't changed.
 
-use crate::expiry::{at, expire, load, parts, set, store, tick};
-use crate::store::{add, append, get, put};
+use crate::short_forms::{add, append, at, expire, get, load, parts, put, set, store, tick};
 use kvraft::rsm::Service;
 use kvraft::store::{Command, MIN_WATCHED, OVERHEAD, Response, Store};
 
