@@ -1,35 +1,23 @@
 //! Large writes of a gateway.
 
-use kvraft::rsm::{Config, Gateway, NoAnswer, Once, Server};
-use kvraft::store::{Command, Store};
-use labrpc::{Network, NodeId, World};
-use raft::Raft;
+use crate::cluster::{SERVERS, gateways, next_finished, start_op};
+use crate::short_forms::put;
+use kvraft::rsm::{Config, NoAnswer};
+use kvraft::store::Store;
 use std::time::Duration;
 
 #[test]
 fn a_large_request_has_more_time_and_is_seldom_repeated() {
-    let mut world = World::new(1, Network::reliable());
-    let servers = [0, 1, 2].map(NodeId::new);
-    for _ in servers {
-        world.add(move |cx| {
-            let store = Once::new(Store::default());
-            let server = Server::<_, Raft>::boot(cx, &servers, store, Config::default());
-            Gateway::new(cx, server)
-        });
-    }
+    let mut world = gateways::<Store>(&SERVERS, &Config::default());
     world.run_for(Duration::from_secs(2));
-    let leader = world.node(servers[0]).unwrap().leader().expect("a leader has been elected");
-    let follower = servers.into_iter().find(|id| *id != leader).expect("there are three servers");
+    let leader = world.node(SERVERS[0]).unwrap().leader().expect("a leader has been elected");
+    let follower = SERVERS.into_iter().find(|id| *id != leader).expect("there are three servers");
     world.cut(follower, leader);
     let sent_before = world.totals().bytes;
-    let value = vec![7; 8 << 20].into();
-    world.poke(follower, |gateway, cx| {
-        let session = gateway.open();
-        gateway.start(cx, session, Command::Put { key: "x".into(), value });
-    });
+    start_op(&mut world, follower, put("x", vec![7; 8 << 20]));
     let mut outcome_after = |time| {
         world.run_for(time);
-        let finished = world.poke(follower, |gateway, _| gateway.next_finished()).unwrap();
+        let finished = next_finished(&mut world, follower);
         (finished.map(|(_, outcome)| outcome), world.totals().bytes - sent_before)
     };
     assert_eq!(outcome_after(Duration::from_millis(6_900)).0, None);

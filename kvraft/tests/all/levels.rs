@@ -1,19 +1,15 @@
 //! Programs of different versions in one cluster: servers with a new operation, and others that don't know it.
 
-use crate::full_disk::SERVERS;
+use crate::cluster::{Gateways, SECOND, SERVERS, next_finished, start_op, with_pre_vote};
 use crate::sum::{Op, Sum};
-use kvraft::rsm::{Config, Gateway, NoAnswer, Once, Server};
+use kvraft::rsm::{Gateway, NoAnswer, Once, Server};
 use labrpc::{CrashPoint, Disk, Network, NodeId, Persister, World};
-use raft::Raft;
 use std::cell::Cell;
 use std::rc::Rc;
-use std::time::Duration;
-
-const SECOND: Duration = Duration::from_secs(1);
 
 /// Three servers, each with the level of the program that its next start uses.
 struct Cluster {
-    world: World<Gateway<Sum, Raft>>,
+    world: Gateways<Sum>,
     levels: [Rc<Cell<u16>>; 3],
 }
 
@@ -22,9 +18,7 @@ impl Cluster {
         let levels = levels.map(|level| Rc::new(Cell::new(level)));
         let mut world = World::new(1, Network::reliable());
         for level in levels.clone() {
-            let raft = raft::Config { pre_vote: true, ..raft::Config::default() };
-            let max_raft_state = Some(1_000);
-            let config = Config { raft, max_raft_state, part_bytes, ..Config::default() };
+            let config = with_pre_vote(Some(1_000), part_bytes);
             world.add(move |cx| {
                 let service = Once::new(Sum::default()).with_max_level(level.get());
                 let server = Server::boot(cx, &SERVERS, service, config.clone());
@@ -38,14 +32,10 @@ impl Cluster {
 
     /// Does an operation through a server, and returns its result.
     fn run(&mut self, server: NodeId, op: Op) -> Result<u64, NoAnswer> {
-        self.world.poke(server, |gateway, cx| {
-            let session = gateway.open();
-            gateway.start(cx, session, op);
-        });
+        start_op(&mut self.world, server, op);
         for _ in 0..400 {
             self.world.run_for(SECOND / 100);
-            let finished = self.world.poke(server, |gateway, _| gateway.next_finished()).unwrap();
-            if let Some((session, outcome)) = finished {
+            if let Some((session, outcome)) = next_finished(&mut self.world, server) {
                 self.world.poke(server, |gateway, _| gateway.close(session));
                 return outcome.map(|outcome| *outcome.reply());
             }
@@ -61,6 +51,11 @@ impl Cluster {
         self.levels[server.index()].set(level);
         self.world.restart(server).unwrap();
         self.world.run_for(2 * SECOND);
+    }
+
+    fn restart(&mut self, server: NodeId, level: u16) {
+        self.crash(server);
+        self.start(server, level);
     }
 
     /// Returns the state of each server that is up.
@@ -105,8 +100,7 @@ fn a_new_operation_waits_until_all_servers_know_it() {
             assert_eq!(cluster.run(server, Op::Double), Err(NoAnswer::NoMajority), "{server}");
         }
         assert_eq!(cluster.disk_levels(), [0; 3], "the owner can go back to the earlier version");
-        cluster.crash(SERVERS[2]);
-        cluster.start(SERVERS[2], 1);
+        cluster.restart(SERVERS[2], 1);
         for (server, sum) in SERVERS.into_iter().zip([6, 12, 24]) {
             assert_eq!(cluster.run(server, Op::Double), Ok(sum));
         }
@@ -134,12 +128,10 @@ fn a_dead_server_does_not_stop_new_operations() {
                 cluster.run(SERVERS[round % 2], Op::Add(1)).unwrap();
             }
             assert!(cluster.sums()[2] <= 1, "round {round}");
-            cluster.crash(SERVERS[round % 2]);
-            cluster.start(SERVERS[round % 2], 1);
+            cluster.restart(SERVERS[round % 2], 1);
         }
         assert_eq!(cluster.disk_levels(), [1, 1, 0]);
-        cluster.crash(SERVERS[2]);
-        cluster.start(SERVERS[2], 1);
+        cluster.restart(SERVERS[2], 1);
         cluster.world.run_for(5 * SECOND);
         assert_eq!(cluster.sums(), [602; 3]);
         assert_eq!(cluster.disk_levels(), [1; 3]);
@@ -166,15 +158,13 @@ fn after_a_new_operation_an_earlier_version_refuses_the_disk() {
         cluster.run(SERVERS[0], Op::Double).unwrap();
         cluster.world.run_for(SECOND);
         for server in SERVERS {
-            cluster.crash(server);
-            cluster.start(server, 0);
+            cluster.restart(server, 0);
             let stopped = cluster.world.node(server).unwrap().server().stop_reason();
             assert!(
                 stopped.is_some_and(|why| why.contains("start the later version")),
                 "{stopped:?}"
             );
-            cluster.crash(server);
-            cluster.start(server, 1);
+            cluster.restart(server, 1);
         }
         assert_eq!(cluster.run(SERVERS[0], Op::Double), Ok(4));
     }
@@ -198,8 +188,7 @@ fn a_server_with_an_earlier_version_gets_no_state_in_place_of_a_damaged_one() {
     let server = cluster.world.node(SERVERS[2]).unwrap().server();
     assert!(server.has_lost_state());
     assert_eq!(server.stop_reason(), None);
-    cluster.crash(SERVERS[2]);
-    cluster.start(SERVERS[2], 1);
+    cluster.restart(SERVERS[2], 1);
     cluster.world.run_for(5 * SECOND);
     assert_eq!(cluster.sums(), [400; 3]);
 }

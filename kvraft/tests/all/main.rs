@@ -9,6 +9,7 @@ mod macros;
 mod properties;
 
 mod bytes;
+mod cluster;
 #[path = "../../../labgob/tests/all/encoding.rs"]
 mod encoding;
 mod expiry;

@@ -1,8 +1,9 @@
 //! A service that panics.
 
+use crate::cluster::{ME, gateways, next_finished, start_op};
 use crate::sum::{Op, Sum};
 use kvraft::rsm::{
-    ClientId, ClientMessage, Config, Gateway, NoAnswer, Once, Outcome, Reads, Request, Seq, Server,
+    ClientId, ClientMessage, Config, NoAnswer, Outcome, Reads, Request, Seq, Server,
 };
 use labrpc::{Network, NodeId, Process, World};
 use log::{LevelFilter, Log, Metadata, Record};
@@ -59,21 +60,13 @@ fn the_log_names_the_operation() {
 /// A read is in no log. If each leader ended, one read could stop the whole cluster.
 #[test]
 fn a_read_that_panics_ends_no_server() {
-    let me = NodeId::new(0);
-    let mut world = World::new(1, Network::reliable());
-    world.add(move |cx| {
-        let config = Config { reads: Reads::Index, ..Config::default() };
-        let server = Server::<_, Raft>::boot(cx, &[me], Once::new(Sum::default()), config);
-        Gateway::new(cx, server)
-    });
+    let config = Config { reads: Reads::Index, ..Config::default() };
+    let mut world = gateways::<Sum>(&[ME], &config);
     world.run_for(Duration::from_secs(1));
     let mut call = |op| {
-        world.poke(me, |gateway, cx| {
-            let session = gateway.open();
-            gateway.start(cx, session, op);
-        });
+        start_op(&mut world, ME, op);
         world.run_for(Duration::from_secs(5));
-        world.poke(me, |gateway, _| gateway.next_finished()).unwrap().unwrap().1
+        next_finished(&mut world, ME).unwrap().1
     };
     assert_eq!(call(Op::Share(0)), Err(NoAnswer::NoMajority));
     assert_eq!(call(Op::Share(2)), Ok(Outcome::Done(50)));

@@ -1,13 +1,11 @@
 //! What servers do without clients: tell the time, free memory, and catch up.
 
-use crate::full_disk::{Cluster, SERVERS, leader, run, start_with};
+use crate::cluster::{Cluster, SECOND, SERVERS, leader, run, server, start_with};
 use crate::short_forms::{at, put, set, store, tick};
 use allocation_counter::measure;
 use kvraft::rsm::{Actor, Once, OnceOp, Outcome, Service, Sessions};
 use kvraft::store::{Command, Store};
 use std::time::Duration;
-
-const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
 fn a_leader_that_has_lost_entries_tells_the_time_when_it_leads_again() {
@@ -31,7 +29,7 @@ fn a_leader_that_has_lost_entries_tells_the_time_when_it_leads_again() {
     assert!(leads_again);
     run(&mut world, vec![set(0, "k", "1", 3_000)]);
     world.run_for(4 * SECOND);
-    assert_eq!(world.node(first).unwrap().server().service().values().get(b"k"), None);
+    assert_eq!(server(&world, first).service().values().get(b"k"), None);
 }
 
 #[test]
@@ -43,7 +41,7 @@ fn on_a_full_disk_only_a_tick_that_frees_something_causes_a_snapshot() {
     }
     let [first, later, expired] = [(); 3].map(|()| {
         world.run_for(10 * SECOND);
-        world.node(leader).unwrap().server().saved_state().unwrap().0
+        server(&world, leader).saved_state().unwrap().0
     });
     assert_eq!(first, later);
     assert!(expired.bytes < later.bytes);
@@ -71,12 +69,10 @@ fn short_entries_that_fill_long_gaps_are_applied_in_several_steps() {
     let follower = SERVERS[(leader.index() + 1) % 3];
     world.run_for(SECOND);
     world.isolate(follower);
-    run(
-        &mut world,
-        vec![Command::Write { key: "k".into(), offset: 2 << 20, value: "1".into() }; 5],
-    );
+    let write = Command::Write { key: "k".into(), offset: 2 << 20, value: "1".into() };
+    run(&mut world, vec![write; 5]);
     world.rejoin(follower);
-    let applied = |world: &Cluster, id| world.node(id).unwrap().server().applied();
+    let applied = |world: &Cluster, id| server(world, id).applied();
     while applied(&world, follower) < applied(&world, leader) {
         let before = applied(&world, follower);
         world.step();
