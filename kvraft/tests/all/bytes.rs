@@ -4,26 +4,16 @@
 
 use crate::encoding::golden;
 use crate::purse::{Command, Op, Purse};
-use crate::short_forms::{append, get, put};
+use crate::short_forms::{append, get, put, reply, request};
 use crate::store as random;
 use kvraft::kv;
-use kvraft::rsm::{
-    self, Answer, ClientId, ClientMessage, Lookup, Message, Reply, Request, Seq, Service, Sessions,
-};
+use kvraft::rsm::{self, Answer, ClientId, ClientMessage, Lookup, Message, Seq, Service, Sessions};
 use kvraft::store::{self, Existing, Failure, Response, Store};
 use labgob::{Bytes, decode, encode};
 use labrpc::{Kind, NodeId, Wire};
 use proptest::prelude::*;
 
 type StoreMessage = Message<u8, store::Command, Response>;
-
-fn request<O>(client: u64, seq: u64, op: O) -> Request<O> {
-    Request { client: ClientId::new(client), seq: Seq::new(seq), op }
-}
-
-fn reply<T>(client: u64, seq: u64, answer: Answer<T>) -> Reply<T> {
-    Reply { client: ClientId::new(client), seq: Seq::new(seq), answer }
-}
 
 #[test]
 fn requests_and_raft_messages() {

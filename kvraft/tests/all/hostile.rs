@@ -5,19 +5,18 @@
 //! client's name, and a Raft that delivers wrong commands leads to a wrong state.
 
 use crate::purse::{Command, Op, Purse};
-use crate::scripted_raft::{Action, Actions, ScriptedRaft};
+use crate::scripted_raft::{Action, Actions};
+use crate::scripted_server::{PurseMessage, ScriptedServer};
+use crate::short_forms;
 use kvraft::rsm::{
-    Answer, Clerk, ClientId, ClientMessage, Config, Message, MessageOf, Reads, Reply, Request, Seq,
-    Server, Service,
+    Answer, Clerk, ClientId, ClientMessage, Config, Message, Reads, Reply, Request, Seq, Service,
 };
 use labgob::Bytes;
-use labrpc::{Context, ManualDriver, NodeId, Process};
+use labrpc::{ManualDriver, NodeId, Process};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use raft::{Index, LogId, Term};
 use std::time::Duration;
-
-type PurseMessage = MessageOf<Purse, ScriptedRaft>;
 
 /// One input of the server.
 #[derive(Clone, Debug)]
@@ -44,11 +43,7 @@ fn op() -> impl Strategy<Value = Op> {
 }
 
 fn request() -> impl Strategy<Value = Request<Op>> {
-    (0..3_u64, number(), op()).prop_map(|(client, seq, op)| Request {
-        client: ClientId::new(client),
-        seq: Seq::new(seq),
-        op,
-    })
+    (0..3_u64, number(), op()).prop_map(|(client, seq, op)| short_forms::request(client, seq, op))
 }
 
 fn answer() -> impl Strategy<Value = Answer<u64>> {
@@ -61,11 +56,8 @@ fn answer() -> impl Strategy<Value = Answer<u64>> {
 }
 
 fn reply() -> impl Strategy<Value = Reply<u64>> {
-    (1..3_u64, number(), answer()).prop_map(|(client, seq, answer)| Reply {
-        client: ClientId::new(client),
-        seq: Seq::new(seq),
-        answer,
-    })
+    (1..3_u64, number(), answer())
+        .prop_map(|(client, seq, answer)| short_forms::reply(client, seq, answer))
 }
 
 fn command() -> impl Strategy<Value = Bytes> {
@@ -81,11 +73,12 @@ fn command() -> impl Strategy<Value = Bytes> {
 }
 
 fn state() -> impl Strategy<Value = Bytes> {
-    let valid = (number(), vec((0..3_u64, number(), number()), 0..3)).prop_map(|(coins, list)| {
+    let sessions = vec(prop::option::of((number(), number())), 3);
+    let valid = (number(), sessions).prop_map(|(coins, sessions)| {
         let mut purse = Purse { coins, ..Purse::default() };
-        let list: std::collections::BTreeMap<_, _> =
-            list.into_iter().map(|(client, seq, coins)| (client, (seq, coins))).collect();
-        for (client, (seq, coins)) in list {
+        for (client, (seq, coins)) in
+            (0..).zip(sessions).filter_map(|(client, it)| Some((client, it?)))
+        {
             purse.sessions.remember(ClientId::new(client), Seq::new(seq), coins);
         }
         Bytes::from(purse.save())
@@ -133,67 +126,35 @@ fn input() -> impl Strategy<Value = Input> {
 
 // ---- the server --------------------------------------------------------------------------------
 
-type PurseServer = Server<Purse, ScriptedRaft>;
-type Cx<'a> = Context<'a, PurseMessage>;
-
-struct ServerUnderTest {
-    server: Option<PurseServer>,
-    driver: ManualDriver<PurseMessage>,
-    config: Config,
+/// Returns the number of replies that the server has sent since the last call, and the number of refusals that it has
+/// noted in the trace.
+fn take_output(driver: &mut ManualDriver<PurseMessage>) -> (usize, u64) {
+    for (_, message) in &driver.sent {
+        let is_reply = matches!(message, Message::Client(ClientMessage::Reply(_)));
+        assert!(is_reply, "the server sends only replies to clients here, not {message:?}");
+    }
+    let refused = driver.notes.drain().filter(|note| note.what == "refused").count();
+    (std::mem::take(&mut driver.sent).len(), refused as u64)
 }
 
-impl ServerUnderTest {
-    /// Runs one step. Returns the replies that the server sent, and the number of refusals that it
-    /// noted in the trace.
-    fn step(
-        &mut self,
-        f: impl FnOnce(&mut Option<PurseServer>, &mut Cx<'_>),
-    ) -> (Vec<Reply<u64>>, usize) {
-        f(&mut self.server, &mut self.driver.cx());
-        let replies = self.driver.sent.drain(..).map(|(_, message)| match message {
-            Message::Client(ClientMessage::Reply(reply)) => reply,
-            other => panic!("the server sends only replies to clients here, not {other:?}"),
-        });
-        (replies.collect(), self.driver.notes.drain().filter(|note| note.what == "refused").count())
+fn handle(node: &mut ScriptedServer, input: Input) {
+    // This is the output of a boot, if there is any.
+    take_output(&mut node.driver);
+    let before = node.server.clone();
+    match input {
+        Input::Restart => return node.restart(),
+        Input::Message(from, message) => node.deliver(from, message),
+        Input::Internal(op) => _ = node.server.propose_internal(&mut node.driver.cx(), op),
+        Input::Wakeup => node.server.on_wakeup(&mut node.driver.cx()),
     }
-
-    fn boot(&mut self) {
-        let (config, servers) = (self.config.clone(), [0, 1, 2].map(NodeId::new));
-        self.step(|server, cx| {
-            *server = Some(Server::boot(cx, &servers, Purse::default(), config));
-        });
+    let (after, (replies, refused)) = (&node.server, take_output(&mut node.driver));
+    assert_eq!(after.refused() - before.refused(), refused, "each refusal is noted");
+    if before.has_stopped() {
+        assert!(replies == 0 && after.has_stopped(), "a stopped server does nothing");
+        assert_eq!((after.service(), after.applied()), (before.service(), before.applied()));
     }
-
-    fn handle(&mut self, input: Input) {
-        let before = self.server.clone().expect("the server is up");
-        let (replies, refused) = match input {
-            Input::Restart => return self.boot(),
-            Input::Message(from, message) => self.deliver(from, message),
-            Input::Internal(op) => self.step(|server, cx| {
-                let _ = server.as_mut().expect("the server is up").propose_internal(cx, op);
-            }),
-            Input::Wakeup => {
-                self.step(|server, cx| server.as_mut().expect("the server is up").on_wakeup(cx))
-            }
-        };
-        let after = self.server.as_ref().expect("the server is up");
-        assert_eq!(after.refused() - before.refused(), refused as u64, "each refusal is noted");
-        if before.has_stopped() {
-            assert!(replies.is_empty() && after.has_stopped(), "a stopped server does nothing");
-            assert_eq!((after.service(), after.applied()), (before.service(), before.applied()));
-        }
-        if after.has_stopped() {
-            assert_eq!(
-                (after.waiting(), after.next_wakeup(), after.leading_term()),
-                (0, None, None)
-            );
-        }
-    }
-
-    fn deliver(&mut self, from: u16, message: PurseMessage) -> (Vec<Reply<u64>>, usize) {
-        self.step(|server, cx| {
-            server.as_mut().expect("the server is up").on_message(cx, NodeId::new(from), message);
-        })
+    if after.has_stopped() {
+        assert_eq!((after.waiting(), after.next_wakeup(), after.leading_term()), (0, None, None));
     }
 }
 
@@ -208,15 +169,12 @@ properties! {
         inputs in vec(input(), 1..40),
     ) {
         let reads = if index { Reads::Index } else { Reads::Log };
-        let config = Config { max_raft_state, reads, ..Config::default() };
-        let driver = ManualDriver::new(NodeId::new(0));
-        let mut test = ServerUnderTest { server: None, driver, config };
-        test.boot();
+        let mut node = ScriptedServer::new(Config { max_raft_state, reads, ..Config::default() });
         let mut actions = vec![Action::Lead(Term::new(1))];
         actions.extend(is_single.then_some(Action::SingleServer));
-        test.handle(Input::Message(1, Message::Raft(Actions(actions))));
+        handle(&mut node, Input::Message(1, Message::Raft(Actions(actions))));
         for input in inputs {
-            test.handle(input);
+            handle(&mut node, input);
         }
     }
 }

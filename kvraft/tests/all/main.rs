@@ -27,6 +27,7 @@ mod purse;
 mod restore;
 mod script_runner;
 mod scripted_raft;
+mod scripted_server;
 mod scripts;
 mod short_forms;
 mod store;

@@ -1,7 +1,7 @@
 //! Snapshots in parts.
 
 use crate::cluster::{Cluster, ME, SECOND, SERVERS, boot, server, with_pre_vote};
-use crate::short_forms::put;
+use crate::short_forms::{put, request};
 use crate::sum::{Op, Sum};
 use kvraft::rsm::{
     Actor, ClientId, ClientMessage, Config, Manifest, Message, MessageOf, PartMessage, Request,
@@ -17,8 +17,7 @@ fn deliver(world: &mut Cluster, from: NodeId, to: NodeId, message: MessageOf<Sto
 }
 
 fn write(world: &mut Cluster, id: NodeId, seq: u64) {
-    let op = put(&seq.to_string(), "value");
-    let request = Request { client: ClientId::new(1), seq: Seq::new(seq), op };
+    let request = request(1, seq, put(&seq.to_string(), "value"));
     deliver(world, id, id, ClientMessage::Request(request).into());
 }
 

@@ -1,11 +1,19 @@
-//! Short forms of the store's commands and responses.
+//! Short forms of requests and replies, and of the store's commands and responses.
 
-use kvraft::rsm::{Service, Stamp};
+use kvraft::rsm::{Answer, ClientId, Reply, Request, Seq, Service, Stamp};
 use kvraft::store::{Command, Existing, Expires, Failure, OldDeadline, Response, Store, Values};
 use labgob::Bytes;
 use raft::Term;
 use std::iter;
 use std::time::Duration;
+
+pub fn request<O>(client: u64, seq: u64, op: O) -> Request<O> {
+    Request { client: ClientId::new(client), seq: Seq::new(seq), op }
+}
+
+pub fn reply<T>(client: u64, seq: u64, answer: Answer<T>) -> Reply<T> {
+    Reply { client: ClientId::new(client), seq: Seq::new(seq), answer }
+}
 
 pub fn get(key: &str) -> Command {
     Command::Get { key: key.into() }

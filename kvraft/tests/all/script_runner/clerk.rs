@@ -44,15 +44,19 @@ pub enum Command {
 type Message = ClientMessage<String, String>;
 
 pub struct ScriptRunner {
-    clerk: Option<Clerk<String, String>>,
+    clerk: Clerk<String, String>,
     seq: Seq,
     now: Instant,
     out: String,
 }
 
+fn clerk(servers: u16) -> Clerk<String, String> {
+    Clerk::new(ClientId::new(1), (0..servers).map(NodeId::new).collect())
+}
+
 impl Default for ScriptRunner {
     fn default() -> Self {
-        Self { clerk: None, seq: Seq::default(), now: Instant::ZERO, out: String::new() }
+        Self { clerk: clerk(1), seq: Seq::default(), now: Instant::ZERO, out: String::new() }
     }
 }
 
@@ -60,14 +64,8 @@ impl goldenscript::Runner for ScriptRunner {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _: &Line) -> Result<String, Box<dyn Error>> {
-        if let Command::Clerk { servers } = command {
-            let servers = (0..*servers).map(NodeId::new).collect();
-            self.clerk = Some(Clerk::new(ClientId::new(1), servers));
-            return Ok(String::new());
-        }
-        let clerk = self.clerk.as_mut().ok_or("a script must begin with `clerk`")?;
         match command {
-            Command::Clerk { .. } => unreachable!("handled above"),
+            Command::Clerk { servers } => self.clerk = clerk(*servers),
             Command::Start { op } => {
                 self.seq = self.step(|clerk, cx| clerk.start(cx, op.clone()));
             }
@@ -86,14 +84,14 @@ impl goldenscript::Runner for ScriptRunner {
                 self.step(|clerk, cx| clerk.retry(cx, Duration::from_millis(*pause)));
             }
             Command::Servers { servers } => {
-                clerk.set_servers(servers.iter().copied().map(NodeId::new).collect());
+                self.clerk.set_servers(servers.iter().copied().map(NodeId::new).collect());
             }
             Command::Take => {
-                let taken = clerk.take_reply();
-                let refused = if clerk.is_refused() { ", refused" } else { "" };
-                writeln!(self.out, "{taken:?}, busy: {}{refused}", clerk.is_busy())?;
+                let taken = self.clerk.take_reply();
+                let refused = if self.clerk.is_refused() { ", refused" } else { "" };
+                writeln!(self.out, "{taken:?}, busy: {}{refused}", self.clerk.is_busy())?;
             }
-            Command::Timer => match clerk.next_wakeup() {
+            Command::Timer => match self.clerk.next_wakeup() {
                 Some(at) => writeln!(self.out, "at {}ms", at.as_nanos() / 1_000_000)?,
                 None => writeln!(self.out, "none")?,
             },
@@ -109,7 +107,7 @@ impl ScriptRunner {
     ) -> T {
         let mut driver = ManualDriver::new(NodeId::new(9));
         driver.now = self.now;
-        let result = f(self.clerk.as_mut().expect("there is a clerk"), &mut driver.cx());
+        let result = f(&mut self.clerk, &mut driver.cx());
         for (to, message) in driver.sent {
             let ms = self.now.as_nanos() / 1_000_000;
             let _ = match message {
@@ -125,8 +123,7 @@ impl ScriptRunner {
     fn wait(&mut self, duration: Duration) {
         let end = self.now + duration;
         for _ in 0..1_000 {
-            let clerk = self.clerk.as_ref().expect("there is a clerk");
-            let Some(due) = clerk.next_wakeup().filter(|due| *due <= end) else {
+            let Some(due) = self.clerk.next_wakeup().filter(|due| *due <= end) else {
                 self.now = end;
                 return;
             };

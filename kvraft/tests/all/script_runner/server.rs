@@ -2,14 +2,13 @@
 //! requests.
 
 use crate::purse::{Command as Entry, Op, Purse};
-use crate::scripted_raft::{Action, Actions, ScriptedRaft};
+use crate::scripted_raft::Action;
+use crate::scripted_server::ScriptedServer;
+use crate::short_forms::{reply, request};
 use goldenscript::Context as Line;
-use kvraft::rsm::{
-    Answer, ClientId, ClientMessage, Config, Message, MessageOf, Reads, Reply, Request, Seq,
-    Server, Sessions,
-};
+use kvraft::rsm::{Answer, ClientMessage, Config, Message, Reads, Reply, Sessions};
 use labgob::Bytes;
-use labrpc::{Context, Disk, ManualDriver, NodeId, Persister, Process};
+use labrpc::{NodeId, Persister};
 use raft::{Index, LogId, Term};
 use std::error::Error;
 use std::fmt::Write;
@@ -47,107 +46,71 @@ pub enum Command {
     Show,
 }
 
-type PurseServer = Server<Purse, ScriptedRaft>;
-type Cx<'a> = Context<'a, MessageOf<Purse, ScriptedRaft>>;
-
 #[derive(Default)]
-pub struct ScriptRunner {
-    server: Option<PurseServer>,
-    config: Config,
-    disk: Disk,
-    out: String,
-}
+pub struct ScriptRunner(Option<ScriptedServer>);
 
 impl goldenscript::Runner for ScriptRunner {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _: &Line) -> Result<String, Box<dyn Error>> {
+        if let Command::Server { reads, max } = command {
+            let reads = match reads.as_deref() {
+                None | Some("log") => Reads::Log,
+                Some("index") => Reads::Index,
+                Some(other) => return Err(format!("unknown kind of reads {other}").into()),
+            };
+            self.0 = Some(ScriptedServer::new(Config {
+                max_raft_state: *max,
+                reads,
+                ..Config::default()
+            }));
+        }
+        let node = self.0.as_mut().ok_or("a script must begin with `server`")?;
+        let mut not_leader = None;
         match command {
-            Command::Server { reads, max } => {
-                let reads = match reads.as_deref() {
-                    None | Some("log") => Reads::Log,
-                    Some("index") => Reads::Index,
-                    Some(other) => return Err(format!("unknown kind of reads {other}").into()),
-                };
-                self.config = Config { max_raft_state: *max, reads, ..Config::default() };
-                self.disk = Disk::default();
-                self.boot();
-            }
-            Command::Restart => self.boot(),
+            Command::Server { .. } => {}
+            Command::Restart => node.restart(),
             Command::Raft { actions } => {
-                let actions =
-                    actions.iter().map(|text| parse_action(text)).collect::<Result<_, _>>()?;
-                self.deliver(1, Message::Raft(Actions(actions)));
+                node.perform(actions.iter().map(|it| parse_action(it)).collect::<Result<_, _>>()?);
             }
             Command::Request { client, seq, op, from } => {
-                let from = from.unwrap_or(10 + *client as u16);
-                let (client, seq, op) = (ClientId::new(*client), Seq::new(*seq), parse_op(op)?);
-                let request = Request { client, seq, op };
-                self.deliver(from, Message::Client(ClientMessage::Request(request)));
+                let request = ClientMessage::Request(request(*client, *seq, parse_op(op)?));
+                node.deliver(from.unwrap_or(10 + *client as u16), request.into());
             }
             Command::Internal { op } => {
-                let op = parse_op(op)?;
-                let id = self.step(|server, cx| {
-                    server.as_mut().expect("the server is up").propose_internal(cx, op)
-                });
-                if let Err(not_leader) = id {
-                    writeln!(self.out, "{not_leader:?}")?;
-                }
+                not_leader =
+                    node.server.propose_internal(&mut node.driver.cx(), parse_op(op)?).err();
             }
             Command::Reply { from } => {
-                let (client, seq) = (ClientId::new(1), Seq::new(1));
-                let reply = Reply { client, seq, answer: Answer::Done(1) };
-                self.deliver(*from, Message::Client(ClientMessage::Reply(reply)));
+                node.deliver(*from, ClientMessage::Reply(reply(1, 1, Answer::Done(1))).into());
             }
-            Command::Show => self.show()?,
+            Command::Show => return show(node),
         }
-        Ok(std::mem::take(&mut self.out))
+        let mut out = String::new();
+        for note in node.driver.notes.drain() {
+            writeln!(out, "{}: {}", note.what, note.detail)?;
+        }
+        for (to, message) in node.driver.sent.drain(..) {
+            match message {
+                Message::Client(ClientMessage::Reply(Reply { client, seq, answer })) => {
+                    writeln!(out, "-> {to} {client:?} {seq:?} {answer:?}")?;
+                }
+                other => writeln!(out, "-> {to} {other:?}")?,
+            }
+        }
+        if let Some(not_leader) = not_leader {
+            writeln!(out, "{not_leader:?}")?;
+        }
+        Ok(out)
     }
 }
 
-impl ScriptRunner {
-    fn step<T>(&mut self, f: impl FnOnce(&mut Option<PurseServer>, &mut Cx<'_>) -> T) -> T {
-        let mut driver = ManualDriver::new(NodeId::new(0));
-        driver.disk = std::mem::take(&mut self.disk);
-        let result = f(&mut self.server, &mut driver.cx());
-        self.disk = driver.disk;
-        for note in driver.notes.drain() {
-            let _ = writeln!(self.out, "{}: {}", note.what, note.detail);
-        }
-        for (to, message) in driver.sent {
-            let _ = match message {
-                Message::Client(ClientMessage::Reply(Reply { client, seq, answer })) => {
-                    writeln!(self.out, "-> {to} {client:?} {seq:?} {answer:?}")
-                }
-                other => writeln!(self.out, "-> {to} {other:?}"),
-            };
-        }
-        result
-    }
-
-    fn boot(&mut self) {
-        let (config, servers) = (self.config.clone(), [0, 1, 2].map(NodeId::new));
-        self.step(|server, cx| {
-            *server = Some(Server::boot(cx, &servers, Purse::default(), config));
-        });
-    }
-
-    fn deliver(&mut self, from: u16, message: MessageOf<Purse, ScriptedRaft>) {
-        self.step(|server, cx| {
-            let server = server.as_mut().expect("the server is up");
-            server.on_message(cx, NodeId::new(from), message);
-        });
-    }
-
-    fn show(&mut self) -> Result<(), Box<dyn Error>> {
-        let server = self.server.as_ref().ok_or("a script must begin with `server`")?;
-        let Purse { coins, sessions } = server.service();
-        writeln!(self.out, "applied {}: {coins} coins, {sessions:?}", server.applied())?;
-        writeln!(self.out, "waiting {}, refused {}", server.waiting(), server.refused())?;
-        let log = self.disk.log();
-        writeln!(self.out, "log {log:?}, {} bytes", self.disk.raft_state_bytes())?;
-        Ok(())
-    }
+fn show(ScriptedServer { server, driver, .. }: &ScriptedServer) -> Result<String, Box<dyn Error>> {
+    let (Purse { coins, sessions }, mut out) = (server.service(), String::new());
+    writeln!(out, "applied {}: {coins} coins, {sessions:?}", server.applied())?;
+    writeln!(out, "waiting {}, refused {}", server.waiting(), server.refused())?;
+    writeln!(out, "log {:?}, {} bytes", driver.disk.log(), driver.disk.raft_state_bytes())?;
+    Ok(out)
 }
 
 fn parse_op(words: &[impl AsRef<str>]) -> Result<Op, Box<dyn Error>> {
@@ -182,11 +145,9 @@ fn parse_action(text: &str) -> Result<Action, Box<dyn Error>> {
             let entry = match entry {
                 ["no-op"] => Entry::NoOp,
                 ["internal", op @ ..] => Entry::Internal(parse_op(op)?),
-                [client, seq, op @ ..] => Entry::Client(Request {
-                    client: ClientId::new(client.parse()?),
-                    seq: Seq::new(seq.parse()?),
-                    op: parse_op(op)?,
-                }),
+                [client, seq, op @ ..] => {
+                    Entry::Client(request(client.parse()?, seq.parse()?, parse_op(op)?))
+                }
                 _ => return Err(format!("unknown entry {entry:?}").into()),
             };
             Action::Commit(parse_id(id)?, Some(labgob::encode(&entry).into()))
