@@ -8,6 +8,7 @@ mod macros;
 #[path = "../../../labgob/tests/all/properties.rs"]
 mod properties;
 
+mod blob;
 mod bytes;
 mod cluster;
 #[path = "../../../labgob/tests/all/encoding.rs"]

@@ -1,13 +1,14 @@
 //! A service that panics.
 
 use crate::cluster::{ME, gateways, next_finished, start_op};
+use crate::purse::{self, Purse};
+use crate::scripted_raft::{Action, Actions, ScriptedRaft};
+use crate::short_forms::request;
 use crate::sum::{Op, Sum};
-use kvraft::rsm::{
-    ClientId, ClientMessage, Config, NoAnswer, Outcome, Reads, Request, Seq, Server,
-};
-use labrpc::{Network, NodeId, Process, World};
+use kvraft::rsm::{ClientMessage, Config, Message, NoAnswer, Outcome, Reads, Server};
+use labrpc::{ManualDriver, Process};
 use log::{LevelFilter, Log, Metadata, Record};
-use raft::Raft;
+use raft::Term;
 use std::panic::catch_unwind;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -28,20 +29,20 @@ impl Log for Logged {
     fn flush(&self) {}
 }
 
-/// Lets a server that is alone do a write.
-fn write(op: Op) {
-    let me = NodeId::new(0);
-    let mut world = World::new(1, Network::reliable());
-    world.add(move |cx| Server::<Sum, Raft>::boot(cx, &[me], Sum::default(), Config::default()));
-    world.run_for(Duration::from_secs(1));
-    let request = Request { client: ClientId::new(1), seq: Seq::new(1), op };
-    world.poke(me, |server, cx| server.on_message(cx, me, ClientMessage::Request(request).into()));
+/// Lets a server that is alone do a write, in a purse with bugs.
+fn write(op: purse::Op) {
+    let (mut driver, purse) = (ManualDriver::new(ME), Purse { has_bugs: true, ..Purse::default() });
+    let mut cx = driver.cx();
+    let mut server = Server::<_, ScriptedRaft>::boot(&mut cx, &[ME], purse, Config::default());
+    let lead = Actions(vec![Action::SingleServer, Action::Lead(Term::new(1))]);
+    server.on_message(&mut cx, ME, Message::Raft(lead));
+    server.on_message(&mut cx, ME, ClientMessage::Request(request(1, 1, op)).into());
 }
 
 #[test]
-#[should_panic(expected = "Reset was done without a session")]
+#[should_panic(expected = "Put(5) was done without a session")]
 fn the_first_write_without_a_session_panics() {
-    write(Op::Reset);
+    write(purse::Op::Put(5));
 }
 
 /// The operation is in the log of all servers, so people must learn which one it was.
@@ -49,12 +50,9 @@ fn the_first_write_without_a_session_panics() {
 fn the_log_names_the_operation() {
     log::set_logger(&LOGGED).unwrap();
     log::set_max_level(LevelFilter::Error);
-    assert!(catch_unwind(|| write(Op::Divide(0))).is_err());
+    assert!(catch_unwind(|| write(purse::Op::Take(5))).is_err());
     let logged = LOGGED.0.lock().unwrap().join("\n");
-    assert!(
-        logged.starts_with("the service panics at entry 2 of the log: Divide(0). "),
-        "{logged}"
-    );
+    assert!(logged.starts_with("the service panics at entry 2 of the log: Take(5). "), "{logged}");
 }
 
 /// A read is in no log. If each leader ended, one read could stop the whole cluster.

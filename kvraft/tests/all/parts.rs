@@ -1,14 +1,15 @@
 //! Snapshots in parts.
 
-use crate::cluster::{Cluster, ME, SECOND, SERVERS, boot, server, with_pre_vote};
+use crate::cluster::{
+    Cluster, Gateways, ME, SECOND, SERVERS, boot, gateways, server, start_op, with_pre_vote,
+};
 use crate::short_forms::{put, request};
 use crate::sum::{Op, Sum};
 use kvraft::rsm::{
-    Actor, ClientId, ClientMessage, Config, Manifest, Message, MessageOf, PartMessage, Request,
-    Seq, Server,
+    Actor, ClientMessage, Config, Gateway, Manifest, Message, MessageOf, PartMessage,
 };
 use kvraft::store::Store;
-use labrpc::{CrashPoint, Disk, Network, NodeId, Persister, Process, World};
+use labrpc::{CrashPoint, Disk, NodeId, Persister, Process};
 use raft::{Index, InstallSnapshot, LogId, Raft, Term};
 use std::ops::RangeInclusive;
 
@@ -315,33 +316,26 @@ fn a_server_without_state_leads_if_no_other_can() {
 /// A service that saves its whole state at once can have any size, because its only part is cut into pieces.
 #[test]
 fn a_long_first_part_travels_in_pieces() {
-    type Replica = Server<Sum, Raft>;
-    let ids = [0, 1, 2].map(NodeId::new);
     let config = Config { part_bytes: Some(5), ..Config::default() };
-    let mut world = World::new(1, Network::reliable());
-    for _ in ids {
-        let config = config.clone();
-        world.add(move |cx| Replica::boot(cx, &ids, Sum::default(), config.clone()));
-    }
+    let mut world = gateways::<Sum>(&SERVERS, &config);
     world.run_for(2 * SECOND);
-    let leads = |id| world.node(id).unwrap().leading_term().is_some();
-    let leader = ids.into_iter().position(leads).unwrap();
-    let [leader, follower] = [ids[leader], ids[(leader + 1) % 3]];
+    let leader = world.node(ME).unwrap().leader().expect("a leader has been elected");
+    let follower = SERVERS[(leader.index() + 1) % 3];
     world.crash(follower, CrashPoint::Now);
-    for client in 1..=600 {
-        let request = Request { client: ClientId::new(client), seq: Seq::new(1), op: Op::Add(1) };
-        let request = ClientMessage::Request(request).into();
-        world.poke(leader, |it, cx| it.on_message(cx, leader, request)).unwrap();
+    // Their sessions make the state long: about 20 bytes each.
+    for _ in 0..150 {
+        start_op(&mut world, leader, Op::Add(1));
     }
     world.run_for(SECOND);
-    world.poke(leader, Replica::save);
-    let has_saved = |world: &World<Replica>| world.node(leader).unwrap().saved_state().is_some();
-    world.run_until(20 * SECOND, has_saved).unwrap();
-    let (saved, up_to) = world.node(leader).unwrap().saved_state().unwrap();
+    world.poke(leader, Gateway::save);
+    let saved = |world: &Gateways<Sum>| world.node(leader).unwrap().server().saved_state();
+    world.run_until(20 * SECOND, |world| saved(world).is_some()).unwrap();
+    let (saved, up_to) = saved(&world).unwrap();
     assert!(saved.parts > 50, "{saved:?}");
     world.restart(follower).unwrap();
-    let total = |world: &World<Replica>| world.node(follower).unwrap().service().total;
-    world.run_until(60 * SECOND, |world| total(world) == 600).unwrap();
+    let total =
+        |world: &Gateways<Sum>| world.node(follower).unwrap().server().service().service().total;
+    world.run_until(60 * SECOND, |world| total(world) == 150).unwrap();
     assert!(world.disk(follower).part(saved.set, saved.parts - 1).is_some(), "it has fetched them");
 
     // A snapshot that ends too early is no state.
@@ -355,6 +349,6 @@ fn a_long_first_part_travels_in_pieces() {
     world.replace_disk(follower, disk);
     world.restart(follower).unwrap();
     world.run_for(SECOND);
-    let reason = world.node(follower).unwrap().stop_reason();
+    let reason = world.node(follower).unwrap().server().stop_reason();
     assert!(reason.is_some_and(|why| why.ends_with("its end is missing")), "{reason:?}");
 }

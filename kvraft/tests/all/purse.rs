@@ -19,6 +19,9 @@ pub enum Op {
 pub struct Purse {
     pub coins: u64,
     pub sessions: Sessions<u64>,
+    /// If set, the purse has no sessions, and `Take` panics.
+    #[serde(skip)]
+    pub has_bugs: bool,
 }
 
 impl Service for Purse {
@@ -28,6 +31,7 @@ impl Service for Purse {
     fn apply(&mut self, op: &Op) -> Outcome<u64> {
         match op {
             Op::Put(n) | Op::Gift(n) => self.coins = self.coins.saturating_add(*n),
+            Op::Take(_) if self.has_bugs => panic!("a bug in the service"),
             Op::Take(n) if *n > self.coins => return Outcome::Refused(self.coins),
             Op::Take(n) => self.coins -= n,
             Op::Count => {}
@@ -36,7 +40,7 @@ impl Service for Purse {
     }
 
     fn sessions(&mut self, op: &Op) -> Option<&mut Sessions<u64>> {
-        (!matches!(op, Op::Gift(_))).then_some(&mut self.sessions)
+        (!self.has_bugs && !matches!(op, Op::Gift(_))).then_some(&mut self.sessions)
     }
 
     fn is_read(op: &Op) -> bool {

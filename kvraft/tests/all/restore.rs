@@ -1,38 +1,9 @@
 //! A new cluster that begins with a saved state.
 
-use kvraft::rsm::{Once, Outcome, Restore, Service, Sessions};
+use crate::blob::Blob;
+use kvraft::rsm::{Once, Restore, Service};
 use labrpc::{Disk, Persister};
 use raft::Index;
-
-/// Its state is any bytes, which no operation changes.
-#[derive(Clone, Debug, Default)]
-struct Blob(Vec<u8>);
-
-impl Service for Blob {
-    type Op = ();
-    type Reply = ();
-
-    fn apply(&mut self, (): &()) -> Outcome<()> {
-        Outcome::Done(())
-    }
-
-    fn sessions(&mut self, (): &()) -> Option<&mut Sessions<()>> {
-        None
-    }
-
-    fn is_read((): &()) -> bool {
-        false
-    }
-
-    fn save(&self) -> Vec<u8> {
-        self.0.clone()
-    }
-
-    fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
-        self.0 = state.to_vec();
-        Ok(())
-    }
-}
 
 /// The mark of the first piece can also be in the data.
 #[test]

@@ -199,7 +199,7 @@ fn text_of_command(command: &[u8]) -> String {
 
 fn text_of_state(state: &[u8]) -> String {
     match labgob::decode::<Purse>(state) {
-        Ok(Purse { coins, sessions }) => format!("{coins} coins, sessions {}", sessions.len()),
+        Ok(Purse { coins, sessions, .. }) => format!("{coins} coins, sessions {}", sessions.len()),
         Err(error) => format!("{error}"),
     }
 }

@@ -2,8 +2,8 @@
 
 use crate::cluster::{ME, SERVERS};
 use crate::purse::Purse;
-use crate::scripted_raft::{Action, Actions, ScriptedRaft};
-use kvraft::rsm::{Config, Message, MessageOf, Server};
+use crate::scripted_raft::ScriptedRaft;
+use kvraft::rsm::{Config, MessageOf, Server};
 use labrpc::{ManualDriver, NodeId, Process};
 
 pub type PurseMessage = MessageOf<Purse, ScriptedRaft>;
@@ -29,10 +29,5 @@ impl ScriptedServer {
 
     pub fn deliver(&mut self, from: u16, message: PurseMessage) {
         self.server.on_message(&mut self.driver.cx(), NodeId::new(from), message);
-    }
-
-    /// Lets Raft perform these actions in one step.
-    pub fn perform(&mut self, actions: Vec<Action>) {
-        self.deliver(1, Message::Raft(Actions(actions)));
     }
 }

@@ -1,4 +1,4 @@
-//! A small service with all the oddities that tests need. Each other one would compile a server once more.
+//! A small service for gateways, which remember its writes. Each other one would compile a server once more.
 
 use kvraft::rsm::{Outcome, Service, Sessions};
 use serde::{Deserialize, Serialize};
@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Sum {
     pub total: u64,
-    sessions: Sessions<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,12 +14,8 @@ pub enum Op {
     Add(u64),
     /// Only the later version knows this one.
     Double,
-    /// Panics at 0.
-    Divide(u64),
     /// Reads what each of some people gets of 100 more than the total. Panics at 0.
     Share(u64),
-    /// Its author forgot the sessions.
-    Reset,
 }
 
 impl Service for Sum {
@@ -31,15 +26,13 @@ impl Service for Sum {
         match op {
             Op::Add(number) => self.total += number,
             Op::Double => self.total *= 2,
-            Op::Divide(number) => self.total /= number,
             Op::Share(people) => return Outcome::Done((self.total + 100) / people),
-            Op::Reset => self.total = 0,
         }
         Outcome::Done(self.total)
     }
 
-    fn sessions(&mut self, op: &Op) -> Option<&mut Sessions<u64>> {
-        (*op != Op::Reset).then_some(&mut self.sessions)
+    fn sessions(&mut self, _: &Op) -> Option<&mut Sessions<u64>> {
+        None
     }
 
     fn is_read(op: &Op) -> bool {

@@ -1,9 +1,10 @@
 //! What servers do without clients: tell the time, free memory, and catch up.
 
+use crate::blob::Blob;
 use crate::cluster::{Cluster, SECOND, SERVERS, leader, run, server, start_with};
 use crate::short_forms::{at, put, set, store, tick};
 use allocation_counter::measure;
-use kvraft::rsm::{Actor, Once, OnceOp, Outcome, Service, Sessions};
+use kvraft::rsm::{Actor, Once, OnceOp, Outcome, Service};
 use kvraft::store::{Command, Store};
 use std::time::Duration;
 
@@ -80,47 +81,9 @@ fn short_entries_that_fill_long_gaps_are_applied_in_several_steps() {
     }
 }
 
-/// Counts ticks. It has had them since its first version, so they have no level.
-#[derive(Clone, Debug)]
-struct Clock(u8);
-
-impl Service for Clock {
-    type Op = ();
-    type Reply = u8;
-
-    fn apply(&mut self, (): &()) -> Outcome<u8> {
-        self.0 += 1;
-        Outcome::Done(self.0)
-    }
-
-    fn sessions(&mut self, (): &()) -> Option<&mut Sessions<u8>> {
-        None
-    }
-
-    fn is_read((): &()) -> bool {
-        false
-    }
-
-    fn is_idempotent((): &()) -> bool {
-        true
-    }
-
-    fn tick() -> Option<()> {
-        Some(())
-    }
-
-    fn save(&self) -> Vec<u8> {
-        labgob::encode(&self.0)
-    }
-
-    fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
-        labgob::decode(state).map(|ticks| self.0 = ticks)
-    }
-}
-
 #[test]
 fn ticks_need_no_level() {
-    let (mut clock, tick) = (Once::new(Clock(0)), Once::<Clock>::tick().unwrap());
+    let (mut clock, tick) = (Once::new(Blob::default()), Once::<Blob>::tick().unwrap());
     for count in 1..3 {
         assert_eq!(clock.apply(&tick), Outcome::Done(Ok(count)));
     }

@@ -2,11 +2,11 @@
 //! requests.
 
 use crate::purse::{Command as Entry, Op, Purse};
-use crate::scripted_raft::Action;
+use crate::scripted_raft::{Action, Actions};
 use crate::scripted_server::ScriptedServer;
 use crate::short_forms::{reply, request};
 use goldenscript::Context as Line;
-use kvraft::rsm::{Answer, ClientMessage, Config, Message, Reads, Reply, Sessions};
+use kvraft::rsm::{Answer, ClientMessage, Config, Message, Reads, Reply};
 use labgob::Bytes;
 use labrpc::{NodeId, Persister};
 use raft::{Index, LogId, Term};
@@ -71,7 +71,9 @@ impl goldenscript::Runner for ScriptRunner {
             Command::Server { .. } => {}
             Command::Restart => node.restart(),
             Command::Raft { actions } => {
-                node.perform(actions.iter().map(|it| parse_action(it)).collect::<Result<_, _>>()?);
+                let actions =
+                    actions.iter().map(|it| parse_action(it)).collect::<Result<_, _>>()?;
+                node.deliver(1, Message::Raft(Actions(actions)));
             }
             Command::Request { client, seq, op, from } => {
                 let request = ClientMessage::Request(request(*client, *seq, parse_op(op)?));
@@ -106,7 +108,7 @@ impl goldenscript::Runner for ScriptRunner {
 }
 
 fn show(ScriptedServer { server, driver, .. }: &ScriptedServer) -> Result<String, Box<dyn Error>> {
-    let (Purse { coins, sessions }, mut out) = (server.service(), String::new());
+    let (Purse { coins, sessions, .. }, mut out) = (server.service(), String::new());
     writeln!(out, "applied {}: {coins} coins, {sessions:?}", server.applied())?;
     writeln!(out, "waiting {}, refused {}", server.waiting(), server.refused())?;
     writeln!(out, "log {:?}, {} bytes", driver.disk.log(), driver.disk.raft_state_bytes())?;
@@ -154,7 +156,7 @@ fn parse_action(text: &str) -> Result<Action, Box<dyn Error>> {
         }
         ["install", id, "garbage"] => Action::Install(parse_id(id)?, Bytes::from(&[255; 3])),
         ["install", id, coins] => {
-            let purse = Purse { coins: coins.parse()?, sessions: Sessions::default() };
+            let purse = Purse { coins: coins.parse()?, ..Purse::default() };
             Action::Install(parse_id(id)?, labgob::encode(&purse).into())
         }
         ["confirm", read, index] => Action::Confirm(read.parse()?, Index::new(index.parse()?)),
