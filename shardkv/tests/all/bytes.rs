@@ -2,9 +2,9 @@
 //! their disks after an update.
 
 use crate::encoding::golden;
-use crate::fixtures::{CheckedStore, append, contents, history, pair};
+use crate::fixtures::{CheckedStore, append, contents, get, history, pair, request};
 use kvraft::kv;
-use kvraft::rsm::{self, Answer, ClientId, ClientMessage, Request, Seq, Service};
+use kvraft::rsm::{self, Answer, ClientId, ClientMessage, Seq, Service};
 use kvraft::store::Failure;
 use labgob::{Bytes, encode};
 use labrpc::{Kind, Wire};
@@ -17,19 +17,15 @@ fn reply<T>(answer: Answer<T>) -> rsm::Reply<T> {
     rsm::Reply { client: ClientId::new(1), seq: Seq::new(2), answer }
 }
 
-fn request<O>(op: O) -> Request<O> {
-    Request { client: ClientId::new(1), seq: Seq::new(2), op }
-}
-
 #[test]
 fn messages() {
     golden(&Msg::Raft(7), &[0, 7]);
     let query = shardmaster::Op::Query { num: None };
-    golden(&Msg::from(ClientMessage::Request(request(query))), &[1, 0, 1, 2, 3, 0]);
+    golden(&Msg::from(ClientMessage::Request(request(1, 2, query))), &[1, 0, 1, 2, 3, 0]);
     let made = Answer::Done(shardmaster::Reply::Made(ConfigNum::new(9)));
     golden(&Msg::from(ClientMessage::Reply(reply(made))), &[1, 1, 1, 2, 0, 0, 9]);
-    let get = StoreOp::Client(kv::Op::Get { key: "k".into() });
-    golden(&Msg::from(ClientMessage::Request(request(get))), &[2, 0, 1, 2, 0, 0, 1, b'k']);
+    let get = StoreOp::Client(get("k"));
+    golden(&Msg::from(ClientMessage::Request(request(1, 2, get))), &[2, 0, 1, 2, 0, 0, 1, b'k']);
     let not_yet = Answer::Refused(StoreReply::NotYet);
     golden(&Msg::from(ClientMessage::Reply(reply(not_yet))), &[2, 1, 1, 2, 1, 2]);
 }
@@ -37,9 +33,9 @@ fn messages() {
 #[test]
 fn kinds_of_messages() {
     type Raft = Message<raft::Message>;
-    let query = request(shardmaster::Op::Query { num: None });
+    let query = request(1, 2, shardmaster::Op::Query { num: None });
     assert_eq!(Raft::from(ClientMessage::Request(query)).kind(), Kind::Request);
-    let get = request(StoreOp::Client(kv::Op::Get { key: "k".into() }));
+    let get = request(1, 2, StoreOp::Client(get("k")));
     assert_eq!(Raft::from(ClientMessage::Request(get)).kind(), Kind::Request);
     let made = reply(Answer::Done(shardmaster::Reply::Made(ConfigNum::new(9))));
     assert_eq!(Raft::from(ClientMessage::Reply(made)).kind(), Kind::Reply);

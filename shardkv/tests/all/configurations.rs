@@ -4,7 +4,7 @@
 //! The phase of each shard is written as a letter: see `CheckedStore::phases`.
 
 use crate::fixtures::{
-    CheckedStore, append, contents, history, next, pair, servers, stored, value, with_values,
+    CheckedStore, append, contents, history, moving, next, pair, stored, value, with_values,
     wrong_group,
 };
 use kvraft::rsm::{Outcome, Service};
@@ -31,9 +31,7 @@ fn configurations_are_applied_once_and_in_order() {
 
 #[test]
 fn a_group_with_a_moving_shard_keeps_its_configuration() {
-    let (mut one, mut two, all) = pair(&["1 1 2 2", "2 1 2 2", "2 1 1 2"]);
-    one.configure(&all[2]);
-    two.configure(&all[2]);
+    let (mut one, mut two, all) = moving(&["1 1 2 2", "2 1 2 2", "2 1 1 2"]);
     for store in [&mut one, &mut two] {
         let before = store.clone();
         store.configure(&all[3]);
@@ -51,8 +49,7 @@ fn a_group_with_a_moving_shard_keeps_its_configuration() {
 /// Servers skip an invalid configuration in the log. A correct master never creates one.
 #[test]
 fn an_invalid_configuration_changes_nothing() {
-    let (mut one, _, all) = pair(&["1 1 1 2", "1 1 - 2", "1 1 1 2"]);
-    one.configure(&all[2]);
+    let (mut one, _, all) = moving(&["1 1 1 2", "1 1 - 2", "1 1 1 2"]);
     let good = all[3].clone();
     let changes: [&dyn Fn(&mut Config); 7] = [
         &|it| it.shards.truncate(3),
@@ -103,8 +100,7 @@ fn a_shard_without_an_owner_is_kept_for_the_next_one() {
 
 #[test]
 fn a_group_can_get_its_parked_shards_back() {
-    let (mut one, _, all) = pair(&["1 1 1 1", "- - - -", "1 - - -"]);
-    one.configure(&all[2]);
+    let (mut one, _, all) = moving(&["1 1 1 1", "- - - -", "1 - - -"]);
     one.configure(&all[3]);
     assert_eq!(one.phases(), "SPPP");
     assert_eq!(one.get("0"), value("a"));
@@ -201,7 +197,7 @@ fn a_group_without_shards_follows_the_configurations() {
         three.configure(config);
         assert_eq!((three.phases().as_str(), three.num()), ("....", config.num.get()));
     }
-    let last = next(&all[3], "3 1 1 1", servers);
+    let last = next(&all[3], "3 1 1 1");
     three.configure(&last);
     assert_eq!(three.phases(), "A...");
 }

@@ -5,23 +5,21 @@
 //! Not all hostile input can be recognised. A node that knows the id of a client can act in that
 //! client's name, and a group accepts an awaited shard from any sender.
 
-use crate::fixtures::{self, SHARDS, history, servers};
-use crate::scripted_raft::{Action, Actions, Command, ScriptedRaft};
+use crate::fixtures::{self, MASTERS, SHARDS, history};
+use crate::scripted_raft::{Action, Actions, Command, Msg, ScriptedRaft, boot};
 use kvraft::kv;
 use kvraft::rsm::{
     self, Answer, ClientId, ClientMessage, Config as RsmConfig, Request, Seq, Service,
 };
 use kvraft::store::Failure;
 use labgob::Bytes;
-use labrpc::{Context, ManualDriver, NodeId, Process};
+use labrpc::{ManualDriver, NodeId, Process};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use raft::Term;
 use shardkv::{Clerk, Group, MasterServer, Message, Store, StoreOp, StoreReply};
 use shardmaster::{Config, ConfigNum, Gid, Master, Shard};
 use std::time::Duration;
-
-type Msg = Message<Actions>;
 
 #[derive(Clone, Debug)]
 enum Input {
@@ -107,11 +105,7 @@ fn op() -> impl Strategy<Value = StoreOp> {
 }
 
 fn request() -> impl Strategy<Value = Request<StoreOp>> {
-    (0..4_u64, number(), op()).prop_map(|(client, seq, op)| Request {
-        client: ClientId::new(client),
-        seq: Seq::new(seq),
-        op,
-    })
+    (0..4_u64, number(), op()).prop_map(|(client, seq, op)| fixtures::request(client, seq, op))
 }
 
 fn leader() -> impl Strategy<Value = Option<NodeId>> {
@@ -205,97 +199,113 @@ fn input() -> impl Strategy<Value = Input> {
     ]
 }
 
-// ---- a group -----------------------------------------------------------------------------------
+// ---- the output of a node ----------------------------------------------------------------------
 
 /// The receiver, the client id and the sequence number of a request that a node has sent.
 type Sent = Option<(NodeId, ClientId, Seq)>;
 
-/// A server of group 1, with the latest requests that it has sent.
-struct TestServer {
-    group: Option<Group<ScriptedRaft>>,
-    driver: ManualDriver<Msg>,
+/// The latest requests that a node has sent to the master and to a group.
+#[derive(Default)]
+struct Latest {
     query: Sent,
-    install: Sent,
+    request: Sent,
 }
 
-type Cx<'a> = Context<'a, Msg>;
+impl Latest {
+    /// Panics unless the message is a request.
+    fn remember(&mut self, to: NodeId, message: Msg) {
+        match message {
+            Message::Master(ClientMessage::Request(it)) => {
+                self.query = Some((to, it.client, it.seq));
+            }
+            Message::Store(ClientMessage::Request(it)) => {
+                self.request = Some((to, it.client, it.seq));
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+
+    /// Returns the message that an input stands for, if any, with its sender.
+    fn message(&self, input: Input) -> Option<(NodeId, Msg)> {
+        match input {
+            Input::Message(from, message) => Some((NodeId::new(from), message)),
+            Input::FromMaster(answer) => self.query.map(|(from, client, seq)| {
+                (from, Message::Master(ClientMessage::Reply(rsm::Reply { client, seq, answer })))
+            }),
+            Input::FromGroup(answer) => self.request.map(|(from, client, seq)| {
+                (from, Message::Store(ClientMessage::Reply(rsm::Reply { client, seq, answer })))
+            }),
+            Input::Wait(_) | Input::Restart => None,
+        }
+    }
+}
+
+/// Returns the number of refusals in the trace since the last call.
+fn noted_refusals(driver: &mut ManualDriver<Msg>) -> u64 {
+    driver.notes.drain().filter(|note| note.what == "refused").count() as u64
+}
+
+// ---- a group -----------------------------------------------------------------------------------
+
+/// The leader of group 1.
+struct TestServer {
+    group: Group<ScriptedRaft>,
+    driver: ManualDriver<Msg>,
+    latest: Latest,
+}
 
 impl TestServer {
+    const MAX_RAFT_STATE: Option<usize> = Some(200);
+
     fn new() -> Self {
-        let driver = ManualDriver::new(NodeId::new(10));
-        let mut server = Self { group: None, driver, query: None, install: None };
-        server.boot();
+        let mut driver = ManualDriver::new(NodeId::new(10));
+        let group = boot(&mut driver, Self::MAX_RAFT_STATE);
+        let mut server = Self { group, driver, latest: Latest::default() };
+        server.handle(Input::Message(11, Message::Raft(Actions(vec![Action::Lead(Term::new(1))]))));
         server
     }
 
-    fn group(&self) -> &Group<ScriptedRaft> {
-        self.group.as_ref().expect("the server is up")
-    }
-
-    /// Runs one step and checks the state after it. Returns whether the server has sent a message.
-    fn step(&mut self, f: impl FnOnce(&mut Option<Group<ScriptedRaft>>, &mut Cx<'_>)) -> bool {
-        let before = self.group.as_ref().map_or(0, Group::refused);
-        f(&mut self.group, &mut self.driver.cx());
-        let refused =
-            self.driver.notes.drain().filter(|note| note.what == "refused").count() as u64;
-        let counted = self.group().refused() - before;
-        assert_eq!(counted, refused, "each refusal is counted and noted");
+    /// Handles a message, or a wakeup if there is none, and checks the state after it. Returns whether the server has
+    /// sent a message.
+    fn step(&mut self, message: Option<(NodeId, Msg)>) -> bool {
+        let before = self.group.refused();
+        match message {
+            Some((from, message)) => self.group.on_message(&mut self.driver.cx(), from, message),
+            None => self.group.on_wakeup(&mut self.driver.cx()),
+        }
+        let counted = self.group.refused() - before;
+        assert_eq!(counted, noted_refusals(&mut self.driver), "each refusal is counted and noted");
         let has_sent = !self.driver.sent.is_empty();
         for (to, message) in self.driver.sent.drain(..) {
-            match message {
-                Message::Master(ClientMessage::Request(it)) => {
-                    self.query = Some((to, it.client, it.seq));
-                }
+            match &message {
+                Message::Store(ClientMessage::Reply(_)) => continue,
                 Message::Store(ClientMessage::Request(it)) => {
                     assert!(matches!(it.op, StoreOp::Install { .. }), "{it:?}");
-                    self.install = Some((to, it.client, it.seq));
                 }
-                Message::Store(ClientMessage::Reply(_)) => {}
-                other => panic!("{other:?}"),
+                _ => {}
             }
+            self.latest.remember(to, message);
         }
-        let server = self.group().server();
+        let server = self.group.server();
         let mut other = Store::new(Gid::new(1), SHARDS);
         assert_eq!(other.load(&server.service().save()), Ok(()), "{:?}", server.service());
         assert!(!server.has_stopped() || server.leading_term().is_none());
         has_sent
     }
 
-    fn boot(&mut self) {
-        let (masters, servers) = ([1, 2].map(NodeId::new), servers(1));
-        let config = RsmConfig { max_raft_state: Some(200), ..RsmConfig::default() };
-        let group =
-            Group::boot(&mut self.driver.cx(), Gid::new(1), &servers, &masters, SHARDS, config);
-        self.group = Some(group);
-        // This doesn't use `step`, which compares the number of refusals before and after: a new
-        // server starts at 0.
-        self.driver.notes.drain().for_each(drop);
-    }
-
-    fn deliver(&mut self, from: NodeId, message: Msg) {
-        self.step(|group, cx| {
-            group.as_mut().expect("the server is up").on_message(cx, from, message);
-        });
-    }
-
     fn handle(&mut self, input: Input) {
-        let node = NodeId::new;
         match input {
-            Input::Message(from, message) => self.deliver(node(from), message),
-            Input::FromMaster(answer) => {
-                if let Some((from, client, seq)) = self.query {
-                    let reply = rsm::Reply { client, seq, answer };
-                    self.deliver(from, Message::Master(ClientMessage::Reply(reply)));
-                }
-            }
-            Input::FromGroup(answer) => {
-                if let Some((from, client, seq)) = self.install {
-                    let reply = rsm::Reply { client, seq, answer };
-                    self.deliver(from, Message::Store(ClientMessage::Reply(reply)));
-                }
-            }
             Input::Wait(ms) => self.wait(Duration::from_millis(ms)),
-            Input::Restart => self.boot(),
+            Input::Restart => {
+                self.group = boot(&mut self.driver, Self::MAX_RAFT_STATE);
+                // `step` compares the notes only with the refusals of its own step.
+                noted_refusals(&mut self.driver);
+            }
+            input => {
+                if let Some(message) = self.latest.message(input) {
+                    self.step(Some(message));
+                }
+            }
         }
     }
 
@@ -303,11 +313,10 @@ impl TestServer {
     /// wakeup.
     fn wait(&mut self, duration: Duration) {
         let end = self.driver.now + duration;
-        while let Some(due) = self.group().next_wakeup().filter(|due| *due <= end) {
+        while let Some(due) = self.group.next_wakeup().filter(|due| *due <= end) {
             self.driver.now = self.driver.now.max(due);
-            let has_sent =
-                self.step(|group, cx| group.as_mut().expect("the server is up").on_wakeup(cx));
-            let next = self.group().next_wakeup();
+            let has_sent = self.step(None);
+            let next = self.group.next_wakeup();
             assert!(has_sent || next.is_none_or(|next| next > self.driver.now), "the server spins");
         }
         self.driver.now = end;
@@ -320,7 +329,6 @@ properties! {
     #[test]
     fn hostile_input_does_not_panic_a_group(inputs in vec(input(), 1..60)) {
         let mut server = TestServer::new();
-        server.handle(Input::Message(11, Message::Raft(Actions(vec![Action::Lead(Term::new(1))]))));
         for input in inputs {
             server.handle(input);
         }
@@ -342,8 +350,7 @@ properties! {
                 server.on_message(&mut cx, NodeId::new(20), message);
             }
         }
-        let refused = driver.notes.drain().filter(|note| note.what == "refused").count() as u64;
-        prop_assert_eq!(server.refused(), refused);
+        prop_assert_eq!(server.refused(), noted_refusals(&mut driver));
         prop_assert_eq!(server.server().service().configs().len(), 1);
     }
 }
@@ -353,13 +360,12 @@ properties! {
 fn clients_cannot_duplicate_or_delete_a_shard() {
     let all = history(&["1 1 1 1", "2 1 1 1", "1 1 1 1"]);
     let mut server = TestServer::new();
-    server.handle(Input::Message(11, Message::Raft(Actions(vec![Action::Lead(Term::new(1))]))));
     for config in &all[1..3] {
         let reply = shardmaster::Reply::Config(config.clone());
         server.handle(Input::FromMaster(Answer::Done(reply)));
     }
-    let before = server.group().server().service().clone();
-    let (applied, since) = (server.group().server().applied(), ConfigNum::new(2));
+    let before = server.group.server().service().clone();
+    let (applied, since) = (server.group.server().applied(), ConfigNum::new(2));
     let ops = [
         StoreOp::Configure(all[3].clone()),
         StoreOp::Drop { since, shard: Shard::new(0) },
@@ -369,13 +375,12 @@ fn clients_cannot_duplicate_or_delete_a_shard() {
         StoreOp::Install { since, shard: Shard::new(4), contents: fixtures::contents(&[]) },
     ];
     for (seq, op) in (1..).zip(ops) {
-        let (client, seq) = (ClientId::new(66), Seq::new(seq));
-        let request = Request { client, seq, op };
-        server.deliver(NodeId::new(66), Message::Store(ClientMessage::Request(request)));
-        assert_eq!(*server.group().server().service(), before);
-        assert_eq!(server.group().server().applied(), applied, "a new log entry");
+        let request = ClientMessage::Request(fixtures::request(66, seq, op));
+        server.handle(Input::Message(66, Message::Store(request)));
+        assert_eq!(*server.group.server().service(), before);
+        assert_eq!(server.group.server().applied(), applied, "a new log entry");
     }
-    assert_eq!(server.group().refused(), 3);
+    assert_eq!(server.group.refused(), 3);
 }
 
 // ---- a clerk -----------------------------------------------------------------------------------
@@ -387,50 +392,28 @@ properties! {
     #[test]
     fn hostile_input_does_not_panic_or_block_a_clerk(inputs in vec(input(), 1..60)) {
         let mut driver = ManualDriver::new(NodeId::new(99));
-        let (mut query, mut request): (Sent, Sent) = (None, None);
-        let mut clerk: Option<Clerk> = None;
+        let mut clerk = Clerk::new(&mut driver.cx(), MASTERS.to_vec());
+        let mut latest = Latest::default();
         for input in inputs {
             if let Input::Wait(ms) = input {
                 driver.now = driver.now + Duration::from_millis(ms);
             }
-            let mut cx: Cx<'_> = driver.cx();
-            let clerk = clerk.get_or_insert_with(|| {
-                Clerk::new(&mut cx, [1, 2].map(NodeId::new).to_vec())
-            });
-            let before = clerk.refused();
+            let (before, mut cx) = (clerk.refused(), driver.cx());
             if !clerk.is_busy() {
-                clerk.start(&mut cx, kv::Op::Append { key: "1".into(), value: "x".into() });
+                clerk.start(&mut cx, fixtures::append("1", "x"));
             }
-            match input {
-                Input::Message(from, message) => {
-                    clerk.on_message(&mut cx, NodeId::new(from), message);
-                }
-                Input::FromMaster(answer) => if let Some((from, client, seq)) = query {
-                    let reply = rsm::Reply { client, seq, answer };
-                    clerk.on_message(&mut cx, from, Message::Master(ClientMessage::Reply(reply)));
-                },
-                Input::FromGroup(answer) => if let Some((from, client, seq)) = request {
-                    let reply = rsm::Reply { client, seq, answer };
-                    clerk.on_message(&mut cx, from, Message::Store(ClientMessage::Reply(reply)));
-                },
-                _ => clerk.on_wakeup(&mut cx),
+            if matches!(input, Input::Wait(_) | Input::Restart) {
+                clerk.on_wakeup(&mut cx);
+            } else if let Some((from, message)) = latest.message(input) {
+                clerk.on_message(&mut cx, from, message);
             }
-            let refused = driver.notes.drain().filter(|note| note.what == "refused").count() as u64;
-            prop_assert_eq!(clerk.refused() - before, refused);
+            prop_assert_eq!(clerk.refused() - before, noted_refusals(&mut driver));
             prop_assert!(driver.sent.len() <= 4, "the clerk spins: {:?}", driver.sent);
             prop_assert_eq!(clerk.is_busy(), clerk.reply().is_none());
             prop_assert!(!clerk.is_busy() || clerk.next_wakeup().is_some(), "the clerk sets no wakeup");
             prop_assert!(clerk.config().is_none_or(Config::is_valid));
             for (to, message) in driver.sent.drain(..) {
-                match message {
-                    Message::Master(ClientMessage::Request(it)) => {
-                        query = Some((to, it.client, it.seq));
-                    }
-                    Message::Store(ClientMessage::Request(it)) => {
-                        request = Some((to, it.client, it.seq));
-                    }
-                    other => prop_assert!(false, "{:?}", other),
-                }
+                latest.remember(to, message);
             }
         }
     }

@@ -3,18 +3,66 @@
 pub mod clerk;
 pub mod group;
 
+use crate::fixtures::{history, next};
+use crate::scripted_raft::Msg;
 use kvraft::kv;
-use kvraft::rsm::{Answer, ClientMessage, Request};
+use kvraft::rsm::{Answer, ClientId, ClientMessage, Reply, Request, Seq};
 use kvraft::store::Failure;
-use labrpc::NodeId;
+use labrpc::{ManualDriver, NodeId};
 use shardkv::{Message, StoreReply};
 use shardmaster::Config;
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::fmt::Debug;
+use std::fmt::Write;
+
+/// The state that all scripts have: the master's, and the output.
+struct Script {
+    history: Vec<Config>,
+    /// The latest query to the master.
+    query: Option<(ClientId, Seq)>,
+    out: String,
+}
+
+impl Script {
+    fn new() -> Self {
+        Self { history: history(&[]), query: None, out: String::new() }
+    }
+
+    fn add_configs(&mut self, rows: &[String]) {
+        for row in rows {
+            self.history.push(next(self.history.last().expect("there is a first"), row));
+        }
+    }
+
+    /// Returns the master's answer to the latest query, or to the query with number `seq`.
+    fn master_reply(&self, answer: &str, seq: Option<u64>) -> Result<Msg, Box<dyn Error>> {
+        let (client, latest) = self.query.ok_or("the node has sent no query")?;
+        let (seq, answer) =
+            (seq.map_or(latest, Seq::new), parse_master_answer(answer, &self.history)?);
+        Ok(Message::Master(ClientMessage::Reply(Reply { client, seq, answer })))
+    }
+
+    /// Prints the notes and messages of a step. Returns the messages that are not queries.
+    fn record(&mut self, driver: &mut ManualDriver<Msg>) -> Vec<Msg> {
+        let (ms, mut others) = (driver.now.as_nanos() / 1_000_000, Vec::new());
+        for note in driver.notes.drain() {
+            let _ = writeln!(self.out, "{ms}ms: {}: {}", note.what, note.detail);
+        }
+        for (to, message) in driver.sent.drain(..) {
+            let _ = writeln!(self.out, "{ms}ms: {}", message_text(to, &message));
+            match message {
+                Message::Master(ClientMessage::Request(it)) => {
+                    self.query = Some((it.client, it.seq));
+                }
+                other => others.push(other),
+            }
+        }
+        others
+    }
+}
 
 /// Describes a sent message in one line.
-fn message_text<M: Debug>(to: NodeId, message: &Message<M>) -> String {
+fn message_text(to: NodeId, message: &Msg) -> String {
     match message {
         Message::Master(ClientMessage::Request(Request { seq, op, .. })) => match op {
             shardmaster::Op::Query { num: None } => format!("-> {to} query the latest ({seq:?})"),

@@ -1,13 +1,15 @@
 //! A fake Raft for tests. Each message lists the actions that it performs in one step. It stores
 //! the commit index on its disk, so a restarted server applies its committed entries again.
 
+use crate::fixtures::{MASTERS, SHARDS, servers};
 use kvraft::kv;
-use kvraft::rsm::Request;
+use kvraft::rsm::{self, Request};
 use labgob::Bytes;
-use labrpc::{Context, Instant, Kind, NodeId, Persister, Wire};
+use labrpc::{Context, Instant, Kind, ManualDriver, NodeId, Persister, Wire};
 use raft::{Applied, Config, Consensus, Index, LogId, NotLeader, Status, Term};
 use serde::{Deserialize, Serialize};
-use shardkv::{Contents, StoreOp};
+use shardkv::{Contents, Group, Message, StoreOp};
+use shardmaster::Gid;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Action {
@@ -34,6 +36,14 @@ impl Wire for Actions {
     fn kind(&self) -> Kind {
         Kind::Request
     }
+}
+
+pub type Msg = Message<Actions>;
+
+/// Boots a server of group 1 over this Raft.
+pub fn boot(driver: &mut ManualDriver<Msg>, max_raft_state: Option<usize>) -> Group<ScriptedRaft> {
+    let config = rsm::Config { max_raft_state, ..rsm::Config::default() };
+    Group::boot(&mut driver.cx(), Gid::new(1), &servers(1), &MASTERS, SHARDS, config)
 }
 
 /// A log entry, in the encoding of `kvraft::rsm`.

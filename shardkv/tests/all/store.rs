@@ -4,7 +4,7 @@
 //! The phase of each shard is written as a letter: see `CheckedStore::phases`.
 
 use crate::fixtures::{
-    CheckedStore, append, contents, get, history, pair, stored, value, wrong_group,
+    CheckedStore, append, contents, get, history, moving, pair, stored, value, wrong_group,
 };
 use kvraft::rsm::{Outcome, Service};
 use kvraft::store::{Failure, MAX_VALUE};
@@ -48,8 +48,7 @@ fn a_new_shard_is_served_at_once() {
 
 #[test]
 fn a_shard_that_stays_is_not_changed() {
-    let (mut one, _, all) = pair(&["1 1 2 2", "1 2 1 2"]);
-    one.configure(&all[2]);
+    let (mut one, ..) = moving(&["1 1 2 2", "1 2 1 2"]);
     assert_eq!(one.phases(), "SLA.");
     assert_eq!(one.get("0"), value("a"));
     assert_eq!(one.request(7, 1, append("0", "a")), stored(), "a repeated request");
@@ -59,8 +58,7 @@ fn a_shard_that_stays_is_not_changed() {
 
 #[test]
 fn a_leaving_shard_is_frozen_with_its_sessions() {
-    let (mut one, _, all) = pair(&["1 1 1 1", "2 1 1 1"]);
-    one.configure(&all[2]);
+    let (mut one, _, all) = moving(&["1 1 1 1", "2 1 1 1"]);
     assert_eq!(one.phases(), "LSSS");
     let frozen = one.leaving(0);
     // The group refuses operations that come after the configuration in its log.
@@ -81,8 +79,7 @@ fn a_leaving_shard_is_frozen_with_its_sessions() {
 
 #[test]
 fn awaited_shards_are_refused_and_others_are_served() {
-    let (_, mut two, all) = pair(&["1 1 2 2", "2 2 2 2"]);
-    two.configure(&all[2]);
+    let (_, mut two, _) = moving(&["1 1 2 2", "2 2 2 2"]);
     assert_eq!(two.phases(), "AASS");
     assert_eq!(two.get("0"), not_yet());
     assert_eq!(two.request(7, 5, append("1", "x")), not_yet());
@@ -91,9 +88,7 @@ fn awaited_shards_are_refused_and_others_are_served() {
 
 #[test]
 fn an_installed_shard_is_served_while_others_are_awaited() {
-    let (mut one, mut two, all) = pair(&["1 1 2 2", "2 2 2 2"]);
-    one.configure(&all[2]);
-    two.configure(&all[2]);
+    let (one, mut two, _) = moving(&["1 1 2 2", "2 2 2 2"]);
     assert_eq!(two.install(2, 1, &one.leaving(1)), installed());
     assert_eq!(two.phases(), "ASSS");
     assert_eq!((two.get("0"), two.get("1")), (not_yet(), value("b")));
@@ -104,8 +99,7 @@ fn an_installed_shard_is_served_while_others_are_awaited() {
 
 #[test]
 fn each_shard_is_dropped_by_itself() {
-    let (mut one, _, all) = pair(&["1 1 1 1", "2 2 1 1"]);
-    one.configure(&all[2]);
+    let (mut one, ..) = moving(&["1 1 1 1", "2 2 1 1"]);
     one.drop_shard(2, 1);
     assert_eq!((one.phases().as_str(), one.0.is_settled()), ("L.SS", false));
     one.drop_shard(2, 0);
@@ -117,9 +111,7 @@ fn each_shard_is_dropped_by_itself() {
 
 #[test]
 fn two_groups_exchange_shards_in_one_configuration() {
-    let (mut one, mut two, all) = pair(&["1 1 2 2", "2 1 2 1"]);
-    one.configure(&all[2]);
-    two.configure(&all[2]);
+    let (mut one, mut two, _) = moving(&["1 1 2 2", "2 1 2 1"]);
     assert_eq!((one.phases().as_str(), two.phases().as_str()), ("LS.A", "A.SL"));
     assert_eq!(one.install(2, 3, &two.leaving(3)), installed());
     assert_eq!(two.install(2, 0, &one.leaving(0)), installed());
@@ -172,10 +164,7 @@ fn the_new_owner_knows_what_the_old_one_has_done() {
 /// Sessions don't record refusals.
 #[test]
 fn a_refused_operation_can_be_done_by_another_group() {
-    let (mut one, mut two, all) = pair(&["1 1 1 1", "2 1 1 1"]);
-    one.configure(&all[2]);
-    two.configure(&all[1]);
-    two.configure(&all[2]);
+    let (mut one, mut two, _) = moving(&["1 1 1 1", "2 1 1 1"]);
     assert_eq!(one.request(7, 5, append("0", "x")), wrong_group(2));
     two.install(2, 0, &one.leaving(0));
     assert_eq!(two.request(7, 5, append("0", "x")), stored());
@@ -207,10 +196,7 @@ fn only_clients_operations_have_sessions() {
 /// 3. The old owner sends the shard again.
 #[test]
 fn a_repeated_install_does_not_undo_later_writes() {
-    let (mut one, mut two, all) = pair(&["1 1 1 1", "2 1 1 1"]);
-    one.configure(&all[2]);
-    two.configure(&all[1]);
-    two.configure(&all[2]);
+    let (one, mut two, _) = moving(&["1 1 1 1", "2 1 1 1"]);
     let copy = one.leaving(0);
     assert_eq!(two.install(2, 0, &copy), installed());
     assert_eq!(two.request(8, 1, append("0", "x")), stored());
@@ -222,10 +208,7 @@ fn a_repeated_install_does_not_undo_later_writes() {
 /// install request of the first move arrives again.
 #[test]
 fn an_install_from_an_earlier_move_is_ignored() {
-    let (mut one, mut two, all) = pair(&["1 1 1 1", "2 1 1 1", "1 1 1 1", "2 1 1 1"]);
-    two.configure(&all[1]);
-    one.configure(&all[2]);
-    two.configure(&all[2]);
+    let (mut one, mut two, all) = moving(&["1 1 1 1", "2 1 1 1", "1 1 1 1", "2 1 1 1"]);
     let first = one.leaving(0);
     two.install(2, 0, &first);
     two.request(8, 1, append("0", "x"));
@@ -246,10 +229,7 @@ fn an_install_from_an_earlier_move_is_ignored() {
 /// A group confirms an earlier install even after it has given the shard away.
 #[test]
 fn installs_from_past_configurations_are_confirmed() {
-    let (mut one, mut two, all) = pair(&["1 1 1 1", "2 1 1 1", "3 1 1 1", "3 3 1 1"]);
-    two.configure(&all[1]);
-    one.configure(&all[2]);
-    two.configure(&all[2]);
+    let (one, mut two, all) = moving(&["1 1 1 1", "2 1 1 1", "3 1 1 1", "3 3 1 1"]);
     let copy = one.leaving(0);
     two.install(2, 0, &copy);
     for (num, phases) in [(2, "S..."), (3, "L..."), (4, "....")] {
@@ -280,8 +260,7 @@ fn a_group_that_is_behind_says_so() {
 /// The reply to such an install must not tell the sender that it can drop the shard.
 #[test]
 fn a_shard_that_is_not_awaited_is_not_installed() {
-    let (mut one, _, all) = pair(&["1 1 1 2", "1 2 - 2"]);
-    one.configure(&all[2]);
+    let (mut one, ..) = moving(&["1 1 1 2", "1 2 - 2"]);
     assert_eq!(one.phases(), "SLP.");
     for shard in [1, 2, 3, 4, u16::MAX] {
         assert_eq!(one.install(2, shard, &contents(&[])), Outcome::Refused(StoreReply::Invalid));
@@ -291,8 +270,7 @@ fn a_shard_that_is_not_awaited_is_not_installed() {
 
 #[test]
 fn invalid_contents_are_not_installed() {
-    let (_, mut two, all) = pair(&["1 1 2 2", "2 1 2 2"]);
-    two.configure(&all[2]);
+    let (_, mut two, _) = moving(&["1 1 2 2", "2 1 2 2"]);
     let good = contents(&[("0", "a"), ("4", "e")]);
     let invalid = [
         b"".into(),
@@ -331,10 +309,7 @@ fn a_drop_applies_to_one_shard_and_one_configuration() {
 /// 2. Between the two entries, the shard comes back and leaves again.
 #[test]
 fn a_drop_from_an_earlier_move_is_ignored() {
-    let (mut one, mut two, all) = pair(&["1 1 1 1", "2 1 1 1", "1 1 1 1", "2 1 1 1"]);
-    two.configure(&all[1]);
-    one.configure(&all[2]);
-    two.configure(&all[2]);
+    let (mut one, mut two, all) = moving(&["1 1 1 1", "2 1 1 1", "1 1 1 1", "2 1 1 1"]);
     two.install(2, 0, &one.leaving(0));
     one.drop_shard(2, 0);
     one.configure(&all[3]);

@@ -1,12 +1,12 @@
 //! Runs scripts for one clerk. The script takes the place of all other nodes.
 
-use super::{message_text, parse_group_answer, parse_master_answer, parse_op};
-use crate::fixtures::{history, next, servers};
+use super::{Script, parse_group_answer, parse_op};
+use crate::fixtures::{MASTERS, request};
+use crate::scripted_raft::{Actions, Msg};
 use goldenscript::Context as Line;
 use kvraft::rsm::{self, ClientId, ClientMessage, Seq};
 use labrpc::{Context, Instant, ManualDriver, NodeId};
 use shardkv::{Clerk, Message, StoreMessage};
-use shardmaster::Config;
 use std::error::Error;
 use std::fmt::Write;
 use std::time::Duration;
@@ -15,7 +15,8 @@ use std::time::Duration;
 /// so on.
 #[derive(goldenscript::Command)]
 pub enum Command {
-    /// Creates a clerk. The rows are the master's configurations from 1 on: see [`history`].
+    /// Creates a clerk. The rows are the master's configurations from 1 on: see
+    /// [`history`](crate::fixtures::history).
     Clerk { rows: Vec<String> },
     /// Adds configurations to the master.
     Configs { rows: Vec<String> },
@@ -45,18 +46,21 @@ pub enum Command {
     Show,
 }
 
-type Cx<'a> = Context<'a, Message<()>>;
+const ME: NodeId = NodeId::new(101);
 
-#[derive(Default)]
 pub struct ScriptRunner {
-    clerk: Option<Clerk>,
-    history: Vec<Config>,
-    /// The time since the start of the script.
-    now: Duration,
-    /// The latest requests to the master and to a group.
-    query: Option<(ClientId, Seq)>,
+    clerk: Clerk,
+    script: Script,
+    now: Instant,
+    /// The latest request to a group.
     request: Option<(ClientId, Seq)>,
-    out: String,
+}
+
+impl Default for ScriptRunner {
+    fn default() -> Self {
+        let clerk = Clerk::new(&mut ManualDriver::<Msg>::new(ME).cx(), MASTERS.to_vec());
+        Self { clerk, script: Script::new(), now: Instant::ZERO, request: None }
+    }
 }
 
 impl goldenscript::Runner for ScriptRunner {
@@ -65,30 +69,16 @@ impl goldenscript::Runner for ScriptRunner {
     fn run(&mut self, command: &Command, _: &Line) -> Result<String, Box<dyn Error>> {
         match command {
             Command::Clerk { rows } => {
-                let rows: Vec<&str> = rows.iter().map(String::as_str).collect();
-                *self = Self { history: history(&rows), ..Self::default() };
-                self.step(|clerk, cx| {
-                    *clerk = Some(Clerk::new(cx, [1, 2].map(NodeId::new).to_vec()));
-                });
+                *self = Self::default();
+                self.script.add_configs(rows);
             }
-            Command::Configs { rows } => {
-                for row in rows {
-                    let before = self.history.last().ok_or("there are no configurations")?;
-                    self.history.push(next(before, row, servers));
-                }
-            }
+            Command::Configs { rows } => self.script.add_configs(rows),
             Command::Start { op } => {
                 let op = parse_op(op)?;
-                self.step(|clerk, cx| {
-                    clerk.as_mut().expect("the script has a clerk").start(cx, op);
-                });
+                self.step(|clerk, cx| clerk.start(cx, op));
             }
             Command::Master { answer, from, seq } => {
-                let (client, latest) = self.query.ok_or("the clerk has sent no query")?;
-                let seq = seq.map_or(latest, Seq::new);
-                let answer = parse_master_answer(answer, &self.history)?;
-                let reply = ClientMessage::Reply(rsm::Reply { client, seq, answer });
-                self.deliver(from.unwrap_or(1), Message::Master(reply));
+                self.deliver(from.unwrap_or(1), self.script.master_reply(answer, *seq)?);
             }
             Command::Answer { from, answer, seq } => {
                 let (client, latest) = self.request.ok_or("the clerk has sent no request")?;
@@ -98,71 +88,49 @@ impl goldenscript::Runner for ScriptRunner {
                 self.deliver(*from, Message::Store(reply));
             }
             Command::Unexpected => {
-                self.deliver(66, Message::Raft(()));
-                let request = rsm::Request {
-                    client: ClientId::new(1),
-                    seq: Seq::new(1),
-                    op: shardmaster::Op::Query { num: None },
-                };
+                self.deliver(66, Message::Raft(Actions(Vec::new())));
+                let request = request(1, 1, shardmaster::Op::Query { num: None });
                 self.deliver(66, Message::Master(ClientMessage::Request(request)));
             }
             Command::Wait { ms } => self.wait(Duration::from_millis(*ms)),
             Command::Show => {
-                let clerk = self.clerk.as_ref().ok_or("there is no clerk")?;
+                let clerk = &self.clerk;
                 let num = clerk.config().map(|config| config.num);
                 let (reply, busy) = (clerk.reply(), clerk.is_busy());
-                write!(self.out, "{reply:?}, busy: {busy}, config: {num:?}")?;
-                writeln!(self.out, ", refused: {}", clerk.refused())?;
+                write!(self.script.out, "{reply:?}, busy: {busy}, config: {num:?}")?;
+                writeln!(self.script.out, ", refused: {}", clerk.refused())?;
             }
         }
-        Ok(std::mem::take(&mut self.out))
+        Ok(std::mem::take(&mut self.script.out))
     }
 }
 
 impl ScriptRunner {
-    fn step(&mut self, f: impl FnOnce(&mut Option<Clerk>, &mut Cx<'_>)) {
-        let mut driver = ManualDriver::new(NodeId::new(101));
-        driver.now = Instant::ZERO + self.now;
+    fn step(&mut self, f: impl FnOnce(&mut Clerk, &mut Context<'_, Msg>)) {
+        // Each step gets the same random numbers.
+        let mut driver = ManualDriver { now: self.now, ..ManualDriver::new(ME) };
         f(&mut self.clerk, &mut driver.cx());
-        let ms = self.now.as_millis();
-        for note in driver.notes.drain() {
-            let _ = writeln!(self.out, "{ms}ms: {}: {}", note.what, note.detail);
-        }
-        for (to, message) in driver.sent {
-            let _ = writeln!(self.out, "{ms}ms: {}", message_text(to, &message));
-            match message {
-                Message::Master(ClientMessage::Request(it)) => {
-                    self.query = Some((it.client, it.seq));
-                }
-                Message::Store(ClientMessage::Request(it)) => {
-                    self.request = Some((it.client, it.seq));
-                }
-                other => panic!("a clerk has sent {other:?}"),
-            }
+        for message in self.script.record(&mut driver) {
+            let Message::Store(ClientMessage::Request(it)) = message else {
+                panic!("a clerk has sent {message:?}")
+            };
+            self.request = Some((it.client, it.seq));
         }
     }
 
-    fn deliver(&mut self, from: u16, message: Message<()>) {
-        self.step(|clerk, cx| {
-            clerk.as_mut().expect("the script has a clerk").on_message(
-                cx,
-                NodeId::new(from),
-                message,
-            );
-        });
+    fn deliver(&mut self, from: u16, message: Msg) {
+        self.step(|clerk, cx| clerk.on_message(cx, NodeId::new(from), message));
     }
 
     fn wait(&mut self, duration: Duration) {
         let end = self.now + duration;
         for _ in 0..1_000 {
-            let clerk = self.clerk.as_ref().expect("the script has a clerk");
-            let due = clerk.next_wakeup().map(|due| due - Instant::ZERO);
-            let Some(due) = due.filter(|due| *due <= end) else {
+            let Some(due) = self.clerk.next_wakeup().filter(|due| *due <= end) else {
                 self.now = end;
                 return;
             };
             self.now = self.now.max(due);
-            self.step(|clerk, cx| clerk.as_mut().expect("the script has a clerk").on_wakeup(cx));
+            self.step(Clerk::on_wakeup);
         }
         panic!("the clerk keeps waking up");
     }

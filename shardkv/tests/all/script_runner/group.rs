@@ -1,16 +1,15 @@
 //! Runs scripts for one server of group 1. The script takes the place of its Raft, the master,
 //! other groups and clients.
 
-use super::{message_text, parse_group_answer, parse_master_answer, parse_op};
-use crate::fixtures::{SHARDS, history, next, servers, with_values};
-use crate::scripted_raft::{Action, Actions, Command as Entry, ScriptedRaft};
+use super::{Script, parse_group_answer, parse_op};
+use crate::fixtures::{SHARDS, request, with_values};
+use crate::scripted_raft::{Action, Actions, Command as Entry, Msg, ScriptedRaft, boot};
 use goldenscript::Context as Line;
-use kvraft::rsm::{self, ClientId, ClientMessage, Request, Seq};
-use labrpc::{Context, Instant, ManualDriver, NodeId, Process};
+use kvraft::rsm::{self, ClientId, ClientMessage, Seq};
+use labrpc::{ManualDriver, NodeId, Process};
 use raft::Term;
 use shardkv::{Contents, Group, Message, StoreMessage, StoreOp};
-use shardmaster::{Config, ConfigNum, Gid, Shard};
-use std::collections::BTreeMap;
+use shardmaster::{ConfigNum, Shard};
 use std::error::Error;
 use std::fmt::Write;
 use std::time::Duration;
@@ -20,7 +19,7 @@ use std::time::Duration;
 #[derive(goldenscript::Command)]
 pub enum Command {
     /// Boots the server with an empty disk. The rows are the master's configurations from 1 on: see
-    /// [`history`].
+    /// [`history`](crate::fixtures::history).
     Group { rows: Vec<String> },
     /// Adds configurations to the master.
     Configs { rows: Vec<String> },
@@ -65,21 +64,20 @@ pub enum Command {
     Show,
 }
 
-type Server = Group<ScriptedRaft>;
-type Cx<'a> = Context<'a, Message<Actions>>;
-
-#[derive(Default)]
 pub struct ScriptRunner {
-    server: Option<Server>,
-    history: Vec<Config>,
-    /// The time since the start of the script.
-    now: Duration,
-    driver: Option<ManualDriver<Message<Actions>>>,
-    /// The latest query to the master.
-    query: Option<(ClientId, Seq)>,
+    server: Group<ScriptedRaft>,
+    driver: ManualDriver<Msg>,
+    script: Script,
     /// All install requests for each shard.
-    installs: BTreeMap<Shard, Vec<(ClientId, Seq)>>,
-    out: String,
+    installs: [Vec<(ClientId, Seq)>; SHARDS as usize],
+}
+
+impl Default for ScriptRunner {
+    fn default() -> Self {
+        let mut driver = ManualDriver::new(NodeId::new(10));
+        let server = boot(&mut driver, None);
+        Self { server, driver, script: Script::new(), installs: Default::default() }
+    }
 }
 
 impl goldenscript::Runner for ScriptRunner {
@@ -88,33 +86,22 @@ impl goldenscript::Runner for ScriptRunner {
     fn run(&mut self, command: &Command, _: &Line) -> Result<String, Box<dyn Error>> {
         match command {
             Command::Group { rows } => {
-                let rows: Vec<&str> = rows.iter().map(String::as_str).collect();
-                *self = Self { history: history(&rows), ..Self::default() };
-                self.boot();
+                *self = Self::default();
+                self.script.add_configs(rows);
             }
-            Command::Configs { rows } => {
-                for row in rows {
-                    let before = self.history.last().ok_or("there are no configurations")?;
-                    self.history.push(next(before, row, servers));
-                }
-            }
+            Command::Configs { rows } => self.script.add_configs(rows),
             Command::Raft { actions } => {
                 let actions = actions.iter().map(|it| self.parse_action(it));
                 let actions = actions.collect::<Result<_, _>>()?;
                 self.deliver(11, Message::Raft(Actions(actions)));
             }
             Command::Master { answer, from, seq } => {
-                let (client, latest) = self.query.ok_or("the server has sent no query")?;
-                let seq = seq.map_or(latest, Seq::new);
-                let answer = parse_master_answer(answer, &self.history)?;
-                let reply = ClientMessage::Reply(rsm::Reply { client, seq, answer });
-                self.deliver(from.unwrap_or(1), Message::Master(reply));
+                self.deliver(from.unwrap_or(1), self.script.master_reply(answer, *seq)?);
             }
             Command::Answer { shard, answer, from, nth } => {
-                let installs = self.installs.get(&Shard::new(*shard));
-                let installs = installs.ok_or("the server has not sent this shard")?;
-                let nth = nth.unwrap_or(installs.len() - 1);
-                let &(client, seq) = installs.get(nth).ok_or("there are fewer requests")?;
+                let installs = &self.installs[usize::from(*shard)];
+                let install = nth.map_or(installs.last(), |nth| installs.get(nth));
+                let &(client, seq) = install.ok_or("the server has not sent this request")?;
                 let answer = parse_group_answer(answer)?;
                 let reply = StoreMessage::Reply(rsm::Reply { client, seq, answer });
                 self.deliver(from.unwrap_or(20), Message::Store(reply));
@@ -128,93 +115,62 @@ impl goldenscript::Runner for ScriptRunner {
             Command::Ask { client, seq, op } => {
                 self.request(100 + *client as u16, *client, *seq, StoreOp::Client(parse_op(op)?));
             }
-            Command::Forbidden { op } => {
-                let op = self.parse_own(op)?;
-                self.request(66, 66, 1, op);
-            }
+            Command::Forbidden { op } => self.request(66, 66, 1, self.parse_own(op)?),
             Command::Wait { ms } => self.wait(Duration::from_millis(*ms)),
-            Command::Restart => self.boot(),
+            Command::Restart => self.server = boot(&mut self.driver, None),
             Command::Show => self.show()?,
         }
-        Ok(std::mem::take(&mut self.out))
+        self.record();
+        Ok(std::mem::take(&mut self.script.out))
     }
 }
 
 impl ScriptRunner {
-    fn step(&mut self, f: impl FnOnce(&mut Option<Server>, &mut Cx<'_>)) {
-        let driver = self.driver.get_or_insert_with(|| ManualDriver::new(NodeId::new(10)));
-        driver.now = Instant::ZERO + self.now;
-        f(&mut self.server, &mut driver.cx());
-        let ms = self.now.as_millis();
-        for note in driver.notes.drain() {
-            let _ = writeln!(self.out, "{ms}ms: {}: {}", note.what, note.detail);
-        }
-        for (to, message) in driver.sent.drain(..) {
-            let _ = writeln!(self.out, "{ms}ms: {}", message_text(to, &message));
-            match message {
-                Message::Master(ClientMessage::Request(it)) => {
-                    self.query = Some((it.client, it.seq));
-                }
-                Message::Store(ClientMessage::Request(it)) => {
-                    let StoreOp::Install { shard, .. } = it.op else {
-                        panic!("a group has sent {it:?}")
-                    };
-                    let installs = self.installs.entry(shard).or_default();
-                    if installs.last() != Some(&(it.client, it.seq)) {
-                        installs.push((it.client, it.seq));
-                    }
-                }
-                _ => {}
+    /// Prints what the server has done since the last call.
+    fn record(&mut self) {
+        for message in self.script.record(&mut self.driver) {
+            let Message::Store(ClientMessage::Request(it)) = message else { continue };
+            let StoreOp::Install { shard, .. } = it.op else { panic!("a group has sent {it:?}") };
+            let installs = &mut self.installs[shard.index()];
+            if installs.last() != Some(&(it.client, it.seq)) {
+                installs.push((it.client, it.seq));
             }
         }
     }
 
-    fn boot(&mut self) {
-        let (masters, servers) = ([1, 2].map(NodeId::new), servers(1));
-        self.step(|server, cx| {
-            let config = rsm::Config::default();
-            *server = Some(Group::boot(cx, Gid::new(1), &servers, &masters, SHARDS, config));
-        });
-    }
-
-    fn deliver(&mut self, from: u16, message: Message<Actions>) {
-        self.step(|server, cx| {
-            let server = server.as_mut().expect("the script has a server");
-            server.on_message(cx, NodeId::new(from), message);
-        });
+    fn deliver(&mut self, from: u16, message: Msg) {
+        self.server.on_message(&mut self.driver.cx(), NodeId::new(from), message);
     }
 
     fn request(&mut self, from: u16, client: u64, seq: u64, op: StoreOp) {
-        let request = Request { client: ClientId::new(client), seq: Seq::new(seq), op };
-        self.deliver(from, Message::Store(ClientMessage::Request(request)));
+        self.deliver(from, Message::Store(ClientMessage::Request(request(client, seq, op))));
     }
 
     fn wait(&mut self, duration: Duration) {
-        let end = self.now + duration;
+        let end = self.driver.now + duration;
         for _ in 0..1_000 {
-            let server = self.server.as_ref().expect("the script has a server");
-            let due = server.next_wakeup().map(|due| due - Instant::ZERO);
-            let Some(due) = due.filter(|due| *due <= end) else {
-                self.now = end;
+            let Some(due) = self.server.next_wakeup().filter(|due| *due <= end) else {
+                self.driver.now = end;
                 return;
             };
-            self.now = self.now.max(due);
-            self.step(|server, cx| server.as_mut().expect("the script has a server").on_wakeup(cx));
+            self.driver.now = self.driver.now.max(due);
+            self.server.on_wakeup(&mut self.driver.cx());
+            self.record();
         }
         panic!("the server keeps waking up");
     }
 
     fn show(&mut self) -> Result<(), Box<dyn Error>> {
-        let server = self.server.as_ref().ok_or("there is no server")?;
+        let (server, out) = (&self.server, &mut self.script.out);
         let store = server.server().service();
         let (num, settled) = (store.config().num, store.is_settled());
         let phases: Vec<String> =
             store.shards().iter().map(|(shard, it)| format!("{shard} {:?}", it.phase())).collect();
-        write!(self.out, "{num}, {}", phases.join(", "))?;
-        writeln!(self.out, "; settled: {settled}, refused: {}", server.refused())?;
+        write!(out, "{num}, {}", phases.join(", "))?;
+        writeln!(out, "; settled: {settled}, refused: {}", server.refused())?;
         match server.next_wakeup() {
-            Some(at) => writeln!(self.out, "next wakeup at {}ms", at.as_nanos() / 1_000_000)?,
-            None => writeln!(self.out, "no wakeup")?,
+            Some(at) => writeln!(out, "next wakeup at {}ms", at.as_nanos() / 1_000_000)?,
+            None => writeln!(out, "no wakeup")?,
         }
         Ok(())
     }
@@ -223,7 +179,9 @@ impl ScriptRunner {
     fn parse_own(&self, words: &[String]) -> Result<StoreOp, Box<dyn Error>> {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         Ok(match words[..] {
-            ["configure", num] => StoreOp::Configure(self.history[num.parse::<usize>()?].clone()),
+            ["configure", num] => {
+                StoreOp::Configure(self.script.history[num.parse::<usize>()?].clone())
+            }
             ["drop", shard, num] => StoreOp::Drop {
                 since: ConfigNum::new(num.parse()?),
                 shard: Shard::new(shard.parse()?),
