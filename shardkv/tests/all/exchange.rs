@@ -13,10 +13,11 @@ use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
 use shardkv::{Phase, State, StoreOp, StoreReply};
 use shardmaster::{Gid, Master, Shard};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 
 const GIDS: std::ops::RangeInclusive<u64> = 1..=3;
 const CLIENTS: u64 = 3;
+/// There are more keys than shards, so some keys share a shard.
+const KEYS: u16 = 6;
 
 #[derive(Clone, Debug)]
 enum Event {
@@ -63,40 +64,42 @@ struct Tally {
     exchanges: u64,
 }
 
-thread_local! {
-    static TALLY: RefCell<Tally> = RefCell::default();
-}
-
-fn count(f: impl FnOnce(&mut Tally)) {
-    TALLY.with_borrow_mut(f);
-}
-
 struct Cluster {
     master: Master,
-    groups: BTreeMap<u64, CheckedStore>,
+    groups: [CheckedStore; 3],
     messages: Vec<Message>,
-    /// The current operation of each client: its number and its key.
-    calls: BTreeMap<u64, (u64, u16)>,
-    seqs: BTreeMap<u64, u64>,
+    clients: [Client; CLIENTS as usize],
     /// All requests so far: client, number and key.
     requests: Vec<(u64, u64, u16)>,
-    /// The group that has done each operation.
-    done_by: BTreeMap<(u64, u64), u64>,
     /// The expected value of each key.
-    values: BTreeMap<u16, String>,
+    values: [String; KEYS as usize],
+    tally: Tally,
+}
+
+#[derive(Default)]
+struct Client {
+    /// The number of the latest operation.
+    seq: u64,
+    is_waiting: bool,
+    /// The group that has done the latest operation.
+    done_by: Option<u64>,
+}
+
+/// Returns the index of a group or a client. Their numbers begin at 1.
+fn at(number: u64) -> usize {
+    number as usize - 1
 }
 
 impl Cluster {
-    fn new() -> Self {
+    fn new(tally: Tally) -> Self {
         Self {
             master: Master::new(SHARDS),
-            groups: GIDS.map(|gid| (gid, CheckedStore::new(gid))).collect(),
+            groups: [1, 2, 3].map(CheckedStore::new),
             messages: Vec::new(),
-            calls: BTreeMap::new(),
-            seqs: BTreeMap::new(),
+            clients: Default::default(),
             requests: Vec::new(),
-            done_by: BTreeMap::new(),
-            values: BTreeMap::new(),
+            values: Default::default(),
+            tally,
         }
     }
 
@@ -123,16 +126,14 @@ impl Cluster {
             Event::RepeatRequest(which, gid) if !self.requests.is_empty() => {
                 let (client, seq, key) = self.requests[which.index(self.requests.len())];
                 // Servers ignore a copy once the client has started a later operation.
-                if self.seqs[&client] == seq {
+                if self.clients[at(client)].seq == seq {
                     self.append_at(*gid, client, seq, key);
                 }
             }
             Event::Read(key, gid) => {
-                let store = self.groups.get_mut(gid).expect("the group exists");
-                let reply = store.get(&key.to_string());
+                let reply = self.groups[at(*gid)].get(&key.to_string());
                 if matches!(reply, Outcome::Done(_)) {
-                    let expected = self.values.get(key).cloned().unwrap_or_default();
-                    assert_eq!(reply, value(&expected), "{key} at g{gid}");
+                    assert_eq!(reply, value(&self.values[usize::from(*key)]), "{key} at g{gid}");
                 }
             }
             Event::Deliver(_) | Event::RepeatRequest(..) => {}
@@ -141,7 +142,7 @@ impl Cluster {
     }
 
     fn configure(&mut self, gid: u64, which: Option<Index>) {
-        let store = self.groups.get_mut(&gid).expect("the group exists");
+        let store = &mut self.groups[at(gid)];
         let configs = self.master.configs();
         let next = store.0.config().num.get() as usize + 1;
         let which = which.map_or(next, |which| which.index(configs.len()));
@@ -150,15 +151,13 @@ impl Cluster {
             store.configure(config);
             assert!(store.num() == before || store.num() == before + 1, "skips configurations");
             let phases = store.phases();
-            count(|tally| {
-                tally.exchanges += u64::from(phases.contains('A') && phases.contains('L'));
-                tally.parked += u64::from(phases.contains('P'));
-            });
+            self.tally.exchanges += u64::from(phases.contains('A') && phases.contains('L'));
+            self.tally.parked += u64::from(phases.contains('P'));
         }
     }
 
     fn send_shards(&mut self, gid: u64) {
-        for (shard, to, since, contents) in self.groups[&gid].0.leaving() {
+        for (shard, to, since, contents) in self.groups[at(gid)].0.leaving() {
             let (to, since, shard) = (to.get(), since.get(), shard.get());
             let contents = contents.clone();
             self.messages.push(Message::Install { from: gid, to, since, shard, contents });
@@ -168,73 +167,58 @@ impl Cluster {
     fn deliver(&mut self, which: usize) {
         match self.messages[which].clone() {
             Message::Install { from, to, since, shard, contents } => {
-                let store = self.groups.get_mut(&to).expect("the group exists");
+                let store = &mut self.groups[at(to)];
                 match store.install(since, shard, &contents) {
-                    Outcome::Done(StoreReply::Installed) => count(|tally| tally.installs += 1),
-                    Outcome::Refused(StoreReply::Installed) => {
-                        count(|tally| tally.repeated_installs += 1);
-                    }
+                    Outcome::Done(StoreReply::Installed) => self.tally.installs += 1,
+                    Outcome::Refused(StoreReply::Installed) => self.tally.repeated_installs += 1,
                     Outcome::Refused(StoreReply::Behind) => {
-                        return count(|tally| tally.behind += 1);
+                        self.tally.behind += 1;
+                        return;
                     }
                     other => panic!("unexpected reply to an install: {other:?}"),
                 }
                 self.messages.push(Message::Drop { gid: from, since, shard });
             }
             Message::Drop { gid, since, shard } => {
-                let store = self.groups.get_mut(&gid).expect("the group exists");
+                let store = &mut self.groups[at(gid)];
                 let before = store.clone();
                 store.drop_shard(since, shard);
                 let is_new = *store != before;
-                count(|tally| {
-                    tally.drops += u64::from(is_new);
-                    tally.repeated_drops += u64::from(!is_new);
-                });
+                self.tally.drops += u64::from(is_new);
+                self.tally.repeated_drops += u64::from(!is_new);
             }
         }
     }
 
     fn request(&mut self, client: u64, gid: u64) {
-        let seq = self.seqs.entry(client).or_default();
-        let (seq, key) = *self.calls.entry(client).or_insert_with(|| {
-            *seq += 1;
-            // There are more keys than shards, so some keys share a shard.
-            (*seq, ((client + *seq * 5) % 6) as u16)
-        });
-        self.requests.push((client, seq, key));
-        if self.append_at(gid, client, seq, key) {
-            self.calls.remove(&client);
+        let state = &mut self.clients[at(client)];
+        if !state.is_waiting {
+            (state.seq, state.done_by) = (state.seq + 1, None);
         }
+        let (seq, key) = (state.seq, (client + state.seq * 5) as u16 % KEYS);
+        self.requests.push((client, seq, key));
+        self.clients[at(client)].is_waiting = !self.append_at(gid, client, seq, key);
     }
 
-    /// Applies a client's append at a group. Returns whether it is done, now or earlier.
+    /// Applies a client's latest append at a group. Returns whether it is done, now or earlier.
     fn append_at(&mut self, gid: u64, client: u64, seq: u64, key: u16) -> bool {
-        let store = self.groups.get_mut(&gid).expect("the group exists");
         let text = format!("{client}:{seq} ");
-        match store.request(client, seq, append(&key.to_string(), &text)) {
-            done if done == stored() => {
-                match self.done_by.get(&(client, seq)) {
-                    None => {
-                        self.done_by.insert((client, seq), gid);
-                        self.values.entry(key).or_default().push_str(&text);
-                    }
-                    Some(by) => count(|tally| {
-                        tally.repeated_requests += 1;
-                        tally.repeated_elsewhere += u64::from(*by != gid);
-                    }),
-                }
-                true
+        let outcome = self.groups[at(gid)].request(client, seq, append(&key.to_string(), &text));
+        let (is_done, done_by) = (outcome == stored(), &mut self.clients[at(client)].done_by);
+        match (outcome, *done_by) {
+            (_, None) if is_done => {
+                *done_by = Some(gid);
+                self.values[usize::from(key)].push_str(&text);
             }
-            Outcome::Refused(StoreReply::NotYet) => {
-                count(|tally| tally.not_yet += 1);
-                false
+            (_, Some(by)) if is_done => {
+                self.tally.repeated_requests += 1;
+                self.tally.repeated_elsewhere += u64::from(by != gid);
             }
-            Outcome::Refused(StoreReply::WrongGroup(_)) => {
-                count(|tally| tally.wrong_group += 1);
-                false
-            }
-            other => panic!("{other:?}"),
+            (Outcome::Refused(StoreReply::NotYet), _) => self.tally.not_yet += 1,
+            (Outcome::Refused(StoreReply::WrongGroup(_)), _) => self.tally.wrong_group += 1,
+            (other, _) => panic!("{other:?}"),
         }
+        is_done
     }
 
     /// Checks that at most one group serves each shard, and that no write is lost.
@@ -242,13 +226,15 @@ impl Cluster {
         for shard in (0..SHARDS).map(Shard::new) {
             let in_phase = |wanted| {
                 let is = |store: &&CheckedStore| store.0.phase(shard) == Some(wanted);
-                self.groups.values().filter(is).count()
+                self.groups.iter().filter(is).count()
             };
             assert!(in_phase(Phase::Serving) <= 1, "{shard} is served twice");
             assert!(in_phase(Phase::Parked) + in_phase(Phase::Serving) <= 1);
             // Some group must have the values of all keys in the shard.
-            let keys: Vec<u16> =
-                self.values.keys().copied().filter(|key| key % SHARDS == shard.get()).collect();
+            let values = (0..KEYS).zip(&self.values);
+            let written: Vec<_> = values
+                .filter(|(key, value)| key % SHARDS == shard.get() && !value.is_empty())
+                .collect();
             let has_all = |store: &CheckedStore| {
                 let contents = match store.0.shards().get(&shard) {
                     Some(State::Serving(contents) | State::Parked(contents)) => contents.clone(),
@@ -257,12 +243,11 @@ impl Cluster {
                     }
                     _ => return false,
                 };
-                keys.iter().all(|key| {
-                    let value = contents.values.get(key.to_string().as_bytes());
-                    value == self.values.get(key).map(String::as_bytes)
+                written.iter().all(|(key, value)| {
+                    contents.values.get(key.to_string().as_bytes()) == Some(value.as_bytes())
                 })
             };
-            assert!(keys.is_empty() || self.groups.values().any(has_all), "{shard} is lost");
+            assert!(written.is_empty() || self.groups.iter().any(has_all), "{shard} is lost");
         }
     }
 
@@ -280,7 +265,7 @@ impl Cluster {
             self.messages.clear();
             self.check_invariants();
             let last = self.master.latest().num.get();
-            if self.groups.values().all(|store| store.num() == last && store.0.is_settled()) {
+            if self.groups.iter().all(|store| store.num() == last && store.0.is_settled()) {
                 return self.check_final_state();
             }
             // `clear` has removed the drops too. Sending the shards again creates new ones.
@@ -304,8 +289,8 @@ impl Cluster {
     fn check_final_state(&mut self) {
         let last = self.master.latest().clone();
         for shard in last.all_shards() {
-            for (gid, store) in &self.groups {
-                let holds = last.holders[shard.index()] == Some(Gid::new(*gid));
+            for (gid, store) in GIDS.zip(&self.groups) {
+                let holds = last.holders[shard.index()] == Some(Gid::new(gid));
                 let phase = match last.owner(shard) {
                     _ if !holds => None,
                     Some(_) => Some(Phase::Serving),
@@ -314,12 +299,11 @@ impl Cluster {
                 assert_eq!(store.0.phase(shard), phase, "{shard} at g{gid} in {last:?}");
             }
         }
-        for key in 0..6_u16 {
+        for key in 0..KEYS {
             let owner = last.owner(Shard::new(key % SHARDS));
             if let Some(gid) = owner {
-                let expected = self.values.get(&key).cloned().unwrap_or_default();
-                let store = self.groups.get_mut(&gid.get()).expect("the group exists");
-                assert_eq!(store.get(&key.to_string()), value(&expected));
+                let reply = self.groups[at(gid.get())].get(&key.to_string());
+                assert_eq!(reply, value(&self.values[usize::from(key)]));
             }
         }
     }
@@ -338,7 +322,7 @@ fn event() -> impl Strategy<Value = Event> {
         12 => any::<Index>().prop_map(Event::Deliver),
         6 => (1..=CLIENTS, gid()).prop_map(|(client, gid)| Event::Request(client, gid)),
         4 => (any::<Index>(), gid()).prop_map(|(which, gid)| Event::RepeatRequest(which, gid)),
-        2 => (0..6_u16, gid()).prop_map(|(key, gid)| Event::Read(key, gid)),
+        2 => (0..KEYS, gid()).prop_map(|(key, gid)| Event::Read(key, gid)),
     ]
 }
 
@@ -347,16 +331,18 @@ fn late_and_repeated_messages_do_no_harm() {
     let config = ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(250) };
     let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
     let mut runner = TestRunner::new_with_rng(config, rng);
+    let tally = RefCell::new(Tally::default());
     let result = runner.run(&vec(event(), 1..250), |events| {
-        let mut cluster = Cluster::new();
+        let mut cluster = Cluster::new(tally.take());
         for event in &events {
             cluster.apply(event);
         }
         cluster.settle();
+        tally.replace(cluster.tally);
         Ok(())
     });
     result.unwrap_or_else(|failure| panic!("{failure}"));
-    let tally = TALLY.take();
+    let tally = tally.take();
     println!("{tally:?}");
     let Tally { installs, repeated_installs, behind, drops, repeated_drops, .. } = tally;
     assert!(installs > 1_000 && drops > 1_000, "too few moves: {tally:?}");
@@ -374,16 +360,16 @@ fn late_and_repeated_messages_do_no_harm() {
 
 #[test]
 fn groups_settle_in_the_last_configuration() {
-    let mut cluster = Cluster::new();
+    let mut cluster = Cluster::new(Tally::default());
     for event in [Event::Join(vec![1, 2]), Event::Leave(vec![1, 2]), Event::Join(vec![3])] {
         cluster.apply(&event);
     }
     for gid in GIDS {
         (0..3).for_each(|_| cluster.apply(&Event::Configure(gid, None)));
     }
-    let phases: Vec<String> = cluster.groups.values().map(CheckedStore::phases).collect();
+    let phases: Vec<String> = cluster.groups.iter().map(CheckedStore::phases).collect();
     assert_eq!(phases, ["LL..", "..LL", "AAAA"]);
     cluster.settle();
     let read = StoreOp::Client(get("0"));
-    assert_eq!(cluster.groups[&3].0.refuses(&read), None);
+    assert_eq!(cluster.groups[at(3)].0.refuses(&read), None);
 }
