@@ -90,7 +90,7 @@ fn lengths_beyond_the_limit_allocate_nothing() {
         assert_eq!(decoding::<Vec<u8>>(&bytes).count_total, 0);
         assert_eq!(decoding::<Vec<[u64; 16]>>(&bytes).count_total, 0);
         assert_eq!(decoding::<Vec<()>>(&bytes).count_total, 0);
-        assert_eq!(decoding::<BTreeMap<u64, u64>>(&bytes).count_total, 0);
+        assert_eq!(decoding::<BTreeMap<u64, String>>(&bytes).count_total, 0);
     }
 }
 
@@ -102,7 +102,7 @@ fn lengths_beyond_the_input_allocate_nothing() {
         assert_eq!(decoding::<Bytes>(&bytes).count_total, 0);
         assert_eq!(decoding::<Vec<u8>>(&bytes).count_total, 0);
         assert_eq!(decoding::<Vec<[u64; 16]>>(&bytes).count_total, 0);
-        assert_eq!(decoding::<BTreeMap<u64, u64>>(&bytes).count_total, 0);
+        assert_eq!(decoding::<BTreeMap<u64, String>>(&bytes).count_total, 0);
     }
 }
 

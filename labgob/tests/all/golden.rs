@@ -144,7 +144,7 @@ fn sequences_are_their_length_and_elements() {
 
 #[test]
 fn maps_are_their_length_and_entries_in_key_order() {
-    golden(&BTreeMap::<u8, u8>::new(), &[0]);
+    golden(&BTreeMap::<String, u64>::new(), &[0]);
     golden(
         &BTreeMap::from([("b".to_string(), 2u64), ("a".to_string(), 300)]),
         &[2, 1, b'a', 251, 44, 1, 1, b'b', 2],

@@ -161,7 +161,7 @@ properties! {
         refuses_as::<Vec<u8>>(&bytes, &Error::TooLong);
         refuses_as::<Vec<()>>(&bytes, &Error::TooLong);
         refuses_as::<BTreeMap<(), ()>>(&bytes, &Error::TooLong);
-        refuses_as::<BTreeSet<u64>>(&bytes, &Error::TooLong);
+        refuses_as::<BTreeSet<i16>>(&bytes, &Error::TooLong);
     }
 
     #[test]
@@ -176,8 +176,8 @@ properties! {
         refuses_as::<&str>(&bytes, &Error::UnexpectedEnd);
         refuses_as::<&[u8]>(&bytes, &Error::UnexpectedEnd);
         refuses_as::<Vec<u8>>(&bytes, &Error::UnexpectedEnd);
-        refuses_as::<BTreeMap<u8, ()>>(&bytes, &Error::UnexpectedEnd);
-        refuses_as::<BTreeSet<u64>>(&bytes, &Error::UnexpectedEnd);
+        refuses_as::<BTreeMap<u64, ()>>(&bytes, &Error::UnexpectedEnd);
+        refuses_as::<BTreeSet<i16>>(&bytes, &Error::UnexpectedEnd);
     }
 }
 
@@ -291,8 +291,8 @@ fn integers_wider_than_necessary_are_accepted() {
 
 #[test]
 fn map_keys_may_be_unordered_and_the_last_duplicate_wins() {
-    let map = decode::<BTreeMap<u8, u8>>(&[3, 9, 1, 2, 2, 9, 3]);
-    assert_eq!(map, Ok(BTreeMap::from([(2, 2), (9, 3)])));
+    let map = decode::<BTreeMap<u64, String>>(&[3, 9, 1, b'a', 2, 1, b'b', 9, 1, b'c']).unwrap();
+    assert_eq!(Vec::from_iter(map), [(2, "b".to_string()), (9, "c".to_string())]);
 }
 
 #[test]
