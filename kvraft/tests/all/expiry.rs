@@ -2,7 +2,7 @@
 
 use crate::short_forms::{
     DONE, MISSING, add, append, at, check, expire, expires, failed, get, keys, left, load, ms,
-    number, parts, put, scan, set, set_for, store, tick, value, when,
+    number, parts, put, replace, replace_for, scan, set, set_for, store, tick, value, when,
 };
 use kvraft::rsm::{ClusterClock, Outcome, Service, Stamp};
 use kvraft::store::{
@@ -101,12 +101,7 @@ fn times_between_milliseconds_are_rounded_as_in_redis() {
 #[test]
 fn writes_keep_or_remove_a_deadline() {
     let key = || "k".into();
-    let put_if = |only_if| Command::Set {
-        key: "k".into(),
-        value: "5".into(),
-        only_if: Some(only_if),
-        returns_old: true,
-    };
+    let put_if = |only_if| replace("k", "5", Some(only_if));
     for (command, remains) in [
         (put("k", "2"), false),
         (put_if(Existing::Present), false),
@@ -130,14 +125,7 @@ fn writes_keep_or_remove_a_deadline() {
 #[test]
 fn a_set_for_no_time_deletes_the_key() {
     let mut values = Values::default();
-    let replace = |only_if| Command::SetFor {
-        key: "k".into(),
-        value: "2".into(),
-        only_if: Some(only_if),
-        returns_old: true,
-        expires: Expires::In(Duration::ZERO),
-        stamp: at(7),
-    };
+    let replace = |only_if| replace_for(7, "k", "2", Expires::In(Duration::ZERO), only_if);
     check(&mut values, put("k", "1"), DONE);
     check(&mut values, replace(Existing::Missing), value("1"));
     check(&mut values, get("k"), value("1"));
@@ -393,16 +381,7 @@ fn all_keys_are_deleted_at_once() {
 #[test]
 fn the_encoding_of_commands() {
     let (key, value) = (|| "k".into(), || "v".into());
-    let (only_if, returns_old) = (Some(Existing::Present), true);
-    let stamp = at(2_000);
-    let replace = Command::SetFor {
-        key: key(),
-        value: value(),
-        only_if,
-        returns_old,
-        expires: Expires::Keep,
-        stamp,
-    };
+    let replace = replace_for(2_000, "k", "v", Expires::Keep, Existing::Present);
     let sooner = Some(OldDeadline::Sooner);
     // A stamp is a term, seconds and nanoseconds.
     for (command, bytes) in [
@@ -434,14 +413,7 @@ fn a_state_without_deadlines_has_the_encoding_of_the_first_release() {
         put("b", "2"),
         when(&[], vec![put("c", "3")]),
         tick(20),
-        Command::SetFor {
-            key: "b".into(),
-            value: "2".into(),
-            only_if: Some(Existing::Missing),
-            returns_old: false,
-            expires: Expires::In(ms(1)),
-            stamp: at(30),
-        },
+        replace_for(30, "b", "2", Expires::In(ms(1)), Existing::Missing),
     ]);
     assert_eq!(store.save(), [2, 1, b'b', 1, b'2', 1, b'c', 1, b'3', 0]);
     let expected = [&[0][..], &[1, 1, b'b', 1, b'2'], &[1, 1, b'c', 1, b'3']];

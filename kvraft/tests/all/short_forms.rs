@@ -73,6 +73,18 @@ pub fn set_for(time: u64, key: &str, value: &str, expires: Expires) -> Command {
     }
 }
 
+/// Like [`replace`], with a deadline.
+pub fn replace_for(
+    time: u64,
+    key: &str,
+    value: &str,
+    expires: Expires,
+    only_if: Existing,
+) -> Command {
+    let (key, value, only_if) = (key.into(), value.into(), Some(only_if));
+    Command::SetFor { key, value, only_if, returns_old: true, expires, stamp: at(time) }
+}
+
 pub fn expire(time: u64, key: &str, after: u64) -> Command {
     expires(time, key, Expires::In(ms(after)), None)
 }
