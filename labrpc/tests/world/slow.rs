@@ -99,10 +99,16 @@ fn a_paused_node_can_crash() {
 
 // ---- slow nodes ------------------------------------------------------------------------------
 
-#[test]
-fn a_slow_node_handles_one_message_per_service_time() {
+/// Returns two nodes. A message takes 5 ms, and the second node needs 10 ms for each.
+fn with_slow_node() -> (World<TestNode>, [NodeId; 2]) {
     let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
     world.set_service_time(b, ms(10));
+    (world, [a, b])
+}
+
+#[test]
+fn a_slow_node_handles_one_message_per_service_time() {
+    let (mut world, [a, b]) = with_slow_node();
     (1..=5).for_each(|number| ask(&mut world, a, b, number));
     run_to(&mut world, 1000);
     assert_eq!(messages(&world, b), [Ask(1), Ask(2), Ask(3), Ask(4), Ask(5)]);
@@ -119,8 +125,7 @@ fn a_slow_node_handles_one_message_per_service_time() {
 
 #[test]
 fn messages_wait_while_a_slow_node_is_busy() {
-    let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
-    world.set_service_time(b, ms(10));
+    let (mut world, [a, b]) = with_slow_node();
     for (number, millis) in [(1, 0), (2, 3), (3, 22)] {
         run_to(&mut world, millis);
         ask(&mut world, a, b, number);
@@ -131,8 +136,7 @@ fn messages_wait_while_a_slow_node_is_busy() {
 
 #[test]
 fn a_timer_that_fires_while_a_node_is_busy_is_handled_at_the_end_before_the_message() {
-    let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
-    world.set_service_time(b, ms(10));
+    let (mut world, [a, b]) = with_slow_node();
     set_timer(&mut world, b, at_ms(8));
     (1..=2).for_each(|number| ask(&mut world, a, b, number));
     run_to(&mut world, 1000);
@@ -142,8 +146,7 @@ fn a_timer_that_fires_while_a_node_is_busy_is_handled_at_the_end_before_the_mess
 
 #[test]
 fn a_wake_up_that_waits_can_be_postponed() {
-    let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
-    world.set_service_time(b, ms(10));
+    let (mut world, [a, b]) = with_slow_node();
     set_timer(&mut world, b, at_ms(8));
     ask(&mut world, a, b, 1);
     run_to(&mut world, 10);
@@ -155,8 +158,7 @@ fn a_wake_up_that_waits_can_be_postponed() {
 
 #[test]
 fn a_slow_node_handles_an_overdue_timer_as_soon_as_it_resumes() {
-    let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
-    world.set_service_time(b, ms(10));
+    let (mut world, [a, b]) = with_slow_node();
     set_timer(&mut world, b, at_ms(20));
     world.pause(b);
     (1..=2).for_each(|number| ask(&mut world, a, b, number));
@@ -170,8 +172,7 @@ fn a_slow_node_handles_an_overdue_timer_as_soon_as_it_resumes() {
 #[test]
 fn after_a_pause_a_slow_node_starts_its_message_again() {
     for (pause, resume) in [(8, 12), (8, 30)] {
-        let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
-        world.set_service_time(b, ms(10));
+        let (mut world, [a, b]) = with_slow_node();
         (1..=2).for_each(|number| ask(&mut world, a, b, number));
         run_to(&mut world, pause);
         world.pause(b);
@@ -185,8 +186,7 @@ fn after_a_pause_a_slow_node_starts_its_message_again() {
 
 #[test]
 fn a_node_that_is_fast_again_handles_waiting_messages_in_order() {
-    let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
-    world.set_service_time(b, ms(10));
+    let (mut world, [a, b]) = with_slow_node();
     (1..=3).for_each(|number| ask(&mut world, a, b, number));
     run_to(&mut world, 10);
     world.set_service_time(b, Duration::ZERO);
@@ -215,8 +215,7 @@ fn a_slow_node_that_crashes_loses_its_waiting_messages() {
 
 #[test]
 fn work_from_before_a_restart_does_not_affect_the_next_message() {
-    let (mut world, [a, b]) = test_nodes(1, exactly(ms(5)));
-    world.set_service_time(b, ms(10));
+    let (mut world, [a, b]) = with_slow_node();
     ask(&mut world, a, b, 1);
     run_to(&mut world, 6);
     world.restart(b).unwrap();
