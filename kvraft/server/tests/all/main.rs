@@ -2,7 +2,6 @@
 
 #[macro_use]
 #[path = "../../../../raft/tests/all/macros.rs"]
-#[expect(unused_macros, reason = "these tests need only `scripts!`")]
 mod macros;
 
 mod answers;
