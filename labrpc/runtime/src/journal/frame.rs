@@ -135,13 +135,9 @@ impl<'a> Batch<'a> {
 }
 
 fn take<'a>(bytes: &mut &'a [u8], length: u64) -> Option<&'a [u8]> {
-    let (taken, rest) = bytes.split_at_checked(usize::try_from(length).ok()?)?;
-    *bytes = rest;
-    Some(taken)
+    bytes.split_off(..usize::try_from(length).ok()?)
 }
 
 fn take_number(bytes: &mut &[u8]) -> Option<u64> {
-    let (taken, rest) = bytes.split_first_chunk()?;
-    *bytes = rest;
-    Some(u64::from_le_bytes(*taken))
+    Some(u64::from_le_bytes(*take(bytes, 8)?.first_chunk()?))
 }

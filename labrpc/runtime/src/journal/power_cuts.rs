@@ -19,11 +19,12 @@ type Image = BTreeMap<String, Vec<u8>>;
 
 /// Takes the place of a real sync in the unit tests.
 pub fn sync_file(_file: &File, path: &Path) -> io::Result<()> {
-    on_sync(path)
+    sync_folder(path)
 }
 
 pub fn sync_folder(path: &Path) -> io::Result<()> {
-    on_sync(path)
+    let mut recorders = recorders();
+    recorders.iter_mut().find(|it| it.covers(path)).map_or(Ok(()), |it| it.on_sync(path))
 }
 
 /// Writes a frame to a segment. If the file needs more space than there is, writes only a part.
@@ -49,13 +50,6 @@ pub fn rename(old: &Path, new: impl AsRef<Path>) -> io::Result<()> {
         files.insert(name(new.as_ref()), file);
     }
     Ok(())
-}
-
-fn on_sync(path: &Path) -> io::Result<()> {
-    match recorders().iter_mut().find(|recorder| recorder.covers(path)) {
-        Some(recorder) => recorder.on_sync(path),
-        None => Ok(()),
-    }
 }
 
 pub fn free_bytes(path: &Path) -> u64 {
@@ -111,7 +105,7 @@ impl Recorder {
         image
     }
 
-    pub fn used_bytes(&self) -> usize {
+    fn used_bytes(&self) -> usize {
         read(&self.folder).values().map(Vec::len).sum()
     }
 
@@ -146,9 +140,8 @@ impl Recorder {
         for name in names {
             let (was, is) = (self.names.get(name), self.files.get(name));
             let Some(file) = (if was != is && is_lost() { was } else { is }) else { continue };
-            let empty = Vec::new();
-            let old = self.synced.get(file).unwrap_or(&empty);
-            let new = written.get(file).unwrap_or(old);
+            let old = self.synced.get(file).map_or(&[][..], Vec::as_slice);
+            let new = written.get(file).map_or(old, Vec::as_slice);
             let mut bytes = vec![0; if is_lost() { old.len() } else { new.len() }];
             for (at, to) in bytes.chunks_mut(sector).enumerate() {
                 let newest = if is_lost() { [old, new] } else { [new, old] };
@@ -218,6 +211,11 @@ impl Recorded {
     pub fn with_recorder<R>(&self, f: impl FnOnce(&mut Recorder) -> R) -> R {
         let mut recorders = recorders();
         f(recorders.iter_mut().find(|recorder| recorder.folder == self.folder.path()).unwrap())
+    }
+
+    /// Makes the disk so small that this many bytes are free.
+    pub fn leave_free(&self, bytes: usize) {
+        self.with_recorder(|recorder| recorder.capacity = recorder.used_bytes() + bytes);
     }
 
     pub fn path(&self) -> &Path {

@@ -27,7 +27,7 @@ pub struct Recovered {
 /// must still be there.
 pub fn recover(folder: &Folder, synced: u64) -> Result<Recovered, JournalError> {
     let (segments, number) = read_segments(folder, synced)?;
-    let mut replay = Replay::default();
+    let mut replay = Replay { log: 1..1, ..Replay::default() };
     for segment in &segments {
         replay.apply_all(folder, segment)?;
     }
@@ -144,24 +144,13 @@ fn length_without_zeros(bytes: &[u8]) -> usize {
 
 /// The effect of the batches so far. Records that were in deleted segments are missing until a
 /// later batch repeats or drops them.
+#[derive(Default)]
 struct Replay<'a> {
     state: &'a [u8],
     snapshot: u64,
     log: Range<u64>,
     records: BTreeMap<u64, &'a [u8]>,
     placement: Placement,
-}
-
-impl Default for Replay<'_> {
-    fn default() -> Self {
-        Self {
-            state: &[],
-            snapshot: 0,
-            log: 1..1,
-            records: BTreeMap::new(),
-            placement: Placement::default(),
-        }
-    }
 }
 
 impl<'a> Replay<'a> {

@@ -30,15 +30,27 @@ pub fn recorded_journal(options: Options) -> (Recorded, Journal) {
     (recorded, journal)
 }
 
+/// Appends a record, and makes it durable.
+fn commit(journal: &mut Journal, record: &[u8]) {
+    journal.append(journal.log().end, record);
+    journal.sync().unwrap();
+}
+
+/// Changes the contents of a file.
+fn change(path: &Path, change: impl FnOnce(&mut [u8])) {
+    let mut bytes = fs::read(path).unwrap();
+    change(&mut bytes);
+    fs::write(path, bytes).unwrap();
+}
+
 /// Returns the disks after each of four small batches, the positions between these batches, and the
 /// folder.
 fn four_batches() -> (Vec<Disk>, Vec<usize>, TempDir) {
     let (folder, mut journal) = new_journal();
     let (mut disks, mut ends) = (vec![journal.disk.clone()], vec![0]);
     for index in 1..5 {
-        journal.save_state(&[index as u8]);
-        journal.append(index, b"some bytes");
-        journal.sync().unwrap();
+        journal.save_state(&[index]);
+        commit(&mut journal, b"some bytes");
         disks.push(journal.disk.clone());
         ends.push(journal.current.used as usize);
     }
@@ -95,20 +107,15 @@ fn a_damaged_batch_before_a_valid_one_is_refused() {
 #[test]
 fn a_damaged_batch_at_the_end_of_a_segment_is_refused() {
     let (folder, mut journal) = new_journal();
-    journal.append(1, b"old");
-    journal.sync().unwrap();
+    commit(&mut journal, b"old");
     let end = journal.current.used;
     journal.truncate(1);
-    journal.append(1, b"new");
-    journal.sync().unwrap();
-    journal.append(2, &[0; 1000]);
-    journal.sync().unwrap();
+    commit(&mut journal, b"new");
+    commit(&mut journal, &[0; 1000]);
     assert_eq!(journal.current.number, 2);
     drop(journal);
     let path = segment(&folder, 1);
-    let mut bytes = fs::read(&path).unwrap();
-    bytes[end as usize] ^= 1;
-    fs::write(&path, bytes).unwrap();
+    change(&path, |bytes| bytes[end as usize] ^= 1);
     assert_eq!(damaged_at(open(folder.path()), &path), end);
 }
 
@@ -117,13 +124,9 @@ fn a_damaged_batch_at_the_end_of_a_segment_is_refused() {
 fn a_record_that_looks_like_batches_is_not_taken_for_them() {
     let (_, _, other) = four_batches();
     let (folder, mut journal) = new_journal();
-    journal.append(1, &fs::read(segment(&other, 1)).unwrap());
-    journal.sync().unwrap();
+    commit(&mut journal, &fs::read(segment(&other, 1)).unwrap());
     drop(journal);
-    let path = segment(&folder, 1);
-    let mut bytes = fs::read(&path).unwrap();
-    bytes[..8].fill(0);
-    fs::write(&path, bytes).unwrap();
+    change(&segment(&folder, 1), |bytes| bytes[..8].fill(0));
     fs::remove_file(folder.path().join("synced")).unwrap();
     assert_eq!(open(folder.path()).unwrap().disk, Disk::default());
 }
@@ -160,9 +163,8 @@ fn the_last_batch_is_written_again_at_the_start() {
 fn a_missing_segment_or_snapshot_is_refused() {
     let (folder, mut journal) = new_journal();
     journal.save_snapshot(b"everything before 1");
-    for index in 1..50 {
-        journal.append(index, &[0; 100]);
-        journal.sync().unwrap();
+    for _ in 1..50 {
+        commit(&mut journal, &[0; 100]);
     }
     let number = journal.current.number;
     drop(journal);
@@ -175,9 +177,7 @@ fn a_missing_segment_or_snapshot_is_refused() {
         fs::rename(&hidden, &path).unwrap();
     }
     let snapshot = folder.path().join("snapshot-00000001");
-    let mut bytes = fs::read(&snapshot).unwrap();
-    *bytes.last_mut().unwrap() ^= 1;
-    fs::write(&snapshot, bytes).unwrap();
+    change(&snapshot, |bytes| *bytes.last_mut().unwrap() ^= 1);
     damaged_at(open(folder.path()), &snapshot);
     fs::remove_file(&snapshot).unwrap();
     damaged_at(open(folder.path()), &snapshot);
@@ -312,12 +312,9 @@ fn the_next_segment_is_created_ahead_of_time() {
     let mut journal = Journal::open(folder.path(), options).unwrap();
     journal.spare.wait().unwrap();
     let path = segment(&folder, 2);
-    let mut marked = fs::read(&path).unwrap();
-    *marked.last_mut().unwrap() = 1;
-    fs::write(&path, marked).unwrap();
+    change(&path, |bytes| *bytes.last_mut().unwrap() = 1);
     while journal.current.number == 1 {
-        journal.append(journal.log().end, &[0; 100]);
-        journal.sync().unwrap();
+        commit(&mut journal, &[0; 100]);
     }
     assert_eq!(fs::read(&path).unwrap().last(), Some(&1), "the file was created again");
 }
@@ -395,24 +392,19 @@ fn a_snapshot_and_a_trim_make_room_on_a_full_disk() {
 
 #[test]
 fn a_batch_that_waits_for_space_is_in_the_last_segment() {
-    let recorded = Recorded::new(new_folder(), SMALL, Rng::new(1));
-    let mut journal = recorded.open();
-    journal.append(1, &[1; 20]);
-    journal.sync().unwrap();
+    let (recorded, mut journal) = recorded_journal(SMALL);
+    commit(&mut journal, &[1; 20]);
     journal.spare.wait().unwrap();
-    let set_free = |bytes| {
-        recorded.with_recorder(|recorder| recorder.capacity = recorder.used_bytes() + bytes);
-    };
-    set_free(0);
+    recorded.leave_free(0);
     journal.append(2, &[2; 2000]);
     for free in [0, 1000] {
         assert_eq!(journal.sync().unwrap_err().kind(), ErrorKind::StorageFull);
-        set_free(free);
+        recorded.leave_free(free);
         journal.check_room().unwrap();
         journal.spare.wait().unwrap();
         assert_eq!(journal.folder.list(Kind::Segment).unwrap(), [1, 2]);
     }
-    set_free(10_000);
+    recorded.leave_free(10_000);
     journal.sync().unwrap();
     journal.spare.wait().unwrap();
     assert_eq!(journal.folder.list(Kind::Segment).unwrap(), [1, 2, 3]);
@@ -423,10 +415,10 @@ fn a_batch_that_waits_for_space_is_in_the_last_segment() {
 #[test]
 fn a_segment_that_was_cut_is_filled_again_when_there_is_room_for_it() {
     let (recorded, mut journal) = recorded_journal(Options { segment_bytes: 1 << 18 });
-    recorded.with_recorder(|recorder| recorder.capacity = recorder.used_bytes());
+    recorded.leave_free(0);
     journal.save_snapshot(&vec![1; 150_000]);
     journal.sync().unwrap();
-    recorded.with_recorder(|recorder| recorder.capacity = recorder.used_bytes() + 300_000);
+    recorded.leave_free(300_000);
     journal.check_room().unwrap();
     journal.spare.wait().unwrap();
     journal.check_room().unwrap();
@@ -436,82 +428,53 @@ fn a_segment_that_was_cut_is_filled_again_when_there_is_room_for_it() {
 #[test]
 fn an_empty_snapshot_gets_room_on_a_full_disk() {
     let (recorded, mut journal) = recorded_journal(SMALL);
-    recorded.with_recorder(|recorder| recorder.capacity = recorder.used_bytes());
+    recorded.leave_free(0);
     journal.save_snapshot(b"");
     journal.sync().unwrap();
 }
 
-/// Runs `write` and a sync many times. Returns the greatest size of the segments beyond three times
-/// the live data, in segments.
-fn excess(mut write: impl FnMut(&mut Journal, u64)) -> f64 {
+/// Runs `write` and a sync many times. Checks that the segments exceed three times the live data by less than three
+/// segments.
+fn check_disk_use(case: &str, mut write: impl FnMut(&mut Journal, u64)) {
     let (folder, mut journal) = new_journal();
-    let mut excess = 0.0_f64;
     for step in 0..3000 {
         write(&mut journal, step);
         journal.sync().unwrap();
         let live = journal.disk.raft_state_bytes() as u64 + 8 * journal.log().count() as u64;
-        let beyond = journal.segments_bytes() as f64 - 3.0 * live as f64;
-        excess = excess.max(beyond / SMALL.segment_bytes as f64);
+        let bytes = journal.segments_bytes();
+        assert!(bytes < 3 * (live + SMALL.segment_bytes), "{case}: {bytes} bytes for {live}");
     }
     let disk = journal.disk.clone();
     drop(journal);
     assert_eq!(open(folder.path()).unwrap().disk, disk);
-    excess
 }
 
 #[test]
 fn the_disk_use_is_bounded() {
-    let append = |journal: &mut Journal, bytes| {
-        let end = journal.log().end;
-        journal.append(end, &vec![0; bytes]);
-    };
-    let cases: [(&str, f64); 6] = [
-        ("never trimmed", excess(|journal, _| append(journal, 20))),
-        (
-            "trimmed at once",
-            excess(|journal, step| {
-                append(journal, 50);
-                journal.trim(step);
-            }),
-        ),
-        (
-            "trimmed rarely",
-            excess(|journal, step| {
-                append(journal, 50);
-                if step % 500 == 499 {
-                    journal.trim(step - 10);
-                }
-            }),
-        ),
-        (
-            "one record and many states",
-            excess(|journal, step| {
-                if step == 0 {
-                    append(journal, 10);
-                }
-                journal.save_state(&[0; 20]);
-            }),
-        ),
-        (
-            "a long log and many states",
-            excess(|journal, step| {
-                if step < 500 {
-                    append(journal, 100);
-                }
-                journal.save_state(&[0; 20]);
-            }),
-        ),
-        (
-            "the end is replaced",
-            excess(|journal, step| {
-                append(journal, 100);
-                if step > 300 {
-                    journal.truncate(300);
-                }
-            }),
-        ),
-    ];
-    for (case, excess) in cases {
-        assert!(excess < 3.0, "{case}: {excess}");
+    let append = |journal: &mut Journal, bytes| journal.append(journal.log().end, &vec![0; bytes]);
+    check_disk_use("never trimmed", |journal, _| append(journal, 20));
+    check_disk_use("trimmed at once", |journal, step| {
+        append(journal, 50);
+        journal.trim(step);
+    });
+    check_disk_use("trimmed rarely", |journal, step| {
+        append(journal, 50);
+        if step % 500 == 499 {
+            journal.trim(step - 10);
+        }
+    });
+    for (case, records, bytes) in [("one record", 1, 10), ("a long log", 500, 100)] {
+        check_disk_use(&format!("{case} and many states"), |journal, step| {
+            if step < records {
+                append(journal, bytes);
+            }
+            journal.save_state(&[0; 20]);
+        });
     }
+    check_disk_use("the end is replaced", |journal, step| {
+        append(journal, 100);
+        if step > 300 {
+            journal.truncate(300);
+        }
+    });
 }

@@ -204,26 +204,24 @@ fn the_files_shrink_with_the_state() {
 #[test]
 fn says_when_the_next_set_has_no_room() {
     let (recorded, mut journal) = recorded_journal(SMALL);
-    let set_capacity = |journal: &mut Journal, free: u64| {
-        let capacity = fs::read_dir(recorded.path()).unwrap();
-        let used: u64 = capacity.map(|file| file.unwrap().metadata().unwrap().len()).sum();
-        recorded.with_recorder(|recorder| recorder.capacity = (used + free) as usize);
+    let set_free = |journal: &mut Journal, free: u64| {
+        recorded.leave_free(free as usize);
         journal.check_room().unwrap();
     };
     save(&mut journal, 1, 9);
     keep(&mut journal, &[1]);
     let size = journal.parts.files[&1].end() + journal.snapshot().len() as u64;
     for (free, has_room) in [(size - 1, false), (size, true), (0, false)] {
-        set_capacity(&mut journal, free);
+        set_free(&mut journal, free);
         assert_eq!(journal.has_room(), has_room, "{free} bytes are free");
     }
 
     // A part waits until there is space.
     journal.save_part(2, 0, &part_contents(2, 0));
     wait_until(|| journal.parts.is_stuck());
-    set_capacity(&mut journal, 0);
+    set_free(&mut journal, 0);
     assert_eq!((journal.has_room(), journal.parts_in_progress()), (false, 1));
-    set_capacity(&mut journal, 10 * size);
+    set_free(&mut journal, 10 * size);
     wait_until(|| journal.parts_in_progress() == 0);
     save(&mut journal, 2, 7);
     keep(&mut journal, &[2]);
@@ -233,21 +231,21 @@ fn says_when_the_next_set_has_no_room() {
     assert!(journal.has_room());
 
     // Two files are enough for ever.
-    set_capacity(&mut journal, 0);
+    set_free(&mut journal, 0);
     assert!(journal.has_room());
     save(&mut journal, 3, 7);
     keep(&mut journal, &[3]);
     assert_eq!([2, 3].map(|set| readable(&journal, set)), [0, 7]);
 
     // A batch that needs a part waits until the caller has made room.
-    set_capacity(&mut journal, 0);
+    set_free(&mut journal, 0);
     journal.save_part(4, 0, &part_contents(4, 0));
     journal.save_part(5, 0, &part_contents(5, 0));
     journal.save_snapshot(b"names both");
     for _ in 0..2 {
         assert_eq!(journal.sync().unwrap_err().kind(), ErrorKind::StorageFull);
     }
-    set_capacity(&mut journal, 10 * size);
+    set_free(&mut journal, 10 * size);
     while journal.sync().is_err() {}
     assert_eq!([4, 5].map(|set| readable(&journal, set)), [1, 1]);
 }
@@ -255,9 +253,8 @@ fn says_when_the_next_set_has_no_room() {
 #[test]
 fn a_part_gets_the_space_of_the_next_segment_although_free_space_is_unknown() {
     let (recorded, mut journal) = recorded_journal(Options { segment_bytes: 1 << 18 });
-    recorded.with_recorder(|recorder| {
-        (recorder.capacity, recorder.hides_free_space) = (recorder.used_bytes(), true);
-    });
+    recorded.leave_free(0);
+    recorded.with_recorder(|recorder| recorder.hides_free_space = true);
     journal.save_part(1, 0, &vec![1; 100_000]);
     wait_until(|| journal.parts.is_stuck());
     journal.check_room().unwrap();
@@ -272,7 +269,7 @@ fn a_snapshot_does_not_wait_for_later_parts() {
     keep(&mut journal, &[1]);
     save(&mut journal, 2, 1);
     // The snapshot fits, and the part doesn't.
-    recorded.with_recorder(|recorder| recorder.capacity = recorder.used_bytes() + 40);
+    recorded.leave_free(40);
     journal.save_snapshot(b"names 2");
     journal.keep_parts(&[1, 2]);
     journal.save_part(3, 0, &part_contents(3, 0));
