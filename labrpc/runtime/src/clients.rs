@@ -4,7 +4,6 @@ use crate::options::Status;
 use crate::stream::Stream;
 use labrpc::{Context, Instant, Process};
 use log::warn;
-use mio::net::TcpStream;
 use slab::Slab;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -245,13 +244,9 @@ impl Clients {
         })
     }
 
-    pub fn socket(&mut self, client: usize) -> &mut TcpStream {
-        self.connections[client].stream.socket()
-    }
-
-    /// Drops a connection that the frontend doesn't know yet.
-    pub fn forget(&mut self, client: usize) {
-        self.connections.remove(client);
+    /// Returns the number that the next connection gets.
+    pub fn next_number(&self) -> usize {
+        self.connections.vacant_key()
     }
 
     pub fn on_event(&mut self, client: usize, event: &mio::event::Event) {

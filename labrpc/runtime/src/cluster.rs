@@ -176,14 +176,10 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Returns what this server knows of the cluster, to tell the others.
-    pub fn membership(&self) -> Membership {
-        self.membership
-    }
-
-    /// Returns the number of each server's latest folder, as far as this server knows.
-    pub fn folders(&self) -> &[u32] {
-        &self.folders
+    /// Returns how this server introduces itself to another.
+    pub fn hello(&self, to: u16) -> Hello {
+        let (servers, folders) = (self.servers.clone(), self.folders.clone());
+        Hello { from: self.me, to, servers, membership: self.membership, folders }
     }
 
     fn folder(&self) -> &Path {
@@ -283,7 +279,7 @@ impl Cluster {
     }
 
     /// Notes what another server knows of the cluster. Returns whether this server's
-    /// [`membership`](Cluster::membership) has changed.
+    /// [`Membership`] has changed.
     ///
     /// # Errors
     /// If this server must not take part.

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 /// Marks the start of a connection between servers, and the version of everything that follows. A
 /// server refuses a connection of another version.
-const MAGIC: &[u8; 8] = b"labrpc\x00\x04";
+pub(crate) const PREAMBLE: &[u8; 8] = b"labrpc\x00\x04";
 
 /// The largest message that is accepted, in bytes: a snapshot and some room.
 const MESSAGE_LIMIT: usize = labgob::LENGTH_LIMIT + (1 << 20);
@@ -108,17 +108,12 @@ impl Messages {
     }
 }
 
-/// Returns the bytes that begin every connection.
-pub(crate) fn preamble() -> &'static [u8] {
-    MAGIC
-}
-
 /// Splits what one server sends into frames.
 #[derive(Debug, Default)]
 pub(crate) struct FrameReader {
     input: Vec<u8>,
     used: usize,
-    /// Whether the [`preamble`] has arrived.
+    /// Whether the [`PREAMBLE`] has arrived.
     has_begun: bool,
     /// Whether the other side has introduced itself, so that long messages are accepted.
     pub is_trusted: bool,
@@ -166,20 +161,20 @@ impl FrameReader {
     /// Returns the kind of the next frame, and where its content is in the input.
     fn next_range(&mut self) -> Result<Option<(Kind, Range<usize>)>, String> {
         if !self.has_begun {
-            let Some(magic) = self.input.first_chunk::<8>() else { return Ok(None) };
-            if magic[..6] != MAGIC[..6] {
+            let Some(preamble) = self.input.first_chunk::<8>() else { return Ok(None) };
+            if preamble[..6] != PREAMBLE[..6] {
                 return Err("the other side is not a server of this kind".into());
             }
-            if magic != MAGIC {
-                let version = |magic: &[u8; 8]| u16::from_be_bytes([magic[6], magic[7]]);
+            if preamble != PREAMBLE {
+                let version = |preamble: &[u8; 8]| u16::from_be_bytes([preamble[6], preamble[7]]);
                 return Err(format!(
                     "the other side speaks version {} of the protocol between servers, and this \
                      server version {}: run the same program on all servers",
-                    version(magic),
-                    version(MAGIC)
+                    version(preamble),
+                    version(PREAMBLE)
                 ));
             }
-            (self.has_begun, self.used) = (true, MAGIC.len());
+            (self.has_begun, self.used) = (true, PREAMBLE.len());
         }
         let rest = &self.input[self.used..];
         let Some((header, rest)) = rest.split_first_chunk::<HEADER>() else { return Ok(None) };
@@ -220,7 +215,7 @@ mod tests {
 
     #[test]
     fn frames_arrive_in_pieces_of_any_size() {
-        let mut bytes = preamble().to_vec();
+        let mut bytes = PREAMBLE.to_vec();
         write_frame(Kind::Hello, &mut bytes, |bytes| bytes.extend_from_slice(b"it's me"));
         write_frame(Kind::Message, &mut bytes, |_| {});
         let expected = vec![(Kind::Hello, b"it's me".to_vec()), (Kind::Message, Vec::new())];
@@ -231,7 +226,7 @@ mod tests {
 
     #[test]
     fn short_messages_overtake_long_ones() {
-        let (mut messages, mut bytes) = (Messages::default(), preamble().to_vec());
+        let (mut messages, mut bytes) = (Messages::default(), PREAMBLE.to_vec());
         let long = [vec![7; 2 * FRAME_LIMIT], vec![8; FRAME_LIMIT + 1]];
         for long in &long {
             messages.add(&Messages::default(), |bytes| bytes.extend_from_slice(long));
@@ -263,7 +258,7 @@ mod tests {
     #[test]
     fn refuses_endless_messages() {
         let mut reader = FrameReader { is_trusted: true, ..FrameReader::default() };
-        reader.receive(preamble());
+        reader.receive(PREAMBLE);
         let mut part = Vec::new();
         write_frame(Kind::Part, &mut part, |bytes| bytes.resize(HEADER + FRAME_LIMIT, 0));
         for _ in 0..MESSAGE_LIMIT / FRAME_LIMIT {
@@ -278,7 +273,7 @@ mod tests {
     fn refuses_strangers_other_versions_and_large_frames() {
         assert!(frames(b"GET / HTTP/1.1\r\n", 4).unwrap_err().contains("not a server"));
         assert!(frames(b"labrpc\x00\x09", 4).unwrap_err().contains("version 9"));
-        let mut bytes = preamble().to_vec();
+        let mut bytes = PREAMBLE.to_vec();
         bytes.extend_from_slice(&[0xff, 0xff, 0xff, 0x7f, 1]);
         assert!(frames(&bytes, 4).unwrap_err().contains("2147483647 bytes"));
     }

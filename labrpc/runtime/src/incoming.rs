@@ -1,7 +1,7 @@
 //! The incoming connections on the port for other servers.
 
 use crate::cluster::Hello;
-use crate::frame::{self, FrameReader, Kind, write_frame};
+use crate::frame::{FrameReader, Kind, PREAMBLE, write_frame};
 use crate::stream::Stream;
 use labrpc::Instant;
 use slab::Slab;
@@ -19,8 +19,8 @@ const MAX_UNIDENTIFIED: usize = 16;
 
 /// A connection that another server has opened.
 pub(crate) struct Incoming {
-    stream: Stream,
-    frames: FrameReader,
+    pub stream: Stream,
+    pub frames: FrameReader,
     /// How the server on the other side has introduced itself.
     pub hello: Option<Hello>,
     /// When the connection was accepted.
@@ -31,15 +31,6 @@ impl Incoming {
     /// Takes a connection that was accepted at the time `since`.
     pub fn new(stream: Stream, since: Instant) -> Self {
         Self { stream, frames: FrameReader::default(), hello: None, since }
-    }
-
-    pub fn on_event(&mut self, event: &mio::event::Event) {
-        self.stream.on_event(event);
-    }
-
-    /// Returns whether there may be more to read.
-    pub fn is_readable(&self) -> bool {
-        self.stream.readable
     }
 
     /// Reads what has arrived, up to a limit. Returns false at the end of the input.
@@ -55,11 +46,6 @@ impl Incoming {
             total += length;
         }
         Ok(true)
-    }
-
-    /// Returns the next frame that has arrived.
-    pub fn next_frame(&mut self) -> Result<Option<(Kind, &[u8])>, String> {
-        self.frames.next_frame()
     }
 
     /// Checks the introduction of another server, and returns it.
@@ -95,7 +81,7 @@ impl Incoming {
 
     /// Tells the other side why its connection is closed.
     pub fn refuse(&mut self, why: &str) {
-        let mut bytes = frame::preamble().to_vec();
+        let mut bytes = PREAMBLE.to_vec();
         write_frame(Kind::Refusal, &mut bytes, |bytes| bytes.extend_from_slice(why.as_bytes()));
         self.stream.queue(&bytes);
         // If the socket doesn't take these few bytes, the other side learns only that it is closed.

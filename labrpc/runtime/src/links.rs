@@ -7,7 +7,7 @@ use crate::tls::to_any_server;
 use labrpc::Instant;
 use mio::event::Event;
 use mio::net::TcpStream;
-use mio::{Interest, Registry, Token};
+use mio::{Registry, Token};
 use slab::Slab;
 use std::io;
 use std::net::SocketAddr;
@@ -114,10 +114,8 @@ impl Links {
                 // The file is read each time, so that a server needs no restart to trust another cluster.
                 let tls = certificates.as_deref().map(to_any_server).transpose();
                 let tls = tls.map_err(io::Error::other)?.map(Into::into);
-                let mut socket = TcpStream::connect(address)?;
-                let interest = Interest::READABLE | Interest::WRITABLE;
-                registry.register(&mut socket, Token(FIRST_TOKEN + number), interest)?;
-                Ok(Stream::new(socket, tls))
+                let token = Token(FIRST_TOKEN + number);
+                Stream::register(TcpStream::connect(address)?, tls, registry, token)
             };
             let result = link.connect(now, connect);
             let result = result.and_then(|()| link.read(buffer, |bytes| take(number, Ok(bytes))));

@@ -1,9 +1,10 @@
 //! The event loop that runs one process.
 
+mod servers;
+
 use crate::clients::{Clients, Frontend};
-use crate::cluster::{self, Cluster, Hello};
+use crate::cluster::{self, Cluster};
 use crate::durable;
-use crate::frame::Kind;
 use crate::incoming::{self, Incoming};
 use crate::journal::Journal;
 use crate::links::{self, Links};
@@ -15,11 +16,12 @@ use crate::step::StepState;
 use crate::stopper::Stopper;
 use crate::stream::Stream;
 use crate::tls::Certificates;
-use labrpc::recording::{Input, Slice};
+use getrandom::u64 as random_seed;
+use labrpc::recording::Input;
 use labrpc::{Context, Instant, NodeId, Persister, Process, Rng, Wire};
 use log::{info, warn};
 use mio::event::Event;
-use mio::{Events, Interest, Poll, Token};
+use mio::{Events, Poll, Token};
 use slab::Slab;
 use std::io::{self, Write};
 use std::net::SocketAddr;
@@ -179,11 +181,6 @@ impl Node {
     }
 }
 
-/// Returns a random number from the operating system.
-fn random_seed() -> Result<u64, getrandom::Error> {
-    getrandom::u64()
-}
-
 struct Running<P: Process, F, B> {
     options: Options,
     poll: Poll,
@@ -313,7 +310,7 @@ where
                     }
                     1 => {
                         if let Some(incoming) = self.incoming.get_mut(number) {
-                            incoming.on_event(event);
+                            incoming.stream.on_event(event);
                             self.unread_servers.push(number);
                         }
                     }
@@ -323,27 +320,7 @@ where
         }
     }
 
-    fn accept_servers(&mut self) {
-        let interest = Interest::READABLE | Interest::WRITABLE;
-        while let Some(socket) = self.listeners.accept(self.state.clock.now()) {
-            incoming::make_room(&mut self.incoming);
-            let tls = self.options.certificates.as_ref().map(Certificates::accept_server);
-            let entry = self.incoming.vacant_entry();
-            let token = token(1, entry.key());
-            let result = tls.transpose().and_then(|tls| {
-                let mut stream = Stream::new(socket, tls);
-                self.poll.registry().register(stream.socket(), token, interest)?;
-                entry.insert(Incoming::new(stream, self.state.clock.now()));
-                Ok(())
-            });
-            if let Err(error) = result {
-                warn!("can't serve a connection from a server: {error}");
-            }
-        }
-    }
-
     fn accept_clients(&mut self) {
-        let interest = Interest::READABLE | Interest::WRITABLE;
         let now = self.state.clock.now();
         while let Some(mut socket) = self.client_listeners.accept(now) {
             let certificates = &self.options.certificates;
@@ -354,22 +331,15 @@ where
                 }
                 continue;
             }
-            let address = socket.peer_addr();
+            let (address, token) = (socket.peer_addr(), token(2, self.clients.next_number()));
             let tls = certificates.as_ref().map(Certificates::accept_client).transpose();
-            let result = tls.and_then(|tls| {
-                let client = self.clients.add(Stream::new(socket, tls), now);
-                let socket = self.clients.socket(client);
-                let result = self.poll.registry().register(socket, token(2, client), interest);
-                match (&result, address) {
-                    (Ok(()), Ok(address)) => self.frontend.open_from(client, address),
-                    // It has gone already.
-                    (Ok(()), Err(_)) => self.frontend.open(client),
-                    (Err(_), _) => self.clients.forget(client),
-                }
-                result
-            });
-            if let Err(error) = result {
-                warn!("can't serve a client: {error}");
+            let stream =
+                tls.and_then(|tls| Stream::register(socket, tls, self.poll.registry(), token));
+            match (stream.map(|stream| self.clients.add(stream, now)), address) {
+                (Ok(client), Ok(address)) => self.frontend.open_from(client, address),
+                // It has gone already.
+                (Ok(client), Err(_)) => self.frontend.open(client),
+                (Err(error), _) => warn!("can't serve a client: {error}"),
             }
         }
     }
@@ -419,129 +389,6 @@ where
                 state.step(peers, input, |cx| process.on_message(cx, cx.me, message));
             }
         }
-    }
-
-    /// Reads from a connection that another server has opened, and handles what has arrived.
-    fn read_server(&mut self, number: usize) -> Result<(), Error> {
-        let Some(incoming) = self.incoming.get_mut(number) else { return Ok(()) };
-        let mut is_open = match incoming.read(&mut self.buffer) {
-            Ok(is_open) => is_open,
-            Err(error) => {
-                // Other errors only mean that the connection broke.
-                if error.kind() == io::ErrorKind::InvalidData {
-                    self.log_refusal(error.to_string());
-                }
-                false
-            }
-        };
-        loop {
-            let incoming = &mut self.incoming[number];
-            let from = incoming.hello.as_ref().map(|hello| hello.from);
-            let refusal = match (incoming.next_frame(), from) {
-                (Ok(None), _) => break,
-                (Ok(Some((Kind::Message, content))), Some(from)) => {
-                    match ((self.state.codec.decode)(content), &mut self.process) {
-                        (Ok(message), Some(process)) => {
-                            let from = NodeId::new(from);
-                            let input = Some(Input::Message(from, Slice(content)));
-                            self.state.step(&mut self.peers, input, |cx| {
-                                process.on_message(cx, from, message);
-                            });
-                            continue;
-                        }
-                        // The process doesn't run yet, so the message is lost.
-                        (Ok(_), None) => continue,
-                        (Err(error), _) => format!("a message can't be decoded: {error}"),
-                    }
-                }
-                (Ok(Some((Kind::Hello, content))), _) => {
-                    let content = content.to_vec();
-                    let Options { me, names, .. } = &self.options;
-                    let (since, hello) = (incoming.since, incoming.on_hello(&content, *me, names));
-                    let hello = hello.and_then(|hello| {
-                        // Data of a broken connection can arrive late. The process counts on their order.
-                        if incoming::has_newer(&self.incoming, hello.from, since) {
-                            return Err(format!(
-                                "server {} has a newer connection",
-                                hello.from + 1
-                            ));
-                        }
-                        self.cluster.check(&hello).map(|()| hello)
-                    });
-                    match hello {
-                        Ok(hello) => {
-                            // Keep only a server's newest connection. After a failure of its
-                            // machine or of the network, the old one would stay open for ever. Also
-                            // close those of servers that have got another folder since.
-                            self.incoming.retain(|it, other| {
-                                let is_latest = |old: &Hello| {
-                                    old.from != hello.from && !self.cluster.has_later_folder(old)
-                                };
-                                it == number || other.hello.as_ref().is_none_or(is_latest)
-                            });
-                            self.on_hello(&hello)?;
-                            continue;
-                        }
-                        Err(why) => why,
-                    }
-                }
-                (Ok(Some((kind, _))), _) => format!("an unexpected frame: {kind:?}"),
-                (Err(why), _) => why,
-            };
-            self.incoming[number].refuse(&refusal);
-            self.log_refusal(refusal);
-            is_open = false;
-            break;
-        }
-        if !is_open {
-            self.incoming.remove(number);
-        } else if self.incoming[number].is_readable() {
-            self.unread_servers.push(number);
-        }
-        Ok(())
-    }
-
-    /// Refuses a server whose folder was set back to an older copy. It ends when it learns of that.
-    fn refuse_old_copy(&mut self) {
-        let found = self.process.as_ref().and_then(|process| self.frontend.forgetful(process));
-        if found == self.forgetful {
-            return;
-        }
-        if let Some(server) = found {
-            if let Err(why) = self.cluster.disown(server) {
-                warn!("{why}");
-            }
-            let number = server + 1;
-            warn!(
-                "server {number} has forgotten writes that it had acknowledged: its folder is an old copy, \
-                 and is refused from now on"
-            );
-            let cluster = &self.cluster;
-            self.incoming.retain(|_, it| {
-                it.hello.as_ref().is_none_or(|hello| !cluster.has_later_folder(hello))
-            });
-            self.peers.say_hello_to_all(cluster);
-        }
-        self.forgetful = found;
-    }
-
-    /// Logs a refusal, unless the last one had the same reason: the other server tries again and again.
-    fn log_refusal(&mut self, refusal: String) {
-        if refusal != self.last_refusal {
-            warn!("refused a connection from a server: {refusal}");
-            self.last_refusal = refusal;
-        }
-    }
-
-    fn on_hello(&mut self, hello: &Hello) -> Result<(), Error> {
-        self.cluster.check_own_folder(hello)?;
-        self.peers.on_alive(hello.from);
-        let rng = &mut self.state.rng;
-        if self.cluster.on_hello(hello.from, hello.membership, || rng.next_u64())? {
-            self.peers.say_hello_to_all(&self.cluster);
-            self.maybe_boot()?;
-        }
-        Ok(())
     }
 
     /// Starts the process, if the cluster is complete.

@@ -4,8 +4,8 @@
 //! reads from the connections that the others open. A message that can't be sent is dropped, as a
 //! network may do, and the process repeats it if it still matters.
 
-use crate::cluster::{Cluster, Hello};
-use crate::frame::{self, FrameReader, Kind, Messages, write_frame};
+use crate::cluster::Cluster;
+use crate::frame::{FrameReader, Kind, Messages, PREAMBLE, write_frame};
 use crate::lookup::Lookup;
 use crate::options::Options;
 use crate::stream::Stream;
@@ -13,7 +13,7 @@ use crate::tls::Certificates;
 use labrpc::{Codec, Instant};
 use log::{info, warn};
 use mio::net::TcpStream;
-use mio::{Interest, Registry, Token};
+use mio::{Registry, Token};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -73,6 +73,11 @@ enum State {
 }
 
 impl Outgoing {
+    fn new(address: Option<SocketAddr>) -> Self {
+        let (state, pause) = (State::Waiting(Instant::ZERO), RETRY.start);
+        Self { address, lookup: None, state, pause, trouble: String::new(), is_unstable: false }
+    }
+
     /// Returns the address to try now. After a failure, that is the next one of a host name.
     fn next_address(&mut self, is_encrypted: bool) -> io::Result<SocketAddr> {
         if let Some(found) = self.lookup.as_ref().and_then(|it| it.wait(Duration::ZERO)) {
@@ -138,16 +143,9 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub fn new(options: &Options) -> Self {
-        let is_known = |(address, name): &(&SocketAddr, &String)| {
-            !(address.ip().is_unspecified() && is_host_name(name))
-        };
-        let outgoing = options.servers.iter().zip(&options.names).map(|server| Outgoing {
-            address: Some(server).filter(is_known).map(|(address, _)| *address),
-            lookup: None,
-            state: State::Waiting(Instant::ZERO),
-            pause: RETRY.start,
-            trouble: String::new(),
-            is_unstable: false,
+        let outgoing = options.servers.iter().zip(&options.names).map(|(address, name)| {
+            let is_known = !(address.ip().is_unspecified() && is_host_name(name));
+            Outgoing::new(is_known.then_some(*address))
         });
         Self {
             me: options.me,
@@ -189,12 +187,10 @@ impl Peers {
                 }
                 _ => continue,
             }
-            let interest = Interest::READABLE | Interest::WRITABLE;
             let stream = peer.next_address(self.certificates.is_some()).and_then(|address| {
-                let mut socket = TcpStream::connect(address)?;
-                registry.register(&mut socket, token(number), interest)?;
+                let socket = TcpStream::connect(address)?;
                 let tls = self.certificates.as_ref().map(|it| it.connect(number as u16));
-                Ok(Stream::new(socket, tls.transpose()?))
+                Stream::register(socket, tls.transpose()?, registry, token(number))
             });
             match stream {
                 Ok(stream) => {
@@ -259,7 +255,7 @@ impl Peers {
         notice_silence(&mut stream);
         #[cfg(unix)]
         let _ = rustix::net::sockopt::set_socket_send_buffer_size(stream.socket(), SEND_BUFFER);
-        stream.queue(frame::preamble());
+        stream.queue(PREAMBLE);
         peer.state = State::Open {
             since: now,
             stream,
@@ -283,13 +279,7 @@ impl Peers {
 
     fn say_hello(&mut self, number: usize, cluster: &Cluster) {
         if let State::Open { stream, .. } = &mut self.outgoing[number].state {
-            let hello = Hello {
-                from: self.me,
-                to: number as u16,
-                servers: self.names.clone(),
-                membership: cluster.membership(),
-                folders: cluster.folders().to_vec(),
-            };
+            let hello = cluster.hello(number as u16);
             let mut bytes = Vec::new();
             write_frame(Kind::Hello, &mut bytes, |bytes| labgob::encode_into(&hello, bytes));
             stream.queue(&bytes);
@@ -381,14 +371,7 @@ mod tests {
 
     #[test]
     fn a_name_that_was_unknown_is_found_later() {
-        let mut peer = Outgoing {
-            address: None,
-            lookup: None,
-            state: State::Waiting(Instant::ZERO),
-            pause: RETRY.start,
-            trouble: String::new(),
-            is_unstable: false,
-        };
+        let mut peer = Outgoing::new(None);
         assert!(peer.next_address(false).is_err());
         peer.lookup = Some(Lookup::start("localhost:1"));
         while peer.next_address(false).is_err() {

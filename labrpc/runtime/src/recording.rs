@@ -72,7 +72,8 @@ struct Run {
     recorder: Recorder<LimitedFile>,
     path: PathBuf,
     folder: PathBuf,
-    options: RecordingOptions,
+    /// See [`RecordingOptions::limit`].
+    limit: u64,
     /// When the steps in this file have this size, the next file is prepared. `None` if it is
     /// prepared.
     next_at: Option<u64>,
@@ -82,43 +83,12 @@ struct Run {
 
 impl Recording {
     /// Begins to record. If that fails, the server runs without a recording.
-    pub fn begin(
-        folder: &Path,
-        options: &RecordingOptions,
-        start: impl FnOnce(&RecordingOptions) -> Start,
-        disk: &dyn Persister,
-    ) -> Self {
-        let begin = || {
-            if !disk.has_room() {
-                delete_old(folder, 0, true)?;
-                return Err(io::Error::other("the disk is full"));
-            }
-            let file =
-                LimitedFile { file: File::create(folder.join(NEXT))?, left: options.limit / 2 };
-            let mut recorder = Recorder::new(file, &start(options), disk)?;
-            let (path, left) = finish_next(folder, options.limit)?;
-            recorder.get_mut().left = left;
-            Ok((recorder, path))
-        };
-        let result: io::Result<_> = begin();
-        match result {
-            Ok((recorder, path)) => {
-                info!("records this run in {}", path.display());
-                Self(Some(Run {
-                    recorder,
-                    path,
-                    folder: folder.to_path_buf(),
-                    options: options.clone(),
-                    next_at: Some(options.limit / FILES),
-                    flush_at: Instant::ZERO,
-                }))
-            }
-            Err(error) => {
-                let _ = fs::remove_file(folder.join(NEXT));
-                warn!("can't record this run: {error}");
-                Self(None)
-            }
-        }
+    pub fn begin(folder: &Path, limit: u64, start: &Start, disk: &dyn Persister) -> Self {
+        let run = Run::begin(folder, limit, start, disk).inspect_err(|error| {
+            let _ = fs::remove_file(folder.join(NEXT));
+            warn!("can't record this run: {error}");
+        });
+        Self(run.ok())
     }
 
     pub fn recorder(&mut self) -> Option<&mut Recorder<impl Write>> {
@@ -132,7 +102,7 @@ impl Recording {
         {
             warn!("the recording ends here, and begins again at the next start: {error}");
             // A file with hardly any steps is worth less than the earlier ones.
-            if run.recorder.step_bytes() < run.options.limit / 100 {
+            if run.recorder.step_bytes() < run.limit / 100 {
                 let _ = fs::remove_file(&run.path);
             }
             self.0 = None;
@@ -188,20 +158,20 @@ impl Recording {
     /// present file.
     pub fn begin_next(
         &mut self,
-        start: impl FnOnce(&RecordingOptions) -> Start,
+        start: &Start,
         now: Instant,
         memory: &[u8],
         disk: &dyn Persister,
     ) -> bool {
         let Some(run) = &mut self.0 else { return false };
-        if let Err(error) = run.recorder.begin_next(&start(&run.options), now, memory, disk) {
+        if let Err(error) = run.recorder.begin_next(start, now, memory, disk) {
             run.cancel_next(&error);
             return false;
         }
-        match finish_next(&run.folder, run.options.limit) {
+        match finish_next(&run.folder, run.limit) {
             Ok((path, left)) => {
                 (run.path, run.recorder.get_mut().left) = (path, left);
-                run.next_at = Some(run.options.limit / FILES);
+                run.next_at = Some(run.limit / FILES);
             }
             Err(error) => {
                 warn!("the recording ends here, and begins again at the next start: {error}");
@@ -213,9 +183,23 @@ impl Recording {
 }
 
 impl Run {
+    fn begin(folder: &Path, limit: u64, start: &Start, disk: &dyn Persister) -> io::Result<Self> {
+        if !disk.has_room() {
+            delete_old(folder, 0, true)?;
+            return Err(io::Error::other("the disk is full"));
+        }
+        let file = LimitedFile { file: File::create(folder.join(NEXT))?, left: limit / 2 };
+        let mut recorder = Recorder::new(file, start, disk)?;
+        let (path, left) = finish_next(folder, limit)?;
+        recorder.get_mut().left = left;
+        info!("records this run in {}", path.display());
+        let next_at = Some(limit / FILES);
+        Ok(Self { recorder, path, folder: folder.into(), limit, next_at, flush_at: Instant::ZERO })
+    }
+
     fn prepare_next(&mut self) -> io::Result<()> {
-        let used = delete_old(&self.folder, self.options.limit / 2, true)?;
-        let left = self.options.limit.saturating_sub(used);
+        let used = delete_old(&self.folder, self.limit / 2, true)?;
+        let left = self.limit.saturating_sub(used);
         // Both files grow until the next one begins.
         self.recorder.get_mut().left = left / 2;
         let file = LimitedFile { file: File::create(self.folder.join(NEXT))?, left: left / 2 };
@@ -229,8 +213,8 @@ impl Run {
         self.recorder.cancel_next();
         let _ = fs::remove_file(self.folder.join(NEXT));
         self.next_at = Some(2 * self.recorder.step_bytes());
-        if let Ok(used) = delete_old(&self.folder, self.options.limit, true) {
-            self.recorder.get_mut().left = self.options.limit.saturating_sub(used);
+        if let Ok(used) = delete_old(&self.folder, self.limit, true) {
+            self.recorder.get_mut().left = self.limit.saturating_sub(used);
         }
     }
 }

@@ -24,13 +24,19 @@ impl Clock {
     pub fn now(self) -> Instant {
         Instant::ZERO + self.0.elapsed()
     }
+
+    /// Returns when the node started, in nanoseconds since 1970.
+    fn origin(self) -> u64 {
+        let time = WallClock::UNIX_EPOCH.elapsed().unwrap_or_default();
+        time.saturating_sub(self.0.elapsed()).as_nanos() as u64
+    }
 }
 
 /// Everything that a step of the process needs or produces.
 pub struct StepState<M> {
     me: NodeId,
-    /// The id of the cluster, for the recording.
-    cluster: u64,
+    /// Describes this node in the latest file of the recording. Its random numbers must come from this seed.
+    start: Start,
     pub clock: Clock,
     pub rng: Rng,
     pub journal: Journal,
@@ -52,7 +58,7 @@ impl<M: Wire> StepState<M> {
     pub fn new(me: u16, rng: Rng, journal: Journal) -> Self {
         Self {
             me: NodeId::new(me),
-            cluster: 0,
+            start: Start::default(),
             clock: Clock(SystemClock::now()),
             rng,
             journal,
@@ -97,17 +103,15 @@ impl<M: Wire> StepState<M> {
         }
         result
     }
-}
 
-impl<M> StepState<M> {
     /// Begins to record all steps, if the user wants that. `cluster` is the id of the cluster.
     pub fn begin_recording(&mut self, options: &Options, cluster: u64) {
-        let Some(recording) = &options.recording else { return };
-        self.cluster = cluster;
-        let seed = self.rng.next_u64();
+        let Some(RecordingOptions { limit, program, setup }) = &options.recording else { return };
+        let (seed, clock) = (self.rng.next_u64(), self.clock.origin());
         self.rng = Rng::new(seed);
-        let start = self.start(seed);
-        self.recording = Recording::begin(&options.folder, recording, start, &self.journal);
+        let (program, setup) = (program.clone(), setup.as_slice().into());
+        self.start = Start { me: self.me, cluster, seed, clock, program, setup };
+        self.recording = Recording::begin(&options.folder, *limit, &self.start, &self.journal);
     }
 
     /// Goes on with the recording in another file if the present one is long, so that old files can be
@@ -117,10 +121,9 @@ impl<M> StepState<M> {
             return;
         }
         let Some(memory) = frontend.memory(process) else { return };
-        let seed = self.rng.clone().next_u64();
-        let start = self.start(seed);
-        if self.recording.begin_next(start, self.clock.now(), &memory, &self.journal) {
-            self.rng = Rng::new(seed);
+        (self.start.seed, self.start.clock) = (self.rng.clone().next_u64(), self.clock.origin());
+        if self.recording.begin_next(&self.start, self.clock.now(), &memory, &self.journal) {
+            self.rng = Rng::new(self.start.seed);
         }
     }
 
@@ -131,23 +134,6 @@ impl<M> StepState<M> {
         frontend.take_calls(&mut self.calls);
         if let Some(recorder) = self.recording.recorder() {
             recorder.add_calls(&self.calls);
-        }
-    }
-
-    /// Describes this node when it begins a recording. From then on, its random numbers must come from
-    /// `seed`.
-    fn start(&self, seed: u64) -> impl FnOnce(&RecordingOptions) -> Start + use<M> {
-        let (me, cluster, clock) = (self.me, self.cluster, self.clock);
-        move |options| {
-            let time = WallClock::now().duration_since(WallClock::UNIX_EPOCH).unwrap_or_default();
-            Start {
-                me,
-                cluster,
-                seed,
-                clock: time.saturating_sub(clock.0.elapsed()).as_nanos() as u64,
-                program: options.program.clone(),
-                setup: options.setup.as_slice().into(),
-            }
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::tls::{check_server, explain};
 use mio::net::TcpStream;
+use mio::{Interest, Registry, Token};
 use rustls::Connection;
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
@@ -55,6 +56,17 @@ impl Stream {
             writable: false,
             half_closed: false,
         }
+    }
+
+    /// Creates a connection whose events the system reports with `token`.
+    pub fn register(
+        mut socket: TcpStream,
+        tls: Option<Connection>,
+        registry: &Registry,
+        token: Token,
+    ) -> io::Result<Self> {
+        registry.register(&mut socket, token, Interest::READABLE | Interest::WRITABLE)?;
+        Ok(Self::new(socket, tls))
     }
 
     pub fn socket(&mut self) -> &mut TcpStream {

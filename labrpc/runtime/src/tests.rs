@@ -8,157 +8,25 @@
 
 mod clients;
 mod disk;
+mod mocks;
 
-use crate::clients::READ_AT_ONCE;
 use crate::cluster::{Hello, Membership};
-use crate::frame::{FrameReader, Kind, preamble, write_frame};
+use crate::frame::{FrameReader, Kind, PREAMBLE, write_frame};
 use crate::listener::Listeners;
 use crate::stream::Stream;
-use crate::{
-    Certificates, Frontend, JournalOptions, Node, Options, Output, Status, Stopper,
-    create_certificates,
-};
-use labgob::Bytes;
-use labrpc::{Context, Instant, NodeId, Process, Wire};
-use serde::{Deserialize, Serialize};
+use crate::{Certificates, JournalOptions, Node, Options, Stopper, create_certificates};
+use labrpc::{Context, Instant, NodeId};
+use mocks::{Echo, LARGE, Message, Talker};
+use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tempfile::TempDir;
 
 const SECOND: Duration = Duration::from_secs(1);
-
-/// The size of a message that doesn't fit into the buffers on the way.
-const LARGE: usize = 6 << 20;
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-struct Message(Bytes);
-
-impl Wire for Message {
-    fn kind(&self) -> labrpc::Kind {
-        labrpc::Kind::Request
-    }
-}
-
-/// Sends a large message to every other server, until each has sent one.
-struct Talker {
-    servers: u16,
-    next: Instant,
-    pause: Duration,
-    heard: Vec<NodeId>,
-    done: Sender<NodeId>,
-}
-
-impl Talker {
-    fn new(servers: u16, next: Instant, done: Sender<NodeId>) -> Self {
-        Self { servers, next, pause: SECOND / 8, heard: Vec::new(), done }
-    }
-
-    fn send_to_others(&self, cx: &mut Context<'_, Message>, bytes: &[u8]) {
-        let me = cx.me;
-        for to in (0..self.servers).map(NodeId::new).filter(|&to| to != me) {
-            cx.send(to, Message(bytes.to_vec().into()));
-        }
-    }
-}
-
-impl Process for Talker {
-    type Message = Message;
-
-    fn on_message(&mut self, cx: &mut Context<'_, Message>, from: NodeId, message: Message) {
-        assert!(message.0.len() == LARGE && message.0.iter().all(|&it| it == from.index() as u8));
-        if !self.heard.contains(&from) {
-            self.heard.push(from);
-        }
-        if self.heard.len() == usize::from(self.servers) - 1 {
-            // The test may have ended.
-            let _ = self.done.send(cx.me);
-        }
-    }
-
-    fn on_wakeup(&mut self, cx: &mut Context<'_, Message>) {
-        // The first messages are lost, because not all servers run yet.
-        (self.next, self.pause) = (cx.now + self.pause, 2 * self.pause);
-        self.send_to_others(cx, &vec![cx.me.index() as u8; LARGE]);
-    }
-
-    fn next_wakeup(&self) -> Option<Instant> {
-        Some(self.next)
-    }
-}
-
-/// Sends back what clients send. Also writes to the disk, and tells the other servers.
-#[derive(Default)]
-struct Echo {
-    answers: Vec<(usize, Vec<u8>)>,
-    /// How many bytes have arrived since the last step.
-    received: usize,
-    /// The clients that have sent `wait`.
-    waiting: Vec<usize>,
-    /// Whether a client has said that the second server is forgetful.
-    has_forgetful: bool,
-}
-
-impl Frontend<Talker> for Echo {
-    fn forgetful(&self, _: &Talker) -> Option<u16> {
-        self.has_forgetful.then_some(1)
-    }
-
-    fn open(&mut self, _: usize) {}
-
-    fn receive(&mut self, client: usize, bytes: &[u8]) {
-        self.answers.push((client, bytes.to_vec()));
-        self.received += bytes.len();
-        if bytes.starts_with(b"wait") {
-            self.waiting.push(client);
-        }
-        self.has_forgetful |= bytes == b"forgetful";
-    }
-
-    fn wants_input(&self, _: usize) -> bool {
-        true
-    }
-
-    fn is_stranger(&self, _: usize) -> bool {
-        false
-    }
-
-    fn is_answered(&self, _: usize) -> bool {
-        true
-    }
-
-    fn close(&mut self, _: usize) {}
-
-    fn advance(&mut self, talker: &mut Talker, cx: &mut Context<'_, Message>, _: &Status) {
-        let received = std::mem::take(&mut self.received);
-        assert!(received < READ_AT_ONCE + (64 << 10), "a step for {received} bytes takes long");
-        if received > 0 {
-            cx.disk.save_state(b"received");
-            talker.send_to_others(cx, b"received");
-        }
-    }
-
-    fn next_output(&mut self) -> Option<Output<'_>> {
-        self.answers.retain(|(_, bytes)| !bytes.is_empty());
-        let (client, bytes) = self.answers.first_mut()?;
-        Some(Output { client: *client, bytes, close: false, has_more: false })
-    }
-
-    fn too_many_clients(&self) -> &'static [u8] {
-        b"full"
-    }
-
-    fn is_idle(&self) -> bool {
-        self.waiting.is_empty()
-    }
-
-    fn give_up(&mut self) {
-        self.answers.extend(self.waiting.drain(..).map(|client| (client, b"no answer".to_vec())));
-    }
-}
 
 /// Returns the options of the first of these servers.
 fn options(servers: &[SocketAddr], folder: &Path) -> Options {
@@ -176,12 +44,32 @@ fn options(servers: &[SocketAddr], folder: &Path) -> Options {
     }
 }
 
+/// A node in a thread. It stops when this value is dropped, and must end well.
+struct Running(Stopper, Option<JoinHandle<()>>);
+
+impl Running {
+    fn start(
+        node: Node,
+        boot: impl FnOnce(&mut Context<'_, Message>) -> Talker + Send + 'static,
+    ) -> Self {
+        Self(node.stopper(), Some(std::thread::spawn(|| node.run(boot, Echo::default()).unwrap())))
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.stop();
+        let result = self.1.take().unwrap().join();
+        assert!(result.is_ok() || std::thread::panicking(), "a server has panicked");
+    }
+}
+
 /// Some servers of a cluster, each in a thread.
 struct Servers {
     addresses: Vec<SocketAddr>,
     clients: Vec<SocketAddr>,
+    running: Vec<Running>,
     done: Receiver<NodeId>,
-    running: Vec<(Stopper, JoinHandle<()>)>,
     _data: TempDir,
 }
 
@@ -216,13 +104,11 @@ impl Servers {
                 certificates: certificates.map(|folder| Certificates::load(folder, me).unwrap()),
                 ..options(&known, &data.path().join(me.to_string()))
             };
-            let node = Node::new(options).unwrap();
             let talker = Talker::new(servers, Instant::ZERO, send.clone());
-            let stopper = node.stopper();
-            (stopper, std::thread::spawn(|| node.run(|_| talker, Echo::default()).unwrap()))
+            Running::start(Node::new(options).unwrap(), |_| talker)
         };
         let running = (0..running).map(start).collect();
-        Self { addresses, clients, done, running, _data: data }
+        Self { addresses, clients, running, done, _data: data }
     }
 
     /// Connects to the first server as a stranger.
@@ -234,16 +120,6 @@ impl Servers {
     /// refuses it. Returns an empty text if it doesn't.
     fn introduce(&self, from: u16, connection: impl Read + Write) -> String {
         say_hello(&hello(&self.addresses, from, Membership::None), connection)
-    }
-}
-
-impl Drop for Servers {
-    fn drop(&mut self) {
-        for (stopper, thread) in self.running.drain(..) {
-            stopper.stop();
-            let result = thread.join();
-            assert!(result.is_ok() || std::thread::panicking(), "a server has panicked");
-        }
     }
 }
 
@@ -273,7 +149,7 @@ fn hello(servers: &[SocketAddr], from: u16, membership: Membership) -> Hello {
 
 /// Sends the first frame of a connection, and returns the [`refusal`].
 fn say_hello(hello: &Hello, mut connection: impl Read + Write) -> String {
-    let mut bytes = preamble().to_vec();
+    let mut bytes = PREAMBLE.to_vec();
     write_frame(Kind::Hello, &mut bytes, |bytes| labgob::encode_into(hello, bytes));
     if let Err(error) = connection.write_all(&bytes) {
         return error.to_string();
@@ -318,12 +194,9 @@ fn servers_exchange_large_messages() {
     let folder = certificates(3);
     for certificates in [None, Some(folder.path())] {
         let servers = Servers::start(3, 3, certificates);
-        let mut done = Vec::new();
+        let mut done = BTreeSet::new();
         while done.len() < 3 {
-            let server = servers.done.recv_timeout(60 * SECOND).expect("messages arrive");
-            if !done.contains(&server) {
-                done.push(server);
-            }
+            done.insert(servers.done.recv_timeout(60 * SECOND).expect("messages arrive"));
         }
     }
 }
@@ -370,7 +243,7 @@ fn a_server_checks_whom_it_has_reached() {
         let mut greeting = [0; 8];
         let result = rustls::StreamOwned::new(tls, socket).read_exact(&mut greeting);
         match expected {
-            None => assert!(result.is_ok() && greeting == *preamble(), "{result:?}"),
+            None => assert!(result.is_ok() && greeting == *PREAMBLE, "{result:?}"),
             Some(expected) => assert!(result.unwrap_err().to_string().contains(expected)),
         }
     }

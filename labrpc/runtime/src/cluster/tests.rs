@@ -14,14 +14,29 @@ fn load(folder: &TempDir, me: u16) -> Cluster {
     Cluster::load(folder.path(), me, &servers(), || 6).unwrap()
 }
 
-fn hello(from: &Cluster, to: u16) -> Hello {
-    Hello {
-        from: from.me,
-        to,
-        servers: from.servers.clone(),
-        membership: from.membership(),
-        folders: from.folders().to_vec(),
-    }
+/// Returns three servers that haven't heard from each other, and their folders.
+fn new_servers() -> ([TempDir; 3], [Cluster; 3]) {
+    let folders = [(); 3].map(|()| TempDir::new().unwrap());
+    let servers = load_all(&folders);
+    (folders, servers)
+}
+
+/// Returns the three servers of a complete cluster, and their folders.
+fn complete_cluster() -> ([TempDir; 3], [Cluster; 3]) {
+    let (folders, mut servers) = new_servers();
+    talk(&mut servers.each_mut()).unwrap();
+    (folders, servers)
+}
+
+fn load_all(folders: &[TempDir; 3]) -> [Cluster; 3] {
+    [0, 1, 2].map(|me| load(&folders[usize::from(me)], me))
+}
+
+/// Returns a folder for a server that has lost its own.
+fn prepared() -> TempDir {
+    let folder = TempDir::new().unwrap();
+    mark_rejoining(folder.path()).unwrap();
+    folder
 }
 
 /// Lets these servers talk to each other until nothing changes.
@@ -31,7 +46,7 @@ fn talk(clusters: &mut [&mut Cluster]) -> Result<(), String> {
         has_changed = false;
         for to in 0..clusters.len() {
             for from in (0..clusters.len()).filter(|&from| from != to) {
-                let hello = hello(clusters[from], clusters[to].me);
+                let hello = clusters[from].hello(clusters[to].me);
                 clusters[to].check(&hello)?;
                 clusters[to].check_own_folder(&hello)?;
                 has_changed |= clusters[to].on_hello(hello.from, hello.membership, || 7)?;
@@ -43,14 +58,13 @@ fn talk(clusters: &mut [&mut Cluster]) -> Result<(), String> {
 
 #[test]
 fn a_cluster_is_created_when_all_servers_are_there() {
-    let folders = [(); 3].map(|()| TempDir::new().unwrap());
-    let [mut a, mut b, mut c] = [0, 1, 2].map(|me| load(&folders[usize::from(me)], me));
+    let (folders, [mut a, mut b, mut c]) = new_servers();
     talk(&mut [&mut a, &mut b]).unwrap();
-    assert_eq!((a.membership(), b.membership()), (Membership::None, Membership::None));
+    assert_eq!((a.membership, b.membership), (Membership::None, Membership::None));
     assert_eq!(a.missing(), ["c:1"]);
     talk(&mut [&mut a, &mut b, &mut c]).unwrap();
     for (me, server) in [a, b, c].iter().enumerate() {
-        assert_eq!(server.membership(), Membership::Complete(7));
+        assert_eq!(server.membership, Membership::Complete(7));
         // It needs no other server from now on.
         assert!(load(&folders[me], me as u16).is_complete());
     }
@@ -58,16 +72,15 @@ fn a_cluster_is_created_when_all_servers_are_there() {
 
 #[test]
 fn an_interrupted_creation_goes_on() {
-    let folders = [(); 3].map(|()| TempDir::new().unwrap());
-    let [mut a, mut b, c] = [0, 1, 2].map(|me| load(&folders[usize::from(me)], me));
+    let (folders, [mut a, mut b, c]) = new_servers();
     a.on_hello(1, Membership::None, || 7).unwrap();
     a.on_hello(2, Membership::None, || 7).unwrap();
     b.on_hello(2, Membership::None, || 8).unwrap();
-    b.on_hello(0, a.membership(), || 8).unwrap();
-    assert_eq!(a.membership(), Membership::Joined(7));
-    assert_eq!(b.membership(), Membership::Joined(7));
+    b.on_hello(0, a.membership, || 8).unwrap();
+    assert_eq!(a.membership, Membership::Joined(7));
+    assert_eq!(b.membership, Membership::Joined(7));
     drop((a, b, c));
-    let [mut a, mut b, mut c] = [0, 1, 2].map(|me| load(&folders[usize::from(me)], me));
+    let [mut a, mut b, mut c] = load_all(&folders);
     talk(&mut [&mut a, &mut b]).unwrap();
     assert!(!a.is_complete() && !b.is_complete(), "the third server doesn't have the id");
     talk(&mut [&mut a, &mut b, &mut c]).unwrap();
@@ -80,17 +93,17 @@ fn a_power_cut_undoes_no_step_of_the_creation() {
     let mut cluster = Cluster::load(recorded.path(), 0, &servers(), || 6).unwrap();
     let (none, joined) = (Membership::None, Membership::Joined(7));
     for (server, theirs) in [(1, none), (2, none), (1, joined), (2, joined)] {
-        let before = cluster.membership();
+        let before = cluster.membership;
         cluster.on_hello(server, theirs, || 7).unwrap();
-        let after = cluster.membership();
+        let after = cluster.membership;
         for folder in recorded.after_power_cuts() {
-            assert!([before, after].contains(&load(&folder, 0).membership()));
+            assert!([before, after].contains(&load(&folder, 0).membership));
         }
         for _ in 0..20 {
             recorded.with_recorder(Recorder::cut_power);
         }
         for folder in recorded.after_power_cuts() {
-            assert_eq!(load(&folder, 0).membership(), after);
+            assert_eq!(load(&folder, 0).membership, after);
         }
     }
     assert!(cluster.is_complete());
@@ -103,8 +116,8 @@ fn all_servers_of_a_new_cluster_begin_with_the_same_backup() {
         for (folder, backup) in folders.iter().zip(backups) {
             backup.inspect(|id| mark_restored(folder.path(), *id).unwrap());
         }
-        let [mut a, mut b, mut c] = [0, 1, 2].map(|me| load(&folders[usize::from(me)], me));
-        talk(&mut [&mut a, &mut b, &mut c]).map(|()| a.membership())
+        let mut servers = load_all(&folders);
+        talk(&mut servers.each_mut()).map(|()| servers[0].membership)
     };
     let random = 7; // See `talk`.
     assert_eq!(create([Some(5); 3]), Ok(Membership::Complete(RESTORED | 5 << 32 | random)));
@@ -116,20 +129,18 @@ fn all_servers_of_a_new_cluster_begin_with_the_same_backup() {
 
 #[test]
 fn an_old_copy_of_a_folder_is_refused_by_all() {
-    let folders = [(); 3].map(|()| TempDir::new().unwrap());
-    let [mut a, mut b, mut old] = [0, 1, 2].map(|me| load(&folders[usize::from(me)], me));
-    talk(&mut [&mut a, &mut b, &mut old]).unwrap();
+    let (folders, [mut a, mut b, old]) = complete_cluster();
     a.disown(2).unwrap();
     // A full disk can't store that, but the servers must not refuse each other.
     fs::create_dir(folders[1].path().join("cluster.new")).unwrap();
-    b.check(&hello(&a, 1)).unwrap();
-    assert!(b.has_later_folder(&hello(&old, 1)));
+    b.check(&a.hello(1)).unwrap();
+    assert!(b.has_later_folder(&old.hello(1)));
     fs::remove_dir(folders[1].path().join("cluster.new")).unwrap();
     b.folders[2] = 0;
-    b.check(&hello(&a, 1)).unwrap();
+    b.check(&a.hello(1)).unwrap();
     for server in [&mut a, &mut b, &mut load(&folders[1], 1)] {
-        assert!(server.check(&hello(&old, 0)).unwrap_err().contains("another folder"));
-        let why = old.check_own_folder(&hello(server, 2)).unwrap_err();
+        assert!(server.check(&old.hello(0)).unwrap_err().contains("another folder"));
+        let why = old.check_own_folder(&server.hello(2)).unwrap_err();
         assert!(why.contains("old copy"), "{why}");
     }
 }
@@ -202,38 +213,33 @@ fn a_new_disk_can_be_filled() {
 #[test]
 fn a_server_that_has_lost_its_folder_stays_out() {
     for lost in 0..3 {
-        let folders = [(); 3].map(|()| TempDir::new().unwrap());
-        let [mut a, mut b, mut c] = [0, 1, 2].map(|me| load(&folders[usize::from(me)], me));
-        talk(&mut [&mut a, &mut b, &mut c]).unwrap();
-        let other = [&a, &b, &c][(lost + 1) % 3];
+        let (_folders, servers) = complete_cluster();
+        let other = &servers[(lost + 1) % 3];
         let mut back = load(&TempDir::new().unwrap(), lost as u16);
-        let why = back.on_hello(other.me, other.membership(), || 9).unwrap_err();
+        let why = back.on_hello(other.me, other.membership, || 9).unwrap_err();
         assert!(why.contains("exists already"), "{why}");
-        assert_eq!(back.membership(), Membership::None);
+        assert_eq!(back.membership, Membership::None);
     }
 }
 
 #[test]
 fn a_prepared_folder_replaces_a_lost_one_for_good() {
-    let folders = [(); 3].map(|()| TempDir::new().unwrap());
-    let [mut a, mut b, mut old] = [0, 1, 2].map(|me| load(&folders[usize::from(me)], me));
-    talk(&mut [&mut a, &mut b, &mut old]).unwrap();
+    let (folders, [mut a, mut b, mut old]) = complete_cluster();
     for _ in 0..2 {
-        let folder = TempDir::new().unwrap();
-        mark_rejoining(folder.path()).unwrap();
+        let folder = prepared();
         let mut new = load(&folder, 2);
         talk(&mut [&mut a, &mut new]).unwrap();
         assert!(!new.is_complete(), "it must hear from all others first");
         talk(&mut [&mut a, &mut b, &mut new]).unwrap();
-        assert_eq!(new.membership(), a.membership());
+        assert_eq!(new.membership, a.membership);
         for server in [&a, &b, &load(&folders[1], 1), &load(&folder, 2)] {
-            assert_eq!(server.folders(), new.folders());
+            assert_eq!(server.folders, new.folders);
         }
-        assert!(new.folders()[2] > old.folders()[2]);
+        assert!(new.folders[2] > old.folders[2]);
         // Neither side accepts the old folder again.
-        let why = a.check(&hello(&old, 0)).unwrap_err();
+        let why = a.check(&old.hello(0)).unwrap_err();
         assert!(why.contains("another folder"), "{why}");
-        let why = old.check_own_folder(&hello(&new, 2)).unwrap_err();
+        let why = old.check_own_folder(&new.hello(2)).unwrap_err();
         assert!(why.contains("old folder"), "{why}");
         old = load(&folder, 2);
     }
@@ -241,13 +247,7 @@ fn a_prepared_folder_replaces_a_lost_one_for_good() {
 
 #[test]
 fn a_prepared_folder_is_refused_if_others_have_lost_theirs() {
-    let prepared = || {
-        let folder = TempDir::new().unwrap();
-        mark_rejoining(folder.path()).unwrap();
-        folder
-    };
-    let folders = [(); 3].map(|()| TempDir::new().unwrap());
-    let [mut a, mut b, mut c] = [0, 1, 2].map(|me| load(&folders[usize::from(me)], me));
+    let (_folders, [mut a, mut b, mut c]) = new_servers();
     let new_folders = [(); 3].map(|()| prepared());
     let mut new = load(&new_folders[0], 2);
     let why = talk(&mut [&mut new, &mut a, &mut b]).unwrap_err();
@@ -261,15 +261,14 @@ fn a_prepared_folder_is_refused_if_others_have_lost_theirs() {
 /// Only the first server hasn't learned yet that the cluster is complete.
 #[test]
 fn a_server_that_has_lost_its_folder_waits_for_all_others() {
-    let folders = [(); 3].map(|()| TempDir::new().unwrap());
-    let [mut a, mut b, mut c] = [0, 1, 2].map(|me| load(&folders[usize::from(me)], me));
+    let (_folders, [mut a, mut b, mut c]) = new_servers();
     a.on_hello(1, Membership::None, || 7).unwrap();
     a.on_hello(2, Membership::None, || 7).unwrap();
     for _ in 0..2 {
-        for (server, theirs) in [(0, a.membership()), (2, c.membership())] {
+        for (server, theirs) in [(0, a.membership), (2, c.membership)] {
             b.on_hello(server, theirs, || 8).unwrap();
         }
-        for (server, theirs) in [(0, a.membership()), (1, b.membership())] {
+        for (server, theirs) in [(0, a.membership), (1, b.membership)] {
             c.on_hello(server, theirs, || 8).unwrap();
         }
     }
@@ -278,7 +277,7 @@ fn a_server_that_has_lost_its_folder_waits_for_all_others() {
     // leader without these writes.
     let mut back = load(&TempDir::new().unwrap(), 2);
     talk(&mut [&mut a, &mut back]).unwrap();
-    assert_eq!(back.membership(), Membership::None);
+    assert_eq!(back.membership, Membership::None);
     let why = talk(&mut [&mut a, &mut back, &mut b]).unwrap_err();
     assert!(why.contains("exists already"), "{why}");
 }
@@ -294,7 +293,7 @@ fn refuses_another_list_another_number_and_another_cluster() {
     };
     assert!(error(0, &LIST).contains("can't be changed"));
     assert!(error(1, &["a:1"]).contains("belongs to server 1"));
-    let stranger = Hello { membership: Membership::Joined(9), ..hello(&one, 1) };
+    let stranger = Hello { membership: Membership::Joined(9), ..one.hello(1) };
     assert!(one.check(&stranger).unwrap_err().contains("belongs to"));
     fs::write(folder.path().join("cluster"), "cluster 12").unwrap();
     assert!(error(0, &["a:1"]).contains("damaged"));

@@ -34,7 +34,7 @@ impl Node {
             }
             self.recording.flush();
             if self.recording.is_next_ready(&self.disk) {
-                self.recording.begin_next(start, now, b"memory", &self.disk);
+                self.recording.begin_next(&Start::default(), now, b"memory", &self.disk);
             }
             let files = fs::read_dir(self.folder.path()).unwrap();
             let sizes = files.map(|file| file.unwrap().metadata().unwrap().len());
@@ -52,13 +52,8 @@ impl Node {
     }
 }
 
-fn start(_: &RecordingOptions) -> Start {
-    Start::default()
-}
-
 fn begin(folder: &TempDir, disk: &Disk) -> Recording {
-    let options = RecordingOptions { limit: LIMIT, program: String::new(), setup: Vec::new() };
-    Recording::begin(folder.path(), &options, start, disk)
+    Recording::begin(folder.path(), LIMIT, &Start::default(), disk)
 }
 
 fn disk(log: usize) -> Disk {

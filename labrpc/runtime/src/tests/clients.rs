@@ -2,8 +2,7 @@
 
 use super::*;
 use crate::clients::Clients;
-use mio::{Events, Interest, Poll, Token};
-use std::thread;
+use mio::{Events, Poll, Token};
 
 /// How long a socket may take nothing. Then the other side waits for ever.
 const STUCK: Duration = Duration::from_secs(60);
@@ -40,9 +39,7 @@ fn the_client_with_the_most_unread_answers_is_disconnected() {
     let address = options.clients;
     let mut node = Node::new(options).unwrap();
     node.limit_unsent(20 << 20);
-    let stopper = node.stopper();
-    let talker = Talker::new(1, Instant::ZERO + 1000 * SECOND, channel().0);
-    let thread = thread::spawn(|| node.run(|_| talker, Echo::default()).unwrap());
+    let _node = Running::start(node, |_| Talker::silent(1));
 
     let (mut small, mut large) = (connect_with_timeout(address), connect_with_timeout(address));
     let question = vec![b'x'; 4 << 20];
@@ -51,8 +48,6 @@ fn the_client_with_the_most_unread_answers_is_disconnected() {
     let is_stuck = matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut);
     assert!(!is_stuck, "it must not wait for ever");
     small.read_exact(&mut vec![0; question.len()]).unwrap();
-    stopper.stop();
-    thread.join().unwrap();
 }
 
 /// A client that reads is served as fast as it reads. One that doesn't may still be sending, and would wait for ever.
@@ -63,12 +58,10 @@ fn requests_wait_only_for_a_client_that_reads() {
     let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
     let accepted = listener.accept().unwrap().0;
     accepted.set_nonblocking(true).unwrap();
-    let mut socket = mio::net::TcpStream::from_std(accepted);
-    poll.registry()
-        .register(&mut socket, Token(0), Interest::READABLE | Interest::WRITABLE)
-        .unwrap();
+    let socket = mio::net::TcpStream::from_std(accepted);
+    let stream = Stream::register(socket, None, poll.registry(), Token(0)).unwrap();
     let (mut frontend, mut clients) = (Echo::default(), Clients::new(1));
-    let number = clients.add(Stream::new(socket, None), Instant::ZERO);
+    let number = clients.add(stream, Instant::ZERO);
     let at = |ms| Instant::ZERO + Duration::from_millis(ms);
     // More than the system takes.
     frontend.answers.push((number, vec![b'x'; 64 << 20]));
