@@ -6,6 +6,7 @@ use crate::figures::Figures;
 use crate::health::Questions;
 use crate::info::{Effect, NodeView};
 use crate::protocol::{CallError, Protocol, Server};
+use crossbeam_channel::never;
 use kvraft::rsm::{NoAnswer, Outcome, Service};
 use labrpc::{Instant, NodeId};
 use raft::Consensus;
@@ -64,7 +65,7 @@ impl<C> GatewayFrontend<C> {
     /// Creates the frontend of a server without clients. `connect` creates the state for a client
     /// that has just connected.
     pub fn new(connect: impl FnMut() -> C + 'static, figures: Figures) -> Self {
-        Self::with_dispatch(connect, Direct, figures)
+        Self::with_dispatch(connect, Direct, figures, Questions::new(never()))
     }
 }
 
@@ -73,6 +74,7 @@ impl<C, D> GatewayFrontend<C, D> {
         connect: impl FnMut() -> C + 'static,
         dispatch: D,
         figures: Figures,
+        health: Questions,
     ) -> Self {
         Self {
             connect: Box::new(connect),
@@ -84,7 +86,7 @@ impl<C, D> GatewayFrontend<C, D> {
             left: Vec::new(),
             in_progress: 0,
             figures,
-            health: Questions::default(),
+            health,
             calls: None,
             has_logged_stop: false,
             was_rejoining: false,
@@ -98,12 +100,6 @@ impl<C, D> GatewayFrontend<C, D> {
     #[must_use]
     pub fn with_recording(self) -> Self {
         Self { calls: Some(Vec::new()), ..self }
-    }
-
-    /// Answers the questions of monitoring.
-    #[must_use]
-    pub(crate) fn with_health(self, health: Questions) -> Self {
-        Self { health, ..self }
     }
 
     /// Gives each result to the client that waits for it.

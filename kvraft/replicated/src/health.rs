@@ -4,7 +4,7 @@
 //! read for all questions that wait, in the same way as for a client.
 
 use crate::protocol::Server;
-use crossbeam_channel::{Receiver, never, unbounded};
+use crossbeam_channel::{Receiver, unbounded};
 use kvraft::rsm::Service;
 use labrpc::Instant;
 use runtime::Stopper;
@@ -49,13 +49,6 @@ pub struct Questions {
     waiting: Vec<Question>,
     /// The session of the read under way, and when it began.
     read: Option<(usize, Instant)>,
-}
-
-impl Default for Questions {
-    /// Creates the state of a server that is never asked.
-    fn default() -> Self {
-        Self::new(never())
-    }
 }
 
 impl Questions {

@@ -52,15 +52,11 @@ impl Options {
         }
         let Addresses { servers, names, listen } =
             Addresses::find(peers, (*me).into(), self.listen.as_ref(), certificates.is_some())?;
-        let mut clients = if !checks_password {
-            only_here(&listen, "this service has no passwords")
-        } else if self.password.is_none() {
-            only_here(
-                &listen,
-                "there is no password: add --password-file FILE, or set KVRAFT_PASSWORD",
-            )
-        } else {
-            listen.clone()
+        let why = "there is no password: add --password-file FILE, or set KVRAFT_PASSWORD";
+        let mut clients = match self.password {
+            _ if !checks_password => only_here(&listen, "this service has no passwords"),
+            None => only_here(&listen, why),
+            Some(_) => listen.clone(),
         };
         let mut listen = listen.into_iter().map(server_address).collect::<Result<Vec<_>, _>>()?;
         let options = runtime::Options {

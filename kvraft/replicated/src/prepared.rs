@@ -57,29 +57,20 @@ impl Prepared {
     }
 
     /// Runs the server on this thread, until it is stopped. `clients` creates the state for a client that has just
-    /// connected, and takes its operations to where they are done.
+    /// connected, and takes its operations to where they are done. `inbox` has the calls of the program, if it makes any.
     pub fn run<S: Service, C: Protocol<S>>(
         self,
         service: S,
-        clients: (impl FnMut() -> C + 'static, impl Dispatch<S>),
-    ) -> Result<(), String> {
-        self.run_with_calls(service, clients, never())
-    }
-
-    pub(crate) fn run_with_calls<S: Service, C: Protocol<S>>(
-        self,
-        service: S,
         (connect, dispatch): (impl FnMut() -> C + 'static, impl Dispatch<S>),
-        inbox: Receiver<Call<S>>,
+        inbox: Option<Receiver<Call<S>>>,
     ) -> Result<(), String> {
         // The port for monitoring is closed at the end.
         let Self { node, setup, figures, questions, is_recorded, monitoring: _monitoring } = self;
-        let mut clients =
-            GatewayFrontend::with_dispatch(connect, dispatch, figures).with_health(questions);
+        let mut clients = GatewayFrontend::with_dispatch(connect, dispatch, figures, questions);
         if is_recorded {
             clients = clients.with_recording();
         }
-        let frontend = WithCalls::new(&mut clients, inbox, node.stopper());
+        let frontend = WithCalls::new(&mut clients, inbox.unwrap_or_else(never), node.stopper());
         run_node(node, &setup, service, frontend)
     }
 }

@@ -77,7 +77,7 @@ where
         let (calls, inbox) = unbounded();
         let stopper = prepared.node.stopper();
         let thread = std::thread::Builder::new().name("kvraft".into()).spawn(move || {
-            let result = prepared.run_with_calls(service, protocol(), inbox);
+            let result = prepared.run(service, protocol(), Some(inbox));
             // The program may not ask for the reason.
             result.inspect_err(|why| log::error!(target: LOG, "a server has stopped: {why}"))
         });

@@ -221,7 +221,7 @@ type Connect = Box<dyn FnMut() -> Connection>;
 pub fn run(arguments: &Serve) -> Result<(), String> {
     let mut prepared = prepare_process::<Store, Connection>(arguments)?;
     let (protocol, store) = arguments.store(&mut prepared)?;
-    prepared.run(store, protocol()).inspect(|()| log::info!("stopped"))
+    prepared.run(store, protocol(), None).inspect(|()| log::info!("stopped"))
 }
 
 /// Runs one server of a replicated service, until it is told to stop by a signal or by the end of
@@ -239,7 +239,7 @@ pub fn run_service<S: Service, C: Protocol<S>>(
     connect: impl FnMut() -> C + 'static,
 ) -> Result<(), String> {
     let prepared = prepare_process::<S, C>(arguments)?;
-    prepared.run(service, (connect, Direct)).inspect(|()| log::info!("stopped"))
+    prepared.run(service, (connect, Direct), None).inspect(|()| log::info!("stopped"))
 }
 
 /// Prepares a server that has its process for itself: with a log, and with signals that stop it.

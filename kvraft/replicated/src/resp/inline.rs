@@ -29,9 +29,9 @@ fn read_word<'a>(mut line: &'a [u8], text: &mut Vec<u8>) -> Option<&'a [u8]> {
         line = rest;
         match (quote, byte) {
             (None, b'"' | b'\'') => quote = Some(byte),
-            (None, _) if is_space(byte) => return Some(line),
+            (None, _) if byte.is_ascii_whitespace() => return Some(line),
             (Some(quote), _) if quote == byte => {
-                return line.first().is_none_or(|&next| is_space(next)).then_some(line);
+                return line.first().is_none_or(u8::is_ascii_whitespace).then_some(line);
             }
             (Some(b'"'), b'\\') => line = read_escape(line, text)?,
             (Some(b'\''), b'\\') if line.first() == Some(&b'\'') => {
@@ -63,8 +63,4 @@ fn read_escape<'a>(line: &'a [u8], text: &mut Vec<u8>) -> Option<&'a [u8]> {
         other => other,
     });
     Some(rest)
-}
-
-fn is_space(byte: u8) -> bool {
-    byte.is_ascii_whitespace()
 }

@@ -45,6 +45,15 @@ impl Writer {
         self.output.extend_from_slice(b"\r\n");
     }
 
+    /// Writes an array of bytes or texts. Commands have this form too.
+    #[doc(hidden)]
+    pub fn bulks(&mut self, elements: &[impl AsRef<[u8]>]) {
+        self.array(elements.len());
+        for element in elements {
+            self.bulk(element.as_ref());
+        }
+    }
+
     /// Writes text that is meant to be shown to a person.
     pub fn text(&mut self, text: &str) {
         if self.is_resp3 {

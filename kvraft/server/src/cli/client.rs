@@ -4,6 +4,7 @@ use kvraft_groups::admin::NoReply;
 use kvraft_groups::{Ask, Reply, Request};
 use kvraft_server::access::Access;
 use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
+use kvraft_server::resp::Writer;
 use kvraft_server::serve::words;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
@@ -191,12 +192,9 @@ impl Client {
 
     /// Sends a command. Returns the text, number or bytes in the answer, or `None` if the answer is null.
     pub fn command(&mut self, words: &[&str]) -> io::Result<Option<Vec<u8>>> {
-        let mut command = Vec::new();
-        write!(command, "*{}\r\n", words.len())?;
-        for word in words {
-            write!(command, "${}\r\n{word}\r\n", word.len())?;
-        }
-        self.socket.get_mut().write_all(&command)?;
+        let mut command = Writer::default();
+        command.bulks(words);
+        self.socket.get_mut().write_all(&command.output)?;
         let mut line = String::new();
         if self.socket.read_line(&mut line)? == 0 {
             return Err(io::Error::new(ErrorKind::UnexpectedEof, CLOSED));

@@ -26,11 +26,14 @@ pub struct Store {
     access: Access,
 }
 
+/// The options of all commands that let slots move in the background.
 #[derive(clap::Args)]
-pub struct Wait {
+pub struct Change {
     /// Wait until all slots have moved
     #[arg(long)]
     wait: bool,
+    #[command(flatten)]
+    store: Store,
 }
 
 #[derive(clap::Args)]
@@ -42,9 +45,7 @@ pub struct Join {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
-    wait: Wait,
-    #[command(flatten)]
-    store: Store,
+    change: Change,
 }
 
 #[derive(clap::Args)]
@@ -68,17 +69,7 @@ pub struct Move {
     #[arg(long, value_name = "GROUP")]
     to: u32,
     #[command(flatten)]
-    wait: Wait,
-    #[command(flatten)]
-    store: Store,
-}
-
-#[derive(clap::Args)]
-pub struct Balance {
-    #[command(flatten)]
-    wait: Wait,
-    #[command(flatten)]
-    store: Store,
+    change: Change,
 }
 
 fn parse_slots(text: &str) -> Result<Range<Slot>, String> {
@@ -139,16 +130,11 @@ fn warn_of_silence(admin: &mut Admin, servers: &[String]) -> bool {
     silent.is_some()
 }
 
-fn report(
-    admin: &mut Admin,
-    before: &Survey,
-    plan: &Plan,
-    Wait { wait }: &Wait,
-) -> Result<(), String> {
+fn report(admin: &mut Admin, before: &Survey, plan: &Plan, wait: bool) -> Result<(), String> {
     admin::end_progress(admin);
     print_plan(plan)?;
     let is_one_silent = warn_of_silence(admin, &before.servers);
-    if *wait {
+    if wait {
         wait_for_rest(admin, &before.servers)?;
         print_line!("All slots are in their places.")
     } else if is_one_silent {
@@ -160,12 +146,12 @@ fn report(
     }
 }
 
-pub fn join(arguments: &Join) -> Result<(), String> {
-    let new = addresses(&arguments.servers)?;
-    let (mut admin, before) = arguments.store.connect()?;
-    check_commands(&before.servers, &arguments.store.access, arguments.force)?;
+pub fn join(Join { servers, force, change }: &Join) -> Result<(), String> {
+    let new = addresses(servers)?;
+    let (mut admin, before) = change.store.connect()?;
+    check_commands(&before.servers, &change.store.access, *force)?;
     let (plan, _) = finish(admin.join(&before.servers, &new))?;
-    report(&mut admin, &before, &plan, &arguments.wait)
+    report(&mut admin, &before, &plan, change.wait)
 }
 
 /// Warns if a second group would refuse what clients have sent lately. There is no way back to one cluster.
@@ -230,14 +216,14 @@ pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), Strin
     })
 }
 
-pub fn move_slots(Move { slots, to, wait, store }: &Move) -> Result<(), String> {
-    let (mut admin, before) = store.connect()?;
+pub fn move_slots(Move { slots, to, change }: &Move) -> Result<(), String> {
+    let (mut admin, before) = change.store.connect()?;
     let plan = finish(admin.move_slots(&before.servers, slots, *to))?;
-    report(&mut admin, &before, &plan, wait)
+    report(&mut admin, &before, &plan, change.wait)
 }
 
-pub fn balance(Balance { wait, store }: &Balance) -> Result<(), String> {
-    let (mut admin, before) = store.connect()?;
+pub fn balance(change: &Change) -> Result<(), String> {
+    let (mut admin, before) = change.store.connect()?;
     let plan = finish(admin.balance(&before.servers))?;
-    report(&mut admin, &before, &plan, wait)
+    report(&mut admin, &before, &plan, change.wait)
 }

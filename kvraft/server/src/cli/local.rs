@@ -173,14 +173,9 @@ fn start(
         for name in options {
             server.env_remove(name);
         }
+        let id = ((number - 1) % addresses.len() + 1).to_string();
         server
-            .args([
-                "serve",
-                "--stop-with-input",
-                "--id",
-                &((number - 1) % addresses.len() + 1).to_string(),
-            ])
-            .args(["--peers", &addresses.join(",")])
+            .args(["serve", "--stop-with-input", "--id", &id, "--peers", &addresses.join(",")])
             .arg("--data")
             .arg(folder)
             .args(record.map(|limit| format!("--record={limit}")))

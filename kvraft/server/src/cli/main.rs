@@ -47,7 +47,7 @@ enum Command {
     /// Move some slots to a group
     Move(groups::Move),
     /// Give each group the same number of slots
-    Balance(groups::Balance),
+    Balance(groups::Change),
     /// Save the state of a cluster, or of all groups of its store, to a file, while it serves
     ///
     /// One of the servers of each group saves its state, if possible not the leader.

@@ -110,7 +110,10 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
     let (clusters, groups) = arguments.ask_all()?;
     let rows = clusters.iter().flat_map(|Cluster { group, states, .. }| {
         let commit = last_commit(states);
-        states.iter().map(move |state| InGroup { group: *group, row: Row::new(state, commit) })
+        states.iter().map(move |(server, info)| {
+            let figures = info.as_ref().ok().map(|info| Figures::new(info, commit));
+            Row { group: *group, server, error: info.as_ref().err(), figures }
+        })
     });
     let rows: Vec<_> = rows.collect();
     if arguments.json {
@@ -226,31 +229,26 @@ fn leader(servers: &Servers, states: &[State]) -> Option<Info> {
 
 #[derive(Serialize)]
 struct Document<'a> {
-    servers: &'a [InGroup<'a>],
+    servers: &'a [Row<'a>],
     #[serde(flatten)]
     groups: Option<Groups>,
 }
 
-#[derive(Serialize)]
-struct InGroup<'a> {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    group: Option<u32>,
-    #[serde(flatten)]
-    row: Row<'a>,
-}
-
 /// What the document shows about a server.
 #[derive(Serialize)]
-#[serde(untagged)]
-enum Row<'a> {
-    Answer(Figures<'a>),
-    NoAnswer { server: &'a str, error: &'a str },
+struct Row<'a> {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<u32>,
+    server: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<&'a String>,
+    #[serde(flatten)]
+    figures: Option<Figures<'a>>,
 }
 
 /// The figures of a server. Those that `INFO` has too keep their names.
 #[derive(Serialize)]
 struct Figures<'a> {
-    server: &'a str,
     role: &'static str,
     term: u64,
     commit_index: u64,
@@ -262,17 +260,12 @@ struct Figures<'a> {
     version: &'a str,
 }
 
-impl<'a> Row<'a> {
-    /// Returns the row of a server. `commit` is the last entry that any server knows to be committed.
-    fn new((server, info): &'a State, commit: u64) -> Self {
-        let info = match info {
-            Ok(info) => info,
-            Err(error) => return Self::NoAnswer { server, error },
-        };
+impl<'a> Figures<'a> {
+    /// `commit` is the last entry that any server knows to be committed.
+    fn new(info: &'a Info, commit: u64) -> Self {
         let field = |key: &str| number(info, key).unwrap_or_default();
         let applied_index = field("applied_index");
-        Self::Answer(Figures {
-            server,
+        Self {
             role: role(info),
             term: field("term"),
             commit_index: field("commit_index"),
@@ -281,27 +274,23 @@ impl<'a> Row<'a> {
             data_bytes: number(info, "data_bytes"),
             log_bytes: field("log_bytes"),
             version: info.get("kvraft_version").map_or("?", String::as_str),
-        })
+        }
     }
 }
 
-fn print_table(rows: &[InGroup<'_>]) -> Result<(), String> {
+fn print_table(rows: &[Row<'_>]) -> Result<(), String> {
     let group = if rows.iter().any(|it| it.group.is_some()) { "group  " } else { "" };
     print_line!(
         "{group}server                 role       term    committed      applied      lag       data        log  version"
     )?;
-    for InGroup { group, row } in rows {
+    for Row { group, server, error, figures } in rows {
         let group = group.map(|number| format!("{number:<7}")).unwrap_or_default();
-        let it = match row {
-            Row::Answer(figures) => figures,
-            Row::NoAnswer { server, error } => {
-                print_line!("{group}{server:<22} {error}")?;
-                continue;
-            }
+        let Some(it) = figures else {
+            print_line!("{group}{server:<22} {}", error.map_or("", String::as_str))?;
+            continue;
         };
         print_line!(
-            "{group}{:<22} {:<8} {:>6} {:>12} {:>12} {:>8} {:>8.1} M {:>8.1} M  {}",
-            it.server,
+            "{group}{server:<22} {:<8} {:>6} {:>12} {:>12} {:>8} {:>8.1} M {:>8.1} M  {}",
             it.role,
             it.term,
             it.commit_index,

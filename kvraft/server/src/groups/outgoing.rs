@@ -61,10 +61,7 @@ impl Outgoing {
         let (mut greeting, mut answers) = (Writer::default(), Writer::default());
         let login = password.map(|password| vec!["AUTH", password]);
         for command in login.into_iter().chain([vec![link::COMMAND]]) {
-            greeting.array(command.len());
-            for word in command {
-                greeting.bulk(word.as_bytes());
-            }
+            greeting.bulks(&command);
             answers.status("OK");
         }
         let (links, by_address, failures, dropped, refused) = Default::default();

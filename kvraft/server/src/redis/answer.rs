@@ -211,9 +211,7 @@ impl Answer {
             (Self::Keys(from, pattern), [Response::Keys { keys, is_last }]) => {
                 write_page((*from, pattern.as_deref()), keys, *is_last, writer, shared, steps);
             }
-            (Self::AllKeys(_, found, _), [Response::Keys { .. }]) => {
-                write_keys(&found.iter().collect::<Vec<_>>(), writer);
-            }
+            (Self::AllKeys(_, found, _), [Response::Keys { .. }]) => writer.bulks(found),
             (Self::RandomKey { .. }, [Response::Keys { keys, .. }]) => {
                 let found = keys.get(shared.random_below(keys.len().max(1))).cloned();
                 write_response(&Response::Value(found.clone()), writer);
@@ -297,14 +295,7 @@ fn write_page(
     let matching: Vec<&Bytes> = compared.iter().filter(is_match).collect();
     writer.array(2);
     writer.bulk(cursor.to_string().as_bytes());
-    write_keys(&matching, writer);
-}
-
-fn write_keys(keys: &[&Bytes], writer: &mut Writer) {
-    writer.array(keys.len());
-    for key in keys {
-        writer.bulk(key);
-    }
+    writer.bulks(&matching);
 }
 
 /// Returns a time for `TTL` and its relatives. Negative ones say that there is none.

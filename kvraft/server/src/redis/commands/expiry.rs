@@ -118,21 +118,13 @@ pub fn expire(
     to: &mut Vec<Command>,
     times: Times,
 ) -> Built {
-    let [mut nx, mut xx, mut gt, mut lt] = [false; 4];
-    for option in arguments.from(3) {
-        *match option.to_ascii_uppercase().as_slice() {
-            b"NX" => &mut nx,
-            b"XX" => &mut xx,
-            b"GT" => &mut gt,
-            b"LT" => &mut lt,
-            _ => {
-                return Err(format!(
-                    "ERR Unsupported option {:.128}",
-                    String::from_utf8_lossy(option)
-                ));
-            }
-        } = true;
+    const OPTIONS: [&[u8]; 4] = [b"NX", b"XX", b"GT", b"LT"];
+    let is_known = |option: &[u8]| OPTIONS.iter().any(|it| option.eq_ignore_ascii_case(it));
+    if let Some(option) = arguments.from(3).find(|option| !is_known(option)) {
+        return Err(format!("ERR Unsupported option {:.128}", String::from_utf8_lossy(option)));
     }
+    let [nx, xx, gt, lt] =
+        OPTIONS.map(|it| arguments.from(3).any(|option| option.eq_ignore_ascii_case(it)));
     let only_if = match (nx, xx, gt, lt) {
         (false, false, false, false) => None,
         (true, false, false, false) => Some(OldDeadline::Missing),
