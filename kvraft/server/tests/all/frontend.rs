@@ -20,7 +20,7 @@ pub fn start(servers: &[NodeId]) -> (Servers, RedisFrontend) {
     (world, frontend())
 }
 
-fn add(world: &mut Servers, servers: &[NodeId], config: Config) {
+pub fn add(world: &mut Servers, servers: &[NodeId], config: Config) {
     let servers = servers.to_vec();
     world.add(move |cx| {
         let store = Once::new(Store::default());
@@ -56,7 +56,7 @@ fn ask<C: Protocol<Store>>(
 }
 
 /// Gives a server an empty disk, as after `kvraft rejoin`.
-fn lose_disk(world: &mut Servers, server: NodeId) {
+pub fn lose_disk(world: &mut Servers, server: NodeId) {
     world.lose_disk(server);
     let mut disk = Disk::default();
     raft::prepare_to_rejoin(&mut disk);

@@ -1,12 +1,12 @@
 //! Stores with several groups, with real servers. Each group has one server: the simulator tests their elections.
 
-#![expect(clippy::disallowed_types, reason = "real servers need sockets")]
-
-use crate::program::{connect, free_port, run, start, stop, wait_for};
+use crate::machine::{
+    Client, KillOnDrop, Machine, connect, fails, program, run, stop, succeeds, wait_for,
+};
 use kvraft::rsm::{OnceOp, Seq};
 use kvraft::slots::slot_of;
 use kvraft::store::group::{GroupOp, Route};
-use kvraft::store::{self, Response};
+use kvraft::store::{Command, Response};
 use kvraft_groups::{Ask, Request};
 use kvraft_server::link::{MAX_FRAME, write_frame};
 use kvraft_server::serve::Serve;
@@ -14,43 +14,13 @@ use kvraft_server::{CallError, Running};
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
-use tempfile::TempDir;
 
 /// With two groups, the first has the key `bar`, and the second has `foo`.
 const BOTH: &str = "MGET bar foo";
 
-struct Client(BufReader<TcpStream>);
-
 impl Client {
-    fn new(port: u16) -> Self {
-        Self(BufReader::new(connect(port)))
-    }
-
-    /// Sends a command, and returns the words of its answer.
-    fn ask(&mut self, command: &str) -> String {
-        self.0.get_mut().write_all(format!("{command}\r\n").as_bytes()).unwrap();
-        self.answer()
-    }
-
-    fn answer(&mut self) -> String {
-        let mut line = String::new();
-        self.0.read_line(&mut line).unwrap();
-        let (kind, rest) = line.trim_end().split_at(1);
-        match (kind, rest.parse::<usize>()) {
-            ("$", Ok(length)) => {
-                let mut bytes = vec![0; length + 2];
-                self.0.read_exact(&mut bytes).unwrap();
-                String::from_utf8_lossy(&bytes[..length]).into()
-            }
-            ("*", Ok(length)) => (0..length).map(|_| self.answer()).collect::<Vec<_>>().join(" "),
-            ("$" | "*", _) => "nil".into(),
-            _ => rest.into(),
-        }
-    }
-
     /// Returns all keys, in the order of their pages.
     fn scan(&mut self) -> Vec<String> {
         let (mut cursor, mut keys) = ("0".to_string(), Vec::new());
@@ -76,37 +46,19 @@ fn expect_soon(port: u16, command: &str, expected: &str) {
     assert!(is_expected, "{command} is answered with {answer}");
 }
 
-/// Runs the program, and checks whether it succeeds and what it prints.
-fn kvraft(arguments: &str, succeeds: bool, part: &str) {
-    let (is_success, output) = run(&arguments.split(' ').collect::<Vec<_>>());
-    assert!(is_success == succeeds && output.contains(part), "{arguments}: {output}");
-}
-
-/// Folders and ports for up to five clusters.
-struct Machine(TempDir, u16);
-
 impl Machine {
-    fn new() -> Self {
-        Self(TempDir::new().unwrap(), free_port())
-    }
-
-    fn port(&self, number: u16) -> u16 {
-        self.1 + number - 1
-    }
-
-    fn address(&self, number: u16) -> String {
-        format!("127.0.0.1:{}", self.port(number))
-    }
-
-    fn path(&self, name: impl std::fmt::Display + Copy) -> String {
-        self.0.path().join(name.to_string()).display().to_string()
-    }
-
-    fn start(&self, number: u16, more: &[&str]) -> Child {
-        let more = [&["--log-limit", "1MiB"], more].concat();
-        let server = start(self.path(number).as_ref(), ":", 1, &self.address(number), &more);
+    /// Starts a cluster that can become a group, and waits until it accepts clients.
+    fn start_group(&self, number: u16, more: &[&str]) -> Child {
+        let server = self.start_alone(number, &[&["--log-limit", "1MiB"], more].concat());
         connect(self.port(number));
         server
+    }
+
+    /// Starts the program without a command, for two groups that begin at the port of `number`.
+    fn start_local(&self, number: u16, data: &str, errors: Stdio) -> Child {
+        let (mut command, port) = (program(), self.port(number).to_string());
+        command.args(["--groups", "2", "--servers", "1", "--port", &port, "--data", data]);
+        command.stdout(Stdio::piped()).stderr(errors).spawn().unwrap()
     }
 
     fn join(&self, new: u16, store: u16) -> String {
@@ -115,9 +67,9 @@ impl Machine {
 
     /// Starts two groups, with the values 1 and 2 for [`BOTH`].
     fn two_groups(&self) -> [Child; 2] {
-        let servers = [1, 2].map(|number| self.start(number, &[]));
-        kvraft(&self.join(2, 1), true, "slots 8192-16383");
-        let mut client = Client::new(self.port(1));
+        let servers = [1, 2].map(|number| self.start_group(number, &[]));
+        succeeds(&self.join(2, 1), "slots 8192-16383");
+        let mut client = self.client(1);
         assert_eq!([client.ask("SET bar 1"), client.ask("SET foo 2")], ["OK", "OK"]);
         servers
     }
@@ -127,8 +79,8 @@ impl Machine {
 fn a_store_grows_and_shrinks_while_clients_write() {
     const KEYS: usize = 6_000;
     let machine = Machine::new();
-    let [first, second, third] = [1, 2, 3].map(|number| machine.start(number, &[]));
-    let mut client = Client::new(machine.port(1));
+    let [first, second, third] = [1, 2, 3].map(|number| machine.start_group(number, &[]));
+    let mut client = machine.client(1);
     for start in (0..KEYS).step_by(1_000) {
         let pairs: Vec<_> = (start..start + 1_000).map(|it| format!("key{it} {it}")).collect();
         assert_eq!(client.ask(&format!("MSET {}", pairs.join(" "))), "OK");
@@ -138,17 +90,16 @@ fn a_store_grows_and_shrinks_while_clients_write() {
         assert_eq!(client.ask(&format!("SETRANGE {{foo}}{number} 999999 x")), "1000000");
     }
     let old_cursor = client.ask("SCAN 0").split(' ').next().unwrap().to_string();
-    kvraft(&machine.join(2, 1), false, "fail with CROSSSLOT");
-    kvraft(
+    fails(&machine.join(2, 1), "fail with CROSSSLOT");
+    fails(
         &format!("{} {} --force", machine.join(2, 1), machine.address(3)),
-        false,
         "one join after the other",
     );
-    kvraft(&format!("{} --force", machine.join(1, 2)), false, "only an empty cluster can join");
+    fails(&format!("{} --force", machine.join(1, 2)), "only an empty cluster can join");
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let counter = scope.spawn(|| {
-            let mut client = Client::new(machine.port(1));
+            let mut client = machine.client(1);
             let mut count = 0;
             while !is_done.load(Ordering::Relaxed) {
                 // A busy machine may need longer than a server waits.
@@ -159,18 +110,13 @@ fn a_store_grows_and_shrinks_while_clients_write() {
             Some(count)
         });
         let change = scope.spawn(|| {
-            kvraft(
-                &format!("{} --force", machine.join(2, 1)),
-                true,
-                "All slots are in their places",
-            );
-            kvraft(&machine.join(3, 2), true, "group 3");
-            kvraft(
+            succeeds(&format!("{} --force", machine.join(2, 1)), "All slots are in their places");
+            succeeds(&machine.join(3, 2), "group 3");
+            succeeds(
                 &format!("move 12182,0-9 --to 1 --wait --store {}", machine.address(3)),
-                true,
                 ",12182\n",
             );
-            kvraft(&format!("leave 1 --store {}", machine.address(1)), true, "Group 1 has left");
+            succeeds(&format!("leave 1 --store {}", machine.address(1)), "Group 1 has left");
         });
         let changed = change.join();
         is_done.store(true, Ordering::Relaxed);
@@ -181,10 +127,10 @@ fn a_store_grows_and_shrinks_while_clients_write() {
     });
     assert!(client.ask(&format!("SCAN {old_cursor}")).contains("Start again"));
     stop(first);
-    kvraft(&format!("leave 1 --store {}", machine.address(2)), true, "Group 1 has left");
-    kvraft(&format!("balance --store {}", machine.address(3)), true, "group 2");
-    kvraft(&format!("status --check --store {}", machine.address(3)), true, &machine.address(2));
-    let mut client = Client::new(machine.port(2));
+    succeeds(&format!("leave 1 --store {}", machine.address(2)), "Group 1 has left");
+    succeeds(&format!("balance --store {}", machine.address(3)), "group 2");
+    succeeds(&format!("status --check --store {}", machine.address(3)), &machine.address(2));
+    let mut client = machine.client(2);
     let keys = client.scan();
     assert_eq!([keys.len(), keys.iter().collect::<BTreeSet<_>>().len()], [KEYS + 4; 2]);
     assert_eq!(client.ask("DBSIZE"), keys.len().to_string());
@@ -198,7 +144,7 @@ fn a_store_grows_and_shrinks_while_clients_write() {
 fn several_keys_need_one_slot_only_if_they_change_at_one_moment() {
     let machine = Machine::new();
     let servers = machine.two_groups();
-    let mut client = Client::new(machine.port(2));
+    let mut client = machine.client(2);
     let session = client.ask("SESSION");
     let (once, several) =
         (format!("ONCE {session} 1 APPEND bar 0"), format!("ONCE {session} 2 DEL bar foo"));
@@ -241,30 +187,29 @@ fn a_dead_group_stops_only_its_own_slots_until_it_is_given_up() {
     let machine = Machine::new();
     let [first, second] = machine.two_groups();
     let give_up = format!("leave 1 --lost --store {}", machine.address(2));
-    kvraft(&give_up, false, "isn't lost");
+    fails(&give_up, "isn't lost");
     stop(first);
-    let mut client = Client::new(machine.port(2));
+    let mut client = machine.client(2);
     assert!(client.ask("SET bar 3\r\nSET foo 4").starts_with("UNKNOWN outcome"));
     assert_eq!(client.answer(), "OK");
     assert!(client.ask("GET bar").contains("or a slot is still on its way"));
-    kvraft(&format!("status --check {}", machine.address(2)), false, "should have slots 0-8191");
-    kvraft(
+    fails(&format!("status --check {}", machine.address(2)), "should have slots 0-8191");
+    fails(
         &format!("backup {} {}", machine.path("file"), machine.address(2)),
-        false,
         "group 1 doesn't answer",
     );
 
     fs::remove_dir_all(machine.path(1)).unwrap();
-    let first = machine.start(1, &[]);
-    kvraft(&machine.join(1, 2), false, "these servers know no group");
+    let first = machine.start_group(1, &[]);
+    fails(&machine.join(1, 2), "these servers know no group");
     // Even with a leader, it could be the old server, which still applies its log.
     expect_soon(machine.port(1), "GET bar", "nil");
-    kvraft(&give_up, false, "1 of its servers run");
+    fails(&give_up, "1 of its servers run");
     stop(first);
-    kvraft(&give_up, true, "slots 0-16383");
+    succeeds(&give_up, "slots 0-16383");
     expect_soon(machine.port(2), BOTH, "nil 4");
-    let first = machine.start(1, &[]);
-    kvraft(&machine.join(1, 2), true, "group 3");
+    let first = machine.start_group(1, &[]);
+    succeeds(&machine.join(1, 2), "group 3");
     expect_soon(machine.port(1), BOTH, "nil 4");
     [first, second].into_iter().for_each(stop);
 }
@@ -272,17 +217,17 @@ fn a_dead_group_stops_only_its_own_slots_until_it_is_given_up() {
 #[test]
 fn a_group_with_too_many_clients_is_not_lost() {
     let machine = Machine::new();
-    let servers = [machine.start(1, &[]), machine.start(2, &["--max-clients", "6"])];
-    kvraft(&machine.join(2, 1), true, "");
+    let servers = [machine.start_group(1, &[]), machine.start_group(2, &["--max-clients", "6"])];
+    succeeds(&machine.join(2, 1), "");
     let mut clients = Vec::new();
     for _ in 0..6 {
-        let mut client = Client::new(machine.port(2));
-        client.0.get_mut().write_all(b"PING\r\n").unwrap();
+        let mut client = machine.client(2);
+        client.send("PING");
         // The last ones are refused.
         client.0.read_line(&mut String::new()).ok();
         clients.push(client);
     }
-    kvraft(&format!("leave 2 --lost --store {}", machine.address(1)), false, " lost");
+    fails(&format!("leave 2 --lost --store {}", machine.address(1)), " lost");
     drop(clients);
     servers.into_iter().for_each(stop);
 }
@@ -290,41 +235,41 @@ fn a_group_with_too_many_clients_is_not_lost() {
 #[test]
 fn a_join_takes_a_leave_back() {
     let machine = Machine::new();
-    let servers = [machine.start(1, &["--max-data", "1MB"]), machine.start(2, &[])];
-    kvraft(&machine.join(2, 1), true, "");
+    let servers = [machine.start_group(1, &["--max-data", "1MB"]), machine.start_group(2, &[])];
+    succeeds(&machine.join(2, 1), "");
     let store = format!("--store {}", machine.address(1));
-    kvraft(&format!("balance {store}"), true, "moves no slot");
+    succeeds(&format!("balance {store}"), "moves no slot");
     // The first group has no room for this key.
-    assert_eq!(Client::new(machine.port(2)).ask("SETRANGE foo 1999999 x"), "2000000");
+    assert_eq!(machine.client(2).ask("SETRANGE foo 1999999 x"), "2000000");
     std::thread::scope(|scope| {
-        scope.spawn(|| kvraft(&format!("leave 2 {store}"), false, "group 2 stays"));
-        let leaves = || run(&["status", &machine.address(1)]).1.contains("it leaves");
+        scope.spawn(|| fails(&format!("leave 2 {store}"), "group 2 stays"));
+        let leaves = || run(&format!("status {}", machine.address(1))).1.contains("it leaves");
         assert!((0..300).any(|_| leaves()));
-        kvraft(&format!("join {} {store}", machine.address(2)), true, "group 2");
+        succeeds(&format!("join {} {store}", machine.address(2)), "group 2");
     });
     // It can be repeated, also through the group itself.
-    kvraft(&format!("join {0} --store {0}", machine.address(2)), true, "moves no slot");
+    succeeds(&format!("join {0} --store {0}", machine.address(2)), "moves no slot");
     expect_soon(machine.port(1), "STRLEN foo", "2000000");
     let [first, second] = servers;
     stop(second);
-    kvraft(&format!("move 0 --to 2 {store}"), true, "shows where the slots are");
+    succeeds(&format!("move 0 --to 2 {store}"), "shows where the slots are");
     stop(first);
 }
 
 #[test]
 fn values_above_the_limit_for_input_reach_their_group() {
     let machine = Machine::new();
-    let servers = [machine.start(1, &[]), machine.start(2, &["--max-input", "1MB"])];
-    let mut client = Client::new(machine.port(1));
+    let servers = [machine.start_group(1, &[]), machine.start_group(2, &["--max-input", "1MB"])];
+    let mut client = machine.client(1);
     assert_eq!(client.ask("SETRANGE foo 2999999 x"), "3000000");
-    kvraft(&machine.join(2, 1), true, "All slots are in their places");
+    succeeds(&machine.join(2, 1), "All slots are in their places");
     let set = format!("*3\r\n$3\r\nSET\r\n$3\r\nfoo\r\n$4000000\r\n{}", "x".repeat(4_000_000));
     assert_eq!([client.ask(&set), client.ask("STRLEN foo")], ["OK", "4000000"]);
 
     // Frames that never end take only so much memory. The oldest one has to go.
     let mut frame = vec![0; 16 << 20];
     frame[..4].copy_from_slice(&(MAX_FRAME as u32).to_le_bytes());
-    let mut links = [(); 5].map(|()| Client::new(machine.port(2)));
+    let mut links = [(); 5].map(|()| machine.client(2));
     for link in &mut links {
         assert_eq!(link.ask("GROUPLINK"), "OK");
         link.0.get_mut().write_all(&frame).unwrap();
@@ -339,44 +284,37 @@ fn values_above_the_limit_for_input_reach_their_group() {
 fn a_restored_group_gets_the_addresses_that_it_has_missed() {
     let machine = Machine::new();
     let (old, file) = (machine.two_groups(), machine.path("file"));
-    kvraft(&format!("backup {file} {}", machine.address(1)), true, "MB");
+    succeeds(&format!("backup {file} {}", machine.address(1)), "MB");
     old.into_iter().for_each(stop);
-    kvraft(&format!("restore {file} {} {}", machine.path(3), machine.path(4)), true, "");
-    let [first, second] = [3, 4].map(|number| machine.start(number, &[]));
+    succeeds(&format!("restore {file} {} {}", machine.path(3), machine.path(4)), "");
+    let [first, second] = [3, 4].map(|number| machine.start_group(number, &[]));
     expect_soon(machine.port(3), "GET bar", "1");
     expect_soon(machine.port(4), "GET foo", "2");
-    kvraft(&format!("leave 2 --lost --store {}", machine.address(3)), false, "may still run");
-    kvraft(&machine.join(4, 3), true, "");
+    fails(&format!("leave 2 --lost --store {}", machine.address(3)), "may still run");
+    succeeds(&machine.join(4, 3), "");
 
     // As if the join had been stopped before the second group had the plan.
     stop(second);
     fs::remove_dir_all(machine.path(4)).unwrap();
-    kvraft(&format!("restore {file} {} --group 2", machine.path(4)), true, "");
-    let second = machine.start(4, &[]);
+    succeeds(&format!("restore {file} {} --group 2", machine.path(4)), "");
+    let second = machine.start_group(4, &[]);
     expect_soon(machine.port(4), "GET foo", "2");
-    kvraft(&machine.join(4, 3), true, "");
+    succeeds(&machine.join(4, 3), "");
     expect_soon(machine.port(4), BOTH, "1 2");
 
     // The counts of writes of a restored store are far ahead of those of a new cluster.
-    let third = machine.start(5, &[]);
-    kvraft(&machine.join(5, 3), true, "All slots are in their places");
+    let third = machine.start_group(5, &[]);
+    succeeds(&machine.join(5, 3), "All slots are in their places");
     [first, second, third].into_iter().for_each(stop);
 }
 
 #[test]
 fn a_cluster_with_keys_gets_groups_only_by_a_join() {
     let machine = Machine::new();
-    let server = machine.start(1, &[]);
-    assert_eq!(Client::new(machine.port(1)).ask("SET bar 1"), "OK");
+    let server = machine.start_group(1, &[]);
+    assert_eq!(machine.client(1).ask("SET bar 1"), "OK");
     stop(server);
-    let mut program = Command::new(env!("CARGO_BIN_EXE_kvraft"))
-        .args(["--groups", "2", "--servers", "1", "--port", &machine.port(1).to_string(), "--data"])
-        .arg(machine.0.path())
-        .env_remove("KVRAFT_PASSWORD")
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
+    let mut program = machine.start_local(1, &machine.path(""), Stdio::piped());
     // It prints a line only if it goes on.
     if BufReader::new(program.stdout.take().unwrap()).lines().next().is_some() {
         program.kill().unwrap();
@@ -389,12 +327,11 @@ fn a_cluster_with_keys_gets_groups_only_by_a_join() {
 fn a_higher_speed_ends_the_pause_after_a_large_slot() {
     let machine = Machine::new();
     let servers = machine.two_groups();
-    assert_eq!(Client::new(machine.port(1)).ask("SETRANGE bar 999999 x"), "1000000");
+    assert_eq!(machine.client(1).ask("SETRANGE bar 999999 x"), "1000000");
     let store = format!("--store {} --wait", machine.address(1));
-    kvraft(&format!("move 5061 --to 2 --speed 1KB {store}"), true, "5061,8192-16383");
-    kvraft(
+    succeeds(&format!("move 5061 --to 2 --speed 1KB {store}"), "5061,8192-16383");
+    succeeds(
         &format!("move 0-8191 --to 2 --speed 100MB/s {store}"),
-        true,
         "All slots are in their places",
     );
     servers.into_iter().for_each(stop);
@@ -405,51 +342,33 @@ fn a_backup_has_all_groups() {
     let machine = Machine::new();
     let old = machine.two_groups();
     let file = machine.path("file");
-    kvraft(&format!("backup {file} {}", machine.address(2)), true, "MB");
+    succeeds(&format!("backup {file} {}", machine.address(2)), "MB");
     let folders = ["new/1", "new/2"].map(|name| machine.path(name));
-    kvraft(&format!("restore {file} {}", folders[0]), false, "has the groups 1, 2");
-    kvraft(&format!("restore {file} {} --group 3", folders[0]), false, "has the groups 1, 2");
+    fails(&format!("restore {file} {}", folders[0]), "has the groups 1, 2");
+    fails(&format!("restore {file} {} --group 3", folders[0]), "has the groups 1, 2");
     let (bytes, damaged) = (fs::read(&file).unwrap(), machine.path("damaged"));
     fs::write(&damaged, &bytes[..bytes.len() - 1]).unwrap();
-    kvraft(&format!("restore {damaged} {} --group 1", folders[0]), false, "damaged or incomplete");
-    kvraft(&format!("restore {file} {}", folders.join(" ")), true, "group 2 restored");
+    fails(&format!("restore {damaged} {} --group 1", folders[0]), "damaged or incomplete");
+    succeeds(&format!("restore {file} {}", folders.join(" ")), "group 2 restored");
 
-    let mut new = Command::new(env!("CARGO_BIN_EXE_kvraft"))
-        .args([
-            "--groups",
-            "2",
-            "--servers",
-            "1",
-            "--port",
-            &machine.port(3).to_string(),
-            "--data",
-            &machine.path("new"),
-        ])
-        .env_remove("KVRAFT_PASSWORD")
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let lines = BufReader::new(new.stdout.take().unwrap()).lines().take(2);
+    let mut new = KillOnDrop(machine.start_local(3, &machine.path("new"), Stdio::inherit()));
+    let lines = BufReader::new(new.0.stdout.take().unwrap()).lines().take(2);
     let lines: Vec<_> = lines.map(Result::unwrap).collect();
-    let checked = std::panic::catch_unwind(|| {
-        assert_eq!(lines[1], format!("group 2  {}  slots 8192-16383", machine.address(4)));
-        expect_soon(machine.port(3), BOTH, "1 2");
-        assert_eq!(Client::new(machine.port(3)).ask("SET foo new"), "OK");
-        expect_soon(machine.port(4), BOTH, "1 new");
-        expect_soon(machine.port(1), BOTH, "1 2");
-        kvraft(&machine.join(4, 1), false, "belongs to another store");
-        for (group, join) in [(2, machine.join(5, 3)), (1, machine.join(4, 5))] {
-            let _ = fs::remove_dir_all(machine.path(5));
-            kvraft(&format!("restore {file} {} --group {group}", machine.path(5)), true, "");
-            let copy = machine.start(5, &[]);
-            expect_soon(machine.port(5), ["GET bar", "GET foo"][group - 1], &group.to_string());
-            kvraft(&join, false, &format!("is a copy of group {group}"));
-            stop(copy);
-        }
-    });
-    new.kill().unwrap();
-    new.wait().unwrap();
-    checked.unwrap();
+    assert_eq!(lines[1], format!("group 2  {}  slots 8192-16383", machine.address(4)));
+    expect_soon(machine.port(3), BOTH, "1 2");
+    assert_eq!(machine.client(3).ask("SET foo new"), "OK");
+    expect_soon(machine.port(4), BOTH, "1 new");
+    expect_soon(machine.port(1), BOTH, "1 2");
+    fails(&machine.join(4, 1), "belongs to another store");
+    for (group, join) in [(2, machine.join(5, 3)), (1, machine.join(4, 5))] {
+        let _ = fs::remove_dir_all(machine.path(5));
+        succeeds(&format!("restore {file} {} --group {group}", machine.path(5)), "");
+        let copy = machine.start_group(5, &[]);
+        expect_soon(machine.port(5), ["GET bar", "GET foo"][group - 1], &group.to_string());
+        fails(&join, &format!("is a copy of group {group}"));
+        stop(copy);
+    }
+    drop(new);
     old.into_iter().for_each(stop);
 }
 
@@ -460,21 +379,19 @@ fn a_join_checks_certificates_and_passwords_before_it_changes_anything() {
     let authority = |folder: &str| format!("{folder}/authority.crt");
     fs::write(&password, "secret").unwrap();
     let servers = [(1, &one), (2, &two)].map(|(number, folder)| {
-        kvraft(&format!("certificates --servers 1 --out {folder}"), true, "");
-        machine.start(number, &["--certificates", folder, "--password-file", &password])
+        succeeds(&format!("certificates --servers 1 --out {folder}"), "");
+        machine.start_group(number, &["--certificates", folder, "--password-file", &password])
     });
     let access = format!("--certificates {one} --password-file {password}");
-    let (join, status) = (
-        format!("{} {access}", machine.join(2, 1)),
-        format!("status {} {access}", machine.address(1)),
-    );
+    let join = format!("{} {access}", machine.join(2, 1));
+    let status = format!("status {} {access}", machine.address(1));
     let both = [&one, &two].map(|folder| fs::read_to_string(authority(folder)).unwrap()).concat();
     fs::write(authority(&one), &both).unwrap();
-    kvraft(&join, false, &format!("{} can't reach {}", machine.address(2), machine.address(1)));
-    assert!(!run(&status.split(' ').collect::<Vec<_>>()).1.contains("group"));
+    fails(&join, &format!("{} can't reach {}", machine.address(2), machine.address(1)));
+    assert!(!run(&status).1.contains("group"));
     fs::write(authority(&two), &both).unwrap();
-    kvraft(&join, true, "All slots are in their places");
-    kvraft(&status, true, "8192-16383");
+    succeeds(&join, "All slots are in their places");
+    succeeds(&status, "8192-16383");
     servers.into_iter().for_each(stop);
 }
 
@@ -482,9 +399,9 @@ fn a_join_checks_certificates_and_passwords_before_it_changes_anything() {
 fn a_link_needs_a_login_and_ends_at_an_invalid_frame() {
     let machine = Machine::new();
     fs::write(machine.path("password"), "secret").unwrap();
-    let server = machine.start(1, &["--password-file", &machine.path("password")]);
+    let server = machine.start_group(1, &["--password-file", &machine.path("password")]);
     for nonsense in [&[0xff; 4][..], &[1, 0, 0, 0, 0xff]] {
-        let mut client = Client::new(machine.port(1));
+        let mut client = machine.client(1);
         assert!(client.ask("GROUPLINK").starts_with("NOAUTH"));
         assert_eq!([client.ask("AUTH secret"), client.ask("GROUPLINK")], ["OK", "OK"]);
         client.0.get_mut().write_all(nonsense).unwrap();
@@ -498,15 +415,14 @@ fn a_link_needs_a_login_and_ends_at_an_invalid_frame() {
 fn a_link_gets_long_replies_only_as_fast_as_it_reads() {
     const READS: u64 = 600;
     let machine = Machine::new();
-    let servers = [1, 2].map(|number| machine.start(number, &["--max-output", "40MB"]));
-    kvraft(&machine.join(2, 1), true, "");
-    let mut client = Client::new(machine.port(1));
+    let servers = [1, 2].map(|number| machine.start_group(number, &["--max-output", "40MB"]));
+    succeeds(&machine.join(2, 1), "");
+    let mut client = machine.client(1);
     assert_eq!([client.ask("SETRANGE bar 199999 x"), client.ask("GROUPLINK")], ["200000", "OK"]);
     let mut bytes = Vec::new();
     for id in 0..READS {
         let route = Route { slots: vec![(slot_of(b"bar"), 0)], own_since: None };
-        let op =
-            GroupOp::Client { route, command: store::Command::Get { key: "bar".into() } }.into();
+        let op = GroupOp::Client { route, command: Command::Get { key: "bar".into() } }.into();
         let op = OnceOp { session: "0-0".parse().unwrap(), seq: Seq::new(id), op };
         write_frame(&Request { id, to: None, ask: Ask::Do(op) }, &mut bytes);
     }
@@ -519,17 +435,16 @@ fn a_link_gets_long_replies_only_as_fast_as_it_reads() {
 #[test]
 fn a_program_calls_all_groups() {
     let machine = Machine::new();
-    let first = machine.start(1, &[]);
+    let first = machine.start_group(1, &[]);
     let second =
         Running::start_store(&Serve::new(1, &[&machine.address(2)], machine.path(2))).unwrap();
-    connect(machine.port(2));
-    kvraft(&machine.join(2, 1), true, "");
-    let put = |key: &str| store::Command::Put { key: key.into(), value: "1".into() };
+    let mut client = machine.client(2);
+    let (address, clients) = (client.0.get_ref().local_addr().unwrap(), client.ask("CLIENT LIST"));
+    assert!(clients.contains(&format!(" addr={address} ")), "{clients}");
+    succeeds(&machine.join(2, 1), "");
+    let put = |key: &str| Command::Put { key: key.into(), value: "1".into() };
     assert_eq!(second.call(put("bar")), Ok(Response::Stored));
-    assert_eq!(
-        second.call(store::Command::All(vec![put("bar"), put("foo")])),
-        Err(CallError::CrossSlot)
-    );
+    assert_eq!(second.call(Command::All(vec![put("bar"), put("foo")])), Err(CallError::CrossSlot));
     expect_soon(machine.port(1), BOTH, "1 nil");
     stop(first);
 }

@@ -1,10 +1,10 @@
 //! The reads that answer `GET /health`, in the simulator.
 
+use crate::frontend::{add, lose_disk};
 use crossbeam_channel::unbounded;
-use kvraft::rsm::{Config, Once, Reads};
-use kvraft::store::Store;
+use kvraft::rsm::{Config, Reads};
 use kvraft_server::Server;
-use labrpc::{Disk, Network, NodeId, World};
+use labrpc::{Network, NodeId, World};
 use replicated::health::{Health, LIMIT, Questions};
 use std::time::Duration;
 
@@ -13,12 +13,7 @@ const SERVERS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
 fn start() -> World<Server> {
     let mut world = World::new(1, Network::reliable());
     for _ in SERVERS {
-        world.add(|cx| {
-            let config = Config { reads: Reads::Index, ..Config::default() };
-            let store = Once::new(Store::default());
-            let replica = kvraft::rsm::Server::boot(cx, &SERVERS, store, config);
-            Server::new(cx, replica)
-        });
+        add(&mut world, &SERVERS, Config { reads: Reads::Index, ..Config::default() });
     }
     world
 }
@@ -75,11 +70,7 @@ fn a_server_says_why_it_cannot_serve() {
     world.rejoin(SERVERS[0]);
     assert_eq!(ask(&mut world, 1, LIMIT).0, [Ok(())]);
 
-    world.lose_disk(SERVERS[0]);
-    let mut disk = Disk::default();
-    raft::prepare_to_rejoin(&mut disk);
-    world.replace_disk(SERVERS[0], disk);
-    world.restart(SERVERS[0]).unwrap();
+    lose_disk(&mut world, SERVERS[0]);
     let (answers, reads) = ask(&mut world, 1, Duration::from_millis(10));
     assert!(answers[0].unwrap_err().contains("rejoins") && reads == 0);
 }

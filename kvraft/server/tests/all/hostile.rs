@@ -1,12 +1,10 @@
 //! Clients that break the rules: limits, random bytes, and input without end.
 
-use crate::{
-    answers::show,
-    pieces::command,
-    server::{Node, Server},
-};
+use crate::answers::show;
+use crate::pieces::command;
+use crate::server::{Node, Server};
 use allocation_counter::measure;
-use kvraft::store::{Command, MAX_COMMAND, MAX_KEY, MAX_VALUE, Response, Values};
+use kvraft::store::{Command, MAX_COMMAND, MAX_KEY, MAX_VALUE, Response};
 use kvraft_server::{Connection, NoAnswer, Protocol, Shared};
 use proptest::prelude::*;
 
@@ -16,6 +14,15 @@ fn send(server: &mut Server, bytes: &[u8]) -> String {
         server.client.receive(piece);
     }
     String::from_utf8(server.run(|_| ())).unwrap()
+}
+
+/// Returns a server in which these keys have this value.
+fn filled(keys: &[&str], value: &[u8]) -> Server {
+    let mut server = Server::new(None);
+    for key in keys {
+        assert_eq!(send(&mut server, &command(&[b"SET", key.as_bytes(), value])), "+OK\r\n");
+    }
+    server
 }
 
 #[test]
@@ -79,11 +86,8 @@ fn a_client_cannot_have_a_long_name() {
 /// client that reads one value at a time, without waiting for each.
 #[test]
 fn many_long_values_are_read_in_several_batches() {
-    let mut server = Server::new(None);
     let value = vec![b'x'; 7 << 20];
-    for key in [b"a", b"b", b"c", b"d", b"e"] {
-        send(&mut server, &command(&[b"SET", key, &value]));
-    }
+    let mut server = filled(&["a", "b", "c", "d", "e"], &value);
     server.client.receive(
         b"MGET x y\r\nGET a\r\nGET b\r\nGET c\r\nGET missing\r\nMGET d e\r\nGET a\r\nPING\r\n",
     );
@@ -108,11 +112,8 @@ fn many_long_values_are_read_in_several_batches() {
 /// A write that returns the old value must not make the responses to its batch too large either.
 #[test]
 fn writes_that_return_long_values_fit_into_their_batch() {
-    let mut server = Server::new(None);
     let value = vec![b'x'; 7 << 20];
-    for key in [b"a", b"b", b"c"] {
-        send(&mut server, &command(&[b"SET", key, &value]));
-    }
+    let mut server = filled(&["a", "b", "c"], &value);
     let answers = send(&mut server, b"SET a 1 GET\r\nSET b 1 GET\r\nSET c 1 GET\r\n");
     assert_eq!(answers.matches("$7340032\r\n").count(), 3);
 }
@@ -120,11 +121,8 @@ fn writes_that_return_long_values_fit_into_their_batch() {
 /// The commands that a client sends at once are separate, and so is each value of an `MSET`.
 #[test]
 fn a_full_store_refuses_only_what_does_not_fit() {
-    let mut server = Server::new(None);
     let value = vec![b'x'; MAX_VALUE];
-    for key in [b"a", b"b", b"c", b"d", b"e"] {
-        assert_eq!(send(&mut server, &command(&[b"SET", key, &value])), "+OK\r\n");
-    }
+    let mut server = filled(&["a", "b", "c", "d", "e"], &value);
     let error = "-OOM command not allowed: the store has reached --max-data. Delete keys to make \
                  room, or start the servers with a higher limit";
     let answer = send(&mut server, &command(&[b"MSET", b"x", b"1", b"f", &value, b"y", b"2"]));
@@ -137,8 +135,7 @@ fn a_full_store_refuses_only_what_does_not_fit() {
 /// A server does nothing else while it matches keys, so the others would elect a new leader.
 #[test]
 fn matching_many_long_keys_takes_several_steps() {
-    let mut server = Server::new(None);
-    send(&mut server, &command(&[b"SET", &vec![b'a'; MAX_KEY], b"1"]));
+    let mut server = filled(&[&"a".repeat(MAX_KEY)], b"1");
     let scan = command(&[b"SCAN", b"0", b"MATCH", &[b'a'; 1000]]);
     let mut steps = 0;
     server.client.receive(&scan.repeat(3));
@@ -156,8 +153,7 @@ fn matching_many_long_keys_takes_several_steps() {
 /// The runtime takes the answers at the end of each turn. A turn must be short, or the others elect a new leader.
 #[test]
 fn a_client_gets_a_limited_number_of_answers_at_a_time() {
-    let mut server = Server::new(None);
-    send(&mut server, &command(&[b"SET", b"a", &vec![b'x'; 100_000]]));
+    let mut server = filled(&["a"], &vec![b'x'; 100_000]);
     let mut sent = 0;
     while server.client.wants_input() {
         server.client.receive(b"GET a\r\nPING\r\n");
@@ -261,7 +257,7 @@ fn many_unfinished_commands_take_little_memory() {
     const LIMIT: usize = 8 << 20;
     let shared = Shared::new(None, 0);
     shared.limit_input(LIMIT);
-    let connect = || Server { client: Connection::new(&shared), store: Values::default() };
+    let connect = || Server::with(&shared);
     let value = vec![b'x'; 1 << 20];
     let set = command(&[b"SET", b"a", &value]);
     let transaction = [b"MULTI\r\n".as_slice(), &set].concat();
@@ -298,7 +294,7 @@ fn commands_without_an_answer_count_as_input() {
             client.receive(bytes);
             let _ = client.next_command(&Node); // The store never answers.
         }
-        let mut other = Server { client: Connection::new(&shared), store: Values::default() };
+        let mut other = Server::with(&shared);
         let answer = send(&mut other, &command(&[b"SET", b"a", &vec![b'x'; 1 << 20]]));
         answer.starts_with("-OOM")
     };
@@ -379,30 +375,18 @@ proptest! {
 #[cfg(target_os = "linux")]
 #[expect(clippy::disallowed_methods, reason = "real servers need real time")]
 mod processes {
-    use crate::program::{connect, converse, free_port, start, stop};
+    use crate::machine::{connect, converse, start_new, stop};
     use std::fs;
     use std::io::{Read, Write};
-    use std::process::{Child, Command};
+    use std::process::Command;
     use std::thread::sleep;
     use std::time::Duration;
-    use tempfile::TempDir;
 
     const PAUSE: Duration = Duration::from_millis(10);
 
-    fn start_alone(port: u16, more: &[&str]) -> (TempDir, Child) {
-        let folder = TempDir::new().unwrap();
-        let server = start(folder.path(), ":", 1, &format!("127.0.0.1:{port}"), more);
-        (folder, server)
-    }
-
-    fn log(folder: &TempDir) -> String {
-        fs::read_to_string(folder.path().join("log")).unwrap()
-    }
-
     #[test]
     fn a_client_that_never_reads_is_disconnected_and_the_log_says_why() {
-        let port = free_port();
-        let (folder, server) = start_alone(port, &["--max-output", "20000000"]);
+        let (machine, port, server) = start_new(&["--max-output", "20000000"]);
         let mut client = connect(port);
         converse(&client, &format!("SET a {}\r\n", "x".repeat(60_000)), "+OK\r\n");
         client.write_all("GET a\r\n".repeat(8000).as_bytes()).unwrap();
@@ -415,14 +399,14 @@ mod processes {
         let peak: u64 = peak.unwrap().trim().parse().unwrap();
         assert!(peak < 150_000, "{peak} kB");
         stop(server);
-        assert_eq!(log(&folder).matches("--max-output is 20000000").count(), 1, "{}", log(&folder));
+        let log = machine.log(1);
+        assert_eq!(log.matches("--max-output is 20000000").count(), 1, "{log}");
     }
 
     /// The system reports a connection only once, and no other client may come.
     #[test]
     fn connections_that_cannot_be_accepted_are_accepted_later() {
-        let port = free_port();
-        let (folder, server) = start_alone(port, &[]);
+        let (machine, port, server) = start_new(&[]);
         converse(connect(port), "PING\r\n", "+PONG\r\n");
         let limit_files = |limit: &str| {
             let process = server.id().to_string();
@@ -434,7 +418,7 @@ mod processes {
         for socket in [&client, &stranger] {
             socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
         }
-        while log(&folder).matches("can't accept a connection").count() < 2 {
+        while machine.log(1).matches("can't accept a connection").count() < 2 {
             sleep(PAUSE);
         }
         sleep(10 * PAUSE); // It tries again, and logs nothing more.
@@ -443,6 +427,6 @@ mod processes {
         stranger.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
         stranger.read_exact(&mut [0; 8]).unwrap();
         stop(server);
-        assert_eq!(log(&folder).matches("can't accept a connection").count(), 2);
+        assert_eq!(machine.log(1).matches("can't accept a connection").count(), 2);
     }
 }

@@ -15,6 +15,8 @@ mod health;
 mod hostile;
 mod info;
 #[cfg(unix)]
+mod machine;
+#[cfg(unix)]
 mod monitoring;
 mod pieces;
 #[cfg(unix)]

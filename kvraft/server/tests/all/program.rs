@@ -9,8 +9,8 @@
 mod names;
 mod terminal;
 
-pub use crate::ports::free_port;
-
+use crate::machine::{Client, KillOnDrop, Machine, connect, converse, exchange, fails, program};
+use crate::machine::{program_after, run, start_new, stop, succeeds, wait_for};
 use kvraft::recorded::Setup;
 use kvraft::rsm::Gateway;
 use kvraft::store::Store;
@@ -18,7 +18,7 @@ use kvraft_server::ServerMessage;
 use labrpc::recording::{Difference, Recording};
 use labrpc::{Context, Disk, Persister};
 use runtime::{Journal, JournalOptions};
-use std::fs::{self, File};
+use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
@@ -28,130 +28,56 @@ use std::thread::sleep;
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Starts a server after a shell command. Its log is the file `log` in its folder.
-pub fn start(folder: &Path, before: &str, id: u16, peers: &str, more: &[&str]) -> Child {
-    fs::create_dir_all(folder).unwrap();
-    Command::new("/bin/sh")
-        .args([
-            "-c",
-            &format!("{before}; exec \"$0\" \"$@\""),
-            env!("CARGO_BIN_EXE_kvraft"),
-            "serve",
-        ])
-        .args(["--stop-with-input", "--id", &id.to_string(), "--peers", peers, "--data"])
-        .arg(folder)
-        .args(more)
-        .stdin(Stdio::piped())
-        .stderr(File::create(folder.join("log")).unwrap())
-        .spawn()
-        .unwrap()
-}
-
-/// Starts a server that is a cluster of its own.
-fn start_alone(folder: &TempDir, port: u16, more: &[&str]) -> Child {
-    start(folder.path(), ":", 1, &format!("127.0.0.1:{port}"), more)
-}
-
-/// Like [`start_alone`], with a new folder and a free port.
-fn start_new(more: &[&str]) -> (TempDir, u16, Child) {
-    let (folder, port) = (TempDir::new().unwrap(), free_port());
-    let server = start_alone(&folder, port, more);
-    (folder, port, server)
-}
-
-/// Waits for a condition. Returns false if that takes more than so many seconds.
-pub fn wait_for(seconds: u32, mut is_done: impl FnMut() -> bool) -> bool {
-    for _ in 0..10 * seconds {
-        if is_done() {
-            return true;
-        }
-        sleep(Duration::from_millis(100));
-    }
-    false
-}
-
-/// Stops a server as a user does. It must end well.
-pub fn stop(mut server: Child) {
-    drop(server.stdin.take());
-    assert!(server.wait().unwrap().success());
-}
-
-/// Waits until a server accepts clients.
-pub fn connect(port: u16) -> TcpStream {
-    for _ in 0..600 {
-        match TcpStream::connect(("127.0.0.1", port)) {
-            Ok(socket) => return socket,
-            Err(_) => sleep(Duration::from_millis(100)),
-        }
-    }
-    panic!("nothing listens on port {port} after a minute");
-}
-
 #[test]
 fn many_connections_leave_files_for_the_journal() {
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
+    let machine = Machine::new();
     // The log is small, so the writes below need new files.
-    let more = ["--log-limit", "65536"];
-    let peers = format!("127.0.0.1:{port}");
-    let mut server = start(folder.path(), "ulimit -n 100", 1, &peers, &more);
+    let server =
+        machine.start_after("ulimit -n 100", 1, &machine.address(1), &["--log-limit", "65536"]);
+    let port = machine.port(1);
     let mut client = connect(port);
     let others: Vec<_> = (0..300).map(|number| connect(port + 10_000 * (number % 2))).collect();
     let value = "x".repeat(3000);
     for number in 0..100 {
-        write!(client, "SET key{number} {value}\r\n").unwrap();
-        let mut answer = [0; 5];
-        client.read_exact(&mut answer).unwrap();
-        assert_eq!(&answer, b"+OK\r\n");
+        converse(&mut client, &format!("SET key{number} {value}\r\n"), "+OK\r\n");
     }
     drop(others);
-    drop(server.stdin.take());
-    let status = server.wait().unwrap();
-    let log = fs::read_to_string(folder.path().join("log")).unwrap();
-    assert!(status.success(), "{log}");
+    stop(server);
+    let log = machine.log(1);
     assert!(log.contains("refused a client: the limit on open files"), "{log}");
 }
 
 #[test]
 fn clients_that_never_log_in_make_room_for_others() {
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
-    let peers = format!("127.0.0.1:{port}");
-    let more = ["--max-clients", "10"];
-    let server = start(folder.path(), "export KVRAFT_PASSWORD=a", 1, &peers, &more);
+    let machine = Machine::new();
+    let (port, more) = (machine.port(1), ["--max-clients", "10"]);
+    let server = machine.start_after("export KVRAFT_PASSWORD=a", 1, &machine.address(1), &more);
     let mut known = connect(port);
     converse(&known, "AUTH a\r\n", "+OK\r\n");
     let _silent: Vec<_> = (0..20).map(|_| connect(port)).collect();
-    let mut answer = [0; 5];
-    wait_for(10, || {
-        // A client that is refused may get an error, or its connection is reset.
-        let mut client = connect(port);
-        client.write_all(b"AUTH a\r\n").and_then(|()| client.read_exact(&mut answer)).is_ok()
-            && &answer == b"+OK\r\n"
-    });
-    assert_eq!(&answer, b"+OK\r\n");
+    // A client that is refused may get an error, or its connection is reset.
+    let logs_in = || exchange(connect(port), "AUTH a\r\n", 5).is_ok_and(|it| it == b"+OK\r\n");
+    assert!(wait_for(10, logs_in));
     converse(&mut known, "PING\r\n", "+PONG\r\n");
     stop(server);
 }
 
 #[test]
 fn a_server_whose_log_was_deleted_does_not_start() {
-    let (folder, port, server) = start_new(&[]);
+    let (machine, port, server) = start_new(&[]);
     converse(connect(port), "SET a 1\r\n", "+OK\r\n");
     stop(server);
-    for entry in fs::read_dir(folder.path()).unwrap().map(Result::unwrap) {
+    for entry in fs::read_dir(machine.path(1)).unwrap().map(Result::unwrap) {
         if entry.file_name() != "cluster" {
             fs::remove_file(entry.path()).unwrap();
         }
     }
-    assert!(!start_alone(&folder, port, &[]).wait().unwrap().success());
-    let log = fs::read_to_string(folder.path().join("log")).unwrap();
-    assert!(log.contains("the log of this server is missing"), "{log}");
+    machine.expect_failure(1, machine.start_alone(1, &[]), "the log of this server is missing");
 }
 
 #[test]
 fn a_server_that_stops_sends_all_of_an_answer() {
-    let (_folder, port, mut server) = start_new(&[]);
+    let (_machine, port, mut server) = start_new(&[]);
     let mut client = connect(port);
     // The system keeps less than this for a connection.
     let value = "x".repeat(7 << 20);
@@ -169,7 +95,7 @@ fn a_server_that_stops_sends_all_of_an_answer() {
 /// Some clients then close their direction, as `nc -N` does.
 #[test]
 fn a_client_that_sends_everything_at_once_gets_all_answers() {
-    let (_folder, port, server) = start_new(&[]);
+    let (_machine, port, server) = start_new(&[]);
     // The answers are larger than what a client gets in one turn.
     let (value, gets) = ("x".repeat(60_000), 100);
     let commands = format!("SET a {value}\r\n{}SET b 1\r\n", "GET a\r\n".repeat(gets));
@@ -188,7 +114,7 @@ fn a_client_that_sends_everything_at_once_gets_all_answers() {
 
 #[test]
 fn a_server_shows_its_limits_and_logs_when_it_reaches_one() {
-    let (folder, port, server) = start_new(&["--max-data", "100"]);
+    let (machine, port, server) = start_new(&["--max-data", "100"]);
     let mut client = BufReader::new(connect(port));
     converse(client.get_mut(), &format!("SET a {}\r\n", "x".repeat(100)), "+OK\r\n");
     converse(client.get_mut(), "SET b 1\r\n", "-OOM command not allowed: the store");
@@ -197,25 +123,20 @@ fn a_server_shows_its_limits_and_logs_when_it_reaches_one() {
     assert_eq!(lines[..2], ["data_bytes:165", "max_data_bytes:100"]);
     assert!(lines[2].starts_with("log_bytes:"), "{}", lines[2]);
     stop(server);
-    let log = fs::read_to_string(folder.path().join("log")).unwrap();
+    let log = machine.log(1);
     assert_eq!(log.matches("writes are refused: the data has 165 bytes").count(), 1, "{log}");
 }
 
 #[test]
 fn a_numbered_write_is_done_once_although_the_server_is_killed() {
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
-    let start = || start_alone(&folder, port, &["--log-limit", "65536"]);
-    let mut server = start();
-    let mut client = BufReader::new(connect(port));
-    let mut name = String::new();
-    client.get_mut().write_all(b"SESSION\r\n").unwrap();
-    client.read_line(&mut name).unwrap(); // its length
-    name.clear();
-    client.read_line(&mut name).unwrap();
-    let once = |number, command: &str| format!("ONCE {} {number} {command}\r\n", name.trim_end());
-    converse(client.get_mut(), &once(1, "INCR n"), ":1\r\n");
-    converse(client.get_mut(), &once(2, "INCR n"), ":2\r\n");
+    let more = ["--log-limit", "65536"];
+    let (machine, port, mut server) = start_new(&more);
+    let start = || machine.start_alone(1, &more);
+    let mut client = Client::new(port);
+    let name = client.ask("SESSION");
+    let once = |number, command: &str| format!("ONCE {name} {number} {command}\r\n");
+    converse(client.0.get_mut(), &once(1, "INCR n"), ":1\r\n");
+    converse(client.0.get_mut(), &once(2, "INCR n"), ":2\r\n");
 
     server.kill().unwrap();
     server.wait().unwrap();
@@ -238,20 +159,15 @@ fn a_numbered_write_is_done_once_although_the_server_is_killed() {
 
 #[test]
 fn servers_that_refuse_each_other_log_it_once() {
-    let folder = TempDir::new().unwrap();
-    let (one, two, three) = (free_port(), free_port(), free_port());
-    let peers = format!("127.0.0.1:{one},127.0.0.1:{two}");
-    let other_peers = format!("{peers},127.0.0.1:{three}");
-    let folders = [folder.path().join("1"), folder.path().join("2")];
-    let servers =
-        [start(&folders[0], ":", 1, &peers, &[]), start(&folders[1], ":", 2, &other_peers, &[])];
+    let machine = Machine::new();
+    let two = format!("{},{}", machine.address(1), machine.address(2));
+    let servers = [machine.start_after(":", 1, &two, &[]), machine.start(2, &[])];
     sleep(Duration::from_secs(3));
     for mut server in servers {
         drop(server.stdin.take());
         server.wait().unwrap();
     }
-    for folder in folders {
-        let log = fs::read_to_string(folder.join("log")).unwrap();
+    for log in [1, 2].map(|id| machine.log(id)) {
         assert!(log.contains("was started with the servers"), "{log}");
         assert!(log.lines().count() < 12, "{log}");
     }
@@ -259,46 +175,24 @@ fn servers_that_refuse_each_other_log_it_once() {
 
 #[test]
 fn ports_that_are_needed_twice_are_refused() {
-    let folder = TempDir::new().unwrap();
+    let machine = Machine::new();
     for (peers, why) in [
         ("127.0.0.1:7001,127.0.0.1:7001", "127.0.0.1:7001 is needed twice"),
         ("127.0.0.1:7001,127.0.0.1:17001", "127.0.0.1:17001 is needed twice"),
         ("127.0.0.1:0", "needs a port"),
     ] {
-        let status = start(folder.path(), ":", 1, peers, &[]).wait().unwrap();
-        let log = fs::read_to_string(folder.path().join("log")).unwrap();
-        assert!(!status.success() && log.contains(why), "{log}");
+        machine.expect_failure(1, machine.start_after(":", 1, peers, &[]), why);
     }
-}
-
-/// Runs the program to its end, and returns whether it succeeded, and what it said.
-pub fn run(arguments: &[&str]) -> (bool, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kvraft"));
-    let output = command.args(arguments).env_remove("KVRAFT_PASSWORD").output().unwrap();
-    let text = [output.stdout, output.stderr].concat();
-    (output.status.success(), String::from_utf8(text).unwrap())
 }
 
 /// The servers of another cluster would answer there.
 #[test]
 fn a_cluster_on_this_machine_needs_free_ports() {
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
-    let _other = TcpListener::bind(("127.0.0.1", port + 1)).unwrap();
-    let data = folder.path().join("data");
-    let (is_success, text) = run(&["--port", &port.to_string(), "--data", data.to_str().unwrap()]);
-    let error = format!("can't use 127.0.0.1:{}", port + 1);
-    assert!(!is_success && text.contains(&error) && !data.exists(), "{text}");
-}
-
-/// The program without a command. Its servers stop with it, because their input ends.
-struct Cluster(Child);
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
+    let machine = Machine::new();
+    let _other = TcpListener::bind(machine.address(2)).unwrap();
+    let (port, data) = (machine.port(1), machine.path("data"));
+    fails(&format!("--port {port} --data {data}"), &format!("can't use {}", machine.address(2)));
+    assert!(!Path::new(&data).exists());
 }
 
 /// Does what the first session in the README does, and checks that it prints the same. Only ports and
@@ -310,15 +204,14 @@ fn the_readme_shows_what_happens() {
     let session = README.split(start).nth(1).and_then(|it| it.split("\n```").next()).unwrap();
     let (printed, commands) = session.split_once("\n\n").unwrap();
 
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
-    let cluster = Command::new(env!("CARGO_BIN_EXE_kvraft"))
+    let machine = Machine::new();
+    let (port, mut command) = (machine.port(1), program());
+    command
         .args(["--port", &port.to_string()])
-        .current_dir(folder.path())
-        .env_remove("KVRAFT_PASSWORD")
-        .stdout(Stdio::piped())
-        .spawn();
-    let mut cluster = Cluster(cluster.unwrap());
+        .current_dir(machine.path(""))
+        .stdout(Stdio::piped());
+    // Its servers stop with it, because their input ends.
+    let mut cluster = KillOnDrop(command.spawn().unwrap());
     let mut output = BufReader::new(cluster.0.stdout.take().unwrap()).lines();
     let mut pids = Vec::new();
     for (expected, line) in printed.lines().zip(output.by_ref()) {
@@ -351,49 +244,33 @@ fn the_readme_shows_what_happens() {
     }
 }
 
-/// Sends commands, and checks that the answers are these.
-pub fn converse(mut connection: impl Read + Write, commands: &str, expected: &str) {
-    connection.write_all(commands.as_bytes()).unwrap();
-    let mut answers = vec![0; expected.len()];
-    connection.read_exact(&mut answers).unwrap();
-    assert!(answers == expected.as_bytes(), "{:.100}", String::from_utf8_lossy(&answers));
-}
-
 #[test]
 fn servers_with_certificates_serve_clients_with_a_password() {
-    let folder = TempDir::new().unwrap();
-    let path = |name: &str| folder.path().join(name).display().to_string();
-    let ports = [(); 3].map(|()| free_port());
-    let addresses = ports.map(|port| format!("127.0.0.1:{port}"));
-    let peers = addresses.join(",");
-    let made = run(&["certificates", "--peers", &peers, "--out", &path("certificates")]);
-    assert!(made.0, "{}", made.1);
-    fs::write(path("password"), "open sesame\n").unwrap();
-    let access = ["--certificates", &path("certificates"), "--password-file", &path("password")];
-    let servers =
-        [1, 2, 3].map(|id| start(&folder.path().join(id.to_string()), ":", id, &peers, &access));
-    let servers_and_access =
-        [addresses.each_ref().map(String::as_str).as_slice(), &access].concat();
-    let status = || run(&[&["status"], servers_and_access.as_slice()].concat()).1;
+    let machine = Machine::new();
+    let [certificates, password] = ["certificates", "password"].map(|name| machine.path(name));
+    succeeds(&format!("certificates --peers {} --out {certificates}", machine.peers()), "");
+    fs::write(&password, "open sesame\n").unwrap();
+    let access = ["--certificates", &certificates, "--password-file", &password];
+    let servers = [1, 2, 3].map(|id| machine.start(id, &access));
+    let status = || run(&format!("status {} {}", machine.peers(), access.join(" "))).1;
     wait_for(30, || status().matches("follower").count() == 2);
     assert!(status().contains("leader"), "{}", status());
 
-    let certificates = folder.path().join("certificates");
-    let encrypted = |server: usize| {
-        let socket = connect(ports[server]);
+    let encrypted = |server| {
+        let socket = connect(machine.port(server));
         socket.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-        runtime::connect_client(&certificates, socket).unwrap()
+        runtime::connect_client(certificates.as_ref(), socket).unwrap()
     };
-    converse(encrypted(0), "GET greeting\r\n", "-NOAUTH Authentication required.\r\n");
+    converse(encrypted(1), "GET greeting\r\n", "-NOAUTH Authentication required.\r\n");
     let login = "AUTH \"open sesame\"\r\n";
-    converse(encrypted(0), &format!("{login}SET greeting hello\r\n"), "+OK\r\n+OK\r\n");
-    converse(encrypted(1), &format!("{login}GET greeting\r\n"), "+OK\r\n$5\r\nhello\r\n");
+    converse(encrypted(1), &format!("{login}SET greeting hello\r\n"), "+OK\r\n+OK\r\n");
+    converse(encrypted(2), &format!("{login}GET greeting\r\n"), "+OK\r\n$5\r\nhello\r\n");
     let large = "x".repeat(3 << 20);
     let append = format!("*3\r\n$6\r\nAPPEND\r\n$1\r\na\r\n${}\r\n{large}\r\n", large.len());
     let answers = format!("+OK\r\n:{0}\r\n${0}\r\n{large}\r\n", large.len());
-    converse(encrypted(2), &format!("{login}{append}GET a\r\n"), &answers);
+    converse(encrypted(3), &format!("{login}{append}GET a\r\n"), &answers);
 
-    let mut plain = connect(ports[0]);
+    let mut plain = connect(machine.port(1));
     plain.write_all(b"PING\r\n").unwrap();
     let mut answer = Vec::new();
     // The connection may also be reset.
@@ -405,13 +282,12 @@ fn servers_with_certificates_serve_clients_with_a_password() {
 #[test]
 fn keys_are_secret_and_never_overwritten() {
     let folder = TempDir::new().unwrap();
-    let make = ["certificates", "--servers", "2", "--out", folder.path().to_str().unwrap()];
-    assert!(run(&make).0);
+    let make = format!("certificates --servers 2 --out {}", folder.path().display());
+    succeeds(&make, "");
     let read =
         || [1, 2].map(|it| fs::read(folder.path().join(format!("server-{it}.key"))).unwrap());
     let keys = read();
-    let (is_success, why) = run(&make);
-    assert!(!is_success && why.contains("exists already"), "{why}");
+    fails(&make, "exists already");
     assert!(keys == read() && keys[0] != keys[1]);
     let key = fs::metadata(folder.path().join("server-1.key")).unwrap();
     assert_eq!(key.permissions().mode() & 0o777, 0o600);
@@ -448,16 +324,11 @@ fn check_same(folder: &Path, disk: &Disk) {
 
 #[test]
 fn a_recorded_run_can_be_repeated_to_the_same_disk() {
-    let folder = TempDir::new().unwrap();
-    let ports = [(); 3].map(|()| free_port());
-    let peers = ports.map(|port| format!("127.0.0.1:{port}")).join(",");
-    let folders = [1, 2, 3].map(|id: u16| folder.path().join(id.to_string()));
+    let machine = Machine::new();
+    let ports = [1, 2, 3].map(|id| machine.port(id));
     // The log is small, so the servers take snapshots, and the one that was down fetches one. The limit
     // is small, so each recording goes on in several files.
-    let start = |id: u16| {
-        let more = ["--record=1500000", "--log-limit", "65536"];
-        start(&folders[usize::from(id) - 1], ":", id, &peers, &more)
-    };
+    let start = |id| machine.start(id, &["--record=1500000", "--log-limit", "65536"]);
     let mut servers = [1, 2, 3].map(start);
     let set = format!("SET a {}\r\nAPPEND b 1\r\n", "x".repeat(5000));
     for number in 1..=30 {
@@ -473,7 +344,7 @@ fn a_recorded_run_can_be_repeated_to_the_same_disk() {
         converse(connect(ports[2]), &set, &format!("+OK\r\n:{number}\r\n"));
     }
     servers.into_iter().for_each(stop);
-    for folder in &folders {
+    for folder in [1, 2, 3].map(|id| PathBuf::from(machine.path(id))) {
         let recordings: Vec<PathBuf> = (1..20)
             .map(|number| folder.join(format!("recording-{number}")))
             .filter(|path| path.exists())
@@ -485,6 +356,6 @@ fn a_recorded_run_can_be_repeated_to_the_same_disk() {
             assert_eq!(difference, None, "{}", recording.display());
             last = Some(disk);
         }
-        check_same(folder, &last.unwrap());
+        check_same(&folder, &last.unwrap());
     }
 }

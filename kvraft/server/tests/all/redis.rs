@@ -2,19 +2,17 @@
 
 #![expect(clippy::disallowed_methods, reason = "Redis is another process")]
 
-use crate::{
-    answers::{read, show},
-    info::LINES,
-    pieces::command,
-    server::Server,
-};
+use crate::answers::{read, show};
+use crate::info::LINES;
+use crate::machine::KillOnDrop;
+use crate::pieces::command;
+use crate::server::Server;
 use kvraft_server::Protocol;
 use labrpc::Rng;
 use std::collections::BTreeSet;
 use std::io::{BufReader, Write};
 use std::os::unix::net::UnixStream;
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// What must be the same where an answer differs from that of Redis.
@@ -80,7 +78,7 @@ const LOGIN: &str = include_str!("redis/login.txt");
 
 /// A Redis server with its own folder and socket.
 struct Redis {
-    process: Child,
+    _process: KillOnDrop,
     folder: tempfile::TempDir,
     /// The answer to `HELLO`.
     version: String,
@@ -97,7 +95,7 @@ impl Redis {
             .stdout(Stdio::null())
             .spawn();
         let found = process.map(|process| {
-            let mut redis = Self { process, folder, version: String::new() };
+            let mut redis = Self { _process: KillOnDrop(process), folder, version: String::new() };
             redis.version = redis.connect().ask(b"HELLO\r\n");
             redis
         });
@@ -114,7 +112,7 @@ impl Redis {
     }
 
     fn connect(&self) -> Connection {
-        let path: PathBuf = self.folder.path().join("socket");
+        let path = self.folder.path().join("socket");
         for _ in 0..1_000 {
             if let Ok(socket) = UnixStream::connect(&path) {
                 socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
@@ -123,13 +121,6 @@ impl Redis {
             std::thread::sleep(Duration::from_millis(10));
         }
         panic!("Redis doesn't listen");
-    }
-}
-
-impl Drop for Redis {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 
@@ -230,10 +221,8 @@ fn compare_cases(redis: &Redis) {
         assert!(is_seen, "no difference in '{name}', although {why}");
     }
 
-    let mut server = Server::new(None);
-    server.client.receive(b"COMMAND LIST\r\n");
     let cases = CASES.to_lowercase();
-    for name in elements(&show(&server.run(|_| ())).concat()) {
+    for name in elements(&Server::new(None).ask("COMMAND LIST")) {
         let name = name.trim_matches('"').replace('|', " ");
         let is_tested =
             cases.lines().any(|line| line == name || line.starts_with(&format!("{name} ")));

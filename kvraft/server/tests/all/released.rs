@@ -6,12 +6,11 @@
 mod commands;
 
 use crate::answers;
-use crate::ports::{GROUPS_SAMPLE, can_bind};
-use crate::program::{connect, converse, free_port, run, start, stop};
+use crate::machine::{Client, Machine, connect, converse, run, start, stop, succeeds};
+use crate::ports::{GROUPS_SAMPLE, can_bind, free_port};
 use commands::promise::Promise;
 use ring::digest::{SHA256, digest};
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 use std::process::{Child, Command};
 use std::thread::sleep;
@@ -50,20 +49,17 @@ fn start_all(folder: &Path, port: u16) -> [Child; 3] {
 
 /// Returns the value of a key, as soon as there is a leader.
 fn get(port: u16, key: &str) -> String {
-    let mut length = String::new();
+    let mut answer = String::new();
     for _ in 0..100 {
-        let mut client = BufReader::new(connect(port));
-        write!(client.get_mut(), "GET {key}\r\n").unwrap();
-        length.clear();
-        client.read_line(&mut length).unwrap();
-        if length.starts_with('$') {
-            let mut value = String::new();
-            client.read_line(&mut value).unwrap();
-            return value.trim_end().into();
+        let mut client = Client::new(port);
+        client.send(&format!("GET {key}"));
+        match client.value() {
+            Ok(value) => return String::from_utf8_lossy(&value).into(),
+            Err(line) => answer = line,
         }
         sleep(Duration::from_millis(100));
     }
-    panic!("no value of {key}: {length}");
+    panic!("no value of {key}: {answer}");
 }
 
 /// Checks the values in `stopped.tar.gz`.
@@ -127,19 +123,14 @@ fn check_expected(folder: &Path, port: u16) {
     // With groups, each has one of these keys.
     get(port, "session/0");
     get(port, "session/2");
-    let mut client = BufReader::new(connect(port));
+    let mut client = Client::new(port);
     let hex =
         |bytes: &[u8]| bytes.iter().map(|it| format!("{it:02x}")).collect::<Vec<_>>().concat();
     let keys: Vec<&str> = values.keys().map(String::as_str).collect();
-    let gets = format!("GET {}\r\n", keys.join("\r\nGET "));
-    client.get_mut().write_all(gets.as_bytes()).unwrap();
+    client.send(&format!("GET {}", keys.join("\r\nGET ")));
     for (key, expected) in values {
-        let mut line = String::new();
-        client.read_line(&mut line).unwrap();
-        let length = line[1..].trim_end().parse().unwrap_or_else(|_| panic!("{key}: {line}"));
-        let mut value = vec![0; length + 2];
-        client.read_exact(&mut value).unwrap();
-        value.truncate(length);
+        let value = client.value().unwrap_or_else(|line| panic!("{key}: {line}"));
+        let length = value.len();
         let found = match expected.as_str().unwrap().split_once(':') {
             Some(("hex", _)) => format!("hex:{}", hex(&value)),
             Some(_) => format!("sha256:{length}:{}", hex(digest(&SHA256, &value).as_ref())),
@@ -148,8 +139,8 @@ fn check_expected(folder: &Path, port: u16) {
         assert_eq!(found, *expected, "{key}");
     }
     let mut number = |command: &str| -> i64 {
-        client.get_mut().write_all(format!("{command}\r\n").as_bytes()).unwrap();
-        let answer = answers::read(&mut client);
+        client.send(command);
+        let answer = answers::read(&mut client.0);
         answer[1..].parse().unwrap_or_else(|_| panic!("{command}: {answer}"))
     };
     assert_eq!(usize::try_from(number("DBSIZE")), Ok(values.len()));
@@ -160,19 +151,11 @@ fn check_expected(folder: &Path, port: u16) {
     }
 }
 
-/// Runs the program, which must succeed.
-fn kvraft(arguments: &[&str]) {
-    let (is_done, output) = run(arguments);
-    assert!(is_done, "{arguments:?}: {output}");
-}
-
 /// Restores a backup with one server for each group, and starts them.
 fn start_restored(backup: &Path, ports: &[u16]) -> Vec<Child> {
     let folder = |port: &u16| backup.with_extension(port.to_string()).display().to_string();
     let folders: Vec<String> = ports.iter().map(folder).collect();
-    let mut arguments = vec!["restore", backup.to_str().unwrap()];
-    arguments.extend(folders.iter().map(String::as_str));
-    kvraft(&arguments);
+    succeeds(&format!("restore {} {}", backup.display(), folders.join(" ")), "");
     let start = |port| start(folder(port).as_ref(), ":", 1, &format!("127.0.0.1:{port}"), &[]);
     ports.iter().map(start).collect()
 }
@@ -206,9 +189,9 @@ fn groups_in_the_middle_of_a_move() {
         .map(|(name, port)| start_all(&folder.path().join(name), port));
     let store = peers(port).join(",");
     (port..last).for_each(|port| drop(get(port, "persisted")));
-    kvraft(&["status", &store, "--wait", "60s"]);
+    succeeds(&format!("status {store} --wait 60s"), "");
     // The same wish as before, only faster.
-    kvraft(&["move", "0-8191", "--to", "2", "--speed", "32MB", "--wait", "--store", &store]);
+    succeeds(&format!("move 0-8191 --to 2 --speed 32MB --wait --store {store}"), "");
     check_expected(folder.path(), port + 5);
     servers.into_iter().flatten().for_each(stop);
 }
@@ -223,7 +206,7 @@ fn backups_of_groups() {
     // Until the groups have joined, each serves only its own keys.
     get(port, "session/0");
     get(port + 1, "session/2");
-    kvraft(&["join", &second, "--store", &first]);
+    succeeds(&format!("join {second} --store {first}"), "");
     check_expected(folder.path(), port + 1);
     servers.into_iter().for_each(stop);
 }
@@ -231,12 +214,11 @@ fn backups_of_groups() {
 #[test]
 fn lines_of_the_log() {
     let _promise = Promise("a line of the log keeps its format and its target");
-    let (folder, port) = (TempDir::new().unwrap(), free_port());
-    let server = start(folder.path(), "unset RUST_LOG", 1, &peers(port)[0], &[]);
-    converse(connect(port), "SET a 1\r\n", "+OK\r\n");
+    let machine = Machine::new();
+    let server = machine.start_after("unset RUST_LOG", 1, &machine.address(1), &[]);
+    converse(connect(machine.port(1)), "SET a 1\r\n", "+OK\r\n");
     stop(server);
-    let log = fs::read_to_string(folder.path().join("log")).unwrap();
-    let log = log.replace(|it: char| it.is_ascii_digit(), "0");
+    let log = machine.log(1).replace(|it: char| it.is_ascii_digit(), "0");
     for end in ["figures] server 0 leads", "serve] stopped"] {
         let line = format!("[0000-00-00T00:00:00Z INFO  kvraft_server::{end}");
         assert!(log.lines().any(|it| it == line), "{log}");
@@ -247,23 +229,19 @@ fn lines_of_the_log() {
 fn certificates_and_configuration_files() {
     let _promise =
         Promise("servers start with the certificates, password and configuration that users have");
-    let folder = unpack("access.tar.gz");
-    let port = free_port();
-    let before = format!("cd '{}'", folder.path().display());
-    let servers = [1, 2, 3].map(|id| {
-        let data = folder.path().join(id.to_string());
-        start(&data, &before, id, &peers(port).join(","), &["--config", "server.toml"])
-    });
-    let certificates = folder.path().join("certificates");
-    let (path, password) =
-        (certificates.display().to_string(), folder.path().join("password").display().to_string());
-    let access = ["--certificates", &path, "--password-file", &password];
+    let machine = Machine(unpack("access.tar.gz"), free_port());
+    let (port, peers) = (machine.port(1), machine.peers());
+    let before = format!("cd '{}'", machine.path(""));
+    let servers =
+        [1, 2, 3].map(|id| machine.start_after(&before, id, &peers, &["--config", "server.toml"]));
+    let [certificates, password] = ["certificates", "password"].map(|name| machine.path(name));
+    let status = format!("status {peers} --certificates {certificates} --password-file {password}");
     connect(port);
-    while !run(&[&["status", &peers(port).join(",")], &access[..]].concat()).1.contains("leader") {
+    while !run(&status).1.contains("leader") {
         sleep(Duration::from_millis(100));
     }
     let ask = |commands: &str, expected: &str| {
-        let client = runtime::connect_client(&certificates, connect(port)).unwrap();
+        let client = runtime::connect_client(certificates.as_ref(), connect(port)).unwrap();
         converse(client, commands, expected);
     };
     ask("GET a\r\n", "-NOAUTH");

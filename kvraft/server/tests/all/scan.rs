@@ -1,16 +1,7 @@
 //! Several clients that scan at the same time.
 
-use crate::{
-    answers::show,
-    server::{Node, Server},
-};
-use kvraft::store::Values;
-use kvraft_server::{Connection, Protocol, Shared};
-
-fn send(server: &mut Server, line: &str) -> String {
-    server.client.receive(format!("{line}\r\n").as_bytes());
-    show(&server.run(|_| ())).concat()
-}
+use crate::server::{Node, Server};
+use kvraft_server::{Protocol, Shared};
 
 /// Returns the cursor of an answer such as `*["7", *["a", "b"]]`.
 fn cursor(answer: &str) -> &str {
@@ -20,22 +11,21 @@ fn cursor(answer: &str) -> &str {
 #[test]
 fn a_slow_client_finishes_its_scan() {
     let shared = Shared::new(None, 0);
-    let mut clients =
-        [(); 2].map(|()| Server { client: Connection::new(&shared), store: Values::default() });
+    let mut clients = [(); 2].map(|()| Server::with(&shared));
     for client in &mut clients {
         for key in 0..2_000 {
-            send(client, &format!("SET user:{key:04} x"));
+            client.ask(&format!("SET user:{key:04} x"));
         }
     }
     let [slow, fast] = &mut clients;
-    let first = send(slow, "SCAN 0");
+    let first = slow.ask("SCAN 0");
     for _ in 0..100 {
-        let mut answer = send(fast, "SCAN 0");
+        let mut answer = fast.ask("SCAN 0");
         while cursor(&answer) != "0" {
-            answer = send(fast, &format!("SCAN {}", cursor(&answer)));
+            answer = fast.ask(&format!("SCAN {}", cursor(&answer)));
         }
     }
-    let second = send(slow, &format!("SCAN {}", cursor(&first)));
+    let second = slow.ask(&format!("SCAN {}", cursor(&first)));
     assert!(second.ends_with("\"user:0019\"]]"), "{second}");
 }
 
@@ -43,7 +33,7 @@ fn a_slow_client_finishes_its_scan() {
 fn keys_are_matched_a_few_at_a_time() {
     let mut server = Server::new(None);
     for key in 0..8 {
-        send(&mut server, &format!("SET {key}{} x", "a".repeat(5_000)));
+        server.ask(&format!("SET {key}{} x", "a".repeat(5_000)));
     }
     server.client.receive(format!("KEYS [27]{}*\r\n", "a".repeat(1_000)).as_bytes());
     let mut pages = 0;
@@ -54,10 +44,9 @@ fn keys_are_matched_a_few_at_a_time() {
 #[test]
 fn clients_that_ask_at_the_same_time_all_get_a_random_key() {
     let shared = Shared::new(None, 0);
-    let mut clients =
-        [(); 2].map(|()| Server { client: Connection::new(&shared), store: Values::default() });
+    let mut clients = [(); 2].map(|()| Server::with(&shared));
     let responses = clients.each_mut().map(|it| {
-        send(it, "SET a 1\r\nRANDOMKEY");
+        it.ask("SET a 1\r\nRANDOMKEY");
         it.client.receive(b"RANDOMKEY\r\n");
         it.store.apply(&it.client.next_command(&Node).unwrap())
     });

@@ -3,10 +3,8 @@
 //! `UPDATE_GOLDENFILES=1 cargo test -p kvraft-server` writes the present output into the files; check
 //! it before you commit it.
 
-use crate::{
-    answers::show,
-    server::{Node, Server},
-};
+use crate::answers::show;
+use crate::server::{Node, Server};
 use kvraft::store;
 use kvraft_server::{NoAnswer, Protocol};
 use std::error::Error;

@@ -1,7 +1,9 @@
 //! A server with one client, whose store answers at once.
 
+use crate::answers::show;
 use kvraft::store::{Command, Values};
 use kvraft_server::{Connection, NodeInfo, Protocol, Shared};
+use std::rc::Rc;
 use std::time::Duration;
 
 pub struct Node;
@@ -25,7 +27,18 @@ impl Server {
     pub fn new(password: Option<&str>) -> Self {
         let shared = Shared::new(password.map(String::from), 0);
         shared.set_time_of_day(|| Duration::from_secs(1_000));
-        Self { client: Connection::new(&shared), store: Values::default() }
+        Self::with(&shared)
+    }
+
+    /// Connects one of several clients. Each has a store of its own.
+    pub fn with(shared: &Rc<Shared>) -> Self {
+        Self { client: Connection::new(shared), store: Values::default() }
+    }
+
+    /// Sends a line, and [shows](show) the answers.
+    pub fn ask(&mut self, line: &str) -> String {
+        self.client.receive(format!("{line}\r\n").as_bytes());
+        show(&self.run(|_| ())).concat()
     }
 
     /// Does commands of the client until none is left, and returns what the client gets. `observe`

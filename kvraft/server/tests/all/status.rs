@@ -1,34 +1,26 @@
 //! `kvraft status` in scripts, with real servers.
 
-use crate::program::{free_port, start, stop, wait_for};
+use crate::machine::{Machine, program, stop, wait_for};
 use serde_json::Value;
-use std::process::Command;
-use tempfile::TempDir;
 
 /// Returns the exit status, the output and the errors.
 fn status(arguments: &[&str]) -> (i32, String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kvraft"));
-    command.arg("status").args(arguments).env_remove("KVRAFT_PASSWORD");
-    let output = command.output().unwrap();
+    let output = program().arg("status").args(arguments).output().unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }
 
 #[test]
 fn scripts_learn_how_many_servers_are_up() {
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
-    let addresses = [0, 1, 2].map(|server| format!("127.0.0.1:{}", port + server));
-    let [_, second, third] = addresses.each_ref().map(String::as_str);
-    let peers = addresses.join(",");
-    let start = |id: u16| start(&folder.path().join(id.to_string()), ":", id, &peers, &[]);
+    let machine = Machine::new();
+    let (peers, second, third) = (machine.peers(), machine.address(2), machine.address(3));
     // An election may be in progress.
     let wait_for_check = |expected: i32| {
         let check = || status(&["--check", &peers]);
         assert!(wait_for(60, || check().0 == expected), "not {expected}: {:?}", check());
     };
 
-    let mut servers = Vec::from([1, 2, 3].map(start));
+    let mut servers = Vec::from([1, 2, 3].map(|id| machine.start(id, &[])));
     for time in ["600", "600s", "10m", "1h"] {
         let (code, table, _) = status(&["--wait", time, &peers]);
         assert_eq!(code, 0, "{table}");

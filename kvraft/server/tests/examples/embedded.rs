@@ -91,7 +91,7 @@ fn a_new_cluster_waits_for_all_servers() {
 /// A program may have a logger and a handler for signals before it calls `run_service`, even twice.
 #[test]
 fn services_share_a_process() {
-    let _ = log::set_logger(&NoLog);
+    let _ = env_logger::Builder::new().filter_level(log::LevelFilter::Off).try_init();
     let is_told = Arc::<AtomicBool>::default();
     signal_hook::flag::register(SIGTERM, Arc::clone(&is_told)).unwrap();
     let folder = tempfile::tempdir().unwrap();
@@ -118,18 +118,6 @@ fn services_share_a_process() {
     signal_hook::low_level::raise(SIGTERM).unwrap();
     assert_eq!(servers.map(|it| it.join().unwrap()), [Ok(()), Ok(())]);
     assert!(is_told.load(Ordering::Acquire));
-}
-
-struct NoLog;
-
-impl log::Log for NoLog {
-    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
-        false
-    }
-
-    fn log(&self, _: &log::Record<'_>) {}
-
-    fn flush(&self) {}
 }
 
 /// A program can start a server again, with the same ports.

@@ -116,8 +116,7 @@ fn a_lock_outlives_the_leader() {
     // These ports and those that are higher by 10000 are none that Linux gives to outgoing
     // connections.
     let first = 13_000 + (std::process::id() % 250) as u16 * 8;
-    let mut servers =
-        [1, 2, 3].map(|id| start(id, first, folder.path())).into_iter().collect::<Vec<_>>();
+    let mut servers = Vec::from([1, 2, 3].map(|id| start(id, first, folder.path())));
 
     let leader = metric(&servers[0], "kvraft_leader_id", |id| id > 0) as usize;
     assert_eq!(ask(&servers[0], "acquire seven"), "error: 'seven' is not a number");

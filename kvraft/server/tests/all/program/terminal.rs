@@ -18,7 +18,7 @@ fn check_goes_on(port: u16) {
 
 #[test]
 fn a_hangup_does_not_stop_a_server() {
-    let (_folder, port, mut server) = start_new(&[]);
+    let (_machine, port, mut server) = start_new(&[]);
     connect(port);
     send("-HUP", &server);
     check_goes_on(port);
@@ -28,17 +28,12 @@ fn a_hangup_does_not_stop_a_server() {
 
 #[test]
 fn a_cluster_ends_with_its_terminal_except_under_nohup() {
-    let folder = TempDir::new().unwrap();
-    let port = free_port();
+    let machine = Machine::new();
+    let port = machine.port(1);
     for (before, survives) in [("trap '' HUP", true), (":", false)] {
-        let mut cluster = Command::new("/bin/sh")
-            .args(["-c", &format!("{before}; exec \"$0\" \"$@\""), env!("CARGO_BIN_EXE_kvraft")])
-            .args(["--servers", "1", "--port", &port.to_string(), "--data"])
-            .arg(folder.path())
-            .env_remove("KVRAFT_PASSWORD")
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
+        let mut command = program_after(before);
+        command.args(["--servers", "1", "--port", &port.to_string(), "--data", &machine.path("")]);
+        let mut cluster = command.stdout(Stdio::piped()).spawn().unwrap();
         // The first line comes when the server is ready.
         BufReader::new(cluster.stdout.take().unwrap()).read_line(&mut String::new()).unwrap();
         send("-HUP", &cluster);
@@ -58,7 +53,7 @@ fn a_cluster_ends_with_its_terminal_except_under_nohup() {
 fn output_that_nobody_reads_is_no_error() {
     let folder = TempDir::new().unwrap();
     let out = folder.path().join("certificates");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_kvraft"));
+    let mut command = program();
     command.args(["certificates", "--servers", "1", "--out"]).arg(out);
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);

@@ -1,0 +1,217 @@
+//! Runs the program `kvraft` on this machine, and speaks with its servers.
+
+#![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
+
+use crate::ports::free_port;
+use std::fmt::Display;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::thread::sleep;
+use std::time::Duration;
+use tempfile::TempDir;
+
+/// Folders and ports for up to five servers, whose numbers count from 1.
+pub struct Machine(pub TempDir, pub u16);
+
+impl Machine {
+    pub fn new() -> Self {
+        Self(TempDir::new().unwrap(), free_port())
+    }
+
+    pub fn port(&self, number: u16) -> u16 {
+        self.1 + number - 1
+    }
+
+    pub fn address(&self, number: u16) -> String {
+        format!("127.0.0.1:{}", self.port(number))
+    }
+
+    /// Returns the addresses of the first three servers.
+    pub fn peers(&self) -> String {
+        [1, 2, 3].map(|number| self.address(number)).join(",")
+    }
+
+    /// Returns the path of a file. The folder of a server has its number as a name.
+    pub fn path(&self, name: impl Display + Copy) -> String {
+        self.0.path().join(name.to_string()).display().to_string()
+    }
+
+    pub fn log(&self, number: u16) -> String {
+        fs::read_to_string(self.path(number) + "/log").unwrap()
+    }
+
+    pub fn client(&self, number: u16) -> Client {
+        Client::new(self.port(number))
+    }
+
+    /// Starts one of three servers.
+    pub fn start(&self, id: u16, more: &[&str]) -> Child {
+        self.start_after(":", id, &self.peers(), more)
+    }
+
+    /// Starts one of these servers after a shell command.
+    pub fn start_after(&self, before: &str, id: u16, peers: &str, more: &[&str]) -> Child {
+        start(self.path(id).as_ref(), before, id, peers, more)
+    }
+
+    /// Starts a server that is a cluster of its own.
+    pub fn start_alone(&self, number: u16, more: &[&str]) -> Child {
+        start(self.path(number).as_ref(), ":", 1, &self.address(number), more)
+    }
+
+    /// Checks that a server ends by itself, with this error.
+    pub fn expect_failure(&self, number: u16, mut server: Child, why: &str) {
+        let _input = server.stdin.take(); // Its end would stop the server.
+        let (status, log) = (server.wait().unwrap(), self.log(number));
+        assert!(!status.success() && log.contains(why), "{log}");
+    }
+}
+
+/// Starts a cluster of one server on a new machine. Also returns its port.
+pub fn start_new(more: &[&str]) -> (Machine, u16, Child) {
+    let machine = Machine::new();
+    let (port, server) = (machine.port(1), machine.start_alone(1, more));
+    (machine, port, server)
+}
+
+/// Starts a server after a shell command. Its log is the file `log` in its folder.
+pub fn start(folder: &Path, before: &str, id: u16, peers: &str, more: &[&str]) -> Child {
+    fs::create_dir_all(folder).unwrap();
+    let mut command = program_after(before);
+    command.args(["serve", "--stop-with-input", "--id", &id.to_string(), "--peers", peers]);
+    command.arg("--data").arg(folder).args(more);
+    command.stdin(Stdio::piped()).stderr(File::create(folder.join("log")).unwrap()).spawn().unwrap()
+}
+
+pub fn program() -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kvraft"));
+    command.env_remove("KVRAFT_PASSWORD");
+    command
+}
+
+/// Returns the program in a shell that runs another command first.
+pub fn program_after(before: &str) -> Command {
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", &format!("{before}; exec \"$0\" \"$@\""), env!("CARGO_BIN_EXE_kvraft")]);
+    command.env_remove("KVRAFT_PASSWORD");
+    command
+}
+
+/// Runs the program to its end, and returns whether it succeeded, and what it said. Spaces separate the arguments.
+pub fn run(arguments: &str) -> (bool, String) {
+    let output = program().args(arguments.split(' ')).output().unwrap();
+    (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+/// Runs the program, which must succeed and print `part`.
+pub fn succeeds(arguments: &str, part: &str) {
+    let (is_success, output) = run(arguments);
+    assert!(is_success && output.contains(part), "{arguments}: {output}");
+}
+
+/// Runs the program, which must fail and print `part`.
+pub fn fails(arguments: &str, part: &str) {
+    let (is_success, output) = run(arguments);
+    assert!(!is_success && output.contains(part), "{arguments}: {output}");
+}
+
+/// A process that ends with its test.
+pub struct KillOnDrop(pub Child);
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Waits for a condition. Returns false if that takes more than so many seconds.
+pub fn wait_for(seconds: u32, mut is_done: impl FnMut() -> bool) -> bool {
+    for _ in 0..10 * seconds {
+        if is_done() {
+            return true;
+        }
+        sleep(Duration::from_millis(100));
+    }
+    false
+}
+
+/// Stops a server as a user does. It must end well.
+pub fn stop(mut server: Child) {
+    drop(server.stdin.take());
+    assert!(server.wait().unwrap().success());
+}
+
+/// Waits until a server accepts clients.
+pub fn connect(port: u16) -> TcpStream {
+    for _ in 0..600 {
+        match TcpStream::connect(("127.0.0.1", port)) {
+            Ok(socket) => return socket,
+            Err(_) => sleep(Duration::from_millis(100)),
+        }
+    }
+    panic!("nothing listens on port {port} after a minute");
+}
+
+/// Sends commands, and returns the first `length` bytes of the answers.
+pub fn exchange(
+    mut server: impl Read + Write,
+    commands: &str,
+    length: usize,
+) -> io::Result<Vec<u8>> {
+    server.write_all(commands.as_bytes())?;
+    let mut answers = vec![0; length];
+    server.read_exact(&mut answers).map(|()| answers)
+}
+
+/// Sends commands, and checks that the answers are these.
+pub fn converse(server: impl Read + Write, commands: &str, expected: &str) {
+    let answers = exchange(server, commands, expected.len()).unwrap();
+    assert!(answers == expected.as_bytes(), "{:.100}", String::from_utf8_lossy(&answers));
+}
+
+pub struct Client(pub BufReader<TcpStream>);
+
+impl Client {
+    pub fn new(port: u16) -> Self {
+        Self(BufReader::new(connect(port)))
+    }
+
+    pub fn send(&mut self, command: &str) {
+        self.0.get_mut().write_all(format!("{command}\r\n").as_bytes()).unwrap();
+    }
+
+    /// Sends a command, and returns the words of its answer.
+    pub fn ask(&mut self, command: &str) -> String {
+        self.send(command);
+        self.answer()
+    }
+
+    pub fn answer(&mut self) -> String {
+        let line = match self.value() {
+            Ok(value) => return String::from_utf8_lossy(&value).into(),
+            Err(line) => line,
+        };
+        let (kind, rest) = line.trim_end().split_at(1);
+        match (kind, rest.parse::<usize>()) {
+            ("*", Ok(length)) => (0..length).map(|_| self.answer()).collect::<Vec<_>>().join(" "),
+            ("$" | "*", _) => "nil".into(),
+            _ => rest.into(),
+        }
+    }
+
+    /// Reads a value. Of any other answer, returns the first line.
+    pub fn value(&mut self) -> Result<Vec<u8>, String> {
+        let mut line = String::new();
+        self.0.read_line(&mut line).unwrap();
+        let length = line.strip_prefix('$').and_then(|it| it.trim_end().parse().ok());
+        let length: usize = length.ok_or(line)?;
+        let mut value = vec![0; length + 2];
+        self.0.read_exact(&mut value).unwrap();
+        value.truncate(length);
+        Ok(value)
+    }
+}
