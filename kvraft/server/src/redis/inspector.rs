@@ -5,6 +5,7 @@ use kvraft::rsm::{NoAnswer, Service};
 use replicated::inspector::NO_KEYS;
 use replicated::resp::Parser;
 use replicated::{NodeInfo, Protocol};
+use std::net::SocketAddr;
 use std::rc::Rc;
 
 /// A client that asks about a server, such as `kvraft status`, `kvraft backup` or an exporter for Redis. Commands for keys
@@ -45,6 +46,10 @@ impl<S: Service> Protocol<S> for Inspector {
 
     fn is_stranger(&self) -> bool {
         self.0.is_stranger()
+    }
+
+    fn set_address(&mut self, address: SocketAddr) {
+        self.0.set_address(address);
     }
 
     fn receive(&mut self, bytes: &[u8]) {
