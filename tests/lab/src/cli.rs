@@ -38,6 +38,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use scenarios::catalogue::{Catalogue, PROGRAM, nearest};
 use std::ffi::OsString;
 use std::fmt::Write as _;
+use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 pub use toolkit::{BAD_USE, CLOSED, Console, FAILED, UNDECIDED, WELL};
 use toolkit::{Stop, bad};
@@ -116,7 +117,13 @@ pub fn main(catalogue: &Catalogue) -> ExitCode {
         }
         _ => catalogue,
     };
-    toolkit::with_console(|console| main_with(catalogue, std::env::args_os(), console))
+    // The streams aren't locked, because the code under test may print too.
+    let mut console = Console {
+        out: &mut io::BufWriter::new(io::stdout()),
+        err: &mut io::stderr(),
+        progress: io::stderr().is_terminal(),
+    };
+    ExitCode::from(main_with(catalogue, std::env::args_os(), &mut console))
 }
 
 /// Runs the program `lab` with the given command line, which starts with the name of the program.
@@ -136,15 +143,8 @@ pub fn main_with(
     command_line: impl IntoIterator<Item = impl Into<OsString>>,
     console: &mut Console<'_>,
 ) -> u8 {
-    let words: Vec<OsString> = command_line.into_iter().map(Into::into).collect();
-    let grammar = grammar(catalogue);
-    let first = words.get(1).and_then(|word| word.to_str()).unwrap_or_default();
-    if let Err(stop) = check_first_word(catalogue, &grammar, first) {
-        return toolkit::exit_status(Err(stop), console);
-    }
-    let matches = grammar.try_get_matches_from(words);
-    let arguments = matches.and_then(|it| CommandLine::from_arg_matches(&it));
-    toolkit::run(arguments, |arguments, console| dispatch(catalogue, arguments, console), console)
+    let words = command_line.into_iter().map(Into::into).collect();
+    toolkit::exit_status(dispatch(catalogue, words, console), console)
 }
 
 /// Returns the grammar of the command line, with examples for this catalogue.
@@ -209,12 +209,28 @@ fn check_first_word(
     Err(bad(format!("unknown command or scenario `{word}`; {hint}")))
 }
 
+/// Parses the command line, and runs its command.
 fn dispatch(
     catalogue: &Catalogue,
-    arguments: &CommandLine,
+    words: Vec<OsString>,
     console: &mut Console<'_>,
 ) -> Result<u8, Stop> {
-    match arguments.command.as_ref() {
+    let grammar = grammar(catalogue);
+    let first = words.get(1).and_then(|word| word.to_str()).unwrap_or_default();
+    check_first_word(catalogue, &grammar, first)?;
+    let matches = grammar.try_get_matches_from(words);
+    let arguments = match matches.and_then(|it| CommandLine::from_arg_matches(&it)) {
+        Ok(arguments) => arguments,
+        Err(error) if error.use_stderr() => {
+            let _ = write!(console.err, "{}", error.render());
+            return Ok(BAD_USE);
+        }
+        Err(help) => {
+            write!(console.out, "{}", help.render())?;
+            return Ok(WELL);
+        }
+    };
+    match &arguments.command {
         None => run::run(catalogue, &arguments.run, console),
         Some(Command::Run(it)) => run::run(catalogue, it, console),
         Some(Command::Replay(it)) => replay::replay(catalogue, it, console),

@@ -1,8 +1,7 @@
 //! `lab check-history`: checks whether a recorded history is linearizable.
 
-use super::results::cannot;
 use super::text::{count, parse_seconds, stretch, thousands};
-use super::toolkit::{Console, FAILED, Stop, UNDECIDED, WELL, bad};
+use super::toolkit::{Console, FAILED, Stop, UNDECIDED, WELL, bad, cannot};
 use clap::Args;
 use linearizability::{
     DEFAULT_LIMIT, Kv, KvOperation, Report, Undecided, Verdict, Violation, check_kv_until,

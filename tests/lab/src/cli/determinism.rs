@@ -5,19 +5,18 @@
 
 use super::DEFAULT_DETERMINISM_SEEDS;
 use super::arguments::{ReadMode, SeedOptions, choose};
-use super::diff::between_runs;
+use super::diff::difference;
 use super::explain;
-use super::pool::{Order, Plan, Progress, Run};
+use super::pool::{Order, Plan, Progress};
 use super::text::{WIDTH, count, ranges, seeds, wrap};
 use super::toolkit::{Console, FAILED, Jobs, Stop, WELL, bad};
-use super::watchdog::{STEP_TIMEOUT, TimedRun};
+use super::watchdog::{STEP_TIMEOUT, TimedRun, is_endless};
 use clap::Args;
-use harness::run::Options;
+use harness::run::{Options, Report};
 use labrpc::{Fingerprint, Trace};
 use scenarios::catalogue::{Case, Catalogue};
 use scenarios::fuzz::{AnyCase, Subject};
 use scenarios::suites::Scenario;
-use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
 
@@ -66,13 +65,15 @@ pub fn determinism(
         Plan { cases: &cases, seeds: range, jobs: other_jobs, order: Order::Descending };
     let progress = Progress::new(2 * plan.runs(), console.progress);
 
-    let mut first: Vec<Vec<Run>> = Vec::new();
+    let mut first: Vec<Vec<Report>> = Vec::new();
     plan.run(false, &progress, |_, runs| {
         first.push(runs);
         Ok(())
     })?;
     // A run in an endless loop is always the last one.
-    if let Some((case, runs)) = cases.iter().zip(&first).find(|(_, runs)| is_endless(runs)) {
+    if let Some((case, runs)) =
+        cases.iter().zip(&first).find(|(_, runs)| runs.iter().any(is_endless))
+    {
         drop(progress);
         write!(console.out, "{}", explain::failures(&catalogue, case, runs).unwrap_or_default())?;
         return Ok(FAILED);
@@ -82,7 +83,7 @@ pub fn determinism(
     let mut first = first.into_iter();
     second_plan.run(false, &progress, |case, second| {
         let mut first = first.next().unwrap_or_default();
-        if is_endless(&second) {
+        if second.iter().any(is_endless) {
             first.retain(|run| second.iter().any(|it| it.seed == run.seed));
         }
         let digest = if is_fuzz(case.name()) { &mut fuzz_prints } else { &mut scenario_prints };
@@ -90,7 +91,7 @@ pub fn determinism(
         for run in &first {
             digest.word(run.fingerprint);
         }
-        failed += first.iter().filter(|run| run.failure.is_some()).count();
+        failed += first.iter().filter(|run| run.outcome.is_err()).count();
         write!(console.out, "{:name_width$} ", case.name())?;
         differing += compare(case, &first, &second, console)?;
         Ok(console.out.flush()?)
@@ -117,11 +118,11 @@ pub fn determinism(
 /// Prints whether the runs of a case were the same both times. Returns how many differ.
 fn compare(
     case: &Case,
-    first: &[Run],
-    second: &[Run],
+    first: &[Report],
+    second: &[Report],
     console: &mut Console<'_>,
 ) -> io::Result<usize> {
-    let different: Vec<(&Run, &Run)> =
+    let different: Vec<(&Report, &Report)> =
         first.iter().zip(second).filter(|(a, b)| !is_same(a, b)).collect();
     let result = match different.len() {
         0 => "same".to_string(),
@@ -183,24 +184,22 @@ fn fuzz_cases(catalogue: &Catalogue, subject: Subject) -> Case {
     )
 }
 
-fn is_endless(runs: &[Run]) -> bool {
-    runs.iter().any(|run| run.stopped.is_some())
-}
-
-fn is_same(a: &Run, b: &Run) -> bool {
-    (a.fingerprint, a.simulated, a.totals, a.commands, a.operations, &a.failure)
-        == (b.fingerprint, b.simulated, b.totals, b.commands, b.operations, &b.failure)
+fn is_same(a: &Report, b: &Report) -> bool {
+    (a.fingerprint, a.simulated, a.totals, a.commands, a.operations, &a.outcome)
+        == (b.fingerprint, b.simulated, b.totals, b.commands, b.operations, &b.outcome)
 }
 
 /// Repeats a run until two traces of it differ, and describes the first difference.
-fn first_difference(case: &Case, a: &Run, b: &Run) -> String {
+fn first_difference(case: &Case, a: &Report, b: &Report) -> String {
     let seed = a.seed;
     let options = Options { trace: Trace::all(), ..Options::default() };
-    let trace = || {
+    let trace = || -> Vec<String> {
         let records = TimedRun::of(case, seed).run(&options, STEP_TIMEOUT).trace;
-        Ok::<_, Infallible>(records.iter().map(ToString::to_string).collect())
+        records.iter().map(ToString::to_string).collect()
     };
-    let Ok(found) = between_runs(ATTEMPTS - 1, trace);
+    let (first, names) = (trace(), ["first run", "second run"].map(String::from));
+    let found = (1..ATTEMPTS)
+        .find_map(|_| difference(first.iter().cloned(), trace().into_iter(), "record", &names));
     let found = match found {
         Some(found) => {
             format!("two runs with traces: {}", found.replace('\n', "\n  ").trim_end())

@@ -97,27 +97,6 @@ pub fn difference(
     Some(text)
 }
 
-/// Calls `trace` to make a run and get its trace, then up to `others` times more to repeat the run. Describes the first
-/// difference between the first run and a repeat. Returns `None` if all traces are equal.
-///
-/// # Errors
-/// If `trace` fails.
-pub fn between_runs<E>(
-    others: usize,
-    mut trace: impl FnMut() -> Result<Vec<String>, E>,
-) -> Result<Option<String>, E> {
-    let names = ["first run".to_string(), "second run".to_string()];
-    let one = trace()?;
-    for _ in 0..others {
-        let other = trace()?;
-        let found = difference(one.iter().cloned(), other.into_iter(), "record", &names);
-        if found.is_some() {
-            return Ok(found);
-        }
-    }
-    Ok(None)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

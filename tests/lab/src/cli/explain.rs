@@ -1,11 +1,10 @@
 //! Describes failures, in the same way for `lab` and `cargo test`.
 
-use super::pool::Run;
 use super::text::{WIDTH, clip, count, ranges, wrap};
-use super::watchdog::{STEP_TIMEOUT, TimedRun};
-use harness::run::Options;
+use super::watchdog::{STEP_TIMEOUT, TimedRun, is_endless};
+use harness::run::{Options, Report};
 use harness::{Failure, NOT_DETERMINISTIC, NOT_WRITTEN, Outcome};
-use labrpc::Trace;
+use labrpc::{Record, Trace};
 use scenarios::catalogue::{Case, Catalogue};
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -18,8 +17,8 @@ const LINE: usize = 240;
 
 /// Describes the failures of a scenario: the failing seeds for each violated property, and the first failure in detail.
 /// `runs` must be in the order of their seeds. Returns `None` if all runs passed.
-pub fn failures(catalogue: &Catalogue, case: &Case, runs: &[Run]) -> Option<String> {
-    let failed = || runs.iter().filter_map(|run| run.failure.as_ref().map(|why| (run, why)));
+pub fn failures(catalogue: &Catalogue, case: &Case, runs: &[Report]) -> Option<String> {
+    let failed = || runs.iter().filter_map(|run| Some((run, run.outcome.as_ref().err()?)));
     let (first, why) = failed().next()?;
     if why.property == NOT_WRITTEN {
         return Some(format!("{}: {NOT_WRITTEN}: {}\n", case.name(), why.facts));
@@ -38,7 +37,7 @@ pub fn failures(catalogue: &Catalogue, case: &Case, runs: &[Run]) -> Option<Stri
         let line = format!("{property}: seed{s} {}", ranges(seeds));
         let _ = writeln!(text, "  {}", wrap(&line, WIDTH - 2, 6));
     }
-    text.push_str(&details(catalogue, case, first));
+    text.push_str(&details(catalogue, case, first, why));
     Some(text)
 }
 
@@ -51,23 +50,22 @@ pub fn ending(outcome: &Outcome) -> String {
 }
 
 /// Describes one failure in detail. Runs the seed again to get the end of its trace.
-fn details(catalogue: &Catalogue, case: &Case, run: &Run) -> String {
+fn details(catalogue: &Catalogue, case: &Case, run: &Report, why: &Failure) -> String {
     let (name, seed) = (case.name(), run.seed);
     let options = Options { trace: Trace::last(LAST_RECORDS), ..Options::default() };
     // A run in an endless loop would hang again.
-    let again = run.stopped.is_none().then(|| TimedRun::of(case, seed).run(&options, STEP_TIMEOUT));
+    let again = (!is_endless(run)).then(|| TimedRun::of(case, seed).run(&options, STEP_TIMEOUT));
     let calls = again.as_ref().map(|it| it.backtrace.as_slice()).unwrap_or_default();
     let replay = catalogue.replay_command(name, seed);
     let mut text = format!("  scenario:  {name}\n  seed:      {seed}\n");
-    text.extend(run.failure.as_ref().map(reason));
+    text.push_str(&reason(why));
     text.push_str(&backtrace(calls));
     let _ = writeln!(text, "  replay:    {replay}");
     let _ = writeln!(text, "  text file: {replay} --trace {name}-{seed}.txt");
     let _ = writeln!(text, "  web page:  {replay} --html {name}-{seed}.html");
-    let differs = again.as_ref().filter(|again| {
-        again.fingerprint != run.fingerprint || again.outcome.as_ref().err() != run.failure.as_ref()
-    });
-    let is_known = run.failure.as_ref().is_some_and(|why| why.property == NOT_DETERMINISTIC);
+    let differs =
+        again.as_ref().filter(|it| it.fingerprint != run.fingerprint || it.outcome != run.outcome);
+    let is_known = why.property == NOT_DETERMINISTIC;
     if let Some(again) = differs.filter(|_| !is_known) {
         let _ = writeln!(
             text,
@@ -85,12 +83,7 @@ fn details(catalogue: &Catalogue, case: &Case, run: &Run) -> String {
             "  `{program} determinism {name} --seed {seed}` shows the first difference."
         );
     }
-    let lines = match &again {
-        Some(again) => again.trace.iter().map(ToString::to_string).collect(),
-        None => run.stopped.clone().unwrap_or_default(),
-    };
-    text.push_str(&last_records(&lines));
-    text
+    text + &last_records(&again.as_ref().unwrap_or(run).trace)
 }
 
 /// Formats the reason of a failure, which may have several lines.
@@ -107,14 +100,14 @@ pub fn backtrace(calls: &[String]) -> String {
 }
 
 /// Formats the end of a trace.
-pub fn last_records(lines: &[String]) -> String {
-    let last = &lines[lines.len().saturating_sub(LAST_RECORDS)..];
+pub fn last_records(trace: &[Record]) -> String {
+    let last = &trace[trace.len().saturating_sub(LAST_RECORDS)..];
     if last.is_empty() {
         return "  The trace is empty: the run failed before its first event.\n".to_string();
     }
     let mut text = format!("  the last {} of the trace:\n", count(last.len(), "record"));
-    for line in last {
-        let _ = writeln!(text, "  {}", clip(line, LINE));
+    for record in last {
+        let _ = writeln!(text, "  {}", clip(&record.to_string(), LINE));
     }
     text
 }

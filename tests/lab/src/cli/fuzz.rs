@@ -4,10 +4,11 @@ mod campaign;
 mod report;
 mod shard;
 
+pub use report::merge;
+
 use super::arguments::SeedOptions;
-use super::results::cannot;
 use super::text::{count, parse_seconds, stretch, thousands};
-use super::toolkit::{Console, Jobs, Stop, bad};
+use super::toolkit::{Console, Jobs, Stop, bad, cannot};
 use super::watchdog::{self, STEP_TIMEOUT, TimedRun};
 use campaign::{Campaign, Figures, Found, Results, SeedChoice, progress};
 use clap::Args;
@@ -69,10 +70,6 @@ pub struct MergeArguments {
     /// Write the combined results to FILE
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
-}
-
-pub fn merge(arguments: &MergeArguments, console: &mut Console<'_>) -> Result<u8, Stop> {
-    report::merge(&arguments.files, arguments.json.as_deref(), console)
 }
 
 pub fn fuzz(
@@ -153,15 +150,7 @@ fn print_figures(
 ) -> Result<(), Stop> {
     writeln!(
         console.out,
-        "\n{:<11} {:>8} {:>7} {:>14} {:>12} {:>11} {:>14} {:>10}",
-        "system",
-        "seeds",
-        "failed",
-        "simulated",
-        "messages",
-        "operations",
-        "messages/CPU s",
-        "CPU time",
+        "\nsystem         seeds  failed      simulated     messages  operations messages/CPU s   CPU time"
     )?;
     for (system, figures) in figures {
         writeln!(

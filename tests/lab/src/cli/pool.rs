@@ -1,55 +1,13 @@
 //! Runs scenarios on several threads, and returns the results in order.
 
-use super::explain::LAST_RECORDS;
 use super::toolkit::{Stop, bar};
-use super::watchdog::{self, TimedRun, run_all};
-use harness::Failure;
+use super::watchdog::{TimedRun, is_endless, run_all};
 use harness::run::{Options, Report};
 use indicatif::ProgressBar;
-use labrpc::Totals;
 use scenarios::catalogue::Case;
 use std::cell::Cell;
 use std::ops::{ControlFlow, Range};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
-
-/// The result of a run: a [`Report`] without its trace.
-#[derive(Clone, Debug)]
-pub struct Run {
-    pub seed: u64,
-    pub failure: Option<Failure>,
-    pub simulated: Duration,
-    pub totals: Totals,
-    pub commands: u64,
-    pub operations: u64,
-    pub fingerprint: u64,
-    pub cpu: Duration,
-    pub checking: Duration,
-    /// The end of the trace, kept only if the run is in an endless loop: running it again to get the
-    /// trace would take too long.
-    pub stopped: Option<Vec<String>>,
-}
-
-impl From<Report> for Run {
-    fn from(report: Report) -> Self {
-        let stopped = watchdog::is_endless(&report).then(|| {
-            let last = report.trace.len().saturating_sub(LAST_RECORDS);
-            report.trace[last..].iter().map(ToString::to_string).collect()
-        });
-        Self {
-            stopped,
-            seed: report.seed,
-            failure: report.outcome.err(),
-            simulated: report.simulated,
-            totals: report.totals,
-            commands: report.commands,
-            operations: report.operations,
-            fingerprint: report.fingerprint,
-            cpu: report.cpu,
-            checking: report.checking,
-        }
-    }
-}
 
 /// The order in which the seeds of a scenario are run. The results are always in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +41,7 @@ impl Plan<'_> {
         &self,
         fail_fast: bool,
         progress: &Progress,
-        mut finished: impl FnMut(&Case, Vec<Run>) -> Result<(), Stop>,
+        mut finished: impl FnMut(&Case, Vec<Report>) -> Result<(), Stop>,
     ) -> Result<(), Stop> {
         let cases: Vec<Case> = self.cases.iter().map(|case| (*case).clone()).collect();
         let (seeds, per_case, order) = (self.seeds.clone(), self.seeds_per_case(), self.order);
@@ -101,13 +59,13 @@ impl Plan<'_> {
         let mut open: Vec<OpenCase> = self.cases.iter().map(|_| OpenCase::new(per_case)).collect();
         let mut next_case = 0;
         progress.wait_for(self.cases.first());
-        run_all(threads, &Options::default(), next, |(case, offset), report| {
-            let run = Run::from(report);
+        run_all(threads, &Options::default(), next, |(case, offset), mut run| {
+            run.history = Vec::new(); // Thousands of runs may fail, and only `replay` shows a history.
             progress.add(&run);
-            let is_last = run.stopped.is_some() || (fail_fast && run.failure.is_some());
+            let is_last = is_endless(&run) || (fail_fast && run.outcome.is_err());
             open[case].add(offset, run, is_last);
             while let Some((runs, is_last)) = open.get_mut(next_case).and_then(OpenCase::finish) {
-                progress.suspend(|| finished(self.cases[next_case], runs))?;
+                progress.bar.suspend(|| finished(self.cases[next_case], runs))?;
                 if is_last {
                     return Ok(ControlFlow::Break(()));
                 }
@@ -121,7 +79,7 @@ impl Plan<'_> {
 
 /// The runs of a case that isn't finished, each with its place in the order of the runs.
 struct OpenCase {
-    runs: Vec<(u64, Run)>,
+    runs: Vec<(u64, Report)>,
     /// How many runs are needed.
     needed: u64,
     /// Whether no other case is needed.
@@ -134,7 +92,7 @@ impl OpenCase {
     }
 
     /// Adds a run. If it `is_last`, the runs after it are not needed.
-    fn add(&mut self, place: u64, run: Run, is_last: bool) {
+    fn add(&mut self, place: u64, run: Report, is_last: bool) {
         self.runs.push((place, run));
         if is_last {
             (self.needed, self.is_last) = (self.needed.min(place + 1), true);
@@ -143,15 +101,15 @@ impl OpenCase {
 
     /// Returns the needed runs in the order of their seeds, and whether they are the last ones. Returns `None` if some
     /// are missing.
-    fn finish(&mut self) -> Option<(Vec<Run>, bool)> {
-        let is_needed = |(place, _): &(u64, Run)| *place < self.needed;
+    fn finish(&mut self) -> Option<(Vec<Report>, bool)> {
+        let is_needed = |(place, _): &(u64, Report)| *place < self.needed;
         let is_complete = self.runs.len() as u64 >= self.needed
             && self.runs.iter().filter(|it| is_needed(it)).count() as u64 == self.needed;
         if !is_complete {
             return None;
         }
         let runs = std::mem::take(&mut self.runs).into_iter().filter(is_needed);
-        let mut runs: Vec<Run> = runs.map(|(_, run)| run).collect();
+        let mut runs: Vec<Report> = runs.map(|(_, run)| run).collect();
         runs.sort_unstable_by_key(|run| run.seed);
         Some((runs, self.is_last))
     }
@@ -170,9 +128,9 @@ impl Progress {
         Self { bar: bar(Some(runs), template, visible), failed: Cell::new(0) }
     }
 
-    fn add(&self, run: &Run) {
+    fn add(&self, run: &Report) {
         self.bar.inc(1);
-        if run.failure.is_some() {
+        if run.outcome.is_err() {
             self.failed.set(self.failed.get() + 1);
             self.bar.set_prefix(format!(", {} failed", self.failed.get()));
         }
@@ -181,11 +139,6 @@ impl Progress {
     /// Shows the name of the case whose results come next.
     fn wait_for(&self, case: Option<&&Case>) {
         self.bar.set_message(case.map(|case| case.name()).unwrap_or_default());
-    }
-
-    /// Hides the bar while `f` prints something.
-    fn suspend<T>(&self, f: impl FnOnce() -> T) -> T {
-        self.bar.suspend(f)
     }
 }
 
@@ -204,7 +157,7 @@ mod tests {
     fn a_case_is_finished_when_all_needed_runs_are_there() {
         let catalogue = Catalogue::reference();
         let case = &catalogue.cases()[0];
-        let run = |seed| Run::from(Report::empty(case.scenario, seed));
+        let run = |seed| Report::empty(case.scenario, seed);
         let mut open = OpenCase::new(4);
         let seeds = |open: &mut OpenCase| {
             let (runs, is_last) = open.finish()?;
@@ -226,7 +179,7 @@ mod tests {
             for order in [Order::Ascending, Order::Descending] {
                 let plan = Plan { cases: &cases, seeds: seeds.clone(), jobs, order };
                 let mut all = Vec::new();
-                let finished = |case: &Case, runs: Vec<Run>| {
+                let finished = |case: &Case, runs: Vec<Report>| {
                     all.push((case.name(), runs.iter().map(|run| run.seed).collect()));
                     Ok(())
                 };

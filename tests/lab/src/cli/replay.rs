@@ -16,17 +16,17 @@ mod recorded {
 
 use super::arguments::RunMode;
 use super::explain;
-use super::results::cannot;
 use super::text::{count, parse_node, parse_seconds, thousands};
-use super::toolkit::{Console, FAILED, Stop, WELL, bad};
+use super::toolkit::{Console, FAILED, Stop, WELL, bad, cannot};
 use super::watchdog::{STEP_TIMEOUT, TimedRun};
 use clap::{Args, value_parser};
 use harness::run::{Options, Report};
 use harness::viewer;
 use labrpc::{Event, Record, Trace};
-use linearizability::{DEFAULT_LIMIT, Kv, Verdict, check_kv, html, to_json_lines};
+use linearizability::{DEFAULT_LIMIT, Kv, KvOperation, Verdict, check_kv, html, to_json_lines};
 use scenarios::catalogue::Catalogue;
 use scenarios::fuzz::AnyCase;
+use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::{Path, PathBuf};
@@ -102,8 +102,7 @@ pub fn replay(
     let options =
         Options { trace: Trace::all(), record_states: files.page.is_some(), ..Options::default() };
     let report = target.run.run(&options, Duration::from_secs(arguments.step_timeout));
-    let shown: Vec<&Record> =
-        report.trace.iter().filter(|record| is_selected(record, arguments)).collect();
+    let shown = selected(&report.trace, arguments);
     for number in &arguments.node {
         if !report.trace.iter().any(|it| it.node.is_some_and(|node| node.index() == *number)) {
             console.say(format_args!("n{number} has no events; is there such a node?"));
@@ -113,7 +112,7 @@ pub fn replay(
         write_trace(&shown, console)?;
     }
     write!(console.out, "{}", summary(&report))?;
-    files.write(&shown, &report, &target.command, console)?;
+    files.write(&shown, &report.history, || viewer::html(&report, &target.command), console)?;
     if let Some(path) = &arguments.timeline {
         draw_history(path, &report, console)?;
     }
@@ -122,8 +121,7 @@ pub fn replay(
     write!(console.out, "{}", explain::backtrace(&report.backtrace))?;
     writeln!(console.out, "  replay:    {}", target.command)?;
     if !to_stdout {
-        let lines: Vec<String> = report.trace.iter().map(ToString::to_string).collect();
-        write!(console.out, "{}", explain::last_records(&lines))?;
+        write!(console.out, "{}", explain::last_records(&report.trace))?;
     }
     Ok(FAILED)
 }
@@ -150,35 +148,28 @@ impl<'a> Files<'a> {
         [&self.text, &self.json, &self.history, &self.page].into_iter().all(Option::is_none)
     }
 
-    /// Writes `shown` and the rest of the report. `command` replays the run.
+    /// Writes the files. Calls `page` only if a web page is wanted.
     fn write(
         self,
         shown: &[&Record],
-        report: &Report,
-        command: &str,
+        history: &[KvOperation],
+        page: impl FnOnce() -> String,
         console: &mut Console<'_>,
     ) -> Result<(), Stop> {
+        let records = count(shown.len(), "record");
         if let Some(file) = self.text {
-            let path = file.write_lines(shown.iter().map(ToString::to_string))?;
-            writeln!(console.out, "  {} in {path}", count(shown.len(), "record"))?;
+            writeln!(console.out, "  {records} in {}", file.write_lines(shown.iter())?)?;
         }
         if let Some(file) = self.json {
             let objects = shown.iter().map(|it| serde_json::to_string(it).unwrap_or_default());
-            writeln!(
-                console.out,
-                "  {} in {}",
-                count(shown.len(), "record"),
-                file.write_lines(objects)?
-            )?;
+            writeln!(console.out, "  {records} in {}", file.write_lines(objects)?)?;
         }
         if let Some(file) = self.history {
-            let path =
-                file.write_lines(to_json_lines(&report.history).lines().map(str::to_string))?;
-            writeln!(console.out, "  {} in {path}", count(report.history.len(), "operation"))?;
+            let path = file.write_lines(to_json_lines(history).lines())?;
+            writeln!(console.out, "  {} in {path}", count(history.len(), "operation"))?;
         }
         if let Some(file) = self.page {
-            let page = viewer::html(report, command);
-            let path = file.write_lines(std::iter::once(page.trim_end().to_string()))?;
+            let path = file.write_lines(std::iter::once(page().trim_end()))?;
             writeln!(console.out, "  open {path} in a browser")?;
         }
         Ok(())
@@ -236,14 +227,15 @@ fn draw_history(path: &Path, report: &Report, console: &mut Console<'_>) -> Resu
     Ok(())
 }
 
-/// Whether to show a record, given `--from`, `--until` and `--node`. `--node` never omits records about the whole
-/// network.
-fn is_selected(record: &Record, arguments: &Arguments) -> bool {
-    let at = record.at.as_nanos();
-    arguments.from.is_none_or(|from| at >= from)
-        && arguments.until.is_none_or(|until| at < until)
-        && (arguments.node.is_empty()
-            || record.node.is_none_or(|node| arguments.node.contains(&node.index())))
+/// Returns the records that `--from`, `--until` and `--node` select. `--node` never omits records about the whole network.
+fn selected<'a>(trace: &'a [Record], arguments: &Arguments) -> Vec<&'a Record> {
+    let Arguments { from, until, node: nodes, .. } = arguments;
+    let is_selected = |record: &&Record| {
+        from.is_none_or(|from| record.at.as_nanos() >= from)
+            && until.is_none_or(|until| record.at.as_nanos() < until)
+            && (nodes.is_empty() || record.node.is_none_or(|node| nodes.contains(&node.index())))
+    };
+    trace.iter().filter(is_selected).collect()
 }
 
 /// Prints records. If a script changes many links in the same way before the run starts, prints one line for all of
@@ -311,7 +303,7 @@ impl<'a> OutputFile<'a> {
     }
 
     /// Writes the lines, and returns the path.
-    fn write_lines(self, mut lines: impl Iterator<Item = String>) -> Result<String, Stop> {
+    fn write_lines(self, mut lines: impl Iterator<Item: Display>) -> Result<String, Stop> {
         let mut out = BufWriter::new(self.file);
         let written = lines.try_for_each(|line| writeln!(out, "{line}"));
         written.and_then(|()| out.flush()).map_err(|error| cannot(self.path, &error))?;

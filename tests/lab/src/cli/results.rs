@@ -1,7 +1,7 @@
 //! Writes the results of `lab run --json FILE`: an array with one object for each run.
 
-use super::pool::Run;
-use super::toolkit::Stop;
+use super::toolkit::{Stop, cannot};
+use harness::run::Report;
 use scenarios::catalogue::Case;
 use serde::Serialize;
 use std::fs::{self, File, OpenOptions};
@@ -29,14 +29,14 @@ struct RunObject<'a> {
 }
 
 impl<'a> RunObject<'a> {
-    fn new(case: &'a Case, run: &Run) -> Self {
+    fn new(case: &'a Case, run: &Report) -> Self {
         Self {
             scenario: case.name(),
             part: case.scenario.part,
             seed: run.seed,
             config: case.config(),
-            passed: run.failure.is_none(),
-            reason: run.failure.as_ref().map(ToString::to_string),
+            passed: run.outcome.is_ok(),
+            reason: run.outcome.as_ref().err().map(ToString::to_string),
             sim_seconds: run.simulated.as_secs_f64(),
             steps: run.totals.steps,
             rpcs: run.totals.rpcs,
@@ -70,29 +70,21 @@ impl ResultsFile {
     }
 
     fn open(name: &Path) -> io::Result<Self> {
-        let (file, rename) = match fs::metadata(name) {
-            Ok(there) if there.is_dir() => return Err(io::ErrorKind::IsADirectory.into()),
-            Ok(there) if !there.is_file() => (OpenOptions::new().write(true).open(name)?, None),
-            Ok(_) => {
-                OpenOptions::new().append(true).open(name)?;
-                Self::beside(fs::canonicalize(name)?)?
-            }
-            Err(_) => Self::beside(name.to_path_buf())?,
+        let rename = replacement(name)?;
+        if name.is_file() {
+            OpenOptions::new().append(true).open(name)?; // A rename would replace even a read-only file.
+        }
+        let file = match &rename {
+            Some((temporary, _)) => File::create(temporary)?,
+            None => OpenOptions::new().write(true).open(name)?,
         };
         let mut out = BufWriter::new(file);
         out.write_all(b"[")?;
         Ok(Self { name: name.to_path_buf(), out, rename, is_first: true })
     }
 
-    fn beside(target: PathBuf) -> io::Result<(File, Option<(PathBuf, PathBuf)>)> {
-        let mut file_name = target.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_os_string();
-        file_name.push(".tmp");
-        let temporary = target.with_file_name(file_name);
-        Ok((File::create(&temporary)?, Some((temporary, target))))
-    }
-
     /// Appends the runs of a case.
-    pub fn add(&mut self, case: &Case, runs: &[Run]) -> Result<(), Stop> {
+    pub fn add(&mut self, case: &Case, runs: &[Report]) -> Result<(), Stop> {
         let mut add = || {
             for run in runs {
                 let separator: &[u8] = if self.is_first { b"\n" } else { b",\n" };
@@ -127,9 +119,18 @@ impl Drop for ResultsFile {
     }
 }
 
-/// Returns the error for a file that can't be written.
-pub fn cannot(path: &Path, error: &io::Error) -> Stop {
-    Stop::BadUse(format!("cannot write {}: {error}", path.display()))
+/// Returns a temporary path beside a file, and the path that it must be renamed to. Returns `None` for a device or a pipe,
+/// which can't be replaced.
+pub fn replacement(name: &Path) -> io::Result<Option<(PathBuf, PathBuf)>> {
+    let target = match fs::metadata(name) {
+        Ok(there) if there.is_dir() => return Err(io::ErrorKind::IsADirectory.into()),
+        Ok(there) if !there.is_file() => return Ok(None),
+        Ok(_) => fs::canonicalize(name)?,
+        Err(_) => name.to_path_buf(),
+    };
+    let mut file_name = target.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_os_string();
+    file_name.push(".tmp");
+    Ok(Some((target.with_file_name(file_name), target)))
 }
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! `lab run`: runs scenarios with many seeds on all cores.
 
 use super::arguments::{RunMode, SeedOptions, choose};
-use super::pool::{Order, Plan, Progress, Run};
+use super::pool::{Order, Plan, Progress};
 use super::results::ResultsFile;
 use super::text::{count, seeds, stretch, thousands};
 use super::toolkit::{Console, FAILED, Jobs, Stop, WELL};
 use super::{DEFAULT_SEEDS, explain};
 use clap::Args;
+use harness::run::Report;
 use scenarios::catalogue::{Case, Catalogue};
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -72,7 +73,7 @@ pub fn run(
     let start = Stopwatch::now();
     let (mut total, mut failures, mut scenarios) = (Sum::default(), Vec::new(), 0);
     let progress = Progress::new(plan.runs(), console.progress);
-    let finished = |case: &Case, runs: Vec<Run>| {
+    let finished = |case: &Case, runs: Vec<Report>| {
         scenarios += 1;
         if let Some(json) = &mut json {
             json.add(case, &runs)?;
@@ -125,10 +126,7 @@ fn print_objection(
     let seeds = passed.seeds.start..passed.seeds.start + 1;
     let plan = Plan { cases: &cases, seeds, ..*passed };
     plan.run(true, &Progress::new(0, false), |case, runs| {
-        let Some((seed, why)) = runs.iter().find_map(|it| Some((it.seed, it.failure.as_ref()?)))
-        else {
-            return Ok(());
-        };
+        let [Report { seed, outcome: Err(why), .. }] = &runs[..] else { return Ok(()) };
         let (name, part, program) = (case.name(), case.scenario.part, catalogue.program());
         writeln!(
             console.out,
@@ -182,9 +180,9 @@ struct Sum {
 }
 
 impl Sum {
-    fn add(&mut self, run: &Run) {
+    fn add(&mut self, run: &Report) {
         self.runs += 1;
-        self.failed += u64::from(run.failure.is_some());
+        self.failed += u64::from(run.outcome.is_err());
         self.simulated += run.simulated;
         self.cpu += run.cpu;
         self.checking += run.checking;

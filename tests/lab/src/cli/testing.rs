@@ -18,11 +18,10 @@
 //! - a server that hears no leader raises its term, which a Raft with pre-vote doesn't do (2X).
 
 use super::explain;
-use super::pool::Run;
 use super::watchdog::{STEP_TIMEOUT, TimedRun, is_endless};
 use harness::run::Options;
 use scenarios::catalogue::Catalogue;
-use std::env::{self, VarError};
+use std::env;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -56,12 +55,10 @@ pub fn run_seeds(
     step_timeout: Duration,
 ) -> Result<(), String> {
     let case = catalogue.find(name).ok_or_else(|| format!("there is no scenario `{name}`"))?;
-    let mut runs: Vec<Run> = Vec::new();
+    let mut runs = Vec::new();
     for seed in seeds {
-        let report = TimedRun::of(case, seed).run(&Options::default(), step_timeout);
-        let is_last = is_endless(&report);
-        runs.push(report.into());
-        if is_last {
+        runs.push(TimedRun::of(case, seed).run(&Options::default(), step_timeout));
+        if runs.last().is_some_and(is_endless) {
             break;
         }
     }
@@ -84,11 +81,7 @@ pub fn run_seeds(
 
 /// Returns an environment variable. Invalid Unicode is replaced, so that parsing fails with a message.
 fn variable(name: &str) -> Option<String> {
-    match env::var(name) {
-        Ok(value) => Some(value),
-        Err(VarError::NotPresent) => None,
-        Err(VarError::NotUnicode(value)) => Some(value.to_string_lossy().into_owned()),
-    }
+    env::var_os(name).map(|value| value.to_string_lossy().into_owned())
 }
 
 fn seeds_from(seed: Option<String>, seeds: Option<String>) -> Result<Range<u64>, String> {

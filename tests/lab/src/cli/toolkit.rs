@@ -3,9 +3,9 @@
 use clap::{Args, value_parser};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::fmt;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 use std::num::NonZeroUsize;
-use std::process::ExitCode;
+use std::path::Path;
 
 /// Exit status: success.
 pub const WELL: u8 = 0;
@@ -51,6 +51,11 @@ pub fn bad(why: String) -> Stop {
     Stop::BadUse(why)
 }
 
+/// Returns the error for a file that can't be written.
+pub fn cannot(path: &Path, error: &io::Error) -> Stop {
+    bad(format!("cannot write {}: {error}", path.display()))
+}
+
 impl From<io::Error> for Stop {
     fn from(error: io::Error) -> Self {
         Self::Output(error)
@@ -71,36 +76,6 @@ impl Jobs {
         let cores = || std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
         self.jobs.map_or_else(cores, usize::from)
     }
-}
-
-/// Runs a program on the console of this process. `program` returns the exit status.
-pub(super) fn with_console(program: impl FnOnce(&mut Console<'_>) -> u8) -> ExitCode {
-    // The streams aren't locked, because the code under test may print too.
-    let mut console = Console {
-        out: &mut io::BufWriter::new(io::stdout()),
-        err: &mut io::stderr(),
-        progress: io::stderr().is_terminal(),
-    };
-    ExitCode::from(program(&mut console))
-}
-
-/// Runs a program with parsed arguments, prints its errors, and returns the exit status.
-///
-/// Tests call it with `A::try_parse_from([…])` and a [`Console`] that writes to memory.
-pub fn run<A>(
-    arguments: Result<A, clap::Error>,
-    program: impl FnOnce(&A, &mut Console<'_>) -> Result<u8, Stop>,
-    console: &mut Console<'_>,
-) -> u8 {
-    let outcome = match arguments {
-        Ok(arguments) => program(&arguments, console),
-        Err(error) if error.use_stderr() => {
-            let _ = write!(console.err, "{}", error.render());
-            return BAD_USE;
-        }
-        Err(help) => write!(console.out, "{}", help.render()).map(|()| WELL).map_err(Stop::from),
-    };
-    exit_status(outcome, console)
 }
 
 /// Prints the error of a program, if it has one, and returns the exit status.

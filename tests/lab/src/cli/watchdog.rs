@@ -74,14 +74,12 @@ impl TimedRun {
             return (self.run)(options); // Without a second thread, steps have no time limit.
         };
         loop {
-            match first.wait(timeout) {
+            let place = match first.wait(timeout) {
                 Ok(report) => return report,
-                Err(place) => {
-                    if let Some(report) = self.investigate(options, &first.progress, place, timeout)
-                    {
-                        return report;
-                    }
-                }
+                Err(place) => place,
+            };
+            if let Some(report) = self.investigate(options, &first.progress, place, timeout) {
+                return report;
             }
         }
     }

@@ -80,10 +80,9 @@ mod hexadecimal {
 }
 
 impl Figures {
-    fn of(case: &FinishedCase) -> Self {
-        let FinishedCase { system, seed, report, .. } = case;
+    fn of(system: Subject, report: &Report) -> Self {
         let mut print = Fingerprint::default();
-        print.word(*seed);
+        print.word(report.seed);
         print.word(report.fingerprint);
         let events = system.events().into_iter().filter_map(|event| {
             Some((event.name.to_string(), report.events.get(event.name).copied()?))
@@ -157,23 +156,17 @@ impl Results {
         Self { figures: figures.collect(), found: Vec::new(), seeds, next: 0, is_over: false }
     }
 
-    fn add(&mut self, case: FinishedCase, campaign: &Campaign) {
+    fn add(&mut self, system: Subject, report: Report, campaign: &Campaign) {
         self.next += 1;
-        self.figures.entry(case.system).or_default().add(Figures::of(&case));
+        self.figures.entry(system).or_default().add(Figures::of(system, &report));
         if matches!(campaign.seeds, SeedChoice::For(_)) {
-            self.seeds.end = case.seed + 1;
+            self.seeds.end = report.seed + 1;
         }
-        if let Err(failure) = case.report.outcome {
+        if let Err(failure) = report.outcome {
             self.is_over = campaign.ends_at(&failure);
-            self.found.push(Found { system: case.system, seed: case.seed, failure });
+            self.found.push(Found { system, seed: report.seed, failure });
         }
     }
-}
-
-struct FinishedCase {
-    system: Subject,
-    seed: u64,
-    report: Report,
 }
 
 impl fmt::Display for Campaign {
@@ -234,17 +227,17 @@ impl Campaign {
             let number = next_case.fetch_add(1, Ordering::Relaxed);
             let (system, seed) = campaign.case(number)?;
             let run = TimedRun::of_fuzz_case(&campaign.catalogue, &AnyCase::draw(system, seed))?;
-            Some(((number, system, seed), run))
+            Some(((number, system), run))
         };
         let bar = progress(self.count(), visible);
         let mut results = Results::new(self);
         let (mut waiting, mut reported) = (BTreeMap::new(), start.elapsed());
         let options = Options { count_events: true, ..Options::default() };
-        run_all(self.jobs, &options, next, |(number, system, seed), case| {
+        run_all(self.jobs, &options, next, |(number, system), case| {
             bar.inc(1);
-            waiting.insert(number, FinishedCase { system, seed, report: case });
-            while let Some(case) = waiting.remove(&results.next) {
-                results.add(case, self);
+            waiting.insert(number, (system, case));
+            while let Some((system, case)) = waiting.remove(&results.next) {
+                results.add(system, case, self);
                 if results.is_over {
                     return Ok(ControlFlow::Break(()));
                 }

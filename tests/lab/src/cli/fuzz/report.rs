@@ -1,16 +1,15 @@
 //! Writes the results of a campaign to a JSON file, and combines several such files.
 
-use super::Shard;
 use super::campaign::{Campaign, Figures, Found, Results, SeedChoice};
-use crate::cli::results::cannot;
+use super::{MergeArguments, Shard};
+use crate::cli::results::replacement;
 use crate::cli::text::{WIDTH, count, stretch, thousands, wrap};
-use crate::cli::toolkit::{Console, FAILED, Stop, UNDECIDED, WELL, bad};
+use crate::cli::toolkit::{Console, FAILED, Stop, UNDECIDED, WELL, bad, cannot};
 use scenarios::fuzz::{AnyCase, Subject};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 /// The results of one or several parts of a campaign. Other programs rely on the field names.
@@ -87,12 +86,12 @@ impl CampaignReport {
     /// Replaces the file in one step. A device or a pipe can't be replaced, so it gets only the complete report.
     pub fn write(&self, path: &Path) -> Result<(), Stop> {
         let text = serde_json::to_string_pretty(self).expect("all keys are text") + "\n";
-        let write = || match fs::metadata(path) {
-            Ok(metadata) if metadata.is_dir() => Err(io::ErrorKind::IsADirectory.into()),
-            Ok(metadata) if !metadata.is_file() && !self.complete => Ok(()),
-            Ok(metadata) if !metadata.is_file() => fs::write(path, &text),
-            Ok(_) => replace(&fs::canonicalize(path)?, &text),
-            Err(_) => replace(path, &text),
+        let write = || match replacement(path)? {
+            Some((temporary, target)) => {
+                fs::write(&temporary, &text).and_then(|()| fs::rename(&temporary, target))
+            }
+            None if self.complete => fs::write(path, &text),
+            None => Ok(()),
         };
         write().map_err(|error| cannot(path, &error))
     }
@@ -162,15 +161,6 @@ impl CampaignReport {
     }
 }
 
-/// Replaces a file in one step, so that readers see the old or the new text.
-fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let mut temporary = path.file_name().ok_or(io::ErrorKind::InvalidInput)?.to_os_string();
-    temporary.push(".tmp");
-    let temporary = path.with_file_name(temporary);
-    fs::write(&temporary, text)?;
-    fs::rename(&temporary, path)
-}
-
 /// Prints how often each rare event occurred, and the totals. Returns the exit status.
 pub fn conclude(report: &CampaignReport, console: &mut Console<'_>) -> Result<u8, Stop> {
     let out = &mut console.out;
@@ -222,12 +212,9 @@ pub fn conclude(report: &CampaignReport, console: &mut Console<'_>) -> Result<u8
 }
 
 /// Combines the files that the parts of a campaign have written, and prints the total.
-pub fn merge(
-    paths: &[PathBuf],
-    json: Option<&Path>,
-    console: &mut Console<'_>,
-) -> Result<u8, Stop> {
-    let mut reports = paths.iter().map(|path| CampaignReport::read(path).map(|it| (path, it)));
+pub fn merge(arguments: &MergeArguments, console: &mut Console<'_>) -> Result<u8, Stop> {
+    let mut reports =
+        arguments.files.iter().map(|path| CampaignReport::read(path).map(|it| (path, it)));
     let (_, mut whole) = reports.next().expect("the parser demands a file")?;
     let mut ended_early = usize::from(whole.ended_early());
     for report in reports {
@@ -241,7 +228,7 @@ pub fn merge(
             writeln!(console.out, "  {line}")?;
         }
     }
-    if let Some(path) = json {
+    if let Some(path) = &arguments.json {
         whole.write(path)?;
     }
     let status = conclude(&whole, console)?;
