@@ -8,13 +8,16 @@ mod bug;
 mod student;
 
 use crate::plain_raft::PlainRaft;
-use crate::{run_seeds, with_preparation};
+use crate::{assert_contains, first_violation, run_seeds, with_preparation};
 use bug::Bug;
 use harness::NOT_DETERMINISTIC;
 use harness::run::Options;
 use kvraft::rsm::Reads;
 use lab::{Catalogue, ReferenceKv};
 use student::Student;
+
+/// With how many seeds the solution without a bug runs each scenario.
+const SEEDS: u64 = 3;
 
 /// Returns the scenarios of lab 3 for a solution with this bug.
 fn catalogue(bug: Bug) -> Catalogue {
@@ -32,14 +35,9 @@ fn all_pass(catalogue: &Catalogue, parts: &[&str], seeds: u64) {
 /// Checks that a scenario finds a violation of `property` within a few seeds, and that the solution without the bug
 /// passes with the same seeds. Returns the description of the failure.
 fn finds(bug: Bug, scenario: &str, property: &str) -> String {
-    const SEEDS: u64 = 10;
-    let broken = catalogue(bug);
-    let (seed, text) = (0..SEEDS)
-        .filter_map(|seed| Some((seed, run_seeds(&broken, scenario, [seed]).err()?)))
-        .find(|(_, text)| text.contains(&format!("reason:    {property}: ")))
-        .unwrap_or_else(|| panic!("{bug:?}: {scenario} doesn't find a violation of `{property}`"));
-    assert!(text.starts_with(&format!("{scenario} failed 1 of 1 run\n")), "{text}");
-    assert_eq!(run_seeds(&catalogue(Bug::None), scenario, 0..=seed), Ok(()));
+    let (seed, text) = first_violation(&catalogue(bug), scenario, property, 10);
+    // The tests `another_solution_passes_*` run the lower seeds.
+    assert_eq!(run_seeds(&catalogue(Bug::None), scenario, SEEDS..=seed), Ok(()));
     text
 }
 
@@ -47,17 +45,17 @@ fn finds(bug: Bug, scenario: &str, property: &str) -> String {
 
 #[test]
 fn another_solution_passes_3a() {
-    all_pass(&catalogue(Bug::None), &["3a"], 3);
+    all_pass(&catalogue(Bug::None), &["3a"], SEEDS);
 }
 
 #[test]
 fn another_solution_passes_3b() {
-    all_pass(&catalogue(Bug::None), &["3b"], 3);
+    all_pass(&catalogue(Bug::None), &["3b"], SEEDS);
 }
 
 #[test]
 fn another_solution_passes_3x() {
-    all_pass(&catalogue(Bug::None), &["3x"], 3);
+    all_pass(&catalogue(Bug::None), &["3x"], SEEDS);
 }
 
 #[test]
@@ -245,12 +243,11 @@ fn replies_may_be_sent_as_requests() {
 #[test]
 fn a_violation_of_linearizability_is_explained() {
     let text = finds(Bug::IgnoresTerm, "paused_leader_3x", "linearizability");
-    for line in [
+    let lines = [
         "\n  reason:    linearizability: not linearizable (stale read) in \"x\"\n",
         "\n             does not fit into any order:\n               #",
         "\n             conflicts with:\n               #",
         "\n             valid order before it",
-    ] {
-        assert!(text.contains(line), "`{line}` is missing in:\n{text}");
-    }
+    ];
+    assert_contains(&text, &lines);
 }

@@ -3,7 +3,7 @@
 //! [`BrokenRaft`] wraps the reference Raft and breaks one rule. The scenarios treat it like a student's Raft: they know
 //! only that it implements [`Consensus`].
 
-use crate::{lab_with, run_seeds, with_preparation};
+use crate::{assert_contains, expect, first_violation, lab_with, run_seeds, with_preparation};
 use lab::Catalogue;
 use lab::cli::{FAILED, WELL};
 use labrpc::{Context, Instant, NodeId, Persister};
@@ -247,21 +247,14 @@ pub fn catalogue(bug: Bug) -> Catalogue {
 /// Runs a scenario with a few seeds, and checks that it finds a violation of `property`. Returns the first seed with
 /// such a failure, and the description of the failure.
 fn finds(bug: Bug, scenario: &str, property: &str) -> (u64, String) {
-    let catalogue = catalogue(bug);
-    let (seed, text) = (0..20)
-        .filter_map(|seed| Some((seed, run_seeds(&catalogue, scenario, [seed]).err()?)))
-        .find(|(_, text)| text.contains(&format!("reason:    {property}: ")))
-        .unwrap_or_else(|| panic!("{scenario} doesn't find a violation of `{property}`"));
+    let (seed, text) = first_violation(&catalogue(bug), scenario, property, 20);
     let expected = [
-        format!("{scenario} failed 1 of 1 run\n"),
         format!("replay:    cargo run --release -- replay {scenario} --seed {seed}\n"),
         format!("replay {scenario} --seed {seed} --trace {scenario}-{seed}.txt\n"),
         format!("replay {scenario} --seed {seed} --html {scenario}-{seed}.html\n"),
         "the last 12 records of the trace:\n".to_string(),
     ];
-    for line in expected {
-        assert!(text.contains(&line), "`{line}` is missing in:\n{text}");
-    }
+    assert_contains(&text, &expected.each_ref().map(String::as_str));
     (seed, text)
 }
 
@@ -378,21 +371,18 @@ fn lab(bug: Bug, command_line: &str) -> (u8, String, String) {
 
 #[test]
 fn run_shows_the_failing_seeds_and_the_first_failure() {
-    let (status, out, err) = lab(Bug::AppliesTwice, "run 2a basic_agree_2b --seeds 4");
-    assert_eq!((status, err.as_str()), (FAILED, ""), "{out}");
-    for line in [
+    let out = expect(FAILED, lab(Bug::AppliesTwice, "run 2a basic_agree_2b --seeds 4"));
+    let lines = [
         "  FAILED 4 of 4\n",
         "\nbasic_agree_2b failed 4 of 4 runs\n  in-order apply: seeds 0-3\n",
         "  seed:      0\n",
         "  replay:    my-lab replay basic_agree_2b --seed 0\n",
         "\n4 scenarios, 16 runs: 4 FAILED in 1 scenario\n",
-    ] {
-        assert!(out.contains(line), "`{line}` is missing in:\n{out}");
-    }
+    ];
+    assert_contains(&out, &lines);
     assert_eq!(out.matches("  passed\n").count(), 3, "{out}");
 
-    let (status, out, err) = lab(Bug::AppliesTwice, "replay basic_agree_2b --seed 2");
-    assert_eq!((status, err.as_str()), (FAILED, ""));
+    let out = expect(FAILED, lab(Bug::AppliesTwice, "replay basic_agree_2b --seed 2"));
     assert!(out.contains("boot    life 0\n") && out.contains("basic_agree_2b with seed 2: FAILED"));
     assert!(out.contains("  reason:    in-order apply: "), "{out}");
 }
@@ -401,8 +391,7 @@ fn run_shows_the_failing_seeds_and_the_first_failure() {
 fn fail_fast_ends_at_the_first_failure() {
     for jobs in ["1", "3"] {
         let command_line = format!("run 2a basic_agree_2b 2c --seeds 50 --fail-fast --jobs {jobs}");
-        let (status, out, _) = lab(Bug::AppliesTwice, &command_line);
-        assert_eq!(status, FAILED, "{out}");
+        let out = expect(FAILED, lab(Bug::AppliesTwice, &command_line));
         assert!(out.contains("  FAILED 1 of 1\n"), "{out}");
         assert!(out.contains("\n4 scenarios, 151 runs: 1 FAILED in 1 scenario\n"), "{out}");
     }
@@ -410,21 +399,16 @@ fn fail_fast_ends_at_the_first_failure() {
 
 #[test]
 fn determinism_shows_the_first_difference() {
-    let (status, out, _) = lab(Bug::RefusesSomeVotes, "determinism many_elections_2a --seeds 4");
-    assert_eq!(status, FAILED, "{out}");
+    let out = expect(FAILED, lab(Bug::RefusesSomeVotes, "determinism many_elections_2a --seeds 4"));
     assert!(out.contains(" DIFFER\n  seeds "), "{out}");
     assert!(out.contains("records are the same in both\n"), "{out}");
-    assert!(
-        out.contains("  - first run, record ") && out.contains("  + second run, record "),
-        "{out}"
-    );
+    assert_contains(&out, &["  - first run, record ", "  + second run, record "]);
     assert!(out.lines().last().is_some_and(|line| line.starts_with("fingerprint: ")), "{out}");
 }
 
 #[test]
 fn determinism_accepts_runs_that_fail_twice_in_the_same_way() {
-    let (status, out, _) = lab(Bug::AppliesTwice, "determinism basic_agree_2b --seeds 4");
-    assert_eq!(status, WELL, "{out}");
+    let out = expect(WELL, lab(Bug::AppliesTwice, "determinism basic_agree_2b --seeds 4"));
     assert!(out.contains("\n4 runs FAILED; `run` and `fuzz` show why\n"), "{out}");
     assert!(out.contains("\n4 runs: the same both times\n"), "{out}");
 }

@@ -1,14 +1,13 @@
 //! Tests `lab check-history`.
 
-use crate::{lab, texts};
+use crate::{expect, lab, path_in, refuse, texts};
 use lab::cli::{BAD_USE, FAILED, UNDECIDED, WELL};
 use linearizability::{KvOp, Operation, to_json_lines};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fs;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::Path;
 use std::process::{Command, Stdio};
-use tempfile::TempDir;
 
 const GOOD: &str = r#"{"client": 1, "op": "put", "key": "k", "value": "a", "call": 1, "return": 3}
 {"client": 2, "op": "get", "key": "k", "output": "a", "call": 2, "return": 4}
@@ -25,25 +24,18 @@ const BAD: &str = r#"{"client": 1, "op": "put", "key": "k", "value": "a", "call"
 /// messages.
 fn check(text: impl AsRef<[u8]>, words: &[&str]) -> (u8, String, String) {
     let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("history.jsonl");
+    let path = path_in(&folder, "history.jsonl");
     fs::write(&path, text).unwrap();
-    let path = path.to_str().unwrap();
-    let (status, out, err) = lab(&[&["check-history", path], words].concat());
-    (status, out, err.replace(path, "FILE"))
-}
-
-fn page(folder: &TempDir) -> PathBuf {
-    folder.path().join("page.html")
+    let (status, out, err) = lab(&[&["check-history", &path], words].concat());
+    (status, out, err.replace(&path, "FILE"))
 }
 
 #[test]
 fn each_result_has_an_exit_status() {
-    let (status, out, err) = check(GOOD, &[]);
-    assert_eq!((status, err.as_str()), (WELL, ""));
+    let out = expect(WELL, check(GOOD, &[]));
     assert_eq!(out, "linearizable: 4 operations\n1 key checked without a search\n");
 
-    let (status, out, err) = check(BAD, &[]);
-    assert_eq!((status, err.as_str()), (FAILED, ""));
+    let out = expect(FAILED, check(BAD, &[]));
     assert_eq!(
         out,
         "not linearizable (stale read) in \"k\"\n  client 2's get -> \"\" misses client 1's put \"a\", \
@@ -53,8 +45,7 @@ fn each_result_has_an_exit_status() {
          put \"a\"\n1 key checked without a search\n"
     );
 
-    let (status, out, err) = check(hard(), &["--limit", "1000"]);
-    assert_eq!((status, err.as_str()), (UNDECIDED, ""));
+    let out = expect(UNDECIDED, check(hard(), &["--limit", "1000"]));
     assert!(
         out.starts_with("undecided: the search reached its limit of 1000 positions in \"k\""),
         "{out}"
@@ -64,8 +55,7 @@ fn each_result_has_an_exit_status() {
 
 #[test]
 fn the_search_can_have_a_time_limit() {
-    let (status, out, err) = check(hard(), &["--limit", "0.05s"]);
-    assert_eq!((status, err.as_str()), (UNDECIDED, ""));
+    let out = expect(UNDECIDED, check(hard(), &["--limit", "0.05s"]));
     assert!(out.starts_with("undecided: the search reached its limit of "), "{out}");
     assert!(out.contains("\nthe search was stopped after 0.05 s; raise the limit"), "{out}");
     assert_eq!(check(BAD, &["--limit", "60s"]).0, FAILED);
@@ -116,9 +106,7 @@ fn a_missing_or_empty_file_is_refused() {
         assert_eq!((status, err.as_str()), (BAD_USE, expected));
     }
     for words in [&["no/such/file"][..], &["."], &[], &["-", "--limit", "0"], &["a", "b"]] {
-        let (status, out, err) = lab(&[&["check-history"], words].concat());
-        assert_eq!((status, out.as_str()), (BAD_USE, ""), "{words:?}");
-        assert!(err.starts_with("error: ") && !err.contains("panicked"), "{words:?}: {err}");
+        refuse(&[&["check-history"], words].concat());
     }
 }
 
@@ -131,14 +119,13 @@ fn a_client_may_have_concurrent_operations() {
 #[test]
 fn a_violation_is_drawn_as_a_web_page() {
     let folder = tempfile::tempdir().unwrap();
-    let path = page(&folder);
-    let words = ["--html", path.to_str().unwrap()];
+    let path = path_in(&folder, "page.html");
+    let words = ["--html", &path];
     let (status, out, err) = check(GOOD, &words);
     assert_eq!((status, out.lines().count()), (WELL, 2));
-    assert!(err.contains("no violation to draw") && !path.exists(), "{err}");
+    assert!(err.contains("no violation to draw") && !Path::new(&path).exists(), "{err}");
 
-    let (status, out, err) = check(BAD, &words);
-    assert_eq!((status, err.as_str()), (FAILED, ""));
+    let out = expect(FAILED, check(BAD, &words));
     assert!(out.ends_with("page.html\n"), "{out}");
     let page = fs::read_to_string(&path).unwrap();
     assert!(page.contains("<title>Not linearizable: &quot;k&quot;</title>"), "{page}");
@@ -163,18 +150,14 @@ fn the_result_can_be_json() {
     assert_eq!((&good["violation"], &good["undecided"]), (&Value::Null, &Value::Null));
 
     let folder = tempfile::tempdir().unwrap();
-    let path = page(&folder);
-    let (status, bad) = object(BAD, &["--html", path.to_str().unwrap()]);
+    let path = path_in(&folder, "page.html");
+    let (status, bad) = object(BAD, &["--html", &path]);
     assert_eq!((status, &bad["verdict"]), (FAILED, &"not linearizable".into()));
     let it = &bad["violation"];
     assert_eq!((&it["key"], &it["reason"]), (&"k".into(), &"stale read".into()));
-    assert_eq!(
-        (&it["operation"], &it["witnesses"][0]),
-        (&2.into(), &1.into()),
-        "operations are numbered from 1"
-    );
-    assert_eq!(it["order"], serde_json::json!([1]));
-    assert!(path.exists());
+    let numbers = json!([it["operation"], it["witnesses"][0], it["order"]]);
+    assert_eq!(numbers, json!([2, 1, [1]]), "operations are numbered from 1");
+    assert!(Path::new(&path).exists());
 
     let (status, open) = object(&hard(), &["--limit", "100"]);
     assert_eq!((status, &open["verdict"]), (UNDECIDED, &"undecided".into()));
@@ -189,12 +172,10 @@ fn special_characters_are_kept_and_escaped() {
         Operation::completed(0, KvOp::get(odd), 0, 0, odd.to_string()),
         Operation::completed(0, KvOp::get(odd), 0, 0, "phantom".to_string()),
     ];
-    let (status, out, err) = check(to_json_lines(&history[..2]), &[]);
-    assert_eq!((status, err.as_str()), (WELL, ""), "{out}");
+    expect(WELL, check(to_json_lines(&history[..2]), &[]));
     let folder = tempfile::tempdir().unwrap();
-    let path = page(&folder);
-    let (status, _, err) = check(to_json_lines(&history), &["--html", path.to_str().unwrap()]);
-    assert_eq!((status, err.as_str()), (FAILED, ""));
+    let path = path_in(&folder, "page.html");
+    expect(FAILED, check(to_json_lines(&history), &["--html", &path]));
     let page = fs::read_to_string(&path).unwrap();
     assert_eq!(page.matches("</script>").count(), 1, "the value is not escaped");
 }

@@ -1,6 +1,7 @@
 //! Tests the command line of `lab`.
 
-use crate::{lab, lab_with, texts};
+use crate::determinism::RUN_OF_ALL;
+use crate::{assert_contains, lab, lab_with, path_in, refuse, succeed, texts};
 use lab::Catalogue;
 use lab::cli::{BAD_USE, CLOSED, FAILED, WELL};
 use scenarios::catalogue::Case;
@@ -9,15 +10,7 @@ use scenarios::suites::Scenario;
 use serde_json::{Value, json};
 use std::fs;
 use std::io;
-use std::path::Path;
 use std::process::{Command, Stdio};
-
-/// Runs a command that must succeed and print nothing on standard error. Returns its standard output.
-fn succeed(words: &[&str]) -> String {
-    let (status, out, err) = lab(words);
-    assert_eq!((status, err.as_str()), (WELL, ""), "lab {words:?} prints\n{out}");
-    out
-}
 
 /// Returns the scenarios in the table of `lab run`.
 fn rows(out: &str) -> Vec<String> {
@@ -31,14 +24,15 @@ fn names(accept: impl Fn(&Scenario) -> bool) -> Vec<String> {
     cases.map(|case| case.name().to_string()).collect()
 }
 
-fn json(path: &Path) -> Vec<Value> {
+fn json(path: &str) -> Vec<Value> {
     serde_json::from_str(&fs::read_to_string(path).expect("a file")).expect("an array")
 }
 
 #[test]
 fn all_scenarios_are_run_by_default() {
-    let out = succeed(&["--seeds", "1"]);
-    assert_eq!(rows(&out), names(|_| true));
+    let ((status, out, err), _) = &*RUN_OF_ALL;
+    assert_eq!((*status, err.as_str()), (WELL, ""), "{out}");
+    assert_eq!(rows(out), names(|_| true));
     let count = names(|_| true).len();
     assert!(out.contains(&format!("\n{count} scenarios, {count} runs: all passed\n")), "{out}");
     assert!(out.contains("of simulated time in") && !out.contains("For more seeds"), "{out}");
@@ -89,9 +83,8 @@ fn the_table_has_aligned_columns() {
 #[test]
 fn one_seed_can_be_selected() {
     let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("runs.json");
-    let file = path.to_str().unwrap();
-    let out = succeed(&["run", "basic_agree_2b", "--seed", "3", "--json", file]);
+    let path = path_in(&folder, "runs.json");
+    let out = succeed(&["run", "basic_agree_2b", "--seed", "3", "--json", &path]);
     assert!(out.starts_with("1 scenario, seed 3, on "), "{out}");
     let seeds: Vec<Value> = json(&path).iter().map(|run| run["seed"].clone()).collect();
     assert_eq!(seeds, [3]);
@@ -136,9 +129,7 @@ fn a_misspelled_command_gets_suggestions() {
         (&["explore"], "cargo run --release -p exhaustive -- …"),
         (&["kvraft"], "cargo run --release --bin kvraft -- …"),
     ] {
-        let (status, out, err) = lab(words);
-        assert_eq!((status, out.as_str()), (BAD_USE, ""), "{words:?}");
-        assert!(err.starts_with("error: ") && err.contains(expected), "{words:?}: {err}");
+        assert_contains(&refuse(words), &[expected]);
     }
     let (_, _, err) = lab_with(&Catalogue::of_raft::<raft::Raft>(), &["grade"]);
     assert!(err.contains("in the labs' repository: cargo run --release -p grader"), "{err}");
@@ -152,9 +143,7 @@ fn an_unknown_scenario_gets_suggestions() {
         (["determinism", "figure_8"], "figure_8_2c"),
         (["run", "2e"], "2a"),
     ] {
-        let (status, out, err) = lab(&words);
-        assert_eq!((status, out.as_str()), (BAD_USE, ""), "{words:?}");
-        assert!(err.starts_with("error: ") && err.contains(nearest), "{err}");
+        assert_contains(&refuse(&words), &[nearest]);
     }
 }
 
@@ -184,10 +173,7 @@ fn wrong_arguments_are_reported_before_the_first_run() {
         &["determinism", "--seeds", "0"],
     ];
     for words in bad {
-        let (status, out, err) = lab(words);
-        assert_eq!((status, out.as_str()), (BAD_USE, ""), "{words:?}");
-        assert!(err.starts_with("error: ") && err.ends_with('\n'), "{words:?}: {err}");
-        assert!(!err.contains("panicked"), "{words:?}: {err}");
+        assert!(refuse(words).ends_with('\n'), "{words:?}");
     }
 }
 
@@ -195,19 +181,9 @@ fn wrong_arguments_are_reported_before_the_first_run() {
 fn the_json_file_is_the_same_on_any_number_of_threads() {
     let folder = tempfile::tempdir().unwrap();
     let run = |jobs: &str| {
-        let path = folder.path().join(jobs);
-        let file = path.to_str().unwrap();
-        succeed(&[
-            "run",
-            "2a",
-            "persist1_2c",
-            "--seed-range",
-            "2..7",
-            "--jobs",
-            jobs,
-            "--json",
-            file,
-        ]);
+        let (words, path) =
+            (["run", "2a", "persist1_2c", "--seed-range", "2..7"], path_in(&folder, jobs));
+        succeed(&[&words[..], &["--jobs", jobs, "--json", &path]].concat());
         let mut runs = json(&path);
         for run in &mut runs {
             let cpu = run.as_object_mut().unwrap().remove("cpu_seconds").unwrap();
@@ -231,14 +207,8 @@ fn the_json_file_is_the_same_on_any_number_of_threads() {
     assert_eq!(order, expected);
 
     let run = runs.last().unwrap();
-    assert_eq!(
-        (&run["part"], &run["passed"], &run["reason"]),
-        (&"2c".into(), &true.into(), &Value::Null)
-    );
-    assert_eq!(
-        (&run["config"]["servers"], &run["config"]["network"]),
-        (&3.into(), &"reliable".into())
-    );
+    assert_eq!(json!([run["part"], run["passed"], run["reason"]]), json!(["2c", true, null]));
+    assert_eq!(json!([run["config"]["servers"], run["config"]["network"]]), json!([3, "reliable"]));
     assert!(run["sim_seconds"].as_f64().unwrap() > 1.0);
     for key in ["steps", "rpcs", "bytes", "commands"] {
         assert!(run[key].as_u64().unwrap() > 0, "{key}");
@@ -252,9 +222,9 @@ fn the_json_file_is_the_same_on_any_number_of_threads() {
 #[test]
 fn a_replay_repeats_the_run_and_its_traces_can_be_compared() {
     let folder = tempfile::tempdir().unwrap();
-    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_string();
+    let path = |name: &str| path_in(&folder, name);
     succeed(&["run", "persist1_2c", "--seed-range", "7..8", "--json", &path("runs")]);
-    let runs = json(&folder.path().join("runs"));
+    let runs = json(&path("runs"));
     let fingerprint = format!("fingerprint {}\n", runs[0]["fingerprint"].as_str().unwrap());
 
     let replay = ["replay", "TestPersist12C", "--seed"];
@@ -262,10 +232,7 @@ fn a_replay_repeats_the_run_and_its_traces_can_be_compared() {
     assert!(shown.contains(&fingerprint), "{shown}");
     let (text, lines) = (path("a.txt"), path("a.jsonl"));
     let out = succeed(&[&replay[..], &["7", "--trace", &text, "--json-trace", &lines]].concat());
-    assert!(
-        out.contains(&fingerprint) && out.contains("a.txt") && out.contains("a.jsonl"),
-        "{out}"
-    );
+    assert_contains(&out, &[&fingerprint, "a.txt", "a.jsonl"]);
     let (text, lines) = (fs::read_to_string(&text).unwrap(), fs::read_to_string(&lines).unwrap());
     assert!(
         shown.starts_with(&text) && !text.is_empty(),
@@ -335,11 +302,11 @@ fn a_folder_is_replayed_only_if_no_scenario_has_its_name() {
 #[test]
 fn a_replay_summarizes_links_that_change_before_the_start() {
     let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("trace.txt");
+    let path = path_in(&folder, "trace.txt");
     let replay = ["replay", "figure_8_2x", "--seed", "1"];
     let out = succeed(&replay);
     assert!(out.contains(" link    17 links: cut (--trace FILE lists them)\n"), "{out}");
-    succeed(&[&replay[..], &["--trace", path.to_str().unwrap()]].concat());
+    succeed(&[&replay[..], &["--trace", &path]].concat());
     let trace = fs::read_to_string(path).unwrap();
     let is_initial = |line: &&str| line.contains(" 0.000000ms ") && line.contains(" link    to ");
     assert_eq!(trace.lines().filter(is_initial).count(), 17, "{trace}");
@@ -403,9 +370,8 @@ fn help_omits_what_an_implementation_cannot_use() {
     for text in ["\n  scale ", "-p mutants ", "-p grader "] {
         assert!(reference.contains(text) && !own.contains(text), "{text}: {own}");
     }
-    for text in ["\n  replay ", "\n  fuzz ", "Usage: my-lab ", "my-lab run 2a --seeds 100"] {
-        assert!(own.contains(text), "{text}: {own}");
-    }
+    let parts = ["\n  replay ", "\n  fuzz ", "Usage: my-lab ", "my-lab run 2a --seeds 100"];
+    assert_contains(&own, &parts);
 }
 
 #[test]

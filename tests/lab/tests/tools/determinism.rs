@@ -5,13 +5,14 @@
 //! run, for example a Raft rule, a script or a random draw, update the file with
 //! `UPDATE_GOLDENFILES=1 cargo test -p lab fingerprints`. New scenarios are checked only after that.
 
+use crate::{lab, path_in};
 use harness::run::Options;
 use lab::Catalogue;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+use std::sync::LazyLock;
 
 /// The seed of the runs whose fingerprints are in the golden file.
 const SEED: u64 = 1;
@@ -26,16 +27,19 @@ fn in_this_process() -> String {
     lines
 }
 
-/// Runs all scenarios with the program `lab`. Returns their fingerprints in the format of the golden file.
-fn in_another_process() -> String {
+/// A run of `lab` without a command and without scenarios: its exit status and outputs, and its JSON file. It takes long, so
+/// tests share it.
+pub static RUN_OF_ALL: LazyLock<((u8, String, String), String)> = LazyLock::new(|| {
     let folder = tempfile::tempdir().expect("a folder for temporary files");
-    let file = folder.path().join("runs.json");
-    let mut lab = Command::new(env!("CARGO_BIN_EXE_lab"));
-    lab.args(["run", "--seed", &SEED.to_string(), "--json"]).arg(&file);
-    let output = lab.output().expect("lab runs");
-    assert!(output.status.code().is_some_and(|code| code < 2), "{output:?}");
-    let text = fs::read_to_string(&file).expect("lab writes the file");
-    let runs: Vec<serde_json::Value> = serde_json::from_str(&text).expect("an array");
+    let file = path_in(&folder, "runs.json");
+    let output = lab(&["--seed", &SEED.to_string(), "--json", &file]);
+    assert!(output.0 < 2, "{output:?}");
+    (output, fs::read_to_string(&file).expect("lab writes the file"))
+});
+
+/// Returns the fingerprints of [`RUN_OF_ALL`] in the format of the golden file.
+fn in_another_process() -> String {
+    let runs: Vec<serde_json::Value> = serde_json::from_str(&RUN_OF_ALL.1).expect("an array");
     let mut lines = String::new();
     for run in runs {
         let text = |key: &str| run[key].as_str().expect("a text");

@@ -3,8 +3,8 @@
 //! In a fenced block that begins with a command of the program, the lines after the command are compared
 //! with its output. A line `...` stands for any number of lines, and `…` in a line for any text.
 
+use crate::lab_with;
 use lab::Catalogue;
-use lab::cli::{Console, main_with};
 use scenarios::fuzz::FuzzCase;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -69,10 +69,8 @@ fn check(page: &str, catalogue: &Catalogue) {
     let examples = examples(&text, catalogue.program());
     assert!(!examples.is_empty(), "{page} quotes no output");
     for (arguments, quoted) in examples {
-        let (mut out, mut err) = (Vec::new(), Vec::new());
-        let mut console = Console { out: &mut out, err: &mut err, progress: false };
-        main_with(catalogue, ["lab"].into_iter().chain(arguments.split(' ')), &mut console);
-        let printed = String::from_utf8([err, out].concat()).expect("the output is text");
+        let (_, out, err) = lab_with(catalogue, &arguments.split(' ').collect::<Vec<_>>());
+        let printed = err + &out;
         let lines: Vec<&str> = printed.lines().collect();
         assert!(
             output_matches(&quoted, &lines),

@@ -1,8 +1,8 @@
 //! Checks that an endless loop in the code under test fails the run, and that the failure names the call.
 
 use crate::broken_raft::{Bug, catalogue};
-use crate::lab_with;
 use crate::plain_raft::HangingRaft;
+use crate::{assert_contains, expect, lab_with, path_in};
 use lab::Catalogue;
 use lab::cli::FAILED;
 use lab::cli::testing::run_seeds;
@@ -14,8 +14,7 @@ use std::time::Duration;
 fn replay(bug: Bug, options: &str) -> String {
     let line = format!("replay basic_agree_2b --seed 2 --step-timeout 1 {options}");
     let words: Vec<&str> = line.split_whitespace().collect();
-    let (status, out, err) = lab_with(&catalogue(bug), &words);
-    assert_eq!((status, err.as_str()), (FAILED, ""), "{out}");
+    let out = expect(FAILED, lab_with(&catalogue(bug), &words));
     assert!(out.contains("basic_agree_2b with seed 2: FAILED\n"), "{out}");
     out
 }
@@ -51,7 +50,7 @@ fn a_test_shows_the_endless_loop_and_runs_no_other_seed() {
 #[test]
 fn every_trace_ends_with_the_step_that_hangs() {
     let folder = tempfile::tempdir().expect("a folder");
-    let file = |name: &str| folder.path().join(name).display().to_string();
+    let file = |name: &str| path_in(&folder, name);
     let written = |name: &str| fs::read_to_string(file(name)).expect("a file");
     let [text, json, html] = ["trace.txt", "trace.json", "run.html"].map(file);
     let out =
@@ -83,8 +82,7 @@ fn every_trace_ends_with_the_step_that_hangs() {
 #[test]
 fn a_call_outside_of_steps_may_hang_too() {
     let folder = tempfile::tempdir().expect("a folder");
-    let file = |name: &str| folder.path().join(name).display().to_string();
-    let [text, html] = ["trace.txt", "run.html"].map(file);
+    let [text, html] = ["trace.txt", "run.html"].map(|name| path_in(&folder, name));
     for (bug, expected, last) in [
         (Bug::HangsAtStart, "a server hangs while it starts", None),
         (
@@ -117,11 +115,9 @@ fn every_command_ends_at_an_endless_loop() {
     std::thread::scope(|scope| {
         for (words, expected) in commands {
             scope.spawn(move || {
-                let (status, out, err) = lab_with(catalogue, words);
-                assert_eq!((status, err.as_str()), (FAILED, ""), "{words:?}: {out}");
-                let expected =
-                    [expected, "never returned from a call by the script, such as `propose`"];
-                assert!(expected.iter().all(|text| out.contains(text)), "{words:?}: {out}");
+                let out = expect(FAILED, lab_with(catalogue, words));
+                let call = "never returned from a call by the script, such as `propose`";
+                assert_contains(&out, &[expected, call]);
                 assert!(!out.contains("shrunk from"), "{out}");
             });
         }

@@ -1,7 +1,7 @@
 //! Tests `lab fuzz`, `lab merge` and fuzz cases.
 
 use crate::plain_raft::{ForgetfulRaft, RandomRaft};
-use crate::{lab, lab_with};
+use crate::{assert_contains, expect, lab, lab_with, path_in, succeed};
 use harness::run::Options;
 use lab::Catalogue;
 use lab::cli::{BAD_USE, FAILED, WELL};
@@ -23,12 +23,13 @@ fn read_json(path: &str) -> Value {
     serde_json::from_str(&fs::read_to_string(path).unwrap()).unwrap()
 }
 
+/// Two seeds show that the catalogue finds each system. The tests of `scenarios` run the same check with thirty.
 #[test]
 fn the_reference_passes_and_a_case_is_deterministic() {
     let catalogue = Catalogue::reference();
     let run = |case: &FuzzCase, options| catalogue.run_fuzz_case(case, &options).unwrap();
     for system in System::ALL {
-        for seed in 0..30 {
+        for seed in 0..2 {
             let case = FuzzCase::draw(system, seed);
             let first = run(&case, Options::default());
             let second = run(&case, Options { count_events: true, ..Options::default() });
@@ -61,7 +62,7 @@ fn any_number_of_threads_gives_the_same_results() {
 #[test]
 fn the_parts_of_a_campaign_add_up() {
     let folder = tempfile::tempdir().unwrap();
-    let file = |name: &str| folder.path().join(name).display().to_string();
+    let file = |name: &str| path_in(&folder, name);
     let campaign = ["fuzz", "raft", "kv", "--seed-range", "3..40"];
     for part in ["0/3", "1/3", "2/3"] {
         let json = file(&part.replace('/', "-"));
@@ -70,8 +71,7 @@ fn the_parts_of_a_campaign_add_up() {
     let (whole, merged) = (file("whole"), file("merged"));
     assert_eq!(lab(&[&campaign[..], &["--json", &whole]].concat()).0, WELL);
     let parts = ["2-3", "0-3", "1-3"].map(file);
-    let (status, out, err) = lab(&["merge", &parts[0], &parts[1], &parts[2], "--json", &merged]);
-    assert_eq!((status, err.as_str()), (WELL, ""), "{out}");
+    succeed(&["merge", &parts[0], &parts[1], &parts[2], "--json", &merged]);
     let figures = |path: &str| {
         let report = read_json(path);
         ["raft", "kv"].map(|system| {
@@ -96,7 +96,7 @@ fn the_parts_of_a_campaign_add_up() {
 #[test]
 fn an_interrupted_campaign_leaves_an_incomplete_report() {
     let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("part.json").display().to_string();
+    let file = path_in(&folder, "part.json");
     let mut campaign = Command::new(env!("CARGO_BIN_EXE_lab"));
     campaign.args(["fuzz", "raft", "--for", "600s", "--jobs", "1", "--json", &file]);
     let mut campaign = campaign.stdout(Stdio::null()).spawn().unwrap();
@@ -114,11 +114,7 @@ fn an_interrupted_campaign_leaves_an_incomplete_report() {
 
 #[test]
 fn determinism_runs_scenarios_and_fuzz_cases() {
-    let run = |words: &[&str]| {
-        let (status, out, err) = lab(&[&["determinism", "--seeds", "2"], words].concat());
-        assert_eq!((status, err.as_str()), (WELL, ""), "{words:?}: {out}");
-        out
-    };
+    let run = |words: &[&str]| succeed(&[&["determinism", "--seeds", "2"], words].concat());
     let last = |out: &str| out.lines().last().unwrap().to_string();
     let (scenarios, all) = (run(&["2a"]), run(&["2a", "fuzz"]));
     assert!(scenarios.contains("\n6 runs: the same both times\n"), "{scenarios}");
@@ -155,14 +151,10 @@ fn wrong_arguments_are_explained() {
 #[test]
 fn determinism_finds_cases_that_are_not_deterministic() {
     let words = ["determinism", "fuzz/raft", "--seeds", "5"];
-    let (status, out, err) = lab_with(&Catalogue::of_raft::<RandomRaft>(), &words);
-    assert_eq!((status, err.as_str()), (FAILED, ""), "{out}");
+    let out = expect(FAILED, lab_with(&Catalogue::of_raft::<RandomRaft>(), &words));
     assert!(out.starts_with("1 fuzzed system, seeds 0 to 4: first on "), "{out}");
     assert!(out.contains(" DIFFER\n  seeds "), "{out}");
-    assert!(
-        out.contains("  - first run, record ") && out.contains("  + second run, record "),
-        "{out}"
-    );
+    assert_contains(&out, &["  - first run, record ", "  + second run, record "]);
 }
 
 #[test]
@@ -196,7 +188,7 @@ fn a_failing_case_of_the_server_can_be_replayed() {
         case.with_settings(FuzzCase { recovery_limit_ms: 0, ..case.settings.clone() })
     };
     let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("case.json").display().to_string();
+    let file = path_in(&folder, "case.json");
     fs::write(&file, case.to_json()).unwrap();
     assert_eq!(lab(&["replay", &file]).0, WELL);
     fs::write(&file, hasty(&case).to_json()).unwrap();
@@ -217,11 +209,10 @@ fn a_failing_case_of_the_server_can_be_replayed() {
 fn a_campaign_ends_at_the_lowest_failing_seed() {
     let (catalogue, folder) = (Catalogue::of_raft::<ForgetfulRaft>(), tempfile::tempdir().unwrap());
     let out = folder.path().display().to_string();
-    let json = folder.path().join("report.json").display().to_string();
+    let json = path_in(&folder, "report.json");
     let run = |jobs| {
         let words = ["fuzz", "--seeds", "3000", "--no-shrink", "--out", &out, "--json", &json];
-        let (status, text, err) = lab_with(&catalogue, &[&words[..], &["--jobs", jobs]].concat());
-        assert_eq!((status, err.as_str()), (FAILED, ""), "{text}");
+        let text = expect(FAILED, lab_with(&catalogue, &[&words[..], &["--jobs", jobs]].concat()));
         let report = read_json(&json);
         let raft = &report["systems"]["raft"];
         assert_eq!((&report["complete"], &raft["failed"]), (&true.into(), &1.into()), "{report}");

@@ -1,7 +1,7 @@
 //! Tests how the sharded store scales with the number of groups. All figures are simulated, so they are the same on
 //! every machine.
 
-use crate::lab_with;
+use crate::{expect, lab_with};
 use harness::shard_cluster::ShardImpl;
 use kvraft::rsm::Reads;
 use lab::cli::{BAD_USE, FAILED, WELL};
@@ -82,12 +82,8 @@ fn a_program_without_a_sharded_store_has_nothing_to_measure() {
 
 #[test]
 fn the_table_has_a_row_for_each_number_of_groups() {
-    let table = |words: &[&str]| {
-        let catalogue = Catalogue::of_shards::<ReferenceShardKv<Raft>>();
-        let (status, out, err) = lab_with(&catalogue, words);
-        assert_eq!((status, err.as_str()), (WELL, ""), "{out}");
-        out
-    };
+    let catalogue = Catalogue::of_shards::<ReferenceShardKv<Raft>>();
+    let table = |words: &[&str]| expect(WELL, lab_with(&catalogue, words));
     let log = table(&["scale", "1", "2", "--clients", "32"]);
     let rows: Vec<Vec<&str>> = log
         .lines()
