@@ -4,20 +4,17 @@ use harness::run::Options;
 use harness::simulation::EventCounts;
 use labrpc::{Fault, NodeId};
 use scenarios::catalogue::Catalogue;
-use scenarios::fuzz::{AnyCase, FuzzCase, FuzzTarget, Subject, System, Topic, events};
+use scenarios::fuzz::{AnyCase, FuzzCase, Subject, System, Topic, events};
 use serde_json::json;
 use std::collections::BTreeSet;
 
 #[test]
 fn runs_are_deterministic_and_pass() {
+    let catalogue = Catalogue::reference();
     for system in System::ALL {
         for seed in 0..30 {
-            let (case, target) = (FuzzCase::draw(system, seed), FuzzTarget::reference(system));
-            let one = target.run(&case, &Options::default());
-            let other = target.run(&case, &Options { count_events: true, ..Options::default() });
-            assert_eq!(one.outcome, Ok(()), "{system} with seed {seed}");
-            assert_eq!(one.fingerprint, other.fingerprint, "{system} with seed {seed}");
-            assert!(!other.events.is_empty(), "{system} with seed {seed}: no events");
+            let events = run_twice(&catalogue, system.into(), seed);
+            assert!(!events.is_empty(), "{system} with seed {seed}: no events");
         }
     }
 }

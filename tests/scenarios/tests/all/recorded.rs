@@ -12,6 +12,7 @@ use std::time::Duration;
 
 type Server = Gateway<Store, Raft>;
 type Message = MessageOf<Once<Store>, Raft>;
+type Cx<'a> = Context<'a, Message>;
 
 /// What clients add to a counter.
 const AMOUNT: i64 = 7_654_321;
@@ -133,30 +134,29 @@ impl Cluster {
     }
 
     /// Takes a step of a server, and those that handle its messages to itself.
-    fn step(&mut self, server: usize, mut input: Option<(Input, Option<Message>)>) {
-        while let Some((step, message)) = input.take() {
-            let Some(running) = &mut self.running[server] else { return };
-            let now = Instant::from_nanos(self.now - running.zero);
-            let Running { server: gateway, rng, recorder, session, .. } = running;
-            let (mut outbox, mut notes) = (Vec::new(), Notes::off());
-            recorder.begin_step(now, true, &borrowed(&step));
-            let disk = &mut recorder.disk(&mut self.disks[server]);
-            let me = NodeId::new(server as u16);
-            let cx = &mut Context::new(me, now, rng, disk, &mut outbox, &mut notes);
-            match (step, message) {
-                (Input::Message(from, _), Some(message)) => gateway.on_message(cx, from, message),
-                (Input::OwnMessage, Some(message)) => gateway.on_message(cx, me, message),
-                (Input::Wakeup, _) => gateway.on_wakeup(cx),
-                (Input::Calls(call), _) => match labgob::decode(&call).unwrap() {
-                    GatewayCall::Start(_, op) => gateway.start(cx, *session, op),
-                    call => panic!("{call:?}"),
-                },
-                (step, _) => panic!("{step:?}"),
-            }
-            running.is_waiting &= gateway.next_finished().is_none();
-            self.send(server, outbox);
-            let own = self.running[server].as_mut().unwrap().loopback.pop_front();
-            input = own.map(|message| (Input::OwnMessage, Some(message)));
+    fn step(
+        &mut self,
+        server: usize,
+        input: &Input<Slice<'_>>,
+        call: impl FnOnce(&mut Server, &mut Cx<'_>),
+    ) {
+        let Some(running) = &mut self.running[server] else { return };
+        let (me, now) = (NodeId::new(server as u16), Instant::from_nanos(self.now - running.zero));
+        let (mut outbox, mut notes) = (Vec::new(), Notes::off());
+        running.recorder.begin_step(now, true, input);
+        let disk = &mut running.recorder.disk(&mut self.disks[server]);
+        call(
+            &mut running.server,
+            &mut Context::new(me, now, &mut running.rng, disk, &mut outbox, &mut notes),
+        );
+        running.is_waiting &= running.server.next_finished().is_none();
+        self.send(server, outbox);
+        self.handle_own_message(server);
+    }
+
+    fn handle_own_message(&mut self, server: usize) {
+        if let Some(message) = self.running[server].as_mut().unwrap().loopback.pop_front() {
+            self.step(server, &Input::OwnMessage, |it, cx| it.on_message(cx, cx.me, message));
         }
     }
 
@@ -200,9 +200,9 @@ impl Cluster {
             {
                 let (_, from, to, _) = *entry.key();
                 let message = entry.remove();
-                let content = labgob::encode(&message).into();
-                let input = Input::Message(NodeId::new(from as u16), content);
-                self.step(to, Some((input, Some(message))));
+                let (from, content) = (NodeId::new(from as u16), labgob::encode(&message));
+                let input = Input::Message(from, Slice(&content));
+                self.step(to, &input, |it, cx| it.on_message(cx, from, message));
             }
             for server in 0..3 {
                 let Some(running) = &self.running[server] else {
@@ -213,7 +213,7 @@ impl Cluster {
                 };
                 let now = Instant::from_nanos(self.now - running.zero);
                 if running.server.next_wakeup().is_some_and(|at| at <= now) {
-                    self.step(server, Some((Input::Wakeup, None)));
+                    self.step(server, &Input::Wakeup, Server::on_wakeup);
                 }
                 self.continue_recording(server);
                 if self.rng.chance(1, 60_000) {
@@ -235,8 +235,9 @@ impl Cluster {
         };
         let Some(running) = &mut self.running[server] else { return };
         if !std::mem::replace(&mut running.is_waiting, true) {
-            let call = labgob::encode(&GatewayCall::Start(running.session, op));
-            self.step(server, Some((Input::Calls(call.into()), None)));
+            let session = running.session;
+            let call = labgob::encode(&GatewayCall::Start(session, op.clone()));
+            self.step(server, &Input::Calls(Slice(&call)), |it, cx| it.start(cx, session, op));
         }
     }
 
@@ -250,16 +251,6 @@ impl Cluster {
         let recordings: Vec<_> = recordings.collect();
         let service = |setup: &Setup| Store::large(setup.max_data);
         replay(&recordings, service, None).unwrap()
-    }
-}
-
-fn borrowed(input: &Input) -> Input<Slice<'_>> {
-    match input {
-        Input::Message(from, content) => Input::Message(*from, Slice(content)),
-        Input::Calls(calls) => Input::Calls(Slice(calls)),
-        Input::OwnMessage => Input::OwnMessage,
-        Input::Wakeup => Input::Wakeup,
-        other => panic!("{other:?}"),
     }
 }
 
@@ -338,8 +329,6 @@ fn a_program_without_levels_is_named_if_the_replay_fails() {
 
 #[test]
 fn recordings_of_two_clusters_are_refused() {
-    let mut cluster = Cluster::new(1);
-    cluster.run(Duration::from_secs(1));
     let files = |cluster: u64| {
         let start = Start { cluster, ..Cluster::start(0, 7, 0) };
         let recorder = Recorder::new(Vec::new(), &start, &Disk::default()).unwrap();
