@@ -30,20 +30,15 @@ mod server;
 mod shards;
 pub mod shrink;
 mod subject;
-#[cfg(not(feature = "reference"))]
-mod without_server;
 
 pub use json::InvalidCase;
 pub use kvsrv::Topic;
 pub use subject::{AnyCase, CaseRunner, Subject};
 
-#[cfg(not(feature = "reference"))]
-use {without_server as groups, without_server as server};
-
 use crate::suites::Scenario;
 use harness::kv_cluster::KvImpl;
 use harness::raft_cluster::RaftImpl;
-use harness::run::{Options, Report, rerun_with_full_checks};
+use harness::run::{Options, Report};
 use harness::shard_cluster::ShardImpl;
 use harness::simulation::Limits;
 use kvraft::rsm::{self, Reads};
@@ -281,11 +276,11 @@ impl FuzzTarget {
     /// If the case is for another system.
     pub fn run(&self, case: &FuzzCase, options: &Options) -> Report {
         assert_eq!(case.system, self.system(), "the case is for another system");
-        rerun_with_full_checks(options, |options| match *self {
+        match *self {
             Self::Raft(raft) => raft::run(raft, case, options),
             Self::Kv(kv) => kv::run(kv, case, options),
             Self::ShardMaster(master) => master::run(master, case, options),
             Self::ShardKv(store) => shards::run(store, case, options),
-        })
+        }
     }
 }

@@ -6,10 +6,12 @@
 use cpu_time::ThreadTime;
 use harness::Outcome;
 use harness::raft_cluster::{RaftImpl, RaftLab, Retry, Setup};
+use harness::run::Testbed;
+use harness::script::Script;
 use harness::simulation::Limits;
 use labrpc::{Network, Totals, Trace};
 use raft::Config;
-use std::cell::RefCell;
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -88,15 +90,19 @@ impl Cost {
 /// If a monitor finds a violation.
 pub fn run(raft: RaftImpl, load: &Load, seed: u64, marks: &[u64]) -> Outcome<Vec<Cost>> {
     let lab = RaftLab::new(raft, load.setup.clone(), seed, Trace::off());
-    let costs = Rc::new(RefCell::new(Vec::new()));
-    let (sink, load, marks) = (Rc::clone(&costs), load.clone(), marks.to_vec());
-    lab.run(|lab| async move {
-        for end in feed(lab, &load, &marks).await? {
-            sink.borrow_mut().push(end);
-        }
-        Ok(())
-    })?;
-    Ok(costs.take())
+    let (load, marks) = (load.clone(), marks.to_vec());
+    result_of(&lab, |lab| async move { feed(lab, &load, &marks).await })
+}
+
+/// Runs a script, and returns its result.
+pub(crate) fn result_of<C: Testbed, T: 'static, F: Future<Output = Outcome<T>> + 'static>(
+    lab: &Script<C>,
+    script: impl FnOnce(Script<C>) -> F,
+) -> Outcome<T> {
+    let result = Rc::new(Cell::new(None));
+    let (sink, script) = (Rc::clone(&result), script(lab.clone()));
+    lab.run(|_| async move { script.await.map(|value| sink.set(Some(value))) })?;
+    Ok(result.take().expect("a script that passes has a result"))
 }
 
 async fn feed(lab: RaftLab, load: &Load, marks: &[u64]) -> Outcome<Vec<Cost>> {

@@ -19,6 +19,7 @@
 #[cfg(feature = "reference")]
 pub mod server;
 
+use crate::load::result_of;
 use harness::run::Testbed;
 use harness::script::Task;
 use harness::shard_cluster::{Admin, Setup, ShardImpl, ShardLab};
@@ -159,10 +160,7 @@ impl Measure {
             let (change_from, before) = (benchmark.lab.now(), benchmark.config.clone());
             benchmark.lab.join(benchmark.admin, &[benchmark.newcomer]).await?;
             let after = benchmark.lab.query(benchmark.admin, None).await?;
-            benchmark
-                .lab
-                .sleep(scale.window.saturating_sub(benchmark.lab.now().since(change_from)))
-                .await;
+            benchmark.lab.sleep((change_from + scale.window).since(benchmark.lab.now())).await;
             let end = benchmark.lab.now();
             benchmark.newcomer_serves(&before, &after).await?;
             benchmark.end().await;
@@ -258,16 +256,10 @@ fn run<T: 'static, F: Future<Output = Outcome<T>> + 'static>(
     let config = kvraft::rsm::Config { reads: scale.reads, ..plain.config.clone() };
     let setup = Setup { shards: SHARDS, limits, config, ..plain };
     let lab = ShardLab::new(store, setup, seed, Trace::off());
-    let result = Rc::new(RefCell::new(None));
-    let sink = Rc::clone(&result);
-    lab.run(|lab| async move {
-        let benchmark = Benchmark::start(lab, scale).await?;
-        let outcome = script(benchmark).await?;
-        *sink.borrow_mut() = Some(outcome);
-        Ok(())
-    })?;
+    let result =
+        result_of(&lab, |lab| async move { script(Benchmark::start(lab, scale).await?).await })?;
     lab.cluster().check_histories()?;
-    Ok(result.take().expect("a script that passes has a result"))
+    Ok(result)
 }
 
 impl Benchmark {
@@ -349,24 +341,17 @@ impl Benchmark {
         self.cut_off_newcomer(true);
         let moved: Vec<Shard> =
             after.all_shards().filter(|&it| before.owner(it) != after.owner(it)).collect();
-        let asked = moved.len();
-        let served = Rc::new(Cell::new(0));
-        for shard in moved {
-            let (lab, served) = (lab.clone(), Rc::clone(&served));
-            let task = async move {
-                let client = lab.client();
-                lab.call(client, KvOp::get(key_of(shard, 0))).await;
-                served.set(served.get() + 1);
-            };
-            self.lab.spawn(task);
-        }
-
+        let read = |&shard: &Shard| {
+            lab.fork(|lab| async move { lab.get(lab.client(), key_of(shard, 0)).await })
+        };
+        let reads: Vec<_> = moved.iter().map(read).collect();
+        let (asked, served) = (reads.len(), || reads.iter().filter(|it| it.is_finished()).count());
         let until = lab.now() + self.scale.window;
-        while served.get() < asked && lab.now() < until {
+        while served() < asked && lab.now() < until {
             lab.sleep_ms(10).await;
         }
         self.cut_off_newcomer(false);
-        let (served, window) = (served.get(), self.scale.window);
+        let (served, window) = (served(), self.scale.window);
         ensure!(
             served == asked,
             "the newcomer serves",
@@ -380,13 +365,7 @@ impl Benchmark {
         let others = self.lab.groups().into_iter().filter(|(gid, _)| *gid != self.newcomer);
         for other in others.flat_map(|(_, servers)| servers) {
             for &one in &newcomer {
-                for (from, to) in [(one, other), (other, one)] {
-                    self.lab.world(
-                        |world| {
-                            if cut { world.cut(from, to) } else { world.mend(from, to) }
-                        },
-                    );
-                }
+                self.lab.set_link(one, other, !cut);
             }
         }
     }

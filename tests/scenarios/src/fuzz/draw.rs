@@ -50,16 +50,12 @@ impl FuzzCase {
                 // If a majority loses its disks, the cluster can't recover.
                 kinds.retain(|it| *it != FaultKind::LoseDisk);
             }
-            let schedule = case.fault_schedule(rng, servers.clone(), kinds, max_down);
-            let plan = Plan::random(rng, &schedule).0;
+            let plan = case.draw_faults(rng, servers, kinds, max_down);
             let lost = plan.iter().filter(|(_, it)| matches!(it, Fault::LoseDisk { .. })).count();
             expendable.push(minority.saturating_sub(lost));
             faults.extend(plan);
         }
-        let all_nodes = (0..case.nodes() as u16).map(NodeId::new).collect();
-        let kinds = some_of(rng, &LINK_FAULTS);
-        let schedule = case.fault_schedule(rng, all_nodes, kinds, case.nodes());
-        faults.extend(Plan::random(rng, &schedule).0);
+        faults.extend(case.draw_link_faults(rng));
         case.faults = Plan::new(faults);
         case.lasting_faults = (0..case.clusters())
             .flat_map(|cluster| case.draw_lasting_faults(rng, cluster, expendable[cluster]))
@@ -67,10 +63,7 @@ impl FuzzCase {
         for cluster in 0..case.clusters() {
             case.faults.0.extend(case.draw_patterns(rng, cluster));
         }
-        if rng.chance(1, 2) {
-            let after = Some(Duration::from_millis(1));
-            case.faults.0.push((SimTime::ZERO, Fault::CrashNotice { after }));
-        }
+        case.faults.0.extend(draw_crash_notice(rng));
         if rng.chance(1, 4) {
             let each = labrpc::random_sync_time(rng);
             let slow = |node| (SimTime::ZERO, Fault::SyncTime { node, each });
@@ -80,8 +73,7 @@ impl FuzzCase {
         if matches!(system, System::Kv | System::ShardKv) && rng.chance(1, 4) {
             for cluster in 0..case.clusters() {
                 let (servers, kinds) = (case.servers_of(cluster), vec![FaultKind::FullDisk]);
-                let schedule = case.fault_schedule(rng, servers, kinds, 0);
-                case.faults.0.extend(Plan::random(rng, &schedule).0);
+                case.faults.0.extend(case.draw_faults(rng, servers, kinds, 0));
             }
         }
         case.faults = Plan::new(case.faults.0);
@@ -157,17 +149,17 @@ impl FuzzCase {
         }
     }
 
-    /// Draws how often faults occur and how long they last.
-    pub(super) fn fault_schedule(
+    /// Draws how often faults of these kinds occur and how long they last, and then the faults.
+    pub(super) fn draw_faults(
         &self,
         rng: &mut Rng,
         nodes: Vec<NodeId>,
         kinds: Vec<FaultKind>,
         max_down: usize,
-    ) -> FaultSchedule {
+    ) -> Vec<(SimTime, Fault)> {
         let shortest = any_scale(rng, 5..500);
         let longest = any_scale(rng, 500..5_000);
-        FaultSchedule {
+        let schedule = FaultSchedule {
             nodes,
             during: SimTime::ZERO..SimTime::ZERO + self.fault_phase(),
             every: Duration::from_millis(any_scale(rng, 100..3_000)),
@@ -175,6 +167,24 @@ impl FuzzCase {
             max_down,
             network: self.network.clone(),
             kinds,
+        };
+        Plan::random(rng, &schedule).0
+    }
+
+    /// Draws faults of the links between all nodes.
+    pub(super) fn draw_link_faults(&self, rng: &mut Rng) -> Vec<(SimTime, Fault)> {
+        let (nodes, kinds) =
+            ((0..self.nodes() as u16).map(NodeId::new), some_of(rng, &LINK_FAULTS));
+        self.draw_faults(rng, nodes.collect(), kinds, self.nodes())
+    }
+
+    /// Changes all networks of the case, so that they deliver no message twice.
+    pub(super) fn remove_duplicates(&mut self) {
+        self.network.duplicate = Chance::NEVER;
+        for (_, fault) in &mut self.faults.0 {
+            if let Fault::Network(network) = fault {
+                network.duplicate = Chance::NEVER;
+            }
         }
     }
 
@@ -211,6 +221,12 @@ impl FuzzCase {
         };
         servers.into_iter().flat_map(draw_fault).collect()
     }
+}
+
+/// In half of the cases, the other nodes notice a crash after a millisecond.
+pub(super) fn draw_crash_notice(rng: &mut Rng) -> Option<(SimTime, Fault)> {
+    let after = Some(Duration::from_millis(1));
+    rng.chance(1, 2).then_some((SimTime::ZERO, Fault::CrashNotice { after }))
 }
 
 pub(super) fn pick<T: Clone>(rng: &mut Rng, of: &[T]) -> T {

@@ -1,19 +1,17 @@
 //! Fuzzing of the real server with several groups: a person gives random orders while faults occur.
 
-use super::draw::{LINK_FAULTS, any_scale, pick, some_of};
-use super::phases::recover;
+use super::draw::{LINK_FAULTS, any_scale, draw_crash_notice, pick, some_of};
+use super::phases::{recover, run_case};
 use super::server::{draw_losses, lose_disk, max_drift_ppm};
 use super::{FuzzCase, Subject};
-use crate::suites::Scenario;
 use harness::Outcome;
 use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings, Workload};
-use harness::run::{self, Options, Report, rerun_with_full_checks};
+use harness::run::{Options, Report};
 use kvraft::rsm::{Config, Reads};
 use kvraft::slots::{SLOTS, Slot, slot_of};
 use labrpc::{Chance, Fault, FaultKind, Network, Plan, Rng, SimTime};
 use std::cell::Cell;
 use std::rc::Rc;
-use std::time::Duration;
 
 /// Draws the settings of a case.
 pub(super) fn draw(seed: u64) -> FuzzCase {
@@ -43,8 +41,7 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
     kinds.retain(|it| *it != FaultKind::LoseDisk); // drawn below
     let max_down = rng.between(1..case.all_servers().len() as u64 + 1) as usize;
     for kinds in [kinds, some_of(rng, &LINK_FAULTS)] {
-        let schedule = case.fault_schedule(rng, case.all_servers(), kinds, max_down);
-        faults.extend(Plan::random(rng, &schedule).0);
+        faults.extend(case.draw_faults(rng, case.all_servers(), kinds, max_down));
     }
     let group = rng.below(case.clusters() as u64) as usize;
     faults.extend(case.draw_patterns(rng, group));
@@ -54,10 +51,7 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
     } else {
         case.lasting_faults = case.draw_lasting_faults(rng, group, (servers - 1) / 2);
     }
-    if rng.chance(1, 2) {
-        let after = Some(Duration::from_millis(1));
-        faults.push((SimTime::ZERO, Fault::CrashNotice { after }));
-    }
+    faults.extend(draw_crash_notice(rng));
     case.faults = Plan::new(faults);
     case
 }
@@ -93,12 +87,8 @@ pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
     let has_only_servers = |fault: &Fault| fault.nodes().iter().all(|it| it.index() < servers);
     case.faults.0.retain(|(_, fault)| has_only_servers(fault));
     case.lasting_faults.retain(has_only_servers);
-    let scenario = Scenario { servers: case.servers, ..Subject::Groups.scenario() };
-    rerun_with_full_checks(options, |options| {
-        let cluster = || GroupCluster::new(&setup, case.seed, options.trace.clone());
-        let (seed, case) = (case.seed, case.clone());
-        run::run_script(scenario, seed, options, cluster, |lab| Box::pin(script(lab, case)))
-    })
+    let cluster = || GroupCluster::new(&setup, case.seed, options.trace.clone());
+    run_case(Subject::Groups, &case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 
 async fn script(lab: GroupLab, mut case: FuzzCase) -> Outcome {

@@ -13,7 +13,7 @@ use std::rc::Rc;
 
 pub(super) fn run(kv: KvImpl, case: &FuzzCase, options: &Options) -> Report {
     let cluster = || KvCluster::new(kv, setup(case, options), case.seed, options.trace.clone());
-    run_case(case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
+    run_case(case.system.into(), case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 
 pub(super) fn setup(case: &FuzzCase, options: &Options) -> Setup {

@@ -1,17 +1,15 @@
 //! Fuzzing of the labs in [`kvsrv`].
 
-use super::draw::{LINK_FAULTS, any_scale, pick, some_of};
+use super::draw::{any_scale, pick, some_of};
 use super::events::{self, Event};
-use super::phases::{pause, run_phases};
+use super::phases::{pause, run_case, run_phases};
 use super::{FuzzCase, Subject, System};
-use crate::suites::Scenario;
 use crate::suites::kvsrv::appends::use_keys;
 use crate::suites::kvsrv::load::{Holder, Pace, compete, keys, use_lock};
 use crate::suites::kvsrv::sharded::try_change;
 use harness::Outcome;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvImpl, KvsrvLab, Submitter};
-use harness::run::{self, Options, Report, rerun_with_full_checks};
-use harness::scenario::ScriptFuture;
+use harness::run::{Options, Report};
 use harness::script::Task;
 use kvraft::rsm::Reads;
 use kvsrv::shards::{Config, Gid};
@@ -102,27 +100,19 @@ impl Topic {
         for cluster in 0..case.clusters() {
             let (servers, kinds) = (case.servers_of(cluster), some_of(rng, &kinds));
             let max_down = rng.between(1..servers.len() as u64 + 1) as usize;
-            let schedule = case.fault_schedule(rng, servers, kinds, max_down);
-            faults.extend(Plan::random(rng, &schedule).0);
+            faults.extend(case.draw_faults(rng, servers, kinds, max_down));
             if !self.is_single() {
                 faults.extend(case.draw_patterns(rng, cluster));
                 let lasting = case.draw_lasting_faults(rng, cluster, (case.servers - 1) / 2);
                 case.lasting_faults.extend(lasting);
             }
         }
-        let (nodes, kinds) =
-            ((0..case.nodes() as u16).map(NodeId::new), some_of(rng, &LINK_FAULTS));
-        let schedule = case.fault_schedule(rng, nodes.collect(), kinds, case.nodes());
-        faults.extend(Plan::random(rng, &schedule).0);
+        faults.extend(case.draw_link_faults(rng));
+        case.faults = Plan::new(faults);
         if self != Self::Once {
-            case.network.duplicate = Chance::NEVER;
-            for (_, fault) in &mut faults {
-                if let Fault::Network(network) = fault {
-                    network.duplicate = Chance::NEVER;
-                }
-            }
+            case.remove_duplicates();
         }
-        FuzzCase { faults: Plan::new(faults), ..case }
+        case
     }
 
     /// Refuses settings under which no solution of the lab is correct.
@@ -152,14 +142,12 @@ impl Topic {
 
     /// Runs a case.
     pub(super) fn run(self, solution: KvsrvImpl, case: &FuzzCase, options: &Options) -> Report {
-        let scenario = Scenario { servers: case.servers, ..Subject::Kvsrv(self).scenario() };
-        rerun_with_full_checks(options, |options| {
-            let setup = super::kv::setup(case, options);
-            let (groups, trace) = (case.clusters(), options.trace.clone());
-            let cluster = || KvsrvCluster::new(solution, setup, groups, case.seed, trace);
-            let script = |lab| -> ScriptFuture { Box::pin(script(lab, self, case.clone())) };
-            run::run_script(scenario, case.seed, options, cluster, script)
-        })
+        let cluster = || {
+            let (setup, trace) = (super::kv::setup(case, options), options.trace.clone());
+            KvsrvCluster::new(solution, setup, case.clusters(), case.seed, trace)
+        };
+        let subject = Subject::Kvsrv(self);
+        run_case(subject, case, options, cluster, |lab| Box::pin(script(lab, self, case.clone())))
     }
 }
 

@@ -19,8 +19,8 @@ const SHARDS: u16 = 4;
 
 pub(super) fn run(master: ShardImpl, case: &FuzzCase, options: &Options) -> Report {
     let setup = Setup { shards: SHARDS, ..setup(case, options) };
-    let cluster = || ShardCluster::new(master, setup, case.seed, options.trace.clone());
-    run_case(case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
+    let cluster = || ShardCluster::new(master, setup.clone(), case.seed, options.trace.clone());
+    run_case(case.system.into(), case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 
 pub(super) fn setup(case: &FuzzCase, options: &Options) -> Setup {

@@ -17,9 +17,10 @@
 //! A slot is exempt from the checks of keys if only a destroyed group had its latest keys. Hash tags that are first used later
 //! are checked.
 
-use super::FuzzCase;
+use super::{FuzzCase, Subject};
+use crate::suites::Scenario;
 use harness::node::Node;
-use harness::run::{self, Options, Report, Testbed};
+use harness::run::{self, Options, Report, Testbed, rerun_with_full_checks};
 use harness::scenario::ScriptFuture;
 use harness::script::{Script, Task};
 use harness::simulation::Replica;
@@ -29,15 +30,18 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Runs a case with the cluster and the script of its system.
+/// Runs a case with the cluster and the script of its subject.
 pub(super) fn run_case<C: Testbed>(
+    subject: Subject,
     case: &FuzzCase,
     options: &Options,
-    cluster: impl FnOnce() -> C,
-    script: impl FnOnce(Script<C>) -> ScriptFuture,
+    cluster: impl Fn() -> C,
+    script: impl Fn(Script<C>) -> ScriptFuture,
 ) -> Report {
-    let scenario = crate::suites::Scenario { servers: case.servers, ..case.system.scenario() };
-    run::run_script(scenario, case.seed, options, cluster, script)
+    let scenario = Scenario { servers: case.servers, ..subject.scenario() };
+    rerun_with_full_checks(options, |it| {
+        run::run_script(scenario, case.seed, it, &cluster, &script)
+    })
 }
 
 /// Injects each of the case's faults at its time. Returns at the end of the phase with faults.

@@ -3,17 +3,16 @@
 //! A [`Fault::LoseDisk`] destroys the whole disk or only the server's snapshot, and the next start finds a new disk. So
 //! the server takes part again, and must get its state from the others.
 
-use super::draw::{any_scale, pick, some_of};
-use super::phases::{recover, wait_until};
+use super::draw::{any_scale, draw_crash_notice, pick, some_of};
+use super::phases::{recover, run_case, wait_until};
 use super::{FuzzCase, Subject};
-use crate::suites::Scenario;
-use crate::suites::part_server::{cut, may_vote, replace_disk};
+use crate::suites::part_server::{may_vote, replace_disk};
 use harness::gateway_cluster::{GatewayCluster, GatewayLab, Workload};
-use harness::run::{self, Options, Report, Testbed, rerun_with_full_checks};
+use harness::run::{Options, Report, Testbed};
 use harness::script::Script;
 use harness::{Outcome, ensure};
 use kvraft::rsm::Reads;
-use labrpc::{Chance, CrashPoint, Fault, FaultKind, Network, NodeId, Plan, Rng, SimTime};
+use labrpc::{CrashPoint, Fault, FaultKind, Network, NodeId, Plan, Rng, SimTime};
 use std::time::Duration;
 
 /// Draws the settings of a case.
@@ -42,30 +41,20 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
     let mut kinds = some_of(rng, &FaultKind::ALL);
     kinds.retain(|it| *it != FaultKind::LoseDisk); // drawn below
     let max_down = if rng.chance(1, 3) { case.servers } else { minority };
-    let schedule = case.fault_schedule(rng, servers, kinds, max_down);
-    faults.extend(Plan::random(rng, &schedule).0);
+    faults.extend(case.draw_faults(rng, servers, kinds, max_down));
     faults.extend(case.draw_patterns(rng, 0));
-    if rng.chance(1, 2) {
-        let after = Some(Duration::from_millis(1));
-        faults.push((SimTime::ZERO, Fault::CrashNotice { after }));
-    }
+    faults.extend(draw_crash_notice(rng));
     if minority > 0 && rng.chance(1, 2) {
         // The server needs all others to take part again, so there are no lasting faults.
         faults.extend(draw_losses(&case, rng, 0));
     } else {
         case.lasting_faults = case.draw_lasting_faults(rng, 0, minority);
     }
-    // Servers use connections, which deliver no message twice.
-    case.network.duplicate = Chance::NEVER;
-    for (_, fault) in &mut faults {
-        if let Fault::Network(network) = fault {
-            network.duplicate = Chance::NEVER;
-        }
-    }
     if has_updates(&case) {
         faults.extend(draw_updates(&case, rng));
     }
     case.faults = Plan::new(faults);
+    case.remove_duplicates(); // Servers use connections, which deliver no message twice.
     case
 }
 
@@ -122,12 +111,8 @@ pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
         keys_expire: keys_expire(case),
         max_drift_ppm: max_drift_ppm(&case.faults),
     };
-    let scenario = Scenario { servers: case.servers, ..Subject::Server.scenario() };
-    rerun_with_full_checks(options, |options| {
-        let cluster = || GatewayCluster::new(&setup, workload, case.seed, options.trace.clone());
-        let case = case.clone();
-        run::run_script(scenario, case.seed, options, cluster, |lab| Box::pin(script(lab, case)))
-    })
+    let cluster = || GatewayCluster::new(&setup, workload, case.seed, options.trace.clone());
+    run_case(Subject::Server, case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 
 /// Returns how fast the fastest clock is.
@@ -215,7 +200,7 @@ async fn leader_stays(lab: &GatewayLab, case: &FuzzCase) -> Outcome {
     let follower = others[lab.below(others.len() as u64) as usize];
     let status = || lab.status(leader).map(|status| (status.is_leader, status.term));
     let before = status();
-    cut(lab, leader, follower);
+    lab.set_link(leader, follower, false);
     lab.sleep_ms(1_500).await;
     ensure!(
         status() == before,

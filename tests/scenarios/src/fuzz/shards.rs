@@ -19,8 +19,10 @@ const FIRST_GID: u64 = 100;
 
 pub(super) fn run(store: ShardImpl, case: &FuzzCase, options: &Options) -> Report {
     let setup = setup(case, options);
-    let cluster = || ShardCluster::new(store, setup, case.seed, options.trace.clone());
-    run_case(case, options, cluster, |lab| Box::pin(script(lab, case.clone(), store)))
+    let cluster = || ShardCluster::new(store, setup.clone(), case.seed, options.trace.clone());
+    run_case(case.system.into(), case, options, cluster, |lab| {
+        Box::pin(script(lab, case.clone(), store))
+    })
 }
 
 /// Changes the configuration until told to stop. All groups may leave for a while, but a group

@@ -15,7 +15,6 @@ use super::FuzzCase;
 use harness::Failure;
 use kvraft::rsm::Reads;
 use smaller::{SIMPLER_NETWORKS, keep_clients, keep_groups, keep_servers, round_down, shorten_gap};
-use std::ops::Range;
 use std::time::Duration;
 
 /// The default limit for the number of runs.
@@ -92,20 +91,20 @@ impl<F: FnMut(&FuzzCase) -> Option<Failure>> Shrinker<F> {
             return false;
         }
         let others = (0..).filter(|seed| *seed != case.seed);
-        std::iter::once(case.seed).chain(others).take(seeds.max(1)).any(|seed| {
-            if self.best.attempts >= self.max_attempts {
-                return false;
-            }
-            self.best.attempts += 1;
-            let case = FuzzCase { seed, ..case.clone() };
-            match (self.fails)(&case) {
-                Some(failure) if failure.property == self.best.failure.property => {
-                    (self.best.case, self.best.failure) = (case, failure);
-                    true
-                }
-                _ => false,
-            }
-        })
+        let mut seeds = std::iter::once(case.seed).chain(others).take(seeds.max(1));
+        seeds.any(|seed| self.attempt(FuzzCase { seed, ..case.clone() }))
+    }
+
+    /// Runs a case, unless the attempts are used up. Keeps the case and returns true if it violates the same property.
+    fn attempt(&mut self, case: FuzzCase) -> bool {
+        if self.best.attempts >= self.max_attempts {
+            return false;
+        }
+        self.best.attempts += 1;
+        let is_same = |failure: &Failure| failure.property == self.best.failure.property;
+        let Some(failure) = (self.fails)(&case).filter(is_same) else { return false };
+        (self.best.case, self.best.failure) = (case, failure);
+        true
     }
 
     fn change(&mut self, seeds: usize, change: impl FnOnce(&mut FuzzCase)) -> bool {
@@ -116,20 +115,9 @@ impl<F: FnMut(&FuzzCase) -> Option<Failure>> Shrinker<F> {
 
     /// Removes faults from the plan.
     fn shrink_plan(&mut self) {
-        let Self { best, max_attempts, effort, fails } = self;
-        let case = best.case.clone();
-        case.faults.shrink(case.seed, *effort, |faults, seed| {
-            if best.attempts >= *max_attempts {
-                return false;
-            }
-            best.attempts += 1;
-            let smaller = FuzzCase { seed, faults: faults.clone(), ..case.clone() };
-            let Some(failure) = fails(&smaller) else { return false };
-            let is_same = failure.property == best.failure.property;
-            if is_same {
-                (best.case, best.failure) = (smaller, failure);
-            }
-            is_same
+        let case = self.best.case.clone();
+        case.faults.shrink(case.seed, self.effort, |faults, seed| {
+            self.attempt(FuzzCase { seed, faults: faults.clone(), ..case.clone() })
         });
     }
 
@@ -230,8 +218,7 @@ impl<F: FnMut(&FuzzCase) -> Option<Failure>> Shrinker<F> {
         for at in 0..self.best.case.faults.0.len() {
             for unit in [1_000, 100, 10, 1] {
                 let unit = Duration::from_millis(unit);
-                let one: Range<usize> = at..at + 1;
-                if self.change(1, |case| round_down(case, unit, one)) {
+                if self.change(1, |case| round_down(case, unit, at..at + 1)) {
                     break;
                 }
             }

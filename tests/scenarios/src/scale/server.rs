@@ -6,6 +6,7 @@
 //! one for a command from its followers.
 
 use super::Scale;
+use crate::load::result_of;
 use harness::Outcome;
 use harness::group_cluster::{GroupCluster, GroupLab, Order, Workload};
 use harness::kv_cluster::Setup;
@@ -13,8 +14,6 @@ use harness::run::Testbed;
 use harness::simulation::Limits;
 use kvraft::rsm::{Config, Reads};
 use labrpc::{Network, Trace};
-use std::cell::Cell;
-use std::rc::Rc;
 use std::time::Duration;
 
 const SERVERS: usize = 3;
@@ -39,11 +38,9 @@ pub fn throughput(scale: Scale, seed: u64) -> Outcome<f64> {
         limits: Limits { time: Duration::from_secs(600), steps: u64::MAX, rate: u64::MAX },
     };
     let lab = GroupLab::on(GroupCluster::new(&setup, seed, Trace::off()));
-    let answered = Rc::new(Cell::new(0));
-    let sink = Rc::clone(&answered);
-    lab.run(|lab| async move { measure(&lab, scale).await.map(|count| sink.set(count)) })?;
+    let answered = result_of(&lab, |lab| async move { measure(&lab, scale).await })?;
     lab.cluster().check_histories()?;
-    Ok(answered.get() as f64 / scale.window.as_secs_f64())
+    Ok(answered as f64 / scale.window.as_secs_f64())
 }
 
 /// Returns the number of clients of all groups together.

@@ -6,7 +6,7 @@ use harness::raft_cluster::RaftLab;
 use harness::run::Testbed;
 use harness::script::{Script, Task};
 use harness::{Outcome, ensure};
-use labrpc::Network;
+use labrpc::{Network, NodeId};
 use linearizability::KvOp;
 use std::cell::Cell;
 use std::future::Future;
@@ -40,6 +40,26 @@ impl<T: 'static> Background<T> {
             results.push(task.await);
         }
         results
+    }
+}
+
+/// Starts a task for each item, and waits for the tasks in order. Returns at the first one that has failed.
+pub(super) async fn concurrently<C: Testbed, I, F: Future<Output = Outcome> + 'static>(
+    lab: &Script<C>,
+    items: impl IntoIterator<Item = I>,
+    task: impl Fn(Script<C>, I) -> F,
+) -> Outcome {
+    let tasks: Vec<_> = items.into_iter().map(|item| lab.fork(|lab| task(lab, item))).collect();
+    for task in tasks {
+        task.await?;
+    }
+    Ok(())
+}
+
+/// Cuts the links from some nodes to others, or mends them, in this direction only.
+pub(super) fn set_links<C: Testbed>(lab: &Script<C>, from: &[NodeId], to: &[NodeId], are_up: bool) {
+    for (&from, &to) in from.iter().flat_map(|from| to.iter().map(move |to| (from, to))) {
+        lab.world(|world| if are_up { world.mend(from, to) } else { world.cut(from, to) });
     }
 }
 

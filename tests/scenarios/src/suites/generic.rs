@@ -8,17 +8,18 @@ use linearizability::KvOp;
 use std::cell::Cell;
 use std::ops::Range;
 use std::rc::Rc;
+use std::time::Duration;
 
-/// The settings in which the scenarios that run [`generic`] differ.
+/// The settings in which the scenarios that run [`generic`] differ, here and in the part `replicas`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Load {
     /// The number of clients.
     pub clients: u64,
     /// Whether all servers crash and restart after each of the script's three rounds.
     pub crash: bool,
-    /// Whether the servers are split into two random groups about once a second.
+    /// Whether the servers are split into two random groups for about a second at a time.
     pub partitions: bool,
-    /// Whether clients share keys. Otherwise, each client has its own key.
+    /// Whether clients share several keys. Otherwise, each client keeps to one key.
     pub random_keys: bool,
 }
 
@@ -163,11 +164,28 @@ pub(super) async fn speed(lab: KvLab) -> Outcome {
     let took = lab.now().since(began);
     let value = lab.get(client, "x").await;
     check_appends(&value, 0, 0..APPENDS)?;
-    let each = took / APPENDS as u32;
+    check_latency("an append", took / APPENDS as u32)?;
+    lab.check_disks()
+}
+
+/// Checks the time that an operation has taken on average.
+pub(super) fn check_latency(what: &str, each: Duration) -> Outcome {
     ensure!(
         each.as_micros() <= 33_333,
         "speed",
-        "an append took {each:?} on average, more than a third of a heartbeat interval (33.3 ms)"
+        "{what} took {each:?} on average, more than a third of a heartbeat interval (33.3 ms)"
     );
-    lab.check_disks()
+    Ok(())
+}
+
+/// Checks the size of the largest snapshot, after this many operations on one key.
+pub(super) fn check_snapshot_size(largest: usize, operations: u64) -> Outcome {
+    const MOST: usize = 500;
+    ensure!(
+        largest > 0,
+        "snapshot taken",
+        "no server has a snapshot after {operations} operations"
+    );
+    ensure!(largest <= MOST, "snapshot size", "a snapshot has {largest} bytes, more than {MOST}");
+    Ok(())
 }

@@ -107,11 +107,7 @@ async fn install(lab: RaftLab, absence: Absence) -> Outcome {
                 lab.one_random(n - 1, Retry::Yes).await?;
             }
         }
-        if absence == Absence::None {
-            lab.one_random(n, Retry::Yes).await?;
-        } else {
-            lab.one_random(n - 1, Retry::Yes).await?;
-        }
+        lab.one_random(if absence == Absence::None { n } else { n - 1 }, Retry::Yes).await?;
         check_state_size(&lab)?;
         if absence != Absence::None {
             if absence == Absence::Crash {

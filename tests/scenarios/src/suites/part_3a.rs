@@ -1,5 +1,6 @@
 //! Lab 3A: a key/value service without snapshots.
 
+use super::background::concurrently;
 use super::generic::{Load, check_appends, generic, speed, token};
 use super::scenarios;
 use harness::kv_cluster::{ELECTION_MS, KvCluster, KvLab};
@@ -65,18 +66,14 @@ async fn unreliable_one_key_3a(lab: KvLab) -> Outcome {
     // The Go suite puts an empty value, which the linearizability checker couldn't tell from a
     // missing key.
     lab.put(checker, "k", token(CLIENTS, 0)).await;
-    let append = |number| {
-        let (lab, client) = (lab.clone(), lab.client());
-        async move {
-            for append in 0..APPENDS {
-                lab.append(client, "k", token(number, append)).await;
-            }
+    let clients = (0..CLIENTS).map(|number| (number, lab.client()));
+    concurrently(&lab, clients, |lab, (number, client)| async move {
+        for append in 0..APPENDS {
+            lab.append(client, "k", token(number, append)).await;
         }
-    };
-    let clients: Vec<_> = (0..CLIENTS).map(|number| lab.spawn(append(number))).collect();
-    for client in clients {
-        client.await;
-    }
+        Ok(())
+    })
+    .await?;
     let value = lab.get(checker, "k").await;
     for number in 0..CLIENTS {
         check_appends(&value, number, 0..APPENDS)?;

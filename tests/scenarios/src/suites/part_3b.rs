@@ -1,6 +1,6 @@
 //! Lab 3B: a key/value store that takes a snapshot when its Raft state exceeds 1,000 bytes.
 
-use super::generic::{Load, generic, speed};
+use super::generic::{Load, check_snapshot_size, generic, speed};
 use super::scenarios;
 use harness::kv_cluster::{ELECTION_MS, KvCluster, KvLab};
 use harness::{Outcome, ensure};
@@ -71,15 +71,9 @@ async fn snapshot_rpc_3b(lab: KvLab) -> Outcome {
         lab.check(e, key, value).await?;
     }
     // The Go suite doesn't check whether server 2 got a snapshot.
-    let (shows_raft, installed) = {
-        let service = lab.cluster();
-        (service.shows_raft(), service.monitor().snapshots_installed())
-    };
-    ensure!(
-        installed > 0 || !shows_raft,
-        "snapshot installed",
-        "server 2 caught up without a snapshot"
-    );
+    let has_installed = lab.cluster().monitor().snapshots_installed() > 0;
+    let may_have = has_installed || !lab.cluster().shows_raft();
+    ensure!(may_have, "snapshot installed", "server 2 caught up without a snapshot");
     // Server 0 is cut off. Of the other two, only server 2 has the latest entries, so it must lead.
     lab.partition(&[vec![1, 2], vec![0]]);
     let f = lab.client_of(&[1, 2]);
@@ -95,7 +89,6 @@ async fn snapshot_rpc_3b(lab: KvLab) -> Outcome {
 }
 
 async fn snapshot_size_3b(lab: KvLab) -> Outcome {
-    const LARGEST: usize = 500;
     let client = lab.client();
     for _ in 0..200 {
         for value in ["0", "1"] {
@@ -104,12 +97,5 @@ async fn snapshot_size_3b(lab: KvLab) -> Outcome {
         }
     }
     lab.check_disks()?;
-    let largest = lab.largest_snapshot();
-    ensure!(largest > 0, "snapshot taken", "no server has a snapshot after 800 operations");
-    ensure!(
-        largest <= LARGEST,
-        "snapshot size",
-        "a snapshot has {largest} bytes, more than {LARGEST}"
-    );
-    Ok(())
+    check_snapshot_size(lab.largest_snapshot(), 800)
 }

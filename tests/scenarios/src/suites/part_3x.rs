@@ -8,14 +8,9 @@ mod directed;
 mod random_faults;
 
 use super::scenarios;
-use directed::{
-    cut_from_leader_3x, late_replies_3x, late_request_3x, lost_answer_3x, missed_append_3x,
-    new_leader_read_3x, paused_leader_3x, promised_index_3x, quiet_leader_3x,
-};
 use harness::kv_cluster::KvCluster;
-use random_faults::{
-    client_crashes_3x, crash_points_3x, late_messages_3x, restless_3x, server_crashes_3x,
-};
+#[allow(clippy::wildcard_imports, reason = "the list below names each script")]
+use {directed::*, random_faults::*};
 
 scenarios! { "3x" names_3x, KvCluster;
     cut_from_leader_3x: 5 reliable plain, 2 speed []

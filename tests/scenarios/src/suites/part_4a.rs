@@ -1,5 +1,6 @@
 //! Lab 4A: the shard master.
 
+use super::background::concurrently;
 use super::scenarios;
 use harness::kv_cluster::ELECTION_MS;
 use harness::shard_cluster::{Admin, ShardCluster, ShardLab, fewest_moves};
@@ -74,7 +75,6 @@ fn has_servers(config: &Config, gid: u64, numbers: &[u16]) -> Outcome {
 
 /// Checks that as few shards as possible have moved, and none between two groups that stayed.
 fn check_minimal(before: &Config, after: &Config) -> Outcome {
-    let mut moved = 0;
     for shard in before.all_shards() {
         let (from, to) = (before.owner(shard), after.owner(shard));
         let stays = |gid: Option<Gid>| {
@@ -88,8 +88,13 @@ fn check_minimal(before: &Config, after: &Config) -> Outcome {
             "{shard} moved from {from:?} to {to:?}, although both groups stayed: {before:?} became \
              {after:?}"
         );
-        moved += usize::from(from != to);
     }
+    check_fewest_moves(before, after)
+}
+
+/// Checks that as few shards as possible have moved.
+pub(super) fn check_fewest_moves(before: &Config, after: &Config) -> Outcome {
+    let moved = before.all_shards().filter(|&it| before.owner(it) != after.owner(it)).count();
     let least = fewest_moves(&before.shards, after.groups.keys().copied());
     ensure!(
         moved == least,
@@ -209,20 +214,13 @@ async fn moves(lab: &ShardLab, admin: Admin) -> Outcome {
 
 async fn concurrent(lab: &ShardLab, admin: Admin) -> Outcome {
     let gids: Vec<u64> = (0..10).map(|client| 100 + 10 * client).collect();
-    let clients: Vec<_> = gids
-        .iter()
-        .map(|&gid| {
-            lab.fork(|lab| async move {
-                let admin = lab.admin();
-                join(&lab, admin, &[(gid + 1_000, &[1])]).await?;
-                join(&lab, admin, &[(gid, &[2])]).await?;
-                lab.leave(admin, &[gid + 1_000]).await
-            })
-        })
-        .collect();
-    for client in clients {
-        client.await?;
-    }
+    concurrently(lab, gids.clone(), |lab, gid| async move {
+        let admin = lab.admin();
+        join(&lab, admin, &[(gid + 1_000, &[1])]).await?;
+        join(&lab, admin, &[(gid, &[2])]).await?;
+        lab.leave(admin, &[gid + 1_000]).await.map(drop)
+    })
+    .await?;
     check(lab, admin, &gids).await.map(drop)
 }
 
@@ -241,20 +239,12 @@ async fn multi_4a(lab: ShardLab) -> Outcome {
     has_servers(&config, 2, &[21, 22, 23])?;
     lab.leave(admin, &[2]).await?;
     // Several clients send requests with several groups at the same time.
-    let clients: Vec<_> = (1_000..1_010)
-        .map(|gid| {
-            lab.fork(|lab| async move {
-                let admin = lab.admin();
-                let all: [(u64, &[u16]); 3] =
-                    [(gid, &[1, 2, 3]), (gid + 1_000, &[4]), (gid + 2_000, &[5])];
-                join(&lab, admin, &all).await?;
-                lab.leave(admin, &[gid + 1_000, gid + 2_000]).await
-            })
-        })
-        .collect();
-    for client in clients {
-        client.await?;
-    }
+    concurrently(&lab, 1_000..1_010, |lab, gid| async move {
+        let admin = lab.admin();
+        join(&lab, admin, &[(gid, &[1, 2, 3]), (gid + 1_000, &[4]), (gid + 2_000, &[5])]).await?;
+        lab.leave(admin, &[gid + 1_000, gid + 2_000]).await.map(drop)
+    })
+    .await?;
     let gids: Vec<u64> = (1_000..1_010).collect();
     let before = check(&lab, admin, &gids).await?;
     let newcomers: Vec<(u64, &[u16])> = (11..=15).map(|gid| (gid, &[6, 7][..])).collect();

@@ -8,7 +8,7 @@ use harness::shard_cluster::{ShardCluster, ShardLab};
 use harness::{Outcome, ensure};
 use labrpc::Network;
 use linearizability::KvOp;
-use three_groups::{ExpectedValues, GIDS, ThreeGroups, keys_of};
+use three_groups::{GIDS, ThreeGroups};
 
 scenarios! { "4b" names_4b, ShardCluster;
     static_shards_4b: 3 reliable plain, 4 results ["TestStaticShards" "TestStaticShards5A"]
@@ -42,16 +42,17 @@ scenarios! { "4b" names_4b, ShardCluster;
         "a group serves each shard as soon as it arrives, while others never arrive";
 }
 
-/// Adds the groups, makes some of them join one after the other, and writes all keys.
+/// Adds the groups, makes some of them join one after the other, and writes values of `length` bytes to all keys.
 async fn start(
     lab: &ShardLab,
     joining: &[usize],
-    expected: ExpectedValues,
-) -> Outcome<(ThreeGroups, ExpectedValues)> {
-    let groups = ThreeGroups::new(lab.clone());
+    keys: usize,
+    length: usize,
+) -> Outcome<ThreeGroups> {
+    let groups = ThreeGroups::new(lab, keys, length);
     groups.join_each(joining).await?;
-    expected.put_all(lab, groups.client).await;
-    Ok((groups, expected))
+    groups.put_all().await;
+    Ok(groups)
 }
 
 fn check_half(served: usize) -> Outcome {
@@ -64,90 +65,88 @@ fn check_half(served: usize) -> Outcome {
 }
 
 async fn static_shards_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = start(&lab, &[0, 1], ExpectedValues::new(10, 20)).await?;
-    expected.check_all(&lab, groups.client).await?;
+    let groups = start(&lab, &[0, 1], 10, 20).await?;
+    groups.check_all().await?;
     groups.crash(&[1]);
     lab.check_disks()?;
-    check_half(groups.count_served(&expected, 0).await?)?;
+    check_half(groups.count_served(0).await?)?;
     groups.restart(&[1]);
-    expected.check_all(&lab, groups.client).await
+    groups.check_all().await
 }
 
 async fn rejection_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = start(&lab, &[0, 1], ExpectedValues::new(10, 20)).await?;
-    expected.check_all(&lab, groups.client).await?;
+    let groups = start(&lab, &[0, 1], 10, 20).await?;
+    groups.check_all().await?;
     // Clients ask a second master, which no group uses. Its configuration has only one group.
     let wrong_master = lab.add_master();
     lab.join(lab.admin_of(wrong_master), &[GIDS[0]]).await?;
-    check_half(groups.count_served(&expected, wrong_master).await?)
+    check_half(groups.count_served(wrong_master).await?)
 }
 
 async fn join_leave_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 5)).await?;
-    expected.check_all(&lab, groups.client).await?;
+    let groups = start(&lab, &[0], 10, 5).await?;
+    groups.check_all().await?;
     groups.join(&[1]).await?;
-    expected.check_and_append_all(&lab, groups.client).await?;
+    groups.check_and_append_all().await?;
     groups.leave(&[0]).await?;
-    expected.check_and_append_all(&lab, groups.client).await?;
+    groups.check_and_append_all().await?;
     lab.sleep_ms(1_000).await;
     lab.check_disks()?;
     groups.crash(&[0]);
-    expected.check_all(&lab, groups.client).await
+    groups.check_all().await
 }
 
 async fn snapshot_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(30, 20)).await?;
-    expected.check_all(&lab, groups.client).await?;
+    let groups = start(&lab, &[0], 30, 20).await?;
+    groups.check_all().await?;
     groups.join_each(&[1, 2]).await?;
     groups.leave(&[0]).await?;
-    expected.check_and_append_all(&lab, groups.client).await?;
+    groups.check_and_append_all().await?;
     groups.leave(&[1]).await?;
     groups.join(&[0]).await?;
-    expected.check_and_append_all(&lab, groups.client).await?;
+    groups.check_and_append_all().await?;
     lab.sleep_ms(1_000).await;
-    expected.check_all(&lab, groups.client).await?;
+    groups.check_all().await?;
     lab.sleep_ms(1_000).await;
     lab.check_disks()?;
     groups.crash(&[0, 1, 2]);
     groups.restart(&[0, 1, 2]);
-    expected.check_all(&lab, groups.client).await
+    groups.check_all().await
 }
 
 async fn miss_change_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 20));
+    let groups = start(&lab, &[0], 10, 20).await?;
     let each = |server: usize| GIDS.map(|gid| lab.group(gid)[server]);
-    groups.join(&[0]).await?;
-    expected.put_all(&lab, groups.client).await;
-    expected.check_all(&lab, groups.client).await?;
+    groups.check_all().await?;
     groups.join(&[1]).await?;
     for server in each(0) {
         lab.crash(server);
     }
     groups.join(&[2]).await?;
     groups.leave_each(&[1, 0]).await?;
-    expected.check_and_append_all(&lab, groups.client).await?;
+    groups.check_and_append_all().await?;
     groups.join(&[1]).await?;
-    expected.check_and_append_all(&lab, groups.client).await?;
+    groups.check_and_append_all().await?;
     for server in each(0) {
         lab.restart(server);
     }
-    expected.check_and_append_all(&lab, groups.client).await?;
+    groups.check_and_append_all().await?;
     lab.sleep_ms(2_000).await;
     for server in each(1) {
         lab.crash(server);
     }
     groups.join(&[0]).await?;
     groups.leave(&[2]).await?;
-    expected.check_and_append_all(&lab, groups.client).await?;
+    groups.check_and_append_all().await?;
     for server in each(1) {
         lab.restart(server);
     }
-    expected.check_all(&lab, groups.client).await
+    groups.check_all().await
 }
 
 async fn concurrent1_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 5)).await?;
-    let writers = groups.start_writers(&expected, 10);
+    let groups = start(&lab, &[0], 10, 5).await?;
+    let writers = groups.start_writers(10);
     lab.sleep_ms(150).await;
     groups.join(&[1]).await?;
     lab.sleep_ms(500).await;
@@ -169,12 +168,12 @@ async fn concurrent1_4b(lab: ShardLab) -> Outcome {
     groups.join(&[1]).await?;
     lab.sleep_ms(1_000).await;
     writers.stop().await;
-    expected.check_all(&lab, groups.client).await
+    groups.check_all().await
 }
 
 async fn concurrent2_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = start(&lab, &[1, 0, 2], ExpectedValues::new(10, 1)).await?;
-    let writers = groups.start_writers(&expected, 50);
+    let groups = start(&lab, &[1, 0, 2], 10, 1).await?;
+    let writers = groups.start_writers(50);
     groups.leave_each(&[0, 2]).await?;
     lab.sleep_ms(3_000).await;
     groups.join_each(&[0, 2]).await?;
@@ -188,12 +187,12 @@ async fn concurrent2_4b(lab: ShardLab) -> Outcome {
     groups.restart(&[1, 2]);
     lab.sleep_ms(2_000).await;
     writers.stop().await;
-    expected.check_all(&lab, groups.client).await
+    groups.check_all().await
 }
 
 async fn concurrent3_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 1)).await?;
-    let writers = groups.start_writers(&expected, 0);
+    let groups = start(&lab, &[0], 10, 1).await?;
+    let writers = groups.start_writers(0);
     let pause = || lab.sleep_between(0..900);
     let began = lab.now();
     while lab.now().since(began).as_secs() < 12 {
@@ -207,20 +206,20 @@ async fn concurrent3_4b(lab: ShardLab) -> Outcome {
     }
     lab.sleep_ms(2_000).await;
     writers.stop().await;
-    expected.check_all(&lab, groups.client).await
+    groups.check_all().await
 }
 
 async fn unreliable1_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 5)).await?;
+    let groups = start(&lab, &[0], 10, 5).await?;
     groups.join_each(&[1, 2]).await?;
     groups.leave(&[0]).await?;
     for _ in 0..2 {
-        expected.check_and_append_all(&lab, groups.client).await?;
+        groups.check_and_append_all().await?;
     }
     groups.join(&[0]).await?;
     groups.leave(&[1]).await?;
     for _ in 0..2 {
-        expected.check_all(&lab, groups.client).await?;
+        groups.check_all().await?;
     }
     lab.check_disks()
 }
@@ -243,25 +242,25 @@ async fn reconfigure(groups: &ThreeGroups) -> Outcome {
 }
 
 async fn unreliable2_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 5)).await?;
-    let writers = groups.start_writers(&expected, 0);
+    let groups = start(&lab, &[0], 10, 5).await?;
+    let writers = groups.start_writers(0);
     reconfigure(&groups).await?;
     lab.set_network(Network::reliable());
     writers.stop().await;
-    expected.check_all(&lab, groups.client).await
+    groups.check_all().await
 }
 
 async fn unreliable3_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 5)).await?;
-    let clients = Background::start(&lab, expected.all(), |_, stop| {
-        let (lab, expected, client) = (lab.clone(), expected.clone(), lab.client());
+    let groups = start(&lab, &[0], 10, 5).await?;
+    let clients = Background::start(&lab, groups.keys(), |_, stop| {
+        let (lab, groups, client) = (lab.clone(), groups.clone(), lab.client());
         async move {
             while !stop.get() {
-                let key = lab.below(expected.all().len() as u64).to_string();
+                let key = lab.below(groups.keys().len() as u64).to_string();
                 let op = if lab.chance(1, 2) {
-                    KvOp::append(key, expected.fresh())
+                    KvOp::append(key, groups.fresh())
                 } else if lab.chance(1, 10) {
-                    KvOp::put(key, expected.fresh())
+                    KvOp::put(key, groups.fresh())
                 } else {
                     KvOp::get(key)
                 };
@@ -278,10 +277,10 @@ async fn unreliable3_4b(lab: ShardLab) -> Outcome {
 async fn challenge1_delete_4b(lab: ShardLab) -> Outcome {
     const KEYS: usize = 30;
     const LENGTH: usize = 1_000;
-    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(KEYS, LENGTH)).await?;
+    let groups = start(&lab, &[0], KEYS, LENGTH).await?;
     let check_three = async || {
         for key in 0..3 {
-            expected.check(&lab, groups.client, key).await?;
+            groups.check(key).await?;
         }
         Ok(())
     };
@@ -309,7 +308,7 @@ async fn challenge1_delete_4b(lab: ShardLab) -> Outcome {
         "deletes moved shards",
         "nine servers keep {bytes} bytes, more than {most}"
     );
-    expected.check_all(&lab, groups.client).await
+    groups.check_all().await
 }
 
 /// Returns how many bytes all servers together may keep. Three servers store each value. For three
@@ -320,45 +319,45 @@ fn most_bytes(keys: usize, length: usize) -> usize {
     3 * ((keys - 3) * length + 2 * 3 * length + 2_000)
 }
 
+/// Checks that these keys can be read and written.
+async fn check_served(groups: &ThreeGroups, keys: Vec<usize>) -> Outcome {
+    for key in keys {
+        groups.check(key).await?;
+        groups.put(key).await;
+        groups.check(key).await?;
+    }
+    Ok(())
+}
+
 async fn challenge2_unaffected_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = start(&lab, &[0], ExpectedValues::new(10, 3)).await?;
+    let groups = start(&lab, &[0], 10, 3).await?;
     groups.join(&[1]).await?;
-    let owned = keys_of(&expected, &groups.config().await?, 1);
+    let owned = groups.keys_of(1).await?;
     ensure!(owned.len() == 5, "balance", "the second of two groups has {} shards", owned.len());
     lab.sleep_ms(1_000).await;
     // A new client gets the latest configuration, so its puts complete only after the shards have
     // arrived.
-    let newcomer = lab.client();
+    let newcomer = groups.through(lab.client());
     for &key in &owned {
-        expected.put(&lab, newcomer, key).await;
+        newcomer.put(key).await;
     }
     // Group 0 is down, so its shards never arrive at group 1.
     groups.crash(&[0]);
     groups.leave(&[0]).await?;
     lab.sleep_ms(1_000).await;
-    for &key in &owned {
-        expected.check(&lab, groups.client, key).await?;
-        expected.put(&lab, groups.client, key).await;
-        expected.check(&lab, groups.client, key).await?;
-    }
-    Ok(())
+    check_served(&groups, owned).await
 }
 
 async fn challenge2_partial_4b(lab: ShardLab) -> Outcome {
-    let (groups, expected) = (ThreeGroups::new(lab.clone()), ExpectedValues::new(10, 3));
+    let groups = ThreeGroups::new(&lab, 10, 3);
     groups.join(&[0, 1, 2]).await?;
     lab.sleep_ms(1_000).await;
-    expected.put_all(&lab, groups.client).await;
-    let owned = keys_of(&expected, &groups.config().await?, 2);
+    groups.put_all().await;
+    let owned = groups.keys_of(2).await?;
     ensure!(owned.len() >= 3, "balance", "the last of three groups has {} shards", owned.len());
     groups.crash(&[0]);
     groups.leave(&[0, 2]).await?;
     lab.sleep_ms(1_000).await;
     // These shards arrive from group 2. Those of group 0 never arrive.
-    for &key in &owned {
-        expected.check(&lab, groups.client, key).await?;
-        expected.put(&lab, groups.client, key).await;
-        expected.check(&lab, groups.client, key).await?;
-    }
-    Ok(())
+    check_served(&groups, owned).await
 }

@@ -9,15 +9,9 @@ mod directed;
 mod random_faults;
 
 use super::scenarios;
-use changes::{busy_giver_4x, exchange_4x, fresh_query_4x, lopsided_4x};
-use directed::{
-    late_deletion_4x, limp_4x, lost_answer_4x, many_groups_4x, quiet_groups_4x, stale_client_4x,
-};
 use harness::shard_cluster::ShardCluster;
-use random_faults::{
-    concurrent_moves_4x, late_messages_4x, many_changes_4x, master_crashes_4x, migration_faults_4x,
-    partitions_4x, server_crashes_4x,
-};
+#[allow(clippy::wildcard_imports, reason = "the list below names each script")]
+use {changes::*, directed::*, random_faults::*};
 
 scenarios! { "4x" names_4x, ShardCluster;
     lost_answer_4x: 3 reliable 100, 2 results []

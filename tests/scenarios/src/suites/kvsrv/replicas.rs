@@ -1,6 +1,7 @@
 //! Lab 4B since 2025: the store with versions on a replicated state machine.
 
 use super::load::{Puts, check_replies, check_speed, competitors, keys};
+use crate::suites::generic::{Load, check_latency};
 use crate::suites::scenarios;
 use harness::kv_cluster::ELECTION_MS;
 use harness::kvsrv_cluster::{Client, KvsrvCluster, KvsrvLab};
@@ -52,25 +53,14 @@ scenarios! { "replicas" names_replicas, KvsrvCluster;
         => generic(Load { clients: 15, crash: true, partitions: true, random_keys: true });
 }
 
-/// The settings in which the scenarios that run [`generic`] differ.
-#[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Load {
-    pub clients: usize,
-    /// Whether all servers crash and restart after each of the script's three rounds.
-    pub crash: bool,
-    /// Whether the servers are split into two random groups for about a second of each round.
-    pub partitions: bool,
-    /// Whether clients share five keys. Otherwise, they share one.
-    pub random_keys: bool,
-}
-
-/// Lets clients compete for keys during three rounds, and checks the versions of the keys at the end.
+/// Lets clients compete for keys during three rounds, and checks the versions of the keys at the end. They share
+/// five random keys, or a single one. Each round has at most one partition.
 pub(super) async fn generic(lab: KvsrvLab, load: Load) -> Outcome {
     let (servers, keys) = (lab.servers(), keys(if load.random_keys { 5 } else { 1 }));
     let is_reliable = lab.simulation().world().network().reply_loss == Chance::NEVER;
     // Lost messages slow the clients down enough.
-    let pause_ms = load.clients as u64 * if is_reliable { 30 } else { 10 };
-    let clients = competitors(&lab, (load.clients, pause_ms), &keys);
+    let pause_ms = load.clients * if is_reliable { 30 } else { 10 };
+    let clients = competitors(&lab, (load.clients as usize, pause_ms), &keys);
     for _ in 0..3 {
         lab.leader_of(&servers).await?;
         lab.sleep_between(500..1_000).await;
@@ -109,12 +99,7 @@ pub(super) async fn speed(lab: KvsrvLab) -> Outcome {
     for version in 0..PUTS {
         client.expect(Op::put("k", version.to_string(), version), Reply::Ok).await?;
     }
-    let each = lab.now().since(began) / PUTS as u32;
-    ensure!(
-        each.as_micros() <= 33_333,
-        "speed",
-        "a put took {each:?} on average, more than a third of a heartbeat interval (33.3 ms)"
-    );
+    check_latency("a put", lab.now().since(began) / PUTS as u32)?;
     client.check("k", &(PUTS - 1).to_string(), PUTS).await?;
     lab.check_disks()
 }

@@ -1,7 +1,8 @@
 //! Lab 4C since 2025: the replicated store takes a snapshot when its Raft state exceeds a limit. Most scenarios
 //! have 200 bytes instead of the Go tests' 1,000, because entries are that much shorter in our encoding.
 
-use super::replicas::{Load, client_of, generic, speed};
+use super::replicas::{client_of, generic, speed};
+use crate::suites::generic::{Load, check_snapshot_size};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
 use harness::{Outcome, ensure};
@@ -62,7 +63,6 @@ async fn rpc_snapshots(lab: KvsrvLab) -> Outcome {
 }
 
 async fn size_snapshots(lab: KvsrvLab) -> Outcome {
-    const LARGEST: usize = 500;
     let client = lab.client();
     for version in 0..100 {
         let value = format!("{version:020}");
@@ -70,11 +70,6 @@ async fn size_snapshots(lab: KvsrvLab) -> Outcome {
         client.check("k", &value, version + 1).await?;
     }
     let (_, largest) = lab.largest_on_disk();
-    ensure!(largest > 0, "snapshot taken", "no server has a snapshot after 200 operations");
-    ensure!(
-        largest <= LARGEST,
-        "snapshot size",
-        "a snapshot has {largest} bytes, more than {LARGEST}"
-    );
+    check_snapshot_size(largest, 200)?;
     lab.check_disks()
 }

@@ -33,6 +33,13 @@ impl ControlledCluster {
         Self::sampled(lab)
     }
 
+    /// Takes control of a cluster, and waits until all servers have applied a first command.
+    pub async fn start(lab: &RaftLab) -> Outcome<Self> {
+        let cluster = Self::new(lab.clone());
+        lab.one("first", lab.servers(), Retry::Yes).await?;
+        Ok(cluster)
+    }
+
     /// Like [`new`](Self::new), but checks durability only after a sample of the steps. Meant for
     /// scenarios with thousands of entries.
     pub fn sampled(lab: RaftLab) -> Self {

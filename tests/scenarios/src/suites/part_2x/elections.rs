@@ -19,8 +19,7 @@ pub(super) async fn ask_for_two_votes(
     times: usize,
     point: Option<CrashPoint>,
 ) -> Outcome {
-    let cluster = ControlledCluster::new(lab.clone());
-    lab.one("first", 3, Retry::Yes).await?;
+    let cluster = ControlledCluster::start(lab).await?;
     let mut tied_elections = 0;
     for _ in 0..times {
         cluster.elect(2, &[0, 1]).await?;
@@ -57,17 +56,9 @@ pub(super) async fn ask_for_two_votes(
             world.unclog(id(2), id(1));
         });
         lab.sleep_ms(20).await;
-        let leaders: Vec<Term> = [0, 1]
-            .map(|server| cluster.status_of(server))
-            .into_iter()
-            .filter_map(|status| status.is_leader.then_some(status.term))
-            .collect();
-        ensure!(
-            leaders.len() < 2 || leaders[0] != leaders[1],
-            "election safety",
-            "n0 and n1 both lead {}",
-            leaders[0]
-        );
+        let [a, b] = [0, 1].map(|server| cluster.status_of(server));
+        let both_lead = a.is_leader && b.is_leader && a.term == b.term;
+        ensure!(!both_lead, "election safety", "n0 and n1 both lead {}", a.term);
         lab.set_network(Network::reliable());
         cluster.reconnect_and_agree().await?;
     }
@@ -76,8 +67,7 @@ pub(super) async fn ask_for_two_votes(
 }
 
 pub(super) async fn stale_votes_2x(lab: RaftLab) -> Outcome {
-    let cluster = ControlledCluster::new(lab.clone());
-    lab.one("first", 5, Retry::Yes).await?;
+    let cluster = ControlledCluster::start(&lab).await?;
     let mut late_votes = 0;
     for _ in 0..10 {
         if late_votes == 3 {
@@ -229,8 +219,7 @@ pub(super) async fn slow_network_2x(lab: RaftLab) -> Outcome {
 }
 
 pub(super) async fn vote_resets_timer_2x(lab: RaftLab) -> Outcome {
-    let cluster = ControlledCluster::new(lab.clone());
-    lab.one("first", 3, Retry::Yes).await?;
+    let cluster = ControlledCluster::start(&lab).await?;
     for _ in 0..12 {
         // Without their leader, one of servers 1 and 2 campaigns, and the other votes for it.
         cluster.elect(0, &[1, 2]).await?;
@@ -256,8 +245,7 @@ pub(super) async fn vote_resets_timer_2x(lab: RaftLab) -> Outcome {
 }
 
 pub(super) async fn outdated_candidate_2x(lab: RaftLab) -> Outcome {
-    let cluster = ControlledCluster::new(lab.clone());
-    lab.one("first", 5, Retry::Yes).await?;
+    let cluster = ControlledCluster::start(&lab).await?;
     for _ in 0..3 {
         // Server 4 misses some entries.
         cluster.elect(0, &[1, 2, 3, 4]).await?;
@@ -284,8 +272,7 @@ async fn elects_one_of(cluster: &ControlledCluster, servers: &[usize]) -> bool {
 }
 
 pub(super) async fn deaf_leader_2x(lab: RaftLab) -> Outcome {
-    let cluster = ControlledCluster::new(lab.clone());
-    lab.one("first", 5, Retry::Yes).await?;
+    let cluster = ControlledCluster::start(&lab).await?;
     for _ in 0..3 {
         // Server 4 misses an entry, and campaigns in later terms.
         cluster.elect(0, &[1, 2, 3, 4]).await?;
@@ -322,8 +309,7 @@ pub(super) async fn deaf_leader_2x(lab: RaftLab) -> Outcome {
 }
 
 pub(super) async fn repeated_vote_2x(lab: RaftLab) -> Outcome {
-    let cluster = ControlledCluster::new(lab.clone());
-    lab.one("first", 3, Retry::Yes).await?;
+    let cluster = ControlledCluster::start(&lab).await?;
     for _ in 0..3 {
         let before = cluster.elect(2, &[0, 1]).await?;
         // Server 0 campaigns. Server 1 gets each of its vote requests twice, 50 ms apart.

@@ -32,17 +32,15 @@ async fn submit(lab: RaftLab, me: u64, stop: Rc<Cell<bool>>) -> Vec<Vec<u8>> {
     seen
 }
 
-/// Runs a script of faults under load, then ends all faults. All servers must then agree on a log
-/// that contains every command that a client saw committed. There must be at least 50 such
-/// commands.
-async fn run_with_faults<F>(lab: &RaftLab, faults: impl FnOnce(RaftLab) -> F) -> Outcome
-where
-    F: Future<Output = Outcome>,
-{
-    let n = lab.servers();
-    lab.one("calm", n, Retry::Yes).await?;
-    let clients = Background::start(lab, 0..2, |me, stop| submit(lab.clone(), me, stop));
-    faults(lab.clone()).await?;
+/// Waits for the first agreement, and starts two clients.
+async fn start_load(lab: &RaftLab) -> Outcome<Background<Vec<Vec<u8>>>> {
+    lab.one("calm", lab.servers(), Retry::Yes).await?;
+    Ok(Background::start(lab, 0..2, |me, stop| submit(lab.clone(), me, stop)))
+}
+
+/// Ends all faults. All servers must then agree on a log that contains every command that a client
+/// saw committed. There must be at least 50 such commands.
+async fn finish(lab: &RaftLab, clients: Background<Vec<Vec<u8>>>) -> Outcome {
     lab.world(|world| {
         world.set_network(Network::reliable());
         for server in world.ids() {
@@ -59,7 +57,7 @@ where
     // Enough time to elect a leader and commit some commands.
     lab.sleep_ms(3_000).await;
     let seen = clients.stop().await.concat();
-    let last = lab.one("calm again", n, Retry::Yes).await?;
+    let last = lab.one("calm again", lab.servers(), Retry::Yes).await?;
     let log: Vec<_> = (1..=last).filter_map(|index| lab.command_at(index)).collect();
     ensure!(log.len() as u64 == last, "agreement", "only {} of {last} entries exist", log.len());
     check_kept(&seen, &log)?;
@@ -92,66 +90,60 @@ fn restart_some(lab: &RaftLab, max_down: usize) {
 }
 
 pub(super) async fn crash_points_2x(lab: RaftLab) -> Outcome {
-    let faults = |lab: RaftLab| async move {
-        for _ in 0..40 {
-            let server = random_server(&lab);
-            lab.crash_at(server, random_crash_point(&lab));
-            lab.sleep_between(50..350).await;
-            restart_some(&lab, 2);
-        }
-        Ok(())
-    };
-    run_with_faults(&lab, faults).await
+    let clients = start_load(&lab).await?;
+    for _ in 0..40 {
+        let server = random_server(&lab);
+        lab.crash_at(server, random_crash_point(&lab));
+        lab.sleep_between(50..350).await;
+        restart_some(&lab, 2);
+    }
+    finish(&lab, clients).await
 }
 
 pub(super) async fn late_messages_2x(lab: RaftLab) -> Outcome {
-    let faults = |lab: RaftLab| async move {
-        lab.set_network(Network::unreliable().with_long_reordering().with_late_messages());
-        for _ in 0..40 {
-            let server = random_server(&lab);
-            match lab.below(4) {
-                0 => lab.crash_at(server, random_crash_point(&lab)),
-                1 => lab.disconnect(server),
-                2 => lab.connect(server),
-                _ => lab.world(|world| {
-                    if world.is_paused(id(server)) {
-                        world.resume(id(server));
-                    } else {
-                        world.pause(id(server));
-                    }
-                }),
-            }
-            lab.sleep_between(50..500).await;
-            restart_some(&lab, 1);
-            if (0..lab.servers()).filter(|&server| lab.is_connected(server)).count() < 3 {
-                (0..lab.servers()).for_each(|server| lab.connect(server));
-            }
+    let clients = start_load(&lab).await?;
+    lab.set_network(Network::unreliable().with_long_reordering().with_late_messages());
+    for _ in 0..40 {
+        let server = random_server(&lab);
+        match lab.below(4) {
+            0 => lab.crash_at(server, random_crash_point(&lab)),
+            1 => lab.disconnect(server),
+            2 => lab.connect(server),
+            _ => lab.world(|world| {
+                if world.is_paused(id(server)) {
+                    world.resume(id(server));
+                } else {
+                    world.pause(id(server));
+                }
+            }),
         }
-        Ok(())
-    };
-    run_with_faults(&lab, faults).await
+        lab.sleep_between(50..500).await;
+        restart_some(&lab, 1);
+        if (0..lab.servers()).filter(|&server| lab.is_connected(server)).count() < 3 {
+            (0..lab.servers()).for_each(|server| lab.connect(server));
+        }
+    }
+    finish(&lab, clients).await
 }
 
 pub(super) async fn restless_links_2x(lab: RaftLab) -> Outcome {
-    let faults = |lab: RaftLab| async move {
-        for server in 0..lab.servers() {
-            let ppm = lab.below(200_000) as i32 - 100_000;
-            lab.world(|world| world.set_drift(id(server), ppm));
-        }
-        let slow = random_server(&lab);
-        lab.world(|world| world.set_service_time(id(slow), Duration::from_millis(8)));
-        for _ in 0..120 {
-            let (from, to) = (id(random_server(&lab)), id(random_server(&lab)));
-            let change = lab.below(8);
-            lab.world(|world| match change {
-                0 => world.cut(from, to),
-                1..=3 => world.mend(from, to),
-                4 => world.clog(from, to),
-                _ => world.unclog(from, to),
-            });
-            lab.sleep_between(20..150).await;
-        }
-        Ok(())
-    };
-    run_with_faults(&lab, faults).await
+    let clients = start_load(&lab).await?;
+    for server in 0..lab.servers() {
+        let ppm = lab.below(200_000) as i32 - 100_000;
+        lab.world(|world| world.set_drift(id(server), ppm));
+    }
+    let slow = random_server(&lab);
+    lab.world(|world| world.set_service_time(id(slow), Duration::from_millis(8)));
+    for _ in 0..120 {
+        let (from, to) = (id(random_server(&lab)), id(random_server(&lab)));
+        let change = lab.below(8);
+        lab.world(|world| match change {
+            0 => world.cut(from, to),
+            1..=3 => world.mend(from, to),
+            4 => world.clog(from, to),
+            _ => world.unclog(from, to),
+        });
+        lab.sleep_between(20..150).await;
+    }
+    finish(&lab, clients).await
 }

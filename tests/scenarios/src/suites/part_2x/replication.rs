@@ -77,8 +77,7 @@ pub(super) async fn figure_8_committed_2x(lab: RaftLab) -> Outcome {
 }
 
 pub(super) async fn kept_match_index_2x(lab: RaftLab) -> Outcome {
-    let cluster = ControlledCluster::new(lab.clone());
-    lab.one("first", 5, Retry::Yes).await?;
+    let cluster = ControlledCluster::start(&lab).await?;
     // Server 1 acknowledges entries 2 to 5 of server 0. They can't commit, because no other server
     // gets them.
     cluster.elect(0, &[1, 2, 3]).await?;
@@ -133,8 +132,7 @@ async fn acknowledge_twice(cluster: &ControlledCluster) -> Outcome {
 }
 
 pub(super) async fn stale_replies_2x(lab: RaftLab) -> Outcome {
-    let cluster = ControlledCluster::new(lab.clone());
-    lab.one("first", 5, Retry::Yes).await?;
+    let cluster = ControlledCluster::start(&lab).await?;
     // Server 1 acknowledges entries 2 to 5 of server 0. Duplicates of the acknowledgements are
     // still in transit.
     cluster.elect(0, &[1, 2, 3]).await?;
@@ -193,8 +191,7 @@ pub(super) async fn stale_replies_2x(lab: RaftLab) -> Outcome {
 }
 
 pub(super) async fn stale_snapshot_2x(lab: RaftLab) -> Outcome {
-    let cluster = ControlledCluster::new(lab.clone());
-    lab.one("first", 3, Retry::Yes).await?;
+    let cluster = ControlledCluster::start(&lab).await?;
     for _ in 0..3 {
         // Server 2 misses entries that the other servers discard after a snapshot.
         cluster.elect(0, &[1, 2]).await?;

@@ -1,12 +1,12 @@
 //! Directed scenarios: the script decides which links work.
 
 use super::random_faults::recover;
-use crate::suites::background::{Background, restart_all};
+use crate::suites::background::{Background, restart_all, set_links};
 use crate::suites::generic::{check_appends, token};
 use harness::kv_cluster::{Client, ELECTION_MS, KvLab};
 use harness::script::Task;
 use harness::{Outcome, ensure, fail};
-use labrpc::Network;
+use labrpc::{Network, NodeId};
 use std::time::Duration;
 
 /// How long operations may take after the faults: enough for an election and some retries.
@@ -33,10 +33,11 @@ async fn wait_for_appends(lab: &KvLab, appends: &[Task<()>], wanted: usize) -> O
 
 /// Cuts the links from all servers to a client, in this direction only.
 fn cut_replies(lab: &KvLab, client: Client) {
-    for server in lab.everyone() {
-        let id = lab.id(server);
-        lab.world(|world| world.cut(id, client.id));
-    }
+    set_links(lab, &ids(lab, &lab.everyone()), &[client.id], false);
+}
+
+fn ids(lab: &KvLab, servers: &[usize]) -> Vec<NodeId> {
+    servers.iter().map(|&server| lab.id(server)).collect()
 }
 
 /// Waits for a leader other than `old`.
@@ -57,8 +58,7 @@ fn others(lab: &KvLab, one: usize) -> Vec<usize> {
 
 /// Makes the clocks of these servers run faster or slower, by `ppm` millionths.
 fn set_drift(lab: &KvLab, servers: &[usize], ppm: i32) {
-    for &server in servers {
-        let id = lab.id(server);
+    for id in ids(lab, servers) {
         lab.world(|world| world.set_drift(id, ppm));
     }
 }
@@ -285,10 +285,7 @@ pub(super) async fn quiet_leader_3x(lab: KvLab) -> Outcome {
         let leader = lab.leader().unwrap_or(leader);
         // The followers store the entry but can't acknowledge it, so it isn't committed.
         let client = lab.client_of(&[leader]);
-        for server in others(&lab, leader) {
-            let (from, to) = (lab.id(server), lab.id(leader));
-            lab.world(|world| world.cut(from, to));
-        }
+        set_links(&lab, &ids(&lab, &others(&lab, leader)), &[lab.id(leader)], false);
         let before = lab.status(leader).map(|status| status.last);
         let append = start_append(&lab, client, "x", 0);
         // The client may try other servers first.

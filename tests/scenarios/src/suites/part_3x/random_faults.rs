@@ -12,26 +12,36 @@ use std::time::Duration;
 /// The number of keys that the clients share.
 const KEYS: u64 = 3;
 
-/// Runs a script of faults while `clients` share keys, then ends all faults. Every client must then
-/// get its replies, and every key must accept an append and a read.
-///
-/// During the faults, one completed operation per client is enough on average, because correct
-/// clients can be slow: they may ignore hints about the leader and use long timeouts.
-async fn run_with_faults<F>(lab: &KvLab, clients: usize, faults: impl FnOnce(KvLab) -> F) -> Outcome
-where
-    F: Future<Output = Outcome>,
-{
-    lab.wait_for_leader().await?;
-    let background = Background::start(lab, 0..clients, |_, stop| {
-        use_random_keys(lab.clone(), lab.client(), KEYS, stop)
-    });
-    faults(lab.clone()).await?;
-    let done = lab.cluster().calls().completed();
-    ensure!(done >= clients, "progress", "only {done} operations completed during the faults");
-    recover(lab);
-    background.stop().await;
-    use_every_key(lab, lab.client(), KEYS).await;
-    Ok(())
+/// Clients that share the keys during the faults.
+struct Load {
+    clients: usize,
+    background: Background<()>,
+}
+
+impl Load {
+    /// Waits for a leader, and starts this many clients.
+    async fn start(lab: &KvLab, clients: usize) -> Outcome<Self> {
+        lab.wait_for_leader().await?;
+        let work = |_, stop| use_random_keys(lab.clone(), lab.client(), KEYS, stop);
+        Ok(Self { clients, background: Background::start(lab, 0..clients, work) })
+    }
+
+    /// Ends all faults. Every client must then get its replies, and every key must accept an append and a read.
+    ///
+    /// During the faults, one completed operation per client is enough on average, because correct
+    /// clients can be slow: they may ignore hints about the leader and use long timeouts.
+    async fn finish(self, lab: &KvLab) -> Outcome {
+        let done = lab.cluster().calls().completed();
+        ensure!(
+            done >= self.clients,
+            "progress",
+            "only {done} operations completed during the faults"
+        );
+        recover(lab);
+        self.background.stop().await;
+        use_every_key(lab, lab.client(), KEYS).await;
+        Ok(())
+    }
 }
 
 /// Ends all faults and restarts all crashed servers.
@@ -66,41 +76,37 @@ fn restart_some(lab: &KvLab, max_down: usize) {
 }
 
 pub(super) async fn server_crashes_3x(lab: KvLab) -> Outcome {
-    run_with_faults(&lab, 5, |lab| async move {
-        let mut leaders = 0;
-        for _ in 0..25 {
-            restart_some(&lab, 1);
-            let victim = random_victim(&lab);
-            leaders += u32::from(lab.leader() == Some(victim));
-            lab.crash(victim);
-            lab.sleep_between(300..1_500).await;
-        }
-        ensure!(leaders > 0, "script", "no leader crashed in 25 crashes");
-        Ok(())
-    })
-    .await
+    let load = Load::start(&lab, 5).await?;
+    let mut leaders = 0;
+    for _ in 0..25 {
+        restart_some(&lab, 1);
+        let victim = random_victim(&lab);
+        leaders += u32::from(lab.leader() == Some(victim));
+        lab.crash(victim);
+        lab.sleep_between(300..1_500).await;
+    }
+    ensure!(leaders > 0, "script", "no leader crashed in 25 crashes");
+    load.finish(&lab).await
 }
 
 pub(super) async fn crash_points_3x(lab: KvLab) -> Outcome {
-    run_with_faults(&lab, 5, |lab| async move {
-        let mut crashes = 0;
-        for _ in 0..40 {
-            let victim = random_victim(&lab);
-            let (id, up) = (lab.id(victim), lab.is_up(victim));
-            let point = match lab.below(8) {
-                0 | 1 => CrashPoint::Undone,
-                2..5 => CrashPoint::Unsent,
-                _ => CrashPoint::AfterWrites(1 + lab.below(3) as u32),
-            };
-            lab.world(|world| world.crash(id, point));
-            lab.sleep_between(150..650).await;
-            crashes += u32::from(up && !lab.is_up(victim));
-            restart_some(&lab, 1);
-        }
-        ensure!(crashes > 5, "script", "only {crashes} servers crashed");
-        Ok(())
-    })
-    .await
+    let load = Load::start(&lab, 5).await?;
+    let mut crashes = 0;
+    for _ in 0..40 {
+        let victim = random_victim(&lab);
+        let (id, up) = (lab.id(victim), lab.is_up(victim));
+        let point = match lab.below(8) {
+            0 | 1 => CrashPoint::Undone,
+            2..5 => CrashPoint::Unsent,
+            _ => CrashPoint::AfterWrites(1 + lab.below(3) as u32),
+        };
+        lab.world(|world| world.crash(id, point));
+        lab.sleep_between(150..650).await;
+        crashes += u32::from(up && !lab.is_up(victim));
+        restart_some(&lab, 1);
+    }
+    ensure!(crashes > 5, "script", "only {crashes} servers crashed");
+    load.finish(&lab).await
 }
 
 /// Starts one client after the other until told to stop. Each client crashes within about a second.
@@ -109,7 +115,7 @@ async fn crashing_clients(lab: KvLab, stop: Rc<Cell<bool>>, crashes: Rc<Cell<u32
         let client = lab.client();
         lab.spawn(use_random_keys(lab.clone(), client, KEYS, Rc::clone(&stop)));
         lab.sleep_between(50..1_050).await;
-        if lab.world(|world| world.node(client.id).is_some()) {
+        if lab.is_up(client.id) {
             lab.world(|world| world.crash(client.id, CrashPoint::Now));
             crashes.set(crashes.get() + 1);
         }
@@ -117,42 +123,38 @@ async fn crashing_clients(lab: KvLab, stop: Rc<Cell<bool>>, crashes: Rc<Cell<u32
 }
 
 pub(super) async fn client_crashes_3x(lab: KvLab) -> Outcome {
-    run_with_faults(&lab, 2, |lab| async move {
-        let crashes = Rc::new(Cell::new(0));
-        let clients = Background::start(&lab, 0..3, |_, stop| {
-            crashing_clients(lab.clone(), stop, Rc::clone(&crashes))
-        });
-        for _ in 0..6 {
-            restart_some(&lab, 1);
-            lab.sleep_ms(1_000).await;
-            lab.crash(random_victim(&lab));
-        }
-        clients.stop().await;
-        let open = lab.cluster().calls().operations().iter().filter(|it| it.end.is_none()).count();
-        let crashes = crashes.get();
-        ensure!(
-            crashes > 10 && open > 5,
-            "script",
-            "{crashes} clients crashed and {open} operations never returned: too few for this test"
-        );
-        Ok(())
-    })
-    .await
+    let load = Load::start(&lab, 2).await?;
+    let crashes = Rc::new(Cell::new(0));
+    let clients = Background::start(&lab, 0..3, |_, stop| {
+        crashing_clients(lab.clone(), stop, Rc::clone(&crashes))
+    });
+    for _ in 0..6 {
+        restart_some(&lab, 1);
+        lab.sleep_ms(1_000).await;
+        lab.crash(random_victim(&lab));
+    }
+    clients.stop().await;
+    let open = lab.cluster().calls().operations().iter().filter(|it| it.end.is_none()).count();
+    let crashes = crashes.get();
+    ensure!(
+        crashes > 10 && open > 5,
+        "script",
+        "{crashes} clients crashed and {open} operations never returned: too few for this test"
+    );
+    load.finish(&lab).await
 }
 
 pub(super) async fn late_messages_3x(lab: KvLab) -> Outcome {
-    run_with_faults(&lab, 5, |lab| async move {
-        lab.set_network(Network::unreliable().with_late_messages());
-        for _ in 0..8 {
-            lab.sleep_ms(ELECTION_MS).await;
-            restart_some(&lab, 0);
-            if lab.chance(1, 2) {
-                lab.crash(random_victim(&lab));
-            }
+    let load = Load::start(&lab, 5).await?;
+    lab.set_network(Network::unreliable().with_late_messages());
+    for _ in 0..8 {
+        lab.sleep_ms(ELECTION_MS).await;
+        restart_some(&lab, 0);
+        if lab.chance(1, 2) {
+            lab.crash(random_victim(&lab));
         }
-        Ok(())
-    })
-    .await
+    }
+    load.finish(&lab).await
 }
 
 /// Cuts or clogs a link, or pauses, slows, crashes or isolates a server.
@@ -186,21 +188,18 @@ fn end_random_faults(lab: &KvLab) {
 }
 
 pub(super) async fn restless_3x(lab: KvLab) -> Outcome {
-    run_with_faults(&lab, 4, |lab| async move {
-        let clients = Background::start(&lab, 0..1, |_, stop| {
-            crashing_clients(lab.clone(), stop, Rc::default())
-        });
-        for _ in 0..12 {
-            for _ in 0..3 {
-                random_fault(&lab);
-                lab.sleep_between(0..500).await;
-            }
-            end_random_faults(&lab);
-            restart_some(&lab, 0);
-            lab.sleep_between(0..900).await;
+    let load = Load::start(&lab, 4).await?;
+    let clients =
+        Background::start(&lab, 0..1, |_, stop| crashing_clients(lab.clone(), stop, Rc::default()));
+    for _ in 0..12 {
+        for _ in 0..3 {
+            random_fault(&lab);
+            lab.sleep_between(0..500).await;
         }
-        clients.stop().await;
-        Ok(())
-    })
-    .await
+        end_random_faults(&lab);
+        restart_some(&lab, 0);
+        lab.sleep_between(0..900).await;
+    }
+    clients.stop().await;
+    load.finish(&lab).await
 }

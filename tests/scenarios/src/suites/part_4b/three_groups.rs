@@ -4,38 +4,43 @@ use crate::suites::background::Background;
 use harness::Outcome;
 use harness::kv_cluster::Client;
 use harness::shard_cluster::{Admin, ShardLab};
-use linearizability::KvOp;
 use shardkv::shard_of;
-use shardmaster::{Config, Gid};
+use shardmaster::Gid;
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 /// The ids of the groups, as in the Go suite.
 pub(super) const GIDS: [u64; 3] = [100, 101, 102];
 
-/// The value that each key should have. Only one client at a time writes a key.
+/// Three groups, a client of the shard master, a client of the store, and the value that each key should have. Only one
+/// client at a time writes a key.
 #[derive(Clone)]
-pub(super) struct ExpectedValues {
-    keys: Rc<Vec<String>>,
+pub(super) struct ThreeGroups {
+    pub(super) lab: ShardLab,
+    admin: Admin,
+    client: Client,
     values: Rc<RefCell<Vec<String>>>,
     written: Rc<Cell<u64>>,
     /// The minimum length of each written value, in bytes.
     length: usize,
 }
 
-impl ExpectedValues {
-    /// Creates the keys `0` to `n - 1`. The ten keys with one digit are in ten different shards.
-    pub(super) fn new(n: usize, length: usize) -> Self {
-        Self {
-            keys: Rc::new((0..n).map(|key| key.to_string()).collect()),
-            values: Rc::new(RefCell::new(vec![String::new(); n])),
-            written: Rc::default(),
-            length,
-        }
+impl ThreeGroups {
+    /// Adds the groups. The keys are `0` to `keys - 1`. The ten keys with one digit are in ten different shards.
+    pub(super) fn new(lab: &ShardLab, keys: usize, length: usize) -> Self {
+        lab.add_groups(GIDS);
+        let (admin, client) = (lab.admin(), lab.client());
+        let values = Rc::new(RefCell::new(vec![String::new(); keys]));
+        Self { lab: lab.clone(), admin, client, values, written: Rc::default(), length }
     }
 
-    pub(super) fn all(&self) -> std::ops::Range<usize> {
-        0..self.keys.len()
+    /// Returns a handle that reads and writes through another client.
+    pub(super) fn through(&self, client: Client) -> Self {
+        Self { client, ..self.clone() }
+    }
+
+    pub(super) fn keys(&self) -> std::ops::Range<usize> {
+        0..self.values.borrow().len()
     }
 
     /// Returns a value that hasn't been written before.
@@ -44,59 +49,42 @@ impl ExpectedValues {
         format!("{:.<length$}|", self.written.get(), length = self.length.saturating_sub(1))
     }
 
-    pub(super) fn value(&self, key: usize) -> String {
-        self.values.borrow()[key].clone()
-    }
-
-    pub(super) async fn put(&self, lab: &ShardLab, client: Client, key: usize) {
+    pub(super) async fn put(&self, key: usize) {
         let value = self.fresh();
         self.values.borrow_mut()[key].clone_from(&value);
-        lab.call(client, KvOp::put(self.keys[key].clone(), value)).await;
+        self.lab.put(self.client, key.to_string(), value).await;
     }
 
-    pub(super) async fn append(&self, lab: &ShardLab, client: Client, key: usize) {
+    async fn append(&self, key: usize) {
         let value = self.fresh();
         self.values.borrow_mut()[key].push_str(&value);
-        lab.call(client, KvOp::append(self.keys[key].clone(), value)).await;
+        self.lab.append(self.client, key.to_string(), value).await;
     }
 
-    pub(super) async fn check(&self, lab: &ShardLab, client: Client, key: usize) -> Outcome {
-        lab.check(client, &self.keys[key], &self.value(key)).await
+    pub(super) async fn check(&self, key: usize) -> Outcome {
+        let expected = self.values.borrow()[key].clone();
+        self.lab.check(self.client, &key.to_string(), &expected).await
     }
 
-    pub(super) async fn put_all(&self, lab: &ShardLab, client: Client) {
-        for key in self.all() {
-            self.put(lab, client, key).await;
+    pub(super) async fn put_all(&self) {
+        for key in self.keys() {
+            self.put(key).await;
         }
     }
 
-    pub(super) async fn check_all(&self, lab: &ShardLab, client: Client) -> Outcome {
-        for key in self.all() {
-            self.check(lab, client, key).await?;
-        }
-        Ok(())
-    }
-
-    pub(super) async fn check_and_append_all(&self, lab: &ShardLab, client: Client) -> Outcome {
-        for key in self.all() {
-            self.check(lab, client, key).await?;
-            self.append(lab, client, key).await;
+    pub(super) async fn check_all(&self) -> Outcome {
+        for key in self.keys() {
+            self.check(key).await?;
         }
         Ok(())
     }
-}
 
-/// Three groups, a client of the shard master and a client of the store.
-pub(super) struct ThreeGroups {
-    pub(super) lab: ShardLab,
-    admin: Admin,
-    pub(super) client: Client,
-}
-
-impl ThreeGroups {
-    pub(super) fn new(lab: ShardLab) -> Self {
-        lab.add_groups(GIDS);
-        Self { admin: lab.admin(), client: lab.client(), lab }
+    pub(super) async fn check_and_append_all(&self) -> Outcome {
+        for key in self.keys() {
+            self.check(key).await?;
+            self.append(key).await;
+        }
+        Ok(())
     }
 
     pub(super) async fn join(&self, groups: &[usize]) -> Outcome {
@@ -136,18 +124,21 @@ impl ThreeGroups {
         }
     }
 
-    pub(super) async fn config(&self) -> Outcome<Config> {
-        self.lab.query(self.admin, None).await
+    /// Returns the keys whose shards belong to a group in the latest configuration.
+    pub(super) async fn keys_of(&self, group: usize) -> Outcome<Vec<usize>> {
+        let config = self.lab.query(self.admin, None).await?;
+        let owner = |key: &usize| config.owner(shard_of(key.to_string(), config.shards.len()));
+        Ok(self.keys().filter(|key| owner(key) == Some(Gid::new(GIDS[group]))).collect())
     }
 
     /// For each key, starts a client that appends to the key until told to stop.
-    pub(super) fn start_writers(&self, expected: &ExpectedValues, pause_ms: u64) -> Background<()> {
-        Background::start(&self.lab, expected.all(), |key, stop| {
-            let (lab, expected, client) = (self.lab.clone(), expected.clone(), self.lab.client());
+    pub(super) fn start_writers(&self, pause_ms: u64) -> Background<()> {
+        Background::start(&self.lab, self.keys(), |key, stop| {
+            let writer = self.through(self.lab.client());
             async move {
                 while !stop.get() {
-                    expected.append(&lab, client, key).await;
-                    lab.sleep_ms(pause_ms).await;
+                    writer.append(key).await;
+                    writer.lab.sleep_ms(pause_ms).await;
                 }
             }
         })
@@ -156,37 +147,20 @@ impl ThreeGroups {
     /// Reads all keys at the same time. Waits until no read has completed for two seconds, and
     /// returns the number of completed reads. `master` is the number of the shard master that the
     /// clients ask for the configuration.
-    pub(super) async fn count_served(
-        &self,
-        expected: &ExpectedValues,
-        master: usize,
-    ) -> Outcome<usize> {
-        let (served, wrong) = (Rc::new(Cell::new(0)), Rc::new(RefCell::new(Vec::new())));
-        for key in expected.all() {
-            let (lab, expected, client) =
-                (self.lab.clone(), expected.clone(), self.lab.client_of(master));
-            let (served, wrong) = (Rc::clone(&served), Rc::clone(&wrong));
+    pub(super) async fn count_served(&self, master: usize) -> Outcome<usize> {
+        let results = Rc::new(RefCell::new(Vec::new()));
+        for key in self.keys() {
+            let (reader, results) = (self.through(self.lab.client_of(master)), Rc::clone(&results));
             self.lab.spawn(async move {
-                if let Err(failure) = expected.check(&lab, client, key).await {
-                    wrong.borrow_mut().push(failure);
-                }
-                served.set(served.get() + 1);
+                let result = reader.check(key).await;
+                results.borrow_mut().push(result);
             });
         }
-        let mut before = usize::MAX;
-        while before != served.get() {
-            before = served.get();
+        let mut served = usize::MAX;
+        while served != results.borrow().len() {
+            served = results.borrow().len();
             self.lab.sleep_ms(2_000).await;
         }
-        match wrong.borrow_mut().pop() {
-            Some(failure) => Err(failure),
-            None => Ok(before),
-        }
+        results.take().into_iter().rfind(Result::is_err).unwrap_or(Ok(())).map(|()| served)
     }
-}
-
-/// Returns the keys whose shards belong to a group.
-pub(super) fn keys_of(expected: &ExpectedValues, config: &Config, group: usize) -> Vec<usize> {
-    let owner = |key: &usize| config.owner(shard_of(&expected.keys[*key], config.shards.len()));
-    expected.all().filter(|key| owner(key) == Some(Gid::new(GIDS[group]))).collect()
 }

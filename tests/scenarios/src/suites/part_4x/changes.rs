@@ -1,16 +1,16 @@
 //! Directed scenarios about configuration changes: errors of the master, and of groups that hand
 //! over shards.
 
-use super::random_faults::{GIDS, KEYS, WATCH_MS, recover, restart_groups};
+use super::random_faults::{GIDS, KEYS, WATCH_MS, recover, restart_groups, start_groups};
 use crate::suites::generic::token;
-use crate::suites::part_4a::check_balance;
+use crate::suites::part_4a::{check_balance, check_fewest_moves};
 use harness::kv_cluster::Client;
 use harness::script::Task;
-use harness::shard_cluster::{Admin, ShardLab, fewest_moves};
+use harness::shard_cluster::{Admin, ShardLab};
 use harness::{Outcome, ensure, fail};
 use labrpc::NodeId;
 use shardkv::{Phase, shard_of};
-use shardmaster::{Config, Gid, Shard};
+use shardmaster::{Config, ConfigNum, Gid, Shard};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
@@ -151,9 +151,7 @@ async fn settled_master(lab: &ShardLab, admin: Admin, lonely: Admin) -> Outcome<
 }
 
 pub(super) async fn busy_giver_4x(lab: ShardLab) -> Outcome {
-    lab.add_groups(GIDS);
-    let admin = lab.admin();
-    lab.join(admin, &GIDS).await?;
+    let admin = start_groups(&lab, &GIDS, 3).await?;
     let keys = KeyWriters::start(&lab).await?;
     for round in 0..6 {
         settle(&lab, admin, 2_000).await?;
@@ -205,9 +203,7 @@ fn has_owners(config: &Config, owners: &[u64]) -> bool {
 
 pub(super) async fn exchange_4x(lab: ShardLab) -> Outcome {
     const PAIR: [u64; 2] = [100, 101];
-    lab.add_groups(PAIR);
-    let admin = lab.admin();
-    lab.join(admin, &PAIR).await?;
+    let admin = start_groups(&lab, &PAIR, 2).await?;
     let keys = KeyWriters::start(&lab).await?;
     let (mut crossed, mut seen) = (0, 0);
     for round in 0..6_u64 {
@@ -273,22 +269,20 @@ pub(super) async fn exchange_4x(lab: ShardLab) -> Outcome {
 }
 
 pub(super) async fn lopsided_4x(lab: ShardLab) -> Outcome {
-    lab.add_groups([100, 101, 102, 103]);
-    let admin = lab.admin();
-    lab.join(admin, &[100, 101]).await?;
+    let admin = start_groups(&lab, &[100, 101, 102, 103], 2).await?;
     let keys = KeyWriters::start(&lab).await?;
     for round in 0..4_u64 {
         // Move requests give one group most shards. A group that joins must take its share from
         // that group, and the shards of a group that leaves must go to the groups with the fewest.
         let (rich, poor) = if round % 2 == 0 { (100, 101) } else { (101, 100) };
         pile_up(&lab, admin, rich, poor, 9).await?;
-        rebalance(&lab, admin, async |lab, admin| lab.join(admin, &[102]).await.map(drop)).await?;
+        rebalance(&lab, admin, lab.join(admin, &[102])).await?;
         keys.check_and_append_all(|_| true, 20_000).await?;
         pile_up(&lab, admin, 102, rich, 6).await?;
-        rebalance(&lab, admin, async |lab, admin| lab.join(admin, &[103]).await.map(drop)).await?;
+        rebalance(&lab, admin, lab.join(admin, &[103])).await?;
         pile_up(&lab, admin, poor, 102, 6).await?;
-        rebalance(&lab, admin, async |lab, admin| lab.leave(admin, &[103]).await.map(drop)).await?;
-        rebalance(&lab, admin, async |lab, admin| lab.leave(admin, &[102]).await.map(drop)).await?;
+        rebalance(&lab, admin, lab.leave(admin, &[103])).await?;
+        rebalance(&lab, admin, lab.leave(admin, &[102])).await?;
         keys.check_and_append_all(|_| true, 20_000).await?;
     }
     Ok(())
@@ -315,18 +309,11 @@ async fn pile_up(lab: &ShardLab, admin: Admin, rich: u64, poor: u64, load: usize
 async fn rebalance(
     lab: &ShardLab,
     admin: Admin,
-    change: impl AsyncFnOnce(&ShardLab, Admin) -> Outcome,
+    change: impl Future<Output = Outcome<ConfigNum>>,
 ) -> Outcome {
     let before = lab.query(admin, None).await?;
-    change(lab, admin).await?;
+    change.await?;
     let after = lab.query(admin, None).await?;
     check_balance(&after)?;
-    let moved = before.shards.iter().zip(&after.shards).filter(|(from, to)| from != to).count();
-    let least = fewest_moves(&before.shards, after.groups.keys().copied());
-    ensure!(
-        moved == least,
-        "minimal transfers",
-        "{moved} shards moved, but {least} are enough: {before:?} became {after:?}"
-    );
-    Ok(())
+    check_fewest_moves(&before, &after)
 }

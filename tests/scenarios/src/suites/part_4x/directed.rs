@@ -1,7 +1,8 @@
 //! Directed scenarios: the script decides which links work and which servers are up.
 
 use super::changes::settle;
-use super::random_faults::{GIDS, KEYS, recover, restart_groups};
+use super::random_faults::{GIDS, KEYS, recover, restart_groups, start_groups};
+use crate::suites::background::set_links;
 use crate::suites::generic::{check_appends, token};
 use harness::kv_cluster::Client;
 use harness::shard_cluster::ShardLab;
@@ -39,9 +40,7 @@ pub(super) async fn lost_answer_4x(lab: ShardLab) -> Outcome {
         let client = lab.client();
         lab.put(client, &key, &token(client.number, 0)).await;
         // The group executes the next append, but its replies are lost.
-        for server in lab.group(100) {
-            lab.world(|world| world.cut(server, client.id));
-        }
+        set_links(&lab, &lab.group(100), &[client.id], false);
         let append = lab.fork(|lab| async move {
             lab.append(client, round.to_string(), token(client.number, 1)).await;
         });
@@ -167,17 +166,11 @@ pub(super) async fn late_deletion_4x(lab: ShardLab) -> Outcome {
 
 /// Cuts all links from one group to another, in this direction only.
 fn cut_group(lab: &ShardLab, from: u64, to: u64) {
-    for one in lab.group(from) {
-        for other in lab.group(to) {
-            lab.world(|world| world.cut(one, other));
-        }
-    }
+    set_links(lab, &lab.group(from), &lab.group(to), false);
 }
 
 pub(super) async fn quiet_groups_4x(lab: ShardLab) -> Outcome {
-    lab.add_groups(GIDS);
-    let admin = lab.admin();
-    lab.join(admin, &[100]).await?;
+    let admin = start_groups(&lab, &GIDS, 1).await?;
     let client = fill(&lab).await;
     for round in 0..6 {
         let (from, to) = (GIDS[round % 3], GIDS[(round + 1) % 3]);
@@ -209,11 +202,9 @@ pub(super) async fn limp_4x(lab: ShardLab) -> Outcome {
         lab.put(client, &key.to_string(), &values[key as usize]).await;
     }
     let mut written = KEYS;
-    for (joins, gid) in (1..GROUPS.len()).map(|at| (true, GROUPS[at])).chain([
-        (false, GROUPS[0]),
-        (false, GROUPS[1]),
-        (false, GROUPS[2]),
-    ]) {
+    let (joining, leaving) =
+        ([1, 2, 3].map(|at| (true, GROUPS[at])), [0, 1, 2].map(|at| (false, GROUPS[at])));
+    for (joins, gid) in [joining, leaving].concat() {
         if joins {
             lab.join(admin, &[gid]).await?;
             lab.sleep_ms(1_000).await;
@@ -236,9 +227,7 @@ pub(super) async fn limp_4x(lab: ShardLab) -> Outcome {
 
 pub(super) async fn many_groups_4x(lab: ShardLab) -> Outcome {
     let gids: Vec<u64> = (100..120).collect();
-    lab.add_groups(gids.iter().copied());
-    let admin = lab.admin();
-    lab.join(admin, &gids[..1]).await?;
+    let admin = start_groups(&lab, &gids, 1).await?;
     let client = fill(&lab).await;
     let shards = lab.shards();
     let balanced = async |groups: usize| {

@@ -2,7 +2,9 @@
 //! shards move. After the faults, every client must get its replies.
 
 use super::changes::settle;
-use crate::suites::background::{Background, repair, use_every_key, use_random_keys};
+use crate::suites::background::{
+    Background, concurrently, repair, set_links, use_every_key, use_random_keys,
+};
 use crate::suites::generic::token;
 use harness::kv_cluster::KvTestbed;
 use harness::node::GroupStatus;
@@ -23,6 +25,14 @@ pub(super) const GIDS: [u64; 3] = [100, 101, 102];
 /// A script that looks this often misses no state that lasts until a message arrives.
 pub(super) const WATCH_MS: u64 = 2;
 
+/// Adds these groups, and makes the first `joining` of them join. Returns the client of the master that has done that.
+pub(super) async fn start_groups(lab: &ShardLab, gids: &[u64], joining: usize) -> Outcome<Admin> {
+    lab.add_groups(gids.iter().copied());
+    let admin = lab.admin();
+    lab.join(admin, &gids[..joining]).await?;
+    Ok(admin)
+}
+
 /// Makes groups join and leave, and moves shards. At least one group stays.
 struct Changes {
     lab: ShardLab,
@@ -35,9 +45,7 @@ struct Changes {
 impl Changes {
     /// Makes all groups join.
     async fn begin(lab: &ShardLab) -> Outcome<Self> {
-        lab.add_groups(GIDS);
-        let admin = lab.admin();
-        lab.join(admin, &GIDS).await?;
+        let admin = start_groups(lab, &GIDS, 3).await?;
         Ok(Self { lab: lab.clone(), admin, has_joined: [true; GIDS.len()], made: 1 })
     }
 
@@ -81,25 +89,22 @@ fn start_clients(lab: &ShardLab, clients: usize) -> Background<()> {
 }
 
 /// Runs a script of faults twice while five clients share the keys and the configuration changes.
-/// The pauses between changes are up to `pause_ms` long. The script's second argument is 0, then 1.
+/// The pauses between changes are up to `pause_ms` long. The script's argument is 0, then 1.
 ///
 /// Between the two runs, without faults and changes, clients must make progress. At the end, every
 /// client must get its replies, and every key must accept an append and a read. During the faults,
 /// clients needn't make progress.
-async fn run_with_faults<F>(
+async fn run_with_faults(
     lab: &ShardLab,
     pause_ms: u64,
-    faults: impl Fn(ShardLab, u64) -> F,
-) -> Outcome
-where
-    F: Future<Output = Outcome>,
-{
+    mut faults: impl AsyncFnMut(u64),
+) -> Outcome {
     let mut changes = Changes::begin(lab).await?;
     let clients = start_clients(lab, 5);
     for round in 0..2 {
         let stop = Rc::new(Cell::new(false));
         let change = lab.spawn(changes.run(Rc::clone(&stop), pause_ms));
-        faults(lab.clone(), round).await?;
+        faults(round).await;
         let network = lab.cluster().world().network().clone();
         recover(lab);
         stop.set(true);
@@ -179,29 +184,21 @@ fn random_victim(lab: &ShardLab, of: &[NodeId]) -> NodeId {
 
 pub(super) async fn concurrent_moves_4x(lab: ShardLab) -> Outcome {
     const CLIENTS: u64 = 11;
-    lab.add_groups(GIDS);
-    lab.join(lab.admin(), &GIDS).await?;
-    let clients: Vec<_> = (0..CLIENTS)
-        .map(|number| {
-            lab.fork(|lab| async move {
-                let (admin, client) = (lab.admin(), lab.client());
-                let (key, mut value) = (number.to_string(), String::new());
-                for turn in 0..6 {
-                    value.push_str(&token(number, turn));
-                    lab.append(client, &key, &token(number, turn)).await;
-                    lab.check(client, &key, &value).await?;
-                    let shard = Shard::new(lab.below(KEYS) as u16);
-                    lab.give(admin, shard, pick(&lab, &GIDS)).await?;
-                    lab.sleep_between(0..30).await;
-                }
-                lab.check(client, &key, &value).await
-            })
-        })
-        .collect();
-    for client in clients {
-        client.await?;
-    }
-    Ok(())
+    start_groups(&lab, &GIDS, 3).await?;
+    concurrently(&lab, 0..CLIENTS, |lab, number| async move {
+        let (admin, client) = (lab.admin(), lab.client());
+        let (key, mut value) = (number.to_string(), String::new());
+        for turn in 0..6 {
+            value.push_str(&token(number, turn));
+            lab.append(client, &key, &token(number, turn)).await;
+            lab.check(client, &key, &value).await?;
+            let shard = Shard::new(lab.below(KEYS) as u16);
+            lab.give(admin, shard, pick(&lab, &GIDS)).await?;
+            lab.sleep_between(0..30).await;
+        }
+        lab.check(client, &key, &value).await
+    })
+    .await
 }
 
 pub(super) async fn many_changes_4x(lab: ShardLab) -> Outcome {
@@ -237,7 +234,7 @@ pub(super) async fn many_changes_4x(lab: ShardLab) -> Outcome {
 }
 
 pub(super) async fn server_crashes_4x(lab: ShardLab) -> Outcome {
-    run_with_faults(&lab, 1_500, |lab, _| async move {
+    run_with_faults(&lab, 1_500, async |_| {
         for _ in 0..8 {
             for (_, servers) in lab.groups() {
                 for id in servers.iter().copied().filter(|&id| !lab.is_up(id)) {
@@ -252,13 +249,12 @@ pub(super) async fn server_crashes_4x(lab: ShardLab) -> Outcome {
             }
             lab.sleep_between(900..1_600).await;
         }
-        Ok(())
     })
     .await
 }
 
 pub(super) async fn master_crashes_4x(lab: ShardLab) -> Outcome {
-    run_with_faults(&lab, 800, |lab, _| async move {
+    run_with_faults(&lab, 800, async |_| {
         let masters = lab.masters();
         for round in 0..10 {
             for id in masters.iter().copied().filter(|&id| !lab.is_up(id)) {
@@ -274,37 +270,30 @@ pub(super) async fn master_crashes_4x(lab: ShardLab) -> Outcome {
             }
             lab.sleep_between(0..500).await;
         }
-        Ok(())
     })
     .await
 }
 
 pub(super) async fn partitions_4x(lab: ShardLab) -> Outcome {
-    run_with_faults(&lab, 1_000, |lab, _| async move {
+    run_with_faults(&lab, 1_000, async |_| {
         for round in 0..5 {
-            match round % 3 {
+            let sides = match round % 3 {
                 // Split all servers at random into two halves. Clients can reach both.
                 0 => {
                     let (one, other) =
                         all_servers(&lab).into_iter().partition(|_| lab.chance(1, 2));
-                    lab.world(|world| world.partition(&[one, other]));
+                    [one, other]
                 }
                 // Cut a group off from the master.
-                1 => {
-                    let sides = [lab.group(pick(&lab, &GIDS)), lab.masters()];
-                    lab.world(|world| world.partition(&sides));
-                }
+                1 => [lab.group(pick(&lab, &GIDS)), lab.masters()],
                 // Cut two groups off from each other.
-                _ => {
-                    let sides = random_groups(&lab).map(|gid| lab.group(gid));
-                    lab.world(|world| world.partition(&sides));
-                }
-            }
+                _ => random_groups(&lab).map(|gid| lab.group(gid)),
+            };
+            lab.world(|world| world.partition(&sides));
             lab.sleep_between(200..1_200).await;
             lab.world(labrpc::World::heal);
             lab.sleep_between(900..1_300).await;
         }
-        Ok(())
     })
     .await
 }
@@ -368,11 +357,7 @@ async fn inject(lab: &ShardLab, fault: usize, one: u64, other: u64) -> (bool, bo
         2 => lab.world(|world| world.crash(victim, CrashPoint::AfterWrites(writes))),
         3 => one.iter().for_each(|&id| lab.crash(id)),
         4 => lab.world(|world| world.pause(victim)),
-        _ => lab.world(|world| {
-            for (a, b) in one.iter().flat_map(|a| other.iter().map(move |b| (*a, *b))) {
-                world.cut(a, b);
-            }
-        }),
+        _ => set_links(lab, &one, &other, false),
     }
     lab.sleep_between(20..420).await;
     (matches!(fault, 1 | 2), !lab.is_up(victim))
@@ -434,34 +419,29 @@ pub(super) async fn migration_faults_4x(lab: ShardLab) -> Outcome {
 }
 
 pub(super) async fn late_messages_4x(lab: ShardLab) -> Outcome {
-    let late = Rc::new(Cell::new(0));
-    run_with_faults(&lab, 800, |lab, attempt| {
-        let seen = Rc::clone(&late);
-        async move {
-            lab.set_network(Network::unreliable().with_late_messages());
-            for round in 0..40 {
-                if round >= 5 && (attempt == 0 || seen.get() > 0) {
-                    break;
-                }
-                lab.sleep_ms(800).await;
-                let servers = lab.group(pick(&lab, &GIDS));
-                let victim = random_victim(&lab, &servers);
-                // The victim stays isolated after its restart, so it gets only messages that were
-                // sent before.
-                lab.world(|world| world.isolate(victim));
-                lab.crash(victim);
-                lab.sleep_ms(100).await;
-                lab.restart(victim);
-                lab.sleep_ms(900).await;
-                let rpcs = lab.cluster().world().traffic(victim).rpcs_in_this_life;
-                seen.set(seen.get() + rpcs);
-                lab.world(|world| world.rejoin(victim));
+    let mut late = 0;
+    run_with_faults(&lab, 800, async |attempt| {
+        lab.set_network(Network::unreliable().with_late_messages());
+        for round in 0..40 {
+            if round >= 5 && (attempt == 0 || late > 0) {
+                break;
             }
-            Ok(())
+            lab.sleep_ms(800).await;
+            let servers = lab.group(pick(&lab, &GIDS));
+            let victim = random_victim(&lab, &servers);
+            // The victim stays isolated after its restart, so it gets only messages that were
+            // sent before.
+            lab.world(|world| world.isolate(victim));
+            lab.crash(victim);
+            lab.sleep_ms(100).await;
+            lab.restart(victim);
+            lab.sleep_ms(900).await;
+            late += lab.cluster().world().traffic(victim).rpcs_in_this_life;
+            lab.world(|world| world.rejoin(victim));
         }
     })
     .await?;
-    let (copies, late) = (lab.cluster().world().totals().copies, late.get());
+    let copies = lab.cluster().world().totals().copies;
     ensure!(copies > 100, "script", "only {copies} messages were duplicated");
     ensure!(late > 0, "script", "no server got a message that was sent before it restarted");
     Ok(())

@@ -1,6 +1,6 @@
 //! Servers that restart, and don't have their whole state at once.
 
-use super::{cut, discard_entries, insist, leader_first, mend, recover, servers};
+use super::{discard_entries, insist, leader_first, recover, servers};
 use harness::gateway_cluster::{GatewayLab, Workload};
 use harness::{Outcome, ensure};
 use kvraft::store::{Command, Response};
@@ -23,15 +23,15 @@ pub async fn late_offer_server(lab: GatewayLab) -> Outcome {
     let lasting = Network { across_lives: true, ..Network::reliable() };
     lab.world(|world| world.set_link(behind, damaged, Some(lasting)));
     lab.world(|world| world.clog(behind, damaged));
-    cut(&lab, damaged, leader);
+    lab.set_link(damaged, leader, false);
     restart_damaged(&lab, damaged);
     // Each second, it asks one of the others.
     lab.sleep_ms(6_000).await;
 
     // The replacement comes from the leader, and later snapshots follow.
-    mend(&lab, damaged, leader);
+    lab.set_link(damaged, leader, true);
     lab.sleep_ms(500).await;
-    cut(&lab, behind, leader);
+    lab.set_link(behind, leader, false);
     lab.cluster().clients_mut().set_workload(Workload::default());
     discard_entries(&lab, behind, damaged).await?;
     restart_damaged(&lab, damaged);

@@ -1,7 +1,8 @@
 //! Single commands whose slots move. The script is the only client.
 
 use super::{begin_move, leader, move_slot, server, settle, start, until, without_clients};
-use harness::group_cluster::{Answer, GroupLab, Order};
+use crate::suites::background::set_links;
+use harness::group_cluster::{Answer, GroupLab, Order, Settings};
 use harness::script::Task;
 use harness::{Outcome, ensure, fail};
 use kvraft::handover::Phase;
@@ -37,13 +38,6 @@ async fn is_appended_once(lab: &GroupLab, key: &str, answer: &Answer) -> Outcome
         "one append to {key} returned {answer:?}, and left {value:?}"
     );
     Ok(())
-}
-
-/// Cuts the links from some servers to others, or mends them.
-fn set_links(lab: &GroupLab, from: &[NodeId], to: &[NodeId], are_up: bool) {
-    for (&from, &to) in from.iter().flat_map(|from| to.iter().map(move |to| (from, to))) {
-        lab.world(|world| if are_up { world.mend(from, to) } else { world.cut(from, to) });
-    }
 }
 
 /// Moves a slot, and lets a server learn of that.
@@ -108,28 +102,34 @@ pub async fn repeated_writes_server(lab: GroupLab) -> Outcome {
     settle(&lab).await
 }
 
-pub async fn deposed_leaders_server(lab: GroupLab) -> Outcome {
-    start(&lab, 2, |it| {
-        without_clients(it);
-        // The old leader must believe for long that it leads.
-        (it.config.raft.check_quorum, it.config.raft.pre_vote) = (false, false);
-    })
-    .await?;
-    let (old, gateway) = (leader(&lab, 0).await?, server(&lab, 1));
+/// Lets an old leader believe for long that it leads. There are no clients.
+fn with_stubborn_leaders(settings: &mut Settings) {
+    without_clients(settings);
+    (settings.config.raft.check_quorum, settings.config.raft.pre_vote) = (false, false);
+}
+
+/// Begins an append to `k`. The new leader of group 0 does it, but the gateway hears only the `old` one, which was isolated.
+async fn append_past(lab: &GroupLab, old: NodeId, gateway: NodeId) -> Task<Answer> {
     let others: Vec<_> = lab.servers(0).into_iter().filter(|it| *it != old).collect();
+    set_links(lab, &others, &[gateway], false);
+    let write = begin_append(lab, gateway, "k");
+    lab.sleep_ms(50).await;
+    set_links(lab, &others, &[old], false);
+    set_links(lab, &[old], &others, false);
+    lab.world(|world| world.rejoin(old));
+    write
+}
+
+pub async fn deposed_leaders_server(lab: GroupLab) -> Outcome {
+    start(&lab, 2, with_stubborn_leaders).await?;
+    let (old, gateway) = (leader(&lab, 0).await?, server(&lab, 1));
     place(&lab, "k", 1, gateway).await?;
     lab.world(|world| world.isolate(old));
     begin_move(&lab, slot("k"), 0);
     until(&lab, 0, slot("k"), Phase::Serving).await?;
     lab.call(gateway, Command::Get { key: "k".into() }).await?;
 
-    // The new leader does the write, but the gateway hears only the old one.
-    set_links(&lab, &others, &[gateway], false);
-    let write = begin_append(&lab, gateway, "k");
-    lab.sleep_ms(50).await;
-    set_links(&lab, &others, &[old], false);
-    set_links(&lab, &[old], &others, false);
-    lab.world(|world| world.rejoin(old));
+    let write = append_past(&lab, old, gateway).await;
     lab.sleep_ms(1_900).await;
     lab.end_faults(Network::reliable());
     is_appended_once(&lab, "k", &write.await).await?;
@@ -137,27 +137,16 @@ pub async fn deposed_leaders_server(lab: GroupLab) -> Outcome {
 }
 
 pub async fn refused_copies_server(lab: GroupLab) -> Outcome {
-    start(&lab, 2, |it| {
-        without_clients(it);
-        (it.config.raft.check_quorum, it.config.raft.pre_vote) = (false, false);
-    })
-    .await?;
+    start(&lab, 2, with_stubborn_leaders).await?;
     let gateway = server(&lab, 1);
     place(&lab, "k", 0, gateway).await?;
     let old = leader(&lab, 0).await?;
-    let others: Vec<_> = lab.servers(0).into_iter().filter(|it| *it != old).collect();
     // After this time, the old leader counts its silent followers as full.
     lab.world(|world| world.isolate(old));
     lab.sleep_ms(4_000).await;
     lab.call(gateway, Command::Get { key: "k".into() }).await?;
 
-    // The new leader does the write, but the gateway hears only the old one.
-    set_links(&lab, &others, &[gateway], false);
-    let write = begin_append(&lab, gateway, "k");
-    lab.sleep_ms(50).await;
-    set_links(&lab, &others, &[old], false);
-    set_links(&lab, &[old], &others, false);
-    lab.world(|world| world.rejoin(old));
+    let write = append_past(&lab, old, gateway).await;
     let answer = write.await;
     lab.end_faults(Network::reliable());
     is_appended_once(&lab, "k", &answer).await?;

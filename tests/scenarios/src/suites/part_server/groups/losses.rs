@@ -4,6 +4,7 @@ use super::{
     begin_move, boot, force, large_slot, move_slot, server, settle, start, until, with_large_slot,
     without_clients,
 };
+use crate::suites::background::set_links;
 use harness::group_cluster::{GroupLab, Order};
 use harness::{Outcome, ensure};
 use kvraft::handover::Phase;
@@ -158,9 +159,7 @@ pub async fn hidden_groups_server(lab: GroupLab) -> Outcome {
     start(&lab, 2, without_clients).await?;
     let mut blind = lab.servers(0);
     blind.remove(lab.below(3) as usize);
-    for (from, to) in blind.iter().flat_map(|it| lab.servers(1).into_iter().map(|to| (*it, to))) {
-        lab.world(|world| world.cut(from, to));
-    }
+    set_links(&lab, &blind, &lab.servers(1), false);
     let [store, hidden] = [0, 1].map(|group| lab.cluster().addresses(group));
     let mut admin = Admin::new(Firewall(lab.clone(), hidden), lab.rng(labrpc::Rng::next_u64));
     let result = admin.give_up(&store, &[2]).await;
