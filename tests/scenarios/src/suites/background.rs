@@ -2,7 +2,7 @@
 
 use super::generic::token;
 use harness::kv_cluster::{Client, KvLab, KvTestbed};
-use harness::raft_cluster::RaftLab;
+use harness::raft_cluster::{RaftLab, Retry};
 use harness::run::Testbed;
 use harness::script::{Script, Task};
 use harness::{Outcome, ensure};
@@ -92,8 +92,8 @@ pub(super) async fn use_every_key<C: KvTestbed>(lab: &Script<C>, client: Client,
     }
 }
 
-/// Ends all faults except crashes, and makes the network reliable.
-pub(super) fn repair<C: Testbed>(lab: &Script<C>) {
+/// Ends all faults, makes the network reliable, and restarts those of the servers that are down.
+pub(super) fn repair<C: KvTestbed>(lab: &Script<C>, servers: &[NodeId]) {
     lab.world(|world| {
         world.set_network(Network::reliable());
         world.heal();
@@ -108,6 +108,9 @@ pub(super) fn repair<C: Testbed>(lab: &Script<C>) {
             }
         }
     });
+    for &server in servers.iter().filter(|&&server| !lab.is_up(server)) {
+        lab.restart(server);
+    }
 }
 
 /// Crashes all servers, and restarts them after a pause.
@@ -115,6 +118,24 @@ pub(super) async fn restart_all(lab: &KvLab, pause_ms: u64) {
     lab.everyone().into_iter().for_each(|server| lab.crash(server));
     lab.sleep_ms(pause_ms).await;
     lab.everyone().into_iter().for_each(|server| lab.restart(server));
+}
+
+/// Connects these servers, one after the other.
+pub(super) fn connect(lab: &RaftLab, servers: impl IntoIterator<Item = usize>) {
+    servers.into_iter().for_each(|server| lab.connect(server));
+}
+
+/// Disconnects these servers, one after the other.
+pub(super) fn disconnect(lab: &RaftLab, servers: impl IntoIterator<Item = usize>) {
+    servers.into_iter().for_each(|server| lab.disconnect(server));
+}
+
+/// Proposes random commands one after the other, and waits until this many servers have applied each.
+pub(super) async fn agree_on(lab: &RaftLab, commands: u64, servers: usize) -> Outcome {
+    for _ in 0..commands {
+        lab.one_random(servers, Retry::Yes).await?;
+    }
+    Ok(())
 }
 
 /// Restarts the servers that are down, and connects all servers.

@@ -1,5 +1,6 @@
 //! Lab 2A: leader election.
 
+use super::background::{connect, disconnect};
 use super::scenarios;
 use harness::raft_cluster::{RaftCluster, RaftLab};
 use harness::{Outcome, ensure};
@@ -64,14 +65,10 @@ async fn re_election_2a(lab: RaftLab) -> Outcome {
 async fn many_elections_2a(lab: RaftLab) -> Outcome {
     lab.check_one_leader().await?;
     for _ in 1..10 {
-        let cut: Vec<usize> = (0..3).map(|_| lab.below(7) as usize).collect();
-        for &server in &cut {
-            lab.disconnect(server);
-        }
+        let cut = [(); 3].map(|()| lab.below(7) as usize);
+        disconnect(&lab, cut);
         lab.check_one_leader().await?;
-        for &server in &cut {
-            lab.connect(server);
-        }
+        connect(&lab, cut);
     }
     lab.check_one_leader().await?;
     Ok(())

@@ -1,5 +1,6 @@
 //! Lab 2B: log replication.
 
+use super::background::{agree_on, connect, disconnect};
 use super::scenarios;
 use harness::raft_cluster::{RaftCluster, RaftLab, Retry};
 use harness::{Outcome, ensure, fail};
@@ -135,9 +136,8 @@ async fn fail_no_agree_2b(lab: RaftLab) -> Outcome {
     let n = lab.servers();
     lab.one_number(10, n, Retry::No).await?;
     let leader = lab.check_one_leader().await?;
-    for k in 1..=3 {
-        lab.disconnect((leader + k) % n);
-    }
+    let followers = [1, 2, 3].map(|k| (leader + k) % n);
+    disconnect(&lab, followers);
     let Some(id) = lab.start(leader, b"20") else {
         fail!("accepts commands", "leader n{leader} refused a command");
     };
@@ -145,9 +145,7 @@ async fn fail_no_agree_2b(lab: RaftLab) -> Outcome {
     lab.sleep_ms(2_000).await;
     lab.demand_uncommitted(2)?;
 
-    for k in 1..=3 {
-        lab.connect((leader + k) % n);
-    }
+    connect(&lab, followers);
     // The new leader may be one of the three reconnected servers, which don't have entry 2.
     let leader = lab.check_one_leader().await?;
     let Some(id) = lab.start(leader, b"30") else {
@@ -228,9 +226,7 @@ async fn backup_2b(lab: RaftLab) -> Outcome {
     // The leader and one follower, cut off from the others, collect entries that can't commit.
     let first = lab.check_one_leader().await?;
     let at = |k: usize| (first + k) % n;
-    for k in 2..5 {
-        lab.disconnect(at(k));
-    }
+    disconnect(&lab, (2..5).map(at));
     for _ in 0..50 {
         lab.start(first, &lab.random_command());
     }
@@ -239,12 +235,8 @@ async fn backup_2b(lab: RaftLab) -> Outcome {
     lab.disconnect(at(1));
 
     // The other three commit many entries.
-    for k in 2..5 {
-        lab.connect(at(k));
-    }
-    for _ in 0..50 {
-        lab.one_random(3, Retry::Yes).await?;
-    }
+    connect(&lab, (2..5).map(at));
+    agree_on(&lab, 50, 3).await?;
 
     // The leader of these three and one follower collect more entries that can't commit.
     let second = lab.check_one_leader().await?;
@@ -256,19 +248,11 @@ async fn backup_2b(lab: RaftLab) -> Outcome {
     lab.sleep_ms(500).await;
 
     // Connect only the first leader, its follower, and the server that was cut off last.
-    for server in 0..n {
-        lab.disconnect(server);
-    }
-    for server in [at(0), at(1), other] {
-        lab.connect(server);
-    }
-    for _ in 0..50 {
-        lab.one_random(3, Retry::Yes).await?;
-    }
+    disconnect(&lab, 0..n);
+    connect(&lab, [at(0), at(1), other]);
+    agree_on(&lab, 50, 3).await?;
 
-    for server in 0..n {
-        lab.connect(server);
-    }
+    connect(&lab, 0..n);
     lab.one_random(n, Retry::Yes).await?;
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Lab 2D: snapshots. The service is a list of all commands. It takes a snapshot after entries 9,
 //! 19, 29 and so on.
 
+use super::background::agree_on;
 use super::scenarios;
 use harness::raft_cluster::{RaftCluster, RaftLab, Retry};
 use harness::{Outcome, ensure};
@@ -103,9 +104,7 @@ async fn install(lab: RaftLab, absence: Absence) -> Outcome {
             lab.start(sender, &lab.random_command());
         }
         if absence != Absence::None && round == LONG_ROUND {
-            for _ in 0..MAX_ENTRIES {
-                lab.one_random(n - 1, Retry::Yes).await?;
-            }
+            agree_on(&lab, MAX_ENTRIES, n - 1).await?;
         }
         lab.one_random(if absence == Absence::None { n } else { n - 1 }, Retry::Yes).await?;
         check_state_size(&lab)?;
@@ -132,9 +131,7 @@ async fn snapshot_all_crash_2d(lab: RaftLab) -> Outcome {
     let n = lab.servers();
     lab.one_random(n, Retry::Yes).await?;
     for _ in 0..5 {
-        for _ in 0..5 + lab.below(10) {
-            lab.one_random(n, Retry::Yes).await?;
-        }
+        agree_on(&lab, 5 + lab.below(10), n).await?;
         let before = lab.one_random(n, Retry::Yes).await?;
         restart_all(&lab);
         let after = lab.one_random(n, Retry::Yes).await?;
@@ -147,9 +144,7 @@ async fn snapshot_init_2d(lab: RaftLab) -> Outcome {
     let n = lab.servers();
     lab.one_random(n, Retry::Yes).await?;
     // Enough entries for a snapshot.
-    for _ in 0..11 {
-        lab.one_random(n, Retry::Yes).await?;
-    }
+    agree_on(&lab, 11, n).await?;
     restart_all(&lab);
     // One more entry, so that servers write their state.
     lab.one_random(n, Retry::Yes).await?;

@@ -54,17 +54,11 @@ pub fn round_down(case: &mut FuzzCase, unit: Duration, indexes: Range<usize>) {
 /// Removes some servers from each cluster: those at the positions for which `keep` returns false.
 /// Renumbers the other servers, also in the faults.
 pub fn keep_servers(case: &mut FuzzCase, keep: &dyn Fn(usize) -> bool) {
-    let (before, clusters) = (case.servers, case.clusters());
-    let after = (0..before).filter(|place| keep(*place)).count();
-    renumber(case, |node| {
-        let (cluster, place) = (node / before, node % before);
-        if cluster >= clusters {
-            return Some(clusters * after + (node - clusters * before));
-        }
-        let new_place = (0..place).filter(|place| keep(*place)).count();
-        keep(place).then_some(cluster * after + new_place)
-    });
-    case.servers = after;
+    // From the last cluster on, so that the earlier ones still have their numbers.
+    for cluster in (0..case.clusters()).rev() {
+        keep_members(case, cluster * case.servers, 1, case.servers, keep);
+    }
+    case.servers = (0..case.servers).filter(|place| keep(*place)).count();
 }
 
 /// Removes the groups for which `keep` returns false.
@@ -81,8 +75,8 @@ pub fn keep_clients(case: &mut FuzzCase, keep: &dyn Fn(usize) -> bool) {
     case.clients = (0..clients).filter(|client| keep(*client)).count();
 }
 
-/// Removes from the faults the groups or clients for which `keep` returns false, and renumbers the
-/// others. There are `count` groups or clients with `size` nodes each, and `first` is the number of
+/// Removes from the faults the members for which `keep` returns false, and renumbers the
+/// others. There are `count` servers, groups or clients with `size` nodes each, and `first` is the number of
 /// their first node.
 fn keep_members(
     case: &mut FuzzCase,
@@ -92,19 +86,14 @@ fn keep_members(
     keep: &dyn Fn(usize) -> bool,
 ) {
     let kept_below = |member: usize| (0..member).filter(|it| keep(*it)).count();
-    renumber(case, |node| {
+    let number = |node: usize| {
         let Some(offset) = node.checked_sub(first) else { return Some(node) };
         let (member, place) = (offset / size, offset % size);
         if member >= count {
             return Some(node - (count - kept_below(count)) * size);
         }
         keep(member).then_some(first + kept_below(member) * size + place)
-    });
-}
-
-/// Gives nodes new numbers in all faults. Removes the faults of nodes for which `number` returns
-/// `None`.
-fn renumber(case: &mut FuzzCase, number: impl Fn(usize) -> Option<usize>) {
+    };
     let new_id = |node: NodeId| number(node.index()).map(|it| NodeId::new(it as u16));
     let renumbered = |fault: &Fault| fault.map_nodes(new_id);
     let plan = case.faults.0.iter().filter_map(|(at, fault)| Some((*at, renumbered(fault)?)));

@@ -1,5 +1,6 @@
 //! A cluster whose links and elections the scenario controls.
 
+use crate::suites::background::connect;
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure, fail};
 use labrpc::{Chance, Network, NodeId};
@@ -182,9 +183,7 @@ impl ControlledCluster {
                 self.lab.restart(server);
             }
         }
-        for server in 0..n {
-            self.lab.connect(server);
-        }
+        connect(&self.lab, 0..n);
         self.connect_all();
         self.lab.one("the end", n, Retry::Yes).await?;
         Ok(())

@@ -1,6 +1,7 @@
 //! Scenarios about elections, such as double votes, late votes, and leaders that are cut off.
 
 use super::controlled::{ControlledCluster, id, twice};
+use crate::suites::background::agree_on;
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::{Chance, CrashPoint, Network};
@@ -187,9 +188,7 @@ pub(super) async fn paused_leader_2x(lab: RaftLab) -> Outcome {
         }
         lab.world(|world| world.pause(id(leader)));
         lab.sleep_ms(1_500).await;
-        for _ in 0..5 {
-            lab.one_random(n - 1, Retry::Yes).await?;
-        }
+        agree_on(&lab, 5, n - 1).await?;
         lab.world(|world| world.resume(id(leader)));
         lab.one_random(n, Retry::Yes).await?;
     }
@@ -250,9 +249,7 @@ pub(super) async fn outdated_candidate_2x(lab: RaftLab) -> Outcome {
         // Server 4 misses some entries.
         cluster.elect(0, &[1, 2, 3, 4]).await?;
         cluster.connect_star(0, &[1, 2, 3]);
-        for _ in 0..5 {
-            lab.one_random(4, Retry::Yes).await?;
-        }
+        agree_on(&lab, 5, 4).await?;
         // The leader is cut off. Server 4 has a fast clock and campaigns constantly, but can't win
         // with its outdated log.
         lab.world(|world| world.set_drift(id(4), 2_000_000));

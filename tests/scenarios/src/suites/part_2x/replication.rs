@@ -2,6 +2,7 @@
 //! appends.
 
 use super::controlled::{ControlledCluster, id, twice};
+use crate::suites::background::{agree_on, connect};
 use harness::raft_cluster::{RaftLab, Retry};
 use harness::{Outcome, ensure};
 use labrpc::Network;
@@ -207,9 +208,7 @@ pub(super) async fn stale_snapshot_2x(lab: RaftLab) -> Outcome {
         let before = lab.cluster().snapshots_installed();
         cluster.connect_star(0, &[1, 2]);
         lab.world(|world| world.set_link(id(0), id(2), Some(twice)));
-        for _ in 0..25 {
-            lab.one_random(3, Retry::Yes).await?;
-        }
+        agree_on(&lab, 25, 3).await?;
         lab.sleep_ms(1_100).await;
         let handed = lab.cluster().snapshots_installed() - before;
         ensure!(handed > 0, "snapshot installed", "the service of n2 got no snapshot");
@@ -228,9 +227,7 @@ pub(super) async fn replay_2x(lab: RaftLab) -> Outcome {
         for server in 0..n {
             lab.restart(server);
         }
-        for server in 0..n {
-            lab.connect(server);
-        }
+        connect(&lab, 0..n);
         let last = lab.one_random(n, Retry::Yes).await?;
         for index in 1..=last {
             let count = lab.n_committed(index);

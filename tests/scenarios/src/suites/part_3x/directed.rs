@@ -1,12 +1,12 @@
 //! Directed scenarios: the script decides which links work.
 
-use super::random_faults::recover;
+use super::random_faults::{ids, recover};
 use crate::suites::background::{Background, restart_all, set_links};
 use crate::suites::generic::{check_appends, token};
 use harness::kv_cluster::{Client, ELECTION_MS, KvLab};
 use harness::script::Task;
 use harness::{Outcome, ensure, fail};
-use labrpc::{Network, NodeId};
+use labrpc::Network;
 use std::time::Duration;
 
 /// How long operations may take after the faults: enough for an election and some retries.
@@ -34,10 +34,6 @@ async fn wait_for_appends(lab: &KvLab, appends: &[Task<()>], wanted: usize) -> O
 /// Cuts the links from all servers to a client, in this direction only.
 fn cut_replies(lab: &KvLab, client: Client) {
     set_links(lab, &ids(lab, &lab.everyone()), &[client.id], false);
-}
-
-fn ids(lab: &KvLab, servers: &[usize]) -> Vec<NodeId> {
-    servers.iter().map(|&server| lab.id(server)).collect()
 }
 
 /// Waits for a leader other than `old`.

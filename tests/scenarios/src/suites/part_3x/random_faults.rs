@@ -46,12 +46,11 @@ impl Load {
 
 /// Ends all faults and restarts all crashed servers.
 pub(super) fn recover(lab: &KvLab) {
-    repair(lab);
-    for server in lab.everyone() {
-        if !lab.is_up(server) {
-            lab.restart(server);
-        }
-    }
+    repair(lab, &ids(lab, &lab.everyone()));
+}
+
+pub(super) fn ids(lab: &KvLab, servers: &[usize]) -> Vec<NodeId> {
+    servers.iter().map(|&server| lab.id(server)).collect()
 }
 
 fn random_server(lab: &KvLab) -> usize {
@@ -173,7 +172,7 @@ fn random_fault(lab: &KvLab) {
 }
 
 fn end_random_faults(lab: &KvLab) {
-    let servers: Vec<NodeId> = lab.everyone().into_iter().map(|it| lab.id(it)).collect();
+    let servers = ids(lab, &lab.everyone());
     lab.world(|world| {
         for &one in &servers {
             world.resume(one);

@@ -145,12 +145,7 @@ fn all_servers(lab: &ShardLab) -> Vec<NodeId> {
 
 /// Ends all faults and restarts all crashed servers.
 pub(super) fn recover(lab: &ShardLab) {
-    repair(lab);
-    for server in all_servers(lab) {
-        if !lab.is_up(server) {
-            lab.restart(server);
-        }
-    }
+    repair(lab, &all_servers(lab));
 }
 
 /// Crashes all servers of these groups, and restarts them soon.

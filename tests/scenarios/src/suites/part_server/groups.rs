@@ -4,10 +4,6 @@ mod commands;
 mod losses;
 
 use crate::suites::scenarios;
-use commands::{
-    deposed_leaders_server, lost_watches_server, moving_deadlines_server, moving_watches_server,
-    own_sessions_server, refused_copies_server, repeated_writes_server,
-};
 use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings};
 use harness::run::Testbed;
 use harness::{Outcome, ensure};
@@ -18,11 +14,9 @@ use kvraft::store::group::{GroupId, GroupOp, KEYS_AT_ONCE, Plan};
 use kvraft::store::{Command, Response};
 use kvraft_groups::{Answer, Ask, Request};
 use labrpc::{CrashPoint, FaultKind, FaultSchedule, Network, NodeId};
-use losses::{
-    heirs_server, hidden_groups_server, interrupted_moves_server, lost_groups_server,
-    several_losses_server, unconfirmed_moves_server, unknown_groups_server,
-};
 use std::time::Duration;
+#[allow(clippy::wildcard_imports, reason = "the list below names each script")]
+use {commands::*, losses::*};
 
 scenarios! { "server" names_groups, GroupCluster;
     first_group_server: 1 reliable 20000 []
