@@ -88,7 +88,7 @@ pub fn replay(
         return Err(bad("--hide-data is for recordings of real servers".to_string()));
     }
     let catalogue = &arguments.mode.apply(catalogue);
-    let target = Target::of(catalogue, arguments)?;
+    let (run, command) = target(catalogue, arguments)?;
     for note in catalogue.resolve(&[&arguments.name]).map(|it| it.notes).unwrap_or_default() {
         console.say(format_args!("{note}; this is the first"));
     }
@@ -101,7 +101,7 @@ pub fn replay(
     let to_stdout = files.are_none();
     let options =
         Options { trace: Trace::all(), record_states: files.page.is_some(), ..Options::default() };
-    let report = target.run.run(&options, Duration::from_secs(arguments.step_timeout));
+    let report = run.run(&options, Duration::from_secs(arguments.step_timeout));
     let shown = selected(&report.trace, arguments);
     for number in &arguments.node {
         if !report.trace.iter().any(|it| it.node.is_some_and(|node| node.index() == *number)) {
@@ -112,14 +112,14 @@ pub fn replay(
         write_trace(&shown, console)?;
     }
     write!(console.out, "{}", summary(&report))?;
-    files.write(&shown, &report.history, || viewer::html(&report, &target.command), console)?;
+    files.write(&shown, &report.history, || viewer::html(&report, &command), console)?;
     if let Some(path) = &arguments.timeline {
         draw_history(path, &report, console)?;
     }
     let Err(failure) = &report.outcome else { return Ok(WELL) };
     write!(console.out, "{}", explain::reason(failure))?;
     write!(console.out, "{}", explain::backtrace(&report.backtrace))?;
-    writeln!(console.out, "  replay:    {}", target.command)?;
+    writeln!(console.out, "  replay:    {command}")?;
     if !to_stdout {
         write!(console.out, "{}", explain::last_records(&report.trace))?;
     }
@@ -176,36 +176,28 @@ impl<'a> Files<'a> {
     }
 }
 
-/// The run to replay, and the command that replays it.
-struct Target {
-    run: TimedRun,
-    command: String,
-}
-
-impl Target {
-    fn of(catalogue: &Catalogue, arguments: &Arguments) -> Result<Self, Stop> {
-        let name = arguments.name.as_str();
-        if Path::new(name).extension().is_some_and(|it| it.eq_ignore_ascii_case("json")) {
-            let text = fs::read_to_string(name)
-                .map_err(|error| bad(format!("cannot read {name}: {error}")))?;
-            let case = AnyCase::from_json(&text)
-                .map_err(|error| bad(format!("{name} is not a fuzz case: {error}")))?;
-            if arguments.seed.is_some() {
-                return Err(bad(format!("omit --seed: the seed is in {name}")));
-            }
-            let Some(run) = TimedRun::of_fuzz_case(catalogue, &case) else {
-                let system = case.subject;
-                return Err(bad(format!("{name} needs `{system}`, which this program can't run")));
-            };
-            return Ok(Self { run, command: format!("{} replay {name}", catalogue.program()) });
+/// Returns the run to replay, and the command that replays it.
+fn target(catalogue: &Catalogue, arguments: &Arguments) -> Result<(TimedRun, String), Stop> {
+    let name = arguments.name.as_str();
+    if Path::new(name).extension().is_some_and(|it| it.eq_ignore_ascii_case("json")) {
+        let text = fs::read_to_string(name)
+            .map_err(|error| bad(format!("cannot read {name}: {error}")))?;
+        let case = AnyCase::from_json(&text)
+            .map_err(|error| bad(format!("{name} is not a fuzz case: {error}")))?;
+        if arguments.seed.is_some() {
+            return Err(bad(format!("omit --seed: the seed is in {name}")));
         }
-        let case = catalogue.resolve_one(name).map_err(|error| bad(error.to_string()))?;
-        let Some(seed) = arguments.seed else {
-            return Err(bad(format!("add --seed N to say which run of {} to replay", case.name())));
+        let Some(run) = TimedRun::of_fuzz_case(catalogue, &case) else {
+            let system = case.subject;
+            return Err(bad(format!("{name} needs `{system}`, which this program can't run")));
         };
-        let command = catalogue.replay_command(case.name(), seed);
-        Ok(Self { run: TimedRun::of(case, seed), command })
+        return Ok((run, format!("{} replay {name}", catalogue.program())));
     }
+    let case = catalogue.resolve_one(name).map_err(|error| bad(error.to_string()))?;
+    let Some(seed) = arguments.seed else {
+        return Err(bad(format!("add --seed N to say which run of {} to replay", case.name())));
+    };
+    Ok((TimedRun::of(case, seed), catalogue.replay_command(case.name(), seed)))
 }
 
 /// Draws the clients' history if it is not linearizable.

@@ -29,11 +29,27 @@ impl Lab3 for Student {
     type Clerk = Clerk;
 
     fn server(cx: &mut Cx<'_>, servers: &[NodeId], config: &Config) -> Server {
-        Server::boot(cx, servers, config)
+        let mut outbox = Vec::new();
+        let raft = Raft::boot(&mut cx.nested(&mut outbox), servers, config.raft.clone());
+        let mut server = Server {
+            raft,
+            store: Store::default(),
+            applied: Index::BEFORE_FIRST,
+            waiting: BTreeMap::new(),
+            max_raft_state: config.max_raft_state,
+            under_way: BTreeSet::new(),
+            before: Store::default(),
+        };
+        server.after_raft(cx, outbox);
+        if has(Bug::StartsEmpty) {
+            server.store = Store::default();
+        }
+        server
     }
 
     fn clerk(cx: &mut Cx<'_>, servers: &[NodeId]) -> Clerk {
-        Clerk::new(cx, servers)
+        let id = if has(Bug::SharesIds) { 7 } else { cx.rng.next_u64() };
+        Clerk { id, servers: servers.to_vec(), leader: 0, number: 0, open: None, reply: None }
     }
 }
 
@@ -150,25 +166,6 @@ pub struct Server {
 }
 
 impl Server {
-    fn boot(cx: &mut Cx<'_>, servers: &[NodeId], config: &Config) -> Self {
-        let mut outbox = Vec::new();
-        let raft = Raft::boot(&mut cx.nested(&mut outbox), servers, config.raft.clone());
-        let mut server = Self {
-            raft,
-            store: Store::default(),
-            applied: Index::BEFORE_FIRST,
-            waiting: BTreeMap::new(),
-            max_raft_state: config.max_raft_state,
-            under_way: BTreeSet::new(),
-            before: Store::default(),
-        };
-        server.after_raft(cx, outbox);
-        if has(Bug::StartsEmpty) {
-            server.store = Store::default();
-        }
-        server
-    }
-
     fn with_raft<T>(
         &mut self,
         cx: &mut Cx<'_>,
@@ -328,12 +325,6 @@ pub struct Clerk {
 }
 
 impl Clerk {
-    fn new(cx: &mut Cx<'_>, servers: &[NodeId]) -> Self {
-        let id = if has(Bug::SharesIds) { 7 } else { cx.rng.next_u64() };
-        let servers = servers.to_vec();
-        Self { id, servers, leader: 0, number: 0, open: None, reply: None }
-    }
-
     fn ask(&mut self, cx: &mut Cx<'_>, op: Op) {
         self.open = Some((op.clone(), cx.now + REQUEST_TIMEOUT));
         let id = RequestId { client: self.id, number: self.number };
