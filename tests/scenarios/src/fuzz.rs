@@ -30,10 +30,15 @@ mod server;
 mod shards;
 pub mod shrink;
 mod subject;
+#[cfg(not(feature = "reference"))]
+mod without_server;
 
 pub use json::InvalidCase;
 pub use kvsrv::Topic;
 pub use subject::{AnyCase, CaseRunner, Subject};
+
+#[cfg(not(feature = "reference"))]
+use {without_server as groups, without_server as server};
 
 use crate::suites::Scenario;
 use harness::kv_cluster::KvImpl;

@@ -121,7 +121,7 @@ impl<F: FnMut(&FuzzCase) -> Option<Failure>> Shrinker<F> {
         });
     }
 
-    /// Removes faults that last for the whole phase with faults.
+    /// Removes faults that begin after the phase with faults, and never end.
     fn remove_lasting_faults(&mut self) {
         let mut at = 0;
         while at < self.best.case.lasting_faults.len() {

@@ -2,7 +2,7 @@
 
 use super::json::InvalidCase;
 use super::shrink::{self, Shrunk};
-use super::{FuzzCase, System, Topic, events};
+use super::{FuzzCase, System, Topic, events, groups, server};
 use crate::catalogue::Catalogue;
 use crate::suites::Scenario;
 use harness::Failure;
@@ -153,15 +153,9 @@ impl AnyCase {
     pub fn draw(subject: Subject, seed: u64) -> Self {
         let settings = match subject {
             Subject::Lab(system) => FuzzCase::draw(system, seed),
+            Subject::Server => server::draw(seed),
+            Subject::Groups => groups::draw(seed),
             Subject::Kvsrv(topic) => topic.draw(seed),
-            #[cfg(feature = "reference")]
-            Subject::Server => super::server::draw(seed),
-            #[cfg(feature = "reference")]
-            Subject::Groups => super::groups::draw(seed),
-            #[cfg(not(feature = "reference"))]
-            _ => panic!(
-                "random cases of the server need the feature `reference` of the package `lab`"
-            ),
         };
         Self { subject, settings }
     }
@@ -214,15 +208,9 @@ impl AnyCase {
                 let solution = catalogue.solution(topic)?;
                 Some(Arc::new(move |options| topic.run(solution, &case, options)))
             }
-            #[cfg(feature = "reference")]
-            Subject::Server if catalogue.is_reference() => {
-                Some(Arc::new(move |options| super::server::run(&case, options)))
-            }
-            #[cfg(feature = "reference")]
-            Subject::Groups if catalogue.is_reference() => {
-                Some(Arc::new(move |options| super::groups::run(&case, options)))
-            }
-            _ => None,
+            _ if !catalogue.is_reference() => None,
+            Subject::Server => Some(Arc::new(move |options| server::run(&case, options))),
+            Subject::Groups => Some(Arc::new(move |options| groups::run(&case, options))),
         }
     }
 
