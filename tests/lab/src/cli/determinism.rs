@@ -25,9 +25,8 @@ const ATTEMPTS: usize = 5;
 
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// Scenarios, as for the command `run`, or the random cases of one system: `fuzz/raft`, `fuzz/kv`,
-    /// `fuzz/shardmaster`, `fuzz/shardkv`, `fuzz/server`, `fuzz/groups`, or `fuzz` for all of them [default:
-    /// everything]
+    /// Scenarios, as for the command `run`, or random cases: `fuzz/raft` and so on for a system of the
+    /// command `fuzz`, or `fuzz` for all of them [default: everything]
     #[arg(value_name = "SCENARIO")]
     patterns: Vec<String>,
     #[command(flatten)]

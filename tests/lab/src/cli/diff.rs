@@ -1,7 +1,7 @@
 //! `lab diff`: shows the first difference between two traces.
 
 use super::text::{clip, thousands};
-use super::toolkit::{Console, FAILED, Stop, WELL};
+use super::toolkit::{Console, FAILED, Stop, WELL, cannot_read};
 use clap::Args;
 use labrpc::{Record, first_difference};
 use std::collections::VecDeque;
@@ -44,10 +44,8 @@ pub fn diff(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, Stop
 }
 
 fn read(path: &Path) -> Result<String, Stop> {
-    match fs::read(path) {
-        Ok(bytes) => Ok(String::from_utf8_lossy(&bytes).into_owned()),
-        Err(error) => Err(Stop::BadUse(format!("cannot read {}: {error}", path.display()))),
-    }
+    let bytes = fs::read(path).map_err(|error| cannot_read(path, &error))?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 fn is_json(trace: &str) -> bool {

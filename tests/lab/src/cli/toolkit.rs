@@ -51,6 +51,11 @@ pub fn bad(why: String) -> Stop {
     Stop::BadUse(why)
 }
 
+/// Returns the error for a file or a folder that can't be read.
+pub fn cannot_read(path: &Path, error: &io::Error) -> Stop {
+    bad(format!("cannot read {}: {error}", path.display()))
+}
+
 /// Returns the error for a file that can't be written.
 pub fn cannot(path: &Path, error: &io::Error) -> Stop {
     bad(format!("cannot write {}: {error}", path.display()))

@@ -298,6 +298,15 @@ fn a_folder_is_replayed_only_if_no_scenario_has_its_name() {
     }
 }
 
+#[test]
+fn a_recording_that_cannot_be_read_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let recording = path_in(&folder, "recording-1");
+    fs::create_dir(&recording).unwrap();
+    let err = refuse(&["replay", &folder.path().display().to_string()]);
+    assert!(err.starts_with(&format!("error: cannot read {recording}: ")), "{err}");
+}
+
 /// The script of `figure_8_2x` first cuts 17 links, one by one.
 #[test]
 fn a_replay_summarizes_links_that_change_before_the_start() {

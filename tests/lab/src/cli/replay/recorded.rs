@@ -1,7 +1,7 @@
 //! `lab replay FOLDER`: repeats the run of real servers.
 
 use super::{Arguments, Files, selected, write_trace};
-use crate::cli::toolkit::{Console, FAILED, Stop, WELL, bad, cannot};
+use crate::cli::toolkit::{Console, FAILED, Stop, WELL, bad, cannot_read};
 use harness::recorded;
 use kvraft::store::Store;
 use std::fs;
@@ -22,7 +22,7 @@ pub fn replay(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, St
         return Err(bad(format!("{option} can't be used with recordings of real servers")));
     }
     let folder = Path::new(&arguments.name);
-    let files = recorded::find(folder, DEPTH).map_err(|error| cannot(folder, &error))?;
+    let files = recorded::find(folder, DEPTH).map_err(|error| cannot_read(folder, &error))?;
     if files.is_empty() {
         return Err(bad(format!(
             "{} has no recordings; start the servers with --record",
@@ -30,7 +30,7 @@ pub fn replay(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, St
         )));
     }
     let read = |path: &PathBuf| {
-        let bytes = fs::read(path).map_err(|error| cannot(path, &error))?;
+        let bytes = fs::read(path).map_err(|error| cannot_read(path, &error))?;
         Ok((path.strip_prefix(folder).unwrap_or(path).display().to_string(), bytes))
     };
     let recordings = files.iter().map(read).collect::<Result<Vec<_>, Stop>>()?;
