@@ -90,10 +90,10 @@ fn a_new_cluster_waits_for_all_servers() {
 
 #[test]
 fn a_service_shows_the_addresses_of_its_clients() {
-    let (folder, address) = (tempfile::tempdir().unwrap(), format!("127.0.0.1:{}", free_port()));
-    let arguments = Serve::new(1, &[&address], folder.path());
-    let _server = Running::start(&arguments, Tickets::default()).unwrap();
-    let mut socket = TcpStream::connect(&address).unwrap();
+    let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
+    let server = start_alone(&folder, port).unwrap();
+    server.call(Op::Look).unwrap();
+    let mut socket = TcpStream::connect(("127.0.0.1", port)).unwrap();
     socket.write_all(b"CLIENT LIST\r\n").unwrap();
     let client = BufReader::new(&socket).lines().nth(1).unwrap().unwrap();
     assert!(client.contains(&format!(" addr={} ", socket.local_addr().unwrap())), "{client}");
