@@ -21,10 +21,9 @@ mod membership;
 pub(super) mod op;
 mod plan;
 
+pub use super::values::KEYS_AT_ONCE;
 pub use membership::{Membership, Whereabouts};
-pub use op::{
-    GroupOp, IndexProgress, KEYS_AT_ONCE, LEVEL, Parcel, Receipt, Refusal, Route, Walked,
-};
+pub use op::{GroupOp, IndexProgress, LEVEL, Parcel, Receipt, Refusal, Route, Walked};
 pub use plan::{Group, GroupId, Plan, Standing};
 
 use super::properties::Scope;

@@ -4,7 +4,8 @@
 
 #[cfg(doc)]
 use super::MAX_COMMAND;
-use super::group::op::{self as group, GroupOp, KEYS_AT_ONCE};
+use super::group::op::{self as group, GroupOp};
+use super::values::KEYS_AT_ONCE;
 use super::{Command, Failure, MAX_DELETION, MAX_VALUE, OVERHEAD, Response};
 use crate::rsm::Stamp;
 use crate::slots::{Slot, slot_of};

@@ -27,6 +27,7 @@ use std::{fmt, iter};
 use versions::Versions;
 
 pub(super) use frozen::Head;
+pub use index::KEYS_AT_ONCE;
 pub(super) use room::Room;
 
 /// Keys and their values, within the [limits](super#limits) of a store. A sharded store has

@@ -12,9 +12,6 @@ use std::time::Duration;
 /// The [level](crate::rsm::Service::level) that servers need for groups.
 pub const LEVEL: u16 = 2;
 
-/// How many keys one entry in the log deletes or adds to the index, at most. The server does nothing else meanwhile.
-pub const KEYS_AT_ONCE: usize = 4_096;
-
 /// An operation of a group. All but [`Client`](GroupOp::Client) can be done twice, and respond with
 /// [`Response::Stored`] unless they say otherwise. Each can be [refused](Refusal).
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

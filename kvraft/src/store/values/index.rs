@@ -6,12 +6,14 @@
 use super::{Values, integer, page, size_of};
 use crate::rsm::Stamp;
 use crate::slots::{SLOTS, Slot, slot_of};
-use crate::store::group::op::KEYS_AT_ONCE;
 use crate::store::{Response, Walk};
 use labgob::Bytes;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use std::time::Duration;
+
+/// How many keys one entry in the log deletes or adds to the index, at most. The server does nothing else meanwhile.
+pub const KEYS_AT_ONCE: usize = 4_096;
 
 /// The keys of each slot that has some, also those that have expired and aren't freed yet.
 #[derive(Clone, Default)]
