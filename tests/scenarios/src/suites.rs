@@ -34,14 +34,14 @@ pub mod part_server;
 #[doc(hidden)]
 pub use generic::{check_appends, token};
 pub use harness::scenario::{Scenario, ScenarioScript};
-#[cfg(feature = "lab2")]
-pub use part_2x::scenarios as lab2x;
-#[cfg(feature = "lab3")]
-pub use part_3x::scenarios as lab3x;
 #[cfg(feature = "lab4a")]
 pub use part_4a::scenarios as lab4a;
 #[cfg(feature = "reference")]
 pub use part_server::scenarios as server;
+#[cfg(feature = "lab3")]
+pub use {kv_lab::lab3, part_3x::scenarios as lab3x};
+#[cfg(feature = "lab2")]
+pub use {part_2x::scenarios as lab2x, raft_lab::lab2};
 #[cfg(feature = "lab4b")]
 pub use {part_4b::scenarios as lab4b, part_4x::scenarios as lab4x};
 
@@ -121,15 +121,24 @@ macro_rules! scenarios {
 }
 pub(crate) use scenarios;
 
-/// Returns the scenarios of the parts 2A to 2D.
 #[cfg(feature = "lab2")]
-pub fn lab2() -> Vec<ScenarioScript<harness::raft_cluster::RaftCluster>> {
-    let parts = [part_2a::scenarios, part_2b::scenarios, part_2c::scenarios, part_2d::scenarios];
-    parts.into_iter().flat_map(|part| part()).collect()
+mod raft_lab {
+    use super::{ScenarioScript, part_2a, part_2b, part_2c, part_2d};
+
+    /// Returns the scenarios of the parts 2A to 2D.
+    pub fn lab2() -> Vec<ScenarioScript<harness::raft_cluster::RaftCluster>> {
+        let parts =
+            [part_2a::scenarios, part_2b::scenarios, part_2c::scenarios, part_2d::scenarios];
+        parts.into_iter().flat_map(|part| part()).collect()
+    }
 }
 
-/// Returns the scenarios of the parts 3A and 3B.
 #[cfg(feature = "lab3")]
-pub fn lab3() -> Vec<ScenarioScript<harness::kv_cluster::KvCluster>> {
-    part_3a::scenarios().into_iter().chain(part_3b::scenarios()).collect()
+mod kv_lab {
+    use super::{ScenarioScript, part_3a, part_3b};
+
+    /// Returns the scenarios of the parts 3A and 3B.
+    pub fn lab3() -> Vec<ScenarioScript<harness::kv_cluster::KvCluster>> {
+        part_3a::scenarios().into_iter().chain(part_3b::scenarios()).collect()
+    }
 }

@@ -1,163 +1,204 @@
-//! The catalogue of each lab. A lab's feature turns its constructors on.
-
-use super::{Case, Catalogue};
-use crate::fuzz::{FuzzTarget, System, Topic};
-use crate::scale::Measure;
-use crate::suites::{self, kvsrv};
-use harness::kv_cluster::{KvImpl, Lab3};
-use harness::kvsrv_cluster::{KvsrvImpl, MovesLab, OnceLab, RsmLab, VersionsLab};
-use harness::raft_cluster::RaftImpl;
-use harness::shard_cluster::{Lab4A, Lab4B, ShardImpl};
+//! The catalogue of each lab. A lab's feature turns its module on.
 
 #[cfg(feature = "lab2")]
-impl Catalogue {
-    /// Returns the scenarios of the parts 2A to 2X, to test the Raft `R`.
-    pub fn of_raft<R: raft::Consensus + 'static>() -> Self {
-        Self::raft(RaftImpl::of::<R>())
-    }
+mod lab2 {
+    use crate::{catalogue::Catalogue, fuzz::FuzzTarget, suites};
+    use harness::raft_cluster::RaftImpl;
 
-    fn raft(raft: RaftImpl) -> Self {
-        let all = suites::lab2().into_iter().chain(suites::lab2x());
-        Self::of(all, raft, FuzzTarget::Raft(raft))
+    impl Catalogue {
+        /// Returns the scenarios of the parts 2A to 2X, to test the Raft `R`.
+        pub fn of_raft<R: raft::Consensus + 'static>() -> Self {
+            Self::raft(RaftImpl::of::<R>())
+        }
+
+        pub(super) fn raft(raft: RaftImpl) -> Self {
+            let all = suites::lab2().into_iter().chain(suites::lab2x());
+            Self::of(all, raft, FuzzTarget::Raft(raft))
+        }
     }
 }
 
 #[cfg(feature = "lab3")]
-impl Catalogue {
-    /// Returns the scenarios of the parts 3A to 3X, to test the key/value store `L`.
-    ///
-    /// To test the Raft `R` with the reference store on top, use
-    /// [`ReferenceKv<R>`](harness::kv_cluster::ReferenceKv) as `L`.
-    pub fn of_kv<L: Lab3>() -> Self {
-        Self::kv(KvImpl::of::<L>())
-    }
+mod lab3 {
+    use crate::{catalogue::Catalogue, fuzz::FuzzTarget, suites};
+    use harness::kv_cluster::{KvImpl, Lab3};
 
-    fn kv(kv: KvImpl) -> Self {
-        Self::of(suites::lab3().into_iter().chain(suites::lab3x()), kv, FuzzTarget::Kv(kv))
+    impl Catalogue {
+        /// Returns the scenarios of the parts 3A to 3X, to test the key/value store `L`.
+        ///
+        /// To test the Raft `R` with the reference store on top, use
+        /// [`ReferenceKv<R>`](harness::kv_cluster::ReferenceKv) as `L`.
+        pub fn of_kv<L: Lab3>() -> Self {
+            Self::kv(KvImpl::of::<L>())
+        }
+
+        pub(super) fn kv(kv: KvImpl) -> Self {
+            Self::of(suites::lab3().into_iter().chain(suites::lab3x()), kv, FuzzTarget::Kv(kv))
+        }
     }
 }
 
 #[cfg(feature = "lab4a")]
-impl Catalogue {
-    /// Returns the scenarios of part 4A, to test the shard master `L`.
-    pub fn of_master<L: Lab4A>() -> Self {
-        Self::master(ShardImpl::of_master::<L>())
-    }
+mod lab4a {
+    use crate::{catalogue::Catalogue, fuzz::FuzzTarget, suites};
+    use harness::shard_cluster::{Lab4A, ShardImpl};
 
-    fn master(master: ShardImpl) -> Self {
-        Self::of(suites::lab4a().into_iter(), master, FuzzTarget::ShardMaster(master))
+    impl Catalogue {
+        /// Returns the scenarios of part 4A, to test the shard master `L`.
+        pub fn of_master<L: Lab4A>() -> Self {
+            Self::master(ShardImpl::of_master::<L>())
+        }
+
+        pub(super) fn master(master: ShardImpl) -> Self {
+            Self::of(suites::lab4a().into_iter(), master, FuzzTarget::ShardMaster(master))
+        }
     }
 }
 
 #[cfg(feature = "lab4b")]
-impl Catalogue {
-    /// Returns the scenarios of the parts 4B and 4X, to test the sharded store `L`.
-    pub fn of_shards<L: Lab4B>() -> Self {
-        Self::store(ShardImpl::of_store::<L>())
-    }
+mod lab4b {
+    use crate::{catalogue::Catalogue, fuzz::FuzzTarget, scale::Measure, suites};
+    use harness::shard_cluster::{Lab4B, ShardImpl};
 
-    fn store(store: ShardImpl) -> Self {
-        let all = suites::lab4b().into_iter().chain(suites::lab4x());
-        let whole = Self::of(all, store, FuzzTarget::ShardKv(store));
-        Self { scale: Some(Measure::of(store)), ..whole }
+    impl Catalogue {
+        /// Returns the scenarios of the parts 4B and 4X, to test the sharded store `L`.
+        pub fn of_shards<L: Lab4B>() -> Self {
+            Self::store(ShardImpl::of_store::<L>())
+        }
+
+        pub(super) fn store(store: ShardImpl) -> Self {
+            let all = suites::lab4b().into_iter().chain(suites::lab4x());
+            let whole = Self::of(all, store, FuzzTarget::ShardKv(store));
+            Self { scale: Some(Measure::of(store)), ..whole }
+        }
     }
 }
 
 #[cfg(feature = "once")]
-impl Catalogue {
-    /// Returns the scenarios of the part `once`, to test the single server `L`.
-    pub fn of_once<L: OnceLab>() -> Self {
-        Self::once(KvsrvImpl::of_once::<L>())
-    }
+mod once {
+    use crate::{catalogue::Catalogue, fuzz::Topic, suites::kvsrv::once};
+    use harness::kvsrv_cluster::{KvsrvImpl, OnceLab};
 
-    fn once(solution: KvsrvImpl) -> Self {
-        Self::topic(Topic::Once, solution, vec![kvsrv::once::scenarios()])
+    impl Catalogue {
+        /// Returns the scenarios of the part `once`, to test the single server `L`.
+        pub fn of_once<L: OnceLab>() -> Self {
+            Self::once(KvsrvImpl::of_once::<L>())
+        }
+
+        pub(super) fn once(solution: KvsrvImpl) -> Self {
+            Self::topic(Topic::Once, solution, vec![once::scenarios()])
+        }
     }
 }
 
 #[cfg(feature = "versions")]
-impl Catalogue {
-    /// Returns the scenarios of the parts `versions` and `lock`, to test the solution `L`.
-    pub fn of_versions<L: VersionsLab>() -> Self {
-        Self::versions(KvsrvImpl::of_versions::<L>())
-    }
+mod versions {
+    use crate::suites::kvsrv::{lock, versions};
+    use crate::{catalogue::Catalogue, fuzz::Topic};
+    use harness::kvsrv_cluster::{KvsrvImpl, VersionsLab};
 
-    fn versions(solution: KvsrvImpl) -> Self {
-        let versions = Self::topic(Topic::Versions, solution, vec![kvsrv::versions::scenarios()]);
-        versions.and(Self::topic(Topic::Lock, solution, vec![kvsrv::lock::scenarios()]))
+    impl Catalogue {
+        /// Returns the scenarios of the parts `versions` and `lock`, to test the solution `L`.
+        pub fn of_versions<L: VersionsLab>() -> Self {
+            Self::versions(KvsrvImpl::of_versions::<L>())
+        }
+
+        pub(super) fn versions(solution: KvsrvImpl) -> Self {
+            let versions = Self::topic(Topic::Versions, solution, vec![versions::scenarios()]);
+            versions.and(Self::topic(Topic::Lock, solution, vec![lock::scenarios()]))
+        }
     }
 }
 
 #[cfg(feature = "rsm")]
-impl Catalogue {
-    /// Returns the scenarios of the parts `rsm`, `replicas` and `snapshots`, to test the solution `L`.
-    pub fn of_rsm<L: RsmLab>() -> Self {
-        Self::rsm(KvsrvImpl::of_rsm::<L>(), KvsrvImpl::of_replicas::<L>())
-    }
+mod rsm {
+    use crate::suites::kvsrv::{replicas, rsm, snapshots};
+    use crate::{catalogue::Catalogue, fuzz::Topic};
+    use harness::kvsrv_cluster::{KvsrvImpl, RsmLab};
 
-    fn rsm(counter: KvsrvImpl, store: KvsrvImpl) -> Self {
-        let parts = vec![kvsrv::replicas::scenarios(), kvsrv::snapshots::scenarios()];
-        let rsm = Self::topic(Topic::Rsm, counter, vec![kvsrv::rsm::scenarios()]);
-        rsm.and(Self::topic(Topic::Replicas, store, parts))
+    impl Catalogue {
+        /// Returns the scenarios of the parts `rsm`, `replicas` and `snapshots`, to test the solution `L`.
+        pub fn of_rsm<L: RsmLab>() -> Self {
+            Self::rsm(KvsrvImpl::of_rsm::<L>(), KvsrvImpl::of_replicas::<L>())
+        }
+
+        pub(super) fn rsm(counter: KvsrvImpl, store: KvsrvImpl) -> Self {
+            let parts = vec![replicas::scenarios(), snapshots::scenarios()];
+            let rsm = Self::topic(Topic::Rsm, counter, vec![rsm::scenarios()]);
+            rsm.and(Self::topic(Topic::Replicas, store, parts))
+        }
     }
 }
 
 #[cfg(feature = "moves")]
-impl Catalogue {
-    /// Returns the scenarios of the parts `moves`, `recovery` and `controllers`, to test the solution `L`.
-    pub fn of_moves<L: MovesLab>() -> Self {
-        Self::moves(KvsrvImpl::of_moves::<L>())
-    }
+mod moves {
+    use crate::suites::kvsrv::{controllers, moves, recovery};
+    use crate::{catalogue::Catalogue, fuzz::Topic};
+    use harness::kvsrv_cluster::{KvsrvImpl, MovesLab};
 
-    fn moves(solution: KvsrvImpl) -> Self {
-        let parts = vec![
-            kvsrv::moves::scenarios(),
-            kvsrv::recovery::scenarios(),
-            kvsrv::controllers::scenarios(),
-        ];
-        Self::topic(Topic::Moves, solution, parts)
-    }
-}
+    impl Catalogue {
+        /// Returns the scenarios of the parts `moves`, `recovery` and `controllers`, to test the solution `L`.
+        pub fn of_moves<L: MovesLab>() -> Self {
+            Self::moves(KvsrvImpl::of_moves::<L>())
+        }
 
-#[cfg(feature = "reference")]
-impl Catalogue {
-    /// Returns all scenarios, to test the reference implementation.
-    pub fn reference() -> Self {
-        use crate::{scale::server, suites::part_server};
-        let one_group = part_server::scenarios().into_iter().map(|it| Case::of(it, ()));
-        let groups = part_server::groups::scenarios().into_iter().map(|it| Case::of(it, ()));
-        let [once, versions, counter, replicas, moves] = KvsrvImpl::references();
-        let whole = Self::raft(RaftImpl::reference())
-            .and(Self::kv(KvImpl::reference()))
-            .and(Self::master(ShardImpl::reference_master()))
-            .and(Self::store(ShardImpl::reference()))
-            .and(Self::once(once))
-            .and(Self::versions(versions))
-            .and(Self::rsm(counter, replicas))
-            .and(Self::moves(moves))
-            .and(Self::new(one_group.chain(groups).collect()));
-        let measure = |scale, seed| Ok((server::clients(scale), server::throughput(scale, seed)?));
-        Self { server: Some(measure), ..whole }
+        pub(super) fn moves(solution: KvsrvImpl) -> Self {
+            let parts = vec![moves::scenarios(), recovery::scenarios(), controllers::scenarios()];
+            Self::topic(Topic::Moves, solution, parts)
+        }
     }
 }
 
 #[cfg(feature = "reference")]
-impl FuzzTarget {
-    /// Returns the reference implementation of a system.
-    ///
-    /// ```
-    /// use harness::run::Options;
-    /// use scenarios::fuzz::{FuzzCase, FuzzTarget, System};
-    /// let case = FuzzCase::draw(System::Raft, 3);
-    /// let report = FuzzTarget::reference(case.system).run(&case, &Options::default());
-    /// assert!(report.outcome.is_ok());
-    /// ```
-    pub fn reference(system: System) -> Self {
-        match system {
-            System::Raft => Self::Raft(RaftImpl::reference()),
-            System::Kv => Self::Kv(KvImpl::reference()),
-            System::ShardMaster => Self::ShardMaster(ShardImpl::reference_master()),
-            System::ShardKv => Self::ShardKv(ShardImpl::reference()),
+mod reference {
+    use crate::catalogue::{Case, Catalogue};
+    use crate::fuzz::{FuzzTarget, System};
+    use crate::scale::server;
+    use crate::suites::{self, part_server::groups};
+    use harness::kv_cluster::KvImpl;
+    use harness::kvsrv_cluster::KvsrvImpl;
+    use harness::raft_cluster::RaftImpl;
+    use harness::shard_cluster::ShardImpl;
+
+    impl Catalogue {
+        /// Returns all scenarios, to test the reference implementation.
+        pub fn reference() -> Self {
+            let [once, versions, counter, replicas, moves] = KvsrvImpl::references();
+            let whole = Self::raft(RaftImpl::reference())
+                .and(Self::kv(KvImpl::reference()))
+                .and(Self::master(ShardImpl::reference_master()))
+                .and(Self::store(ShardImpl::reference()))
+                .and(Self::once(once))
+                .and(Self::versions(versions))
+                .and(Self::rsm(counter, replicas))
+                .and(Self::moves(moves))
+                .and(Self::new(suites::server().into_iter().map(|it| Case::of(it, ())).collect()))
+                .and(Self::new(
+                    groups::scenarios().into_iter().map(|it| Case::of(it, ())).collect(),
+                ));
+            let measure =
+                |scale, seed| Ok((server::clients(scale), server::throughput(scale, seed)?));
+            Self { server: Some(measure), ..whole }
+        }
+    }
+
+    impl FuzzTarget {
+        /// Returns the reference implementation of a system.
+        ///
+        /// ```
+        /// use harness::run::Options;
+        /// use scenarios::fuzz::{FuzzCase, FuzzTarget, System};
+        /// let case = FuzzCase::draw(System::Raft, 3);
+        /// let report = FuzzTarget::reference(case.system).run(&case, &Options::default());
+        /// assert!(report.outcome.is_ok());
+        /// ```
+        pub fn reference(system: System) -> Self {
+            match system {
+                System::Raft => Self::Raft(RaftImpl::reference()),
+                System::Kv => Self::Kv(KvImpl::reference()),
+                System::ShardMaster => Self::ShardMaster(ShardImpl::reference_master()),
+                System::ShardKv => Self::ShardKv(ShardImpl::reference()),
+            }
         }
     }
 }

@@ -87,7 +87,7 @@ pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
     let has_only_servers = |fault: &Fault| fault.nodes().iter().all(|it| it.index() < servers);
     case.faults.0.retain(|(_, fault)| has_only_servers(fault));
     case.lasting_faults.retain(has_only_servers);
-    let cluster = || GroupCluster::new(&setup, case.seed, options.trace.clone());
+    let cluster = |options: &Options| GroupCluster::new(&setup, case.seed, options.trace.clone());
     run_case(Subject::Groups, &case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 

@@ -12,7 +12,9 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 pub(super) fn run(kv: KvImpl, case: &FuzzCase, options: &Options) -> Report {
-    let cluster = || KvCluster::new(kv, setup(case, options), case.seed, options.trace.clone());
+    let cluster = |options: &Options| {
+        KvCluster::new(kv, setup(case, options), case.seed, options.trace.clone())
+    };
     run_case(case.system.into(), case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 

@@ -142,7 +142,7 @@ impl Topic {
 
     /// Runs a case.
     pub(super) fn run(self, solution: KvsrvImpl, case: &FuzzCase, options: &Options) -> Report {
-        let cluster = || {
+        let cluster = |options: &Options| {
             let (setup, trace) = (super::kv::setup(case, options), options.trace.clone());
             KvsrvCluster::new(solution, setup, case.clusters(), case.seed, trace)
         };

@@ -19,7 +19,9 @@ const SHARDS: u16 = 4;
 
 pub(super) fn run(master: ShardImpl, case: &FuzzCase, options: &Options) -> Report {
     let setup = Setup { shards: SHARDS, ..setup(case, options) };
-    let cluster = || ShardCluster::new(master, setup.clone(), case.seed, options.trace.clone());
+    let cluster = |options: &Options| {
+        ShardCluster::new(master, setup.clone(), case.seed, options.trace.clone())
+    };
     run_case(case.system.into(), case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 

@@ -35,12 +35,12 @@ pub(super) fn run_case<C: Testbed>(
     subject: Subject,
     case: &FuzzCase,
     options: &Options,
-    cluster: impl Fn() -> C,
+    cluster: impl Fn(&Options) -> C,
     script: impl Fn(Script<C>) -> ScriptFuture,
 ) -> Report {
     let scenario = Scenario { servers: case.servers, ..subject.scenario() };
-    rerun_with_full_checks(options, |it| {
-        run::run_script(scenario, case.seed, it, &cluster, &script)
+    rerun_with_full_checks(options, |options| {
+        run::run_script(scenario, case.seed, options, || cluster(options), &script)
     })
 }
 

@@ -21,7 +21,8 @@ pub(super) fn run(raft: RaftImpl, case: &FuzzCase, options: &Options) -> Report 
         monitors: options.monitors.are_on(),
         limits: case.limits(),
     };
-    let cluster = || RaftCluster::new(raft, setup.clone(), case.seed, options.trace.clone());
+    let cluster =
+        |options: &Options| RaftCluster::new(raft, setup.clone(), case.seed, options.trace.clone());
     run_case(case.system.into(), case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 

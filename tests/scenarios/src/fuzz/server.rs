@@ -111,7 +111,8 @@ pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
         keys_expire: keys_expire(case),
         max_drift_ppm: max_drift_ppm(&case.faults),
     };
-    let cluster = || GatewayCluster::new(&setup, workload, case.seed, options.trace.clone());
+    let cluster =
+        |options: &Options| GatewayCluster::new(&setup, workload, case.seed, options.trace.clone());
     run_case(Subject::Server, case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 

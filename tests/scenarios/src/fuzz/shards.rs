@@ -19,7 +19,9 @@ const FIRST_GID: u64 = 100;
 
 pub(super) fn run(store: ShardImpl, case: &FuzzCase, options: &Options) -> Report {
     let setup = setup(case, options);
-    let cluster = || ShardCluster::new(store, setup.clone(), case.seed, options.trace.clone());
+    let cluster = |options: &Options| {
+        ShardCluster::new(store, setup.clone(), case.seed, options.trace.clone())
+    };
     run_case(case.system.into(), case, options, cluster, |lab| {
         Box::pin(script(lab, case.clone(), store))
     })
