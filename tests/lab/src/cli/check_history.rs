@@ -1,7 +1,7 @@
 //! `lab check-history`: checks whether a recorded history is linearizable.
 
 use super::text::{count, parse_seconds, stretch, thousands};
-use super::toolkit::{Console, FAILED, Stop, UNDECIDED, WELL, bad, cannot};
+use super::toolkit::{Console, FAILED, Stop, UNDECIDED, WELL, bad, cannot_write};
 use clap::Args;
 use linearizability::{
     DEFAULT_LIMIT, Kv, KvOperation, Report, Undecided, Verdict, Violation, check_kv_until,
@@ -117,7 +117,7 @@ pub fn check_history(arguments: &Arguments, console: &mut Console<'_>) -> Result
     };
     if let (Some(path), Some(violation)) = (&arguments.html, violation) {
         let page = html(&Kv, &history, violation);
-        fs::write(path, page).map_err(|error| cannot(path, &error))?;
+        fs::write(path, page).map_err(|error| cannot_write(path, &error))?;
     }
     if arguments.json {
         writeln!(console.out, "{}", object(&report, history.len()))?;

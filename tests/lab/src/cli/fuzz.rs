@@ -8,7 +8,7 @@ pub use report::merge;
 
 use super::arguments::SeedOptions;
 use super::text::{count, parse_seconds, stretch, thousands};
-use super::toolkit::{Console, Jobs, Stop, bad, cannot};
+use super::toolkit::{Console, Jobs, Stop, bad, cannot_write};
 use super::watchdog::{self, STEP_TIMEOUT, TimedRun};
 use campaign::{Campaign, Figures, Found, Results, SeedChoice, progress};
 use clap::Args;
@@ -203,7 +203,7 @@ fn investigate(
     let case = original.with_settings(shrunk.case);
     let file = original.with_settings(FuzzCase { failure, ..case.settings.clone() }).to_json();
     let path = arguments.out.join(format!("fuzz-{}-{}.json", found.system, found.seed));
-    fs::write(&path, format!("{file}\n")).map_err(|error| cannot(&path, &error))?;
+    fs::write(&path, format!("{file}\n")).map_err(|error| cannot_write(&path, &error))?;
     // The reason was printed above, unless shrinking has changed it.
     let shown_text = if shrunk.failure == found.failure { case.to_json() } else { file };
     for line in shown_text.lines() {

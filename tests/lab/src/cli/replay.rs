@@ -17,7 +17,7 @@ mod recorded {
 use super::arguments::RunMode;
 use super::explain;
 use super::text::{count, parse_node, parse_seconds, thousands};
-use super::toolkit::{Console, FAILED, Stop, WELL, bad, cannot};
+use super::toolkit::{Console, FAILED, Stop, WELL, bad, cannot_write};
 use super::watchdog::{STEP_TIMEOUT, TimedRun};
 use clap::{Args, value_parser};
 use harness::run::{Options, Report};
@@ -205,7 +205,7 @@ fn draw_history(path: &Path, report: &Report, console: &mut Console<'_>) -> Resu
     let reason = match check_kv(&report.history, DEFAULT_LIMIT).verdict {
         Verdict::NotLinearizable(violation) => {
             fs::write(path, html(&Kv, &report.history, &violation))
-                .map_err(|error| cannot(path, &error))?;
+                .map_err(|error| cannot_write(path, &error))?;
             writeln!(console.out, "  timeline in {}", path.display())?;
             return Ok(());
         }
@@ -290,7 +290,7 @@ struct OutputFile<'a> {
 impl<'a> OutputFile<'a> {
     fn create(path: Option<&'a Path>) -> Result<Option<Self>, Stop> {
         let Some(path) = path else { return Ok(None) };
-        let file = File::create(path).map_err(|error| cannot(path, &error))?;
+        let file = File::create(path).map_err(|error| cannot_write(path, &error))?;
         Ok(Some(Self { path, file }))
     }
 
@@ -298,7 +298,7 @@ impl<'a> OutputFile<'a> {
     fn write_lines(self, mut lines: impl Iterator<Item: Display>) -> Result<String, Stop> {
         let mut out = BufWriter::new(self.file);
         let written = lines.try_for_each(|line| writeln!(out, "{line}"));
-        written.and_then(|()| out.flush()).map_err(|error| cannot(self.path, &error))?;
+        written.and_then(|()| out.flush()).map_err(|error| cannot_write(self.path, &error))?;
         Ok(self.path.display().to_string())
     }
 }

@@ -1,6 +1,6 @@
 //! Writes the results of `lab run --json FILE`: an array with one object for each run.
 
-use super::toolkit::{Stop, cannot};
+use super::toolkit::{Stop, cannot_write};
 use harness::run::Report;
 use scenarios::catalogue::Case;
 use serde::Serialize;
@@ -66,7 +66,7 @@ impl ResultsFile {
     /// # Errors
     /// If it can't be written.
     pub fn create(name: &Path) -> Result<Self, Stop> {
-        Self::open(name).map_err(|error| cannot(name, &error))
+        Self::open(name).map_err(|error| cannot_write(name, &error))
     }
 
     fn open(name: &Path) -> io::Result<Self> {
@@ -94,7 +94,7 @@ impl ResultsFile {
             }
             Ok(())
         };
-        add().map_err(|error: io::Error| cannot(&self.name, &error))
+        add().map_err(|error: io::Error| cannot_write(&self.name, &error))
     }
 
     /// Completes the file, and moves it to its final path.
@@ -107,7 +107,7 @@ impl ResultsFile {
                 None => Ok(()),
             }
         };
-        finish().map_err(|error| cannot(&self.name, &error))
+        finish().map_err(|error| cannot_write(&self.name, &error))
     }
 }
 

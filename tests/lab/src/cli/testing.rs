@@ -19,7 +19,7 @@
 
 use super::explain;
 use super::watchdog::{STEP_TIMEOUT, TimedRun, is_endless};
-use harness::run::Options;
+use harness::run::{Options, Report};
 use scenarios::catalogue::Catalogue;
 use std::env;
 use std::ops::Range;
@@ -57,7 +57,8 @@ pub fn run_seeds(
     let case = catalogue.find(name).ok_or_else(|| format!("there is no scenario `{name}`"))?;
     let mut runs = Vec::new();
     for seed in seeds {
-        runs.push(TimedRun::of(case, seed).run(&Options::default(), step_timeout));
+        let run = TimedRun::of(case, seed).run(&Options::default(), step_timeout);
+        runs.push(Report { history: Vec::new(), ..run }); // Only `replay` shows a history.
         if runs.last().is_some_and(is_endless) {
             break;
         }

@@ -57,7 +57,7 @@ pub fn cannot_read(path: &Path, error: &io::Error) -> Stop {
 }
 
 /// Returns the error for a file that can't be written.
-pub fn cannot(path: &Path, error: &io::Error) -> Stop {
+pub fn cannot_write(path: &Path, error: &io::Error) -> Stop {
     bad(format!("cannot write {}: {error}", path.display()))
 }
 

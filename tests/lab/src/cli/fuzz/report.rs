@@ -4,7 +4,7 @@ use super::campaign::{Campaign, Figures, Found, Results, SeedChoice};
 use super::{MergeArguments, Shard};
 use crate::cli::results::replacement;
 use crate::cli::text::{WIDTH, count, stretch, thousands, wrap};
-use crate::cli::toolkit::{Console, FAILED, Stop, UNDECIDED, WELL, bad, cannot};
+use crate::cli::toolkit::{Console, FAILED, Stop, UNDECIDED, WELL, bad, cannot_write};
 use scenarios::fuzz::{AnyCase, Subject};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -93,7 +93,7 @@ impl CampaignReport {
             None if self.complete => fs::write(path, &text),
             None => Ok(()),
         };
-        write().map_err(|error| cannot(path, &error))
+        write().map_err(|error| cannot_write(path, &error))
     }
 
     fn read(path: &Path) -> Result<Self, Stop> {
