@@ -100,9 +100,13 @@ pub fn program_after(before: &str) -> Command {
     command
 }
 
-/// Runs the program to its end, and returns whether it succeeded, and what it said. Spaces separate the arguments.
+/// Runs the program to its end, and returns whether it succeeded, and what it said. Spaces separate the arguments, except
+/// in the path of the temporary folder.
 pub fn run(arguments: &str) -> (bool, String) {
-    let output = program().args(arguments.split(' ')).output().unwrap();
+    let folder = std::env::temp_dir().display().to_string();
+    let line = arguments.replace(&folder, "\0");
+    let output =
+        program().args(line.split(' ').map(|it| it.replace('\0', &folder))).output().unwrap();
     (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 
@@ -128,7 +132,7 @@ impl Drop for KillOnDrop {
     }
 }
 
-/// Waits for a condition. Returns false if that takes more than so many seconds.
+/// Waits for a condition. Returns false if that takes more than `seconds`.
 pub fn wait_for(seconds: u32, mut is_done: impl FnMut() -> bool) -> bool {
     for _ in 0..10 * seconds {
         if is_done() {
