@@ -7,6 +7,7 @@ mod hidden;
 mod safety;
 mod timeline;
 
+use crate::monitor::digest;
 use crate::panics::catch_panic;
 use crate::simulation::RecordingRaft;
 use crate::simulation::state_history::{
@@ -27,7 +28,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io, mem};
-use timeline::{Sent, Timeline};
+use timeline::{Life, Moment, Sent, Timeline};
 
 /// With this Raft, a replay of the store uses the code that was compiled for the simulated server.
 type Replica<S> = Gateway<S, RecordingRaft<Raft>>;
@@ -127,62 +128,21 @@ impl RecordedRun {
 /// # Errors
 /// If a folder can't be read.
 pub fn find(folder: &Path, depth: usize) -> io::Result<Vec<PathBuf>> {
-    let (mut own, mut inner) = (Vec::new(), Vec::new());
+    let mut entries: Vec<(bool, Option<u64>, PathBuf)> = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let (name, path) = (entry.file_name(), entry.path());
         let number = name.to_str().and_then(|name| name.strip_prefix("recording-")?.parse().ok());
-        if let Some::<u64>(number) = number {
-            own.push((number, path));
-        } else if depth > 1 && entry.file_type()?.is_dir() {
-            inner.push(path);
+        if number.is_some() || depth > 1 && entry.file_type()?.is_dir() {
+            entries.push((number.is_none(), number, path));
         }
     }
-    own.sort();
-    inner.sort();
-    let mut found: Vec<PathBuf> = own.into_iter().map(|(_, path)| path).collect();
-    for folder in inner {
-        found.append(&mut find(&folder, depth - 1)?);
+    entries.sort_unstable();
+    let mut found = Vec::new();
+    for (is_folder, _, path) in entries {
+        found.append(&mut if is_folder { find(&path, depth - 1)? } else { vec![path] });
     }
     Ok(found)
-}
-
-/// A step of a server, and what it changed.
-struct Moment {
-    at: Instant,
-    event: Event,
-    /// A hash of the message, if the step handled one from another server.
-    received: Option<u64>,
-    notes: Vec<Note>,
-    state: Option<(State, Option<LogChange>)>,
-}
-
-/// A life of a server.
-struct Life<M> {
-    node: NodeId,
-    /// The time on the machine's clock when the server's own clock was at zero.
-    clock: u64,
-    /// The times of the first step and the last.
-    times: (Instant, Instant),
-    /// The steps in the period that is shown.
-    moments: Vec<Moment>,
-    sent: Vec<Sent<M>>,
-    /// One for each recording.
-    observers: Vec<Observer>,
-    /// The number of all steps, shown or not.
-    steps: usize,
-    /// Whether the recording began later than the life.
-    is_resumed: bool,
-}
-
-impl<M> Life<M> {
-    /// Adds the next recording of the same life, without the moment that marks its beginning.
-    fn extend(&mut self, next: Self) {
-        self.times.1 = next.times.1;
-        self.moments.extend(next.moments.into_iter().filter(|it| !is_beginning(&it.event)));
-        self.sent.extend(next.sent);
-        self.observers.extend(next.observers);
-    }
 }
 
 /// Repeats the run of a cluster. `recordings` has the recordings of each server in the order in which
@@ -246,9 +206,8 @@ pub fn replay<S: Service>(
     run.states.clusters = vec![Cluster { name: "servers".into(), servers }];
     run.duration = timeline.duration().min(period.end);
     (run.trace, run.states.changes) = timeline.into_records(&period);
-    let is_end =
-        |record: &&Record| matches!(&record.event, Event::Note { what, .. } if what == END);
-    if let (Some(failure), Some(end)) = (&mut run.failure, run.trace.iter().find(is_end)) {
+    let end = run.trace.iter().find(|record| is_note(&record.event, END));
+    if let (Some(failure), Some(end)) = (&mut run.failure, end) {
         (failure.event, failure.nanos) = (end.number, end.at.as_nanos());
     }
     if let Some((node, failure)) = violation {
@@ -471,7 +430,7 @@ fn add_step<M: Wire>(life: &mut Life<M>, step: Step<M>, state: Option<(State, Op
             Event::Note { what: BEGINNING.to_string(), detail: String::new() }
         }
         Input::Message(from, content) => {
-            received = Some(timeline::hash(&content));
+            received = Some(digest(&content));
             deliver(from)
         }
         Input::OwnMessage => deliver(life.node),
@@ -484,8 +443,8 @@ fn add_step<M: Wire>(life: &mut Life<M>, step: Step<M>, state: Option<(State, Op
     life.moments.push(Moment { at, event, received, notes, state });
 }
 
-fn is_beginning(event: &Event) -> bool {
-    matches!(event, Event::Note { what, .. } if what == BEGINNING)
+fn is_note(event: &Event, note: &str) -> bool {
+    matches!(event, Event::Note { what, .. } if what == note)
 }
 
 /// Returns how the last step changed the log.

@@ -5,9 +5,10 @@
 //! possible.
 
 use super::safety::Observer;
-use super::{Life, Moment};
-use crate::simulation::state_history::StateChange;
-use labrpc::{Event, Fingerprint, Instant, Loss, NodeId, Record, SimTime, Wire};
+use super::{BEGINNING, is_note};
+use crate::monitor::digest;
+use crate::simulation::state_history::{LogChange, State, StateChange};
+use labrpc::{Event, Instant, Loss, NodeId, Note, Record, SimTime, Wire};
 use litemap::LiteMap;
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -16,6 +17,51 @@ use std::time::Duration;
 /// A server counts as ended if it took no step for this long before the end of the run, in
 /// nanoseconds. A running server takes several steps a second.
 const SILENCE: u64 = 1_000_000_000;
+
+/// A step of a server, and what it changed.
+pub struct Moment {
+    pub at: Instant,
+    pub event: Event,
+    /// A hash of the message, if the step handled one from another server.
+    pub received: Option<u64>,
+    pub notes: Vec<Note>,
+    pub state: Option<(State, Option<LogChange>)>,
+}
+
+impl Moment {
+    /// An event that isn't a step.
+    fn of(event: Event) -> Self {
+        Self { at: Instant::ZERO, event, received: None, notes: Vec::new(), state: None }
+    }
+}
+
+/// A life of a server.
+pub struct Life<M> {
+    pub node: NodeId,
+    /// The time on the machine's clock when the server's own clock was at zero.
+    pub clock: u64,
+    /// The times of the first step and the last.
+    pub times: (Instant, Instant),
+    /// The steps in the period that is shown.
+    pub moments: Vec<Moment>,
+    pub sent: Vec<Sent<M>>,
+    /// One for each recording.
+    pub observers: Vec<Observer>,
+    /// The number of all steps, shown or not.
+    pub steps: usize,
+    /// Whether the recording began later than the life.
+    pub is_resumed: bool,
+}
+
+impl<M> Life<M> {
+    /// Adds the next recording of the same life, without the moment that marks its beginning.
+    pub fn extend(&mut self, next: Self) {
+        self.times.1 = next.times.1;
+        self.moments.extend(next.moments.into_iter().filter(|it| !is_note(&it.event, BEGINNING)));
+        self.sent.extend(next.sent);
+        self.observers.extend(next.observers);
+    }
+}
 
 /// A message to another server.
 pub struct Sent<M> {
@@ -27,15 +73,8 @@ pub struct Sent<M> {
 
 impl<M: Wire> Sent<M> {
     pub fn new(at: Instant, to: NodeId, message: M) -> Self {
-        Self { at, to, hash: hash(&labgob::encode(&message)), message }
+        Self { at, to, hash: digest(&labgob::encode(&message)), message }
     }
-}
-
-/// Returns a hash of an encoded message.
-pub fn hash(message: &[u8]) -> u64 {
-    let mut hash = Fingerprint::default();
-    hash.bytes(message);
-    hash.value()
 }
 
 /// The sender, the receiver, and the hash of a message.
@@ -95,7 +134,7 @@ impl<M: Wire> Timeline<M> {
                 }
             }
         }
-        moments.sort_by_key(|(at, ..)| *at);
+        sort_by_time(&mut moments);
         find_senders(&mut moments, &mut unread);
         for ((from, to, _), messages) in unread {
             let lives = up.get(&to).map(Vec::as_slice).unwrap_or_default();
@@ -110,16 +149,13 @@ impl<M: Wire> Timeline<M> {
                 moments.push((at, to, Moment::of(Event::Drop { from, sent, why, message })));
             }
         }
-        moments.sort_by_key(|(at, ..)| *at);
+        sort_by_time(&mut moments);
         records(moments, &period)
     }
 }
 
-impl Moment {
-    /// An event that isn't a step.
-    fn of(event: Event) -> Self {
-        Self { at: Instant::ZERO, event, received: None, notes: Vec::new(), state: None }
-    }
+fn sort_by_time(moments: &mut [(u64, NodeId, Moment)]) {
+    moments.sort_by_key(|(at, ..)| *at);
 }
 
 fn time(clock: u64, at: Instant) -> u64 {
@@ -145,7 +181,7 @@ fn align<M>(lives: &[Life<M>]) -> Vec<u64> {
         }
     }
     // How much further the second clock must be set forward than the first.
-    let mut behind: BTreeMap<(usize, usize), i64> = BTreeMap::new();
+    let mut behind: LiteMap<(usize, usize), i64> = LiteMap::new();
     let mut add = |from: usize, to: usize, by: i64| {
         let most = behind.entry((from, to)).or_insert(by);
         *most = by.max(*most);
@@ -184,7 +220,7 @@ fn align<M>(lives: &[Life<M>]) -> Vec<u64> {
 /// life's clock.
 fn set_forward(
     count: usize,
-    behind: &BTreeMap<(usize, usize), i64>,
+    behind: &LiteMap<(usize, usize), i64>,
     clock: impl Fn(usize) -> usize,
 ) -> Vec<i64> {
     let mut forward = vec![0_i64; count];
