@@ -119,17 +119,15 @@ pub struct KvCluster {
 impl KvCluster {
     /// Boots all servers, fully connected. All randomness comes from `seed`.
     pub fn new(kv: KvImpl, setup: Setup, seed: u64, trace: Trace) -> Self {
-        let servers: Vec<NodeId> = (0..setup.servers as u16).map(NodeId::new).collect();
         let network = setup.network.clone();
         let mut simulation = Simulation::new(seed, network, kv.codec, trace, setup.limits);
-        let monitor = ClusterMonitor::new(servers.clone(), setup.monitors, seed);
+        let config = setup.config.clone();
         // While a snapshot is saved in parts, the log may exceed the limit.
-        let limit = setup.config.max_raft_state.filter(|_| setup.config.part_bytes.is_none());
-        simulation.monitor(monitor.with_max_raft_state(limit));
-        for _ in 0..setup.servers {
-            let (ids, config) = (servers.clone(), setup.config.clone());
-            simulation.act(|world| world.add(move |cx| (kv.server)(cx, &ids, &config)));
-        }
+        let limit = config.max_raft_state.filter(|_| config.part_bytes.is_none());
+        let monitor =
+            simulation.next_cluster(setup.servers, setup.monitors).with_max_raft_state(limit);
+        let servers =
+            simulation.boot(monitor, Box::new(move |cx, ids| (kv.server)(cx, ids, &config)));
         Self { kv, simulation, setup, servers, clients: 0, calls: ClientHistory::new(Kv) }
     }
 

@@ -86,17 +86,13 @@ impl KvsrvCluster {
 
     fn add_group(&mut self) -> Gid {
         let boot = self.solution.replica.expect("this lab has replicas");
-        let (world, gid) = (self.simulation.world(), Gid::new(self.groups.len() as u64 + 1));
-        let first = world.ids().count();
-        let servers: Vec<NodeId> =
-            (first..first + self.setup.servers).map(|it| NodeId::new(it as u16)).collect();
-        let monitor = ClusterMonitor::new(servers.clone(), self.setup.monitors, world.seed());
-        let monitor = monitor.with_max_raft_state(self.setup.config.max_raft_state);
-        self.simulation.monitor(monitor.named(format!("group {}", gid.get())));
-        for _ in &servers {
-            let (servers, config) = (servers.clone(), self.setup.config.clone());
-            self.simulation.act(|world| world.add(move |cx| boot(cx, gid, &servers, &config)));
-        }
+        let (gid, config) = (Gid::new(self.groups.len() as u64 + 1), self.setup.config.clone());
+        let monitor = self.simulation.next_cluster(self.setup.servers, self.setup.monitors);
+        let monitor = monitor
+            .with_max_raft_state(config.max_raft_state)
+            .named(format!("group {}", gid.get()));
+        let servers =
+            self.simulation.boot(monitor, Box::new(move |cx, ids| boot(cx, gid, ids, &config)));
         self.groups.push(servers);
         gid
     }

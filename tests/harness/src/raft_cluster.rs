@@ -16,7 +16,6 @@ use crate::scenario::Scenario;
 use crate::simulation::{ClusterMonitor, Limits, Simulation};
 use labrpc::{Codec, Network, NodeId, Totals, Trace, World};
 use raft::{Config, Consensus};
-use std::rc::Rc;
 use std::time::Duration;
 
 /// The settings of a cluster.
@@ -99,17 +98,11 @@ pub struct RaftCluster {
 impl RaftCluster {
     /// Boots all servers, fully connected. All randomness comes from `seed`.
     pub fn new(raft: RaftImpl, setup: Setup, seed: u64, trace: Trace) -> Self {
-        let servers = setup.servers;
-        let ids: Rc<[NodeId]> = (0..servers as u16).map(NodeId::new).collect();
         let network = setup.network.clone();
         let mut simulation = Simulation::new(seed, network, raft.codec, trace, setup.limits);
-        simulation.monitor(ClusterMonitor::new(ids.to_vec(), setup.monitors, seed));
-        let setup = Rc::new(setup);
-        for _ in 0..servers {
-            let (ids, setup) = (Rc::clone(&ids), Rc::clone(&setup));
-            simulation.act(|world| world.add(move |cx| (raft.boot)(cx, &ids, &setup)));
-        }
-        Self { simulation, connected: vec![true; servers] }
+        let monitor = simulation.next_cluster(setup.servers, setup.monitors);
+        let ids = simulation.boot(monitor, Box::new(move |cx, ids| (raft.boot)(cx, ids, &setup)));
+        Self { simulation, connected: vec![true; ids.len()] }
     }
 
     /// Returns the world.

@@ -22,7 +22,7 @@ use crate::node::{AnyMessage, Cx, Node};
 use crate::run::{Monitors, Options, Testbed};
 use crate::scenario::Scenario;
 use crate::simulation::state_history::ClientCall;
-use crate::simulation::{ClusterMonitor, EventCounts, Limits, Simulation};
+use crate::simulation::{EventCounts, Limits, Simulation};
 use kvraft::rsm;
 use labrpc::{Codec, Network, NodeId, Trace, World};
 use linearizability::{DEFAULT_LIMIT, Kv, KvOperation, check, check_kv};
@@ -165,29 +165,19 @@ impl ShardCluster {
         cluster
     }
 
-    /// Returns the ids that the servers of the next master or group will get.
-    fn next_ids(&self) -> Vec<NodeId> {
-        let first = self.world().ids().count() as u16;
-        (0..self.setup.servers as u16).map(|server| NodeId::new(first + server)).collect()
-    }
-
     /// Boots a master, and returns its number.
     fn add_master(&mut self) -> usize {
-        let ids = self.next_ids();
-        let monitor = ClusterMonitor::new(ids.clone(), self.setup.monitors, self.world().seed());
         let name = match self.masters.len() {
             0 => "master".to_string(),
             others => format!("master {}", others + 1),
         };
-        self.simulation.monitor(monitor.named(name));
+        let monitor =
+            self.simulation.next_cluster(self.setup.servers, self.setup.monitors).named(name);
+        let (boot, shards) = (self.nodes.master, self.setup.shards);
         let config = rsm::Config { max_raft_state: None, ..self.setup.config.clone() };
-        for _ in &ids {
-            let (ids, config, shards) = (ids.clone(), config.clone(), self.setup.shards);
-            let boot = self.nodes.master;
-            self.simulation.act(|world| world.add(move |cx| boot(cx, &ids, shards, &config)));
-        }
-        let calls = ClientHistory::new(MasterModel { shards: self.setup.shards });
-        self.masters.push(Master { servers: ids, calls });
+        let servers =
+            self.simulation.boot(monitor, Box::new(move |cx, ids| boot(cx, ids, shards, &config)));
+        self.masters.push(Master { servers, calls: ClientHistory::new(MasterModel { shards }) });
         self.masters.len() - 1
     }
 
@@ -198,25 +188,17 @@ impl ShardCluster {
 
     /// Boots the servers of a group. The group has no shards until it [joins](ShardLab::join).
     fn add_group(&mut self, gid: Gid) {
-        let ids = self.next_ids();
-        let monitor = ClusterMonitor::new(ids.clone(), self.setup.monitors, self.world().seed());
+        let (config, shards) = (self.setup.config.clone(), self.setup.shards);
         // With a limit of one byte, servers take a snapshot after every entry. A scenario that sets
         // it checks the total size itself.
-        let limit = self.setup.config.max_raft_state.filter(|limit| *limit > 1);
-        self.simulation
-            .monitor(monitor.with_max_raft_state(limit).named(format!("group {}", gid.get())));
-        for _ in &ids {
-            let (servers, masters) = (ids.clone(), self.masters[0].servers.clone());
-            let (config, shards) = (self.setup.config.clone(), self.setup.shards);
-            let boot = self.nodes.group;
-            self.simulation.act(|world| {
-                world.add(move |cx| {
-                    let info = GroupInfo { gid, servers: &servers, masters: &masters, shards };
-                    boot(cx, &info, &config)
-                })
-            });
-        }
-        self.groups.insert(gid, ids);
+        let limit = config.max_raft_state.filter(|limit| *limit > 1);
+        let monitor = self.simulation.next_cluster(self.setup.servers, self.setup.monitors);
+        let monitor = monitor.with_max_raft_state(limit).named(format!("group {}", gid.get()));
+        let (group, masters) = (self.nodes.group, self.masters[0].servers.clone());
+        let boot = move |cx: &mut Cx<'_>, servers: &[NodeId]| {
+            group(cx, &GroupInfo { gid, servers, masters: &masters, shards }, &config)
+        };
+        self.groups.insert(gid, self.simulation.boot(monitor, Box::new(boot)));
     }
 }
 

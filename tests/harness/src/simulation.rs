@@ -13,14 +13,18 @@ pub use cluster_monitor::{ClusterMonitor, SLACK};
 pub use recording_raft::RecordingRaft;
 pub use replica::{ApplyRecord, ApplyRecords, Replica};
 
-use crate::node::{AnyMessage, Node};
+use crate::node::{AnyMessage, Cx, Node};
 use crate::panics::throw;
 use crate::{Failure, Outcome};
 use labrpc::{Codec, Network, NodeId, Rng, SimTime, Trace, World};
 use progress::ProgressCounter;
 use state_history::{Cluster, StateHistory, StateRecorder};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
+
+/// Starts a server from its disk. It gets the ids of all servers of its cluster.
+type BootServer = dyn Fn(&mut Cx<'_>, &[NodeId]) -> Node;
 
 /// The limits of a script. A script that exceeds one of them fails.
 #[derive(Clone, Copy, Debug)]
@@ -118,6 +122,23 @@ impl Simulation {
         }
         self.clusters.push(monitor);
         self.clusters.len() - 1
+    }
+
+    /// Returns a monitor for a cluster of the next `servers` nodes: see [`ClusterMonitor::new`].
+    pub(crate) fn next_cluster(&self, servers: usize, monitors: bool) -> ClusterMonitor {
+        let ids = (self.world.ids().count()..).take(servers).map(|it| NodeId::new(it as u16));
+        ClusterMonitor::new(ids.collect(), monitors, self.world.seed())
+    }
+
+    /// Adds the monitor of the [next cluster](Self::next_cluster), boots its servers, and returns them.
+    pub(crate) fn boot(&mut self, monitor: ClusterMonitor, boot: Box<BootServer>) -> Vec<NodeId> {
+        let (servers, boot): (Vec<_>, Rc<BootServer>) = (monitor.ids().collect(), boot.into());
+        self.monitor(monitor);
+        for _ in &servers {
+            let (servers, boot) = (servers.clone(), Rc::clone(&boot));
+            self.act(|world| world.add(move |cx| boot(cx, &servers)));
+        }
+        servers
     }
 
     /// Drops the monitors of all clusters, with all that they have seen.

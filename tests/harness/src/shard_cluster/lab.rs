@@ -56,22 +56,17 @@ impl ShardLab {
     /// Adds a client of the master with the number `master`.
     pub fn admin_of(&self, master: usize) -> Admin {
         let boot = self.cluster().nodes.master_clerk;
-        let masters = self.shuffled_masters(master);
-        let number = self.next_number();
-        let id = self.world(|world| world.add(move |cx| boot(cx, &masters)));
+        let Client { id, number } = self.add_client(master, boot);
         Admin { id, number, master }
     }
 
-    fn shuffled_masters(&self, master: usize) -> Vec<NodeId> {
+    /// Adds a client that gets the servers of a master, in a random order.
+    fn add_client(&self, master: usize, boot: fn(&mut Cx<'_>, &[NodeId]) -> Node) -> Client {
         let mut masters = self.cluster().masters[master].servers.clone();
         self.rng(|rng| rng.shuffle(&mut masters));
-        masters
-    }
-
-    fn next_number(&self) -> u64 {
-        let clients = &mut self.cluster_mut().clients;
-        *clients += 1;
-        *clients - 1
+        let number = self.cluster().clients;
+        self.cluster_mut().clients += 1;
+        Client { id: self.world(|world| world.add(move |cx| boot(cx, &masters))), number }
     }
 
     /// Sends a request to the master, records it in the history, and returns the reply. Never
@@ -147,10 +142,7 @@ impl ShardLab {
     /// `master`.
     pub fn client_of(&self, master: usize) -> Client {
         let boot = self.cluster().nodes.clerk;
-        let masters = self.shuffled_masters(master);
-        let number = self.next_number();
-        let id = self.world(|world| world.add(move |cx| boot(cx, &masters)));
-        Client { id, number }
+        self.add_client(master, boot)
     }
 
     // ---- servers -----------------------------------------------------------------------------
