@@ -1,5 +1,6 @@
 //! What checks return: [`Outcome`], and [`Failure`] with the macros that create it.
 
+use labrpc::{Process, World};
 use linearizability::Undecided;
 use std::fmt;
 
@@ -21,6 +22,12 @@ impl Failure {
     /// Creates a failure. The simulation sets `event` and `nanos` later.
     pub fn new(property: impl Into<String>, facts: impl Into<String>) -> Self {
         Self { property: property.into(), facts: facts.into(), event: 0, nanos: 0 }
+    }
+
+    /// Assigns the failure to the latest event of a world, unless it is about an event already.
+    pub(crate) fn or_at<P: Process>(self, world: &World<P>) -> Self {
+        let (event, nanos) = (world.events(), world.now().as_nanos());
+        if self.event == 0 { Self { event, nanos, ..self } } else { self }
     }
 
     /// Creates the failure for an undecided history.

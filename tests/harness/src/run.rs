@@ -13,7 +13,6 @@ use cpu_time::ThreadTime;
 use kvraft::rsm::Reads;
 use labrpc::{Record, Totals, Trace, World};
 use linearizability::KvOperation;
-use std::cell::RefCell;
 use std::time::Duration;
 // A web page has no clock for CPU time. It can use a `Simulation`, but not `run`.
 #[cfg(target_family = "wasm")]
@@ -247,11 +246,11 @@ pub fn run_script<C: Testbed>(
     if options.progress.as_ref().is_some_and(ProgressCounter::count) {
         return Report { outcome: Err(endless_start()), ..Report::empty(scenario, seed) };
     }
-    let started: RefCell<Option<Script<C>>> = RefCell::new(None);
+    let mut started = None;
     let run = || {
         let lab = Script::on(testbed());
         prepare(lab.cluster_mut().simulation_mut(), scenario, options);
-        *started.borrow_mut() = Some(lab.clone());
+        started = Some(lab.clone());
         lab.run(script)
     };
     let (mut outcome, backtrace) = if options.trace.is_on() {
@@ -263,7 +262,7 @@ pub fn run_script<C: Testbed>(
         progress.end();
     }
     let mut report = Report { backtrace, ..Report::empty(scenario, seed) };
-    if let Some(script) = started.into_inner() {
+    if let Some(script) = started {
         let testbed = script.cluster();
         let checked = ThreadTime::now();
         outcome = match outcome {
@@ -281,7 +280,8 @@ pub fn run_script<C: Testbed>(
         if let Some(states) = testbed.simulation().state_history() {
             report.states = Some(StateHistory { calls: testbed.client_calls(), ..states });
         }
-        summarize(&mut report, &mut outcome, testbed.simulation());
+        summarize(&mut report, testbed.simulation());
+        outcome = outcome.map_err(|failure| failure.or_at(testbed.simulation().world()));
     }
     report.outcome = outcome;
     report.cpu = began.elapsed();
@@ -310,19 +310,12 @@ fn prepare(simulation: &mut Simulation, scenario: Scenario, options: &Options) {
     }
 }
 
-/// Adds the results of a simulation to a report. If a failure doesn't say at which event it was
-/// found, it gets the last event of the run.
-fn summarize(report: &mut Report, outcome: &mut Outcome, simulation: &Simulation) {
+/// Adds the results of a simulation to a report.
+fn summarize(report: &mut Report, simulation: &Simulation) {
     let world = simulation.world();
     report.simulated = Duration::from_nanos(world.now().as_nanos());
     report.totals = world.totals();
     report.commands = simulation.commands();
     report.fingerprint = world.fingerprint();
     report.trace = world.trace().records().cloned().collect();
-    if let Err(failure) = outcome
-        && failure.event == 0
-    {
-        failure.event = world.events();
-        failure.nanos = world.now().as_nanos();
-    }
 }

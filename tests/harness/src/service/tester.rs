@@ -3,6 +3,7 @@
 use super::watched::Watched;
 use super::{HASH_MAP, check_calls, explain};
 use crate::failure::UNDECIDED;
+use crate::monitor::digest;
 use crate::panics::catch_panic;
 use crate::simulation::RecordingRaft;
 use crate::simulation::state_history::{ClientCall, Cluster, StateHistory, StateRecorder};
@@ -10,10 +11,9 @@ use crate::{Failure, Outcome, ensure};
 use kvraft::rsm::{self, Actor, Clients, Config, Reads, Server, Service};
 use labrpc::{FaultKind, FaultSchedule, Network, NodeId, Plan, Record, Rng, SimTime, Trace, World};
 use linearizability::{DEFAULT_LIMIT, Verdict};
+use litemap::LiteMap;
 use raft::{Index, Raft};
-use std::collections::BTreeMap;
 use std::fs;
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 use std::time::Duration;
 
@@ -221,11 +221,7 @@ impl<S: Service<Reply: PartialEq> + 'static> Run<S> {
             seen.check_linearizable(check_limit)
         });
         seen.note_moments(&world); // those of a step that has panicked
-        let (event, nanos) = (world.events(), world.now().as_nanos());
-        let outcome = outcome.map_err(|failure| match failure.event {
-            0 => Failure { event, nanos, ..failure },
-            _ => failure,
-        });
+        let outcome = outcome.map_err(|failure| failure.or_at(&world));
         Self { world, seen, outcome }
     }
 
@@ -258,7 +254,7 @@ struct Observer<S: Service> {
     applied: [Index; SERVERS.len()],
     /// The first server that has applied all entries up to an index, and its state then: a hash,
     /// and a text if the run is traced. A copy of every state would take much memory.
-    replicas: BTreeMap<Index, (NodeId, u64, String)>,
+    replicas: LiteMap<Index, (NodeId, u64, String)>,
     /// Whether all servers had the same state at the same index.
     agree: Outcome,
     /// For the viewer.
@@ -273,7 +269,7 @@ impl<S: Service<Reply: PartialEq> + 'static> Observer<S> {
             clients: Clients::default(),
             times: Vec::new(),
             applied: [Index::BEFORE_FIRST; SERVERS.len()],
-            replicas: BTreeMap::new(),
+            replicas: LiteMap::new(),
             agree: Ok(()),
             states: StateRecorder::default(),
         }
@@ -308,7 +304,7 @@ impl<S: Service<Reply: PartialEq> + 'static> Observer<S> {
         is_traced: bool,
     ) -> Outcome {
         let (index, service) = (server.applied(), server.service());
-        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(service.save());
+        let hash = digest(&service.save());
         let (first, expected, text) = self.replicas.entry(index).or_insert_with(|| {
             (id, hash, if is_traced { format!("{service:?}") } else { "not recorded".to_string() })
         });

@@ -6,7 +6,7 @@ use crate::monitor::{
     self, CheckedSteps, CommittedLog, Durability, Monitor, PersistentState, SnapshotsAgree, Step,
 };
 use crate::node::Node;
-use crate::{Failure, Outcome, ensure, fail};
+use crate::{Outcome, ensure};
 use labrpc::{Disk, Fingerprint, NodeId, Persister, Rng, World};
 use raft::{Index, LogId, Status};
 
@@ -168,12 +168,7 @@ impl ClusterMonitor {
         let Some(node) = world.node(id) else { return Ok(()) };
         let disk = world.disk(id);
         if let Some(views @ Ok(())) = &mut self.views {
-            let (event, nanos) = (world.events(), world.now().as_nanos());
-            *views = require_view(id, node.replica()).map_err(|failure| Failure {
-                event,
-                nanos,
-                ..failure
-            });
+            *views = require_view(id, node.replica()).map_err(|failure| failure.or_at(world));
         }
         let Some(replica) = node.replica() else { return Ok(()) };
         let (life, status) = (world.life(id), replica.status());
@@ -278,31 +273,26 @@ impl ClusterMonitor {
         at_start: bool,
     ) -> Outcome {
         let bytes = replica.apply_records().bytes(record);
-        if record.is_snapshot {
-            let count = if at_start { &mut self.snapshots.0 } else { &mut self.snapshots.1 };
-            *count += 1;
-            let commands = replica.commands_in(bytes).unwrap_or_default();
-            for (index, command) in (1..).zip(&commands) {
-                if !self.committed.record(index, None, command) {
-                    self.fail_different(id, "applied a snapshot with", index, command)?;
-                }
-            }
-            return Ok(());
+        if !record.is_snapshot {
+            return self.commit(id, record.id.index.get(), Some(record.id), bytes);
         }
-        let index = record.id.index.get();
-        if !self.committed.record(index, Some(record.id), bytes) {
-            self.fail_different(id, "applied", index, bytes)?;
-        }
-        Ok(())
+        let count = if at_start { &mut self.snapshots.0 } else { &mut self.snapshots.1 };
+        *count += 1;
+        let commands = replica.commands_in(bytes).unwrap_or_default();
+        (1..).zip(&commands).try_for_each(|(index, command)| self.commit(id, index, None, command))
     }
 
-    fn fail_different(&self, id: NodeId, applied: &str, index: u64, command: &[u8]) -> Outcome {
-        fail!(
+    /// Adds a command to the committed log. `entry` is `None` if the command is from a snapshot.
+    fn commit(&mut self, id: NodeId, index: u64, entry: Option<LogId>, command: &[u8]) -> Outcome {
+        ensure!(
+            self.committed.record(index, entry, command),
             "state machine safety",
-            "{id} {applied} the command {} at index {index}, but {} was applied there before",
+            "{id} {} the command {} at index {index}, but {} was applied there before",
+            if entry.is_some() { "applied" } else { "applied a snapshot with" },
             command.escape_ascii(),
             self.committed.command(index).unwrap_or_default().escape_ascii()
-        )
+        );
+        Ok(())
     }
 }
 

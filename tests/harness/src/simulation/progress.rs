@@ -96,8 +96,7 @@ pub(super) fn endless_call(world: &World<Node>) -> Failure {
         (Some(_), Some(record)) => describe(record),
         (Some(why), None) => format!("a step never returned; the simulation was {why}"),
     };
-    let (event, nanos) = (world.events(), world.now().as_nanos());
-    Failure { event, nanos, ..Failure::new(ENDLESS, facts) }
+    Failure::new(ENDLESS, facts).or_at(world)
 }
 
 fn describe(record: &Record) -> String {
