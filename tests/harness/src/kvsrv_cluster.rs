@@ -122,7 +122,7 @@ impl Testbed for KvsrvCluster {
     }
 
     fn operations(&self) -> u64 {
-        self.calls.operations().len() as u64 + self.increments.submitted()
+        self.calls.operations().len() as u64 + self.increments.submitted
     }
 
     fn waiting(&self) -> Option<String> {

@@ -40,8 +40,7 @@ fn single(rng: &mut Rng, number: usize, keys: &[Bytes; 2]) -> Command {
         1 => Command::Put { key, value },
         2..5 => Command::Append { key, value },
         5 => {
-            let conditions = [None, Some(Existing::Missing), Some(Existing::Present)];
-            let only_if = rng.pick(&conditions).copied().flatten();
+            let only_if = pick(rng, &[None, Some(Existing::Missing), Some(Existing::Present)]);
             Command::Set { key, value, only_if, returns_old: rng.chance(1, 2) }
         }
         6..8 => Command::Delete { key },

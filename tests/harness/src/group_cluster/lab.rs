@@ -4,7 +4,7 @@ use super::clients::Stage;
 use super::{ANSWER_LIMIT, Answer, GroupCluster, ScriptCall, Shared};
 use crate::node::Node;
 use crate::script::Script;
-use crate::{Failure, Outcome, ensure};
+use crate::{Outcome, ensure, fail};
 use kvraft::handover::Phase;
 use kvraft::rsm::{self, NoAnswer, Seq, SessionId};
 use kvraft::slots::{Slot, slot_of};
@@ -279,13 +279,8 @@ impl GroupLab {
                 serves(store, key) && store.values().get(key) != Some(key) && !is_lost()
             })
         });
-        let lost = lost.flatten().filter(|_| !settings.workload.clears);
-        lost.map_or(Ok(()), |key| {
-            Err(Failure::new(
-                "no key is lost",
-                format!("{server} serves the slot of {key:?} without it"),
-            ))
-        })
+        let Some(key) = lost.flatten().filter(|_| !settings.workload.clears) else { return Ok(()) };
+        fail!("no key is lost", "{server} serves the slot of {key:?} without it")
     }
 }
 

@@ -61,18 +61,15 @@ impl Pair {
     }
 
     fn apply(&self, values: &mut Values, number: u64, command: &Command) -> Response {
+        let value = |key| values[self.place(key)].as_ref().map(|entry| &entry.value);
         match command {
-            Command::All(commands) => {
-                let apply = |command| self.apply(values, number, command);
-                Response::All(commands.iter().map(apply).collect())
+            Command::When { expected, .. }
+                if expected.iter().any(|(key, it)| value(key) != it.as_ref()) =>
+            {
+                Response::Value(None)
             }
-            Command::When { expected, then, .. } => {
-                let value = |key| values[self.place(key)].as_ref().map(|entry| &entry.value);
-                if expected.iter().any(|(key, expected)| value(key) != expected.as_ref()) {
-                    return Response::Value(None);
-                }
-                let apply = |command| self.apply(values, number, command);
-                Response::All(then.iter().map(apply).collect())
+            Command::All(all) | Command::When { then: all, .. } => {
+                Response::All(all.iter().map(|it| self.apply(values, number, it)).collect())
             }
             Command::Get { key }
             | Command::Put { key, .. }

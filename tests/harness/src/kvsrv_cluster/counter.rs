@@ -54,16 +54,12 @@ impl StateMachine for Counter {
 /// The increments of a run.
 #[derive(Default)]
 pub struct Increments {
-    submitted: u64,
+    pub submitted: u64,
     /// The increments that have succeeded, by the value that they returned.
     counted: LiteMap<u64, Increment>,
 }
 
 impl Increments {
-    pub fn submitted(&self) -> u64 {
-        self.submitted
-    }
-
     fn highest(&self) -> u64 {
         self.counted.last().map_or(0, |(value, _)| *value)
     }

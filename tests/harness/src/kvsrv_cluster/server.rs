@@ -32,12 +32,7 @@ pub enum Message<Q, A, R> {
     ConfigReply(u64, Reply),
 }
 
-impl<Q, A, R> Wire for Message<Q, A, R>
-where
-    Q: Clone + Debug + Serialize + DeserializeOwned,
-    A: Clone + Debug + Serialize + DeserializeOwned,
-    R: Wire,
-{
+impl<Q: Data, A: Data, R: Wire> Wire for Message<Q, A, R> {
     fn kind(&self) -> Kind {
         match self {
             Self::Raft(message) => message.kind(),

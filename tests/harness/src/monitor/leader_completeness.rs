@@ -13,9 +13,8 @@
 
 use super::{Monitor, Step};
 use crate::{Outcome, ensure, fail};
-use labrpc::{NodeId, Persister};
-use raft::{Index, LogId, Term};
-use std::cmp::Ordering;
+use labrpc::{Disk, NodeId};
+use raft::{Index, LogId, Term, View};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -26,54 +25,37 @@ pub struct LeaderCompleteness {
     leaders: BTreeMap<Term, (NodeId, LogId)>,
 }
 
-/// What a server's log has at an index.
-enum Slot {
-    /// An entry of this term.
-    Entry(Term),
-    /// An entry that the snapshot covers, so its term is unknown.
-    InSnapshot,
-    Empty,
-}
-
-fn slot(step: &Step<'_>, index: Index) -> Slot {
-    let Some(view) = step.view else { return Slot::Empty };
-    if let Some((term, _)) = view.entry(step.disk as &dyn Persister, index) {
-        return Slot::Entry(term);
-    }
-    let last_included = view.last_included();
-    match index.cmp(&last_included.index) {
-        Ordering::Less => Slot::InSnapshot,
-        Ordering::Equal => Slot::Entry(last_included.term),
-        Ordering::Greater => Slot::Empty,
-    }
+/// Returns the term of an entry that is in a server's log, or is the last one in its snapshot.
+fn term_at(view: &dyn View, disk: &Disk, index: Index) -> Option<Term> {
+    let in_snapshot = || Some(view.last_included()).filter(|last| last.index == index);
+    view.entry(disk, index).map(|(term, _)| term).or_else(|| Some(in_snapshot()?.term))
 }
 
 impl Monitor for LeaderCompleteness {
     fn after(&mut self, step: &Step<'_>) -> Outcome {
-        if step.view.is_none() {
-            return Ok(());
-        }
+        let Some(view) = step.view else { return Ok(()) };
         if step.before.is_none_or(|before| before.commit < step.status.commit) {
-            self.on_commit(step)?;
+            self.on_commit(step, view)?;
         }
         if step.became_leader() {
-            self.on_leader(step)?;
+            self.on_leader(step, view)?;
         }
         Ok(())
     }
 }
 
 impl LeaderCompleteness {
-    fn on_leader(&mut self, step: &Step<'_>) -> Outcome {
+    fn on_leader(&mut self, step: &Step<'_>, view: &dyn View) -> Outcome {
         let status = step.status;
         if let Some((id, committed_in)) = self.committed
             && committed_in < status.term
         {
-            let instead = match slot(step, id.index) {
-                Slot::InSnapshot => None,
-                Slot::Entry(term) if term == id.term => None,
-                Slot::Entry(term) => Some(format!("it has an entry of {term} there")),
-                Slot::Empty => Some(format!("its log ends at {}", status.last)),
+            let instead = match term_at(view, step.disk, id.index) {
+                Some(term) if term == id.term => None,
+                Some(term) => Some(format!("it has an entry of {term} there")),
+                // The snapshot covers the entry, so its term is unknown.
+                None if id.index < view.last_included().index => None,
+                None => Some(format!("its log ends at {}", status.last)),
             };
             if let Some(instead) = instead {
                 fail!(
@@ -89,12 +71,12 @@ impl LeaderCompleteness {
         Ok(())
     }
 
-    fn on_commit(&mut self, step: &Step<'_>) -> Outcome {
+    fn on_commit(&mut self, step: &Step<'_>, view: &dyn View) -> Outcome {
         let commit = step.status.commit;
         if self.committed.is_some_and(|(id, _)| commit <= id.index) {
             return Ok(());
         }
-        let Slot::Entry(term) = slot(step, commit) else { return Ok(()) };
+        let Some(term) = term_at(view, step.disk, commit) else { return Ok(()) };
         let (id, now) = (LogId { term, index: commit }, step.status.term);
         self.committed = Some((id, now));
         for (&term, &(leader, last)) in self.leaders.range(now.next()..) {

@@ -7,7 +7,6 @@
 
 use super::{Monitor, Step};
 use crate::{Outcome, ensure};
-use labrpc::Persister;
 use raft::{Index, LogId};
 
 #[derive(Default)]
@@ -22,7 +21,7 @@ impl Monitor for OnMajority {
             return Ok(());
         }
         self.highest_commit = commit;
-        let Some((term, _)) = view.entry(step.disk as &dyn Persister, commit) else {
+        let Some((term, _)) = view.entry(step.disk, commit) else {
             return Ok(());
         };
         let id = LogId { term, index: commit };

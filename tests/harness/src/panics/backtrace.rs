@@ -72,8 +72,7 @@ impl<'a> Call<'a> {
 }
 
 /// Returns the last part of a function's name: `boot` for `<raft::Raft as raft::Consensus>::boot`.
-fn last_part(name: &str) -> &str {
-    let mut name = name;
+fn last_part(mut name: &str) -> &str {
     while let Some(before) = name.strip_suffix('>') {
         let mut depth = 1;
         let open = before.rfind(|it| {
@@ -89,13 +88,9 @@ fn last_part(name: &str) -> &str {
             _ => break,
         }
     }
-    match name.rsplit("::").next() {
-        Some(part) if part.starts_with("{{closure}}") || part.starts_with("{closure#") => {
-            "a closure"
-        }
-        Some(part) => part,
-        None => name,
-    }
+    let part = name.rsplit("::").next().unwrap_or(name);
+    let is_closure = part.starts_with("{{closure}}") || part.starts_with("{closure#");
+    if is_closure { "a closure" } else { part }
 }
 
 #[cfg(test)]

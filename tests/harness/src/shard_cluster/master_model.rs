@@ -13,7 +13,6 @@ use labrpc::NodeId;
 use linearizability::Model;
 use shardmaster::{Config, ConfigNum, Gid, Op, Reply, Shard};
 use std::collections::BTreeMap;
-use std::fmt::Write;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 
@@ -139,11 +138,10 @@ impl Era {
             return true;
         }
         let load = |gid: &Gid| self.owners.iter().filter(|it| **it == Some(*gid)).count();
-        let loads = || self.groups.keys().map(load);
         let most = self.owners.len().div_ceil(self.groups.len());
         let is_known = self.owners.iter().all(Option::is_some);
         let least = if is_known { self.owners.len() / self.groups.len() } else { 0 };
-        loads().all(|load| (least..=most).contains(&load))
+        self.groups.keys().map(load).all(|load| (least..=most).contains(&load))
     }
 
     /// Returns false if more shards than necessary have moved from the last configuration of the
@@ -315,17 +313,11 @@ impl Model for MasterModel {
 
     fn describe_state(&self, state: &Configs) -> String {
         let latest = state.latest();
-        let mut text = format!("#{} [", latest.last());
-        for owner in latest.owners_after(latest.moves.len()) {
-            let blank = if text.ends_with('[') { "" } else { " " };
-            let _ = match owner {
-                Some(gid) => write!(text, "{blank}{}", gid.get()),
-                None if latest.groups.is_empty() => write!(text, "{blank}-"),
-                None => write!(text, "{blank}?"),
-            };
-        }
-        let _ = write!(text, "] {:?}", latest.groups);
-        text
+        let unknown = if latest.groups.is_empty() { "-" } else { "?" };
+        let show = |owner: Option<Gid>| owner.map_or(unknown.into(), |gid| gid.get().to_string());
+        let owners: Vec<_> =
+            latest.owners_after(latest.moves.len()).into_iter().map(show).collect();
+        format!("#{} [{}] {:?}", latest.last(), owners.join(" "), latest.groups)
     }
 }
 

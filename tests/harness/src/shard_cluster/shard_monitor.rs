@@ -107,7 +107,7 @@ impl ShardMonitor {
     /// Checks that a group deletes the shards that it has sent to others, but never the last copy.
     fn check_holders(&mut self, gid: Gid, before: &Phases, now: &GroupStatus<'_>) -> Outcome {
         let phases = &self.groups[&gid].phases;
-        let has = |shard: &Shard| phases.get(shard).is_some_and(|phase| has_contents(*phase));
+        let has = |shard: &Shard| phases.get(shard).is_some_and(|it| *it != Phase::Awaited);
         for shard in &now.keys {
             ensure!(
                 has(shard),
@@ -196,14 +196,6 @@ impl Group {
     }
 }
 
-/// Returns whether a group has the contents of a shard in this phase.
-fn has_contents(phase: Phase) -> bool {
-    match phase {
-        Phase::Serving | Phase::Leaving | Phase::Parked => true,
-        Phase::Awaited => false,
-    }
-}
-
 fn digest(now: &GroupStatus<'_>) -> u64 {
     let mut print = Fingerprint::default();
     print.word(now.config.num.get());
@@ -248,7 +240,7 @@ mod tests {
         }
 
         fn report(&mut self, gid: Gid, applied: u64, num: usize, phase: Option<Phase>) -> Outcome {
-            let has_keys = phase.is_some_and(has_contents);
+            let has_keys = phase.is_some_and(|it| it != Phase::Awaited);
             self.report_of(gid, NodeId::new(0), applied, num, phase, has_keys)
         }
 

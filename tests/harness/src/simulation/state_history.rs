@@ -149,15 +149,11 @@ impl Log {
     fn change_to(&self, now: &Self) -> Option<LogChange> {
         let skipped = now.first.checked_sub(self.first).map(|skipped| skipped as usize);
         let kept = skipped.and_then(|skipped| self.entries.get(skipped..));
-        let same = kept
-            .map(|kept| kept.iter().zip(&now.entries).take_while(|(old, new)| old == new).count());
-        if let (Some(kept), Some(same)) = (kept, same)
-            && same == kept.len()
-            && same == now.entries.len()
-        {
+        if kept == Some(&now.entries) {
             return None;
         }
-        let same = same.unwrap_or_default();
+        let pairs = kept.unwrap_or_default().iter().zip(&now.entries);
+        let same = pairs.take_while(|(old, new)| old == new).count();
         let from = Index::new(now.first + same as u64);
         Some(LogChange { from, entries: now.entries[same..].to_vec() })
     }

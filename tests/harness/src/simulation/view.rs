@@ -46,15 +46,13 @@ pub fn check_view(id: NodeId, status: Status, view: &dyn View, disk: &Disk) -> O
     );
     if log.start < log.end {
         let term = view.entry(disk, last.index).map(|(term, _)| term);
-        if term != Some(last.term) {
-            let shown = term.map_or("nothing".to_string(), |term| format!("an entry of {term}"));
-            fail!(
-                "view",
-                "{id}'s `View::entry` returned {shown} at index {}, but the last entry in its status \
-                 is {last}",
-                last.index
-            );
-        }
+        ensure!(
+            term == Some(last.term),
+            "view",
+            "{id}'s `View::entry` returned {} at index {}, but the last entry in its status is {last}",
+            term.map_or("nothing".to_string(), |term| format!("an entry of {term}")),
+            last.index
+        );
     }
     ensure!(
         !status.is_leader || view.voted_for() == Some(id),
