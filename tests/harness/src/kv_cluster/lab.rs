@@ -4,7 +4,7 @@
 use super::{Client, KvCluster, KvImpl, Setup};
 use crate::script::Script;
 use crate::simulation::SLACK;
-use crate::{Outcome, ensure, fail};
+use crate::{Outcome, ensure};
 use labrpc::{Disk, NodeId, Persister, Trace};
 
 /// The handle with which a script of lab 3 controls its cluster. Servers are numbered from 0.
@@ -93,13 +93,9 @@ impl KvLab {
 
     /// Waits up to five seconds until a server believes that it is the leader, and returns it.
     pub async fn wait_for_leader(&self) -> Outcome<usize> {
-        for _ in 0..100 {
-            if let Some(leader) = self.leader() {
-                return Ok(leader);
-            }
-            self.sleep_ms(50).await;
-        }
-        fail!("one leader", "no server became leader within five seconds")
+        let has_leader = self.poll(50, 5_000, || self.leader().is_some()).await;
+        ensure!(has_leader, "one leader", "no server became leader within five seconds");
+        Ok(self.leaders()[0])
     }
 
     // ---- disks -------------------------------------------------------------------------------

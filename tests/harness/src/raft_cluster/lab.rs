@@ -199,26 +199,16 @@ impl RaftLab {
         let command = command.as_ref();
         let (began, mut server) = (self.now(), 0);
         while self.now().since(began) < Duration::from_secs(10) {
-            let mut accepted = None;
-            for _ in 0..self.servers() {
+            let accepted = (0..self.servers()).find_map(|_| {
                 server = (server + 1) % self.servers();
-                if self.is_connected(server) {
-                    accepted = self.start(server, command);
-                }
-                if accepted.is_some() {
-                    break;
-                }
-            }
+                if self.is_connected(server) { self.start(server, command) } else { None }
+            });
             let Some(id) = accepted else {
                 self.sleep_ms(50).await;
                 continue;
             };
-            let accepted_at = self.now();
-            while self.now().since(accepted_at) < Duration::from_secs(2) {
-                if self.is_agreed(id.index.get(), command, expected) {
-                    return Ok(id.index.get());
-                }
-                self.sleep_ms(20).await;
+            if self.poll(20, 2_000, || self.is_agreed(id.index.get(), command, expected)).await {
+                return Ok(id.index.get());
             }
             ensure!(
                 retry == Retry::Yes,
