@@ -81,15 +81,12 @@ fn failure(payload: &(dyn Any + Send)) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use labrpc::{Context, Disk, Instant, NodeId, Notes, Rng};
+    use labrpc::{ManualDriver, NodeId};
     use raft::{Config, Consensus, Raft};
 
     /// Panics, because the server is not one of its own peers.
     fn boot_alone() -> Raft {
-        let (mut rng, mut disk, mut out) = (Rng::new(0), Disk::default(), Vec::new());
-        let (me, mut notes) = (NodeId::new(0), Notes::off());
-        let mut cx = Context::new(me, Instant::ZERO, &mut rng, &mut disk, &mut out, &mut notes);
-        Raft::boot(&mut cx, &[], Config::default())
+        Raft::boot(&mut ManualDriver::new(NodeId::new(0)).cx(), &[], Config::default())
     }
 
     #[test]

@@ -233,37 +233,28 @@ mod tests {
     #[test]
     fn tasks_that_are_ready_at_the_same_time_run_in_the_order_of_spawning() {
         let (exec, log) = (Executor::default(), Rc::new(RefCell::new(Vec::new())));
-        let now = Rc::new(Cell::new(SimTime::ZERO));
-        let (inner, seen, clock) = (exec.clone(), Rc::clone(&log), Rc::clone(&now));
-        let result = exec.run(
-            async move {
-                let tasks: Vec<_> = [30, 10, 30, 20]
-                    .into_iter()
-                    .enumerate()
-                    .map(|(n, ms)| {
-                        let (exec, seen) = (inner.clone(), Rc::clone(&seen));
-                        let until = clock.get() + Duration::from_millis(ms);
-                        inner.spawn(async move {
-                            exec.sleep_until(until).await;
-                            seen.borrow_mut().push(n);
-                            n
-                        })
-                    })
-                    .collect();
-                let mut sum = 0;
-                for task in tasks {
-                    sum += task.await;
-                }
-                sum
-            },
-            SimTime::ZERO + Duration::from_secs(1),
-            |until| {
-                now.set(until);
-                Advance::Reached
-            },
-        );
+        let (inner, seen, mut now) = (exec.clone(), Rc::clone(&log), SimTime::ZERO);
+        let main = async move {
+            let tasks = [(0, 30), (1, 10), (2, 30), (3, 20)].map(|(n, ms)| {
+                let (exec, seen) = (inner.clone(), Rc::clone(&seen));
+                inner.spawn(async move {
+                    exec.sleep_until(SimTime::ZERO + Duration::from_millis(ms)).await;
+                    seen.borrow_mut().push(n);
+                    n
+                })
+            });
+            let mut sum = 0;
+            for task in tasks {
+                sum += task.await;
+            }
+            sum
+        };
+        let result = exec.run(main, SimTime::ZERO + Duration::from_secs(1), |until| {
+            now = until;
+            Advance::Reached
+        });
         assert_eq!((result, &*log.borrow()), (Some(6), &vec![1, 3, 0, 2]));
-        assert_eq!(now.get(), SimTime::ZERO + Duration::from_millis(30));
+        assert_eq!(now, SimTime::ZERO + Duration::from_millis(30));
     }
 
     #[test]
@@ -288,13 +279,10 @@ mod tests {
         assert_eq!(exec.run(main, end, happen), Some("both"));
 
         let exec = Executor::default();
-        let never = exec.until(5);
-        assert_eq!(
-            exec.run(never, end, |until| {
-                assert_eq!(until, end, "no task waits for an earlier time");
-                Advance::Reached
-            }),
-            None
-        );
+        let never = exec.run(exec.until(5), end, |until| {
+            assert_eq!(until, end, "no task waits for an earlier time");
+            Advance::Reached
+        });
+        assert_eq!(never, None);
     }
 }

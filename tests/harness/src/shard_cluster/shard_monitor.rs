@@ -217,42 +217,47 @@ mod tests {
     const OTHER: Gid = Gid::new(101);
     const SHARD: Shard = Shard::new(0);
 
-    /// The configurations of a store with one shard. The shard has no group at first, then belongs
-    /// to `ONE`, and then to `OTHER`.
-    fn configs() -> Vec<Config> {
-        let mut master = Master::new(1);
-        let servers = |gid: Gid| vec![NodeId::new(gid.get() as u16)];
-        master.apply(&Op::Join { groups: [(ONE, servers(ONE))].into() });
-        master.apply(&Op::Join { groups: [(OTHER, servers(OTHER))].into() });
-        master.apply(&Op::Move { shard: SHARD, gid: OTHER });
-        master.configs().to_vec()
-    }
+    /// A made-up state of a server: its group, its last applied index, the number of its configuration, and the phase
+    /// of the shard.
+    type State = (Gid, u64, usize, Option<Phase>);
 
-    /// Reports made-up states of servers to a monitor.
+    /// The states up to the point where `ONE` has to send the shard to `OTHER`.
+    const BEFORE_MOVE: [State; 5] = [
+        (ONE, 1, 1, Some(Phase::Serving)),
+        (ONE, 2, 2, Some(Phase::Serving)),
+        (OTHER, 2, 2, None),
+        (ONE, 3, 3, Some(Phase::Leaving)),
+        (OTHER, 3, 3, Some(Phase::Awaited)),
+    ];
+
+    /// Reports states to a monitor.
     struct Reporter {
         monitor: ShardMonitor,
+        /// The configurations of a store with one shard. The shard has no group at first, then belongs
+        /// to `ONE`, and then to `OTHER`.
         configs: Vec<Config>,
     }
 
     impl Reporter {
-        fn new() -> Self {
-            Self { monitor: ShardMonitor::default(), configs: configs() }
+        /// Reports states that the monitor must accept.
+        fn after(states: &[State]) -> Self {
+            let mut master = Master::new(1);
+            let servers = |gid: Gid| vec![NodeId::new(gid.get() as u16)];
+            master.apply(&Op::Join { groups: [(ONE, servers(ONE))].into() });
+            master.apply(&Op::Join { groups: [(OTHER, servers(OTHER))].into() });
+            master.apply(&Op::Move { shard: SHARD, gid: OTHER });
+            let configs = master.configs().to_vec();
+            let mut reporter = Self { monitor: ShardMonitor::default(), configs };
+            states.iter().try_for_each(|state| reporter.report(*state)).unwrap();
+            reporter
         }
 
-        fn report(&mut self, gid: Gid, applied: u64, num: usize, phase: Option<Phase>) -> Outcome {
-            let has_keys = phase.is_some_and(|it| it != Phase::Awaited);
-            self.report_of(gid, NodeId::new(0), applied, num, phase, has_keys)
+        fn report(&mut self, state: State) -> Outcome {
+            self.report_of(0, state, state.3.is_some_and(|phase| phase != Phase::Awaited))
         }
 
-        fn report_of(
-            &mut self,
-            gid: Gid,
-            id: NodeId,
-            applied: u64,
-            num: usize,
-            phase: Option<Phase>,
-            has_keys: bool,
-        ) -> Outcome {
+        fn report_of(&mut self, server: u16, state: State, has_keys: bool) -> Outcome {
+            let (gid, applied, num, phase) = state;
             let now = GroupStatus {
                 gid,
                 applied,
@@ -260,20 +265,7 @@ mod tests {
                 phases: phase.into_iter().map(|phase| (SHARD, phase)).collect(),
                 keys: has_keys.then_some(SHARD).into_iter().collect(),
             };
-            self.monitor.check(id, 0, &now)
-        }
-
-        /// Reports everything up to the point where `ONE` has to send the shard to `OTHER`.
-        fn prepare_move(&mut self) {
-            for (gid, applied, num, phase) in [
-                (ONE, 1, 1, Some(Phase::Serving)),
-                (ONE, 2, 2, Some(Phase::Serving)),
-                (OTHER, 2, 2, None),
-                (ONE, 3, 3, Some(Phase::Leaving)),
-                (OTHER, 3, 3, Some(Phase::Awaited)),
-            ] {
-                self.report(gid, applied, num, phase).unwrap();
-            }
+            self.monitor.check(NodeId::new(server), 0, &now)
         }
     }
 
@@ -283,81 +275,68 @@ mod tests {
 
     #[test]
     fn a_shard_moves() {
-        let mut reporter = Reporter::new();
-        reporter.prepare_move();
-        reporter.report(OTHER, 4, 3, Some(Phase::Serving)).unwrap();
-        reporter.report(ONE, 4, 3, None).unwrap();
+        let mut reporter = Reporter::after(&BEFORE_MOVE);
+        reporter.report((OTHER, 4, 3, Some(Phase::Serving))).unwrap();
+        reporter.report((ONE, 4, 3, None)).unwrap();
     }
 
     #[test]
     fn a_server_that_is_behind_changes_nothing() {
-        let mut reporter = Reporter::new();
-        reporter.prepare_move();
-        let behind = NodeId::new(1);
-        reporter.report_of(ONE, behind, 2, 2, Some(Phase::Serving), true).unwrap();
-        reporter.report(OTHER, 4, 3, Some(Phase::Serving)).unwrap();
+        let mut reporter = Reporter::after(&BEFORE_MOVE);
+        reporter.report_of(1, (ONE, 2, 2, Some(Phase::Serving)), true).unwrap();
+        reporter.report((OTHER, 4, 3, Some(Phase::Serving))).unwrap();
     }
 
     #[test]
     fn two_groups_must_not_serve_the_same_shard() {
-        let mut reporter = Reporter::new();
-        for (applied, num) in [(1, 1), (2, 2)] {
-            reporter.report(ONE, applied, num, Some(Phase::Serving)).unwrap();
-        }
-        let outcome = reporter.report(OTHER, 3, 3, Some(Phase::Serving));
+        let mut reporter = Reporter::after(&BEFORE_MOVE[..2]);
+        let outcome = reporter.report((OTHER, 3, 3, Some(Phase::Serving)));
         assert_eq!(property(outcome), "one group per shard");
     }
 
     #[test]
     fn a_group_must_serve_only_its_own_shards() {
-        let mut reporter = Reporter::new();
-        let outcome = reporter.report(OTHER, 1, 1, Some(Phase::Serving));
+        let outcome = Reporter::after(&[]).report((OTHER, 1, 1, Some(Phase::Serving)));
         assert_eq!(property(outcome), "serves only its own shards");
     }
 
     #[test]
     fn a_shard_must_not_be_deleted_before_it_arrives() {
-        let mut reporter = Reporter::new();
-        reporter.prepare_move();
-        assert_eq!(property(reporter.report(ONE, 4, 3, None)), "no shard is lost");
+        let mut reporter = Reporter::after(&BEFORE_MOVE);
+        assert_eq!(property(reporter.report((ONE, 4, 3, None))), "no shard is lost");
     }
 
     #[test]
     fn a_group_must_delete_shards_that_have_moved() {
-        let mut reporter = Reporter::new();
-        reporter.prepare_move();
-        reporter.report(OTHER, 4, 3, Some(Phase::Serving)).unwrap();
-        let outcome = reporter.report_of(ONE, NodeId::new(0), 4, 3, None, true);
+        let mut reporter = Reporter::after(&BEFORE_MOVE);
+        reporter.report((OTHER, 4, 3, Some(Phase::Serving))).unwrap();
+        let outcome = reporter.report_of(0, (ONE, 4, 3, None), true);
         assert_eq!(property(outcome), "deletes moved shards");
     }
 
     #[test]
     fn a_group_must_not_skip_a_configuration() {
-        let mut reporter = Reporter::new();
-        reporter.report(OTHER, 1, 1, None).unwrap();
-        assert_eq!(property(reporter.report(OTHER, 2, 3, None)), "configurations one by one");
+        let mut reporter = Reporter::after(&[(OTHER, 1, 1, None)]);
+        assert_eq!(property(reporter.report((OTHER, 2, 3, None))), "configurations one by one");
     }
 
     #[test]
     fn a_group_must_not_return_to_an_earlier_configuration() {
-        let mut reporter = Reporter::new();
-        reporter.report(OTHER, 2, 2, None).unwrap();
-        assert_eq!(property(reporter.report(OTHER, 3, 1, None)), "configurations one by one");
+        let mut reporter = Reporter::after(&[(OTHER, 2, 2, None)]);
+        assert_eq!(property(reporter.report((OTHER, 3, 1, None))), "configurations one by one");
     }
 
     #[test]
     fn configurations_with_the_same_number_must_be_equal() {
-        let mut reporter = Reporter::new();
-        reporter.report(ONE, 1, 1, Some(Phase::Serving)).unwrap();
+        let mut reporter = Reporter::after(&[(ONE, 1, 1, Some(Phase::Serving))]);
         reporter.configs[1].groups.clear();
-        assert_eq!(property(reporter.report(OTHER, 1, 1, None)), "configurations agree");
+        assert_eq!(property(reporter.report((OTHER, 1, 1, None))), "configurations agree");
     }
 
     #[test]
     fn servers_of_a_group_must_agree() {
-        let mut reporter = Reporter::new();
-        reporter.report(ONE, 1, 1, Some(Phase::Serving)).unwrap();
-        let outcome = reporter.report_of(ONE, NodeId::new(1), 1, 1, None, false);
+        let mut reporter = Reporter::after(&[(ONE, 1, 1, Some(Phase::Serving))]);
+        let outcome = reporter.report_of(1, (ONE, 1, 1, None), false);
         assert_eq!(property(outcome), "replicas agree");
     }
 }

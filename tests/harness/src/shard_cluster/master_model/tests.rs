@@ -1,5 +1,5 @@
 use super::*;
-use kvraft::rsm::{Outcome, Service};
+use kvraft::rsm::Service;
 use labrpc::Rng;
 use linearizability::{Operation, Verdict, check};
 use shardmaster::{Master, Problem};
@@ -36,9 +36,7 @@ fn replies(ops: &[Op], mut master: impl FnMut(&Op) -> Reply) -> Vec<(Op, Reply)>
 
 fn reference() -> impl FnMut(&Op) -> Reply {
     let mut master = Master::new(SHARDS);
-    move |op| match master.apply(op) {
-        Outcome::Done(reply) | Outcome::Refused(reply) => reply,
-    }
+    move |op| master.apply(op).reply().clone()
 }
 
 /// A correct master that differs from the reference: it numbers the shards in reverse order,
@@ -80,14 +78,6 @@ fn requests() -> Vec<Op> {
     ops
 }
 
-/// Returns [`requests`] with the replies of the reference, after `change` has changed the
-/// replies.
-fn changed(mut change: impl FnMut(usize, &mut Reply)) -> Vec<(Op, Reply)> {
-    let mut history = replies(&requests(), reference());
-    history.iter_mut().enumerate().for_each(|(place, (_, reply))| change(place, reply));
-    history
-}
-
 #[test]
 fn any_master_that_balances_is_accepted() {
     assert!(is_accepted(&replies(&requests(), reference())));
@@ -96,18 +86,15 @@ fn any_master_that_balances_is_accepted() {
 
 #[test]
 fn an_invalid_request_may_be_refused_for_any_reason() {
-    let another = |_, reply: &mut Reply| {
-        if let Reply::Invalid(problem) = reply {
-            *problem = Problem::GroupZero;
+    let is_accepted_as = |refusal: Reply| {
+        let mut history = replies(&requests(), reference());
+        for (_, reply) in history.iter_mut().filter(|it| matches!(it.1, Reply::Invalid(_))) {
+            reply.clone_from(&refusal);
         }
+        is_accepted(&history)
     };
-    assert!(is_accepted(&changed(another)));
-    let ignored = |_, reply: &mut Reply| {
-        if let Reply::Invalid(_) = reply {
-            *reply = Reply::Unchanged(ConfigNum::new(4));
-        }
-    };
-    assert!(!is_accepted(&changed(ignored)));
+    assert!(is_accepted_as(Reply::Invalid(Problem::GroupZero)));
+    assert!(!is_accepted_as(Reply::Unchanged(ConfigNum::new(4))));
 }
 
 #[test]
@@ -116,8 +103,7 @@ fn random_requests_are_accepted() {
         let mut rng = Rng::new(seed);
         let mut ops = Vec::new();
         for _ in 0..30 {
-            let mut some = || -> Vec<u64> { (0..rng.below(3)).map(|_| rng.below(6)).collect() };
-            let gids = some();
+            let gids: Vec<u64> = (0..rng.below(3)).map(|_| rng.below(6)).collect();
             ops.push(match rng.below(6) {
                 0 | 1 => join(&gids),
                 2 => leave(&gids),
@@ -134,11 +120,9 @@ fn random_requests_are_accepted() {
 /// Returns whether the history is accepted after `change` has changed the reply to the query at
 /// `place`.
 fn is_accepted_with(place: usize, change: impl Fn(&mut Config)) -> bool {
-    is_accepted(&changed(|at, reply| {
-        if let (true, Reply::Config(config)) = (at == place, reply) {
-            change(config);
-        }
-    }))
+    let mut history = replies(&requests(), reference());
+    change(config_of(&mut history[place]));
+    is_accepted(&history)
 }
 
 #[test]
@@ -146,8 +130,7 @@ fn shards_are_spread_evenly() {
     let ops = [join(&[1, 2]), LATEST];
     let mut history = replies(&ops, reference());
     assert!(is_accepted(&history));
-    let Reply::Config(config) = &mut history[1].1 else { panic!("not a reply to a query") };
-    config.shards[9] = Some(gid(1));
+    config_of(&mut history[1]).shards[9] = Some(gid(1));
     assert!(!is_accepted(&history), "six and four");
     config_of(&mut history[1]).shards = vec![Some(gid(1)); 10];
     assert!(!is_accepted(&history));
@@ -179,9 +162,8 @@ fn no_more_shards_move_than_necessary() {
         // necessary have moved.
         let late = ops.iter().rposition(|op| *op == LATEST || *op == query(2)).unwrap();
         let config = config_of(&mut history[late]);
-        let (one, other) = (config.shards[1], config.shards[6]);
-        assert_ne!(one, other);
-        (config.shards[1], config.shards[6]) = (other, one);
+        assert_ne!(config.shards[1], config.shards[6]);
+        config.shards.swap(1, 6);
         assert!(!is_accepted(&history), "{ops:?}");
     }
 }
@@ -226,8 +208,7 @@ fn a_query_must_show_the_latest_change() {
 }
 
 fn reference_after(ops: &[Op]) -> Reply {
-    let ops: Vec<Op> = ops.iter().cloned().chain([LATEST]).collect();
-    replies(&ops, reference()).pop().unwrap().1
+    replies(&[ops, &[LATEST]].concat(), reference()).pop().unwrap().1
 }
 
 #[test]
