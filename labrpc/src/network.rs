@@ -135,11 +135,16 @@ impl Network {
         Self { duplicate: Chance::of(1, 10), late: Chance::of(1, 20), across_lives: true, ..self }
     }
 
-    /// Decides whether and when a message arrives. `rng` must be the message's own stream.
+    /// Returns the delay of a message, and that of its copy if it is duplicated. Returns `None` if the message is
+    /// lost. `rng` must be the message's own stream.
     ///
     /// Draws the same random numbers whether or not a fault is switched on. So if you switch off
     /// one fault, the message's other faults and delays stay the same.
-    pub(crate) fn schedule(&self, kind: Kind, rng: &mut Rng) -> Delivery {
+    pub(crate) fn schedule(
+        &self,
+        kind: Kind,
+        rng: &mut Rng,
+    ) -> Option<(Duration, Option<Duration>)> {
         let mut delay = sample(&self.delay, rng);
         let (extra, loss, long_delay) = match kind {
             Kind::Request => (&self.request_delay, self.request_loss, self.late),
@@ -148,11 +153,11 @@ impl Network {
         delay += sample(extra, rng);
         let (lost, delayed) = (loss.occurs(rng), long_delay.occurs(rng));
         if lost {
-            return Delivery::Lost;
+            return None;
         }
         let duplicated = self.duplicate.occurs(rng);
         if !duplicated && !delayed {
-            return Delivery::Arrives { delay, copy_delay: None };
+            return Some((delay, None));
         }
         let duplicate_delay = sample(&self.duplicate_delay, rng);
         if delayed && kind == Kind::Request {
@@ -162,7 +167,7 @@ impl Network {
             let limit = sample(&(Duration::ZERO..max_random), rng);
             delay += min + sample(&(Duration::ZERO..limit), rng);
         }
-        Delivery::Arrives { delay, copy_delay: duplicated.then(|| delay + duplicate_delay) }
+        Some((delay, duplicated.then(|| delay + duplicate_delay)))
     }
 }
 
@@ -173,18 +178,6 @@ fn sample(range: &Range<Duration>, rng: &mut Rng) -> Duration {
         rng.next_u64();
     }
     rng.duration(range)
-}
-
-/// Whether and when a message arrives.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Delivery {
-    Lost,
-    /// The message arrives after `delay`. If the network duplicates it, the copy arrives after
-    /// `copy_delay`.
-    Arrives {
-        delay: Duration,
-        copy_delay: Option<Duration>,
-    },
 }
 
 // ---- text ------------------------------------------------------------------------------------

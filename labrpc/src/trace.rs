@@ -1,7 +1,7 @@
 //! Records of a run: an optional readable trace, and a fingerprint.
 
 use crate::rng::fold;
-use crate::{Kind, NodeId, Process, SimTime, World};
+use crate::{NodeId, Process, SimTime, World};
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::fmt;
@@ -434,13 +434,4 @@ pub(crate) enum EventCode {
     Heal,
     Synced,
     Lost,
-}
-
-impl From<Kind> for EventCode {
-    fn from(kind: Kind) -> Self {
-        match kind {
-            Kind::Request => Self::Request,
-            Kind::Reply => Self::Reply,
-        }
-    }
 }

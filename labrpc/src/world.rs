@@ -345,10 +345,12 @@ impl<P: Process> World<P> {
         id: NodeId,
         f: impl FnOnce(&mut Option<P>, &mut Context<'_, P::Message>) -> T,
     ) -> Option<T> {
-        if self.halt_if_requested(id) {
+        if self.halt_requested {
+            self.halt(format!("halted as requested, before a step of {id}"));
             return None;
         }
-        let _note = self.panic_note(id);
+        let _note =
+            PanicNote { seed: self.seed, at: self.now, node: id, is_on: self.explains_panics };
         self.outbox.clear();
         let node = &mut self.nodes[id.index()];
         if node.planned_crash.is_none() && node.sync_time.is_zero() {
@@ -375,10 +377,6 @@ impl<P: Process> World<P> {
             self.set_timer(id);
         }
         Some(out)
-    }
-
-    fn panic_note(&self, node: NodeId) -> PanicNote {
-        PanicNote { seed: self.seed, at: self.now, node, is_on: self.explains_panics }
     }
 
     /// Ends a step in the planned crash.

@@ -148,15 +148,6 @@ impl<P: Process> World<P> {
         self.halt_requested = true;
     }
 
-    /// Halts the world if [`halt_at_next_step`](World::halt_at_next_step) was called, and returns
-    /// whether it was.
-    pub(super) fn halt_if_requested(&mut self, id: NodeId) -> bool {
-        if self.halt_requested {
-            self.halt(format!("halted as requested, before a step of {id}"));
-        }
-        self.halt_requested
-    }
-
     pub(super) fn halt(&mut self, why: String) {
         self.halted.get_or_insert(why);
     }

@@ -2,7 +2,6 @@
 
 use super::node::Busy;
 use super::{QueuedEvent, World};
-use crate::network::Delivery;
 use crate::trace::{Event, EventCode, Fingerprint, Loss};
 use crate::{Codec, Kind, NodeId, Process, Rng, SimTime};
 use std::fmt;
@@ -106,26 +105,20 @@ impl<P: Process> World<P> {
         // Each message has its own random numbers, so that removing one fault from a run doesn't
         // change the other messages.
         let link = (from.index() as u64) << 16 | to.index() as u64;
-        match network.schedule(kind, &mut Rng::stream(self.seed, [1, link, number])) {
-            Delivery::Lost => self.drop_message(flight, Loss::Random),
-            Delivery::Arrives { delay, copy_delay } => {
-                if let Some(copy_delay) = copy_delay {
-                    self.totals.copies += 1;
-                    let codec = self.codec;
-                    self.record(
-                        EventCode::Copy,
-                        Some(to),
-                        from.index() as u64,
-                        flight.digest,
-                        || Event::Copy { from, message: debug_text(codec, &flight.bytes) },
-                    );
-                    let slot = self.store(flight.clone());
-                    self.schedule(self.now + copy_delay, QueuedEvent::Arrival(slot));
-                }
-                let slot = self.store(flight);
-                self.schedule(self.now + delay, QueuedEvent::Arrival(slot));
-            }
+        let mut rng = Rng::stream(self.seed, [1, link, number]);
+        let Some((delay, copy_delay)) = network.schedule(kind, &mut rng) else {
+            return self.drop_message(flight, Loss::Random);
+        };
+        if let Some(copy_delay) = copy_delay {
+            self.totals.copies += 1;
+            let codec = self.codec;
+            let event = || Event::Copy { from, message: debug_text(codec, &flight.bytes) };
+            self.record(EventCode::Copy, Some(to), from.index() as u64, flight.digest, event);
+            let slot = self.store(flight.clone());
+            self.schedule(self.now + copy_delay, QueuedEvent::Arrival(slot));
         }
+        let slot = self.store(flight);
+        self.schedule(self.now + delay, QueuedEvent::Arrival(slot));
     }
 
     /// Tells a node after `delay` that its connection to `peer` broke. The news waits like a message
@@ -311,7 +304,8 @@ impl<P: Process> World<P> {
         }
         self.totals.delivered += 1;
         self.spare_buffers.push(bytes);
-        self.record(kind.into(), Some(to), from.index() as u64, digest, || {
+        let code = if kind == Kind::Request { EventCode::Request } else { EventCode::Reply };
+        self.record(code, Some(to), from.index() as u64, digest, || {
             let message = format!("{message:?}");
             Event::Deliver { from, sent, message }
         });
