@@ -350,7 +350,7 @@ impl<W: Write> Recorder<W> {
 
     /// Returns the disk for the present step.
     pub fn disk<'a>(&'a mut self, disk: &'a mut dyn Persister) -> RecordedDisk<'a> {
-        RecordedDisk::new(disk, &mut self.answers)
+        RecordedDisk { disk, answers: &mut self.answers }
     }
 
     /// Writes all steps since the last call. Call this before the writes of these steps become

@@ -69,14 +69,8 @@ impl Answers {
 
 /// The disk of a process during a recorded step. It remembers the answers that a replay needs.
 pub struct RecordedDisk<'a> {
-    disk: &'a mut dyn Persister,
-    answers: &'a mut Answers,
-}
-
-impl<'a> RecordedDisk<'a> {
-    pub(super) fn new(disk: &'a mut dyn Persister, answers: &'a mut Answers) -> Self {
-        Self { disk, answers }
-    }
+    pub(super) disk: &'a mut dyn Persister,
+    pub(super) answers: &'a mut Answers,
 }
 
 impl Persister for RecordedDisk<'_> {

@@ -8,6 +8,7 @@ use crate::{
 use labgob::Bytes;
 use std::collections::VecDeque;
 use std::fmt;
+use std::iter::{Flatten, Peekable};
 use std::ops::RangeInclusive;
 
 /// The highest valid log index. Higher ones could overflow.
@@ -16,8 +17,6 @@ const MAX_INDEX: u64 = u64::MAX >> 1;
 /// The latest valid time, in nanoseconds: 292 years. Near `u64::MAX`, each new timer would be due
 /// at once.
 const MAX_TIME: u64 = u64::MAX >> 1;
-
-type OwnItem = Item<Bytes, Input>;
 
 /// A recording of a node, from its start to its end.
 #[derive(Clone, Debug)]
@@ -48,9 +47,8 @@ impl<'a> Recording<'a> {
         let mut frames = frames.into_iter().peekable();
         let (mut start, mut disk) = (None, Disk::default());
         while let Some(frame) = frames.next_if(|frame| !is_step(frame)) {
-            let mut items = Items(frame);
-            while let Some(item) = items.next()? {
-                match item {
+            for item in Items(frame) {
+                match item? {
                     Item::Start(it) => start = Some(*it),
                     Item::Part(set, number, part) => disk.save_part(set, number, &part),
                     Item::State(state) => disk.save_state(&state),
@@ -74,14 +72,11 @@ impl<'a> Recording<'a> {
     /// Returns the number of steps, and the times of the first and the last one.
     pub fn steps(&self) -> (usize, RangeInclusive<Instant>) {
         let (mut count, mut first, mut last) = (0, Instant::ZERO, Instant::ZERO);
-        for frame in &self.frames {
-            let mut items = Items(frame);
-            while let Ok(Some(item)) = items.next() {
-                if let Item::Step(after, _) = item {
-                    last = Instant::from_nanos(last.as_nanos().saturating_add(after));
-                    first = if count == 0 { last } else { first };
-                    count += 1;
-                }
+        for item in self.frames.iter().flat_map(|frame| Items(frame).map_while(Result::ok)) {
+            if let Item::Step(after, _) = item {
+                last = Instant::from_nanos(last.as_nanos().saturating_add(after));
+                first = if count == 0 { last } else { first };
+                count += 1;
             }
         }
         (count, first..=last)
@@ -92,8 +87,7 @@ impl<'a> Recording<'a> {
     #[must_use]
     pub fn without_last_writes(&self) -> Self {
         let has_writes = |frame: &&[u8]| {
-            let mut items = Items(frame);
-            std::iter::from_fn(|| items.next().ok()?).any(|item| matches!(item, Item::Written(_)))
+            Items(frame).map_while(Result::ok).any(|item| matches!(item, Item::Written(_)))
         };
         let last = self.frames.iter().rposition(has_writes).unwrap_or(self.frames.len());
         Self { frames: self.frames[..last].to_vec(), ..self.clone() }
@@ -106,6 +100,7 @@ impl<'a> Recording<'a> {
         B: FnOnce(&mut Context<'_, P::Message>, Option<&[u8]>) -> Result<P, String>,
         C: FnMut(&mut P, &mut Context<'_, P::Message>, &[u8]) -> Result<(), String>,
     {
+        let frames: Vec<_> = self.frames.iter().copied().map(Items).collect();
         Replay {
             me: self.start.me,
             now: Instant::ZERO,
@@ -117,9 +112,7 @@ impl<'a> Recording<'a> {
             process: None,
             boot: Some(boot),
             call,
-            frames: self.frames.clone().into_iter(),
-            items: Items(&[]),
-            next: None,
+            items: frames.into_iter().flatten().peekable(),
             steps: 0,
             confirmed: 0,
             synced: Fingerprint::default(),
@@ -140,22 +133,23 @@ fn is_step(frame: &[u8]) -> bool {
     let first = Items(frame).next();
     matches!(
         first,
-        Ok(Some(Item::Step(..) | Item::HasRoom(_) | Item::Answer(_) | Item::Written(_)))
+        Some(Ok(Item::Step(..) | Item::HasRoom(_) | Item::Answer(_) | Item::Written(_)))
     )
 }
 
-#[derive(Clone, Debug)]
+/// The items in a frame. After an invalid one, the iterator repeats the error.
 struct Items<'a>(&'a [u8]);
 
-impl Items<'_> {
-    fn next(&mut self) -> Result<Option<OwnItem>, String> {
-        if self.0.is_empty() {
-            return Ok(None);
-        }
-        let (item, rest) =
-            labgob::decode_prefix(self.0).map_err(|error| format!("invalid contents: {error}"))?;
-        self.0 = rest;
-        Ok(Some(item))
+impl Iterator for Items<'_> {
+    type Item = Result<Item<Bytes, Input>, String>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        (!self.0.is_empty()).then(|| {
+            let (item, rest) = labgob::decode_prefix(self.0)
+                .map_err(|error| format!("invalid contents: {error}"))?;
+            self.0 = rest;
+            Ok(item)
+        })
     }
 }
 
@@ -205,10 +199,7 @@ pub struct Replay<'a, P: Process, B, C> {
     process: Option<P>,
     boot: Option<B>,
     call: C,
-    frames: std::vec::IntoIter<&'a [u8]>,
-    items: Items<'a>,
-    /// The item after the last step.
-    next: Option<OwnItem>,
+    items: Peekable<Flatten<std::vec::IntoIter<Items<'a>>>>,
     steps: usize,
     confirmed: usize,
     /// The hash of all writes that are durable.
@@ -243,23 +234,10 @@ where
         self.try_next_step().transpose()
     }
 
-    fn next_item(&mut self) -> Result<Option<OwnItem>, Difference> {
-        loop {
-            if let Some(item) = self.next.take() {
-                return Ok(Some(item));
-            }
-            if let Some(item) = self.items.next().map_err(Difference::Invalid)? {
-                return Ok(Some(item));
-            }
-            let Some(frame) = self.frames.next() else { return Ok(None) };
-            self.items = Items(frame);
-        }
-    }
-
     fn try_next_step(&mut self) -> Result<Option<Step<P::Message>>, Difference> {
         let mut is_synced = false;
         let (after, input) = loop {
-            match self.next_item()? {
+            match self.items.next().transpose().map_err(Difference::Invalid)? {
                 None => return Ok(None),
                 Some(Item::Step(after, input)) => break (after, input),
                 Some(Item::HasRoom(has_room)) => self.disk.set_full(!has_room),
@@ -275,12 +253,10 @@ where
             (self.synced, self.confirmed) = (self.answers.written, self.steps);
         }
         self.answers.take();
-        while let Some(item) = self.next_item()? {
-            if let Item::Answer(answer) = item {
+        // An invalid item may be an answer, without which the step can't be repeated.
+        while let Some(item) = self.items.next_if(|it| matches!(it, Ok(Item::Answer(_)) | Err(_))) {
+            if let Item::Answer(answer) = item.map_err(Difference::Invalid)? {
                 self.answers.push(answer);
-            } else {
-                self.next = Some(item);
-                break;
             }
         }
         let now = self.now.as_nanos().checked_add(after).filter(|now| *now <= MAX_TIME);
@@ -298,16 +274,16 @@ where
 
     fn take_step(&mut self, input: Input) -> Result<Step<P::Message>, String> {
         let mut sent = Vec::new();
-        let mut disk = RecordedDisk::new(&mut self.disk, &mut self.answers);
+        let mut disk = RecordedDisk { disk: &mut self.disk, answers: &mut self.answers };
         let (me, at) = (self.me, self.now);
         let mut cx = Context::new(me, at, &mut self.rng, &mut disk, &mut sent, &mut self.notes);
         let mut message = None;
         match (&input, &mut self.process) {
-            (Input::Boot, process @ None) => {
+            (Input::Boot, process) => {
                 let boot = self.boot.take().ok_or("the process boots twice")?;
                 *process = Some(boot(&mut cx, None)?);
             }
-            (Input::Resume(memory), process @ None) => {
+            (Input::Resume(memory), process) => {
                 let boot = self.boot.take().ok_or("the process boots twice")?;
                 // Uses the replay's own disk: for a resuming process, there are no recorded
                 // answers.
@@ -315,9 +291,6 @@ where
                 let mut cx = Context::new(me, at, &mut self.rng, disk, &mut sent, &mut self.notes);
                 *process = Some(boot(&mut cx, Some(memory))?);
                 self.notes.drain().for_each(drop);
-            }
-            (Input::Boot | Input::Resume(_), Some(_)) => {
-                return Err("the process boots twice".into());
             }
             (_, None) => return Err("a step before the process boots".into()),
             (Input::Message(from, content), Some(process)) => {

@@ -80,16 +80,16 @@ fn record() -> (Vec<u8>, Disk) {
     (recorder.get_ref().clone(), disk)
 }
 
+#[expect(clippy::unnecessary_wraps, reason = "a replay needs this signature")]
+fn repeat_calls(_: &mut Node, cx: &mut Context<'_, Number>, calls: &[u8]) -> Result<(), String> {
+    cx.disk.save_snapshot(calls);
+    Ok(())
+}
+
 /// Returns the number of steps, the last disk, and what went wrong.
 fn replay(bytes: &[u8]) -> Result<(usize, Disk, Option<Difference>), String> {
     let recording = Recording::read(bytes)?;
-    let mut replay = recording.replay(
-        |_, _| Ok(Node),
-        |_, cx, calls| {
-            cx.disk.save_snapshot(calls);
-            Ok(())
-        },
-    );
+    let mut replay = recording.replay(|_, _| Ok(Node), repeat_calls);
     let mut steps = 0;
     let difference = loop {
         match replay.next_step() {
@@ -115,11 +115,7 @@ fn a_replay_writes_the_same() {
 fn the_last_writes_are_not_confirmed() {
     let (bytes, _) = record();
     let recording = Recording::read(&bytes).unwrap();
-    let save = |_: &mut Node, cx: &mut Context<'_, Number>, calls: &[u8]| {
-        cx.disk.save_snapshot(calls);
-        Ok(())
-    };
-    let mut replay = recording.replay(|_, _| Ok(Node), save);
+    let mut replay = recording.replay(|_, _| Ok(Node), repeat_calls);
     let mut confirmed = Vec::new();
     while let Some(Ok(_)) = replay.next_step() {
         confirmed.push(replay.confirmed_steps());
