@@ -70,6 +70,9 @@ const CONTROLS: &str = "<div class=\"bar\">\
 <span class=\"key\"><i class=\"x\"></i>fits into no order</span>\
 <span class=\"key\"><i class=\"y\"></i>conflicts with it</span></div>\n";
 
+/// When each row of a client ends, and its operations with their rows. Operations that overlap are in different rows.
+type Lane = (Vec<Option<u64>>, Vec<(usize, usize)>);
+
 struct Page<'a, M: Model> {
     model: &'a M,
     history: &'a [OperationOf<M>],
@@ -155,21 +158,17 @@ impl<'a, M: Model> Page<'a, M> {
         *out += "</p>\n";
     }
 
-    /// Returns, for each client, the number of rows in its lane and its operations with their rows.
-    /// Operations that overlap are in different rows.
-    fn lanes(&self) -> BTreeMap<u64, (usize, Vec<(usize, usize)>)> {
-        let mut ends: BTreeMap<u64, Vec<Option<u64>>> = BTreeMap::new();
-        let mut lanes: BTreeMap<u64, (usize, Vec<(usize, usize)>)> = BTreeMap::new();
+    /// Returns the lane of each client.
+    fn lanes(&self) -> BTreeMap<u64, Lane> {
+        let mut lanes: BTreeMap<u64, Lane> = BTreeMap::new();
         for place in &self.drawn {
             let it = &self.history[*place];
-            let rows = ends.entry(it.client).or_default();
+            let (rows, operations) = lanes.entry(it.client).or_default();
             let is_free = |end: &Option<u64>| end.is_some_and(|end| end <= it.call);
             let row = rows.iter().position(is_free).unwrap_or(rows.len());
             rows.resize(rows.len().max(row + 1), None);
             rows[row] = it.returned();
-            let lane = lanes.entry(it.client).or_default();
-            lane.0 = rows.len();
-            lane.1.push((*place, row));
+            operations.push((*place, row));
         }
         lanes
     }
@@ -211,8 +210,9 @@ impl<'a, M: Model> Page<'a, M> {
         for (client, (rows, operations)) in self.lanes() {
             let _ = writeln!(
                 out,
-                "<div class=\"lane\" style=\"--rows:{rows}\">\
-                 <span class=\"name\">client {client}</span>"
+                "<div class=\"lane\" style=\"--rows:{}\">\
+                 <span class=\"name\">client {client}</span>",
+                rows.len()
             );
             for (place, row) in operations {
                 self.operation(out, place, row);

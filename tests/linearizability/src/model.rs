@@ -96,12 +96,12 @@ pub(super) type OperationOf<M> = Operation<<M as Model>::Op, <M as Model>::Ret>;
 pub(super) fn parts<'a, M: Model>(
     model: &M,
     history: &'a [OperationOf<M>],
-) -> Vec<(Cow<'a, str>, Vec<u32>)> {
+) -> BTreeMap<Cow<'a, str>, Vec<u32>> {
     let mut parts: BTreeMap<Cow<'a, str>, Vec<u32>> = BTreeMap::new();
     for (place, operation) in (0..).zip(history) {
         parts.entry(model.part(&operation.op)).or_default().push(place);
     }
-    parts.into_iter().collect()
+    parts
 }
 
 /// The rules of any model for the search.

@@ -47,25 +47,18 @@ impl Text {
 
     /// Returns whether this text equals `text`. Compares from the end, where values mostly differ.
     pub fn is(&self, text: &str) -> bool {
-        let mut rest = text.as_bytes();
-        self.len() == rest.len()
-            && self.pieces().all(|piece| match rest.strip_suffix(piece.as_bytes()) {
-                Some(before) => {
-                    rest = before;
-                    true
-                }
-                None => false,
-            })
+        self.len() == text.len()
+            && self
+                .pieces()
+                .map(str::as_bytes)
+                .try_fold(text.as_bytes(), <[u8]>::strip_suffix)
+                .is_some()
     }
 
     /// Returns the pieces, the last one first.
     fn pieces(&self) -> impl Iterator<Item = &str> {
-        let mut at = self;
-        std::iter::from_fn(move || {
-            let last = at.last.as_deref()?;
-            at = &last.before;
-            Some(&*last.text)
-        })
+        let pieces = std::iter::successors(self.last.as_deref(), |it| it.before.last.as_deref());
+        pieces.map(|piece| &*piece.text)
     }
 }
 

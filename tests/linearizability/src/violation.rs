@@ -140,18 +140,15 @@ impl Violation {
             return Self::new(model, history, (reason, explanation), (blocked, vec![]), order);
         }
         let mut state = model.initial();
-        let mut writer = None;
+        let (mut writer, mut is_ordered) = (None, vec![false; history.len()]);
         for place in &order {
+            is_ordered[*place] = true;
             let operation = &history[*place];
             let next = model.step(&state, &operation.op, operation.ret());
             let next = next.expect("the search made the same steps");
             if next != state {
                 (state, writer) = (next, Some(*place));
             }
-        }
-        let mut is_ordered = vec![false; history.len()];
-        for place in &order {
-            is_ordered[*place] = true;
         }
         let at = history[blocked].returned_or_never();
         let may_conflict = |place: &usize| {

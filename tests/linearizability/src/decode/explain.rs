@@ -59,12 +59,7 @@ impl Explainer<'_> {
         match *conflict {
             Conflict::Unknown { at } => self.unknown(at),
             Conflict::Later { write } => {
-                let (returned, call) = (self.at(self.get).returned, self.at(write).call);
-                let write_name = self.name(write);
-                let text = format!(
-                    "{get} returned at {returned}, before {write_name} was called at {call}"
-                );
-                (Reason::ReadBeforeWrite, text, vec![write])
+                (Reason::ReadBeforeWrite, self.precedes(self.get, write), vec![write])
             }
             Conflict::Twice { get: a, other: b, write } if a == b => {
                 let text = format!("{get} contains {} twice", self.name(write));
