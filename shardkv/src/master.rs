@@ -1,8 +1,9 @@
 //! A server of the shard master, as a node that groups and clerks can reach.
 
+use crate::group::Cx;
 use crate::message::{Message, forward};
 use kvraft::rsm::{self, MessageOf, Server};
-use labrpc::{Context, Instant, NodeId, Process};
+use labrpc::{Instant, NodeId, Process};
 use raft::Consensus;
 use shardmaster::Master;
 
@@ -31,8 +32,6 @@ pub struct MasterServer<R: Consensus> {
     refused: u64,
     outbox: Vec<(NodeId, MessageOf<Master, R>)>,
 }
-
-type Cx<'a, R> = Context<'a, Message<<R as Consensus>::Message>>;
 
 impl<R: Consensus> MasterServer<R> {
     /// Starts a server from its disk. `servers` lists all servers of the master, and `master` must

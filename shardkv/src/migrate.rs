@@ -14,7 +14,7 @@ use crate::store::{Store, StoreOp, StoreReply};
 use kvraft::rsm::{self, ClientId, Outcome};
 use labrpc::{Context, Instant, NodeId};
 use raft::{Index, Term};
-use shardmaster::{Config, ConfigNum, Shard};
+use shardmaster::{ConfigNum, Shard};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -142,14 +142,10 @@ impl ShardMigrator {
             && config.follows(store.config())
             && self.proposed != Some(config.num)
         {
-            self.propose_config(cx, config);
+            cx.note("next configuration", format_args!("{config:?}"));
+            self.proposed = Some(config.num);
+            self.proposals.push_back(StoreOp::Configure(config));
         }
-    }
-
-    fn propose_config<M>(&mut self, cx: &mut Context<'_, M>, config: Config) {
-        cx.note("next configuration", format_args!("{config:?}"));
-        self.proposed = Some(config.num);
-        self.proposals.push_back(StoreOp::Configure(config));
     }
 
     /// Handles another group's answer to an install request.

@@ -221,14 +221,8 @@ fn next_holders(shards: &[Option<Gid>], before: &[Option<Gid>]) -> Vec<Option<Gi
 
 impl fmt::Debug for Config {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} [", self.num)?;
-        for (place, owner) in self.shards.iter().enumerate() {
-            let blank = if place == 0 { "" } else { " " };
-            match owner {
-                Some(gid) => write!(f, "{blank}{}", gid.get())?,
-                None => write!(f, "{blank}-")?,
-            }
-        }
-        write!(f, "] {:?}", self.groups)
+        let show = |owner: &Option<Gid>| owner.map_or("-".to_string(), |gid| gid.0.to_string());
+        let owners: Vec<String> = self.shards.iter().map(show).collect();
+        write!(f, "{} [{}] {:?}", self.num, owners.join(" "), self.groups)
     }
 }
