@@ -96,6 +96,13 @@ pub trait Persister {
         panic!("part {number} of {set:x} ({} bytes): this disk can't save parts", part.len());
     }
 
+    /// Says about how many bytes all parts of a set will have. A full disk can then tell whether they would fit into its
+    /// reserve.
+    #[doc(hidden)]
+    fn expect_parts(&mut self, set: u64, bytes: u64) {
+        let _ = (set, bytes);
+    }
+
     /// Returns a saved part, or `None` if there is no such part or it is damaged.
     fn part(&self, set: u64, number: u32) -> Option<Cow<'_, [u8]>> {
         let _ = (set, number);

@@ -1,4 +1,4 @@
-//! Servers whose disks are nearly full.
+//! Servers whose disks are nearly full, or have more than their state needs.
 
 use crate::cluster::{
     Cluster, Gateways, ME, SERVERS, gateways, leader, next_finished, run, server, start_op,
@@ -7,7 +7,8 @@ use crate::cluster::{
 use crate::short_forms::{self, DONE, get, number, value, when, zeros};
 use kvraft::rsm::{Config, NoAnswer, OnceOp, Outcome, Seq, Service};
 use kvraft::store::{Command, Failure, MAX_KEY, Response, Store};
-use labrpc::{CrashPoint, Persister};
+use labrpc::{Context, CrashPoint, Notes, Persister};
+use std::ops::Range;
 use std::time::Duration;
 
 const NO_ROOM: Response = Response::Failed(Failure::NoRoom);
@@ -146,6 +147,94 @@ fn a_full_server_that_is_alone_also_saves_its_state_after_the_last_deletion() {
     world.run_for(Duration::from_secs(10));
     let server = world.node(ME).unwrap().server();
     assert_eq!(server.saved_state().map(|(_, up_to)| up_to), Some(server.applied()));
+}
+
+#[test]
+fn a_state_that_has_lost_a_quarter_should_be_saved() {
+    let (max_raft_state, part_bytes) = (Some(100_000), Some(10_000));
+    let config = Config { max_raft_state, part_bytes, ..Config::default() };
+    let mut world = gateways::<Store>(&[ME], &config);
+    world.run_for(Duration::from_secs(5)); // it elects itself
+    // Does what the driver of a real server does. Returns whether that has saved the state.
+    let write = |world: &mut Gateways<Store>, command| {
+        start_op(world, ME, command);
+        world.run_for(Duration::from_secs(1));
+        let saves = world.poke(ME, |gateway, cx| {
+            let has_shrunk = gateway.server().has_shrunk(cx.now, &*cx.disk);
+            if has_shrunk {
+                gateway.save(cx);
+            }
+            has_shrunk
+        });
+        world.run_for(Duration::from_secs(1));
+        saves.unwrap()
+    };
+    let put = |key: u64| short_forms::put(&key.to_string(), zeros(20_000));
+    let delete = |key: u64| Command::Delete { key: key.to_string().as_str().into() };
+    assert!(!(0..10).any(|key| write(&mut world, put(key))));
+    assert_eq!([0, 1].map(|key| write(&mut world, delete(key))), [false; 2]);
+    world.crash(ME, CrashPoint::Now);
+    world.restart(ME).unwrap();
+    world.run_for(Duration::from_secs(5));
+    assert!(!write(&mut world, get("0")));
+    assert!(write(&mut world, Command::All((2..6).map(delete).collect())));
+    assert!(!write(&mut world, delete(6)), "a quarter of the log's limit is more");
+    assert!(write(&mut world, Command::Clear));
+    let (manifest, _) = world.node(ME).unwrap().server().saved_state().unwrap();
+    assert!(manifest.bytes < 5000, "{manifest:?}");
+    assert!(!write(&mut world, put(0)) && !write(&mut world, delete(0)));
+}
+
+/// A disk that stores nothing but how many bytes of parts it expects.
+struct Expecting(u64);
+
+impl Persister for Expecting {
+    fn expect_parts(&mut self, _: u64, bytes: u64) {
+        self.0 = bytes;
+    }
+    fn state(&self) -> &[u8] {
+        &[]
+    }
+    fn snapshot(&self) -> &[u8] {
+        &[]
+    }
+    fn record(&self, _: u64) -> &[u8] {
+        &[]
+    }
+    fn log(&self) -> Range<u64> {
+        1..1
+    }
+    fn raft_state_bytes(&self) -> usize {
+        0
+    }
+    fn save_state(&mut self, _: &[u8]) {}
+    fn save_snapshot(&mut self, _: &[u8]) {}
+    fn append(&mut self, _: u64, _: &[u8]) {}
+    fn truncate(&mut self, _: u64) {}
+    fn trim(&mut self, _: u64) {}
+    fn save_part(&mut self, _: u64, _: u32, _: &[u8]) {}
+}
+
+/// Otherwise the disk would go by the last state, and keep its reserve although the new one fits into that.
+#[test]
+fn a_server_tells_its_disk_how_large_the_saved_state_will_be() {
+    let mut world =
+        gateways::<Store>(&[ME], &Config { part_bytes: Some(10_000), ..Config::default() });
+    world.run_for(Duration::from_secs(5)); // it elects itself
+    start_op(&mut world, ME, short_forms::put("a", zeros(100_000)));
+    world.run_for(Duration::from_secs(1));
+    let mut disk = Expecting(0);
+    world.poke(ME, |gateway, cx| {
+        let (outbox, notes) = (&mut Vec::new(), &mut Notes::off());
+        gateway.save(&mut Context::new(ME, cx.now, cx.rng, &mut disk, outbox, notes));
+    });
+    world.run_for(Duration::from_secs(1));
+    let (manifest, _) = world.node(ME).unwrap().server().saved_state().unwrap();
+    assert!(
+        (manifest.bytes..manifest.bytes + 1000).contains(&disk.0),
+        "{} for {manifest:?}",
+        disk.0
+    );
 }
 
 /// It would fill up completely, and then couldn't even store a vote.

@@ -35,7 +35,7 @@ mod tests;
 
 pub use new_folder::fill_new_folder;
 
-use crate::journal::replace_file;
+use crate::journal::{read_durably, replace_file};
 use new_folder::is_not_ready;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
@@ -160,8 +160,8 @@ impl Cluster {
         draw: impl FnOnce() -> u64,
     ) -> Result<Self, String> {
         let file = folder.join(FILE);
-        let (membership, folders) = match fs::read_to_string(&file) {
-            Ok(text) => parse(&text, me, servers)
+        let (membership, folders) = match read_durably(&file) {
+            Ok(text) => parse(&String::from_utf8_lossy(&text), me, servers)
                 .map_err(|why| format!("{why} (according to {})", file.display()))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 (Membership::None, vec![0; servers.len()])

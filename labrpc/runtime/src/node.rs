@@ -286,7 +286,8 @@ where
         let (servers, clients) = (self.listeners.retry_at, self.client_listeners.retry_at);
         let look = self.clients.next_look.filter(|_| stop_at.is_none());
         let next = [wakeup, self.peers.next_attempt(), expiry, stop_at, servers, clients, look];
-        let next = next.into_iter().flatten().min()?;
+        let room_check = (!self.status.has_room).then_some(self.next_room_check);
+        let next = next.into_iter().chain([room_check]).flatten().min()?;
         Some(next.since(self.state.clock.now()))
     }
 
@@ -436,6 +437,11 @@ where
 
     /// Logs when the disk becomes full, and checks once a second whether it has room again.
     fn watch_room(&mut self) -> Result<(), Error> {
+        let now = self.state.clock.now();
+        if !self.status.has_room && now >= self.next_room_check {
+            self.next_room_check = now + Duration::from_secs(1);
+            self.state.journal.check_room().map_err(|error| format!("the disk failed: {error}"))?;
+        }
         let has_room = self.state.journal.has_room();
         if has_room != self.status.has_room {
             let space = if has_room { "has room again" } else { "is full: writes are refused" };
@@ -444,14 +450,6 @@ where
             if !has_room {
                 self.state.recording.make_room();
             }
-        }
-        if has_room {
-            return Ok(());
-        }
-        let now = self.state.clock.now();
-        if now >= self.next_room_check {
-            self.next_room_check = now + Duration::from_secs(1);
-            self.state.journal.check_room().map_err(|error| format!("the disk failed: {error}"))?;
         }
         Ok(())
     }

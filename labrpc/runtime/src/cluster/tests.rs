@@ -246,6 +246,28 @@ fn a_prepared_folder_replaces_a_lost_one_for_good() {
 }
 
 #[test]
+fn a_server_with_a_full_disk_stores_that_another_has_a_new_folder() {
+    let ([full, _second, _lost], [mut a, mut b, _]) = complete_cluster();
+    let recorded = Recorded::new(full, Options::default(), Rng::new(1));
+    recorded.leave_free(0);
+    let (folder, before) = (prepared(), a.folders.clone());
+    let mut new = Cluster::load(folder.path(), 2, &servers(), || 6).unwrap();
+    for other in [&a, &b] {
+        new.on_hello(other.me, other.membership, || 123_456).unwrap();
+    }
+    talk(&mut [&mut a, &mut b, &mut new]).unwrap();
+    for folder in recorded.after_power_cuts() {
+        assert!([&before, &new.folders].contains(&&load(&folder, 0).folders));
+    }
+    for _ in 0..20 {
+        recorded.with_recorder(Recorder::cut_power);
+    }
+    for folder in recorded.after_power_cuts() {
+        assert_eq!(load(&folder, 0).folders, [0, 0, 123_457]);
+    }
+}
+
+#[test]
 fn a_prepared_folder_is_refused_if_others_have_lost_theirs() {
     let (_folders, [mut a, mut b, mut c]) = new_servers();
     let new_folders = [(); 3].map(|()| prepared());

@@ -11,26 +11,26 @@
 //!
 //! The largest file that isn't needed any more becomes the next file. So a disk that has become full
 //! still has room for a snapshot, and overwriting is cheaper for the file system. The old frames in it
-//! are invalid, because the id in a header depends on the set.
+//! are invalid, because the id in a header depends on the set. Files are cut when the state becomes smaller.
 //!
 //! If there is no such old file, or it is too small, and the disk has no space for the rest, then
 //! [`has_room`](PartFiles::has_room) is false. A write on a full disk is repeated until there is space.
 
+mod sizes;
 #[cfg(test)]
 mod tests;
 
-use super::Located;
+use super::error::{Located, is_disk_full};
 use super::files::{Folder, Kind};
 use super::frame::{self, HEADER_BYTES};
-use super::spare::is_disk_full;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::mem;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
@@ -54,14 +54,22 @@ pub struct PartFiles {
     thread: Option<JoinHandle<io::Result<()>>>,
     /// Whether the disk had room for the next set at the last [check](PartFiles::check_room).
     pub has_room: bool,
+    /// The set that is being saved, and about how many bytes its parts will have.
+    pub expected: Option<(u64, u64)>,
 }
 
 #[derive(Default)]
 struct Progress {
     /// How many frames the thread has not made durable yet.
     frames: AtomicUsize,
-    /// Whether the thread waits for space on the disk.
-    is_stuck: AtomicBool,
+    /// The set and the position of the frame for which the thread needs space on the disk.
+    stuck_at: Mutex<Option<(u64, u64)>>,
+}
+
+impl Progress {
+    fn stuck_at(&self) -> MutexGuard<'_, Option<(u64, u64)>> {
+        self.stuck_at.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 #[derive(Default)]
@@ -70,6 +78,8 @@ struct PartFile {
     ends: Vec<u64>,
     /// The size of the file. A reused file can have old bytes behind the frames.
     bytes: u64,
+    /// Whether a snapshot may name the set: it has got no part since the last snapshot, or since the start.
+    is_complete: bool,
 }
 
 impl PartFile {
@@ -130,6 +140,7 @@ impl PartFiles {
             progress,
             thread: Some(thread),
             has_room: true,
+            expected: None,
         };
         for set in folder.list(Kind::Parts)? {
             let file = read_ends(folder, set).located(&folder.file(Kind::Parts, set))?;
@@ -167,8 +178,9 @@ impl PartFiles {
             if let Some((old, _)) = old {
                 let _ = self.jobs.send(Job::Reuse(old, set));
             }
-            PartFile { ends: Vec::new(), bytes: old.map_or(0, |(_, bytes)| bytes) }
+            PartFile { bytes: old.map_or(0, |(_, bytes)| bytes), ..PartFile::default() }
         });
+        file.is_complete = false;
         let length = file.ends.len();
         assert!(number as usize <= length, "part {number} of {set:x} follows {length}");
         // Zeros end the file's valid frames here, so that the last one is always the one written last.
@@ -232,40 +244,9 @@ impl PartFiles {
         }
     }
 
-    /// Updates `has_room`: whether the next set fits on the disk, which can be larger than the largest one by `growth`.
-    /// Returns how many more bytes it needs than there are.
-    pub fn check_room(&mut self, growth: u64) -> u64 {
-        let is_stuck = self.is_stuck();
-        if is_stuck && let Some((set, _)) = self.spare.take() {
-            self.send(Job::Delete { set });
-        }
-        let largest = self.files.iter().max_by_key(|(_, file)| file.end());
-        let needed = largest.map_or(0, |(_, file)| file.end()) + growth;
-        // An incomplete set, or a spare file, already has a part of this space.
-        let others = self.files.iter().filter(|(set, _)| largest.is_some_and(|it| it.0 != *set));
-        let others = others.map(|(_, file)| file.bytes).chain(self.spare.map(|(_, bytes)| bytes));
-        let missing = needed.saturating_sub(others.max().unwrap_or(0));
-        let free = if missing == 0 { 0 } else { self.folder.free_bytes() };
-        self.has_room = !is_stuck && missing <= free;
-        // With a quota, or on Windows, a write can fail although there seems to be space.
-        if is_stuck && missing <= free { missing } else { missing.saturating_sub(free) }
-    }
-
     /// Returns whether a part can't be written because the disk is full.
     pub fn is_stuck(&self) -> bool {
-        self.progress.is_stuck.load(Ordering::Relaxed)
-    }
-
-    /// Cuts off the unused end of each file if it is larger than the frames. Call this when all sets are
-    /// complete.
-    pub fn shrink(&mut self) {
-        for (&set, file) in &mut self.files {
-            let end = file.end() + HEADER_BYTES as u64;
-            if file.bytes > 2 * end {
-                file.bytes = end;
-                let _ = self.jobs.send(Job::Shrink { set, bytes: end });
-            }
-        }
+        self.progress.stuck_at().is_some()
     }
 
     /// Lets the next [`wait`](Self::wait) wait for all parts that were saved before this call.
@@ -336,7 +317,7 @@ fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result
             Job::Write { set, at, frame } => {
                 let mut result = folder.write_part(set, at, &frame);
                 while result.as_ref().is_err_and(is_disk_full) {
-                    progress.is_stuck.store(true, Ordering::Relaxed);
+                    *progress.stuck_at() = Some((set, at));
                     match jobs.recv_timeout(RETRY) {
                         // This can make room, so it comes first. What the old set still waits for is
                         // useless now.
@@ -356,6 +337,7 @@ fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result
                                 break;
                             }
                         }
+                        Ok(Job::Shrink { set, bytes }) => folder.shrink_parts(set, bytes)?,
                         // The journal is closed.
                         Err(RecvTimeoutError::Disconnected) => break,
                         // Without an answer, the other side reads the part itself.
@@ -364,7 +346,7 @@ fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result
                     }
                     result = folder.write_part(set, at, &frame);
                 }
-                progress.is_stuck.store(false, Ordering::Relaxed);
+                *progress.stuck_at() = None;
                 progress.frames.fetch_sub(1, Ordering::Relaxed);
                 result?;
             }
@@ -406,5 +388,5 @@ fn read_ends(folder: &Folder, set: u64) -> io::Result<PartFile> {
         }
         ends.push(end);
     }
-    Ok(PartFile { ends, bytes })
+    Ok(PartFile { ends, bytes, is_complete: true })
 }

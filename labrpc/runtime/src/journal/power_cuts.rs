@@ -27,7 +27,7 @@ pub fn sync_folder(path: &Path) -> io::Result<()> {
     recorders.iter_mut().find(|it| it.covers(path)).map_or(Ok(()), |it| it.on_sync(path))
 }
 
-/// Writes a frame to a segment. If the file needs more space than there is, writes only a part.
+/// Writes a frame to a file. If the file needs more space than there is, writes only a part.
 pub fn write_frame(mut file: &File, path: &Path, frame: &[u8]) -> io::Result<()> {
     let growth =
         (file.stream_position()? + frame.len() as u64).saturating_sub(file.metadata()?.len());
@@ -80,10 +80,12 @@ pub struct Recorder {
     images: Vec<Image>,
     /// How many more syncs succeed.
     pub syncs_left: u64,
-    /// The size of the disk in bytes. Only new files and longer segments need more space.
+    /// The size of the disk in bytes. Only new files, and frames that make a file longer, need more space.
     pub capacity: usize,
     /// Whether the system doesn't know how much space is free.
     pub hides_free_space: bool,
+    /// Whether each sync is preceded by a power cut. That takes long with large files.
+    pub cuts_power: bool,
 }
 
 impl Recorder {
@@ -105,12 +107,15 @@ impl Recorder {
         image
     }
 
-    fn used_bytes(&self) -> usize {
-        read(&self.folder).values().map(Vec::len).sum()
+    pub fn used_bytes(&self) -> usize {
+        let files = fs::read_dir(&self.folder).unwrap().filter_map(|it| it.ok()?.metadata().ok());
+        files.map(|file| file.len() as usize).sum()
     }
 
     fn on_sync(&mut self, path: &Path) -> io::Result<()> {
-        self.cut_power();
+        if self.cuts_power {
+            self.cut_power();
+        }
         if self.syncs_left == 0 {
             return Err(io::Error::other("this sync fails"));
         }
@@ -200,6 +205,7 @@ impl Recorded {
             syncs_left: u64::MAX,
             capacity: usize::MAX,
             hides_free_space: false,
+            cuts_power: true,
         };
         let image = recorder.look();
         recorder.synced = image.into_iter().map(|(name, it)| (recorder.files[&name], it)).collect();

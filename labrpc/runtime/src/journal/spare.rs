@@ -3,8 +3,9 @@
 //! The thread overwrites an old segment if there is one. Deleting 64 MB can delay the syncs of other files by
 //! 100 ms, if the file system tells the disk which blocks are free.
 
+use super::error::is_disk_full;
 use super::files::{Folder, Kind, Segment};
-use std::io::{self, ErrorKind};
+use std::io;
 use std::mem;
 use std::thread::{Builder, JoinHandle};
 
@@ -18,7 +19,7 @@ pub struct Spare {
     state: State,
     /// The numbers and lengths of segments that no batch needs.
     old: Vec<(u64, u64)>,
-    /// Whether the disk was full at the last attempt to create a segment.
+    /// Whether the disk had no space for a segment of the usual size.
     pub is_disk_full: bool,
 }
 
@@ -36,28 +37,41 @@ impl Spare {
 
     /// Starts to create segment `number`, unless the spare segment is ready or in progress.
     pub fn start(&mut self, number: u64) -> io::Result<()> {
-        if let State::Ready(segment) = &self.state
-            && segment.bytes < self.bytes / 2
-            && self.folder.free_bytes() > self.bytes
-        {
-            // It was cut on a full disk, which has space again.
-            self.old.push((segment.number, segment.bytes));
-            self.state = State::Missing;
-        }
         match &self.state {
-            State::Missing => {
-                let (folder, bytes, old) = (self.folder.clone(), self.bytes, self.old.pop());
-                let create = move || match old {
-                    Some((old, _)) => folder.reuse_segment(old, number, bytes),
-                    None => folder.create_segment(number, bytes),
-                };
-                let thread = Builder::new().name("journal".into());
-                self.state = State::InProgress(thread.spawn(create)?);
-            }
-            State::InProgress(_) => {}
             // Deleting old segments has made enough room.
-            State::Ready(segment) => self.is_disk_full = segment.bytes < self.bytes / 2,
+            State::Ready(segment) if !self.is_short(segment) => self.is_disk_full = false,
+            State::Missing if !self.is_disk_full => self.create(number, self.bytes)?,
+            _ => self.enlarge(number, self.bytes)?,
         }
+        Ok(())
+    }
+
+    fn is_short(&self, segment: &Segment) -> bool {
+        segment.bytes < self.bytes / 2
+    }
+
+    /// Starts to give a missing or short segment this size, if the disk has space for that. An attempt that must fail
+    /// would take all space for a moment, and lose what the segment had.
+    pub fn enlarge(&mut self, number: u64, bytes: u64) -> io::Result<()> {
+        if matches!(self.state, State::InProgress(_))
+            || self.room().saturating_add(self.folder.free_bytes()) < bytes
+        {
+            return Ok(());
+        }
+        if let State::Ready(segment) = mem::replace(&mut self.state, State::Missing) {
+            while self.delete_old()? {}
+            self.old.push((segment.number, segment.bytes));
+        }
+        self.create(number, bytes)
+    }
+
+    fn create(&mut self, number: u64, bytes: u64) -> io::Result<()> {
+        let (folder, old) = (self.folder.clone(), self.old.pop());
+        let create = move || match old {
+            Some((old, _)) => folder.reuse_segment(old, number, bytes),
+            None => folder.create_segment(number, bytes),
+        };
+        self.state = State::InProgress(Builder::new().name("journal".into()).spawn(create)?);
         Ok(())
     }
 
@@ -83,7 +97,8 @@ impl Spare {
         self.state = match mem::replace(&mut self.state, State::Missing) {
             State::InProgress(thread) => {
                 let result = thread.join().expect("the thread doesn't panic");
-                self.is_disk_full = result.as_ref().is_err_and(is_disk_full);
+                self.is_disk_full =
+                    result.as_ref().map_or_else(is_disk_full, |it| self.is_short(it));
                 match result {
                     Ok(segment) => State::Ready(segment),
                     Err(_) if self.is_disk_full => State::Missing,
@@ -157,8 +172,7 @@ impl Spare {
     }
 
     pub fn bytes_on_disk(&self) -> u64 {
-        let next = if matches!(self.state, State::Missing) { 0 } else { self.bytes };
-        next + self.old.iter().map(|(_, bytes)| bytes).sum::<u64>()
+        self.room() + if matches!(self.state, State::InProgress(_)) { self.bytes } else { 0 }
     }
 }
 
@@ -167,10 +181,6 @@ impl Drop for Spare {
     fn drop(&mut self) {
         let _ = self.wait();
     }
-}
-
-pub fn is_disk_full(error: &io::Error) -> bool {
-    matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
 #[cfg(test)]
@@ -183,7 +193,7 @@ mod tests {
         let path = new_folder();
         let (folder, _lock) = Folder::open(path.path()).unwrap();
         let mut spare = Spare::new(&folder, 1024);
-        let fail = || Err(ErrorKind::StorageFull.into());
+        let fail = || Err(io::ErrorKind::StorageFull.into());
         spare.state = State::InProgress(Builder::new().spawn(fail).unwrap());
         assert!(spare.make_room(100).unwrap());
         assert!(!spare.make_room(100).unwrap());

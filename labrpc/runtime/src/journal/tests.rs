@@ -31,7 +31,7 @@ pub fn recorded_journal(options: Options) -> (Recorded, Journal) {
 }
 
 /// Appends a record, and makes it durable.
-fn commit(journal: &mut Journal, record: &[u8]) {
+pub fn commit(journal: &mut Journal, record: &[u8]) {
     journal.append(journal.log().end, record);
     journal.sync().unwrap();
 }

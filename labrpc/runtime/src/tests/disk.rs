@@ -74,6 +74,31 @@ fn an_old_copy_is_refused_once_although_the_disk_is_full() {
     assert_eq!(labgob::decode::<Hello>(&last).unwrap().folders, [0, 1]);
 }
 
+/// A server that is alone gets no messages that would wake it.
+#[test]
+fn an_idle_node_notices_that_its_disk_has_room_again() {
+    let (folder, servers) = (new_folder(), free_addresses(1));
+    let options = options(&servers, folder.path());
+    drop(Node::new(options.clone()).unwrap());
+    let next_segment = folder.path().join("segment-00000002");
+    fs::remove_file(&next_segment).unwrap();
+    let disk = Recorded::new(folder, options.journal, Rng::new(1));
+    disk.leave_free(0);
+    let _node = Running::start(Node::new(options.clone()).unwrap(), |_| Talker::silent(1));
+    let mut client = connect(options.clients);
+    client.set_read_timeout(None).unwrap();
+    client.write_all(b"a").unwrap();
+    client.read_exact(&mut [0]).unwrap();
+    // Until then, the node may be busy with the client.
+    std::thread::sleep(SECOND / 2);
+    disk.leave_free(1 << 20);
+    let is_created = |_| {
+        std::thread::sleep(SECOND / 10);
+        next_segment.exists()
+    };
+    assert!((0..600).any(is_created));
+}
+
 /// Clients are recognised by random numbers, so a repeated number would stand for an earlier
 /// client.
 #[test]

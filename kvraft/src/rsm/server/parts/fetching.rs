@@ -50,6 +50,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.parts.work = Some(Work::Fetching(fetch));
         self.parts.next_at = cx.now;
         self.keep_current_and(cx, Some(manifest));
+        cx.disk.expect_parts(manifest.set, manifest.bytes);
     }
 
     /// Handles a message for Raft that may offer a snapshot. Returns whether Raft should get the

@@ -240,14 +240,17 @@ fn says_when_the_next_set_has_no_room() {
     // A batch that needs a part waits until the caller has made room.
     set_free(&mut journal, 0);
     journal.save_part(4, 0, &part_contents(4, 0));
-    journal.save_part(5, 0, &part_contents(5, 0));
+    // More than the unused end of the file that set 4 has got.
+    for number in 0..12 {
+        journal.save_part(5, number, &part_contents(5, number));
+    }
     journal.save_snapshot(b"names both");
     for _ in 0..2 {
         assert_eq!(journal.sync().unwrap_err().kind(), ErrorKind::StorageFull);
     }
     set_free(&mut journal, 10 * size);
     while journal.sync().is_err() {}
-    assert_eq!([4, 5].map(|set| readable(&journal, set)), [1, 1]);
+    assert_eq!([4, 5].map(|set| readable(&journal, set)), [1, 12]);
 }
 
 #[test]
