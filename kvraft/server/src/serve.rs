@@ -16,6 +16,7 @@ use kvraft::store::Store;
 use logger::time_of_day;
 use replicated::dispatch::Direct;
 use replicated::{Options, Prepared, Protocol};
+use runtime::plain_host;
 use std::io::Read;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -263,12 +264,13 @@ fn prepare_process<S: Service, C: Protocol<S>>(arguments: &Serve) -> Result<Prep
 }
 
 /// Returns the index of a server in the list of all. `id` is its number there, from 1, or its host name. That can be
-/// with or without its domain.
+/// with or without its domain, and in any case.
 fn position(id: &str, peers: &[String]) -> Result<u16, String> {
     let is_host = |peer: &String| {
-        let host = host_and_port(peer).map_or("", |(host, _)| host);
+        let host = plain_host(host_and_port(peer).map_or("", |(host, _)| host));
+        let id = plain_host(id);
         let (short, long) = if id.len() < host.len() { (id, host) } else { (host, id) };
-        long.strip_prefix(short).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
+        long.strip_prefix(&short).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
     };
     let found = id.parse().map_or_else(
         |_| peers.iter().position(is_host).filter(|at| !peers[at + 1..].iter().any(is_host)),
@@ -324,7 +326,16 @@ mod tests {
                 "{why}"
             );
         }
-        assert!(position("db1", &["db1:1", "db1:2"].map(String::from)).is_err());
+        assert!(position("db1", &["db1:1", "DB1.:2"].map(String::from)).is_err());
+        for host in ["db2.lan", "DB2.Lan", "db2.lan.", "db2."] {
+            for id in ["DB2", "db2.", "Db2.LAN", "db2.lan."] {
+                assert_eq!(
+                    position(id, &["db1:1".into(), format!("{host}:1")]),
+                    Ok(1),
+                    "{id} {host}"
+                );
+            }
+        }
     }
 
     /// A host can have another address after each start, above all a container.

@@ -1,5 +1,6 @@
 //! Makes the certificates of a cluster.
 
+use crate::lookup::plain_host;
 use crate::tls::{ANY_SERVER, AUTHORITY, file_names, server_name};
 use rcgen::{
     BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose,
@@ -55,6 +56,8 @@ pub fn create_certificates(folder: &Path, hosts: &[Vec<String>]) -> Result<(), S
 }
 
 fn parameters(names: &[String], own_name: &str) -> Result<CertificateParams, rcgen::Error> {
+    // A name in a certificate must not end with a dot.
+    let names: Vec<_> = names.iter().map(|name| plain_host(name)).collect();
     let mut parameters = CertificateParams::new(names)?;
     parameters.distinguished_name.push(DnType::CommonName, own_name);
     parameters.not_before = date_time_ymd(2020, 1, 1);

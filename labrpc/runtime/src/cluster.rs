@@ -33,10 +33,11 @@ mod new_folder;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use new_folder::check_ready;
 pub use new_folder::fill_new_folder;
 
 use crate::journal::{read_durably, replace_file};
-use new_folder::is_not_ready;
+use crate::lookup::are_same_servers;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -78,8 +79,8 @@ pub fn mark_rejoining(folder: &Path) -> io::Result<()> {
 
 /// Returns whether a folder has belonged to a server, or was prepared for one. Then it must have a journal.
 pub(crate) fn needs_journal(folder: &Path) -> bool {
-    let is_ready = !fs::read_to_string(folder.join(FILE)).is_ok_and(|it| is_not_ready(&it));
-    is_ready && [FILE, REJOINING_FILE].iter().any(|file| folder.join(file).exists())
+    check_ready(folder).is_ok()
+        && [FILE, REJOINING_FILE].iter().any(|file| folder.join(file).exists())
 }
 
 /// Returns the id of a cluster with this server's backup, without its random bits.
@@ -159,6 +160,7 @@ impl Cluster {
         servers: &[String],
         draw: impl FnOnce() -> u64,
     ) -> Result<Self, String> {
+        check_ready(folder)?;
         let file = folder.join(FILE);
         let (membership, folders) = match read_durably(&file) {
             Ok(text) => parse(&String::from_utf8_lossy(&text), me, servers)
@@ -331,8 +333,7 @@ impl Cluster {
                     .into()
             } else {
                 format!(
-                    "Otherwise, if all other servers have their folders, delete {folder} and run \
-                     'kvraft rejoin {folder}'"
+                    "Otherwise, if all other servers have their folders, run 'kvraft rejoin {folder}'"
                 )
             };
             return Err(format!(
@@ -411,11 +412,6 @@ impl Cluster {
 
 /// Reads the file, and checks that it belongs to this server and this list of servers.
 fn parse(text: &str, me: u16, servers: &[String]) -> Result<(Membership, Vec<u32>), String> {
-    if is_not_ready(text) {
-        return Err("'kvraft restore' or 'kvraft rejoin' was interrupted. Run it again with the \
-                    same folder"
-            .into());
-    }
     let field = |name: &str| {
         let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         line.ok_or_else(|| format!("the file is damaged: it has no line '{name} …'"))
@@ -429,7 +425,7 @@ fn parse(text: &str, me: u16, servers: &[String]) -> Result<(Membership, Vec<u32
             me + 1
         ));
     }
-    if list != servers.join(" ") {
+    if !are_same_servers(&list.split(' ').collect::<Vec<_>>(), servers) {
         return Err(format!(
             "this folder belongs to the cluster of {list}, and the servers given are {}. The \
              servers of a cluster can't be changed",

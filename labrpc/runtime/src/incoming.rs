@@ -2,6 +2,7 @@
 
 use crate::cluster::Hello;
 use crate::frame::{FrameReader, Kind, PREAMBLE, write_frame};
+use crate::lookup::are_same_servers;
 use crate::stream::Stream;
 use labrpc::Instant;
 use slab::Slab;
@@ -56,7 +57,7 @@ impl Incoming {
         servers: &[String],
     ) -> Result<Hello, String> {
         let hello: Hello = labgob::decode(content).map_err(|error| format!("invalid: {error}"))?;
-        if hello.servers != servers {
+        if !are_same_servers(&hello.servers, servers) {
             return Err(format!(
                 "server {} was started with the servers {}, and server {} with {}",
                 hello.from + 1,

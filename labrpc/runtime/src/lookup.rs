@@ -1,4 +1,4 @@
-//! Looks up host names.
+//! Looks up host names, and compares them.
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -33,4 +33,19 @@ impl Lookup {
             Ok(result) => Some(result),
         }
     }
+}
+
+/// Returns a host name in the form in which names are compared: in lower case, and without a dot at its end.
+#[doc(hidden)]
+pub fn plain_host(host: &str) -> String {
+    host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase()
+}
+
+/// Returns whether two lists have the same hosts and ports, in the same order.
+pub(crate) fn are_same_servers(a: &[impl AsRef<str>], b: &[String]) -> bool {
+    fn plain(server: &str) -> (String, &str) {
+        let (host, port) = server.rsplit_once(':').unwrap_or((server, ""));
+        (plain_host(host), port)
+    }
+    a.iter().map(|it| plain(it.as_ref())).eq(b.iter().map(|it| plain(it)))
 }

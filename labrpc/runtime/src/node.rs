@@ -79,6 +79,8 @@ impl Node {
             )
             .into());
         }
+        // A service manager starts a server again and again, also while its folder is being filled.
+        cluster::check_ready(folder)?;
         let journal = Journal::open(folder, *journal).map_err(|error| error.to_string())?;
         let cluster = Cluster::load(folder, *me, names, || rng.next_u64())?;
         let poll = Poll::new().map_err(|error| format!("can't wait for events: {error}"))?;

@@ -152,9 +152,7 @@ fn a_server_that_has_lost_its_folder_takes_part_again() {
 
     let rejoin = format!("rejoin {data}");
     machine.expect_failure(3, start(3), &format!("run 'kvraft {rejoin}'"));
-    fails(&rejoin, "isn't empty");
-    fs::remove_dir_all(&data).unwrap();
-    fs::create_dir(&data).unwrap(); // A mount point can't be deleted.
+    fails(&format!("rejoin {old}"), "isn't empty");
     succeeds(&rejoin, "");
     let back = start(3);
     let mut status = String::new();

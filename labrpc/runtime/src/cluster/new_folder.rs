@@ -3,11 +3,16 @@
 //! The folder may be a mount point, so it can't be filled elsewhere and then renamed. Instead, the file `cluster`
 //! says that the folder isn't ready. It is durable before the first other file, and goes in one step after the last one.
 //! A server of any version refuses the folder until then.
+//!
+//! A service manager may have started a server with the empty folder. That leaves a journal without batches, and no file
+//! `cluster`. Such a server has never voted or taken an entry, so its files count as nothing.
 
 use super::FILE;
-use crate::journal::{create_folder, rename_durably, replace_file};
+use crate::journal::{create_folder, is_journal_file, is_unused_file, lock_folder};
+use crate::journal::{rename_durably, replace_file};
+use std::fs::{self, File};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 /// The contents of the file `cluster` until the folder is ready.
 const NOT_READY: &str = "This folder isn't ready. Run 'kvraft restore' or 'kvraft rejoin' again.\n";
@@ -15,26 +20,15 @@ const NOT_READY: &str = "This folder isn't ready. Run 'kvraft restore' or 'kvraf
 /// File systems create this folder in their root.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// How the names of all files begin that can be there after an interrupted attempt. `kvraft` writes the `log` of a
-/// server that has refused the folder.
-const NAMES: [&str; 10] = [
-    "cluster",
-    "format",
-    "lock",
-    "log",
-    "parts-",
-    "rejoining",
-    "restored",
-    "segment-",
-    "snapshot-",
-    "synced",
-];
+/// The files beside the journal that can be there after an interrupted attempt.
+const NAMES: [&str; 5] = [FILE, "rejoining", "rejoining.new", "restored", "restored.new"];
 
 /// Fills the data folder of a new server. The folder must be empty or missing, unless an earlier attempt was
-/// interrupted: then it begins anew. If `fill` fails, the folder is as empty or missing as before.
+/// interrupted, or a server has started there without ever joining a cluster: then it begins anew. If `fill` fails, the
+/// folder is empty, or missing as before.
 ///
 /// # Errors
-/// If the folder isn't empty, or can't be written, or if `fill` fails.
+/// If the folder isn't empty, is in use or can't be written, or if `fill` fails.
 pub fn fill_new_folder(
     folder: &Path,
     fill: impl FnOnce(&Path) -> Result<(), String>,
@@ -45,21 +39,14 @@ pub fn fill_new_folder(
     let marker = folder.join(FILE);
     // A crash may leave this file. The server replaces it when it joins its cluster.
     let unused = marker.with_extension("new");
-    let was_interrupted = fs::read_to_string(&marker).is_ok_and(|text| is_not_ready(&text));
-    let is_left = |path: &PathBuf| {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        *path == unused || was_interrupted && NAMES.iter().any(|start| name.starts_with(start))
-    };
-    if !contents(folder).map_err(failed)?.iter().all(is_left) {
-        return Err(format!(
-            "{} isn't empty. Name an empty folder, or one that doesn't exist",
-            folder.display()
-        ));
-    }
-    if !was_interrupted {
+    let lock = lock_if_new(folder)?;
+    if !is_not_ready(folder) {
         replace_file(&marker, NOT_READY).map_err(failed)?;
     }
-    let result = clear(folder, &marker)
+    // If the locked file were deleted, a server could lock another one with its name.
+    let cleared = clear(folder, &[FILE, "lock"]);
+    drop(lock);
+    let result = cleared
         .map_err(failed)
         .and_then(|()| fill(folder))
         .and_then(|()| rename_durably(&marker, &unused).map_err(failed));
@@ -67,7 +54,7 @@ pub fn fill_new_folder(
         let _ = fs::remove_file(&unused);
     } else {
         // If this fails, the next attempt does it.
-        let _ = clear(folder, &marker).and_then(|()| fs::remove_file(&marker));
+        let _ = clear(folder, &[FILE]).and_then(|()| fs::remove_file(&marker));
         if is_missing {
             let _ = fs::remove_dir(folder);
         }
@@ -75,14 +62,63 @@ pub fn fill_new_folder(
     result
 }
 
-/// Returns whether the file `cluster` says that its folder isn't ready.
-pub(super) fn is_not_ready(text: &str) -> bool {
-    text == NOT_READY
+/// Locks a folder, if nothing in it is of any value.
+fn lock_if_new(folder: &Path) -> Result<File, String> {
+    let check = || match first_needed_file(folder) {
+        Ok(None) => Ok(()),
+        Ok(Some(file)) => Err(format!(
+            "{} isn't empty. Name an empty folder, or one that doesn't exist. This one has {}",
+            folder.display(),
+            file.file_name().unwrap_or_default().display()
+        )),
+        Err(error) => Err(format!("can't read {}: {error}", folder.display())),
+    };
+    // The first check keeps the file `lock` out of other folders. A server may change the folder until the second one.
+    check()?;
+    let lock = lock_folder(folder).map_err(|error| error.to_string())?;
+    check().map(|()| lock)
 }
 
-/// Deletes everything but `marker`.
-fn clear(folder: &Path, marker: &Path) -> io::Result<()> {
-    contents(folder)?.iter().filter(|path| *path != marker).try_for_each(fs::remove_file)
+/// Returns a file that must not be deleted, if there is one.
+fn first_needed_file(folder: &Path) -> io::Result<Option<PathBuf>> {
+    let was_interrupted = is_not_ready(folder);
+    // `kvraft` writes the `log` of each server that it starts.
+    let was_started = was_interrupted || folder.join("format").exists();
+    for path in contents(folder)? {
+        let is_left = was_interrupted && (is_journal_file(&path) || is_one_of(&path, &NAMES))
+            || was_started && path.ends_with("log")
+            || path.ends_with("cluster.new");
+        if !is_left && !is_unused_file(&path)? {
+            return Ok(Some(path));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns whether the file `cluster` says that its folder isn't ready.
+fn is_not_ready(folder: &Path) -> bool {
+    fs::read_to_string(folder.join(FILE)).is_ok_and(|text| text == NOT_READY)
+}
+
+/// Refuses a folder that is being filled, or whose filling was interrupted.
+pub(crate) fn check_ready(folder: &Path) -> Result<(), String> {
+    if is_not_ready(folder) {
+        return Err(format!(
+            "'kvraft restore' or 'kvraft rejoin' was interrupted. Run it again with the same folder \
+             (according to {})",
+            folder.join(FILE).display()
+        ));
+    }
+    Ok(())
+}
+
+fn is_one_of(path: &Path, names: &[&str]) -> bool {
+    names.iter().any(|name| path.ends_with(name))
+}
+
+/// Deletes all files but those with the `kept` names.
+fn clear(folder: &Path, kept: &[&str]) -> io::Result<()> {
+    contents(folder)?.iter().filter(|path| !is_one_of(path, kept)).try_for_each(fs::remove_file)
 }
 
 fn contents(folder: &Path) -> io::Result<Vec<PathBuf>> {

@@ -210,6 +210,70 @@ fn a_new_disk_can_be_filled() {
     assert!(disk.path().join("lost+found").exists());
 }
 
+/// Does what a server does that starts with an empty folder, and finds no others.
+fn start_in_vain(folder: &Path) -> Journal {
+    let journal = Journal::open(folder, Options { segment_bytes: 256 }).unwrap();
+    Cluster::load(folder, 0, &servers(), || 6).unwrap();
+    journal
+}
+
+#[test]
+fn a_folder_can_be_filled_after_a_start_that_came_too_early() {
+    let recorded = Recorded::new(new_folder(), Options::default(), Rng::new(1));
+    let server = start_in_vain(recorded.path());
+    assert!(restore(recorded.path()).unwrap_err().contains("another server is using"));
+    drop(server);
+    restore(recorded.path()).unwrap();
+    // The power fails during the start, or while the folder is filled.
+    for folder in recorded.after_power_cuts() {
+        fs::create_dir(folder.path().join("lost+found")).unwrap();
+        if !Cluster::load(folder.path(), 0, &servers(), || 6).is_ok_and(|it| it.restored.is_some())
+        {
+            restore(folder.path()).unwrap();
+        }
+        assert_eq!(start_in_vain(folder.path()).state(), b"state");
+    }
+}
+
+#[test]
+fn a_folder_with_any_trace_of_use_is_not_filled() {
+    let vote_and_lose = |folder: &Path, name| {
+        let mut journal = start_in_vain(folder);
+        journal.save_state(b"voted");
+        journal.sync().unwrap();
+        fs::remove_file(folder.join(name)).unwrap();
+    };
+    let add = |folder: &Path, name| fs::write(folder.join(name), "").unwrap();
+    let changes: [&dyn Fn(&Path); 8] = [
+        &|folder| vote_and_lose(folder, "synced"),
+        &|folder| vote_and_lose(folder, "segment-00000001"),
+        &|folder| start_in_vain(folder).raise_level(1),
+        &|folder| drop(Cluster::load(folder, 0, &servers()[..1], || 6)),
+        &|folder| add(folder, "segment-00000003"),
+        &|folder| add(folder, "parts-00000001"),
+        &|folder| add(folder, "logbook"),
+        &|folder| fs::rename(folder.join("format"), folder.join("log")).unwrap(),
+    ];
+    for (number, change) in changes.iter().enumerate() {
+        let folder = new_folder();
+        start_in_vain(folder.path());
+        change(folder.path());
+        let files = || fs::read_dir(folder.path()).unwrap().count();
+        let (before, why) = (files(), restore(folder.path()).unwrap_err());
+        assert!(why.contains("isn't empty") && files() == before, "{number}: {why}");
+    }
+}
+
+#[test]
+fn a_folder_takes_host_names_in_any_spelling() {
+    let (folders, _) = complete_cluster();
+    let load = |list: [&str; 3]| Cluster::load(folders[0].path(), 0, &list.map(String::from), || 6);
+    assert!(load(["A:1", "b.:1", "c:1"]).is_ok());
+    for other in ["c:2", "c.lan:1", "cc:1"] {
+        assert!(load(["a:1", "b:1", other]).unwrap_err().contains("can't be changed"));
+    }
+}
+
 #[test]
 fn a_server_that_has_lost_its_folder_stays_out() {
     for lost in 0..3 {

@@ -132,7 +132,7 @@ fn read_segments(folder: &Folder, synced: u64) -> Result<(Vec<StoredSegment>, u6
     Ok((segments, last))
 }
 
-fn length_without_zeros(bytes: &[u8]) -> usize {
+pub fn length_without_zeros(bytes: &[u8]) -> usize {
     // Whole blocks first: a comparison is quick in debug builds, too.
     const ZEROS: [u8; 4096] = [0; 4096];
     let mut rest = bytes;

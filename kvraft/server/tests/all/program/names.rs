@@ -3,6 +3,20 @@
 use super::*;
 use std::net::ToSocketAddrs;
 
+#[test]
+fn servers_may_spell_a_host_name_differently() {
+    let machine = Machine::new();
+    let port = machine.port(1);
+    let start =
+        |id, host| machine.start_after(":", id, &format!("{host}:{port},{host}:{}", port + 1), &[]);
+    for [first, second] in [["localhost", "LOCALHOST"], ["LocalHost", "localhost"]] {
+        let servers = [start(1, first), start(2, second)];
+        let is_stored = || exchange(connect(port), "SET a 1\r\n", 5).unwrap() == b"+OK\r\n";
+        assert!((0..20).any(|_| is_stored()));
+        servers.into_iter().for_each(stop);
+    }
+}
+
 /// For example, its machine was removed from the network with its name.
 #[test]
 fn a_cluster_goes_on_although_a_host_name_is_gone() {
