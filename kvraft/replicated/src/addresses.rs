@@ -1,8 +1,8 @@
 //! Where the servers are, and where this one listens.
 
-use runtime::Lookup;
+use runtime::{Lookup, plain_host};
 use std::io::ErrorKind;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::time::Duration;
 
 /// The log target, by which users filter.
@@ -36,11 +36,11 @@ impl Addresses {
     ) -> Result<Self, String> {
         let hosts = Host::find("--peers", peers)?;
         let known: Vec<_> = hosts.iter().filter_map(Host::address).collect();
-        check_distinct(&known)?;
+        check_distinct(&hosts)?;
         check_loopback(&known, has_certificates)?;
         let mut listen = match listen {
             Some(listen) => find_here("--listen", listen)?,
-            None => own_addresses(&hosts, me, has_certificates)?,
+            None => own_addresses(&hosts, me, has_certificates, is_here)?,
         };
         check_loopback(&listen[..1], has_certificates)?;
         listen.retain(|address| has_certificates || address.ip().is_loopback());
@@ -70,12 +70,18 @@ pub fn host_and_port(text: &str) -> Result<(&str, u16), String> {
 
 /// Returns the addresses of a host and port on this machine. `option` is where the user has written them.
 pub(crate) fn find_here(option: &str, text: &String) -> Result<Vec<SocketAddr>, String> {
-    Host::find(option, std::slice::from_ref(text))?.remove(0).found.map(here)
+    Host::find(option, std::slice::from_ref(text))?
+        .remove(0)
+        .found
+        .map(|found| here(found, is_here))
+}
+
+fn is_here(address: &SocketAddr) -> bool {
+    TcpListener::bind(SocketAddr::new(address.ip(), 0)).is_ok()
 }
 
 /// Keeps the addresses that this machine has, unless it has none of them. Without IPv6, `localhost` may be `::1` as well.
-fn here(mut found: Vec<SocketAddr>) -> Vec<SocketAddr> {
-    let is_here = |address: &SocketAddr| TcpListener::bind((address.ip(), 0)).is_ok();
+fn here(mut found: Vec<SocketAddr>, is_here: fn(&SocketAddr) -> bool) -> Vec<SocketAddr> {
     if found.iter().any(is_here) {
         found.retain(is_here);
     }
@@ -113,6 +119,11 @@ impl<'a> Host<'a> {
         self.text.parse::<SocketAddr>().is_err()
     }
 
+    /// Returns whether the host is a name whose address can change, or be out of date.
+    fn can_move(&self) -> bool {
+        self.is_name() && !plain_host(self.name).contains("localhost")
+    }
+
     /// Returns the first address, if the host has been found.
     fn address(&self) -> Option<SocketAddr> {
         self.found.as_ref().ok().map(|found| found[0])
@@ -127,19 +138,30 @@ impl<'a> Host<'a> {
 /// Returns where a server listens if its user hasn't chosen an address: at all addresses that its name has here.
 ///
 /// On Debian and others, the name of a machine is 127.0.1.1 on this machine itself. If other machines take part, that is
-/// never meant.
+/// never meant. After a container was replaced, its name can have the old address for a while. In both cases, the server
+/// listens on all addresses, so that others reach it as soon as they know the right one.
 fn own_addresses(
     hosts: &[Host<'_>],
     me: usize,
     has_certificates: bool,
+    is_here: fn(&SocketAddr) -> bool,
 ) -> Result<Vec<SocketAddr>, String> {
     let Host { name, port, found, .. } = &hosts[me];
-    let is_for_others = hosts[me].is_name() && !name.contains("localhost");
+    let found = found.clone().map(|found| here(found, is_here));
+    let may_need_all = hosts[me].can_move() && has_certificates;
     let mut others = hosts.iter().enumerate().filter(|(number, _)| *number != me);
-    let needs_all = is_for_others && has_certificates && others.any(|(_, it)| it.is_elsewhere());
-    let why = match found {
-        Ok(found) if !is_for_others || found.iter().any(|it| !it.ip().is_loopback()) => {
-            return Ok(here(found.clone()));
+    let mut needs_all = may_need_all && others.any(|(_, it)| it.is_elsewhere());
+    let why = match &found {
+        Ok(found) if may_need_all && !is_here(&found[0]) => {
+            needs_all = true;
+            format!(
+                "'{name}' is {}, which is not an address of this machine. Either the name server \
+                 isn't up to date, or --id is wrong",
+                found[0].ip()
+            )
+        }
+        Ok(found) if !hosts[me].can_move() || found.iter().any(|it| !it.ip().is_loopback()) => {
+            return Ok(found.clone());
         }
         Ok(found) => {
             format!("other machines can't reach '{name}', because it is {} here", found[0].ip())
@@ -149,10 +171,18 @@ fn own_addresses(
     };
     if needs_all {
         log::warn!(target: LOG, "{why}. So this server listens on all addresses. To choose one, use --listen");
-        return Ok(vec![(Ipv4Addr::UNSPECIFIED, *port).into()]);
+        return Ok(vec![(all_addresses(hosts), *port).into()]);
     }
     log::info!(target: LOG, "{why}. If they should, add --listen 0.0.0.0:{port}");
-    found.clone()
+    found
+}
+
+/// Returns what stands for all addresses of this machine: those of IPv4, unless the servers have only others.
+fn all_addresses(hosts: &[Host<'_>]) -> IpAddr {
+    let known = hosts.iter().flat_map(|host| host.found.iter().flatten());
+    let mut known = known.filter(|address| !address.ip().is_loopback()).peekable();
+    let needs_ipv6 = known.peek().is_some() && known.all(SocketAddr::is_ipv6);
+    if needs_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }
 }
 
 /// Returns where a server accepts clients if they don't have to log in: only on its own machine. `why` is the reason.
@@ -168,19 +198,42 @@ pub(crate) fn only_here(listen: &[SocketAddr], why: &str) -> Vec<SocketAddr> {
     local
 }
 
-/// Checks that no two servers need the same port.
-fn check_distinct(clients: &[SocketAddr]) -> Result<(), String> {
-    let servers = clients.iter().copied().map(server_address).collect::<Result<Vec<_>, _>>()?;
-    let mut all = [clients, &servers].concat();
-    all.sort_unstable();
-    match all.windows(2).find(|pair| pair[0] == pair[1]) {
-        Some(pair) => Err(format!(
-            "--peers: {} is needed twice. Each server uses the port that is given, and the \
-             one that is higher by {SERVER_PORT_OFFSET}",
-            pair[0]
-        )),
-        None => Ok(()),
+/// Checks that no two servers need the same port. If only their names have the same address, the name server may be out of
+/// date: a new container can get the address of another one that has ended.
+fn check_distinct(hosts: &[Host<'_>]) -> Result<(), String> {
+    let by_address = |host: &Host<'_>| Some(host.address()?.ip());
+    let by_name = |host: &Host<'_>| Some(plain_host(host.name));
+    let fixed = |host: &Host<'_>| by_address(host).filter(|_| !host.can_move());
+    let twice = needed_twice(hosts, fixed).map(|it| SocketAddr::from(it).to_string());
+    let twice =
+        twice.or_else(|| needed_twice(hosts, by_name).map(|(name, port)| format!("{name}:{port}")));
+    if let Some(address) = twice {
+        return Err(format!(
+            "--peers: {address} is needed twice. Each server uses the port that is given, and the \
+             one that is higher by {SERVER_PORT_OFFSET}"
+        ));
     }
+    if let Some(address) = needed_twice(hosts, by_address).map(SocketAddr::from) {
+        log::warn!(target: LOG,
+            "--peers: two servers have the address {address}. This server looks them up again while it runs. \
+             If that doesn't help, correct the list or the name server"
+        );
+    }
+    Ok(())
+}
+
+/// Returns a place and a port that two servers need. Skips hosts without a `place`.
+fn needed_twice<T: Clone + Ord>(
+    hosts: &[Host<'_>],
+    place: impl Fn(&Host<'_>) -> Option<T>,
+) -> Option<(T, u16)> {
+    let mut all = Vec::new();
+    for host in hosts {
+        let ports = [Some(host.port), host.port.checked_add(SERVER_PORT_OFFSET)];
+        all.extend(ports.into_iter().filter_map(|port| place(host).zip(port)));
+    }
+    all.sort_unstable();
+    all.windows(2).find(|pair| pair[0] == pair[1]).map(|pair| pair[0].clone())
 }
 
 /// Refuses addresses that other machines can reach, unless the servers have certificates.
@@ -206,19 +259,57 @@ pub(crate) fn server_address(mut address: SocketAddr) -> Result<SocketAddr, Stri
 mod tests {
     use super::*;
 
-    /// Returns where the first server listens. Each server has a name and an address, or none that is known.
+    /// Each server has a name and an address, or none that is known.
+    fn hosts<'a>(servers: &[(&'a str, &str)]) -> Vec<Host<'a>> {
+        let host = |&(text, ip): &(&'a str, &str)| {
+            let (name, port) = host_and_port(text).unwrap();
+            let found = ip.parse().map(|ip| vec![SocketAddr::new(ip, port)]);
+            Host { text, name, port, found: found.map_err(|_| "unknown".into()) }
+        };
+        servers.iter().map(host).collect()
+    }
+
+    /// Returns where the first server listens. Its machine has the address 192.0.2.1.
     fn listen(servers: &[(&str, &str)], has_certificates: bool) -> Result<String, String> {
-        let hosts = servers.iter().map(|&(text, ip)| Host {
-            text,
-            name: host_and_port(text).unwrap().0,
-            port: 7001,
-            found: ip
-                .parse()
-                .map(|ip| vec![SocketAddr::new(ip, 7001)])
-                .map_err(|_| "unknown".into()),
-        });
-        let found = own_addresses(&hosts.collect::<Vec<_>>(), 0, has_certificates)?;
+        let is_here =
+            |it: &SocketAddr| it.ip().is_loopback() || it.ip() == Ipv4Addr::new(192, 0, 2, 1);
+        let found = own_addresses(&hosts(servers), 0, has_certificates, is_here)?;
         Ok(found[0].ip().to_string())
+    }
+
+    #[test]
+    fn a_server_whose_name_has_an_old_address_listens_on_all() {
+        let (old, other) = (("db1:7001", "192.0.2.9"), ("db2:7001", "192.0.2.2"));
+        for (servers, has_certificates, expected) in [
+            (vec![old, other], true, "0.0.0.0"),
+            (vec![old], true, "0.0.0.0"),
+            (vec![("db1:7001", "2001:db8::9"), ("db2:7001", "")], true, "::"),
+            (vec![("db1:7001", ""), ("db2:7001", "2001:db8::2")], true, "::"),
+            // These addresses are refused later, with the reason.
+            (vec![old, other], false, "192.0.2.9"),
+            (vec![("192.0.2.9:7001", "192.0.2.9"), other], true, "192.0.2.9"),
+        ] {
+            assert_eq!(listen(&servers, has_certificates), Ok(expected.into()), "{servers:?}");
+        }
+    }
+
+    #[test]
+    fn only_names_that_can_move_may_have_the_same_address() {
+        for (first, second, ip, twice) in [
+            ("db1:7001", "db2:7001", "192.0.2.2", None),
+            ("db1:7001", "192.0.2.2:7001", "192.0.2.2", None),
+            ("db1:7001", "DB1.:7001", "192.0.2.2", Some("db1:7001")),
+            ("db1:7001", "db1:17001", "", Some("db1:17001")),
+            ("[::1]:7001", "[0::1]:7001", "::1", Some("[::1]:7001")),
+            ("LOCALHOST:7001", "127.0.0.1:7001", "127.0.0.1", Some("127.0.0.1:7001")),
+        ] {
+            let why = check_distinct(&hosts(&[(first, ip), (second, ip)])).err();
+            assert_eq!(
+                why.as_deref().and_then(|it| it.split(' ').nth(1)),
+                twice,
+                "{first} {second}"
+            );
+        }
     }
 
     #[test]
@@ -231,6 +322,7 @@ mod tests {
             ("db1:7001", "", "0.0.0.0"),
             // The user has asked for these.
             ("localhost:7001", "127.0.0.1", "127.0.0.1"),
+            ("LOCALHOST:7001", "127.0.0.1", "127.0.0.1"),
             ("127.0.0.1:7001", "127.0.0.1", "127.0.0.1"),
         ] {
             assert_eq!(listen(&[(name, ip), other], true), Ok(expected.into()));
