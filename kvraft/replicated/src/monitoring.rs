@@ -33,6 +33,9 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(3);
 /// How long a connection may take in all.
 const LIMIT: Duration = Duration::from_secs(10);
 
+/// How many bytes are read after the answer.
+const MAX_IGNORED: u64 = 16 << 20;
+
 /// The number of connections at a time. Others wait, because the server needs open files for its journal.
 const MAX_CONNECTIONS: usize = 16;
 
@@ -134,10 +137,14 @@ fn serve(socket: Arc<TcpStream>, pages: &Pages) -> io::Result<()> {
     client.socket.peek(&mut first)?;
     match &pages.certificates {
         Some(certificates) if first == [HANDSHAKE] => {
-            answer(&mut certificates.serve_client(client)?, pages, true)
+            answer(&mut certificates.serve_client(&mut client)?, pages, true)?;
         }
-        _ => answer(&mut client, pages, false),
+        _ => answer(&mut client, pages, false)?,
     }
+    // To close a connection with unread input, such as a body, would reset it, and the client could lose the answer.
+    client.socket.shutdown(Shutdown::Write)?;
+    client.since = Instant::now();
+    io::copy(&mut client.take(MAX_IGNORED), &mut io::sink()).map(drop)
 }
 
 /// A connection with a time limit.

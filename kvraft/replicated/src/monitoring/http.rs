@@ -1,14 +1,20 @@
-//! One HTTP request of monitoring, and its answer.
+//! One HTTP request of monitoring, and its answer. The rules are those of RFC 9110 and 9112, except that a request may lack
+//! the header `Host`: the health checks of load balancers often do.
 
 use super::pages::Pages;
 use crate::password::is_equal;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::borrow::Cow;
-use std::io::{self, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::time::{Duration, SystemTime};
+use time::OffsetDateTime;
 
 /// The maximum size of a request, with its headers.
 const MAX_REQUEST: usize = 8 << 10;
+
+/// The other methods of HTTP, which no page allows.
+const OTHER_METHODS: [&str; 7] = ["CONNECT", "DELETE", "OPTIONS", "PATCH", "POST", "PUT", "TRACE"];
 
 /// The status and the text of an answer.
 type Page = (&'static str, Cow<'static, str>);
@@ -19,34 +25,57 @@ pub(super) fn answer(
     pages: &Pages,
     is_encrypted: bool,
 ) -> io::Result<()> {
-    let head = read_head(client);
-    let request = head.as_deref().and_then(Request::parse);
-    let (status, text) = match &request {
-        None => ("400 Bad Request", "this is not a complete HTTP request\n".into()),
-        Some(request) => pages.find(request, is_encrypted),
+    let mut head = String::new();
+    let request = read_head(client, &mut head).and_then(|()| Request::parse(&head));
+    let (status, text) =
+        request.map_or_else(|refusal| refusal, |request| pages.find(&request, is_encrypted));
+    let more = match &status[..3] {
+        "401" => "WWW-Authenticate: Basic realm=\"kvraft\"\r\n",
+        "405" => "Allow: GET, HEAD\r\n",
+        _ => "",
     };
-    let login =
-        if status.starts_with("401") { "WWW-Authenticate: Basic realm=\"kvraft\"\r\n" } else { "" };
-    let length = text.len();
-    let body = if request.is_some_and(|it| it.method == "HEAD") { "" } else { &*text };
+    let (date, length) = (date(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()), text.len());
+    let body = if head.starts_with("HEAD ") { "" } else { &*text };
     let answer = format!(
-        "HTTP/1.1 {status}\r\nContent-Type: text/plain; version=0.0.4\r\nContent-Length: {length}\r\n\
-         {login}Connection: close\r\n\r\n{body}"
+        "HTTP/1.1 {status}\r\nDate: {date}\r\nContent-Type: text/plain; version=0.0.4\r\n\
+         Content-Length: {length}\r\nCache-Control: no-store\r\n{more}Connection: close\r\n\r\n{body}"
     );
     client.write_all(answer.as_bytes())?;
     client.flush()
 }
 
-/// Reads a request up to the empty line after its headers. Returns `None` if that doesn't come in time.
-fn read_head(client: &mut impl Read) -> Option<String> {
-    let (mut request, mut length) = ([0; MAX_REQUEST], 0);
+/// Returns a time as in `Sun, 06 Nov 1994 08:49:37 GMT`.
+fn date(since_1970: Duration) -> String {
+    let time = OffsetDateTime::UNIX_EPOCH + since_1970;
+    let (weekday, month) = (time.weekday().to_string(), time.month().to_string());
+    let (day, year, (hour, minute, second)) = (time.day(), time.year(), time.to_hms());
+    format!("{weekday:.3}, {day:02} {month:.3} {year} {hour:02}:{minute:02}:{second:02} GMT")
+}
+
+fn bad_request(why: &'static str) -> Page {
+    ("400 Bad Request", why.into())
+}
+
+/// Reads a request into `head`, up to the empty line after its headers. Skips empty lines before it. A line may end without
+/// a carriage return.
+fn read_head(client: &mut impl Read, head: &mut String) -> Result<(), Page> {
+    let mut client = BufReader::new(client).take(MAX_REQUEST as u64);
     loop {
-        if let Some(end) = request[..length].windows(4).position(|it| it == b"\r\n\r\n") {
-            return Some(String::from_utf8_lossy(&request[..end]).into_owned());
+        let mut line = Vec::new();
+        // After an error, the line has no end.
+        let _ = client.read_until(b'\n', &mut line);
+        match &line[..] {
+            b"\n" | b"\r\n" if head.is_empty() => {}
+            b"\n" | b"\r\n" => return Ok(()),
+            _ => *head += &String::from_utf8_lossy(&line),
         }
-        match client.read(&mut request[length..]) {
-            Ok(count @ 1..) => length += count,
-            _ => return None,
+        if !line.ends_with(b"\n") {
+            let status = match client.limit() {
+                0 if head.contains('\n') => "431 Request Header Fields Too Large",
+                0 if head.contains(' ') => "414 URI Too Long",
+                _ => return Err(bad_request("this is not a complete HTTP request\n")),
+            };
+            return Err((status, format!("a request can have {MAX_REQUEST} bytes\n").into()));
         }
     }
 }
@@ -58,18 +87,60 @@ struct Request<'a> {
     authorization: &'a str,
 }
 
+/// Returns the path of a request's target. Proxies send the whole URL.
+fn path_of(target: &str) -> &str {
+    let target = target.split_once('?').map_or(target, |(target, _)| target);
+    let is_http = |scheme: &str| ["http", "https"].iter().any(|it| scheme.eq_ignore_ascii_case(it));
+    match target.split_once("://") {
+        Some((scheme, rest)) if is_http(scheme) => rest.find('/').map_or("/", |at| &rest[at..]),
+        _ => target,
+    }
+}
+
+/// Returns the name and the value of a header, or `None` if a proxy could read it in another way.
+fn split_header(line: &str) -> Option<(&str, &str)> {
+    let (name, value) = line.split_once(':')?;
+    let is_allowed = |it: char| it.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(it);
+    let is_valid =
+        !name.is_empty() && name.chars().all(is_allowed) && !value.contains(['\r', '\0']);
+    is_valid.then(|| (name, value.trim()))
+}
+
 impl<'a> Request<'a> {
-    fn parse(head: &'a str) -> Option<Self> {
+    fn parse(head: &'a str) -> Result<Self, Page> {
         let mut lines = head.lines();
-        let mut words = lines.next()?.split(' ');
-        let (method, target) = (words.next()?, words.next()?);
-        let mut headers = lines.filter_map(|line| line.split_once(':'));
-        let authorization = headers.find(|(name, _)| name.eq_ignore_ascii_case("authorization"));
-        Some(Self {
-            method,
-            path: target.split('?').next()?,
-            authorization: authorization.map_or("", |(_, value)| value.trim()),
-        })
+        let words: Vec<_> = lines.next().unwrap_or_default().split_ascii_whitespace().collect();
+        let no_request = || bad_request("the first line must be like GET /health HTTP/1.1\n");
+        let [method, target, version] = words[..] else { return Err(no_request()) };
+        match version.strip_prefix("HTTP/").map(str::as_bytes) {
+            Some([b'1', b'.', b'0'..=b'9']) => {}
+            Some([b'0'..=b'9', b'.', b'0'..=b'9']) => {
+                return Err(("505 HTTP Version Not Supported", "use HTTP/1.1\n".into()));
+            }
+            _ => return Err(no_request()),
+        }
+        let headers: Option<Vec<_>> = lines.map(split_header).collect();
+        let headers = headers.ok_or_else(|| bad_request("a header is not like Name: value\n"))?;
+        let all = |name: &'static str| {
+            headers.iter().filter(move |it| it.0.eq_ignore_ascii_case(name)).map(|it| it.1)
+        };
+        if all("host").count() > 1 || all("host").any(|it| it.contains([' ', '/', '@'])) {
+            return Err(bad_request("the header Host must name one host\n"));
+        }
+        let list = |name| all(name).flat_map(|value| value.split(',')).map(str::trim);
+        let first = list("content-length").next();
+        let is_length = |it: &str| {
+            Some(it) == first && it.bytes().all(|it| it.is_ascii_digit()) && !it.is_empty()
+        };
+        let has_end = match list("transfer-encoding").next_back() {
+            Some(coding) => coding.eq_ignore_ascii_case("chunked"),
+            None => list("content-length").all(is_length),
+        };
+        if !has_end {
+            return Err(bad_request("the headers don't say where the body ends\n"));
+        }
+        let authorization = all("authorization").next().unwrap_or_default();
+        Ok(Self { method, path: path_of(target), authorization })
     }
 
     /// Returns whether the request has the password, for any user or as a token.
@@ -88,10 +159,17 @@ impl<'a> Request<'a> {
 
 impl Pages {
     fn find(&self, request: &Request<'_>, is_encrypted: bool) -> Page {
+        let refusal = |status| (status, "there are only GET /metrics and GET /health\n".into());
         let is_health = match (request.method, request.path) {
             ("GET" | "HEAD", "/health") => true,
             ("GET" | "HEAD", "/metrics") => false,
-            _ => return ("404 Not Found", "there are only GET /metrics and GET /health\n".into()),
+            (method, _)
+                if !matches!(method, "GET" | "HEAD") && !OTHER_METHODS.contains(&method) =>
+            {
+                return refusal("501 Not Implemented");
+            }
+            (_, "/health" | "/metrics") => return refusal("405 Method Not Allowed"),
+            _ => return refusal("404 Not Found"),
         };
         // Many load balancers can't send a password, and don't know the certificates. So `/health` needs neither. It shows no
         // figures, names or addresses, only what everybody notices who tries to use the server. All who ask at the same
@@ -160,12 +238,17 @@ mod tests {
 
     /// Returns the status, and the text after the headers.
     fn ask(pages: &Pages, request: &str, is_encrypted: bool) -> (u16, String) {
-        let input = Cursor::new(request.replace('\n', "\r\n"));
-        let mut client = Client { input, output: Vec::new() };
+        ask_exactly(pages, &request.replace('\n', "\r\n"), is_encrypted)
+    }
+
+    fn ask_exactly(pages: &Pages, request: &str, is_encrypted: bool) -> (u16, String) {
+        let mut client = Client { input: Cursor::new(request.into()), output: Vec::new() };
         answer(&mut client, pages, is_encrypted).unwrap();
         let answer = String::from_utf8(client.output).unwrap();
         let (head, text) = answer.split_once("\r\n\r\n").unwrap();
         assert_eq!(head.contains("WWW-Authenticate: Basic"), head.contains(" 401 "), "{head}");
+        assert_eq!(head.contains("\r\nAllow: GET, HEAD\r\n"), head.contains(" 405 "), "{head}");
+        assert!(head.contains("\r\nDate: ") && head.contains(" GMT\r\n"), "{head}");
         (head[9..12].parse().unwrap(), text.into())
     }
 
@@ -178,7 +261,7 @@ mod tests {
             ("HEAD /metrics HTTP/1.1\n\n", (200, "")),
             ("GET /health HTTP/1.0\n\n", (200, "this server can serve clients\n")),
             ("HEAD /health HTTP/1.0\n\nbody", (200, "")),
-            ("POST /health HTTP/1.1\n\n", (404, "there are only GET /metrics and GET /health\n")),
+            ("POST /health HTTP/1.1\n\n", (405, "there are only GET /metrics and GET /health\n")),
             ("GET / HTTP/1.1\n\n", (404, "there are only GET /metrics and GET /health\n")),
             ("GET /metrics HTTP/1.1\n", (400, "this is not a complete HTTP request\n")),
             ("\n\n", (400, "this is not a complete HTTP request\n")),
@@ -186,7 +269,7 @@ mod tests {
             assert_eq!(ask(&pages, request, false), (expected.0, expected.1.into()), "{request}");
         }
         let long = format!("GET /metrics HTTP/1.1\nA: {}\n\n", "x".repeat(MAX_REQUEST));
-        assert_eq!(ask(&pages, &long, false).0, 400);
+        assert_eq!(ask(&pages, &long, false).0, 431);
         pages.health = Arc::new(|| Err("why"));
         assert_eq!(ask(&pages, "GET /health HTTP/1.1\n\n", false), (503, "why\n".into()));
         pages.figures.set(String::new());
@@ -194,6 +277,52 @@ mod tests {
             let (status, why) = ask(&pages, &format!("GET /{path} HTTP/1.1\n\n"), false);
             assert!(status == 503 && why.contains("has a new folder"), "{why}");
         }
+    }
+
+    #[test]
+    fn requests_are_read_as_the_standard_says() {
+        let pages = pages("figures", None);
+        let status = |request: &str| ask_exactly(&pages, request, false).0;
+        for (line, expected) in [
+            ("GET http://db1:9001/health HTTP/1.1", 200),
+            ("GET HTTPS://[::1]/metrics?a=/b HTTP/1.1", 200),
+            ("GET http://db1?/health HTTP/1.1", 404),
+            ("GET /a?b=http://db1/health HTTP/1.1", 404),
+            ("GET ftp://db1/health HTTP/1.1", 404),
+            ("\r\n\nGET /health HTTP/1.1", 200),
+            ("OPTIONS /metrics HTTP/1.1", 405),
+            ("POST /other HTTP/1.1", 404),
+            ("get /health HTTP/1.1", 501),
+            ("GET /health HTTP/1.2", 200),
+            ("GET /health HTTP/2.0", 505),
+            ("GET /health HTTP/1", 400),
+            ("GET /health", 400),
+            ("GET /health more HTTP/1.1", 400),
+            (&format!("GET /{} HTTP/1.1", "x".repeat(MAX_REQUEST)), 414),
+        ] {
+            for end in ["\r\nHost: db1\r\n\r\n", "\nHost: db1\n\n", "\n\r\n"] {
+                assert_eq!(status(&format!("{line}{end}")), expected, "{line:.50}{end:?}");
+            }
+        }
+        for (headers, expected) in [
+            ("Host:\r\nAccept:\t*/* ", 200),
+            ("Content-Length: 0, 0", 200),
+            ("Transfer-Encoding: gzip, Chunked", 200),
+            ("Host: a\r\nhost: b", 400),
+            ("Host: a b", 400),
+            ("Host : a", 400),
+            ("A: b\r\n c: d", 400),
+            ("A: b\rc", 400),
+            ("no colon", 400),
+            ("Content-Length: -1", 400),
+            ("Content-Length: 1\r\nContent-Length: 2", 400),
+            ("Transfer-Encoding: gzip", 400),
+        ] {
+            let request = format!("GET /health HTTP/1.1\r\n{headers}\r\n\r\n");
+            assert_eq!(status(&request), expected, "{headers}");
+        }
+        assert_eq!(ask(&pages, "HEAD /health HTTP/2.0\n\n", false), (505, String::new()));
+        assert_eq!(date(Duration::from_secs(784_111_777)), "Sun, 06 Nov 1994 08:49:37 GMT");
     }
 
     #[test]
