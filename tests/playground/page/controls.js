@@ -316,6 +316,9 @@ function connect({ situations, rules, servers, shards }) {
   addEventListener("keydown", onKey);
   addEventListener("resize", closeMenu);
   addEventListener("hashchange", openAddress);
+  addEventListener("securitypolicyviolation", ({ effectiveDirective, disposition }) => {
+    if (effectiveDirective === "frame-src" && disposition === "enforce") $("#no-frame").hidden = false;
+  });
 }
 
 const ready = loadSimulator().then((call) => {
@@ -325,5 +328,11 @@ const ready = loadSimulator().then((call) => {
   openAddress();
   return performance.now();
 }, (error) => {
-  $("#text").textContent = `This page needs WebAssembly and a browser of 2024 or later: ${error.message}`;
+  // Browsers have no type of error for this, but all name the policy.
+  if (/Content.Security.Policy|CSP/i.test(error.message)) {
+    $("#blocked strong").textContent = "The playground can't run: WebAssembly is blocked.";
+  } else {
+    $("#blocked").textContent = `This page needs WebAssembly and a browser of 2024 or later: ${error.message}`;
+  }
+  $("#blocked").hidden = false;
 });

@@ -17,13 +17,40 @@ use browser::Page;
 use labrpc::Rng;
 use playground::{Reference, Run};
 use serde_json::json;
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+fn playground() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/playground.html").canonicalize().unwrap()
+}
 
 fn open(fragment: &str) -> Page {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/playground.html");
-    let mut page = Page::open(&file.canonicalize().unwrap(), fragment);
+    let mut page = Page::open(&playground(), fragment);
     page.value("ready");
     page
+}
+
+/// Opens a page with a content security policy that allows these things, and nothing else.
+fn open_with_policy(file: &Path, allowed: &str) -> Page {
+    const CHARSET: &str = "<meta charset=\"utf-8\">";
+    let policy = format!(
+        "{CHARSET}<meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; {allowed}\">"
+    );
+    let copy = tempfile::Builder::new().suffix(".html").tempfile().unwrap();
+    fs::write(&copy, fs::read_to_string(file).unwrap().replacen(CHARSET, &policy, 1)).unwrap();
+    let mut page = Page::open(copy.path(), "");
+    page.value("typeof ready === 'undefined' || ready");
+    page
+}
+
+/// Checks that a page begins with a cause and a remedy. Returns the policy that it asks for.
+fn check_blocked(file: &Path, allowed: &str, cause: &str) -> String {
+    let mut page = open_with_policy(file, allowed);
+    let text = page.text("document.body.innerText");
+    assert!(text.lines().next().unwrap().ends_with(cause), "{allowed}: {text}");
+    assert!(text.contains("content security policy") && text.contains("Save this page"), "{text}");
+    page.text("document.querySelector('#blocked code').textContent")
 }
 
 fn click(page: &mut Page, selector: &str) {
@@ -145,6 +172,40 @@ fn a_wrong_link_is_explained_as_text() {
     page.value("new Promise((done) => setTimeout(done, 600))");
     assert!(page.text("location.hash").contains("onerror"), "the link can be corrected");
     page.assert_no_errors();
+}
+
+#[test]
+fn a_strict_policy_is_explained() {
+    let file = playground();
+    let needed = check_blocked(&file, "", "its script or its style is blocked.");
+    let without = |part| needed.replace(part, "");
+    check_blocked(&file, &without("'wasm-unsafe-eval'"), "WebAssembly is blocked.");
+    check_blocked(&file, &without("style-src 'unsafe-inline';"), "its style is blocked.");
+
+    let mut page = open_with_policy(&file, &without("frame-src blob:"));
+    click(&mut page, "#timeline");
+    wait_until(&mut page, "$('#no-frame').checkVisibility()");
+
+    let mut page = open_with_policy(&file, &needed);
+    click(&mut page, "#timeline");
+    page.settle();
+    assert_eq!(page.value("$('#timeline-dialog').open"), true);
+    assert!(!page.text("document.body.innerText").contains("policy"));
+}
+
+#[test]
+fn a_timeline_explains_a_strict_policy() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("run.html");
+    let mut program = Command::new(env!("CARGO_BIN_EXE_playground"));
+    assert!(program.args(["until=500", "--html"]).arg(&file).output().unwrap().status.success());
+    let cause = "its script or its style is blocked.";
+    let needed = check_blocked(&file, "style-src 'unsafe-inline'", cause);
+    check_blocked(&file, "script-src 'unsafe-inline'", cause);
+
+    let mut page = open_with_policy(&file, &needed);
+    assert!(page.count("view.lanes.length") > 0);
+    assert!(!page.text("document.body.innerText").contains("policy"));
 }
 
 #[test]

@@ -321,6 +321,7 @@ const NO_TRACE = {
 };
 
 function start() {
+  if (document.querySelector("style").sheet) byId("blocked").remove();
   byId("title").replaceChildren(`${run.title} `, element("small", {}, run.failure ? "failed" : ""));
   byId("about").textContent = [run.seed && `seed ${run.seed}`, run.about].filter(Boolean).join(" · ");
   byId("about").title = run.about;
