@@ -1,0 +1,444 @@
+#!/usr/bin/env python3
+"""Runs the recipes of the manual with real servers: for HAProxy, Prometheus, redis_exporter, redis-cli and systemd.
+
+    python3 recipes.py target/release/kvraft
+
+The recipes are read from the pages. Only addresses and paths are replaced. Programs that aren't installed are skipped.
+"""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.request
+from contextlib import ExitStack, suppress
+from itertools import combinations, cycle
+from pathlib import Path
+
+from clients import expect, free_port, run
+
+ROOT = Path(__file__).resolve().parents[3]
+PROGRAM = Path(sys.argv[1]).resolve()
+
+# Servers 0 to 2 are the cluster of the manual. The others are clusters of one server, which join it.
+CLUSTER, SINGLES = (0, 1, 2), (3, 4)
+FIRST_PORT = free_port(22)
+BALANCER, PROMETHEUS, EXPORTER = range(FIRST_PORT + 19, FIRST_PORT + 22)
+
+processes = ExitStack()
+
+
+def port(server):
+    return FIRST_PORT + server
+
+
+def metrics_port(server):
+    return FIRST_PORT + 5 + server
+
+
+def link_port(sender, receiver):
+    return FIRST_PORT + 10 + 3 * sender + receiver
+
+
+def address(server):
+    return f"127.0.0.1:{port(server)}"
+
+
+def recipe(page, words):
+    """Returns the block of a page that has these words, with the addresses of this test."""
+    [text] = [it for it in re.findall(r"^```\w*\n(.*?)^```", (ROOT / page).read_text(), re.M | re.S) if words in it]
+    for server in CLUSTER:
+        number = server + 1
+        text = text.replace(f"db{number}:7001 check port 9001", f"{address(server)} check port {metrics_port(server)}")
+        text = text.replace(f"db{number}:9001", f"127.0.0.1:{metrics_port(server)}")
+        text = text.replace(f"10.0.0.{number}:7001", address(server)).replace(f"-p 700{number}", f"-p {port(server)}")
+    return text.replace("10.0.0.1", "127.0.0.1").replace("bind :7001", f"bind 127.0.0.1:{BALANCER}")
+
+
+def have(*programs):
+    missing = [it for it in programs if not shutil.which(it)]
+    if missing:
+        print(f"skipped: what needs {' and '.join(programs)}, because {missing[0]} isn't installed")
+    return not missing
+
+
+def start(name, *command):
+    """Starts a program, which writes to `name`.log, and ends with the test."""
+    with open(f"{name}.log", "w") as log:
+        process = processes.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
+    processes.callback(process.kill)
+    return process
+
+
+def wait_for(what, attempt):
+    """Returns the first result of `attempt` that is true."""
+    end, result = time.monotonic() + 120, None
+    while time.monotonic() < end:
+        try:
+            if result := attempt():
+                return result
+        except OSError as error:
+            result = error
+        time.sleep(0.1)
+    logs = "".join(f"\n{log}:\n{log.read_text()[-1500:]}" for log in sorted(Path().glob("*.log")))
+    sys.exit(f"{logs}\nwaited in vain until {what}: {result}")
+
+
+def get(port, path):
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(f"http://127.0.0.1:{port}{path}", timeout=60) as answer:
+        return answer.read().decode()
+
+
+def password():
+    return Path("password").read_text().strip()
+
+
+class Client:
+    """A connection with TLS, which expects the name that the manual gives for load balancers."""
+
+    def __init__(self, port):
+        name = re.search(r"expect the name `(.*?)`", (ROOT / "docs/SERVER.md").read_text())[1]
+        context = ssl.create_default_context(cafile="certificates/authority.crt")
+        with socket.create_connection(("127.0.0.1", port), timeout=60) as plain:
+            with context.wrap_socket(plain, server_hostname=name) as connection:
+                self.stream = connection.makefile("rwb")
+        expect(self.ask(f"AUTH {password()}"), "OK")
+
+    def ask(self, line):
+        self.stream.write(f"{line}\r\n".encode())
+        self.stream.flush()
+        return self.read()
+
+    def read(self):
+        line = self.stream.readline().decode()
+        if not line:
+            raise ConnectionError("the connection is closed")
+        kind, rest = line[0], line[1:-2]
+        if kind == "*":
+            return [self.read() for _ in range(int(rest))]
+        return self.stream.read(int(rest) + 2)[:-2].decode() if kind == "$" else rest
+
+    def server(self):
+        return int(re.search(r"tcp_port:(\d+)", self.ask("INFO server"))[1]) - FIRST_PORT
+
+
+class Links:
+    """Proxies between the servers of the cluster, so that one can be cut off."""
+
+    def __init__(self):
+        self.proxies = {}
+        self.mend()
+
+    def mend(self):
+        for pair in set(combinations(CLUSTER, 2)) - set(self.proxies):
+            text = "".join(
+                f"listen to{to}\n bind 127.0.0.1:{link_port(sender, to)}\n server it 127.0.0.1:{port(to) + 10_000}\n"
+                for sender, to in (pair, pair[::-1])
+            )
+            self.proxies[pair] = start_haproxy(f"links-{pair[0]}-{pair[1]}", "mode tcp", "1h", text)
+
+    def cut_off(self, server):
+        for pair in [it for it in self.proxies if server in it]:
+            self.proxies[pair].kill()
+            self.proxies.pop(pair).wait()
+
+
+def start_haproxy(name, mode, idle, text):
+    defaults = f"defaults\n {mode}\n timeout connect 5s\n timeout client {idle}\n timeout server {idle}\n"
+    Path(f"{name}.cfg").write_text(f"global\n maxconn 100\n{defaults}{text}")
+    return start(name, "haproxy", "-db", "-f", f"{name}.cfg")
+
+
+def start_servers(has_links):
+    run("bash", "-ec", recipe("docs/SERVER.md", "kvraft certificates"))
+    for server in CLUSTER + SINGLES:
+        command = shlex.split(recipe("docs/SERVER.md", "--certificates certificates"))
+        command += ["--data", f"data-{server}", "--log-limit", "4MB", "--metrics", f"127.0.0.1:{metrics_port(server)}"]
+        if server in SINGLES:
+            command[command.index("--peers") + 1] = address(server)
+        else:
+            command[command.index("--id") + 1] = str(server + 1)
+            if has_links:
+                command += ["--through", ",".join(f"127.0.0.1:{link_port(server, to)}" for to in CLUSTER)]
+        start(f"server-{server}", *command)
+    for server in CLUSTER + SINGLES:
+        wait_for(f"server {server} is healthy", lambda server=server: get(metrics_port(server), "/health"))
+
+
+def administer(*arguments):
+    access = ["--certificates", "certificates", "--password-file", "password"]
+    run("kvraft", *arguments, "--store", address(0), *access, timeout=300)
+
+
+def use_redis_cli():
+    def cli(line, stdin=None):
+        options = f"--no-raw --tls --cacert certificates/authority.crt --no-auth-warning -a {password()}"
+        return run("redis-cli", *options.split(), *shlex.split(line), stdin=stdin)
+
+    def replay(session):
+        for line, answer in re.findall(r"^\$ .*?redis-cli (.*)\n(.*\n)", session, re.M):
+            expect(cli(line), answer)
+
+    replay(recipe("README.md", "$ redis-cli"))
+    expect(run("bash", "-ec", recipe("docs/CLIENTS.md", "redis-cli --tls")), "OK\n")
+    _, shown, rest = recipe("docs/CLIENTS.md", " session\n").split("\n", 2)
+    replay(rest.replace(shown.strip('"'), cli(f"-p {port(0)} session").strip('"\n')))
+    replay(recipe("docs/CLIENTS.md", "set lock"))
+    for count, is_first in ((1, 1), (2, 0)):
+        answers = cli(f"-p {port(0)}", stdin=recipe("docs/CLIENTS.md", "INCR requests"))
+        expect(answers, f"OK\nQUEUED\nQUEUED\n1) (integer) {count}\n2) (integer) {is_first}\n")
+    print("redis-cli: ok")
+
+
+def check_unit():
+    unit = (ROOT / "kvraft/server/debian/kvraft.service").read_text()
+    Path("kvraft.service").write_text(unit.replace("/usr/bin/kvraft", str(PROGRAM)))
+    result = subprocess.run(["systemd-analyze", "verify", "./kvraft.service"], capture_output=True, text=True)
+    # A setting that systemd doesn't know is only a warning.
+    expect([line for line in result.stderr.splitlines() if "kvraft" in line or result.returncode != 0], [])
+    print("the unit for systemd: ok")
+
+
+def use_exporter():
+    options = [f"-redis.addr=rediss://{address(0)}", f"-redis.password={password()}"]
+    options += ["-tls-ca-cert-file=certificates/authority.crt", f"-web.listen-address=127.0.0.1:{EXPORTER}"]
+    start("exporter", "prometheus-redis-exporter", *options)
+    lines = {"redis_up 1", "redis_memory_max_bytes 4.294967296e+09", "redis_connected_slaves 0"}
+    wait_for("redis_exporter has the figures", lambda: lines <= set(get(EXPORTER, "/metrics").splitlines()))
+    print("redis_exporter: ok")
+
+
+def start_prometheus():
+    text = recipe("docs/SERVER.md", "scrape_configs:").replace("/etc/prometheus/password", "password")
+    text = text.replace("/etc/prometheus/", "certificates/")
+    by_name = text.split("\n", 1)[1].replace("# server_name", "server_name").replace(": kvraft", ": by-name")
+    Path("prometheus.yml").write_text(f"global:\n  scrape_interval: 2s\n{text}{by_name}")
+    options = ["--config.file=prometheus.yml", "--storage.tsdb.path=prometheus"]
+    start("prometheus", "prometheus", *options, f"--web.listen-address=127.0.0.1:{PROMETHEUS}")
+
+
+def check_prometheus():
+    def has_all():
+        answer = json.loads(get(PROMETHEUS, "/api/v1/query?query=kvraft_server_id"))
+        found = {(it["metric"]["job"], int(it["value"][1])) for it in answer["data"]["result"]}
+        return found == {(job, server + 1) for job in ("kvraft", "by-name") for server in CLUSTER}
+
+    wait_for("Prometheus has the figures of all servers", has_all)
+    print("Prometheus: ok")
+
+
+def use_balancer(links):
+    def connect():
+        return wait_for("HAProxy takes a connection", lambda: Client(BALANCER))
+
+    def scan(pool):
+        cursor, found = "0", set()
+        for client in cycle(pool):
+            answer = client.ask(f"SCAN {cursor} MATCH key-* COUNT 2")
+            if isinstance(answer, str):
+                sys.exit(f"SCAN fails behind HAProxy: {answer}")
+            cursor = answer[0]
+            found.update(answer[1])
+            if cursor == "0":
+                return expect(found, keys)
+
+    def is_closed(client):
+        with suppress(OSError):
+            client.ask("PING")
+            return False
+        return True
+
+    # As in Debian's configuration, except that idle connections are closed after seconds.
+    start_haproxy("balancer", "mode http", "3s", recipe("docs/SERVER.md", "backend kvraft"))
+    pool, keys = [connect() for _ in range(3)], {f"key-{number}" for number in range(25)}
+    wait_for("the keys are set", lambda: pool[0].ask("MSET " + " ".join(f"{key} 1" for key in keys)) == "OK")
+    scan(pool)
+
+    server = pool[0].server()
+    links.cut_off(server)
+    wait_for("HAProxy closes the connections to a server that is cut off", lambda: all(map(is_closed, pool)))
+    wait_for("another server takes a write", lambda: connect().ask("SET moved 1") == "OK")
+    moved, idle_until = connect(), time.monotonic() + 4
+
+    links.mend()
+    wait_for("HAProxy uses the server again", lambda: f"/db{server + 1} is UP" in Path("balancer.log").read_text())
+    time.sleep(max(0, idle_until - time.monotonic()))
+    scan([moved, connect(), connect()])
+    print("HAProxy: ok")
+
+
+def scrape(server):
+    return dict(re.findall(r"^(kvraft_\S+) (\S+)$", get(metrics_port(server), "/metrics"), re.M))
+
+
+def settled(*clusters):
+    """Returns the figures of these clusters when each is idle and healthy."""
+
+    def attempt():
+        figures = {server: scrape(server) for cluster in clusters for server in cluster}
+        for cluster in clusters:
+            indexes = {figures[it][f"kvraft_{name}_index"] for it in cluster for name in ("commit", "applied")}
+            if len(indexes) > 1 or any(figures[it]["kvraft_leader_id"] == "0" for it in cluster):
+                return None
+        troubles = ("kvraft_leaving_slots", "kvraft_unreachable_groups")
+        return all(it.get(name, "0") == "0" for it in figures.values() for name in troubles) and figures
+
+    return wait_for("all servers are healthy", attempt)
+
+
+class Alerts:
+    """Collects tests for promtool. Each lasts twenty minutes, with a sample in each."""
+
+    def __init__(self):
+        page = (ROOT / "docs/PRODUCTION.md").read_text().split("## What to watch")[1]
+        self.wait = re.search(r"`for: (\w+)`", page)[1]
+        self.expressions = re.findall(r"^(?:\| )?`([^`]* [<>=]+ [^`]*)`", page, re.M)
+        self.names = set(re.findall(r"kvraft_\w+", " ".join(self.expressions)))
+        self.tests, self.fired = [], set()
+
+    def add(self, name, figures, changes=None, fires=()):
+        """`changes` has other series for some servers. Only the alerts with the words `fires` fire, for server 0."""
+        series = [{"series": 'up{job="other",instance="9"}', "values": "0+0x20"}]
+        for server, values in figures.items():
+            values = {it: f"{value}+0x20" for it, value in values.items() if it.split("{")[0] in self.names}
+            values |= {"up": "1+0x20", "kvraft_uptime_in_seconds": "0+60x20"} | (changes or {}).get(server, {})
+            for metric, text in values.items():
+                metric, _, labels = metric.rstrip("}").partition("{")
+                series.append({"series": f'{metric}{{job="kvraft",instance="{server}",{labels}}}', "values": text})
+        numbers = [number for number, it in enumerate(self.expressions) if any(word in it for word in fires)]
+        expect(len(numbers), len(fires))
+        self.fired.update(numbers)
+        samples = [{"labels": f'{{alertname="alert{it}",instance="0"}}', "value": 1} for it in numbers]
+        fired = 'count by (alertname, instance) (count_over_time(ALERTS{alertstate="firing"}[1h]))'
+        check = {"expr": fired, "eval_time": "20m", "exp_samples": samples}
+        self.tests.append({"name": name, "interval": "1m", "input_series": series, "promql_expr_test": [check]})
+
+    def add_healthy(self, name, figures):
+        self.add(f"{name}, idle", figures)
+        changes = {}
+        for server, values in figures.items():
+            step = 1000 if server in CLUSTER else server
+            growing = [it for it in values if re.search("(commit|applied)_index|syncs_total|bucket", it)]
+            changes[server] = {it: f"{values[it]}+{step}x20" for it in growing}
+        self.add(f"{name}, busy", figures, changes)
+
+    def add_cut_off(self, name, figures, links):
+        def attempt():
+            cut, other = scrape(0), scrape(1)
+            is_behind = int(cut["kvraft_applied_index"]) < int(other["kvraft_commit_index"])
+            is_alone = cut["kvraft_connected_servers"] == "0"
+            return is_behind and is_alone and cut[unanswered] != figures[0][unanswered] and cut
+
+        unanswered = "kvraft_unanswered_requests_total"
+        links.cut_off(0)
+        Client(port(0)).ask("GET counter")
+        wait_for("the others take a write", lambda: Client(port(1)).ask("INCR counter").isdigit())
+        after = {0: wait_for("the server notices that it is cut off", attempt)}
+        links.mend()
+        after = settled(CLUSTER) | after
+        changes = {}
+        for server in CLUSTER:
+            names = ["kvraft_commit_index", "kvraft_applied_index"]
+            if server == 0:
+                names += ["kvraft_leader_id", "kvraft_connected_servers", unanswered]
+            changes[server] = {it: f"{figures[server][it]}+0x5 {after[server][it]}+0x14" for it in names}
+        self.add(name, figures, changes, fires=("leader_id", "commit_index", "unanswered"))
+
+    def add_imitations(self, figures):
+        expect(self.names - {it.split("{")[0] for it in figures[0]}, set())
+        limit = int(figures[0]["kvraft_max_data_bytes"])
+        slow = {it: f"{value}+9x20" for it, value in figures[0].items() if re.search(r'le="[+1-9]', it)}
+        for word, values in (
+            ("up{", {"up": "1+0x5 0+0x14"}),
+            ("leader_id", {"kvraft_leader_id": "1+0x5 0+0x14"}),
+            ("leader_id", {"kvraft_connected_servers": "2+0x5 0+0x14"}),
+            (None, {"kvraft_connected_servers": "2+0x5 1+0x14"}),
+            ("stopped", {"kvraft_stopped": "0+0x5 1+0x14"}),
+            ("rejoining", {"kvraft_rejoining": "0+0x5 1+0x14"}),
+            ("leader_changes", {"kvraft_leader_changes_total": "1+1x20"}),
+            (None, {"kvraft_leader_changes_total": "1+0x5 2 3 4+0x12", "kvraft_leader_id": "1+0x5 0 2+0x13"}),
+            ("uptime", {"kvraft_uptime_in_seconds": "0+60x5 300+0x14"}),
+            (None, {"kvraft_uptime_in_seconds": "0+60x5 0+60x14"}),
+            ("latency", slow),
+            ("sync_seconds", {"kvraft_syncs_total": "0+100x20", "kvraft_sync_seconds_total": "0+20x20"}),
+            ("data_bytes", {"kvraft_data_bytes": f"{limit * 0.95}+0x20"}),
+            ("has_room", {"kvraft_disk_has_room": "1+0x5 0+0x14"}),
+            ("unreachable", {"kvraft_unreachable_groups": "0+0x5 1+0x14"}),
+            ("leaving", {"kvraft_leaving_slots": "0+0x5 9+0x14", "kvraft_served_slots": "900+0x5 891+0x14"}),
+            (None, {"kvraft_leaving_slots": "9+0x20", "kvraft_served_slots": "900-9x20"}),
+        ):
+            self.add(str(values), figures, {0: values}, fires=[word] if word else [])
+
+    def check(self, is_complete):
+        if is_complete:
+            expect([it for number, it in enumerate(self.expressions) if number not in self.fired], [])
+        rules = [{"alert": f"alert{at}", "expr": it, "for": self.wait} for at, it in enumerate(self.expressions)]
+        Path("rules.yml").write_text(json.dumps({"groups": [{"name": "kvraft", "rules": rules}]}))
+        Path("tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": self.tests}))
+        run("promtool", "test", "rules", "tests.yml", timeout=300)
+        print(f"{len(rules)} alerts in {len(self.tests)} situations: ok")
+
+
+def use_alerts(links):
+    def with_groups(numbers):
+        def attempt():
+            figures = settled(CLUSTER, *zip(SINGLES))
+            return [figures[it].get("kvraft_group") for it in (*CLUSTER, *SINGLES)] == numbers and figures
+
+        return wait_for(f"the groups have the numbers {numbers}", attempt)
+
+    alerts = Alerts()
+    figures = settled(CLUSTER)
+    alerts.add_healthy("one cluster", figures)
+    if links:
+        alerts.add_cut_off("a server of one cluster is cut off", figures, links)
+
+    administer("join", address(3), "--force", "--wait")
+    # The last server has been idle from its start. Its figures must be up to date nevertheless.
+    figures = with_groups(["1", "1", "1", "2", None])
+    alerts.add_healthy("two groups, and a cluster that hasn't joined yet", figures)
+    alerts.add_imitations(figures)
+    if links:
+        alerts.add_cut_off("a server of a group is cut off", figures, links)
+
+    administer("join", address(4), "--wait")
+    administer("leave", "2,3")
+    alerts.add_healthy("two groups have left", with_groups(["1", "1", "1", "0", "0"]))
+    alerts.check(is_complete=links is not None)
+
+
+def main():
+    os.environ["PATH"] = f"{PROGRAM.parent}{os.pathsep}{os.environ['PATH']}"
+    if have("systemd-analyze"):
+        check_unit()
+    if not have("openssl"):
+        return
+    links = Links() if have("haproxy") else None
+    start_servers(links is not None)
+    has_prometheus = have("prometheus")
+    if has_prometheus:
+        start_prometheus()
+    if have("redis-cli"):
+        use_redis_cli()
+    if have("prometheus-redis-exporter"):
+        use_exporter()
+    if links:
+        use_balancer(links)
+    if has_prometheus:
+        check_prometheus()
+    if have("promtool"):
+        use_alerts(links)
+
+
+if __name__ == "__main__":
+    with tempfile.TemporaryDirectory() as folder, processes:
+        os.chdir(folder)
+        main()
