@@ -37,7 +37,7 @@ use std::time::Duration;
 use values::{Head, Room};
 
 pub use command::{Command, Existing, Expires, OldDeadline};
-pub use properties::Walk;
+pub use properties::{Access, Walk};
 pub use response::{Failure, Response};
 pub use values::Values;
 
@@ -67,7 +67,8 @@ pub const MIN_WATCHED: usize = 1 << 20;
 
 /// The largest encoding of a deletion while disks are full: 2 MiB. The log can't take many longer ones
 /// then.
-const MAX_DELETION: usize = 2 << 20;
+#[doc(hidden)]
+pub const MAX_DELETION: usize = 2 << 20;
 
 /// Each key, command and response counts as this many bytes more than its contents, to cover the
 /// memory around them. This also limits their number.
@@ -215,13 +216,16 @@ impl Service for Store {
     }
 
     fn refuses(&self, command: &Command) -> Option<Response> {
-        let mut size = self.values.size();
+        let size = self.values.size();
         if let Command::Group { op, .. } = command {
             if let Some(refusal) = self.group_refusal(op) {
                 return Some(refusal.into());
             }
-            if let GroupOp::Ready { bytes, .. } = **op {
-                size = size.saturating_add(bytes.try_into().unwrap_or(usize::MAX));
+            if let (GroupOp::Ready { bytes: bytes @ 1.., .. }, Some(limit)) = (&**op, self.max_data)
+            {
+                let is_full =
+                    (size as u64).saturating_add(*bytes) > group::limit_for_moves(limit as u64);
+                return is_full.then_some(Response::Failed(Failure::Full));
             }
         }
         let is_full = self.max_data.is_some_and(|limit| size >= limit);
@@ -236,7 +240,9 @@ impl Service for Store {
     }
 
     fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
-        let (mut loaded, rest) = labgob::decode_prefix::<Self>(state)?;
+        let ((map, sessions), rest) = labgob::decode_prefix(state)?;
+        let values = self.values.with_map(map).map_err(labgob::Error::Invalid)?;
+        let mut loaded = Self { values, sessions, max_data: self.max_data, stage: Stage::Alone };
         let stage = decode_stage(loaded.values.load_rest(rest)?)?;
         loaded.set_stage(stage);
         *self = loaded;

@@ -96,7 +96,8 @@ pub enum Command {
     Scan {
         /// Returns only keys after this one. `None` returns keys from the first one on.
         after: Option<Bytes>,
-        /// The largest number of keys in the page. [`MAX_PAGE`] limits its size as well.
+        /// The largest number of keys in the page. [`MAX_PAGE`] limits its size as well, and it can end early
+        /// among many expired keys.
         limit: u32,
     },
     /// Does several commands in order, at one moment: [`Response::All`] with the response to each.

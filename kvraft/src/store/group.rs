@@ -21,7 +21,7 @@ mod membership;
 pub(super) mod op;
 mod plan;
 
-pub use super::values::KEYS_AT_ONCE;
+pub use super::values::{KEYS_AT_ONCE, SlotSize};
 pub use membership::{Membership, Whereabouts};
 pub use op::{GroupOp, IndexProgress, LEVEL, Parcel, Receipt, Refusal, Route, Walked};
 pub use plan::{Group, GroupId, Plan, Standing};
@@ -36,6 +36,12 @@ use serde::{Deserialize, Serialize};
 /// The response to a command that no group has answered. It may have been done, or may still be done. A
 /// [`Failure`](super::Failure) of its own would break programs that match all of them.
 pub const UNANSWERED: Response = Response::UNANSWERED;
+
+/// Returns up to which size a group with this [limit](Store::large) takes slots. The rest is for the writes of clients.
+#[doc(hidden)]
+pub fn limit_for_moves(max_data: u64) -> u64 {
+    max_data - max_data / 10
+}
 
 /// How far a cluster has got in becoming a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@
 use super::MAX_COMMAND;
 use super::group::op::{self as group, GroupOp};
 use super::values::KEYS_AT_ONCE;
-use super::{Command, Failure, MAX_DELETION, MAX_VALUE, OVERHEAD, Response};
+use super::{Command, Existing, Failure, MAX_DELETION, MAX_VALUE, OVERHEAD, Response};
 use crate::rsm::Stamp;
 use crate::slots::{Slot, slot_of};
 use labgob::Bytes;
@@ -24,6 +24,21 @@ struct Properties<'a> {
     extra_bytes: usize,
     /// The time to which it advances the clock, if it writes.
     stamp: Option<Stamp>,
+    /// Whether the response has the value of its key.
+    returns_value: bool,
+    /// Whether nothing of the old value stays.
+    replaces_value: bool,
+}
+
+/// What a command does with the value of a key. With this, a server estimates how long responses are.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub enum Access {
+    Returns,
+    /// The value has this length afterwards.
+    Replaces(usize),
+    /// The value grows by about this length, at most.
+    Adds(usize),
 }
 
 /// The keys that a command is about.
@@ -94,16 +109,27 @@ impl Command {
             bytes,
             extra_bytes: 0,
             stamp: None,
+            returns_value: false,
+            replaces_value: false,
         };
         let at = |stamp: &Stamp, rest| Properties { stamp: Some(*stamp), ..rest };
+        let set =
+            |key, level, value: &Bytes, only_if: Option<Existing>, returns_value| Properties {
+                returns_value,
+                replaces_value: only_if.is_none(),
+                ..new(Key(key), Stores, level, value.len())
+            };
         match self {
-            Self::Get { key } | Self::Exists { key } | Self::Length { key } => {
-                new(Key(key), Reads, 0, 0)
+            Self::Get { key } => Properties { returns_value: true, ..new(Key(key), Reads, 0, 0) },
+            Self::Exists { key } | Self::Length { key } => new(Key(key), Reads, 0, 0),
+            Self::Put { key, value } => set(key, 0, value, None, false),
+            Self::Append { key, value } => new(Key(key), Stores, 0, value.len()),
+            Self::Set { key, value, only_if, returns_old } => {
+                set(key, 0, value, *only_if, *returns_old)
             }
-            Self::Put { key, value }
-            | Self::Append { key, value }
-            | Self::Set { key, value, .. } => new(Key(key), Stores, 0, value.len()),
-            Self::Delete { key } => new(Key(key), Frees, 0, 0),
+            Self::Delete { key } => {
+                Properties { replaces_value: true, ..new(Key(key), Frees, 0, 0) }
+            }
             Self::Add { key, .. } => new(Key(key), Stores, 0, 0),
             Self::Count => new(AllKeys(Walk::Count), Reads, 0, 0),
             Self::Scan { after, limit } => {
@@ -114,8 +140,8 @@ impl Command {
                 new(Commands { expected: &[], versions: &[], commands }, Reads, 0, 0)
             }
             Self::Tick(stamp) => at(stamp, new(NoKey, Frees, 1, 0)),
-            Self::SetFor { key, value, stamp, .. } => {
-                at(stamp, new(Key(key), Stores, 1, value.len()))
+            Self::SetFor { key, value, only_if, returns_old, stamp, .. } => {
+                at(stamp, set(key, 1, value, *only_if, *returns_old))
             }
             Self::Expire { key, stamp, .. } => at(stamp, new(Key(key), Frees, 1, 0)),
             Self::TimeLeft { key, stamp } => at(stamp, new(Key(key), Reads, 1, 0)),
@@ -235,6 +261,36 @@ impl Command {
     /// Returns whether the command is about all keys: `Count`, `Scan` or `Clear`.
     pub fn is_for_all_keys(&self) -> bool {
         self.walk().is_some()
+    }
+
+    /// Tells `visit` what the command does with each value, in order.
+    #[doc(hidden)]
+    pub fn visit_values<'a>(&'a self, visit: &mut dyn FnMut(&'a Bytes, Access)) {
+        let Properties { scope, effect, bytes, returns_value, replaces_value, .. } =
+            self.properties();
+        if let Scope::Key(key) = scope {
+            if returns_value {
+                visit(key, Access::Returns);
+            }
+            if replaces_value {
+                visit(key, Access::Replaces(bytes));
+            } else if effect == Effect::Stores {
+                visit(key, Access::Adds(bytes));
+            }
+        }
+        let has_condition = scope.keys().next().is_some();
+        for command in scope.commands() {
+            command.visit_values(&mut |key, access| match access {
+                Access::Replaces(bytes) if has_condition => visit(key, Access::Adds(bytes)),
+                access => visit(key, access),
+            });
+        }
+    }
+
+    /// Returns whether a full store refuses the command.
+    #[doc(hidden)]
+    pub fn stores(&self) -> bool {
+        self.needs_room(false)
     }
 
     /// Returns whether the slot of each key passes a test. Returns false if the command, or one in it, names no key.

@@ -1,7 +1,9 @@
 //! The keys and values of a store, and the tables beside them.
 
 mod apply;
+mod blocks;
 mod deadlines;
+mod draw;
 mod frozen;
 mod index;
 mod numbers;
@@ -13,6 +15,7 @@ use super::{
     Command, Expires, Failure, MAX_KEY, MAX_PAGE, MAX_STATE, MAX_VALUE, OVERHEAD, Response,
 };
 use crate::rsm::Stamp;
+use blocks::{Blocks, NEVER};
 use deadlines::Deadlines;
 use frozen::Frozen;
 use index::Index;
@@ -20,15 +23,17 @@ use labgob::Bytes;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::iter::Peekable;
-use std::ops::{Bound, RangeInclusive};
+use std::fmt;
+use std::ops::RangeInclusive;
 use std::time::Duration;
-use std::{fmt, iter};
 use versions::Versions;
 
 pub(super) use frozen::Head;
-pub use index::KEYS_AT_ONCE;
+pub use index::{KEYS_AT_ONCE, SlotSize};
 pub(super) use room::Room;
+
+/// How many runs of expired keys one page steps over. Each can take three [blocks](Blocks).
+const MAX_GAPS: usize = 16;
 
 /// Keys and their values, within the [limits](super#limits) of a store. A sharded store has
 /// separate [`Values`] for each shard.
@@ -52,6 +57,7 @@ pub struct Values {
     /// Includes keys that have expired, until they are freed.
     map: BTreeMap<Bytes, Value>,
     deadlines: Deadlines,
+    blocks: Blocks,
     versions: Versions,
     /// The sum of [`size_of`] for all keys.
     size: usize,
@@ -70,14 +76,15 @@ type Replaced = (BTreeMap<Bytes, Value>, Deadlines);
 /// A value that can grow in place. Its encoding is that of [`Bytes`].
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(from = "Bytes")]
-struct Value(Vec<u8>);
+pub(super) struct Value(Vec<u8>);
 
 impl Values {
     pub(super) fn with_max_size(max_size: usize) -> Self {
-        let (map, deadlines, versions) = Default::default();
+        let (map, deadlines, blocks, versions) = Default::default();
         Self {
             map,
             deadlines,
+            blocks,
             versions,
             size: 0,
             max_size,
@@ -86,6 +93,16 @@ impl Values {
             missing_ticks: 0,
             index: None,
         }
+    }
+
+    /// Returns these keys and values, under the same limit as `self` has. Fails if they exceed a limit.
+    pub(super) fn with_map(&self, map: BTreeMap<Bytes, Value>) -> Result<Self, String> {
+        let mut values = Self::with_max_size(self.max_size);
+        for (key, value) in &map {
+            resize(&mut values.size, values.max_size, key, None, value.0.len())
+                .map_err(|failure| format!("the store exceeds a limit at {key:?}: {failure:?}"))?;
+        }
+        Ok(Self { blocks: Blocks::of(&map, &values.deadlines), map, ..values })
     }
 
     /// Returns how long the leader can wait before it tells the time. Returns `None` if it needn't.
@@ -113,7 +130,7 @@ impl Values {
     /// Removes everything.
     fn clear(&mut self) {
         let old = (std::mem::take(&mut self.map), self.deadlines.take());
-        self.size = 0;
+        (self.size, self.blocks) = Default::default();
         self.versions.clear();
         self.index.as_deref_mut().map(Index::clear);
         match &mut self.frozen {
@@ -156,15 +173,42 @@ impl Values {
 
     /// Iterates over the keys in the order of their bytes.
     pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.keys_from(Bound::Unbounded)
+        let keys = self.blocks.keys(&self.map, None, self.deadlines.expired_up_to());
+        keys.filter(|key| !self.deadlines.is_expired(key))
     }
 
-    fn keys_from(&self, start: Bound<&[u8]>) -> impl Iterator<Item = &Bytes> {
-        let keys = self.map.range::<[u8], _>((start, Bound::Unbounded)).map(|(key, _)| key);
-        let mut expired = self.deadlines.expired_from(start).peekable();
-        keys.filter(move |key| {
-            expired.next_if(|(it, _)| it == key).is_none_or(|(_, expired)| !expired)
+    /// Passes those of some keys that haven't expired to `take`, until that refuses one. Returns the key at which it has
+    /// stopped. With `may_pause`, it also stops after [some gaps](MAX_GAPS) while many keys have expired.
+    fn take_keys<'a>(
+        &self,
+        mut keys: impl Iterator<Item = &'a Bytes>,
+        may_pause: bool,
+        mut take: impl FnMut(&Bytes) -> bool,
+    ) -> Option<&'a Bytes> {
+        let may_pause = may_pause && self.deadlines.expired() > KEYS_AT_ONCE;
+        let (mut gaps, mut is_in_gap) = (0, true);
+        keys.find(|key| {
+            let was_in_gap = std::mem::replace(&mut is_in_gap, self.deadlines.is_expired(key));
+            gaps += usize::from(is_in_gap && !was_in_gap);
+            if is_in_gap { may_pause && gaps > MAX_GAPS } else { !take(key) }
         })
+    }
+
+    /// [Takes](Self::take_keys) keys until there are `limit` of them, or until they fill a [page](MAX_PAGE).
+    fn page<'a>(
+        &self,
+        keys: impl Iterator<Item = &'a Bytes>,
+        may_pause: bool,
+        limit: u32,
+    ) -> (Vec<Bytes>, Option<&'a Bytes>) {
+        let (mut page, mut size) = (Vec::new(), 0);
+        let next = self.take_keys(keys, may_pause, |key| {
+            size += size_of(key, 0);
+            let fits = size <= MAX_PAGE && page.len() < limit as usize;
+            page.extend(fits.then(|| key.clone()));
+            fits
+        });
+        (page, next)
     }
 
     /// Returns whether there are no keys.
@@ -191,8 +235,8 @@ impl Values {
 
     /// Changes a key, and returns the new length of its value. Fails, and changes nothing, if that would exceed a limit.
     ///
-    /// Commands change single keys only through this function. It keeps size, frozen values, versions, index and deadlines
-    /// in step with them.
+    /// Commands change single keys only through this function. It keeps size, frozen values, versions, deadlines, blocks
+    /// and index in step with them.
     fn change(&mut self, key: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure> {
         let entry = self.map.entry(key.clone());
         let before = if let Entry::Occupied(it) = &entry { Some(it.get().0.len()) } else { None };
@@ -218,19 +262,32 @@ impl Values {
             return Ok(0);
         }
         self.versions.remove(key);
-        match (&mut self.index, edit, after) {
-            (None, ..) | (_, Edit::Keep, _) => {}
-            (Some(index), _, Some(length)) => index.set(key, length),
-            (Some(index), _, None) => index.remove(key),
-        }
+        let (mut old, mut new) = (None, None);
         if expires != Expires::Keep {
-            let deadline = self.deadlines.changed(key, expires);
-            self.deadlines.set(key, deadline);
-            if deadline.is_some() && self.deadlines.is_expired(key) {
-                self.remove(key);
-            }
+            new = self.deadlines.changed(key, expires);
+            old = self.deadlines.set(key, new);
+        }
+        self.update_tables(key, [before, after], [old, new]);
+        if new.is_some() && self.deadlines.is_expired(key) {
+            self.remove(key);
         }
         Ok(after.unwrap_or(0))
+    }
+
+    /// Tells blocks and index the old and the new length of a value, and its deadlines if these differ.
+    fn update_tables(
+        &mut self,
+        key: &Bytes,
+        lengths: [Option<usize>; 2],
+        deadlines: [Option<u64>; 2],
+    ) {
+        let change = [0, 1].map(|at| lengths[at].map(|_| deadlines[at].unwrap_or(NEVER)));
+        self.blocks.update(key, change, &self.map, &self.deadlines);
+        match (&mut self.index, lengths[1]) {
+            (None, _) => {}
+            (Some(index), Some(length)) => index.set(key, length, change, &self.deadlines),
+            (Some(index), None) => index.remove(key, change, &self.deadlines),
+        }
     }
 
     /// Deletes a key. Returns whether it was there.
@@ -282,16 +339,6 @@ impl Edit<'_> {
             (Self::Keep | Self::Delete, Entry::Vacant(_)) => None,
         }
     }
-}
-
-/// Takes keys until there are `limit` of them, or until they fill a [page](MAX_PAGE).
-fn page<'a>(rest: &mut Peekable<impl Iterator<Item = &'a Bytes>>, limit: u32) -> Vec<Bytes> {
-    let mut size = 0;
-    let next = || {
-        size += rest.peek().map_or(0, |key| size_of(key, 0));
-        rest.next_if(|_| size <= MAX_PAGE).cloned()
-    };
-    iter::from_fn(next).take(limit as usize).collect()
 }
 
 /// Changes the size of a store when the length of a value changes. Fails if that would exceed a limit.
@@ -358,12 +405,7 @@ impl TryFrom<BTreeMap<Bytes, Value>> for Values {
     type Error = String;
 
     fn try_from(map: BTreeMap<Bytes, Value>) -> Result<Self, String> {
-        let mut values = Self::default();
-        for (key, value) in &map {
-            resize(&mut values.size, values.max_size, key, None, value.0.len())
-                .map_err(|failure| format!("the store exceeds a limit at {key:?}: {failure:?}"))?;
-        }
-        Ok(Self { map, ..values })
+        Self::default().with_map(map)
     }
 }
 

@@ -22,7 +22,7 @@ fn put(name: impl std::fmt::Display, value: &str) -> Command {
     Command::Put { key: key(name), value: value.into() }
 }
 
-fn apply(store: &mut Store, op: GroupOp) -> Result<Response, Refusal> {
+pub fn apply(store: &mut Store, op: GroupOp) -> Result<Response, Refusal> {
     match store.apply(&op.into()) {
         Outcome::Done(response) => Ok(response),
         Outcome::Refused(response) => Err(Refusal::of(&response).expect("there is room")),
@@ -38,7 +38,7 @@ fn name(store: &Store) -> GroupId {
 }
 
 /// Returns two groups, of which the first has all slots, and this many keys.
-fn two_groups(keys: usize) -> (Store, Store) {
+pub fn two_groups(keys: usize) -> (Store, Store) {
     let (mut a, mut b) = (Store::large(usize::MAX), Store::large(usize::MAX));
     for number in 0..keys {
         a.apply(&put(number, "old"));
@@ -61,7 +61,7 @@ fn two_groups(keys: usize) -> (Store, Store) {
 }
 
 /// Lets a group give the slot away, which it serves under this number.
-fn give(from: &mut Store, to: &mut Store, number: u64) {
+pub fn give(from: &mut Store, to: &mut Store, number: u64) {
     let mut plan = from.membership().unwrap().plan().clone();
     (plan.version, plan.wishes) = (plan.version + 1, BySlot::all(name(to)));
     apply(from, GroupOp::Adopt(plan.clone())).unwrap();
@@ -69,7 +69,7 @@ fn give(from: &mut Store, to: &mut Store, number: u64) {
     apply(from, GroupOp::Give { slots: SLOT..SLOT + 1, number, to: name(to) }).unwrap();
 }
 
-fn parcel(from: &Store, after: Option<Bytes>, bytes: usize) -> Parcel {
+pub fn parcel(from: &Store, after: Option<Bytes>, bytes: usize) -> Parcel {
     from.membership().unwrap().parcel(from.values(), SLOT, after, (bytes, 0))
 }
 
@@ -201,7 +201,7 @@ fn a_full_group_is_not_ready_but_takes_what_was_given() {
     let mut small = Store::large(1_000);
     small.load_part(&b.first_part(), true).unwrap();
     let ready = |bytes| GroupOp::Ready { version: 3, bytes }.into();
-    assert_eq!(small.refuses(&ready(999)), None);
+    assert_eq!(small.refuses(&ready(900)), None);
     assert_eq!(small.refuses(&ready(u64::MAX)), Some(Response::Failed(Failure::Full)));
     assert_eq!(small.without_room(&ready(0)), Some(Response::Failed(Failure::NoRoom)));
     assert_eq!(small.without_room(&GroupOp::Take(parcel(&a, None, 1_000)).into()), None);
@@ -301,4 +301,15 @@ properties! {
             }
         }
     }
+}
+
+#[test]
+fn a_group_keeps_a_tenth_of_its_room_for_clients() {
+    let ready = |bytes| Command::from(GroupOp::Ready { version: 1, bytes });
+    let mut store = Store::large(10_000);
+    store.apply(&put(1, &"x".repeat(8_000 - 70)));
+    assert_eq!(store.refuses(&ready(1_000)), None);
+    assert_eq!(store.refuses(&ready(1_001)), Some(Response::Failed(Failure::Full)));
+    store.apply(&put(2, &"x".repeat(1_500)));
+    assert_eq!((store.refuses(&ready(0)), store.refuses(&put(3, "x"))), (None, None));
 }

@@ -21,6 +21,7 @@ mod groups;
 mod hostile;
 mod kv;
 mod levels;
+mod mass_expiry;
 mod once;
 mod panics;
 mod parts;

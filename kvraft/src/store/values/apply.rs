@@ -1,14 +1,13 @@
 //! What each command does to the values.
 
 use super::room::SHORT_RESPONSE;
-use super::{Edit, Room, Values, integer, numbers, page, size_of};
+use super::{Edit, Room, Values, integer, numbers, size_of};
 use crate::rsm::Stamp;
 use crate::store::properties::Scope;
 use crate::store::{
     Command, Existing, Expires, Failure, MAX_COMMAND, MAX_KEY, OVERHEAD, OldDeadline, Response,
 };
 use labgob::Bytes;
-use std::ops::Bound;
 
 /// How many expired or replaced values a [`Command::Tick`] frees. Other writes free two.
 const FREED_BY_TICK: usize = 1_000;
@@ -222,10 +221,9 @@ impl Values {
         limit: u32,
         room: &mut Room<'_>,
     ) -> Result<Response, Failure> {
-        let after = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut rest = self.keys_from(after).peekable();
-        let keys = page(&mut rest, limit);
+        let rest = self.blocks.keys(&self.map, after, self.deadlines.expired_up_to());
+        let (keys, next) = self.page(rest, !room.is_remembered, limit);
         room.take(keys.iter().map(|key| size_of(key, 0)).sum())?;
-        Ok(Response::Keys { keys, is_last: rest.peek().is_none() })
+        Ok(Response::Keys { keys, is_last: next.is_none() })
     }
 }

@@ -1,15 +1,16 @@
 //! When keys expire.
 //!
 //! A million keys can expire at the same moment, but a step must stay short. So the keys stay where they are,
-//! commands skip them, and later writes free a few each ([`Values::free_expired`](super::Values)). Their number
+//! commands [skip them](super::blocks), and later writes free a few each ([`Values::free_expired`](super::Values)). Their number
 //! is known at once, because keys are counted by deadline.
 
+use super::blocks::NEVER;
 use crate::rsm::{ClusterClock, Stamp};
 use crate::store::Expires;
 use labgob::Bytes;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Bound, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// A leader tells the time at least this often while any key has a deadline. A new leader continues from
@@ -50,11 +51,6 @@ impl Deadlines {
         first.map(|(_, key)| key.clone())
     }
 
-    /// Iterates over the keys that have expired and aren't freed yet.
-    pub fn expired_keys(&self) -> impl Iterator<Item = &Bytes> {
-        self.by_time.iter().take(self.expired).map(|(_, key)| key)
-    }
-
     pub fn get(&self, key: &[u8]) -> Option<u64> {
         self.by_key.get(key).copied()
     }
@@ -63,13 +59,9 @@ impl Deadlines {
         self.expired > 0 && self.get(key).is_some_and(|deadline| deadline <= self.now())
     }
 
-    /// Iterates over the keys with deadlines, in order, and returns whether each has expired. Returns nothing
-    /// if no key has.
-    pub fn expired_from(&self, start: Bound<&[u8]>) -> impl Iterator<Item = (&Bytes, bool)> {
-        let now = self.now();
-        let keys =
-            (self.expired > 0).then(|| self.by_key.range::<[u8], _>((start, Bound::Unbounded)));
-        keys.into_iter().flatten().map(move |(key, deadline)| (key, *deadline <= now))
+    /// Returns the latest deadline that has been reached. It is below [`NEVER`].
+    pub fn expired_up_to(&self) -> u64 {
+        self.now().min(NEVER - 1)
     }
 
     /// Returns the deadline of a key after a change. `None` means that it never expires.
@@ -84,12 +76,12 @@ impl Deadlines {
         }
     }
 
-    /// Sets or removes the deadline of a key.
-    pub fn set(&mut self, key: &Bytes, deadline: Option<u64>) {
+    /// Sets or removes the deadline of a key, and returns the old one.
+    pub fn set(&mut self, key: &Bytes, deadline: Option<u64>) -> Option<u64> {
         let now = self.now();
         let old = match deadline {
             Some(deadline) => self.by_key.insert(key.clone(), deadline),
-            None if self.is_empty() => return,
+            None if self.is_empty() => return None,
             None => self.by_key.remove(key),
         };
         if let Some(old) = old {
@@ -108,6 +100,7 @@ impl Deadlines {
                 *self.ahead.entry(deadline).or_default() += 1;
             }
         }
+        old
     }
 
     /// Advances the clock, and counts the keys that expire.

@@ -8,7 +8,7 @@
 //! log, also those that have loaded a snapshot. So they agree on the size of the store, and refuse the same
 //! writes.
 
-use super::{OVERHEAD, Replaced, Value, Values, Versions, resize};
+use super::{Blocks, OVERHEAD, Replaced, Value, Values, Versions, resize};
 use crate::rsm::ClusterClock;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
@@ -109,6 +109,7 @@ impl Values {
         for (key, deadline) in self.map.keys().zip(deadlines) {
             self.deadlines.set(key, deadline);
         }
+        self.blocks = Blocks::of(&self.map, &self.deadlines);
         Ok(rest)
     }
 
@@ -179,11 +180,10 @@ impl Values {
                 labgob::Error::Invalid(format!("the store exceeds a limit at {key:?}: {failure:?}"))
             })?;
             self.free_replaced(2);
-            self.deadlines.set(&key, deadline);
-            if let Some(index) = &mut self.index {
-                index.set(&key, value.0.len());
-            }
-            self.map.insert(key, value);
+            let lengths = [old, Some(value.0.len())];
+            let deadlines = [self.deadlines.set(&key, deadline), deadline];
+            self.map.insert(key.clone(), value);
+            self.update_tables(&key, lengths, deadlines);
         }
         Ok(())
     }

@@ -3,17 +3,35 @@
 //! To sort a million keys into it takes longer than an election. So entries in the log add a few each, before the slots are
 //! created.
 
-use super::{Values, integer, page, size_of};
+use super::{Blocks, Deadlines, NEVER, Values, integer, size_of};
 use crate::rsm::Stamp;
 use crate::slots::{SLOTS, Slot, slot_of};
 use crate::store::{Response, Walk};
 use labgob::Bytes;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use std::time::Duration;
 
 /// How many keys one entry in the log deletes or adds to the index, at most. The server does nothing else meanwhile.
 pub const KEYS_AT_ONCE: usize = 4_096;
+
+/// How many deadlines one count of keys looks at, before it stops at the end of a slot.
+const DEADLINES_AT_ONCE: usize = 16 * KEYS_AT_ONCE;
+
+/// How many bytes of a key a [`SlotSize`] has.
+const SHOWN_BYTES: usize = 64;
+
+/// The size of a slot.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SlotSize {
+    pub slot: Slot,
+    pub keys: u64,
+    pub bytes: u64,
+    /// The beginning of one of its keys.
+    pub example: Bytes,
+}
 
 /// The keys of each slot that has some, also those that have expired and aren't freed yet.
 #[derive(Clone, Default)]
@@ -28,24 +46,35 @@ struct Keys {
     sizes: BTreeMap<Bytes, u32>,
     /// The sum of `sizes`.
     size: usize,
+    blocks: Blocks,
 }
 
 impl Index {
-    /// Notes that a key has a value of this length.
-    pub fn set(&mut self, key: &Bytes, length: usize) {
+    /// Notes that a key has a value of this length. `change` is for [`Blocks::update`].
+    pub fn set(
+        &mut self,
+        key: &Bytes,
+        length: usize,
+        change: [Option<u64>; 2],
+        deadlines: &Deadlines,
+    ) {
         let (keys, size) = (self.slots.entry(slot_of(key)).or_default(), size_of(key, length));
         let old = keys.sizes.insert(key.clone(), size as u32);
         keys.size = keys.size + size - old.unwrap_or(0) as usize;
+        // An incomplete index may lack a key that isn't new.
+        let added = || [None, Some(deadlines.get(key).unwrap_or(NEVER))];
+        keys.blocks.update(key, old.map_or_else(added, |_| change), &keys.sizes, deadlines);
         for _ in 0..2 {
             self.replaced.pop_if(|keys| keys.sizes.pop_first().is_none());
         }
     }
 
-    pub fn remove(&mut self, key: &[u8]) {
+    pub fn remove(&mut self, key: &[u8], change: [Option<u64>; 2], deadlines: &Deadlines) {
         let slot = slot_of(key);
         let Some(keys) = self.slots.get_mut(&slot) else { return };
         let Some(size) = keys.sizes.remove(key) else { return };
         keys.size -= size as usize;
+        keys.blocks.update(key, change, &keys.sizes, deadlines);
         if keys.sizes.is_empty() {
             self.slots.remove(&slot);
         }
@@ -61,7 +90,7 @@ impl Values {
     pub(in crate::store) fn begin_index(&mut self) {
         let index = self.index.get_or_insert_default();
         for (key, value) in &self.map {
-            index.set(key, value.0.len());
+            index.set(key, value.0.len(), [None; 2], &self.deadlines);
         }
     }
 
@@ -71,11 +100,13 @@ impl Values {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rest = self.map.range::<Bytes, _>((start, Bound::Unbounded));
         let some = rest.by_ref().take(KEYS_AT_ONCE);
-        let last = some.inspect(|(key, value)| index.set(key, value.0.len())).last();
+        let last = some
+            .inspect(|(key, value)| index.set(key, value.0.len(), [None; 2], &self.deadlines))
+            .last();
         rest.next().and(last).map(|(key, _)| key.clone())
     }
 
-    fn slots(&self, slots: &Range<Slot>) -> impl Iterator<Item = (&Slot, &Keys)> {
+    fn slots(&self, slots: &Range<Slot>) -> impl Iterator<Item = (&Slot, &Keys)> + use<'_> {
         let slots = slots.start.min(slots.end)..slots.end;
         self.index.iter().flat_map(move |index| index.slots.range(slots.clone()))
     }
@@ -86,7 +117,16 @@ impl Values {
         self.slots(slots).map(|(slot, keys)| (*slot, keys.size))
     }
 
-    /// Iterates over the keys of some slots that come after a key, and haven't expired.
+    /// Iterates over the slots that have keys. Returns nothing unless the store has groups.
+    #[doc(hidden)]
+    pub fn describe_slots(&self) -> impl Iterator<Item = SlotSize> {
+        self.slots(&(0..SLOTS)).map(|(&slot, Keys { sizes, size, .. })| {
+            let key = sizes.keys().next().map_or(&[][..], |key| &key[..key.len().min(SHOWN_BYTES)]);
+            SlotSize { slot, keys: sizes.len() as u64, bytes: *size as u64, example: key.into() }
+        })
+    }
+
+    /// Iterates over the keys of some slots that come after a key. Leaves out most that have expired.
     fn keys_in<'a>(
         &'a self,
         slots: &Range<Slot>,
@@ -96,15 +136,13 @@ impl Values {
         let end = slots.end;
         let slots = slots.start.max(first.unwrap_or(0)).min(end)..end;
         let slots = self.index.iter().flat_map(move |index| index.slots.range(slots.clone()));
-        let keys = slots.flat_map(move |(slot, keys)| {
-            let start =
-                after.filter(|_| first == Some(*slot)).map_or(Bound::Unbounded, Bound::Excluded);
-            keys.sizes.range::<[u8], _>((start, Bound::Unbounded))
-        });
-        keys.map(|(key, _)| key).filter(|key| !self.deadlines.is_expired(key))
+        let now = self.deadlines.expired_up_to();
+        slots.flat_map(move |(slot, keys)| {
+            keys.blocks.keys(&keys.sizes, after.filter(|_| first == Some(*slot)), now)
+        })
     }
 
-    /// Returns about `bytes` of the keys in some slots, with their values and the time that they have left, and whether they are
+    /// Returns up to about `bytes` of the keys in some slots, with their values and the time that they have left, and whether they are
     /// the last ones.
     pub(in crate::store) fn entries(
         &self,
@@ -112,16 +150,17 @@ impl Values {
         after: Option<&[u8]>,
         bytes: usize,
     ) -> (Vec<(Bytes, Bytes, Option<Duration>)>, bool) {
-        let (mut rest, mut entries, mut size) = (self.keys_in(slots, after), Vec::new(), 0);
-        for key in rest.by_ref() {
-            let value = self.map[key].0.as_slice();
-            entries.push((key.clone(), value.into(), self.deadlines.left(key, Stamp::default())));
-            size += size_of(key, value.len());
-            if size >= bytes {
-                break;
+        let (mut entries, mut size) = (Vec::new(), 0);
+        let next = self.take_keys(self.keys_in(slots, after), true, |key| {
+            let has_room = size < bytes.max(1);
+            if has_room {
+                let (value, left) = (&self.map[key].0, self.deadlines.left(key, Stamp::default()));
+                entries.push((key.clone(), value.as_slice().into(), left));
+                size += size_of(key, value.len());
             }
-        }
-        (entries, rest.next().is_none())
+            has_room
+        });
+        (entries, next.is_none())
     }
 
     /// Deletes up to `limit` keys of some slots. Returns the first of these slots that still has keys, or their end.
@@ -144,17 +183,27 @@ impl Values {
         match walk {
             Walk::Clear => (Response::Stored, self.delete_slots(&slots, KEYS_AT_ONCE)),
             Walk::Scan { after, limit } => {
-                let mut rest = self.keys_in(&slots, after).peekable();
-                let keys = page(&mut rest, limit);
-                let next = rest.peek().map_or(slots.end, |key| slot_of(key));
+                let (keys, next) = self.page(self.keys_in(&slots, after), true, limit);
+                let next = next.map_or(slots.end, |key| slot_of(key));
                 (Response::Keys { keys, is_last: next == SLOTS }, next)
             }
-            Walk::Count => {
-                let all: usize = self.slots(&slots).map(|(_, keys)| keys.sizes.len()).sum();
-                let expired =
-                    self.deadlines.expired_keys().filter(|it| slots.contains(&slot_of(it)));
-                (integer(all - expired.count()), slots.end)
+            Walk::Count => self.count(&slots),
+        }
+    }
+
+    fn count(&self, slots: &Range<Slot>) -> (Response, Slot) {
+        let (mut count, mut deadlines) = (0, 0);
+        for (slot, keys) in self.slots(slots) {
+            if deadlines >= DEADLINES_AT_ONCE {
+                return (integer(count), *slot);
+            }
+            count += keys.sizes.len();
+            if self.deadlines.expired() > 0 {
+                for expired in keys.blocks.expired(self.deadlines.expired_up_to()) {
+                    (count, deadlines) = (count - expired, deadlines + 1);
+                }
             }
         }
+        (integer(count), slots.end)
     }
 }

@@ -16,6 +16,8 @@ const MAX_UNMEASURED: usize = 1 << 10;
 /// snapshot too long to be sent. Measuring the sessions takes time, so it is done only for long
 /// responses.
 pub struct Room<'a> {
+    /// Whether replicas remember the response, so that it must be the same in all versions.
+    pub is_remembered: bool,
     used: usize,
     limit: usize,
     /// The sessions that will remember the response, unless they have been measured.
@@ -25,7 +27,7 @@ pub struct Room<'a> {
 impl<'a> Room<'a> {
     pub fn new(sessions: Option<&'a Sessions<Response>>) -> Self {
         let limit = if sessions.is_some() { MAX_UNMEASURED } else { MAX_COMMAND };
-        Self { used: 0, limit, sessions }
+        Self { is_remembered: sessions.is_some(), used: 0, limit, sessions }
     }
 
     /// Takes space for a part of the response, or fails if there isn't enough.
