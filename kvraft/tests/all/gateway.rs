@@ -1,8 +1,8 @@
-//! Large writes of a gateway.
+//! When a gateway repeats a request.
 
-use crate::cluster::{SERVERS, gateways, next_finished, start_op};
-use crate::short_forms::put;
-use kvraft::rsm::{Config, NoAnswer};
+use crate::cluster::{SERVERS, gateways, next_finished, start_op, with_pre_vote};
+use crate::short_forms::{get, put};
+use kvraft::rsm::{Config, NoAnswer, Reads};
 use kvraft::store::Store;
 use std::time::Duration;
 
@@ -24,4 +24,23 @@ fn a_large_request_has_more_time_and_is_seldom_repeated() {
     let (outcome, sent) = outcome_after(Duration::from_millis(200));
     assert_eq!(outcome, Some(Err(NoAnswer::NoMajority)));
     assert!((16 << 20..17 << 20).contains(&sent), "sent {sent} bytes, but should repeat it once");
+}
+
+#[test]
+fn reads_that_wait_behind_others_are_neither_repeated_nor_given_up() {
+    let config = Config { reads: Reads::Index, ..with_pre_vote(None, None) };
+    let mut world = gateways::<Store>(&SERVERS, &config);
+    world.run_for(Duration::from_secs(2));
+    let leader = world.node(SERVERS[0]).unwrap().leader().expect("a leader has been elected");
+    let follower = SERVERS.into_iter().find(|id| *id != leader).expect("there are three servers");
+    start_op(&mut world, leader, put("x", vec![7; 100_000]));
+    world.run_for(Duration::from_secs(1));
+    let sent_before = world.totals().bytes;
+    (0..100).for_each(|_| start_op(&mut world, follower, get("x")));
+    world.set_service_time(follower, Duration::from_millis(50));
+    world.run_for(Duration::from_secs(10));
+    let outcomes = std::iter::from_fn(|| next_finished(&mut world, follower));
+    assert_eq!(outcomes.filter(|(_, outcome)| outcome.is_ok()).count(), 100);
+    let sent = world.totals().bytes - sent_before;
+    assert!(sent < 102 * 100_000, "sent {sent} bytes");
 }

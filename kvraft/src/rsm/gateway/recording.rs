@@ -1,0 +1,101 @@
+//! What a recording needs from a gateway: its calls, and its memory.
+
+use super::{Cx, Gateway};
+use crate::rsm::{Config, Once, OnceOp, Service};
+use raft::Consensus;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// A call of a [`Gateway`]'s method, as it is stored in a recording.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum GatewayCall<O> {
+    /// See [`Gateway::open`].
+    Open,
+    /// See [`Gateway::close`].
+    Close(usize),
+    /// See [`Gateway::start`].
+    Start(usize, O),
+    /// See [`Gateway::start_once`].
+    StartOnce(usize, OnceOp<O>),
+    /// See [`Gateway::save`].
+    Save,
+    /// See [`Gateway::on_part_read`].
+    PartRead,
+}
+
+impl<S: Service, R: Consensus + Serialize + DeserializeOwned> Gateway<S, R> {
+    /// Returns what [`resume`](Gateway::resume) needs in addition to the disk. Returns `None` without
+    /// [`Config::part_bytes`], while parts are saved, loaded or fetched, for a second after a slow answer, and while
+    /// [`next_finished`](Gateway::next_finished) has outcomes left.
+    pub fn memory(&self) -> Option<Vec<u8>> {
+        (self.server.can_resume() && self.finished.is_empty() && self.slow_answer.is_none())
+            .then(|| [labgob::encode(self), self.server.rest_of_memory()].concat())
+    }
+
+    /// Recreates a gateway from its memory and its disk. `service` must be in its initial state.
+    ///
+    /// # Errors
+    /// If the memory is damaged, or doesn't belong to this disk.
+    pub fn resume(
+        cx: &mut Cx<'_, S, R>,
+        memory: &[u8],
+        service: Once<S>,
+        config: Config,
+    ) -> Result<Self, String> {
+        let gateway = labgob::decode_prefix::<Self>(memory);
+        let (mut gateway, rest) = gateway.map_err(|error| format!("its memory: {error}"))?;
+        gateway.server.resume(cx, service, config, rest)?;
+        Ok(gateway)
+    }
+}
+
+impl<S: Service, R: Consensus> Gateway<S, R> {
+    /// Appends the calls since the last time to `calls`, for [`repeat`](Gateway::repeat). The gateway records them only after
+    /// this has been called once.
+    pub fn take_calls(&mut self, calls: &mut Vec<u8>) {
+        calls.append(self.calls.get_or_insert_default());
+    }
+
+    pub(super) fn record(&mut self, call: &GatewayCall<&S::Op>) {
+        if let Some(calls) = &mut self.calls {
+            labgob::encode_into(call, calls);
+        }
+    }
+
+    /// Repeats the recorded calls of a gateway. Drops the outcomes, because no client waits for them.
+    ///
+    /// # Errors
+    /// If the calls are invalid.
+    pub fn repeat(&mut self, cx: &mut Cx<'_, S, R>, mut calls: &[u8]) -> Result<(), String> {
+        while !calls.is_empty() {
+            let (call, rest) = labgob::decode_prefix::<GatewayCall<S::Op>>(calls)
+                .map_err(|error| format!("a call: {error}"))?;
+            calls = rest;
+            let is_free = |session: usize| {
+                let free = self.sessions.get(session).filter(|it| it.call.is_none());
+                free.map(|_| ()).ok_or_else(|| format!("session {session} isn't free"))
+            };
+            match call {
+                GatewayCall::Open => drop(self.open()),
+                GatewayCall::Save => self.save(cx),
+                GatewayCall::PartRead => self.on_part_read(cx.now),
+                GatewayCall::Close(session) if session < self.sessions.len() => {
+                    self.close(session);
+                }
+                GatewayCall::Close(session) => {
+                    return Err(format!("there is no session {session}"));
+                }
+                GatewayCall::Start(session, op) => {
+                    is_free(session)?;
+                    self.start(cx, session, op);
+                }
+                GatewayCall::StartOnce(session, op) => {
+                    is_free(session)?;
+                    self.start_once(cx, session, op);
+                }
+            }
+        }
+        self.finished.clear();
+        Ok(())
+    }
+}
