@@ -96,6 +96,13 @@ pub trait Persister {
         panic!("part {number} of {set:x} ({} bytes): this disk can't save parts", part.len());
     }
 
+    /// Returns how many bytes are free on the disk, or the highest number if that isn't known. It is only for people: a
+    /// recording doesn't have it.
+    #[doc(hidden)]
+    fn free_bytes(&self) -> u64 {
+        u64::MAX
+    }
+
     /// Says about how many bytes all parts of a set will have. A full disk can then tell whether they would fit into its
     /// reserve.
     #[doc(hidden)]

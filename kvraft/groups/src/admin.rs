@@ -4,6 +4,7 @@
 //! functions are asynchronous, so that the simulator runs the same code as the program `kvraft`.
 
 mod loss;
+mod room;
 
 use super::encodings::Outcome;
 use super::{Answer, Ask, MAX_LEAD, Name, Reply, Request, Survey};
@@ -181,7 +182,8 @@ impl<T: Transport> Admin<T> {
                     format!("{server}: it isn't ready. Try again")
                 }
                 Ok(_) => format!(
-                    "{server}: no majority of its cluster answered, or a server there has an earlier version"
+                    "{server}: no majority of its cluster answered, or a server there has an earlier version, or can't \
+                     write to its data folder"
                 ),
                 Err(why) => why,
             };
@@ -236,7 +238,15 @@ impl<T: Transport> Admin<T> {
             check_no_copy(&old, own.plan())?;
         }
         self.check_links(&old.servers, &new.servers).await?;
-        let mut plan = match overview {
+        match &overview {
+            Some(now) => {
+                // The new group has no name yet.
+                let plan = with_group(&now.plan, known.unwrap_or_default(), &new.servers);
+                self.check_room(now, &plan).await?;
+            }
+            None => self.check_size("the new group", &new.servers, old.bytes / 2).await?,
+        }
+        let previous = match overview {
             Some(Overview { plan, surveys }) => {
                 // A dead group must not keep others from joining.
                 for other in surveys.values().flatten() {
@@ -248,19 +258,8 @@ impl<T: Transport> Admin<T> {
             }
             None => self.found(&old).await?,
         };
-        let id = if let Some(id) = known { id } else { self.enter(&new, &plan).await? };
-        let previous = plan.clone();
-        for group in plan.groups.iter_mut().filter(|it| it.id == id) {
-            group.servers.clone_from(&new.servers);
-            group.standing = Standing::Stays;
-        }
-        if plan.group(id).is_none() {
-            plan.add(id, new.servers.clone());
-        }
-        if previous.group(id).is_none_or(|it| it.standing != Standing::Stays) {
-            spread(&mut plan);
-        }
-        let plan = self.change(&previous, plan).await?;
+        let id = if let Some(id) = known { id } else { self.enter(&new, &previous).await? };
+        let plan = self.change(&previous, with_group(&previous, id, &new.servers)).await?;
         // A restored group can't fetch the plan: its own lacks addresses.
         let lacks_addresses =
             |own: &&Membership| own.plan().living().any(|it| it.servers.is_empty());
@@ -331,20 +330,26 @@ impl<T: Transport> Admin<T> {
         Ok(plan)
     }
 
-    async fn plan(&mut self, servers: &[String]) -> Result<Plan, String> {
+    /// Makes the next plan, if the groups have room for it.
+    async fn change_if_room(&mut self, now: &Overview, plan: Plan) -> Result<Plan, String> {
+        self.check_room(now, &plan).await?;
+        self.change(&now.plan, plan).await
+    }
+
+    async fn store(&mut self, servers: &[String]) -> Result<Overview, String> {
         let overview = self.overview(servers).await?;
-        Ok(overview.ok_or("this cluster has no groups: 'kvraft join' adds a second one")?.plan)
+        Ok(overview.ok_or("this cluster has no groups: 'kvraft join' adds a second one")?)
     }
 
     /// Lets some groups give all their slots away. They are removed from the plan then.
     pub async fn leave(&mut self, servers: &[String], numbers: &[u32]) -> Result<Plan, String> {
-        let previous = self.plan(servers).await?;
-        let leaving = find_living(&previous, numbers)?;
+        let now = self.store(servers).await?;
+        let leaving = find_living(&now.plan, numbers)?;
         if leaving.is_empty() {
-            return Ok(previous);
+            return Ok(now.plan);
         }
-        let plan = without(&previous, &leaving, Standing::Leaves)?;
-        self.change(&previous, plan).await
+        let plan = without(&now.plan, &leaving, Standing::Leaves)?;
+        self.change_if_room(&now, plan).await
     }
 
     /// Moves some slots to a group.
@@ -354,8 +359,8 @@ impl<T: Transport> Admin<T> {
         slots: &[Range<Slot>],
         number: u32,
     ) -> Result<Plan, String> {
-        let previous = self.plan(servers).await?;
-        let (group, mut plan) = (find(&previous, number)?, previous.clone());
+        let now = self.store(servers).await?;
+        let (group, mut plan) = (find(&now.plan, number)?, now.plan.clone());
         if group.standing != Standing::Stays {
             return Err(format!(
                 "group {number} leaves the store, so it takes no slots. 'kvraft join' lets it stay"
@@ -364,15 +369,15 @@ impl<T: Transport> Admin<T> {
         for slots in slots {
             plan.wishes.set(slots.clone(), group.id);
         }
-        self.change(&previous, plan).await
+        self.change_if_room(&now, plan).await
     }
 
     /// Gives each group the same number of slots.
     pub async fn balance(&mut self, servers: &[String]) -> Result<Plan, String> {
-        let previous = self.plan(servers).await?;
-        let mut plan = previous.clone();
+        let now = self.store(servers).await?;
+        let mut plan = now.plan.clone();
         spread(&mut plan);
-        self.change(&previous, plan).await
+        self.change_if_room(&now, plan).await
     }
 }
 
@@ -448,6 +453,21 @@ fn find_living<'a>(plan: &'a Plan, numbers: &[u32]) -> Result<Vec<&'a Group>, St
         find(plan, *number)?;
     }
     Ok(plan.living().filter(|it| numbers.contains(&it.number)).collect())
+}
+
+/// Returns a plan in which a group has these servers, and stays.
+fn with_group(previous: &Plan, id: GroupId, servers: &[String]) -> Plan {
+    let mut plan = previous.clone();
+    for group in plan.groups.iter_mut().filter(|it| it.id == id) {
+        (group.servers, group.standing) = (servers.to_vec(), Standing::Stays);
+    }
+    if plan.group(id).is_none() {
+        plan.add(id, servers.to_vec());
+    }
+    if previous.group(id).is_none_or(|it| it.standing != Standing::Stays) {
+        spread(&mut plan);
+    }
+    plan
 }
 
 /// Returns a plan in which some groups have no slots.

@@ -1,10 +1,14 @@
 //! Repeats an operation until its group answers. All copies have the same session and number, so it is done once.
+//!
+//! Copies make an overload worse. So over links that lose nothing unnoticed, no server gets a second copy while it owes an answer,
+//! and no other server gets one while the link makes progress.
 
-use super::encodings::Outcome;
+use super::contacts::Trouble;
+use super::encodings::{Outcome, SECOND_OPINION};
 use super::view::View;
 use super::{Answer, Ask, Cx, Request};
 use kvraft::rsm::{Gateway, NoAnswer, OnceOp};
-use kvraft::store::group::{GroupId, Refusal};
+use kvraft::store::group::{GroupId, GroupOp, Refusal};
 use kvraft::store::{Command, Store};
 use labrpc::Instant;
 use raft::Consensus;
@@ -17,6 +21,9 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 /// How long to wait for a reply before the next server is asked. Each MiB of the operation adds this time once more, here and to
 /// [`ANSWER_LIMIT`].
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(600);
+
+/// How much longer an operation waits while its link makes progress, at most.
+const MAX_EXTENSION: Duration = Duration::from_secs(30);
 
 /// The first and the longest pause before an operation is repeated. A slot usually arrives within milliseconds, so the
 /// pause grows slowly.
@@ -37,6 +44,16 @@ pub(super) enum Caller {
     Mover(GroupId),
     /// A [probe](Ask::Probe): its sender, and the id of its request.
     Probe(usize, u64),
+    /// The question whether a group is [silent](super::silence).
+    Check,
+}
+
+/// A call that has ended.
+pub(super) struct Ended {
+    pub id: u64,
+    pub caller: Caller,
+    pub group: GroupId,
+    pub outcome: Outcome,
 }
 
 pub(super) struct Calls {
@@ -49,8 +66,10 @@ pub(super) struct Calls {
     /// Such sessions whose calls have ended early.
     abandoned: Vec<usize>,
     pub requests: VecDeque<(String, Request)>,
-    finished: VecDeque<(Caller, u64, Outcome)>,
+    finished: VecDeque<Ended>,
     pub forwarded: u64,
+    /// Whether a link delivers each request and reply, or reports that it broke.
+    pub are_links_reliable: bool,
 }
 
 struct Call {
@@ -58,8 +77,14 @@ struct Call {
     group: GroupId,
     op: OnceOp<Command>,
     deadline: Instant,
+    /// The latest time to which progress can move the deadline.
+    limit: Instant,
     timer: Instant,
     sent: Option<Sent>,
+    /// How many copies have left this server, or may have.
+    copies: u32,
+    /// The servers that owe an answer, if links are reliable.
+    asked: Vec<String>,
     pause: Duration,
     /// Whether a copy may be in a log, without an answer.
     is_in_doubt: bool,
@@ -70,12 +95,32 @@ enum Sent {
     To(String),
 }
 
+impl Call {
+    /// Returns whether the operation can go to another group, and has to.
+    fn is_misrouted(&self, view: &View) -> bool {
+        let Command::Group { op, .. } = &self.op.op else { return false };
+        matches!(&**op, GroupOp::Client { route, command } if (self.copies == 0 || command.is_read()) && view.has_moved(route))
+    }
+}
+
 impl Calls {
     /// A late reply to an earlier life of this server must not fit. So ids begin at a random number.
     pub fn new(random: u64) -> Self {
         let (by_id, timers, unsent, local, abandoned, requests, finished) = Default::default();
-        let last_id = random >> 2;
-        Self { last_id, by_id, timers, unsent, local, abandoned, requests, finished, forwarded: 0 }
+        let (last_id, forwarded, are_links_reliable) =
+            ((random >> 2).max(SECOND_OPINION), 0, false);
+        Self {
+            last_id,
+            by_id,
+            timers,
+            unsent,
+            local,
+            abandoned,
+            requests,
+            finished,
+            forwarded,
+            are_links_reliable,
+        }
     }
 
     /// Starts an operation at a group, and returns the id of the call.
@@ -88,14 +133,27 @@ impl Calls {
     ) -> u64 {
         self.last_id += 1;
         let (timer, sent, pause, is_in_doubt) = (deadline, None, MIN_PAUSE, false);
-        let call = Call { caller, group, op, deadline, timer, sent, pause, is_in_doubt };
+        let (limit, copies, asked) = (deadline + MAX_EXTENSION, 0, Vec::new());
+        let call = Call {
+            caller,
+            group,
+            op,
+            deadline,
+            limit,
+            timer,
+            sent,
+            copies,
+            asked,
+            pause,
+            is_in_doubt,
+        };
         self.by_id.insert(self.last_id, call);
         self.unsent.push(self.last_id);
         self.last_id
     }
 
     /// Stops waiting for a call. Its operation may still be done.
-    pub fn cancel(&mut self, id: u64) -> Option<Caller> {
+    pub fn cancel(&mut self, id: u64) -> Option<(Caller, GroupId)> {
         let call = self.by_id.remove(&id)?;
         self.timers.remove(&(call.timer, id));
         if let Some(Sent::Local(session)) = call.sent
@@ -103,15 +161,26 @@ impl Calls {
         {
             self.abandoned.push(session);
         }
-        Some(call.caller)
+        Some((call.caller, call.group))
     }
 
     fn finish(&mut self, id: u64, outcome: Outcome) {
-        let caller = self.cancel(id);
-        self.finished.extend(caller.map(|caller| (caller, id, outcome)));
+        let call = self.cancel(id);
+        self.finished.extend(call.map(|(caller, group)| Ended { id, caller, group, outcome }));
     }
 
-    pub fn next_finished(&mut self) -> Option<(Caller, u64, Outcome)> {
+    /// Ends the calls of clients to a group.
+    pub fn give_up(&mut self, group: GroupId) {
+        for id in self.ids(|call| call.group == group && matches!(call.caller, Caller::Client(_))) {
+            self.finish(id, Outcome::Unknown(NoAnswer::NoMajority));
+        }
+    }
+
+    fn ids(&self, is_meant: impl Fn(&Call) -> bool) -> Vec<u64> {
+        self.by_id.iter().filter(|(_, call)| is_meant(call)).map(|(id, _)| *id).collect()
+    }
+
+    pub fn next_finished(&mut self) -> Option<Ended> {
         self.finished.pop_front()
     }
 
@@ -130,11 +199,13 @@ impl Calls {
         self.set_timer(id, now + pause);
     }
 
-    pub fn on_answer(&mut self, now: Instant, id: u64, answer: Answer) {
-        let Some(call) = self.by_id.get(&id) else { return };
+    /// Takes the answer of another server, or of this one's gateway.
+    pub fn on_answer(&mut self, now: Instant, id: u64, from: Option<&str>, answer: Answer) {
+        let Some(call) = self.by_id.get_mut(&id) else { return };
+        call.asked.retain(|server| Some(server.as_str()) != from);
         let outcome = match (Outcome::of(answer), call.caller) {
-            (Some(Outcome::Refused(Refusal::NotYet)), Caller::Client(_))
-            | (Some(Outcome::NoGroup), Caller::Client(_) | Caller::Mover(_))
+            (Some(Outcome::Refused(Refusal::NotYet)), Caller::Client(_) | Caller::Check)
+            | (Some(Outcome::NoGroup), Caller::Client(_) | Caller::Mover(_) | Caller::Check)
             | (None, _) => return self.repeat_later(now, id, false),
             (Some(Outcome::Unknown(NoAnswer::NoMajority)), _) => {
                 return self.repeat_later(now, id, true);
@@ -148,29 +219,65 @@ impl Calls {
         self.finish(id, outcome);
     }
 
-    pub fn on_lost(&mut self, now: Instant, address: &str) {
-        let is_lost = |call: &Call| matches!(&call.sent, Some(Sent::To(to)) if to == address);
-        let lost = self.by_id.iter().filter(|(_, call)| is_lost(call)).map(|(id, _)| *id);
-        for id in lost.collect::<Vec<_>>() {
-            self.repeat_later(now, id, true);
+    /// Repeats the calls that were sent to an address. `may_have_arrived` is false if the link never opened.
+    pub fn on_lost(
+        &mut self,
+        now: Instant,
+        address: &str,
+        may_have_arrived: bool,
+        view: &mut View,
+    ) {
+        for call in self.by_id.values_mut() {
+            call.asked.retain(|server| server != address);
+        }
+        for id in self.ids(|call| matches!(&call.sent, Some(Sent::To(to)) if to == address)) {
+            let call = self.by_id.get_mut(&id).expect("it was there");
+            call.copies -= u32::from(!may_have_arrived);
+            // The group may have left.
+            view.is_urgent |= matches!(call.caller, Caller::Client(_));
+            self.repeat_later(now, id, may_have_arrived);
         }
     }
 
-    /// Ends or repeats the calls whose timers are due.
-    pub fn on_wakeup<M>(&mut self, cx: &mut labrpc::Context<'_, M>, view: &mut View) {
+    /// Ends or repeats the calls whose timers are due. `is_gateway_busy` tells whether the own group makes progress.
+    pub fn on_wakeup<M>(
+        &mut self,
+        cx: &mut labrpc::Context<'_, M>,
+        view: &mut View,
+        is_gateway_busy: bool,
+    ) {
         while let Some(&(at, id)) = self.timers.first()
             && at <= cx.now
         {
             self.timers.pop_first();
             let call = self.by_id.get_mut(&id).expect("a timer has a call");
+            let is_queued = match &call.sent {
+                Some(Sent::To(_)) => call.asked.iter().any(|it| view.contacts.is_busy(cx.now, it)),
+                Some(Sent::Local(_)) => is_gateway_busy,
+                None => false,
+            };
+            if is_queued && cx.now < call.limit {
+                call.deadline = call.deadline.max(cx.now + ANSWER_LIMIT);
+                self.set_timer(id, cx.now + REQUEST_TIMEOUT);
+                continue;
+            }
+            if matches!(call.sent, Some(Sent::Local(_))) && cx.now < call.deadline {
+                view.contacts.suspects.push(call.group);
+                self.set_timer(id, cx.now + REQUEST_TIMEOUT);
+                continue;
+            }
             if let Some(Sent::To(address)) = &call.sent {
-                view.avoid(address);
+                view.avoid(address, Trouble::Late);
                 call.is_in_doubt = true;
             }
-            if cx.now >= call.deadline {
-                cx.note("group doesn't answer", format_args!("{}", call.group));
-                // The slots may be elsewhere by now.
-                view.is_urgent = true;
+            if call.is_misrouted(view) {
+                self.finish(id, Outcome::Misrouted);
+            } else if cx.now >= call.deadline {
+                if !matches!(call.caller, Caller::Check) {
+                    cx.note("group doesn't answer", format_args!("{}", call.group));
+                    // The slots may be elsewhere by now.
+                    view.is_urgent = true;
+                }
                 self.finish(id, Outcome::Unknown(NoAnswer::NoMajority));
             } else {
                 self.unsent.push(id);
@@ -201,12 +308,16 @@ impl Calls {
                 let session = gateway.open();
                 gateway.start_once(cx, session, call.op.clone());
                 self.local.insert(session, id);
-                call.sent = Some(Sent::Local(session));
-                call.deadline
+                (call.sent, call.copies) = (Some(Sent::Local(session)), call.copies + 1);
+                cx.now + REQUEST_TIMEOUT
             } else if let Some((address, name)) = view.server(call.group) {
-                let request = Request { id, to: Some(name), ask: Ask::Do(call.op.clone()) };
-                self.requests.push_back((address.clone(), request));
-                self.forwarded += 1;
+                if !call.asked.contains(address) {
+                    let request = Request { id, to: Some(name), ask: Ask::Do(call.op.clone()) };
+                    self.requests.push_back((address.clone(), request));
+                    self.forwarded += u64::from(!matches!(call.caller, Caller::Check));
+                    call.copies += 1;
+                    call.asked.extend(self.are_links_reliable.then(|| address.clone()));
+                }
                 call.sent = Some(Sent::To(address.clone()));
                 cx.now + REQUEST_TIMEOUT * (1 + (labgob::encoded_len(&call.op) >> 20) as u32)
             } else {

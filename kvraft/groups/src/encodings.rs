@@ -2,11 +2,14 @@
 
 use crate::message::Answer;
 use kvraft::rsm::NoAnswer;
-use kvraft::store::Response;
-use kvraft::store::group::{GroupOp, Plan, Refusal};
+use kvraft::store::group::{GroupOp, Plan, Refusal, Route};
+use kvraft::store::{Command, Response};
 
 /// The id of the requests for surveys. No call has it.
 pub(super) const SURVEY: u64 = 0;
+
+/// The id of the questions whether another server reaches a group that is silent here. No call has it.
+pub(super) const SECOND_OPINION: u64 = 1;
 
 /// The answer of a server that doesn't take a request now. The sender repeats it.
 pub(super) const TRY_AGAIN: Answer = Answer::None(NoAnswer::NoMajority);
@@ -14,6 +17,12 @@ pub(super) const TRY_AGAIN: Answer = Answer::None(NoAnswer::NoMajority);
 /// Returns an operation that shows whether a group has a majority. Any group can do it at any time.
 pub(super) fn ping(plan: Plan) -> GroupOp {
     GroupOp::Adopt(plan)
+}
+
+/// Returns a read that shows whether a group has a majority. It names no slot, so no group refuses it.
+pub(super) fn empty_read() -> GroupOp {
+    let route = Route { slots: Vec::new(), own_since: None };
+    GroupOp::Client { route, command: Command::All(Vec::new()) }
 }
 
 /// What an [`Answer`] says about an operation.
@@ -25,6 +34,8 @@ pub(super) enum Outcome {
     Full(Response),
     /// The operation may have been done, or may still be done.
     Unknown(NoAnswer),
+    /// The slots are elsewhere by now, and the operation can go there: it only reads, or no copy of it has left.
+    Misrouted,
     /// The server knows no group, and may be loading its data.
     NoGroup,
 }
@@ -37,7 +48,7 @@ impl Outcome {
             Answer::Refused(it) => Some(Refusal::of(&it).map_or(Self::Full(it), Self::Refused)),
             Answer::None(why) => Some(Self::Unknown(why)),
             Answer::NoGroup => Some(Self::NoGroup),
-            Answer::OtherGroup | Answer::Survey(_) | Answer::Reached(_) => None,
+            Answer::OtherGroup | Answer::Survey(_) | Answer::Reached(_) | Answer::Sizes(_) => None,
         }
     }
 }

@@ -8,7 +8,10 @@
 //! | `message` | what servers of different groups say to each other |
 //! | `encodings` | what some values in these messages stand for |
 //! | `view` | asks the other groups where the slots are |
+//! | `contacts` | chooses the server to which the requests for a group go |
 //! | `calls` | repeats an operation until its group answers |
+//! | `silence` | finds the groups that don't answer, so that their commands fail at once |
+//! | `condition` | what clients can expect, for monitoring |
 //! | `router` | splits a client's command, and finds the groups for its parts |
 //! | `mover` | lets a leader move slots to where the plan wants them |
 //! | [`admin`] | what people ask for: join, leave, move, balance |
@@ -22,7 +25,7 @@
 //!
 //! - A request names the number of each slot, and is done only under these numbers: for all its slots, or for none.
 //! - The router repeats a request at the same group until that answers. It turns to another group only after a *final*
-//!   refusal, from a group that knows a higher number and hasn't done the request.
+//!   refusal, from a group that knows a higher number and hasn't done the request. Or if no copy has ever left.
 //! - Groups forget sessions by their counts of writes ([`Once`]). So a request has the highest count that
 //!   its server has heard of, and a group raises its own to that.
 //! - A client with a session of its own may repeat a write anywhere. A slot refuses such a session if it is older than the
@@ -32,24 +35,31 @@
 
 pub mod admin;
 mod calls;
+mod condition;
+mod contacts;
 mod encodings;
 mod message;
 mod mover;
 mod router;
+mod silence;
 mod view;
 
-pub use message::{Answer, Ask, Reply, Request, Survey};
+pub use condition::Condition;
+pub use message::{Answer, Ask, Reply, Request, Sizes, Survey};
 pub use view::is_fulfilled;
 
-use calls::{Caller, Calls, deadline};
-use encodings::{Outcome, TRY_AGAIN, ping};
+use calls::{Caller, Calls, Ended, deadline};
+use condition::Signs;
+use contacts::Trouble;
+use encodings::{Outcome, SECOND_OPINION, TRY_AGAIN, ping};
 use kvraft::rsm::{ClientId, Finished, Gateway, MessageOf, NoAnswer, Once, OnceOp, Seq, SessionId};
-use kvraft::store::group::{GroupId, Membership};
+use kvraft::store::group::{GroupId, LEVEL, Membership};
 use kvraft::store::{Command, Response, Store};
 use labrpc::{Context, Instant, NodeId, Rng};
 use mover::Mover;
 use raft::Consensus;
 use router::Router;
+use silence::Silence;
 use std::collections::{BTreeMap, VecDeque};
 use view::View;
 
@@ -72,6 +82,8 @@ pub struct Member {
     servers: Vec<(NodeId, String)>,
     view: View,
     calls: Calls,
+    silence: Silence,
+    signs: Signs,
     router: Router,
     mover: Mover,
     /// The sessions of the gateway that do operations of other servers, each with the sender and the id of its request.
@@ -93,6 +105,8 @@ impl Member {
             servers,
             view: View::default(),
             calls: Calls::new(rng.next_u64()),
+            silence: Silence::default(),
+            signs: Signs::default(),
             router: Router::new(rng.next_u64()),
             mover: Mover::new(rng.next_u64()),
             requests: BTreeMap::new(),
@@ -106,6 +120,21 @@ impl Member {
     pub fn with_parcel_bytes(mut self, bytes: usize) -> Self {
         self.mover.parcel_bytes = bytes;
         self
+    }
+
+    /// Promises that a link delivers each request and reply, or [reports](Self::on_lost) that it broke. Fewer requests are
+    /// repeated then.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_reliable_links(mut self) -> Self {
+        self.calls.are_links_reliable = true;
+        self
+    }
+
+    /// Returns what the clients of this server can expect.
+    #[doc(hidden)]
+    pub fn condition(&self, now: Instant) -> Condition {
+        self.signs.condition(now, &self.view, &self.silence)
     }
 
     /// Returns the count of writes with which a client's own session can begin.
@@ -178,9 +207,19 @@ impl Member {
     ) {
         let name = membership(gateway).map(|it| (it.plan().store, it.me()));
         let answer = match ask {
-            _ if to.is_some() && name.is_none() => Answer::NoGroup,
+            _ if to.is_some() && name.is_none() => {
+                // A server that is only behind has its folder marked as soon as it has a leader.
+                let server = gateway.server();
+                if server.disk_level() < LEVEL && server.may_vote() && gateway.leader().is_some() {
+                    self.signs.on_addressed(cx.now);
+                }
+                Answer::NoGroup
+            }
             _ if to.is_some() && to != name => Answer::OtherGroup,
             Ask::Survey => Answer::Survey(Survey::of(gateway, &self.servers).into()),
+            Ask::Sizes { with_slots } => Answer::Sizes(
+                Sizes::of(gateway.server().service().service(), &*cx.disk, with_slots).into(),
+            ),
             // An honest sender repeats its request, and surveys bring its count here meanwhile.
             Ask::Do(op) if op.session.since > self.writes(gateway).saturating_add(MAX_LEAD) => {
                 self.view.is_urgent = true;
@@ -226,15 +265,36 @@ impl Member {
         if self.view.on_reply(from, &reply) {
             match reply.answer {
                 Answer::Survey(survey) => self.view.on_survey(*survey),
-                answer => self.calls.on_answer(now, reply.id, answer),
+                Answer::Reached(Ok(())) if reply.id == SECOND_OPINION => self.signs.on_reached(now),
+                answer => {
+                    if matches!(answer, Answer::Done(_)) {
+                        self.on_progress(now, from);
+                    }
+                    self.calls.on_answer(now, reply.id, Some(from), answer);
+                }
             }
+        }
+    }
+
+    /// Handles the news that a part of a long request or reply has passed a [reliable link](Self::with_reliable_links).
+    #[doc(hidden)]
+    pub fn on_progress(&mut self, now: Instant, address: &str) {
+        if self.calls.are_links_reliable {
+            self.view.contacts.on_progress(now, address);
         }
     }
 
     /// Handles the news that the connection to a server of another group broke, or could not be made.
     pub fn on_lost(&mut self, now: Instant, address: &str) {
-        self.view.avoid(address);
-        self.calls.on_lost(now, address);
+        self.view.avoid(address, Trouble::Lost);
+        self.calls.on_lost(now, address, true, &mut self.view);
+    }
+
+    /// Does what [`on_lost`](Self::on_lost) does, if no request has left since the last such news.
+    #[doc(hidden)]
+    pub fn on_refused(&mut self, now: Instant, address: &str) {
+        self.view.avoid(address, Trouble::Lost);
+        self.calls.on_lost(now, address, false, &mut self.view);
     }
 
     /// Does all that is possible now.
@@ -243,9 +303,16 @@ impl Member {
         let Some(membership) = membership(gateway) else { return };
         let me = membership.me();
         self.view.on_step(membership, gateway.server().service().writes());
-        self.calls.on_wakeup(cx, &mut self.view);
-        while let Some((caller, id, outcome)) = self.calls.next_finished() {
+        self.calls.on_wakeup(cx, &mut self.view, gateway.is_busy(cx.now));
+        self.view.ask(cx.now, me, &mut self.calls.requests);
+        self.view.contacts.suspects.extend(gateway.leader().is_none().then_some(me));
+        self.silence.advance(cx.now, &mut self.view, &mut self.calls);
+        while let Some(Ended { id, caller, group, outcome }) = self.calls.next_finished() {
+            if matches!(outcome, Outcome::Done(_)) {
+                self.silence.on_answer(group, &mut self.calls);
+            }
             match caller {
+                Caller::Check => self.silence.on_outcome(cx, id, &outcome, &mut self.calls),
                 Caller::Client(session) => {
                     self.router.on_outcome(cx, &mut self.view, (session, id), outcome);
                 }
@@ -259,10 +326,17 @@ impl Member {
                 }
             }
         }
-        self.router.advance(cx.now, &mut self.view, &mut self.calls, &mut self.finished);
+        self.router.advance(
+            cx.now,
+            &mut self.view,
+            &mut self.calls,
+            &self.silence,
+            &mut self.finished,
+        );
         self.mover.advance(cx, gateway.server(), &mut self.view, &mut self.calls);
         self.calls.send(gateway, cx, &self.view, me);
-        self.view.ask(cx.now, me, &mut self.calls.requests);
+        let others = self.servers.iter().filter(|(id, _)| *id != cx.me).map(|(_, address)| address);
+        self.calls.requests.extend(self.signs.ask(cx.now, &self.view, &self.silence, others));
     }
 
     fn take_results<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant) {
@@ -271,7 +345,7 @@ impl Member {
             if let Some((to, id)) = self.requests.remove(&session) {
                 self.reply(gateway, to, id, outcome.into());
             } else if let Some(id) = self.calls.local.remove(&session) {
-                self.calls.on_answer(now, id, outcome.into());
+                self.calls.on_answer(now, id, None, outcome.into());
             } else {
                 self.finished.push_back((session, outcome));
                 continue;

@@ -3,9 +3,9 @@
 use super::Name;
 use kvraft::handover::Phase;
 use kvraft::rsm::{Gateway, NoAnswer, OnceOp, Outcome};
-use kvraft::store::group::{GroupId, Membership};
+use kvraft::store::group::{GroupId, Membership, SlotSize};
 use kvraft::store::{Command, Response, Store};
-use labrpc::NodeId;
+use labrpc::{NodeId, Persister};
 use raft::Consensus;
 use serde::{Deserialize, Serialize};
 
@@ -33,6 +33,9 @@ pub enum Ask {
     /// Try for some seconds whether this group has a majority or a server that may be loading, over the links that the
     /// server has.
     Probe(GroupId),
+    /// Tell how much the replica has, and how much it can take. Version 0.3.0 closes the link instead.
+    #[doc(hidden)]
+    Sizes { with_slots: bool },
 }
 
 /// A reply to a [`Request`].
@@ -66,6 +69,32 @@ pub enum Answer {
     OtherGroup,
     /// The server knows of no group. Its cluster is on its own, or it is still loading its data.
     NoGroup,
+    /// The sizes of the server's replica.
+    #[doc(hidden)]
+    Sizes(Box<Sizes>),
+}
+
+/// How much a replica has, and how much it can take.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sizes {
+    pub bytes: u64,
+    /// This and the next one are the highest number if there is no known limit.
+    pub max_data: u64,
+    pub free_bytes: u64,
+    /// The slots that have keys, if the request has asked for them.
+    pub slots: Vec<SlotSize>,
+}
+
+impl Sizes {
+    pub(super) fn of(store: &Store, disk: &dyn Persister, with_slots: bool) -> Self {
+        Self {
+            bytes: store.values().size() as u64,
+            max_data: store.max_data().map_or(u64::MAX, |limit| limit as u64),
+            free_bytes: if disk.has_room() { disk.free_bytes() } else { 0 },
+            slots: if with_slots { store.values().describe_slots().collect() } else { Vec::new() },
+        }
+    }
 }
 
 impl Answer {

@@ -7,6 +7,7 @@
 use super::MAX_LEAD;
 use super::calls::{Caller, Calls, deadline};
 use super::encodings::Outcome;
+use super::silence::Silence;
 use super::view::View;
 use kvraft::rsm::{self, ClientId, Finished, NoAnswer, OnceOp, Seq, SessionId};
 use kvraft::slots::{SLOTS, Slot, slot_of};
@@ -130,6 +131,9 @@ impl Router {
                     view.learn_route(slots, (number, owner));
                 }
             }
+            Outcome::Misrouted => {
+                cx.note("command turns to another group", format_args!("session {session}"))
+            }
             Outcome::Refused(Refusal::OldSession) => job.give_up(&parts, NoAnswer::Forgotten),
             Outcome::Refused(_) | Outcome::NoGroup => job.give_up(&parts, NoAnswer::NoMajority),
             Outcome::Unknown(why) => job.give_up(&parts, why),
@@ -145,6 +149,7 @@ impl Router {
         now: Instant,
         view: &mut View,
         calls: &mut Calls,
+        silence: &Silence,
         finished: &mut VecDeque<Finished<Response>>,
     ) {
         while let Some(&(at, session)) = self.due.first()
@@ -158,6 +163,8 @@ impl Router {
             if job.first_open == job.parts.len() || now >= job.deadline {
                 let job = self.jobs.remove(&session).expect("it was there");
                 finished.push_back((session, job.into_outcome()));
+            } else if job.give_up_silent(view, silence) {
+                self.due.insert((now, session));
             } else {
                 self.begin_round(now, view, calls, session);
             }
@@ -201,27 +208,46 @@ impl Router {
 type Piece = (Vec<usize>, Vec<(Slot, u64)>);
 
 impl Job {
-    /// Returns the pieces of the next round. A command for all keys has its rounds alone, after all earlier parts.
-    fn split(&self, view: &View) -> LiteMap<GroupId, Piece> {
-        let mut pieces = LiteMap::<GroupId, Piece>::new();
+    /// Iterates over the parts that the next round can have, with their slots. A command for all keys has its rounds alone, after
+    /// all earlier parts.
+    fn next_parts(&self) -> impl Iterator<Item = (usize, Slot)> {
+        let begins_with_walk = self.parts[self.first_open].slot.is_none();
         let open = self.parts.iter().enumerate().skip(self.first_open);
-        for (number, part) in open.filter(|(_, part)| part.response.is_none()) {
+        open.filter(|(_, part)| part.response.is_none()).map_while(move |(number, part)| {
             let slot = match (part.slot, part.command.walk()) {
-                (Some(slot), _) => slot,
-                _ if number > self.first_open => break,
+                (Some(slot), _) if !begins_with_walk => slot,
+                _ if number > self.first_open => return None,
                 (_, Some(Walk::Scan { after: Some(key), .. })) => slot_of(key).max(self.walked.0),
                 (_, Some(Walk::Scan { .. } | Walk::Count | Walk::Clear) | None) => self.walked.0,
             };
+            Some((number, slot))
+        })
+    }
+
+    /// Ends the next parts that need a silent group. Returns whether there were any.
+    fn give_up_silent(&mut self, view: &View, silence: &Silence) -> bool {
+        let is_stuck = |slot| silence.groups().any(|group| view.depends_on(slot, group));
+        let stuck: Vec<_> = self.next_parts().filter(|it| is_stuck(it.1)).map(|it| it.0).collect();
+        if !stuck.is_empty() {
+            self.give_up(&stuck, NoAnswer::NoMajority);
+        }
+        !stuck.is_empty()
+    }
+
+    /// Returns the pieces of the next round. A piece waits for all its slots. So slots that may be on their way come after the others.
+    fn split(&self, view: &View) -> impl Iterator<Item = (GroupId, Piece)> + use<> {
+        let mut pieces = LiteMap::<GroupId, [Piece; 2]>::new();
+        for (number, slot) in self.next_parts() {
             if let Some((slot_number, owner)) = view.route(slot) {
-                let (parts, slots) = pieces.entry(owner).or_default();
+                let is_late = self.is_all && !view.has_arrived(slot);
+                let (parts, slots) = &mut pieces.entry(owner).or_default()[usize::from(is_late)];
                 parts.push(number);
                 slots.push((slot, slot_number));
             }
-            if part.slot.is_none() {
-                break;
-            }
         }
         pieces
+            .into_iter()
+            .map(|(group, [first, late])| (group, if first.0.is_empty() { late } else { first }))
     }
 
     fn command(&self, parts: &[usize]) -> Command {

@@ -1,12 +1,12 @@
 //! What a server has heard of all groups. Any of it may be outdated: the groups check each request.
 
+use super::contacts::{Contacts, Trouble};
 use super::encodings::SURVEY;
 use super::{Answer, Ask, Name, Reply, Request, Survey};
 use kvraft::handover::Phase;
 use kvraft::slots::{BySlot, Slot};
-use kvraft::store::group::{GroupId, Membership, Plan};
+use kvraft::store::group::{Group, GroupId, Membership, Plan, Route};
 use labrpc::Instant;
-use litemap::LiteMap;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
@@ -27,21 +27,14 @@ pub(super) struct View {
     routes: BySlot<(u64, GroupId)>,
     /// What each group has said last. This includes the group of this server.
     pub groups: BTreeMap<GroupId, Membership>,
-    contacts: LiteMap<GroupId, Contact>,
+    /// The groups that the latest plan has dropped after they left. Calls to them may still be under way.
+    departed: Vec<Group>,
+    pub contacts: Contacts,
     asked_at: Option<Instant>,
     /// Whether something waits for news.
     pub is_urgent: bool,
     /// False if it is time to look at this server's own replica again. Until then, refusals tell of its changes.
     is_own_known: bool,
-}
-
-/// The server to which the requests for a group go.
-#[derive(Default)]
-struct Contact {
-    /// Its place among the group's servers, modulo their number.
-    server: usize,
-    /// Whether the last request for a survey has no reply yet.
-    is_asked: bool,
 }
 
 /// Returns whether each group that should have slots has this plan, and serves them. No slot moves from then on, until the plan
@@ -50,6 +43,7 @@ pub fn is_fulfilled(plan: &Plan, groups: &BTreeMap<GroupId, Membership>) -> bool
     is_fulfilled_by(plan, &|id| groups.get(&id))
 }
 
+/// Does what [`is_fulfilled`] does. `groups` returns what a group has said.
 pub(super) fn is_fulfilled_by<'a>(
     plan: &Plan,
     groups: &dyn Fn(GroupId) -> Option<&'a Membership>,
@@ -89,7 +83,10 @@ impl View {
             self.learn_route(slots, it.route(group.me()));
         }
         if self.plan.as_ref().is_none_or(|plan| plan.version < group.plan().version) {
-            self.plan = Some(group.plan().clone());
+            let next = group.plan();
+            let last = self.plan.replace(next.clone()).filter(|last| last.era() == next.era());
+            let groups = last.iter().flat_map(Plan::living);
+            self.departed = groups.filter(|it| next.group(it.id).is_none()).cloned().collect();
             self.is_urgent = true;
         }
         self.groups.insert(group.me(), group);
@@ -105,6 +102,39 @@ impl View {
         let (number, owner) = *self.routes.get(slot);
         let is_living = self.plan.as_ref()?.group(owner).is_some();
         (is_living && self.groups.contains_key(&owner)).then_some((number, owner))
+    }
+
+    /// Returns whether a slot is known to be served where its route leads.
+    pub fn has_arrived(&self, slot: Slot) -> bool {
+        let (number, owner) = *self.routes.get(slot);
+        let here = self.groups.get(&owner).map(|group| *group.slots().get(slot));
+        here.is_some_and(|it| it.is(Phase::Serving) && it.place.number == number)
+    }
+
+    /// Returns whether a slot can't be served without a group: that has it, or is still sending it.
+    pub fn depends_on(&self, slot: Slot, group: GroupId) -> bool {
+        let (number, owner) = *self.routes.get(slot);
+        let at = |id| self.groups.get(&id).map(|group| *group.slots().get(slot));
+        let is_awaited = at(owner).is_some_and(|it| it.is(Phase::Awaited) && it.group == group);
+        let has_given = at(group).is_some_and(|it| {
+            it.is(Phase::Leaving) && it.place.number == number
+                || it.is(Phase::Serving) && Some(it.place.number) == number.checked_sub(1)
+        });
+        owner == group || !self.has_arrived(slot) && (is_awaited || has_given)
+    }
+
+    /// Returns whether a slot has moved since a route was made.
+    pub fn has_moved(&self, route: &Route) -> bool {
+        route.slots.iter().any(|(slot, number)| self.route(*slot).is_none_or(|it| it.0 > *number))
+    }
+
+    /// Returns how many slots this server doesn't know to be where the plan wants them.
+    pub fn misrouted_slots(&self) -> usize {
+        let wishes = self.plan.iter().flat_map(|plan| plan.wishes.runs());
+        let wrong = wishes.flat_map(|(slots, wish)| {
+            self.routes.within(slots).filter(move |(_, (_, owner))| owner != wish)
+        });
+        wrong.map(|(run, _)| run.len()).sum()
     }
 
     /// Returns whether all groups of a plan know one of them. Only then it may get slots:
@@ -125,41 +155,26 @@ impl View {
     /// Returns the server to ask for a group, and the group's name.
     pub fn server(&self, group: GroupId) -> Option<(&String, Name)> {
         let plan = self.plan.as_ref()?;
-        let servers = &plan.group(group)?.servers;
-        let place =
-            self.contacts.get(&group).map_or(0, |it| it.server).checked_rem(servers.len())?;
-        Some((&servers[place], (plan.store, group)))
+        let found = plan.living().chain(&self.departed).find(|it| it.id == group)?;
+        Some((self.contacts.server(found)?, (plan.store, group)))
     }
 
-    /// Returns the group of the server at an address.
-    fn group_at(&self, address: &str) -> Option<GroupId> {
-        let mut groups = self.plan.as_ref()?.living();
-        groups.find(|group| group.servers.iter().any(|it| it == address)).map(|group| group.id)
-    }
-
-    /// Turns to the next server of a group, if requests go to the one at this address.
-    pub fn avoid(&mut self, address: &str) {
-        let Some(group) = self.group_at(address) else { return };
-        if self.server(group).is_some_and(|(server, _)| server == address) {
-            let contact = self.contacts.entry(group).or_default();
-            (contact.server, contact.is_asked) = (contact.server + 1, false);
+    /// Turns away from the server at an address.
+    pub fn avoid(&mut self, address: &str, trouble: Trouble) {
+        if let Some(group) = group_at(self.plan.as_ref(), &self.departed, address) {
+            self.contacts.on_trouble(group, address, trouble);
             // If that group is down, no refusal tells of the slots that have just come from it.
             self.is_own_known = false;
         }
     }
 
-    /// Learns what each reply tells. Returns false if it doesn't come from a group of the plan.
+    /// Learns what each reply tells. Returns false if it comes from an unknown or a lost group.
     pub fn on_reply(&mut self, from: &str, reply: &Reply) -> bool {
-        let Some(group) = self.group_at(from) else { return false };
-        let contact = self.contacts.entry(group).or_default();
-        contact.is_asked = false;
-        match (&reply.answer, reply.leader) {
-            (Answer::OtherGroup | Answer::NoGroup | Answer::None(_), _) | (_, None) => {
-                self.avoid(from);
-            }
-            (_, Some(leader)) => contact.server = leader.into(),
-        }
-        if !reply.answer.is_from_stranger() {
+        let Some(group) = group_at(self.plan.as_ref(), &self.departed, from) else { return false };
+        let is_stranger = reply.answer.is_from_stranger();
+        let is_of_use = !is_stranger && !matches!(reply.answer, Answer::None(_));
+        self.contacts.on_reply(group, from, reply.leader.filter(|_| is_of_use));
+        if !is_stranger {
             self.writes = self.writes.max(reply.writes);
         }
         true
@@ -173,12 +188,13 @@ impl View {
         (self.asked_at, self.is_urgent, self.is_own_known) = (Some(now), false, false);
         let Some(plan) = &self.plan else { return };
         self.groups.retain(|id, _| *id == me || plan.group(*id).is_some());
-        let others: Vec<_> = plan.living().map(|group| group.id).filter(|id| *id != me).collect();
-        for group in others {
-            let contact = self.contacts.entry(group).or_default();
-            contact.server += usize::from(std::mem::replace(&mut contact.is_asked, true));
-            if let Some((address, name)) = self.server(group) {
-                let request = Request { id: SURVEY, to: Some(name), ask: Ask::Survey };
+        for group in plan.living().filter(|group| group.id != me) {
+            let chosen = self.contacts.server_for_survey(now, group);
+            // A reply shows that the way to a server works again.
+            let troubled = self.contacts.troubled(group).filter(|it| Some(*it) != chosen);
+            for address in chosen.into_iter().chain(troubled) {
+                let request =
+                    Request { id: SURVEY, to: Some((plan.store, group.id)), ask: Ask::Survey };
                 requests.push_back((address.clone(), request));
             }
         }
@@ -188,4 +204,9 @@ impl View {
         let interval = if self.is_urgent { SHORT_INTERVAL } else { ASK_INTERVAL };
         self.plan.as_ref().map(|_| self.asked_at.map_or(Instant::ZERO, |at| at + interval))
     }
+}
+
+/// Returns the group of the server at an address.
+fn group_at<'a>(plan: Option<&'a Plan>, departed: &'a [Group], address: &str) -> Option<&'a Group> {
+    plan?.living().chain(departed).find(|group| group.servers.iter().any(|it| it == address))
 }

@@ -93,6 +93,14 @@ impl Persister for RecordedDisk<'_> {
         self.disk.has_room()
     }
 
+    fn free_bytes(&self) -> u64 {
+        self.disk.free_bytes()
+    }
+
+    fn expect_parts(&mut self, set: u64, bytes: u64) {
+        self.disk.expect_parts(set, bytes);
+    }
+
     fn space(&self) -> usize {
         let mut answers = self.answers.given.borrow_mut();
         if self.answers.is_replay {

@@ -8,7 +8,7 @@ impl<T: Transport> Admin<T> {
     /// Declares that some groups are gone for good. The others serve their slots again, without the keys that only they had.
     /// If all others are leaving, they stay.
     pub async fn give_up(&mut self, servers: &[String], numbers: &[u32]) -> Result<Plan, String> {
-        let previous = self.plan(servers).await?;
+        let previous = self.store(servers).await?.plan;
         let lost = find_living(&previous, numbers)?;
         if lost.is_empty() {
             return Ok(previous);

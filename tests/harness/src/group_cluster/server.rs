@@ -25,6 +25,9 @@ const SCRIPT: usize = usize::MAX;
 /// How long a client waits if it has no command for its server.
 const IDLE: Duration = Duration::from_millis(50);
 
+/// How long a client waits after a command without an answer.
+const AFTER_FAILURE: Duration = Duration::from_secs(1);
+
 /// A message within a group, or between two groups.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Message {
@@ -198,6 +201,8 @@ impl ServerWithClients {
                         Err(_) => "client gets no answer",
                     };
                     cx.note(what, format_args!("{:?} {answer:?}", call.command));
+                    // Commands for a silent group fail at once, and too many unknown outcomes can't be checked.
+                    let delay = if answer.is_err() { AFTER_FAILURE } else { Duration::ZERO };
                     let scan = shared.clients.finish(cx.me, call, answer);
                     if shared.clients.leaves_when_answered(cx.rng) {
                         self.member.close(&mut self.gateway, session);
@@ -205,7 +210,7 @@ impl ServerWithClients {
                     }
                     let longest = if scan.is_some() { 5 } else { shared.clients.workload.pause_ms };
                     let pause = Duration::from_millis(cx.rng.below(longest + 1));
-                    self.pauses.push((cx.now + pause, session, scan));
+                    self.pauses.push((cx.now + delay + pause, session, scan));
                 }
                 Waiter::Script(number) => {
                     shared.answers.insert(number, answer);
