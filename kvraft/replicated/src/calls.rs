@@ -181,6 +181,18 @@ impl<S: Service> Frontend<Server<S>> for WithCalls<'_, S> {
         self.clients.forgetful(server)
     }
 
+    fn reserved_links(&self) -> usize {
+        self.clients.reserved_links()
+    }
+
+    fn is_link(&self, client: usize) -> bool {
+        self.clients.is_link(client)
+    }
+
+    fn set_surplus(&mut self, client: usize) {
+        self.clients.set_surplus(client);
+    }
+
     fn too_many_clients(&self) -> &'static [u8] {
         self.clients.too_many_clients()
     }

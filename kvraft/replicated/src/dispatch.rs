@@ -1,6 +1,6 @@
 //! What stands between the clients of a server and its gateway.
 
-use crate::protocol::{Server, ServerMessage};
+use crate::protocol::{Health, SERVES, Server, ServerMessage};
 use kvraft::rsm::{Finished, Seq, Service, SessionId};
 use labrpc::{Context, Instant};
 use runtime::Output;
@@ -76,6 +76,11 @@ pub trait Dispatch<S: Service> {
         server.server().service().writes()
     }
 
+    /// Returns whether clients can be served, if the server's own cluster answers.
+    fn health(&self, _server: &Server<S>) -> Health {
+        Ok(SERVES)
+    }
+
     /// Returns its own figures.
     fn figures(&self, _server: &Server<S>) -> Vec<Figure> {
         Vec::new()
@@ -86,6 +91,11 @@ pub trait Dispatch<S: Service> {
     /// Returns whether [`add_link`](Self::add_link) is possible.
     fn takes_links(&self) -> bool {
         false
+    }
+
+    /// Returns how many links are possible even while the server has too many clients.
+    fn reserved_links(&self) -> usize {
+        0
     }
 
     /// Takes over the connection of a client, and first sends it these bytes.

@@ -23,7 +23,7 @@ pub struct Figures {
     pub servers: Vec<String>,
     /// The text for monitoring, which is replaced once a second.
     published: Published,
-    publish_at: Instant,
+    pub(crate) publish_at: Instant,
     /// Answers that are sent after the next sync of the disk: the number of requests, when they
     /// began, and when their answers were known.
     unsent: Vec<(usize, Instant, Instant)>,
@@ -84,8 +84,15 @@ impl Figures {
         now >= self.publish_at
     }
 
-    pub(crate) fn publish(&mut self, metrics: String, now: Instant) {
-        self.published.set(metrics);
+    /// Returns whether anything reads the published figures.
+    pub(crate) fn has_readers(&self) -> bool {
+        self.published.is_shared()
+    }
+
+    pub(crate) fn publish(&mut self, metrics: Option<String>, now: Instant) {
+        if let Some(metrics) = metrics {
+            self.published.set(metrics);
+        }
         self.publish_at = now + PUBLISH_EVERY;
         if now.since(self.earlier[1].0) >= RECENT {
             self.earlier.swap(0, 1);
@@ -224,7 +231,7 @@ mod tests {
             figures.answered.add(2, Duration::from_millis(1));
             assert_eq!(figures.recent(at(secs)).0.count() > 500, secs <= 20, "after {secs} s");
             assert!(figures.is_due(at(secs)));
-            figures.publish(String::new(), at(secs));
+            figures.publish(None, at(secs));
             assert!(!figures.is_due(at(secs)));
         }
         let (recent, time) = figures.recent(at(25));

@@ -126,7 +126,7 @@ impl<C, D> GatewayFrontend<C, D> {
                 (connection.finish(result), started.take().expect("an operation is under way"))
             } else {
                 self.left.push(session);
-                if self.health.on_result(session, is_answer, server) {
+                if self.health.on_result(session, is_answer, server, &self.dispatch) {
                     continue;
                 }
                 (1, on_called(session, result))
@@ -317,18 +317,21 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
             }
         }
         if let Some(read) = self.health.next_read(server, cx.now) {
-            // Health is that of this server's own group.
+            // The read is for this server's own group. The dispatch knows of the others.
             let session = self.open_for_program(server);
             server.start(cx, session, read);
             self.health.on_read(session, cx.now);
+        }
+        if server.server().has_shrunk(cx.now, &*cx.disk) {
+            server.save(cx);
         }
         self.take_calls_of(server);
         self.figures.on_leader(server.leader());
         self.log_changes(server);
         self.log_refusals(server, cx);
         if self.figures.is_due(cx.now) {
-            let metrics =
-                NodeView::new::<C>(server, &self.dispatch, status, &self.figures, cx).metrics();
+            let view = NodeView::new::<C>(server, &self.dispatch, status, &self.figures, cx);
+            let metrics = self.figures.has_readers().then(|| view.metrics());
             self.figures.publish(metrics, cx.now);
         }
     }
@@ -409,7 +412,9 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
     }
 
     fn next_wakeup(&self) -> Option<Instant> {
-        self.dispatch.next_wakeup()
+        // A server that is alone and idle has no other reason to wake up.
+        let figures = self.figures.has_readers().then_some(self.figures.publish_at);
+        self.dispatch.next_wakeup().into_iter().chain(figures).min()
     }
 
     fn take_calls(&mut self, calls: &mut Vec<u8>) {
@@ -439,6 +444,20 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
             }
         }
         self.dispatch.next_output()
+    }
+
+    fn reserved_links(&self) -> usize {
+        self.dispatch.reserved_links()
+    }
+
+    fn is_link(&self, client: usize) -> bool {
+        self.clients[client].is_none()
+    }
+
+    fn set_surplus(&mut self, client: usize) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.set_surplus();
+        }
     }
 
     fn too_many_clients(&self) -> &'static [u8] {

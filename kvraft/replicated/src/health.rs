@@ -3,6 +3,9 @@
 //! Only a read that a majority confirms shows that. Other threads put their questions into an inbox. The server does one
 //! read for all questions that wait, in the same way as for a client.
 
+use crate::dispatch::Dispatch;
+pub use crate::protocol::{Health, SERVES};
+
 use crate::protocol::Server;
 use crossbeam_channel::{Receiver, unbounded};
 use kvraft::rsm::Service;
@@ -15,9 +18,6 @@ pub const LIMIT: Duration = Duration::from_secs(2);
 
 /// How much longer to wait for a server that says nothing. It looks at the time twice a second.
 const MARGIN: Duration = Duration::from_secs(1);
-
-/// `Ok` if a server can serve clients now, otherwise the reason in plain words.
-pub type Health = Result<(), &'static str>;
 
 type Question = oneshot::Sender<Health>;
 
@@ -68,7 +68,7 @@ impl Questions {
         } else if self.read.is_none() {
             let read = S::health_read();
             if read.is_none() {
-                self.answer(server.leader().map(|_| ()).ok_or_else(|| no_answer(server)));
+                self.answer(server.leader().map(|_| SERVES).ok_or_else(|| no_answer(server)));
             }
             return read;
         }
@@ -86,10 +86,11 @@ impl Questions {
         session: usize,
         is_answer: bool,
         server: &Server<S>,
+        dispatch: &impl Dispatch<S>,
     ) -> bool {
         let is_read = self.read.take_if(|(own, _)| *own == session).is_some();
         if is_read {
-            self.answer(if is_answer { Ok(()) } else { Err(no_answer(server)) });
+            self.answer(if is_answer { dispatch.health(server) } else { Err(no_answer(server)) });
         }
         is_read
     }

@@ -5,7 +5,8 @@ use crate::dispatch::{Dispatch, Figure, figure};
 use crate::figures::{Figures, mean};
 use crate::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 use kvraft::rsm::Service;
-use labrpc::{Context, Instant, NodeId, Persister};
+use labgob::Bytes;
+use labrpc::{Context, Instant, NodeId, Persister, Rng};
 use raft::Consensus;
 use runtime::Status;
 use std::borrow::Cow;
@@ -28,6 +29,8 @@ pub(crate) struct NodeView<'a, S: Service> {
     data_size: fn(&S) -> Option<(usize, usize)>,
     /// See [`Protocol::keys`] and [`Protocol::expiring_keys`].
     keys: [fn(&S) -> usize; 2],
+    /// See [`Protocol::random_key`].
+    random_key: fn(&S, &mut Rng) -> Option<Bytes>,
     /// How much memory this process uses. The system needs longer for that than for all other figures.
     memory: OnceCell<Option<u64>>,
 }
@@ -62,6 +65,7 @@ impl<'a, S: Service> NodeView<'a, S> {
             effect: Cell::new(None),
             data_size: C::data_size,
             keys: [C::keys, C::expiring_keys],
+            random_key: C::random_key,
             memory: OnceCell::new(),
         }
     }
@@ -108,6 +112,10 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
             self.effect.set(Some(Effect::Link));
         }
         is_possible
+    }
+
+    fn random_key(&self, rng: &mut Rng) -> Option<Bytes> {
+        (self.random_key)(self.service(), rng)
     }
 
     fn part(&self, set: u64, number: u32) -> Option<Vec<u8>> {

@@ -57,9 +57,11 @@ pub fn info(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) 
     });
 }
 
-/// Answers `BGSAVE`.
-pub fn save(node: &dyn NodeInfo, writer: &mut Writer) {
-    if node.save() {
+/// Answers `BGSAVE [SCHEDULE]`. In Redis, the option only matters while it rewrites its log.
+pub fn save(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) {
+    if arguments.len() > 2 || !arguments.from(1).all(|it| it.eq_ignore_ascii_case(b"schedule")) {
+        writer.error(SYNTAX_ERROR);
+    } else if node.save() {
         writer.status("Background saving started");
     } else {
         writer.error(

@@ -1,7 +1,8 @@
 //! What a client's protocol and its server need from each other.
 
 use kvraft::rsm::{Gateway, NoAnswer, Seq, Service, SessionId};
-use labrpc::Process;
+use labgob::Bytes;
+use labrpc::{Process, Rng};
 use raft::Raft;
 use std::fmt;
 use std::net::SocketAddr;
@@ -15,6 +16,12 @@ pub type Server<S> = Gateway<S, Raft>;
 
 /// The messages between servers.
 pub type ServerMessage<S> = <Server<S> as Process>::Message;
+
+/// `Ok` if a server can serve clients now. Both cases have their reason in plain words.
+pub type Health = Result<&'static str, &'static str>;
+
+/// The [`Health`] of a server without any trouble.
+pub const SERVES: &str = "this server can serve clients";
 
 /// The protocol of one connection: turns the client's requests into operations of a service, and
 /// their results into answers.
@@ -41,6 +48,16 @@ pub trait Protocol<S: Service> {
     fn expiring_keys(_service: &S) -> usize {
         0
     }
+
+    /// Returns the key behind which to look for a random one.
+    #[doc(hidden)]
+    fn random_key(_service: &S, _rng: &mut Rng) -> Option<Bytes> {
+        None
+    }
+
+    /// Learns that the server has too many clients. The connection must become a [link](NodeInfo::link), or be closed.
+    #[doc(hidden)]
+    fn set_surplus(&mut self) {}
 
     /// Returns whether the client still has to log in.
     fn is_stranger(&self) -> bool {
@@ -117,6 +134,12 @@ pub trait NodeInfo {
     /// possible. By default, it never is.
     fn link(&self) -> bool {
         false
+    }
+
+    /// See [`Protocol::random_key`].
+    #[doc(hidden)]
+    fn random_key(&self, _rng: &mut Rng) -> Option<Bytes> {
+        None
     }
 
     /// Returns a part of the saved state, or `None` if the server doesn't have it.

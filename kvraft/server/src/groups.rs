@@ -10,4 +10,4 @@
 pub(crate) mod backup;
 pub mod link;
 pub(crate) mod member;
-mod outgoing;
+pub(crate) mod outgoing;

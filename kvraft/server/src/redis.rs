@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `inspector` | refuses the commands for keys, for a service of your own |
 //! | [`connection`] | finds one client's requests in the table of all commands, and runs those that need no store |
-//! | `batch`, `watched` | commands that the store does together, and the keys that a client watches |
+//! | `batch` | takes the commands that a client has sent together to the store, in as few rounds as possible |
+//! | `transaction`, `watched` | the commands since `MULTI`, and the keys that a client watches |
 //! | `commands` | what each command sends to the store |
 //! | `answer` | makes the answers from the responses of the store |
 //! | `shared`, [`cursors`] | what all connections of a server share, such as the cursors of `SCAN` |
@@ -23,6 +24,7 @@ pub(crate) mod inspector;
 mod meaning;
 mod scripts;
 pub(crate) mod shared;
+mod transaction;
 mod watched;
 
 // The parser counts the size of a command as the store does.

@@ -1,109 +1,15 @@
 //! The clients of a node, whatever protocol they speak.
 
-use crate::options::Status;
+mod frontend;
+
+pub use frontend::{Frontend, Output};
+
 use crate::stream::Stream;
-use labrpc::{Context, Instant, Process};
+use labrpc::{Instant, Process};
 use log::warn;
 use slab::Slab;
 use std::collections::VecDeque;
-use std::net::SocketAddr;
 use std::time::Duration;
-
-/// Speaks with the clients of a node: turns what they send into calls of the process, and the
-/// results into answers.
-///
-/// The runtime opens and closes connections, and moves bytes. It identifies a connection by a small
-/// number, which is used again when the connection has ended. Answers leave only when all writes
-/// that the process has made so far are durable.
-pub trait Frontend<P: Process> {
-    /// A client has connected.
-    fn open(&mut self, client: usize);
-
-    /// A client has connected from this address. By default, calls [`open`](Frontend::open).
-    fn open_from(&mut self, client: usize, address: SocketAddr) {
-        let _ = address;
-        self.open(client);
-    }
-
-    /// A client has sent something.
-    fn receive(&mut self, client: usize, bytes: &[u8]);
-
-    /// Returns whether to read more from the client now. If not, the runtime reads again when there
-    /// is an answer for the client.
-    fn wants_input(&self, client: usize) -> bool;
-
-    /// Returns whether the client still has to log in. If there are too many clients, such connections
-    /// are closed after a while.
-    fn is_stranger(&self, client: usize) -> bool;
-
-    /// Returns whether every complete request of the client is answered. If the client sends nothing
-    /// more, the runtime then closes the connection.
-    fn is_answered(&self, client: usize) -> bool;
-
-    /// A connection has ended. The process may still be working for it.
-    fn close(&mut self, client: usize);
-
-    /// Passes requests to the process and takes its results. The runtime calls this after the
-    /// process has handled messages or its timer, and after clients have sent something.
-    fn advance(&mut self, process: &mut P, cx: &mut Context<'_, P::Message>, status: &Status);
-
-    /// Returns when to call [`advance`](Frontend::advance) even if nothing happens. By default, there is no such time.
-    fn next_wakeup(&self) -> Option<Instant> {
-        None
-    }
-
-    /// Appends to `calls` how the last [`advance`](Frontend::advance) has changed the process, so that
-    /// a [replay](labrpc::recording) can do the same. Only recorded nodes need this.
-    fn take_calls(&mut self, calls: &mut Vec<u8>) {
-        let _ = calls;
-    }
-
-    /// Returns what the process has in memory, in addition to its disk, so that a recording can
-    /// [go on](labrpc::recording::Input::Resume) in another file. Returns `None` if that isn't possible
-    /// now. If this always returns `None`, the recording ends when it reaches its limit.
-    fn memory(&self, process: &P) -> Option<Vec<u8>> {
-        let _ = process;
-        None
-    }
-
-    /// Returns the number of another server that has forgotten what it had acknowledged, because its folder was set back to an
-    /// older copy. The runtime refuses this folder from then on.
-    fn forgetful(&self, process: &P) -> Option<u16> {
-        let _ = process;
-        None
-    }
-
-    /// Returns the next connection that has answers to send, or must be closed. Returns it only
-    /// once for each change.
-    fn next_output(&mut self) -> Option<Output<'_>>;
-
-    /// Returns the answer to a client that is refused because there are too many. With TLS, the client gets
-    /// no answer.
-    fn too_many_clients(&self) -> &'static [u8];
-
-    /// Returns whether every request has been answered. A node that stops waits for this, but only
-    /// a few seconds.
-    fn is_idle(&self) -> bool;
-
-    /// Answers the requests that are still in progress with an error. A node that stops calls this when
-    /// it can't wait any longer, and then sends the answers.
-    fn give_up(&mut self) {}
-}
-
-/// Something to send to a client.
-#[derive(Debug)]
-pub struct Output<'a> {
-    /// The connection.
-    pub client: usize,
-    /// The bytes to send. The runtime empties the buffer.
-    pub bytes: &'a mut Vec<u8>,
-    /// Whether to close the connection when everything is sent.
-    pub close: bool,
-    /// Whether the client has sent requests that are not handled yet, because there was already
-    /// much to send. The runtime calls [`Frontend::receive`] again, without bytes, after it has handled what
-    /// others have sent.
-    pub has_more: bool,
-}
 
 /// How many open files are kept for the server itself: for its journal, and for the connections to
 /// other servers. Without them it would have to stop.
@@ -116,6 +22,10 @@ pub(crate) const READ_AT_ONCE: usize = 256 << 10;
 
 /// How long a client may take to log in when there are too many clients.
 const LOGIN_LIMIT: Duration = Duration::from_secs(3);
+
+/// How many [surplus](Frontend::set_surplus) connections there can be, and how long each may take to become a link.
+const MAX_SURPLUS: usize = 16;
+const SURPLUS_LIMIT: Duration = Duration::from_secs(1);
 
 /// How many bytes of answers are sent to all clients together in one turn, for the same reason.
 const SENT_AT_ONCE: usize = 4 << 20;
@@ -152,6 +62,14 @@ enum State {
     Closing,
 }
 
+/// As what a new connection is accepted.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Place {
+    Client,
+    /// See [`Frontend::set_surplus`].
+    Surplus,
+}
+
 pub(crate) struct Client {
     stream: Stream,
     /// When the connection was accepted.
@@ -159,6 +77,7 @@ pub(crate) struct Client {
     /// When the socket last took a part of the output.
     sent_at: Instant,
     state: State,
+    place: Place,
     /// See [`Output::has_more`].
     has_more: bool,
     /// Whether the connection is in [`Clients::unread`].
@@ -170,6 +89,8 @@ pub(crate) struct Clients {
     connections: Slab<Client>,
     /// How many clients can be connected at the same time.
     limit: usize,
+    /// How many connections the limit on open files allows.
+    files: usize,
     /// Whether the last client was refused because of the limit.
     is_full: bool,
     /// When to look next for clients that don't log in.
@@ -178,7 +99,7 @@ pub(crate) struct Clients {
     unread: VecDeque<usize>,
     /// Connections with an event or an answer in this turn, and those that can take more output.
     touched: Vec<usize>,
-    /// When to look for clients that have stopped reading: see [`UNSENT_LIMIT`].
+    /// When to look for clients that have [stopped reading](UNSENT_LIMIT), and for surplus connections.
     pub next_look: Option<Instant>,
     /// How many bytes of answers may wait for all clients together.
     pub max_unsent: usize,
@@ -191,7 +112,8 @@ impl Clients {
     pub fn new(limit: usize) -> Self {
         Self {
             connections: Slab::new(),
-            limit: limit.min(client_limit()),
+            limit,
+            files: client_limit(),
             is_full: false,
             next_search: Instant::ZERO,
             unread: VecDeque::new(),
@@ -206,10 +128,21 @@ impl Clients {
         self.connections.len()
     }
 
-    /// Returns whether one more client can be served. If there are too many, closes the connections of
+    /// Returns as what one more connection can be served. If there are too many, closes the connections of
     /// those that don't log in. Otherwise idle connections could keep out all clients.
-    pub fn make_room<P: Process>(&mut self, frontend: &mut impl Frontend<P>, now: Instant) -> bool {
-        if self.len() >= self.limit && now >= self.next_search {
+    pub fn make_room<P: Process>(
+        &mut self,
+        frontend: &mut impl Frontend<P>,
+        now: Instant,
+    ) -> Option<Place> {
+        let reserved = frontend.reserved_links();
+        let spare = if reserved > 0 { (reserved + MAX_SURPLUS).min(self.files / 2) } else { 0 };
+        let limit = self.limit.min(self.files - spare);
+        if self.len() < limit {
+            self.is_full = false;
+            return Some(Place::Client);
+        }
+        if now >= self.next_search {
             self.next_search = now + LOGIN_LIMIT / 4;
             self.connections.retain(|client, connection| {
                 let is_late = now.since(connection.since) >= LOGIN_LIMIT;
@@ -220,25 +153,57 @@ impl Clients {
                 stays
             });
         }
+        let links = self.connections.iter().filter(|(client, _)| frontend.is_link(*client)).count();
+        let surplus = self.surplus(frontend);
         let was_full = self.is_full;
-        self.is_full = self.len() >= self.limit;
+        self.is_full = self.len() - surplus.len() - links.min(reserved) >= limit;
         if self.is_full && !was_full {
-            let limit = self.limit;
             warn!(
                 "refused a client: the limit on open files (ulimit -n) or that on clients allows \
                  {limit} clients"
             );
         }
-        !self.is_full
+        if surplus.len() >= MAX_SURPLUS {
+            self.refuse(surplus[0].1, frontend);
+        }
+        let place = if self.is_full { Place::Surplus } else { Place::Client };
+        (self.len() < self.files && (!self.is_full || links < reserved)).then_some(place)
+    }
+
+    /// Returns the surplus connections that haven't become links, with their times. The oldest comes first.
+    fn surplus<P: Process>(&self, frontend: &impl Frontend<P>) -> Vec<(Instant, usize)> {
+        let all = self.connections.iter();
+        let surplus =
+            all.filter(|(client, it)| it.place == Place::Surplus && !frontend.is_link(*client));
+        let mut surplus: Vec<_> = surplus.map(|(client, it)| (it.since, client)).collect();
+        surplus.sort_unstable();
+        surplus
+    }
+
+    /// Tells a connection that there are too many, and closes it.
+    fn refuse<P: Process>(&mut self, client: usize, frontend: &mut impl Frontend<P>) {
+        let mut stream = self.connections.remove(client).stream;
+        stream.queue(frontend.too_many_clients());
+        // The client may have gone already.
+        let _ = stream.flush();
+        frontend.close(client);
+    }
+
+    fn look_at(&mut self, time: Instant) {
+        self.next_look = Some(self.next_look.map_or(time, |at| at.min(time)));
     }
 
     /// Adds a connection that was accepted at the time `since`, and returns its number.
-    pub fn add(&mut self, stream: Stream, since: Instant) -> usize {
+    pub fn add(&mut self, stream: Stream, since: Instant, place: Place) -> usize {
+        if place == Place::Surplus {
+            self.look_at(since + SURPLUS_LIMIT);
+        }
         self.connections.insert(Client {
             stream,
             since,
             sent_at: since,
             state: State::Open,
+            place,
             has_more: false,
             is_unread: false,
         })
@@ -282,6 +247,13 @@ impl Clients {
         now: Instant,
     ) {
         if self.next_look.take_if(|at| *at <= now).is_some() {
+            for (since, client) in self.surplus(frontend) {
+                if now >= since + SURPLUS_LIMIT {
+                    self.refuse(client, frontend);
+                } else {
+                    self.look_at(since + SURPLUS_LIMIT);
+                }
+            }
             let all: Vec<usize> = self.connections.iter().map(|(client, _)| client).collect();
             for client in all {
                 self.read_later(client);
@@ -299,8 +271,7 @@ impl Clients {
             let next_look = connection.sent_at + READING_PAUSE;
             let is_reading = connection.stream.writable || now < next_look;
             if connection.stream.unsent() >= UNSENT_LIMIT && is_reading {
-                let earliest = self.next_look.map_or(next_look, |at| at.min(next_look));
-                self.next_look = Some(earliest);
+                self.look_at(next_look);
                 continue;
             }
             if std::mem::take(&mut connection.has_more) {

@@ -93,6 +93,15 @@ impl Links {
         }
     }
 
+    /// Returns how many bytes wait until a link takes them.
+    #[doc(hidden)]
+    pub fn unsent(&self, link: usize) -> usize {
+        match self.all.get(link) {
+            Some(Link { state: State::Open(stream), .. }) => stream.unsent(),
+            _ => 0,
+        }
+    }
+
     /// Passes on what has arrived at each link, or why it has ended.
     pub fn read(&mut self, now: Instant, mut take: impl FnMut(usize, Result<&[u8], String>)) {
         if self.all.is_empty() {

@@ -2,7 +2,7 @@
 
 mod servers;
 
-use crate::clients::{Clients, Frontend};
+use crate::clients::{Clients, Frontend, Place};
 use crate::cluster::{self, Cluster};
 use crate::durable;
 use crate::incoming::{self, Incoming};
@@ -327,22 +327,29 @@ where
         let now = self.state.clock.now();
         while let Some(mut socket) = self.client_listeners.accept(now) {
             let certificates = &self.options.certificates;
-            if !self.clients.make_room(&mut self.frontend, now) {
+            let Some(place) = self.clients.make_room(&mut self.frontend, now) else {
                 if certificates.is_none() {
                     // The client may have gone already.
                     let _ = socket.write(self.frontend.too_many_clients());
                 }
                 continue;
-            }
-            let (address, token) = (socket.peer_addr(), token(2, self.clients.next_number()));
+            };
+            let (address, client) = (socket.peer_addr(), self.clients.next_number());
+            let token = token(2, client);
             let tls = certificates.as_ref().map(Certificates::accept_client).transpose();
             let stream =
                 tls.and_then(|tls| Stream::register(socket, tls, self.poll.registry(), token));
-            match (stream.map(|stream| self.clients.add(stream, now)), address) {
+            match (stream.map(|stream| self.clients.add(stream, now, place)), address) {
                 (Ok(client), Ok(address)) => self.frontend.open_from(client, address),
                 // It has gone already.
                 (Ok(client), Err(_)) => self.frontend.open(client),
-                (Err(error), _) => warn!("can't serve a client: {error}"),
+                (Err(error), _) => {
+                    warn!("can't serve a client: {error}");
+                    continue;
+                }
+            }
+            if place == Place::Surplus {
+                self.frontend.set_surplus(client);
             }
         }
     }

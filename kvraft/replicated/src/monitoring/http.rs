@@ -188,9 +188,7 @@ impl Pages {
             Some(figures) if figures.is_empty() => {
                 Err("this server has a new folder, and waits until it has heard from all others")
             }
-            Some(_) if is_health => {
-                (self.health)().map(|()| "this server can serve clients\n".into())
-            }
+            Some(_) if is_health => (self.health)().map(|text| format!("{text}\n").into()),
             Some(figures) => Ok(figures.into()),
         };
         match text {
@@ -233,7 +231,12 @@ mod tests {
         let published = Published::default();
         published.set(figures.into());
         let password = password.map(String::from);
-        Pages { figures: published, health: Arc::new(|| Ok(())), certificates: None, password }
+        Pages {
+            figures: published,
+            health: Arc::new(|| Ok(crate::health::SERVES)),
+            certificates: None,
+            password,
+        }
     }
 
     /// Returns the status, and the text after the headers.

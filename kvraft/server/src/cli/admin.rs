@@ -4,7 +4,7 @@ use crate::client::Client;
 use crate::output::Progress;
 use kvraft::handover::Phase;
 use kvraft::slots::Slot;
-use kvraft::store::group::{GroupId, Plan};
+use kvraft::store::group::{GroupId, Plan, Standing};
 use kvraft_groups::admin::{self, NoReply, Overview, Transport};
 use kvraft_groups::{Reply, Request};
 use kvraft_server::access::Access;
@@ -88,8 +88,15 @@ pub fn overview(admin: &mut Admin, servers: &[String]) -> Result<Overview, Strin
 pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, String> {
     let began = std::time::Instant::now();
     let (mut progress, mut timer) = (Progress::default(), StallTimer::default());
+    let mut servers = servers.to_vec();
     loop {
-        let overview = overview(admin, servers)?;
+        let overview = overview(admin, &servers)?;
+        // The named servers may leave meanwhile, and be stopped.
+        let mut groups: Vec<_> = overview.plan.living().collect();
+        groups.sort_by_key(|it| {
+            (overview.membership(it.id).is_none(), it.standing != Standing::Stays)
+        });
+        servers = groups.iter().flat_map(|it| it.servers.clone()).collect();
         if overview.is_at_rest() {
             return Ok(overview);
         }

@@ -2,9 +2,9 @@
 //! cluster from that file. `kvraft rejoin` prepares a folder for a server that has lost its own.
 
 use crate::admin;
-use crate::client::{Answer, Client, Info, Servers, has_groups, number};
+use crate::client::{Answer, Client, Info, Servers, has_groups, number, role};
 use crate::output::{print_line, warn};
-use crate::status::{is_outdated, role};
+use crate::status::is_outdated;
 use kvraft::store::Store;
 use kvraft_server::access::Access;
 use kvraft_server::serve::prepare_to_rejoin;

@@ -70,10 +70,21 @@ impl Servers {
     /// # Errors
     /// If the password can't be read.
     pub fn states(&self) -> Result<Vec<State>, String> {
+        self.each(|answer| answer.map(|(info, _)| info))
+    }
+
+    /// Asks all servers for their states, at the same time, and calls a function with each answer.
+    ///
+    /// # Errors
+    /// If the password can't be read.
+    pub fn each<T: Send>(
+        &self,
+        then: impl Fn(Answer) -> T + Sync,
+    ) -> Result<Vec<(String, T)>, String> {
         let password = self.access.password()?;
         let ask = |server: String| {
-            let answer = self.ask_one(&server, password.as_deref());
-            (server, answer.map(|(info, _)| info))
+            let result = then(self.ask_one(&server, password.as_deref()));
+            (server, result)
         };
         thread::scope(|scope| {
             let servers = self.addresses().into_iter();
@@ -111,6 +122,25 @@ pub fn has_groups(info: &Info) -> bool {
 /// Returns a number from the answer of a server.
 pub fn number(info: &Info, key: &str) -> Option<u64> {
     info.get(key)?.parse().ok()
+}
+
+/// Returns the role of a server: `leader`, `follower`, `stopped` if it has left the cluster after
+/// an error, `rejoins` if it has lost its folder and can't vote yet, or `?` if it knows no leader.
+pub fn role(info: &Info) -> &'static str {
+    match info.get("leader_id") {
+        _ if info.get("stopped").is_some_and(|it| it == "1") => "stopped",
+        _ if info.get("rejoining").is_some_and(|it| it == "1") => "rejoins",
+        Some(leader) if leader == "0" => "?",
+        leader if leader == info.get("server_id") => "leader",
+        _ => "follower",
+    }
+}
+
+/// Returns whether a server is connected to too few others. Such a follower still names its last leader.
+pub fn is_cut_off(info: &Info) -> bool {
+    number(info, "connected_servers")
+        .zip(number(info, "servers"))
+        .is_some_and(|(connected, all)| 2 * (connected + 1) <= all)
 }
 
 trait Socket: Read + Write {}
@@ -154,6 +184,32 @@ impl Client {
         Ok(fields.map(|(key, value)| (key.to_string(), value.to_string())).collect())
     }
 
+    /// Checks that a client of this server can read in all slots. `DBSIZE` goes through all of them.
+    pub fn read_all_slots(&mut self) -> Result<(), String> {
+        self.send(&["DBSIZE"])
+            .and_then(|()| self.wait(LONG_WAITS))
+            .and_then(|()| self.answer())
+            .map(drop)
+            .map_err(|error| {
+                let text = error.to_string();
+                match text.strip_prefix('-').and_then(|text| text.split(' ').next()) {
+                    Some(code) => format!("its clients get {code} for a count of all keys"),
+                    None => describe(&error).into(),
+                }
+            })
+    }
+
+    /// Waits for input, for this many timeouts at most.
+    fn wait(&mut self, timeouts: usize) -> io::Result<()> {
+        for _ in 0..timeouts {
+            match self.socket.fill_buf() {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                result => return result.map(drop),
+            }
+        }
+        Err(ErrorKind::TimedOut.into())
+    }
+
     /// Turns the connection into a [link], for [`request`](Self::request).
     pub fn into_link(mut self) -> Result<Self, NoReply> {
         match self.command(&[link::COMMAND]) {
@@ -169,32 +225,34 @@ impl Client {
         let (mut bytes, mut frames) = (Vec::new(), Frames::default());
         write_frame(request, &mut bytes);
         self.socket.get_mut().write_all(&bytes).map_err(|error| describe(&error))?;
-        let mut waits = if request.ask == Ask::Survey { 1 } else { LONG_WAITS };
+        let waits =
+            if matches!(request.ask, Ask::Survey | Ask::Sizes { .. }) { 1 } else { LONG_WAITS };
         loop {
             if let Some(reply) = frames.next(MAX_FRAME).map_err(NoReply::Refusal)? {
                 return Ok(reply);
             }
-            match self.socket.fill_buf() {
-                Ok([]) => return Err(NoReply::Silence(CLOSED.into())),
-                Ok(bytes) => {
-                    let length = bytes.len();
-                    frames.receive(bytes);
-                    self.socket.consume(length);
-                }
-                Err(error) if error.kind() != ErrorKind::WouldBlock => {
-                    return Err(describe(&error));
-                }
-                Err(_) if waits > 1 => waits -= 1,
-                Err(_) => return Err(NoReply::Silence("no answer in time".into())),
+            self.wait(waits).map_err(|error| describe(&error))?;
+            let bytes = self.socket.buffer();
+            if bytes.is_empty() {
+                return Err(NoReply::Silence(CLOSED.into()));
             }
+            frames.receive(bytes);
+            self.socket.consume(bytes.len());
         }
     }
 
     /// Sends a command. Returns the text, number or bytes in the answer, or `None` if the answer is null.
     pub fn command(&mut self, words: &[&str]) -> io::Result<Option<Vec<u8>>> {
+        self.send(words).and_then(|()| self.answer())
+    }
+
+    fn send(&mut self, words: &[&str]) -> io::Result<()> {
         let mut command = Writer::default();
         command.bulks(words);
-        self.socket.get_mut().write_all(&command.output)?;
+        self.socket.get_mut().write_all(&command.output)
+    }
+
+    fn answer(&mut self) -> io::Result<Option<Vec<u8>>> {
         let mut line = String::new();
         if self.socket.read_line(&mut line)? == 0 {
             return Err(io::Error::new(ErrorKind::UnexpectedEof, CLOSED));
@@ -246,6 +304,7 @@ fn describe(error: &io::Error) -> NoReply {
             NoReply::Refusal(format!("no answer: {error}"))
         }
         ErrorKind::WouldBlock => NoReply::Silence("no answer within a second".into()),
+        ErrorKind::TimedOut => NoReply::Silence("no answer in time".into()),
         _ => NoReply::Silence(format!("no answer: {error}")),
     }
 }

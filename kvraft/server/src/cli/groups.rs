@@ -3,6 +3,7 @@
 use crate::admin::{self, Admin, finish, show_servers, wait_for_rest, wished_slots};
 use crate::client::{DEFAULT_SERVERS, Servers, has_groups, number};
 use crate::output::{print_line, warn};
+use crate::readiness::{wait_until_heard, wait_until_served};
 use kvraft::slots::{SLOTS, Slot};
 use kvraft::store::group::{Group, Plan, Standing};
 use kvraft_groups::Survey;
@@ -130,14 +131,43 @@ fn warn_of_silence(admin: &mut Admin, servers: &[String]) -> bool {
     silent.is_some()
 }
 
-fn report(admin: &mut Admin, before: &Survey, plan: &Plan, wait: bool) -> Result<(), String> {
+/// Waits until the slots have moved, and all servers serve them. Returns the plan by then.
+fn wait_for_clients(admin: &mut Admin, servers: &[String], store: &Store) -> Result<Plan, String> {
+    let plan = wait_for_rest(admin, servers)?.plan;
+    wait_until_served(&store.access, &plan).map_err(|why| {
+        format!("the slots have moved, but not all clients are served: {why}. See 'kvraft status --check', and stop no server yet")
+    })?;
+    Ok(plan)
+}
+
+/// Tells the user what a command has done. `is_kept` tells whether a later plan still has what the command wanted.
+fn report(
+    admin: &mut Admin,
+    before: &Survey,
+    plan: &Plan,
+    Change { wait, store }: &Change,
+    is_kept: impl Fn(&Plan) -> bool,
+) -> Result<(), String> {
     admin::end_progress(admin);
     print_plan(plan)?;
     let is_one_silent = warn_of_silence(admin, &before.servers);
-    if wait {
-        wait_for_rest(admin, &before.servers)?;
-        print_line!("All slots are in their places.")
-    } else if is_one_silent {
+    if *wait {
+        let last = wait_for_clients(admin, &before.servers, store)?;
+        if last.wishes != plan.wishes {
+            print_line!("Another command has changed the plan meanwhile:")?;
+            print_plan(&last)?;
+        }
+        if !is_kept(&last) {
+            return Err(
+                "the later plan undoes this command. Repeat it if it is still wanted".into()
+            );
+        }
+        return print_line!("All slots are in their places.");
+    }
+    if let Err(why) = wait_until_heard(&store.access, plan) {
+        warn(&format!("kvraft: {why}. Its clients may get errors until it has"));
+    }
+    if is_one_silent {
         print_line!("'kvraft status' shows where the slots are.")
     } else if before.membership.as_ref().is_some_and(|it| it.plan().wishes == plan.wishes) {
         print_line!("This command moves no slot. 'kvraft status' shows where they are.")
@@ -150,8 +180,8 @@ pub fn join(Join { servers, force, change }: &Join) -> Result<(), String> {
     let new = addresses(servers)?;
     let (mut admin, before) = change.store.connect()?;
     check_commands(&before.servers, &change.store.access, *force)?;
-    let (plan, _) = finish(admin.join(&before.servers, &new))?;
-    report(&mut admin, &before, &plan, change.wait)
+    let (plan, id) = finish(admin.join(&before.servers, &new))?;
+    report(&mut admin, &before, &plan, change, |last| last.group(id).is_some())
 }
 
 /// Warns if a second group would refuse what clients have sent lately. There is no way back to one cluster.
@@ -196,7 +226,7 @@ pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), Strin
     asked.sort_by_key(|it| it.standing != Standing::Stays);
     let asked: Vec<_> = asked.iter().flat_map(|it| it.servers.clone()).collect();
     warn_of_silence(&mut admin, &asked);
-    let plan = wait_for_rest(&mut admin, &asked)?.plan;
+    let plan = wait_for_clients(&mut admin, &asked, store)?;
     if let Some(group) = plan.groups.iter().find(|it| groups.contains(&it.number)) {
         return Err(format!(
             "group {} stays in the store: it has joined again, or another group was lost meanwhile. Don't stop its servers",
@@ -219,11 +249,20 @@ pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), Strin
 pub fn move_slots(Move { slots, to, change }: &Move) -> Result<(), String> {
     let (mut admin, before) = change.store.connect()?;
     let plan = finish(admin.move_slots(&before.servers, slots, *to))?;
-    report(&mut admin, &before, &plan, change.wait)
+    let is_kept = |last: &Plan| {
+        slots.iter().all(|it| last.wishes.within(it.clone()).eq(plan.wishes.within(it.clone())))
+    };
+    report(&mut admin, &before, &plan, change, is_kept)
 }
 
 pub fn balance(change: &Change) -> Result<(), String> {
     let (mut admin, before) = change.store.connect()?;
     let plan = finish(admin.balance(&before.servers))?;
-    report(&mut admin, &before, &plan, change.wait)
+    report(&mut admin, &before, &plan, change, |last| {
+        let share = |id| {
+            last.wishes.runs().filter(|(_, it)| **it == id).map(|(run, _)| run.len()).sum::<usize>()
+        };
+        last.living()
+            .all(|group| share(group.id).abs_diff(usize::from(SLOTS) / last.living().count()) <= 1)
+    })
 }

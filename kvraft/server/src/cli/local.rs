@@ -1,10 +1,9 @@
 //! `kvraft` without a command: runs a cluster on this machine, or several as the groups of a store, with one process per server.
 
 use crate::admin::{self, Admin, finish};
-use crate::client::{Client, Info, number};
+use crate::client::{Client, Info, number, role};
 use crate::groups::print_plan;
 use crate::output::{print_line, warn};
-use crate::status::role;
 use kvraft::store::group::{Membership, Plan};
 use kvraft_server::access::Access;
 use kvraft_server::serve::{Record, on_stop};

@@ -9,6 +9,8 @@ mod groups;
 #[expect(clippy::disallowed_types, reason = "this command looks for free ports")]
 mod local;
 mod output;
+#[expect(clippy::disallowed_types, reason = "the commands that use it wait for real servers")]
+mod readiness;
 #[expect(clippy::disallowed_types, reason = "this command waits for real servers")]
 mod status;
 

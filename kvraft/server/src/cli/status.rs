@@ -1,14 +1,18 @@
 //! `kvraft status`: asks all servers for their state.
 
 mod groups;
+mod slots;
+mod table;
 
-use crate::admin;
-use crate::client::{Info, Servers, State, has_groups, number};
+use crate::admin::{self, Admin};
+use crate::client::{Info, Servers, State, has_groups, is_cut_off, number, role};
 use crate::output::{print_line, warn};
 use groups::Groups;
 use kvraft::store::group::Group;
+use kvraft_groups::admin::Overview;
 use serde::Serialize;
-use std::collections::BTreeSet;
+use slots::LargeSlot;
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -24,9 +28,13 @@ Exit status:
   2  an option is wrong
   3  with --check or --wait: a majority of the servers is up, but not all
   4  with --check or --wait: fewer are up
-With several groups, the servers of all are asked, and the worst group decides.";
+A server of the store is up only if its clients can read all keys. With several groups, the servers of all are asked,
+and the worst group decides.";
 
 const OUTDATED: &str = "it gets no new data until its program is updated";
+
+const TAKEN_FOR_GROUP: &str =
+    "it knows no groups, but the servers of a store take it for one of theirs: see its log";
 
 /// The time between two questions with `--wait`.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -41,6 +49,9 @@ pub struct Status {
     /// Wait until all servers are up, follow a leader and have all data, but not longer than TIME, such as 30s or 5m
     #[arg(long, value_name = "TIME", value_parser = labrpc::parse_time_option)]
     wait: Option<Duration>,
+    /// Also show the largest slots of a store with groups: ten, or as many as in --slots=50
+    #[arg(long, value_name = "COUNT", num_args = 0..=1, require_equals = true, default_missing_value = "10")]
+    slots: Option<usize>,
     /// Print a JSON document instead of a table
     #[arg(long)]
     json: bool,
@@ -54,88 +65,209 @@ struct Cluster {
     missing: Vec<Missing>,
 }
 
+/// The last entry that the leader of each group had when it was asked before.
+type LastEntries = BTreeMap<Option<u32>, u64>;
+
 impl Status {
-    /// Asks the servers of a cluster. `start` is when the program began to wait.
+    fn is_check(&self) -> bool {
+        self.check || self.wait.is_some()
+    }
+
+    /// Asks the servers of a cluster.
     fn ask(
         &self,
         servers: &Servers,
         group: Option<u32>,
-        start: Instant,
+        lasts: &mut LastEntries,
     ) -> Result<Cluster, String> {
-        let (states, missing) = if let Some(limit) = self.wait {
-            wait(servers, limit.saturating_sub(start.elapsed()))?
-        } else {
-            let states = servers.states()?;
-            let check = || missing(&states, leader(servers, &states).as_ref(), None);
-            let missing = if self.check { check() } else { Vec::new() };
-            (states, missing)
-        };
-        Ok(Cluster { group, states, missing })
+        let states = servers.states()?;
+        if !self.is_check() {
+            return Ok(Cluster { group, states, missing: Vec::new() });
+        }
+        // While clients write, no server has all entries at any moment. So each must have those that the leader had when the
+        // servers were asked before. Its commit index isn't enough: after an election, it is too low.
+        let leader = leader(servers, &states);
+        let next = self.wait.and(leader.as_ref()).and_then(|it| number(it, "last_index"));
+        let last = next.map(|next| lasts.insert(group, next).unwrap_or(next));
+        Ok(Cluster { group, missing: missing(&states, leader.as_ref(), last), states })
     }
 
-    /// Asks the named servers. If their store has groups, asks the servers of all groups instead.
-    fn ask_all(&self) -> Result<(Vec<Cluster>, Option<Groups>), String> {
-        let (start, access) = (Instant::now(), &self.servers.access);
-        let named = self.ask(&self.servers, None, start)?;
+    /// Asks the named servers. If their store has groups, asks the servers of all groups too, and returns these instead.
+    fn ask_all(
+        &self,
+        admin: &mut Admin,
+        lasts: &mut LastEntries,
+    ) -> Result<(Vec<Cluster>, Option<Store>), String> {
+        let named = self.ask(&self.servers, None, lasts)?;
         let known = named.states.iter().filter(|(_, info)| info.as_ref().is_ok_and(has_groups));
         let known: Vec<_> = known.map(|(server, _)| server.clone()).collect();
         if known.is_empty() {
-            return Ok((vec![named], None));
+            let mut clusters = vec![named];
+            self.check_reads(&mut clusters, &[])?;
+            return Ok((clusters, None));
         }
-        let mut admin = admin::connect(access)?;
-        let overview = admin::overview(&mut admin, &known)?;
+        let overview = admin::overview(admin, &known)?;
+        let servers = |list: &[String]| Servers::new(list.to_vec(), self.servers.access.clone());
         let ask = |group: &Group| {
-            let servers = Servers::new(group.servers.clone(), access.clone());
-            let mut cluster = self.ask(&servers, Some(group.number), start)?;
-            if cluster.states.is_empty() && (self.check || self.wait.is_some()) {
-                cluster
-                    .missing
-                    .push((format!("group {}", group.number), "it has to join again".into()));
+            let mut cluster = self.ask(&servers(&group.servers), Some(group.number), lasts)?;
+            if self.is_check() {
+                cluster.check_group(group.number);
             }
             Ok(cluster)
         };
-        let clusters = overview.plan.living().map(ask).collect::<Result<_, String>>()?;
-        for (server, info) in &named.states {
-            if info.as_ref().is_ok_and(|info| number(info, "group") == Some(0)) {
-                warn(&format!(
-                    "kvraft: {server} belongs to no group of the store. It only passes commands on"
-                ));
+        let mut clusters: Vec<_> =
+            overview.plan.living().map(ask).collect::<Result<_, String>>()?;
+        let has_left =
+            |(_, info): &&State| info.as_ref().is_ok_and(|it| number(it, "group") == Some(0));
+        let outside: Vec<_> = named.states.iter().filter(has_left).map(|it| it.0.clone()).collect();
+        let failures = self.check_reads(&mut clusters, &outside)?;
+        clusters.push(Cluster { group: Some(0), states: Vec::new(), missing: failures });
+        Ok((clusters, Some(Store { known, outside, overview })))
+    }
+
+    /// Counts the servers of a store as missing whose clients can't read. Returns those of the `others` whose clients can't.
+    fn check_reads(
+        &self,
+        clusters: &mut [Cluster],
+        others: &[String],
+    ) -> Result<Vec<Missing>, String> {
+        // Other services have no keys. And without a majority in each group, the result is known.
+        let may_work = |it: &Cluster| {
+            it.has_majority() && infos(&it.states).all(|info| info.contains_key("data_bytes"))
+        };
+        let mut rest = Vec::new();
+        if self.is_check() && clusters.iter().all(may_work) {
+            let up = clusters.iter().flat_map(Cluster::up).chain(others).cloned().collect();
+            let results = Servers::new(up, self.servers.access.clone())
+                .each(|answer| answer?.1.read_all_slots())?;
+            for (server, why) in
+                results.into_iter().filter_map(|(server, it)| Some((server, it.err()?)))
+            {
+                let own = clusters.iter_mut().find(|it| it.states.iter().any(|it| it.0 == server));
+                own.map_or(&mut rest, |it| &mut it.missing).push((server, why));
             }
         }
-        Ok((clusters, Some(Groups::new(&mut admin, &known)?)))
+        Ok(rest)
+    }
+
+    /// Asks the servers. With `--wait`, does so until none is missing, or the time is over.
+    fn wait(&self, admin: &mut Admin) -> Result<(Vec<Cluster>, Option<Store>), String> {
+        let (start, mut lasts, mut shown) = (Instant::now(), LastEntries::new(), Vec::new());
+        loop {
+            let found = self.ask_all(admin, &mut lasts);
+            let left = self.wait.unwrap_or_default().saturating_sub(start.elapsed());
+            let clusters = found.iter().flat_map(|(clusters, _)| clusters);
+            let missing: Vec<_> = clusters.flat_map(|it| it.missing.clone()).collect();
+            if left.is_zero() || found.is_ok() && missing.is_empty() {
+                return found;
+            }
+            if missing != shown && io::stderr().is_terminal() {
+                for (server, why) in &missing {
+                    warn(&format!("waits for {server}: {why}"));
+                }
+                shown = missing;
+            }
+            #[expect(clippy::disallowed_methods, reason = "this program waits for others")]
+            std::thread::sleep(PAUSE.min(left));
+        }
+    }
+}
+
+/// A store with groups.
+struct Store {
+    /// The named servers that know it, and those of them whose group has left.
+    known: Vec<String>,
+    outside: Vec<String>,
+    overview: Overview,
+}
+
+impl Cluster {
+    fn has_majority(&self) -> bool {
+        2 * self.missing.len() < self.states.len()
+    }
+
+    fn up(&self) -> impl Iterator<Item = &String> {
+        let servers = self.states.iter().map(|(server, _)| server);
+        servers.filter(|server| self.missing.iter().all(|(it, _)| it != *server))
+    }
+
+    /// Counts the servers as missing that don't belong to the group with this number.
+    fn check_group(&mut self, group: u32) {
+        if self.states.is_empty() {
+            self.missing.push((format!("group {group}"), "it has to join again".into()));
+        }
+        let is_stranger = |(server, info): &&State| {
+            self.up().any(|it| it == server)
+                && info.as_ref().is_ok_and(|it| number(it, "group") != Some(group.into()))
+        };
+        let why = format!("it doesn't know that it belongs to group {group}");
+        let strangers: Vec<_> =
+            self.states.iter().filter(is_stranger).map(|it| (it.0.clone(), why.clone())).collect();
+        self.missing.extend(strangers);
+    }
+}
+
+/// Warns of what the table doesn't show.
+fn warn_of_groups(clusters: &[Cluster], store: Option<&Store>) {
+    for server in store.iter().flat_map(|it| &it.outside) {
+        warn(&format!(
+            "kvraft: {server} belongs to no group of the store. It only passes commands on"
+        ));
+    }
+    for (server, info) in clusters.iter().flat_map(|it| &it.states) {
+        let is_set = |key| info.as_ref().is_ok_and(|info| number(info, key) > Some(0));
+        if is_set("taken_for_group") {
+            warn(&format!("kvraft: {server}: {TAKEN_FOR_GROUP}"));
+        } else if is_set("unreachable_groups") {
+            warn(&format!(
+                "kvraft: {server} gets no answer from another group, so some commands of its clients fail"
+            ));
+        }
     }
 }
 
 pub fn run(arguments: &Status) -> Result<ExitCode, String> {
-    let (clusters, groups) = arguments.ask_all()?;
-    let rows = clusters.iter().flat_map(|Cluster { group, states, .. }| {
-        let commit = last_commit(states);
-        states.iter().map(move |(server, info)| {
-            let figures = info.as_ref().ok().map(|info| Figures::new(info, commit));
-            Row { group: *group, server, error: info.as_ref().err(), figures }
-        })
-    });
-    let rows: Vec<_> = rows.collect();
+    let mut admin = admin::connect(&arguments.servers.access)?;
+    let (clusters, store) = arguments.wait(&mut admin)?;
+    let groups = store
+        .as_ref()
+        .map(|it| Groups::new(&mut admin, &it.known, it.overview.clone()))
+        .transpose()?;
+    let largest = |(count, store): (_, &Store)| slots::largest(&mut admin, &store.overview, count);
+    let largest_slots = arguments.slots.zip(store.as_ref()).map(largest);
+    let rows: Vec<_> = clusters.iter().flat_map(|it| table::rows(it.group, &it.states)).collect();
     if arguments.json {
-        let document = serde_json::to_string_pretty(&Document { servers: &rows, groups });
+        let document =
+            serde_json::to_string_pretty(&Document { servers: &rows, groups, largest_slots });
         print_line!("{}", document.map_err(|error| error.to_string())?)?;
     } else {
-        print_table(&rows)?;
+        table::print(&rows)?;
         if let Some(groups) = groups {
             print_line!("")?;
             groups.print()?;
         }
+        if let Some(slots) = largest_slots {
+            print_line!("")?;
+            slots::print(&slots)?;
+        }
+    }
+    warn_of_groups(&clusters, store.as_ref());
+    if arguments.slots.is_some() && store.is_none() {
+        warn("kvraft: --slots: only a store with groups knows the sizes of its slots");
     }
     let mut status = 0;
-    for Cluster { states, missing, .. } in &clusters {
+    for cluster @ Cluster { states, missing, .. } in &clusters {
         if !missing.is_empty() {
             let servers: Vec<_> = missing.iter().map(|(it, why)| format!("{it} ({why})")).collect();
             warn(&format!("kvraft: not all servers are up: {}", servers.join(", ")));
-            let has_majority = 2 * missing.len() < states.len();
-            status = status.max(if has_majority { MAJORITY_IS_UP } else { MAJORITY_IS_MISSING });
+            status = status.max(if cluster.has_majority() {
+                MAJORITY_IS_UP
+            } else {
+                MAJORITY_IS_MISSING
+            });
         }
         let all = infos(states).find_map(|info| number(info, "servers")).unwrap_or(0);
-        if (arguments.check || arguments.wait.is_some()) && all > states.len() as u64 {
+        if arguments.is_check() && all > states.len() as u64 {
             warn(&format!(
                 "kvraft: only {} of {all} servers checked: name the others too",
                 states.len()
@@ -151,33 +283,13 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
     Ok(status.into())
 }
 
-/// Asks the servers until none is missing, but not longer than `limit`. Returns their last states, and those that are
-/// still missing.
-fn wait(servers: &Servers, limit: Duration) -> Result<(Vec<State>, Vec<Missing>), String> {
-    let start = Instant::now();
-    let (mut last, mut shown) = (None, Vec::new());
-    loop {
-        let states = servers.states()?;
-        // While clients write, no server has all entries at any moment. So each must have those that the leader had when the
-        // servers were asked before. Its commit index isn't enough: after an election, it is too low.
-        let leader = leader(servers, &states);
-        let next = leader.as_ref().and_then(|it| number(it, "last_index"));
-        let missing = missing(&states, leader.as_ref(), last.or(next));
-        last = next;
-        // Servers of several groups have different leaders. Each group is asked again by itself.
-        let groups: BTreeSet<_> = infos(&states).filter_map(|info| number(info, "group")).collect();
-        if missing.is_empty() || start.elapsed() >= limit || groups.len() > 1 {
-            return Ok((states, missing));
-        }
-        if missing != shown && io::stderr().is_terminal() {
-            for (server, why) in &missing {
-                warn(&format!("waits for {server}: {why}"));
-            }
-            shown = missing;
-        }
-        #[expect(clippy::disallowed_methods, reason = "this program waits for others")]
-        std::thread::sleep(PAUSE.min(limit.saturating_sub(start.elapsed())));
-    }
+#[derive(Serialize)]
+struct Document<'a> {
+    servers: &'a [table::Row<'a>],
+    #[serde(flatten)]
+    groups: Option<Groups>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    largest_slots: Option<Vec<LargeSlot>>,
 }
 
 /// A server that isn't up, and the reason.
@@ -192,10 +304,12 @@ fn missing(states: &[State], leader: Option<&Info>, last: Option<u64>) -> Vec<Mi
             Ok(info) => match role(info) {
                 "stopped" => "it has stopped: see its log",
                 _ if leader.is_some_and(|leader| is_outdated(info, leader)) => OUTDATED,
+                _ if number(info, "taken_for_group") > Some(0) => TAKEN_FOR_GROUP,
                 "rejoins" => "it can't vote yet",
                 "?" => "it knows no leader",
                 _ if number(info, "term") != last_term => "it follows an earlier leader",
                 _ if leader.is_none() => "its leader doesn't answer",
+                _ if is_cut_off(info) => "it reaches no majority",
                 _ if number(info, "applied_index") < last => "it hasn't got all data yet",
                 _ => return None,
             },
@@ -214,106 +328,12 @@ fn infos(states: &[State]) -> impl Iterator<Item = &Info> {
     states.iter().filter_map(|(_, info)| info.as_ref().ok())
 }
 
-/// Returns the last entry that a server knows to be committed.
-fn last_commit(states: &[State]) -> u64 {
-    infos(states).filter_map(|info| number(info, "commit_index")).max().unwrap_or_default()
-}
-
 /// Returns the state of the leader, also if the user hasn't named that server.
 fn leader(servers: &Servers, states: &[State]) -> Option<Info> {
     let leads = |info: &Info| role(info) == "leader";
     let named = infos(states).filter(|info| leads(info)).max_by_key(|info| number(info, "term"));
     let ask = |info| Some(servers.ask_leader(info).ok()?.0);
     named.cloned().or_else(|| infos(states).filter_map(ask).find(leads))
-}
-
-#[derive(Serialize)]
-struct Document<'a> {
-    servers: &'a [Row<'a>],
-    #[serde(flatten)]
-    groups: Option<Groups>,
-}
-
-/// What the document shows about a server.
-#[derive(Serialize)]
-struct Row<'a> {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    group: Option<u32>,
-    server: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<&'a String>,
-    #[serde(flatten)]
-    figures: Option<Figures<'a>>,
-}
-
-/// The figures of a server. Those that `INFO` has too keep their names.
-#[derive(Serialize)]
-struct Figures<'a> {
-    role: &'static str,
-    term: u64,
-    commit_index: u64,
-    applied_index: u64,
-    lag: u64,
-    /// Only the key/value store knows its size.
-    data_bytes: Option<u64>,
-    log_bytes: u64,
-    version: &'a str,
-}
-
-impl<'a> Figures<'a> {
-    /// `commit` is the last entry that any server knows to be committed.
-    fn new(info: &'a Info, commit: u64) -> Self {
-        let field = |key: &str| number(info, key).unwrap_or_default();
-        let applied_index = field("applied_index");
-        Self {
-            role: role(info),
-            term: field("term"),
-            commit_index: field("commit_index"),
-            applied_index,
-            lag: commit.saturating_sub(applied_index),
-            data_bytes: number(info, "data_bytes"),
-            log_bytes: field("log_bytes"),
-            version: info.get("kvraft_version").map_or("?", String::as_str),
-        }
-    }
-}
-
-fn print_table(rows: &[Row<'_>]) -> Result<(), String> {
-    let group = if rows.iter().any(|it| it.group.is_some()) { "group  " } else { "" };
-    print_line!(
-        "{group}server                 role       term    committed      applied      lag       data        log  version"
-    )?;
-    for Row { group, server, error, figures } in rows {
-        let group = group.map(|number| format!("{number:<7}")).unwrap_or_default();
-        let Some(it) = figures else {
-            print_line!("{group}{server:<22} {}", error.map_or("", String::as_str))?;
-            continue;
-        };
-        print_line!(
-            "{group}{server:<22} {:<8} {:>6} {:>12} {:>12} {:>8} {:>8.1} M {:>8.1} M  {}",
-            it.role,
-            it.term,
-            it.commit_index,
-            it.applied_index,
-            it.lag,
-            it.data_bytes.unwrap_or_default() as f64 / 1e6,
-            it.log_bytes as f64 / 1e6,
-            it.version,
-        )?;
-    }
-    Ok(())
-}
-
-/// Returns the role of a server: `leader`, `follower`, `stopped` if it has left the cluster after
-/// an error, `rejoins` if it has lost its folder and can't vote yet, or `?` if it knows no leader.
-pub fn role(info: &Info) -> &'static str {
-    match info.get("leader_id") {
-        _ if info.get("stopped").is_some_and(|it| it == "1") => "stopped",
-        _ if info.get("rejoining").is_some_and(|it| it == "1") => "rejoins",
-        Some(leader) if leader == "0" => "?",
-        leader if leader == info.get("server_id") => "leader",
-        _ => "follower",
-    }
 }
 
 #[cfg(test)]

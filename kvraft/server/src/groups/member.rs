@@ -1,17 +1,18 @@
 //! Drives the [`Member`] of a server with real connections, so that its cluster can be one of several groups.
 
 use super::link::{Frames, MAX_FRAME, MAX_OVERHEAD, write_frame};
-use super::outgoing::{News, Outgoing};
+use super::outgoing::{News, Outgoing, Sockets};
 use crate::redis::shared::Shared;
 use kvraft::handover::Phase;
 use kvraft::rsm::{Finished, Seq, SessionId};
 use kvraft::store::{Command, Response, Store, group};
-use kvraft_groups::{Answer, Ask, Member, Request, membership};
+use kvraft_groups::{Answer, Ask, Condition, Member, Request, membership};
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, Index};
 use replicated::dispatch::Kind::{Counter, Gauge};
 use replicated::dispatch::{Cx, Dispatch, Figure, figure};
-use runtime::{Links, Output};
+use replicated::health::{Health, SERVES};
+use runtime::Output;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -31,6 +32,12 @@ const LONG_BYTES: usize = 256 << 10;
 /// serves its slots meanwhile.
 const SPARE_INPUT: usize = 4 * MAX_FRAME;
 
+/// How many links are reserved beside one for each server of the store: for commands, and for groups that have left.
+const SPARE_LINKS: usize = 32;
+
+const TAKEN_FOR_GROUP: &str = "this cluster knows no groups, but the servers of a store take it for one of theirs. If it has \
+    lost its folders, stop it, and restore the store or give the group up with 'kvraft leave --lost'";
+
 /// Takes the commands of a server's clients to the groups that have their keys.
 pub struct Groups {
     member: Member,
@@ -47,6 +54,10 @@ pub struct Groups {
     with_output: Vec<usize>,
     /// Whether this server has found out if the store has groups.
     is_informed: bool,
+    /// How many servers the store has, if it has groups.
+    servers: usize,
+    /// Whether the log says that the cluster is [taken for a group](TAKEN_FOR_GROUP).
+    has_warned: bool,
     now: Instant,
 }
 
@@ -102,11 +113,11 @@ fn has_short_response(command: &Command) -> bool {
 
 impl Groups {
     /// Creates the state for a server that has just started. `servers` are the addresses of its cluster.
-    pub fn new(shared: Rc<Shared>, links: Links, servers: Vec<String>) -> Self {
+    pub fn new(shared: Rc<Shared>, links: impl Sockets + 'static, servers: Vec<String>) -> Self {
         let servers = (0..).map(NodeId::new).zip(servers).collect();
         Self {
-            member: Member::new(servers, shared.new_client().get()),
-            outgoing: Outgoing::new(links, shared.password.as_deref()),
+            member: Member::new(servers, shared.new_client().get()).with_reliable_links(),
+            outgoing: Outgoing::new(Box::new(links), shared.password.as_deref()),
             shared,
             incoming: BTreeMap::new(),
             by_client: BTreeMap::new(),
@@ -114,6 +125,8 @@ impl Groups {
             with_input: Vec::new(),
             with_output: Vec::new(),
             is_informed: false,
+            servers: 0,
+            has_warned: false,
             now: Instant::ZERO,
         }
     }
@@ -125,8 +138,15 @@ impl Groups {
             let commit = Consensus::status(replica.raft()).commit;
             server.leader().is_some() && commit > Index::BEFORE_FIRST && replica.applied() >= commit
         };
-        if membership(server).is_some() {
+        if let Some(group) = membership(server) {
             self.shared.use_groups();
+            self.servers = group.plan().living().map(|it| it.servers.len().max(1)).sum();
+        } else if !self.incoming.is_empty() {
+            let is_taken = self.member.condition(self.now).is_taken_for_group;
+            if is_taken && !self.has_warned {
+                log::error!(target: LOG, "{TAKEN_FOR_GROUP}");
+            }
+            self.has_warned = is_taken;
         }
         let is_unmarked = replica.has_state() && replica.disk_level() < group::LEVEL;
         self.is_informed =
@@ -206,6 +226,8 @@ impl Dispatch<Store> for Groups {
         self.outgoing.read(cx.now, |news| match news {
             News::Reply(from, reply) => self.member.on_reply(cx.now, from, reply),
             News::Lost(address) => self.member.on_lost(cx.now, address),
+            News::Refused(address) => self.member.on_refused(cx.now, address),
+            News::Progress(address) => self.member.on_progress(cx.now, address),
             News::Reached((link, id), result) => {
                 self.member.reply(server, link, id, Answer::Reached(result));
             }
@@ -240,18 +262,40 @@ impl Dispatch<Store> for Groups {
         if membership(server).is_some() {
             self.shared.use_groups();
         }
-        command.is_for_all_keys() || self.shared.allows_together(&[], std::slice::from_ref(command))
+        command.is_for_all_keys()
+            || self.shared.check_together(&[], std::slice::from_ref(command)).is_ok()
     }
 
     fn writes(&self, server: &Server) -> u64 {
         self.member.writes(server)
     }
 
+    /// A group that is down for all servers fails no check. Otherwise, a load balancer would take the other groups away too.
+    fn health(&self, server: &Server) -> Health {
+        let Condition { is_taken_for_group, is_cut_off, silent, .. } =
+            self.member.condition(self.now);
+        let serves_nothing = membership(server)
+            .is_some_and(|it| it.plan().wishes.runs().all(|(_, id)| silent.contains(id)));
+        if is_taken_for_group {
+            Err(TAKEN_FOR_GROUP)
+        } else if is_cut_off {
+            Err("this server doesn't reach a group that other servers reach: see its log")
+        } else if serves_nothing {
+            Err("no group that has slots answers")
+        } else if silent.is_empty() {
+            Ok(SERVES)
+        } else {
+            Ok("this server can serve clients, but not for all keys: a group doesn't answer")
+        }
+    }
+
     #[rustfmt::skip]
     fn figures(&self, server: &Server) -> Vec<Figure> {
         let (count, ago) = self.shared.cross_slot_commands();
+        let condition = self.member.condition(self.now);
         let mut figures = vec![
             figure("groups", Gauge, membership(server).map_or(1, |it| it.plan().living().count()), "Groups of the store."),
+            figure("taken_for_group", Gauge, u8::from(condition.is_taken_for_group), "1 if this cluster knows no groups, but the servers of a store take it for one of theirs."),
             figure("cross_slot_commands", Counter, count, "Commands that need keys of several slots at one moment. Several groups refuse them."),
         ];
         figures.extend(ago.map(|ago| figure("cross_slot_seconds_ago", Gauge, ago.as_secs(), "Time since the last such command.")));
@@ -262,6 +306,8 @@ impl Dispatch<Store> for Groups {
                 figure("plan_version", Gauge, group.plan().version, "Grows when groups join or leave, or slots should move."),
                 figure("served_slots", Gauge, slots(Phase::Serving), "Slots that this group serves."),
                 figure("leaving_slots", Gauge, slots(Phase::Leaving), "Slots on their way from this group to another. No group serves them."),
+                figure("misrouted_slots", Gauge, condition.misrouted_slots, "Slots that this server doesn't know to be where the plan wants them."),
+                figure("unreachable_groups", Gauge, condition.silent.iter().filter(|id| **id != group.me()).count(), "Other groups from which this server gets no answer."),
                 figure("forwarded_requests", Counter, self.member.forwarded(), "Requests that this server has sent to other groups."),
             ]);
         }
@@ -270,6 +316,10 @@ impl Dispatch<Store> for Groups {
 
     fn takes_links(&self) -> bool {
         true
+    }
+
+    fn reserved_links(&self) -> usize {
+        if self.servers > 0 { self.servers + SPARE_LINKS } else { 0 }
     }
 
     fn add_link(&mut self, client: usize, output: Vec<u8>) {

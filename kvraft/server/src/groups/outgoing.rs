@@ -31,11 +31,52 @@ pub enum News<'a> {
     Reply(&'a str, Reply),
     /// Requests to this address may be lost.
     Lost(&'a str),
+    /// The requests to this address since the last failure have never left.
+    Refused(&'a str),
+    /// A part of a long request or reply has passed.
+    Progress(&'a str),
     Reached(Asker, Result<(), String>),
 }
 
+/// Connections to other servers, with the functions of [`Links`]. A simulator has its own.
+#[expect(missing_docs, reason = "`Links` has them")]
+pub trait Sockets {
+    fn open(&mut self, now: Instant, address: &str, greeting: Vec<u8>) -> usize;
+    fn close(&mut self, link: usize);
+    fn send(&mut self, link: usize, bytes: &[u8]);
+    fn unsent(&self, link: usize) -> usize;
+    fn read(&mut self, now: Instant, take: &mut dyn FnMut(usize, Result<&[u8], String>));
+    fn next_wakeup(&self, now: Instant) -> Option<Instant>;
+}
+
+impl Sockets for Links {
+    fn open(&mut self, now: Instant, address: &str, greeting: Vec<u8>) -> usize {
+        self.open(now, address, greeting)
+    }
+
+    fn close(&mut self, link: usize) {
+        self.close(link);
+    }
+
+    fn send(&mut self, link: usize, bytes: &[u8]) {
+        self.send(link, bytes);
+    }
+
+    fn unsent(&self, link: usize) -> usize {
+        self.unsent(link)
+    }
+
+    fn read(&mut self, now: Instant, take: &mut dyn FnMut(usize, Result<&[u8], String>)) {
+        self.read(now, take);
+    }
+
+    fn next_wakeup(&self, now: Instant) -> Option<Instant> {
+        self.next_wakeup(now)
+    }
+}
+
 pub struct Outgoing {
-    sockets: Links,
+    sockets: Box<dyn Sockets>,
     /// The commands that begin a link, and the answers that they must get.
     greeting: (Vec<u8>, Vec<u8>),
     links: BTreeMap<usize, Link>,
@@ -54,10 +95,12 @@ struct Link {
     asker: Option<Asker>,
     input: Frames,
     output: Vec<u8>,
+    /// How many bytes its socket has not taken yet.
+    unsent: usize,
 }
 
 impl Outgoing {
-    pub fn new(sockets: Links, password: Option<&str>) -> Self {
+    pub fn new(sockets: Box<dyn Sockets>, password: Option<&str>) -> Self {
         let (mut greeting, mut answers) = (Writer::default(), Writer::default());
         let login = password.map(|password| vec!["AUTH", password]);
         for command in login.into_iter().chain([vec![link::COMMAND]]) {
@@ -73,7 +116,7 @@ impl Outgoing {
         let number = self.sockets.open(now, address, self.greeting.0.clone());
         let (address, opening) = (address.into(), Some((Vec::new(), now + GREETING_LIMIT)));
         let (input, output) = Default::default();
-        self.links.insert(number, Link { address, opening, asker, input, output });
+        self.links.insert(number, Link { address, opening, asker, input, output, unsent: 0 });
         number
     }
 
@@ -107,6 +150,7 @@ impl Outgoing {
         for (number, link) in &mut self.links {
             if link.opening.is_none() && !link.output.is_empty() {
                 self.sockets.send(*number, &std::mem::take(&mut link.output));
+                link.unsent = self.sockets.unsent(*number);
             }
         }
     }
@@ -117,11 +161,11 @@ impl Outgoing {
             take(News::Reached(asker, Err(why)));
         }
         while let Some(address) = self.dropped.pop_first() {
-            take(News::Lost(&address));
+            take(News::Refused(&address));
         }
         let Self { sockets, links, greeting, failures, .. } = self;
         let mut ended = BTreeMap::new();
-        sockets.read(now, |number, bytes| {
+        sockets.read(now, &mut |number, bytes| {
             let link = links.get_mut(&number).expect("each socket has a link");
             let was_opening = link.opening.is_some();
             match bytes.and_then(|bytes| link.receive(bytes, &greeting.1, &mut take)) {
@@ -134,18 +178,28 @@ impl Outgoing {
                 Ok(()) => {}
             }
         });
-        for (number, link) in &self.links {
+        for (number, link) in &mut self.links {
+            if link.unsent > 0
+                && std::mem::replace(&mut link.unsent, self.sockets.unsent(*number)) > link.unsent
+            {
+                take(News::Progress(&link.address));
+            }
             if link.opening.as_ref().is_some_and(|(_, until)| now >= *until) {
                 ended.entry(*number).or_insert_with(|| Err("it doesn't answer".into()));
             }
         }
         for (number, result) in ended {
             self.sockets.close(number);
-            let Link { address, asker, .. } = self.links.remove(&number).expect("it was there");
+            let Link { address, asker, opening, .. } =
+                self.links.remove(&number).expect("it was there");
             match (asker, result) {
                 (Some(asker), result) => take(News::Reached(asker, result)),
                 (None, result) => {
-                    take(News::Lost(&address));
+                    take(if opening.is_some() {
+                        News::Refused(&address)
+                    } else {
+                        News::Lost(&address)
+                    });
                     self.on_failure(now, address, result.err().unwrap_or_default());
                 }
             }
@@ -180,6 +234,9 @@ impl Link {
             self.input.receive(bytes);
             while let Some(reply) = self.input.next(MAX_FRAME)? {
                 take(News::Reply(&self.address, reply));
+            }
+            if self.input.unread() > 0 {
+                take(News::Progress(&self.address));
             }
             return Ok(());
         };

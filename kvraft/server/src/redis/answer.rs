@@ -4,22 +4,22 @@ use crate::redis::glob::Pattern;
 use crate::redis::meaning::Condition;
 use crate::redis::scripts::Reply;
 use crate::redis::shared::Shared;
-use kvraft::rsm::NoAnswer;
 use kvraft::store::{Command, Failure, MAX_COMMAND, MAX_VALUE, OVERHEAD, Response};
 use labgob::Bytes;
+use replicated::NodeInfo;
 use replicated::resp::{Copied, NOT_AN_INTEGER, Writer};
 use std::fmt::Write;
 use std::time::Duration;
 
-/// The maximum number of steps for matching the keys of a batch. Only the last key may exceed it.
+/// The maximum number of steps for matching the keys of a command or a transaction. Only the last key may exceed it.
 /// The server does nothing else during these steps.
 const MAX_MATCHING: usize = 4 << 20;
 
 const TOO_MUCH_MATCHING: &str =
     "ERR the patterns of this transaction take too long: use SCAN outside of transactions";
 
-/// From how many keys `RANDOMKEY` draws one.
-pub(crate) const RANDOM_PAGE: u32 = 100;
+/// From how many neighbouring keys `RANDOMKEY` draws one.
+pub(crate) const RANDOM_PAGE: u32 = 32;
 
 const TOO_MANY_KEYS: &str = "ERR too many keys match: use SCAN, which returns them in pages";
 
@@ -40,15 +40,16 @@ pub(crate) const UNKNOWN_IN_GROUPS: &str = "UNKNOWN outcome: no majority of the 
 pub(crate) const NO_GROUP: &str = "NOMAJORITY no majority of the servers answered in time: read again later. A \
     group may be down or have no known address, or a slot is still on its way: see 'kvraft status'";
 pub(crate) const OLD_VERSION: &str = "UNKNOWN outcome: no majority of the servers answered in time, or one has an \
-    earlier version, which doesn't know this command. 'kvraft status' shows the versions";
+    earlier version, which doesn't know this command, or can't write to its data folder. 'kvraft status' shows the \
+    versions";
 pub(crate) const SUPERSEDED: &str = "ERR the session has already done a command with a higher number: give \
     each new command a higher one";
 pub(crate) const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes, and this one may \
     have been done. Read the data to find out";
-pub(crate) const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. This store has several \
-    groups: give keys that change together the same hash tag, as in {user-7}:name";
-pub(crate) const ALL_KEYS: &str = "CROSSSLOT this store has several groups, so DBSIZE, SCAN and FLUSHDB are not \
-    possible in a transaction, or with ONCE";
+const NONE_CLEARED: &str =
+    "NOMAJORITY not all groups answered in time, so no key was deleted: see 'kvraft status'";
+const SOME_CLEARED: &str = "UNKNOWN outcome: a group stopped answering, and the keys of others may be deleted already. \
+    Repeat the command when 'kvraft status' shows all groups";
 const DISK_FULL: &str = "OOM command not allowed: the disks of the servers are nearly full, or too \
     slow for so many writes. Make room on them, write less, or delete keys, at most 2 MiB in one command";
 const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data. Delete keys to \
@@ -77,8 +78,11 @@ pub(crate) enum Answer {
     Keys(u64, Option<Box<Pattern>>),
     /// The answer is all keys that match the pattern. These have been found so far, and have this size.
     AllKeys(Box<Pattern>, Vec<Bytes>, usize),
-    /// The answer is a random key of a page, which may be the first one.
-    RandomKey { is_first: bool },
+    /// The answer is one of the keys that follow a random one. These have been found so far. `may_wrap` tells whether the first
+    /// keys come after the last ones, and is `None` until the random one is drawn.
+    RandomKey { found: Vec<Bytes>, may_wrap: Option<bool> },
+    /// The answer is `OK` when all groups have deleted their keys.
+    Cleared { has_begun: bool },
     /// The answer is a number that may have a fraction.
     Float,
     /// The answer is the part of a value between two places, which count from the end if they are negative.
@@ -97,7 +101,7 @@ pub(crate) enum Answer {
     Refused(String),
     /// A command of a transaction that needs no store. The connection runs it before the store does the others.
     Queued(Box<Copied>),
-    /// The answer of such a command, and the protocol from then on.
+    /// The answer of a command that needs no store, and the protocol from then on.
     Known(Writer),
 }
 
@@ -118,6 +122,7 @@ impl Answer {
             Self::Response
             | Self::Either(_)
             | Self::RandomKey { .. }
+            | Self::Cleared { .. }
             | Self::Float
             | Self::Range(_)
             | Self::TimeLeft { .. } => (1, Needs::Nothing),
@@ -134,11 +139,26 @@ impl Answer {
         }
     }
 
+    /// Completes the only command for the answer, just before it is sent.
+    pub fn begin(&mut self, command: &mut Command, node: &dyn NodeInfo, shared: &Shared) {
+        if let (Self::RandomKey { may_wrap: may_wrap @ None, .. }, Command::Scan { after, .. }) =
+            (self, command)
+        {
+            *after = node.random_key(&mut shared.rng());
+            *may_wrap = Some(after.is_some());
+        }
+    }
+
+    /// Returns the error for a command without a response, if the usual one would mislead.
+    pub fn unanswered(&self) -> Option<&'static str> {
+        let Self::Cleared { has_begun } = self else { return None };
+        Some(if *has_begun { SOME_CLEARED } else { NONE_CLEARED })
+    }
+
     /// Returns what to ask the store next, if its response isn't enough for the answer.
-    pub fn next_page(&mut self, result: Result<&Response, NoAnswer>) -> Option<Command> {
-        let Ok(Response::Keys { keys, is_last }) = result else { return None };
-        match self {
-            Self::AllKeys(pattern, found, size) => {
+    pub fn next_page(&mut self, response: &Response) -> Option<Command> {
+        match (&mut *self, response) {
+            (Self::AllKeys(pattern, found, size), Response::Keys { keys, is_last }) => {
                 let (compared, last) = cut_page(keys, *is_last, Some(pattern), &mut 0);
                 for key in compared.iter().filter(|key| pattern.matches(key)) {
                     *size += key.len() + OVERHEAD;
@@ -151,16 +171,27 @@ impl Answer {
                 // The rest of a much longer page would be sent in vain.
                 Some(Command::Scan { after: Some(last?.clone()), limit: 2 * compared.len() as u32 })
             }
-            Self::RandomKey { is_first: is_first @ false } if keys.is_empty() => {
-                // The last answer was the last key.
-                *is_first = true;
-                Some(Command::Scan { after: None, limit: RANDOM_PAGE })
+            (Self::RandomKey { found, may_wrap }, Response::Keys { keys, is_last }) => {
+                found.extend_from_slice(keys);
+                found.sort_unstable();
+                found.dedup();
+                let limit =
+                    RANDOM_PAGE.checked_sub(found.len() as u32).filter(|limit| *limit > 0)?;
+                if *is_last {
+                    may_wrap.replace(false)?.then_some(Command::Scan { after: None, limit })
+                } else {
+                    Some(Command::Scan { after: Some(keys.last()?.clone()), limit })
+                }
+            }
+            (Self::Cleared { has_begun: has_begun @ false }, Response::Integer(_)) => {
+                *has_begun = true;
+                Some(Command::Clear)
             }
             _ => None,
         }
     }
 
-    /// Writes the answer. `steps` counts the steps for matching the keys of the batch.
+    /// Writes the answer. `steps` counts the steps for matching the keys of a transaction.
     pub fn write(
         &self,
         responses: &[Response],
@@ -177,6 +208,8 @@ impl Answer {
             if let Self::AllStored(count) = self {
                 let stored = responses.iter().filter(|it| **it == Response::Stored).count();
                 let _ = write!(text, ". {stored} of {count} values are set");
+            } else if matches!(self, Self::Sum(_)) && responses.contains(&Response::Integer(1)) {
+                text.push_str(". The keys of other groups are deleted");
             }
             return writer.error(&text);
         }
@@ -186,7 +219,8 @@ impl Answer {
                 writer.is_resp3 = known.is_resp3;
             }
             (Self::Refused(error), _) => writer.error(error),
-            (Self::Response | Self::Float, [response]) | (Self::First, [response, _]) => {
+            (Self::Response | Self::Float | Self::Cleared { .. }, [response])
+            | (Self::First, [response, _]) => {
                 write_response(response, writer);
             }
             (Self::Either([line, _]), [Response::Integer(0) | Response::Value(None)])
@@ -212,10 +246,8 @@ impl Answer {
                 write_page((*from, pattern.as_deref()), keys, *is_last, writer, shared, steps);
             }
             (Self::AllKeys(_, found, _), [Response::Keys { .. }]) => writer.bulks(found),
-            (Self::RandomKey { .. }, [Response::Keys { keys, .. }]) => {
-                let found = keys.get(shared.random_below(keys.len().max(1))).cloned();
-                write_response(&Response::Value(found.clone()), writer);
-                shared.last_random.replace(found);
+            (Self::RandomKey { found, .. }, [Response::Keys { .. }]) => {
+                write_response(&Response::Value(shared.rng().pick(found).cloned()), writer);
             }
             (Self::Range(range), [Response::Value(value)]) => {
                 writer.bulk(part_of(value.as_deref().unwrap_or_default(), *range));
@@ -308,7 +340,7 @@ fn time_left(millis: i64, since: Duration, is_in_seconds: bool) -> i64 {
     if is_in_seconds { time.saturating_add(500) / 1000 } else { time }
 }
 
-fn failure_of(response: &Response) -> Option<Failure> {
+pub(crate) fn failure_of(response: &Response) -> Option<Failure> {
     match response {
         Response::Failed(failure) => Some(*failure),
         Response::All(responses) => responses.iter().find_map(failure_of),

@@ -19,7 +19,16 @@ pub(crate) type Build = fn(Arguments<'_>, &Shared, &mut Vec<Command>) -> Built;
 pub(crate) struct Ask {
     pub build: Build,
     pub is_write: bool,
-    /// Whether the store does it without other commands, because it may need several pages.
-    pub is_alone: bool,
+    pub company: Company,
     pub extra: fn(Arguments<'_>) -> Extra,
+}
+
+/// With which other commands the store can do a command together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Company {
+    Any,
+    /// It would change a value even if the response had no room for it. So the others must not return values.
+    NoOtherValues,
+    /// It may take long, need several pages, or go through all groups.
+    None,
 }

@@ -10,7 +10,7 @@ pub use crate::redis::shared::{MAX_ALL_INPUT, Shared};
 pub use replicated::{NodeInfo, REDIS_VERSION};
 
 use crate::redis::batch::Batch;
-use crate::redis::shared::KeyOrder;
+use crate::redis::transaction::Transaction;
 use crate::redis::watched::Watched;
 use replicated::resp::{Parser, Writer};
 use std::mem;
@@ -22,8 +22,8 @@ const MAX_OUTPUT: usize = 1 << 20;
 /// One client: turns its requests into commands for the store, and the responses into answers.
 ///
 /// The answers have the order of the client's commands. Only one command for the store is under way
-/// at a time, and later ones wait. Then the store does consecutive writes together, in one log
-/// entry. It also does consecutive reads together.
+/// at a time, and later ones wait. Then the store does them together: in one log entry, unless they
+/// only read, or return long values.
 ///
 /// ```
 /// use kvraft::store::{Command, Response};
@@ -46,21 +46,22 @@ const MAX_OUTPUT: usize = 1 << 20;
 /// client.finish(Ok(Response::Integer(1)));
 /// assert_eq!(client.output(), b"+PONG\r\n:1\r\n");
 /// ```
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Connection {
     parser: Parser,
     writer: Writer,
     /// Commands for the store that aren't answered yet.
     batch: Batch,
     /// The commands since `MULTI`.
-    transaction: Option<Batch>,
+    transaction: Option<Transaction>,
     watched: Watched,
     /// Whether a command since `MULTI` was refused, so that `EXEC` must refuse the whole transaction.
     is_aborted: bool,
     is_authenticated: bool,
     /// Whether to close the connection once the output is sent.
     is_closing: bool,
-    /// The order of the keys when the batch began.
-    key_order: KeyOrder,
+    /// Whether the server has too many clients, and has accepted this one only in case it is another group.
+    is_surplus: bool,
     id: usize,
     shared: Rc<Shared>,
     /// How much this client adds to the input of all clients.
@@ -79,7 +80,7 @@ impl Connection {
             is_aborted: false,
             is_authenticated: shared.password.is_none(),
             is_closing: false,
-            key_order: shared.key_order.get(),
+            is_surplus: false,
             id: shared.add_client(),
             shared: Rc::clone(shared),
             input: 0,
@@ -106,7 +107,7 @@ impl Connection {
 
     /// Refuses a command. Returns `false` if that must wait until the batch is answered.
     fn refuse_command(&mut self, error: &str) -> bool {
-        let is_next = self.batch.is_empty();
+        let is_next = self.batch.takes_known();
         if is_next {
             self.is_aborted |= self.transaction.is_some();
             self.writer.error(error);
@@ -114,11 +115,23 @@ impl Connection {
         is_next
     }
 
-    /// Refuses the commands that the store has got last.
-    pub(crate) fn refuse_all(&mut self, error: &str) {
-        for _ in 0..mem::take(&mut self.batch).replies() {
-            self.writer.error(error);
-        }
+    /// Refuses a command, and closes the connection. Returns `false` if that must wait until the batch is answered.
+    fn refuse_and_close(&mut self, error: &str) -> bool {
+        self.is_closing = self.batch.is_empty() && self.refuse_command(error);
+        self.is_closing
+    }
+
+    /// Refuses the commands of the batch that need the store.
+    pub(crate) fn refuse_all(&mut self, error: &'static str) {
+        self.batch.refuse(error);
+        self.write_answers();
+    }
+
+    /// Writes the answers that are known. Returns how many commands they are for.
+    fn write_answers(&mut self) -> usize {
+        let answered = self.batch.answer(&mut self.writer, &mut self.watched, &self.shared);
+        self.count_input();
+        answered
     }
 }
 

@@ -7,7 +7,7 @@ use kvraft::slots::slot_of;
 use kvraft::store::{Command, MAX_COMMAND};
 use labgob::Bytes;
 use labrpc::Rng;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -19,6 +19,11 @@ pub const MAX_ALL_INPUT: usize = 512 << 20;
 /// The maximum size of a command while the input of all clients takes more memory than that.
 const MAX_CROWDED_COMMAND: usize = 64 << 10;
 
+const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. This store has several \
+    groups: give keys that change together the same hash tag, as in {user-7}:name";
+const ALL_KEYS: &str = "CROSSSLOT this store has several groups, so DBSIZE, SCAN and FLUSHDB are not \
+    possible in a transaction, or with ONCE";
+
 /// What `CLIENT LIST` shows of a connection.
 #[derive(Default)]
 pub(crate) struct Client {
@@ -26,14 +31,6 @@ pub(crate) struct Client {
     pub name: Vec<u8>,
     /// The name and the version of its library.
     pub library: [Vec<u8>; 2],
-}
-
-/// The order in which the store returns its keys.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum KeyOrder {
-    Bytes,
-    /// The store has groups.
-    Slots,
 }
 
 /// What all connections of a server share.
@@ -51,9 +48,7 @@ pub struct Shared {
     max_input: Cell<usize>,
     time_of_day: Cell<fn() -> Duration>,
     rng: RefCell<Rng>,
-    /// The last answer to `RANDOMKEY`.
-    pub(crate) last_random: RefCell<Option<Bytes>>,
-    pub(crate) key_order: Cell<KeyOrder>,
+    has_groups: Cell<bool>,
     /// How many commands have needed keys of several slots at one moment, and the time of day of the last one.
     cross_slot: Cell<(u64, Duration)>,
 }
@@ -74,8 +69,7 @@ impl Shared {
             max_input: Cell::new(MAX_ALL_INPUT),
             time_of_day: Cell::new(|| Duration::ZERO),
             rng: RefCell::new(Rng::new(random)),
-            last_random: RefCell::new(None),
-            key_order: Cell::new(KeyOrder::Bytes),
+            has_groups: Cell::new(false),
             cross_slot: Cell::default(),
         })
     }
@@ -95,18 +89,23 @@ impl Shared {
     }
 
     pub(crate) fn has_groups(&self) -> bool {
-        self.key_order.get() == KeyOrder::Slots
+        self.has_groups.get()
     }
 
     /// Notes that the store has groups. Its keys are in the order of their slots from then on, so old cursors would miss some.
     pub(crate) fn use_groups(&self) {
-        if self.key_order.replace(KeyOrder::Slots) != KeyOrder::Slots {
-            self.cursors.replace(Cursors::new(self.rng.borrow_mut().next_u64()));
+        if !self.has_groups.replace(true) {
+            self.cursors.replace(Cursors::new(self.rng().next_u64()));
         }
     }
 
-    /// Returns whether the store can check watched keys and do commands at one moment. Counts those that several groups can't.
-    pub(crate) fn allows_together(&self, watched: &[(Bytes, i64)], commands: &[Command]) -> bool {
+    /// Checks that the store can compare watched keys and do commands at one moment, and returns the text of an error otherwise.
+    /// Counts those that several groups can't.
+    pub(crate) fn check_together(
+        &self,
+        watched: &[(Bytes, i64)],
+        commands: &[Command],
+    ) -> Result<(), &'static str> {
         let mut first = None;
         let mut is_same = |slot| *first.get_or_insert(slot) == slot;
         let is_one_slot = watched.iter().all(|(key, _)| is_same(slot_of(key)))
@@ -114,18 +113,20 @@ impl Shared {
         if !is_one_slot {
             self.cross_slot.set((self.cross_slot.get().0 + 1, self.time_of_day()));
         }
-        is_one_slot || !self.has_groups()
+        if is_one_slot || !self.has_groups() {
+            return Ok(());
+        }
+        Err(if commands.iter().any(Command::is_for_all_keys) { ALL_KEYS } else { CROSS_SLOT })
     }
 
-    /// Returns how many commands [`allows_together`](Self::allows_together) has counted, and the time since the last one.
+    /// Returns how many commands [`check_together`](Self::check_together) has counted, and the time since the last one.
     pub(crate) fn cross_slot_commands(&self) -> (u64, Option<Duration>) {
         let (count, last) = self.cross_slot.get();
         (count, (count > 0).then(|| self.time_of_day().saturating_sub(last)))
     }
 
-    /// Returns a random number below `limit`.
-    pub(crate) fn random_below(&self, limit: usize) -> usize {
-        self.rng.borrow_mut().below(limit as u64) as usize
+    pub(crate) fn rng(&self) -> RefMut<'_, Rng> {
+        self.rng.borrow_mut()
     }
 
     pub(crate) fn max_input(&self) -> usize {

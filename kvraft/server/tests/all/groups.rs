@@ -18,7 +18,7 @@ use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// With two groups, the first has the key `bar`, and the second has `foo`.
-const BOTH: &str = "MGET bar foo";
+pub const BOTH: &str = "MGET bar foo";
 
 impl Client {
     /// Returns all keys, in the order of their pages.
@@ -37,7 +37,7 @@ impl Client {
 }
 
 /// Repeats a read on new connections until it has this answer: servers need a moment after their start.
-fn expect_soon(port: u16, command: &str, expected: &str) {
+pub fn expect_soon(port: u16, command: &str, expected: &str) {
     let mut answer = String::new();
     let is_expected = wait_for(30, || {
         answer = Client::new(port).ask(command);
@@ -48,7 +48,7 @@ fn expect_soon(port: u16, command: &str, expected: &str) {
 
 impl Machine {
     /// Starts a cluster that can become a group, and waits until it accepts clients.
-    fn start_group(&self, number: u16, more: &[&str]) -> Child {
+    pub fn start_group(&self, number: u16, more: &[&str]) -> Child {
         let server = self.start_alone(number, &[&["--log-limit", "1MiB"], more].concat());
         connect(self.port(number));
         server
@@ -61,12 +61,12 @@ impl Machine {
         command.stdout(Stdio::piped()).stderr(errors).spawn().unwrap()
     }
 
-    fn join(&self, new: u16, store: u16) -> String {
+    pub fn join(&self, new: u16, store: u16) -> String {
         format!("join {} --store {} --wait", self.address(new), self.address(store))
     }
 
     /// Starts two groups, with the values 1 and 2 for [`BOTH`].
-    fn two_groups(&self) -> [Child; 2] {
+    pub fn two_groups(&self) -> [Child; 2] {
         let servers = [1, 2].map(|number| self.start_group(number, &[]));
         succeeds(&self.join(2, 1), "slots 8192-16383");
         let mut client = self.client(1);
@@ -235,17 +235,17 @@ fn a_group_with_too_many_clients_is_not_lost() {
 #[test]
 fn a_join_takes_a_leave_back() {
     let machine = Machine::new();
-    let servers = [machine.start_group(1, &["--max-data", "1MB"]), machine.start_group(2, &[])];
-    succeeds(&machine.join(2, 1), "");
+    let servers = machine.two_groups();
     let store = format!("--store {}", machine.address(1));
     succeeds(&format!("balance {store}"), "moves no slot");
-    // The first group has no room for this key.
+    // After the slot of `foo`, the group pauses for half an hour.
+    assert_eq!(machine.client(2).ask("SET a 1"), "OK");
     assert_eq!(machine.client(2).ask("SETRANGE foo 1999999 x"), "2000000");
     std::thread::scope(|scope| {
-        scope.spawn(|| fails(&format!("leave 2 {store}"), "group 2 stays"));
+        scope.spawn(|| fails(&format!("leave 2 --speed 1KB {store}"), "group 2 stays"));
         let leaves = || run(&format!("status {}", machine.address(1))).1.contains("it leaves");
         assert!((0..300).any(|_| leaves()));
-        succeeds(&format!("join {} {store}", machine.address(2)), "group 2");
+        succeeds(&format!("join {} --speed 1GB {store}", machine.address(2)), "group 2");
     });
     // It can be repeated, also through the group itself.
     succeeds(&format!("join {0} --store {0}", machine.address(2)), "moves no slot");

@@ -5,7 +5,8 @@ use crossbeam_channel::unbounded;
 use kvraft::rsm::{Config, Reads};
 use kvraft_server::Server;
 use labrpc::{Network, NodeId, World};
-use replicated::health::{Health, LIMIT, Questions};
+use replicated::dispatch::Direct;
+use replicated::health::{Health, LIMIT, Questions, SERVES};
 use std::time::Duration;
 
 const SERVERS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
@@ -33,7 +34,7 @@ fn ask(world: &mut World<Server>, count: usize, time: Duration) -> (Vec<Health>,
         world.poke(SERVERS[0], |server, cx| {
             while let Some((session, result)) = server.next_finished() {
                 // It may be the read of earlier questions.
-                questions.on_result(session, result.is_ok(), server);
+                questions.on_result(session, result.is_ok(), server, &Direct);
                 server.close(session);
             }
             if let Some(read) = questions.next_read(server, cx.now) {
@@ -53,8 +54,8 @@ fn questions_at_the_same_time_share_a_read() {
     let mut world = start();
     let second = Duration::from_secs(1);
     // The first read waits for an election, as a client does.
-    assert_eq!(ask(&mut world, 50, 2 * second), (vec![Ok(()); 50], 1));
-    assert_eq!(ask(&mut world, 1, second), (vec![Ok(())], 1));
+    assert_eq!(ask(&mut world, 50, 2 * second), (vec![Ok(SERVES); 50], 1));
+    assert_eq!(ask(&mut world, 1, second), (vec![Ok(SERVES)], 1));
 }
 
 #[test]
@@ -68,7 +69,7 @@ fn a_server_says_why_it_cannot_serve() {
     assert!(why.contains("no leader") || why.contains("no majority"), "{why}");
     assert_eq!((answers, reads), (vec![Err(why); 3], 1));
     world.rejoin(SERVERS[0]);
-    assert_eq!(ask(&mut world, 1, LIMIT).0, [Ok(())]);
+    assert_eq!(ask(&mut world, 1, LIMIT).0, [Ok(SERVES)]);
 
     lose_disk(&mut world, SERVERS[0]);
     let (answers, reads) = ask(&mut world, 1, Duration::from_millis(10));

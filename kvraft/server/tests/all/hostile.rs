@@ -48,7 +48,7 @@ fn too_large_arguments_are_refused_and_the_connection_goes_on() {
 #[test]
 fn the_offset_of_setrange_counts_as_data() {
     let mut server = Server::new(None);
-    let writes = "SETRANGE a 8000000 x\r\nDEL a\r\n".repeat(6);
+    let writes = "SETRANGE a 8000000 x\r\nEXPIRE a 0\r\n".repeat(6);
     server.client.receive(writes.as_bytes());
     let mut entries = 0;
     assert_eq!(server.run(|_| entries += 1), b":8000001\r\n:1\r\n".repeat(6));

@@ -9,6 +9,8 @@ mod answers;
 mod backup;
 mod frontend;
 #[cfg(unix)]
+mod group_faults;
+#[cfg(unix)]
 mod groups;
 mod guide;
 mod health;
@@ -19,6 +21,7 @@ mod machine;
 #[cfg(unix)]
 mod monitoring;
 mod pieces;
+mod pipelines;
 #[cfg(unix)]
 mod ports;
 #[cfg(unix)]

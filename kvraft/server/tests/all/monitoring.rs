@@ -5,7 +5,7 @@ use crate::ports::free_port;
 use std::io::{Read, Write};
 
 /// Sends a request, and returns the answer, or nothing if the connection breaks.
-fn get(mut client: impl Read + Write, page: &str) -> String {
+pub fn get(mut client: impl Read + Write, page: &str) -> String {
     let mut answer = String::new();
     let request = format!("GET {page} HTTP/1.1\r\nHost: localhost\r\n\r\n");
     let _ = client.write_all(request.as_bytes()).and_then(|()| client.read_to_string(&mut answer));

@@ -128,6 +128,28 @@ fn a_server_shows_its_limits_and_logs_when_it_reaches_one() {
 }
 
 #[test]
+fn the_folder_shrinks_with_the_data_and_the_run_can_be_repeated() {
+    let (machine, port, server) = start_new(&["--log-limit", "65536", "--record"]);
+    let (mut client, value) = (Client::new(port), "x".repeat(20_000));
+    for key in 0..100 {
+        assert!(wait_for(60, || client.ask(&format!("SET {key} {value}")) == "OK"));
+    }
+    let folder = PathBuf::from(machine.path(1));
+    let parts = || {
+        let files = fs::read_dir(&folder).unwrap().map(Result::unwrap);
+        let parts = files.filter(|file| file.file_name().to_string_lossy().starts_with("parts-"));
+        parts.filter_map(|file| Some(file.metadata().ok()?.len())).sum::<u64>()
+    };
+    assert!(wait_for(60, || parts() > 1_000_000));
+    assert_eq!(client.ask("FLUSHALL"), "OK");
+    assert!(wait_for(60, || parts() < 100_000), "{} bytes", parts());
+    stop(server);
+    let (disk, difference) = replay(&folder.join("recording-1"));
+    assert_eq!(difference, None);
+    check_same(&folder, &disk);
+}
+
+#[test]
 fn a_numbered_write_is_done_once_although_the_server_is_killed() {
     let more = ["--log-limit", "65536"];
     let (machine, port, mut server) = start_new(&more);

@@ -89,8 +89,9 @@ fn metrics_of_the_guide() -> Vec<String> {
     let names = guide.split("kvraft_").skip(1).map(|text| {
         format!("kvraft_{}", text.split(|it| !is_in_name(it)).next().unwrap_or_default())
     });
-    // Only the key/value store has a limit for its data.
-    names.filter(|name| !name.ends_with("_data_bytes")).collect()
+    // Only the key/value store has a limit for its data, and groups.
+    let ends = ["_data_bytes", "_group", "_groups", "_slots"];
+    names.filter(|name| !ends.iter().any(|end| name.ends_with(end))).collect()
 }
 
 /// Waits until a metric of a server is valid, and returns it.

@@ -46,15 +46,20 @@ struct Moves {
 
 impl Groups {
     /// Describes a store. `servers` are those of any group. Takes a second if slots move.
-    pub fn new(admin: &mut Admin, servers: &[String]) -> Result<Self, String> {
-        let (mut overview, start) = (admin::overview(admin, servers)?, Instant::now());
+    pub fn new(
+        admin: &mut Admin,
+        servers: &[String],
+        mut overview: Overview,
+    ) -> Result<Self, String> {
+        let start = Instant::now();
         let is_moving = |it: &Overview| {
             let leaves = it.plan.groups.iter().any(|group| group.standing != Standing::Stays);
             let all_answer = it.surveys.values().all(Result::is_ok);
             leaves || bytes_to_move(it) > 0 || all_answer && misplaced(it) > 0
         };
-        let before = bytes_to_move(&overview);
+        let mut before = 0;
         if is_moving(&overview) {
+            before = bytes_to_move(&admin::overview(admin, servers)?);
             #[expect(clippy::disallowed_methods, reason = "this program waits for others")]
             std::thread::sleep(SAMPLE);
             overview = admin::overview(admin, servers)?;

@@ -40,13 +40,11 @@ pub(crate) struct Extra {
     pub repeated: usize,
     /// The gap that the store may fill. This also counts as input of the client.
     pub filled: usize,
-    /// The room that its answer needs in a batch.
-    pub reserved: usize,
 }
 
 impl Extra {
-    /// Returns how much room the command takes in a batch. For a write, the response isn't larger.
+    /// Returns how much room the command takes in a batch.
     pub fn size(self, arguments: Arguments<'_>) -> usize {
-        arguments.size() + self.repeated + self.filled + self.reserved
+        arguments.size() + self.repeated + self.filled
     }
 }

@@ -3,7 +3,7 @@
 //! Clocks of different machines are never compared. A time of day, as in `EXPIREAT`, becomes a remaining time in the server
 //! that takes the command.
 
-use super::arguments::{Built, key};
+use super::arguments::{Built, Extra, key};
 use crate::redis::answer::Answer;
 use crate::redis::shared::Shared;
 use kvraft::rsm::Stamp;
@@ -12,7 +12,7 @@ use replicated::resp::{Arguments, NOT_AN_INTEGER, SYNTAX_ERROR, parse_integer};
 use std::time::Duration;
 
 /// How a client writes a time.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Times {
     is_in_seconds: bool,
     /// Whether it is a time of day, in the time since 1970.
@@ -26,6 +26,16 @@ pub const EXAT: Times = Times { is_in_seconds: true, is_absolute: true };
 pub const PXAT: Times = Times { is_in_seconds: false, is_absolute: true };
 
 impl Times {
+    /// Returns how much two times can differ, and still count as equal for `GT` and `LT`. The same time of day gives another
+    /// deadline each time, because commands take more or less long to reach the leader.
+    fn tolerance(self) -> Duration {
+        Duration::from_millis(match self {
+            EXAT => 500,
+            PXAT => 100,
+            _ => 0,
+        })
+    }
+
     /// Returns what the value of an option means, such as that of `EX`. The name must be in upper case.
     fn from_option(name: &[u8]) -> Option<Self> {
         match name {
@@ -141,14 +151,23 @@ pub fn expire(
         (_, _, _, true) => Some(OldDeadline::MissingOrLater),
         (_, true, ..) => Some(OldDeadline::Present),
     };
-    let expires = Expires::In(times.parse(&arguments[2], &arguments[0], shared)?);
-    to.push(Command::Expire {
-        key: key(&arguments[1])?,
-        expires,
-        only_if,
-        stamp: Stamp::default(),
-    });
-    Ok(Answer::Response)
+    let left = times.parse(&arguments[2], &arguments[0], shared)?;
+    let (key, stamp, tolerance) = (key(&arguments[1])?, Stamp::default(), times.tolerance());
+    let expire =
+        |left| Command::Expire { key: key.clone(), expires: Expires::In(left), only_if, stamp };
+    if !(gt || lt) || tolerance.is_zero() || left <= tolerance {
+        to.push(expire(left));
+        return Ok(Answer::Response);
+    }
+    // The first command gives the answer, and the second one the exact deadline.
+    let clearly = if gt { left.saturating_sub(tolerance) } else { left + tolerance };
+    to.extend([expire(clearly), expire(left)]);
+    Ok(Answer::First)
+}
+
+/// Counts the key of `EXPIREAT` again, for its second command.
+pub fn repeated_key(arguments: Arguments<'_>) -> Extra {
+    Extra { repeated: arguments[1].len(), ..Extra::default() }
 }
 
 /// TTL, PTTL, EXPIRETIME and PEXPIRETIME.

@@ -2,11 +2,11 @@
 
 #![expect(clippy::unnecessary_wraps, reason = "all functions have the type `Build`")]
 
-use super::arguments::{Built, Extra, key, too_long_pattern};
+use super::arguments::{Built, key, too_long_pattern};
 use crate::redis::answer::{Answer, RANDOM_PAGE};
 use crate::redis::glob::Pattern;
 use crate::redis::shared::Shared;
-use kvraft::store::{Command, MAX_COMMAND};
+use kvraft::store::Command;
 use labgob::Bytes;
 use replicated::resp::{Arguments, NOT_AN_INTEGER, SYNTAX_ERROR, parse_integer};
 
@@ -64,11 +64,6 @@ pub fn scan(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) ->
     Ok(Answer::Keys(cursor, pattern.map(Box::new)))
 }
 
-/// Matching the keys can take long. With this size, a `SCAN` is alone in its batch, except in a transaction.
-pub fn whole_batch(_: Arguments<'_>) -> Extra {
-    Extra { reserved: MAX_COMMAND, ..Extra::default() }
-}
-
 /// Answers with the second line if the key has a value, and with the first one otherwise.
 pub fn kind(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
     to.push(Command::Exists { key: key(&arguments[1])? });
@@ -86,19 +81,21 @@ pub fn list(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Buil
     Ok(Answer::AllKeys(Box::new(pattern), Vec::new(), 0))
 }
 
-/// Each call goes on behind the last answer, because the store can't find a key by its number.
-pub fn random(_: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
-    let after = shared.last_random.borrow().clone();
-    let is_first = after.is_none();
-    to.push(Command::Scan { after, limit: RANDOM_PAGE });
-    Ok(Answer::RandomKey { is_first })
+pub fn random(_: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
+    to.push(Command::Scan { after: None, limit: RANDOM_PAGE });
+    Ok(Answer::RandomKey { found: Vec::new(), may_wrap: None })
 }
 
-pub fn clear(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
+/// Groups delete their keys one after the other. So with groups, a count first shows that all of them answer.
+pub fn clear(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
     let is_known =
         |it: &[u8]| [&b"async"[..], b"sync"].iter().any(|known| it.eq_ignore_ascii_case(known));
     if arguments.len() > 2 || !arguments.from(1).all(is_known) {
         return Err(SYNTAX_ERROR.into());
+    }
+    if shared.has_groups() {
+        to.push(Command::Count);
+        return Ok(Answer::Cleared { has_begun: false });
     }
     to.push(Command::Clear);
     Ok(Answer::Response)

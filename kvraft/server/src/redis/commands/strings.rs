@@ -32,16 +32,6 @@ pub fn set(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> 
     Ok(Answer::Response)
 }
 
-/// Reserves room for a value if `SET` has the option `GET`.
-pub fn old_value_if_asked(arguments: Arguments<'_>) -> Extra {
-    let is_asked = arguments.from(3).any(|option| option.eq_ignore_ascii_case(b"get"));
-    if is_asked { old_value(arguments) } else { Extra::default() }
-}
-
-pub fn old_value(_: Arguments<'_>) -> Extra {
-    Extra { reserved: MAX_VALUE, ..Extra::default() }
-}
-
 /// SETEX and PSETEX.
 pub fn set_for(
     arguments: Arguments<'_>,

@@ -6,9 +6,14 @@ use crate::redis::answer::{Answer, CROWDED, describe};
 use crate::redis::batch::Batch;
 use crate::redis::commands::Ask;
 use crate::redis::commands::arguments::Extra;
+use crate::redis::transaction::Transaction;
 use crate::redis::watched::Watched;
+use kvraft::handover::Phase;
 use kvraft::rsm::{NoAnswer, Seq, SessionId};
+use kvraft::slots::slot_of;
 use kvraft::store::{Command, Failure, MAX_COMMAND, Response, Store};
+use labgob::Bytes;
+use labrpc::Rng;
 use replicated::inspector::NO_LOGIN;
 use replicated::resp::{Arguments, Parsed, Parser, Writer, is_web_request, parse_integer};
 use replicated::{NodeInfo, Protocol};
@@ -26,12 +31,15 @@ const MAX_BATCH: usize = 10_000;
 const LOADING: &str =
     "LOADING this server has no data yet, and has done nothing: try again, or another server";
 
+const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
+
 impl Connection {
     /// Handles the received commands, up to the first that must wait for an answer of the store.
     fn read_commands(&mut self, parser: &mut Parser, node: &dyn NodeInfo) {
         let mut batched = 0;
         while batched < MAX_BATCH && self.accepts_commands() {
             let max_command = self.shared.max_command();
+            let (is_behind, written) = (!self.batch.is_empty(), self.writer.output.len());
             let is_handled = match parser.peek(self.is_authenticated, max_command) {
                 Ok(Parsed::Incomplete) => return,
                 Ok(Parsed::Command(arguments)) => self.handle(arguments, node),
@@ -40,7 +48,7 @@ impl Connection {
                     "ERR the command is too large: the limit is {MAX_COMMAND} bytes"
                 )),
                 Err(error) => {
-                    self.is_closing = self.refuse_command(&format!("ERR {error}"));
+                    self.refuse_and_close(&format!("ERR {error}"));
                     return;
                 }
             };
@@ -48,6 +56,10 @@ impl Connection {
                 return;
             }
             parser.consume();
+            if is_behind && self.writer.output.len() > written {
+                let output = self.writer.output.split_off(written);
+                self.batch.add_known(Writer { output, ..self.writer }, &self.shared);
+            }
             batched += usize::from(!self.batch.is_empty());
         }
     }
@@ -55,12 +67,10 @@ impl Connection {
     /// Handles a command. Returns `false` if the command must wait until the batch is answered.
     fn handle(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) -> bool {
         let entry = match Entry::find(arguments) {
-            Ok(entry) => entry,
-            Err(error) => {
-                let is_next = self.refuse_command(&error);
-                self.is_closing = is_next && is_web_request(&arguments[0]);
-                return is_next;
-            }
+            Ok(entry) if !self.is_surplus || entry.begins_links => entry,
+            _ if self.is_surplus => return self.refuse_and_close(TOO_MANY_CLIENTS),
+            Err(error) if is_web_request(&arguments[0]) => return self.refuse_and_close(&error),
+            found => return self.refuse_command(&found.err().unwrap_or_default()),
         };
         let action = match entry.action(arguments) {
             Ok(_) if entry.needs_login && !self.is_authenticated => {
@@ -69,10 +79,15 @@ impl Connection {
             Ok(action) => action,
             Err(error) => return self.refuse_entry(entry, &error),
         };
-        if self.transaction.is_some() {
+        if let Some(transaction) = &self.transaction {
+            let may_exec = self.batch.is_empty()
+                || !transaction.has_queued && self.batch.takes(transaction.size);
+            if !self.batch.takes_known() || entry.in_multi == InMulti::Ends && !may_exec {
+                return false;
+            }
             let name = || entry.name.to_ascii_uppercase();
             match entry.in_multi {
-                InMulti::AtOnce | InMulti::Ends => return self.run(action, arguments, node),
+                InMulti::AtOnce | InMulti::Ends => return self.run(entry, action, arguments, node),
                 InMulti::Queued => self.queue(action, arguments),
                 InMulti::Refused => {
                     self.writer.error(&format!("ERR {} inside MULTI is not allowed", name()));
@@ -86,7 +101,7 @@ impl Connection {
             }
             return true;
         }
-        self.run(action, arguments, node)
+        self.run(entry, action, arguments, node)
     }
 
     /// Refuses a known command. Returns `false` if that must wait until the batch is answered.
@@ -104,18 +119,25 @@ impl Connection {
     }
 
     /// Adds a command to the batch, or answers it. Returns `false` if it must wait until the batch is answered.
-    fn run(&mut self, action: Action, arguments: Arguments<'_>, node: &dyn NodeInfo) -> bool {
+    fn run(
+        &mut self,
+        entry: &Entry,
+        action: Action,
+        arguments: Arguments<'_>,
+        node: &dyn NodeInfo,
+    ) -> bool {
         match action {
             Action::Ask(ask) => {
                 let extra = (ask.extra)(arguments);
-                let is_added = self.batch.takes(ask, extra.size(arguments));
+                let is_added = self.batch.takes(extra.size(arguments));
                 if is_added {
                     self.batch.add(ask, arguments, extra, &self.shared);
                 }
                 is_added
             }
             Action::Run(run) => {
-                let is_next = self.batch.is_empty();
+                let is_next =
+                    self.batch.is_empty() || entry.may_run_early && self.batch.takes_known();
                 if is_next {
                     run(self, arguments, node);
                 }
@@ -128,8 +150,7 @@ impl Connection {
     fn queue(&mut self, action: Action, arguments: Arguments<'_>) {
         let transaction = self.transaction.as_mut().expect("MULTI has come before");
         let extra = match action {
-            // Only what a transaction asks is limited. Answers that don't fit become errors.
-            Action::Ask(ask) => Extra { reserved: 0, ..(ask.extra)(arguments) },
+            Action::Ask(ask) => (ask.extra)(arguments),
             Action::Run(_) => Extra::default(),
         };
         let limit = self.shared.max_command();
@@ -155,7 +176,7 @@ impl Connection {
         if self.transaction.is_some() {
             return self.writer.error("ERR MULTI calls can not be nested");
         }
-        self.transaction = Some(Batch::transaction());
+        self.transaction = Some(Transaction::default());
         self.is_aborted = false;
         self.writer.status("OK");
     }
@@ -170,12 +191,11 @@ impl Connection {
             }
             None => self.writer.null_array(),
             Some(versions) => {
-                transaction.versions = versions;
-                if let Err(error) = transaction.check_together(&self.shared) {
+                if let Err(error) = self.shared.check_together(&versions, &transaction.commands) {
                     return self.writer.error(error);
                 }
                 self.run_queued(&mut transaction.answers, node);
-                self.batch = transaction;
+                self.batch.add_transaction(transaction, versions, &self.shared);
             }
         }
     }
@@ -272,6 +292,20 @@ impl Protocol<Store> for Connection {
         store.values().expiring()
     }
 
+    /// With groups, it draws a slot first. For that of another group, any key of the slot will do.
+    fn random_key(store: &Store, rng: &mut Rng) -> Option<Bytes> {
+        let anywhere = Bytes::from(&rng.next_u64().to_be_bytes());
+        let Some(group) = store.membership() else {
+            return store.values().random_key(rng).cloned();
+        };
+        let is_here = group.slots().get(slot_of(&anywhere)).is(Phase::Serving);
+        is_here.then(|| store.values().random_key(rng).cloned()).flatten().or(Some(anywhere))
+    }
+
+    fn set_surplus(&mut self) {
+        self.is_surplus = true;
+    }
+
     fn is_stranger(&self) -> bool {
         !self.is_authenticated
     }
@@ -289,49 +323,34 @@ impl Protocol<Store> for Connection {
 
     fn wants_input(&self) -> bool {
         let is_crowded = self.shared.max_command() < MAX_COMMAND;
-        let has_enough = self.batch.is_waiting && (is_crowded || self.parser.unread() >= MAX_INPUT);
+        let has_enough =
+            self.batch.is_waiting() && (is_crowded || self.parser.unread() >= MAX_INPUT);
         !has_enough && self.accepts_commands()
     }
 
     fn next_command(&mut self, node: &dyn NodeInfo) -> Option<Command> {
-        while !self.batch.is_waiting && self.accepts_commands() {
-            if self.batch.is_empty() {
-                self.key_order = self.shared.key_order.get();
+        while !self.batch.is_waiting() && self.accepts_commands() {
+            if !self.batch.has_begun {
+                // The parser is moved out meanwhile, because the arguments of a command borrow its bytes.
+                let mut parser = mem::take(&mut self.parser);
+                self.read_commands(&mut parser, node);
+                self.parser = parser;
             }
-            // The parser is moved out meanwhile, because the arguments of a command borrow its bytes.
-            let mut parser = mem::take(&mut self.parser);
-            self.read_commands(&mut parser, node);
-            self.parser = parser;
-            self.count_input();
             if self.batch.is_empty() {
+                self.count_input();
                 break;
             }
-            let command = self.batch.take_command(node.level());
-            if command.is_some() {
-                return command;
+            self.write_answers();
+            if !self.batch.is_empty() {
+                return Some(self.batch.begin_round(node, &self.shared));
             }
-            // All answers are known.
-            self.batch.answer(
-                Ok(&Response::All(Vec::new())),
-                &mut self.writer,
-                &mut self.watched,
-                &self.shared,
-            );
         }
         None
     }
 
     fn finish(&mut self, result: Result<Response, NoAnswer>) -> usize {
-        assert!(self.batch.is_waiting, "no command is under way");
-        let has_new_order = self.key_order != self.shared.key_order.get() && self.batch.has_pages();
-        let result = if has_new_order {
-            Err(NoAnswer::NoMajority)
-        } else {
-            result.as_ref().map_err(|why| *why)
-        };
-        let answered = self.batch.answer(result, &mut self.writer, &mut self.watched, &self.shared);
-        self.count_input();
-        answered
+        self.batch.finish_round(result, &self.shared);
+        self.write_answers()
     }
 
     /// Also closes the connection, because libraries repeat a whole pipeline:

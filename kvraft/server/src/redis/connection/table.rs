@@ -3,7 +3,7 @@
 use super::Connection;
 use crate::redis::commands::arguments::{Extra, wrong_arity};
 use crate::redis::commands::expiry::{self, EX, EXAT, PX, PXAT};
-use crate::redis::commands::{Ask, Build, keys, locks, strings};
+use crate::redis::commands::{Ask, Build, Company, keys, locks, strings};
 use InMulti::{Aborts, AtOnce, Ends, Queued, Refused};
 use replicated::resp::{Arguments, Writer};
 use replicated::{NodeInfo, inspector};
@@ -17,12 +17,18 @@ pub(super) struct Entry {
     arity: i64,
     /// Which arguments are keys.
     keys: Keys,
+    /// The group in which `redis-cli` shows it, as in `help @string`.
+    group: &'static str,
     summary: &'static str,
     action: Action,
     /// The subcommands, such as `GET` of `CONFIG GET`, each with its `arity`.
     subcommands: &'static [(&'static str, i64, Run)],
     pub in_multi: InMulti,
     pub needs_login: bool,
+    /// Whether it can run before the store has done the client's earlier commands.
+    pub may_run_early: bool,
+    /// Whether other groups send it when they connect.
+    pub begins_links: bool,
 }
 
 /// The index of the first key, the index of the last key (negative: counted from the end), and the
@@ -61,7 +67,7 @@ pub(super) enum InMulti {
 }
 
 const fn ask(build: Build, is_write: bool) -> Action {
-    Action::Ask(Ask { build, is_write, is_alone: false, extra: |_| Extra::default() })
+    Action::Ask(Ask { build, is_write, company: Company::Any, extra: |_| Extra::default() })
 }
 
 const fn read(build: Build) -> Action {
@@ -83,6 +89,7 @@ const fn entry(
     name: &'static str,
     arity: i64,
     keys: Keys,
+    group: &'static str,
     summary: &'static str,
     action: Action,
 ) -> Entry {
@@ -90,78 +97,81 @@ const fn entry(
         name,
         arity,
         keys,
+        group,
         summary,
         action,
         subcommands: &[],
         in_multi: Queued,
         needs_login: true,
+        may_run_early: false,
+        begins_links: false,
     }
 }
 
 /// The commands. The most frequent ones come first, because `Entry::named` searches from the start.
 #[rustfmt::skip]
 const COMMANDS: &[Entry] = &[
-    entry("get", 2, ONE_KEY, "Returns the value of a key", read(strings::get)),
-    entry("set", -3, ONE_KEY, "Sets the value of a key: SET key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]", write(strings::set)).extra(strings::old_value_if_asked),
-    entry("append", 3, ONE_KEY, "Appends to the value of a key, and returns its length", write(strings::append)),
-    entry("del", -2, ALL_KEYS, "Deletes keys, and returns how many there were", write(keys::delete)),
-    entry("incr", 2, ONE_KEY, "Adds 1 to the value of a key", write(strings::increment)),
-    entry("incrby", 3, ONE_KEY, "Adds a number to the value of a key", write(strings::increment)),
-    entry("mget", -2, ALL_KEYS, "Returns the values of several keys", read(keys::get_all)),
-    entry("mset", -3, PAIRS, "Sets the values of several keys at one moment", write(strings::set_all)),
-    entry("exists", -2, ALL_KEYS, "Returns how many of the keys have a value", read(keys::exists)),
-    entry("unlink", -2, ALL_KEYS, "Like DEL", write(keys::delete)),
-    entry("setnx", 3, ONE_KEY, "Sets the value of a key that has none. Returns 1, or 0 if it has one", write(strings::set_new)),
-    entry("decr", 2, ONE_KEY, "Subtracts 1 from the value of a key", write(strings::decrement)),
-    entry("decrby", 3, ONE_KEY, "Subtracts a number from the value of a key", write(strings::decrement)),
-    entry("getset", 3, ONE_KEY, "Sets the value of a key, and returns the old one", write(strings::replace)).extra(strings::old_value),
+    entry("get", 2, ONE_KEY, "string", "Returns the value of a key", read(strings::get)),
+    entry("set", -3, ONE_KEY, "string", "Sets the value of a key: SET key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]", write(strings::set)),
+    entry("append", 3, ONE_KEY, "string", "Appends to the value of a key, and returns its length", write(strings::append)),
+    entry("del", -2, ALL_KEYS, "generic", "Deletes keys, and returns how many there were", write(keys::delete)),
+    entry("incr", 2, ONE_KEY, "string", "Adds 1 to the value of a key", write(strings::increment)),
+    entry("incrby", 3, ONE_KEY, "string", "Adds a number to the value of a key", write(strings::increment)),
+    entry("mget", -2, ALL_KEYS, "string", "Returns the values of several keys", read(keys::get_all)),
+    entry("mset", -3, PAIRS, "string", "Sets the values of several keys at one moment", write(strings::set_all)),
+    entry("exists", -2, ALL_KEYS, "generic", "Returns how many of the keys have a value", read(keys::exists)),
+    entry("unlink", -2, ALL_KEYS, "generic", "Like DEL", write(keys::delete)),
+    entry("setnx", 3, ONE_KEY, "string", "Sets the value of a key that has none. Returns 1, or 0 if it has one", write(strings::set_new)),
+    entry("decr", 2, ONE_KEY, "string", "Subtracts 1 from the value of a key", write(strings::decrement)),
+    entry("decrby", 3, ONE_KEY, "string", "Subtracts a number from the value of a key", write(strings::decrement)),
+    entry("getset", 3, ONE_KEY, "string", "Sets the value of a key, and returns the old one", write(strings::replace)),
     // If its value doesn't fit into the answer to a transaction, the store still deletes it.
-    entry("getdel", 2, ONE_KEY, "Deletes a key, and returns its value", write(strings::take)).extra(strings::old_value).in_multi(Aborts),
-    entry("strlen", 2, ONE_KEY, "Returns the length of the value of a key", read(strings::length)),
-    entry("touch", -2, ALL_KEYS, "Like EXISTS", read(keys::exists)),
-    entry("type", 2, ONE_KEY, "Returns string, or none if the key has no value", read(keys::kind)),
-    entry("expire", -3, ONE_KEY, "Lets a key expire after some seconds: EXPIRE key seconds [NX | XX | GT | LT]", write(|a, s, to| expiry::expire(a, s, to, EX))),
-    entry("pexpire", -3, ONE_KEY, "Like EXPIRE, in milliseconds", write(|a, s, to| expiry::expire(a, s, to, PX))),
-    entry("expireat", -3, ONE_KEY, "Like EXPIRE, with a time in seconds since 1970", write(|a, s, to| expiry::expire(a, s, to, EXAT))),
-    entry("pexpireat", -3, ONE_KEY, "Like EXPIREAT, in milliseconds", write(|a, s, to| expiry::expire(a, s, to, PXAT))),
-    entry("ttl", 2, ONE_KEY, "Returns after how many seconds a key expires: -1 if never, -2 if it has no value", read(|a, s, to| expiry::time_left(a, s, to, EX))),
-    entry("pttl", 2, ONE_KEY, "Like TTL, in milliseconds", read(|a, s, to| expiry::time_left(a, s, to, PX))),
-    entry("expiretime", 2, ONE_KEY, "Returns when a key expires, in seconds since 1970: -1 if never, -2 if it has no value", read(|a, s, to| expiry::time_left(a, s, to, EXAT))),
-    entry("pexpiretime", 2, ONE_KEY, "Like EXPIRETIME, in milliseconds", read(|a, s, to| expiry::time_left(a, s, to, PXAT))),
-    entry("persist", 2, ONE_KEY, "Lets a key never expire. Returns 1 if it would have expired", write(expiry::persist)),
-    entry("getex", -2, ONE_KEY, "Returns the value of a key, and decides when it expires: GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]", write(expiry::get_and_expire)).extra(strings::old_value),
-    entry("setex", 4, ONE_KEY, "Sets a value that expires: SETEX key seconds value", write(|a, s, to| strings::set_for(a, s, to, EX))),
-    entry("psetex", 4, ONE_KEY, "Like SETEX, in milliseconds", write(|a, s, to| strings::set_for(a, s, to, PX))),
-    entry("msetnx", -3, PAIRS, "Sets the values of several keys if none of them has one. Returns 1 or 0", write(strings::set_all_new)).extra(strings::repeated_keys),
-    entry("getrange", 4, ONE_KEY, "Returns a part of a value: GETRANGE key start end", read(strings::get_range)),
-    entry("setrange", 4, ONE_KEY, "Replaces a part of a value, and returns its length: SETRANGE key offset value", write(strings::set_range)).extra(strings::gap),
-    entry("incrbyfloat", 3, ONE_KEY, "Adds a number with a fraction to the value of a key", write(strings::add_float)),
-    entry("keys", 2, NO_KEY, "Returns all keys that match a pattern. SCAN is better for many keys", read(keys::list)).alone(),
-    entry("randomkey", 1, NO_KEY, "Returns a key. Not each is equally likely", read(keys::random)).alone(),
-    entry("flushdb", -1, NO_KEY, "Deletes all keys: FLUSHDB [ASYNC | SYNC]", write(keys::clear)),
-    entry("flushall", -1, NO_KEY, "Like FLUSHDB", write(keys::clear)),
-    entry("dbsize", 1, NO_KEY, "Returns the number of keys", read(keys::count)),
-    entry("scan", -2, NO_KEY, "Returns some of the keys, and where to go on: SCAN cursor [MATCH pattern] [COUNT number] [TYPE string]", read(keys::scan)).extra(keys::whole_batch),
-    entry("multi", 1, NO_KEY, "Begins a transaction: the commands up to EXEC are done together", run(|c, _, _| c.multi())).in_multi(AtOnce),
-    entry("exec", 1, NO_KEY, "Does the commands of a transaction at one moment", run(|c, _, node| c.exec(node))).in_multi(Ends),
-    entry("discard", 1, NO_KEY, "Drops the commands of a transaction", run(|c, _, _| c.discard())).in_multi(AtOnce),
-    entry("watch", -2, ALL_KEYS, "Lets the next EXEC do nothing if one of the keys has changed by then", write(keys::watch)).in_multi(Refused),
-    entry("unwatch", 1, NO_KEY, "Forgets the keys of WATCH", run(|c, _, _| c.unwatch())),
-    entry("evalsha", -3, NO_KEY, "Runs the script of a lock library: EVALSHA hash count key [key ...] argument [argument ...]", write(locks::by_hash)).extra(locks::repeated_token),
-    entry("eval", -3, NO_KEY, "Like EVALSHA, with the text of the script", write(locks::by_text)).extra(locks::repeated_token),
-    entry("script", -2, NO_KEY, "Tells the server which scripts the client will run: SCRIPT LOAD text | EXISTS hash ... | FLUSH", SUBCOMMAND).with(&[
+    entry("getdel", 2, ONE_KEY, "string", "Deletes a key, and returns its value", write(strings::take)).company(Company::NoOtherValues).in_multi(Aborts),
+    entry("strlen", 2, ONE_KEY, "string", "Returns the length of the value of a key", read(strings::length)),
+    entry("touch", -2, ALL_KEYS, "generic", "Like EXISTS", read(keys::exists)),
+    entry("type", 2, ONE_KEY, "generic", "Returns string, or none if the key has no value", read(keys::kind)),
+    entry("expire", -3, ONE_KEY, "generic", "Lets a key expire after some seconds: EXPIRE key seconds [NX | XX | GT | LT]", write(|a, s, to| expiry::expire(a, s, to, EX))),
+    entry("pexpire", -3, ONE_KEY, "generic", "Like EXPIRE, in milliseconds", write(|a, s, to| expiry::expire(a, s, to, PX))),
+    entry("expireat", -3, ONE_KEY, "generic", "Like EXPIRE, with a time in seconds since 1970", write(|a, s, to| expiry::expire(a, s, to, EXAT))).extra(expiry::repeated_key),
+    entry("pexpireat", -3, ONE_KEY, "generic", "Like EXPIREAT, in milliseconds", write(|a, s, to| expiry::expire(a, s, to, PXAT))).extra(expiry::repeated_key),
+    entry("ttl", 2, ONE_KEY, "generic", "Returns after how many seconds a key expires: -1 if never, -2 if it has no value", read(|a, s, to| expiry::time_left(a, s, to, EX))),
+    entry("pttl", 2, ONE_KEY, "generic", "Like TTL, in milliseconds", read(|a, s, to| expiry::time_left(a, s, to, PX))),
+    entry("expiretime", 2, ONE_KEY, "generic", "Returns when a key expires, in seconds since 1970: -1 if never, -2 if it has no value", read(|a, s, to| expiry::time_left(a, s, to, EXAT))),
+    entry("pexpiretime", 2, ONE_KEY, "generic", "Like EXPIRETIME, in milliseconds", read(|a, s, to| expiry::time_left(a, s, to, PXAT))),
+    entry("persist", 2, ONE_KEY, "generic", "Lets a key never expire. Returns 1 if it would have expired", write(expiry::persist)),
+    entry("getex", -2, ONE_KEY, "string", "Returns the value of a key, and decides when it expires: GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]", write(expiry::get_and_expire)),
+    entry("setex", 4, ONE_KEY, "string", "Sets a value that expires: SETEX key seconds value", write(|a, s, to| strings::set_for(a, s, to, EX))),
+    entry("psetex", 4, ONE_KEY, "string", "Like SETEX, in milliseconds", write(|a, s, to| strings::set_for(a, s, to, PX))),
+    entry("msetnx", -3, PAIRS, "string", "Sets the values of several keys if none of them has one. Returns 1 or 0", write(strings::set_all_new)).extra(strings::repeated_keys),
+    entry("getrange", 4, ONE_KEY, "string", "Returns a part of a value: GETRANGE key start end", read(strings::get_range)),
+    entry("setrange", 4, ONE_KEY, "string", "Replaces a part of a value, and returns its length: SETRANGE key offset value", write(strings::set_range)).extra(strings::gap),
+    entry("incrbyfloat", 3, ONE_KEY, "string", "Adds a number with a fraction to the value of a key", write(strings::add_float)),
+    entry("keys", 2, NO_KEY, "generic", "Returns all keys that match a pattern. SCAN is better for many keys", read(keys::list)).company(Company::None).in_multi(Aborts),
+    entry("randomkey", 1, NO_KEY, "generic", "Returns a random key", read(keys::random)).company(Company::None).in_multi(Aborts),
+    entry("flushdb", -1, NO_KEY, "server", "Deletes all keys: FLUSHDB [ASYNC | SYNC]", write(keys::clear)).company(Company::None),
+    entry("flushall", -1, NO_KEY, "server", "Like FLUSHDB", write(keys::clear)).company(Company::None),
+    entry("dbsize", 1, NO_KEY, "server", "Returns the number of keys", read(keys::count)).company(Company::None),
+    entry("scan", -2, NO_KEY, "generic", "Returns some of the keys, and where to go on: SCAN cursor [MATCH pattern] [COUNT number] [TYPE string]", read(keys::scan)).company(Company::None),
+    entry("multi", 1, NO_KEY, "transactions", "Begins a transaction: the commands up to EXEC are done together", run(|c, _, _| c.multi())).in_multi(AtOnce).early(),
+    entry("exec", 1, NO_KEY, "transactions", "Does the commands of a transaction at one moment", run(|c, _, node| c.exec(node))).in_multi(Ends).early(),
+    entry("discard", 1, NO_KEY, "transactions", "Drops the commands of a transaction", run(|c, _, _| c.discard())).in_multi(AtOnce).early(),
+    entry("watch", -2, ALL_KEYS, "transactions", "Lets the next EXEC do nothing if one of the keys has changed by then", write(keys::watch)).in_multi(Refused),
+    entry("unwatch", 1, NO_KEY, "transactions", "Forgets the keys of WATCH", run(|c, _, _| c.unwatch())).early(),
+    entry("evalsha", -3, NO_KEY, "scripting", "Runs the script of a lock library: EVALSHA hash count key [key ...] argument [argument ...]", write(locks::by_hash)).extra(locks::repeated_token),
+    entry("eval", -3, NO_KEY, "scripting", "Like EVALSHA, with the text of the script", write(locks::by_text)).extra(locks::repeated_token),
+    entry("script", -2, NO_KEY, "scripting", "Tells the server which scripts the client will run: SCRIPT LOAD text | EXISTS hash ... | FLUSH", SUBCOMMAND).with(&[
         ("load", 3, |c, a, _| c.shared.scripts.borrow_mut().load(&a[2], &mut c.writer)),
         ("exists", -3, |c, a, _| c.shared.scripts.borrow().exists(a.skip(2), &mut c.writer)),
         ("flush", -2, |c, _, _| c.shared.scripts.borrow_mut().flush(&mut c.writer)),
-    ]),
-    entry("session", 1, NO_KEY, "Returns the name of a new session for ONCE", run(|c, _, node| c.open_session(node))),
-    entry("once", -4, NO_KEY, "Does a write once, however often it is sent: ONCE session number command [argument ...]", run(|c, a, _| c.run_once(a))).in_multi(AtOnce),
-    entry("ping", -1, NO_KEY, "Returns PONG, or its argument", run(|c, a, _| c.ping(a))),
-    entry("echo", 2, NO_KEY, "Returns its argument", run(|c, a, _| c.writer.bulk(&a[1]))),
-    entry("select", 2, NO_KEY, "Selects a database. There is only number 0", run(|c, a, _| c.select(a))),
-    entry("auth", -2, NO_KEY, "Logs in: AUTH [default] password", run(|c, a, _| c.auth(a))).without_login(),
-    entry("hello", -1, NO_KEY, "Selects the version of the protocol: HELLO [2 | 3 [AUTH default password] [SETNAME name]]", run(|c, a, _| c.hello(a))).without_login(),
-    entry("client", -2, NO_KEY, "Describes connections: CLIENT ID | INFO | LIST [ID id ...] | GETNAME | SETNAME name | SETINFO option value", SUBCOMMAND).with(&[
+    ]).early(),
+    entry("session", 1, NO_KEY, "transactions", "Returns the name of a new session for ONCE", run(|c, _, node| c.open_session(node))),
+    entry("once", -4, NO_KEY, "transactions", "Does a write once, however often it is sent: ONCE session number command [argument ...]", run(|c, a, _| c.run_once(a))).in_multi(AtOnce),
+    entry("ping", -1, NO_KEY, "connection", "Returns PONG, or its argument", run(|c, a, _| c.ping(a))).early(),
+    entry("echo", 2, NO_KEY, "connection", "Returns its argument", run(|c, a, _| c.writer.bulk(&a[1]))).early(),
+    entry("select", 2, NO_KEY, "connection", "Selects a database. There is only number 0", run(|c, a, _| c.select(a))).early(),
+    entry("auth", -2, NO_KEY, "connection", "Logs in: AUTH [default] password", run(|c, a, _| c.auth(a))).without_login().for_links(),
+    entry("hello", -1, NO_KEY, "connection", "Selects the version of the protocol: HELLO [2 | 3 [AUTH default password] [SETNAME name]]", run(|c, a, _| c.hello(a))).without_login(),
+    entry("client", -2, NO_KEY, "connection", "Describes connections: CLIENT ID | INFO | LIST [ID id ...] | GETNAME | SETNAME name | SETINFO option value", SUBCOMMAND).with(&[
         ("id", 2, |c, _, _| c.writer.count(c.id)),
         ("info", 2, |c, _, _| c.writer.text(&c.describe_clients(|id| id == c.id))),
         ("list", -2, |c, a, _| c.list_clients(a)),
@@ -170,22 +180,22 @@ const COMMANDS: &[Entry] = &[
         ("setinfo", 4, |c, a, _| c.set_info(&a[2], &a[3])),
         ("no-evict", 3, |c, a, _| c.ignore_switch(&a[2])),
         ("no-touch", 3, |c, a, _| c.ignore_switch(&a[2])),
-    ]),
-    entry("command", -1, NO_KEY, "Describes the commands: COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...]]", run(|c, _, _| describe_all(&mut c.writer))).with(&[
+    ]).early(),
+    entry("command", -1, NO_KEY, "server", "Describes the commands: COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...]]", run(|c, _, _| describe_all(&mut c.writer))).with(&[
         ("count", 2, |c, _, _| count(&mut c.writer)),
         ("list", 2, |c, _, _| list(&mut c.writer)),
         ("info", -2, |c, a, _| describe_some(a, &mut c.writer)),
         ("docs", -2, |c, a, _| document(a, &mut c.writer)),
-    ]),
-    entry("config", -2, NO_KEY, "Returns settings: CONFIG GET pattern ...", SUBCOMMAND).with(&[("get", -3, |c, a, _| c.config(a))]),
-    entry("bgsave", 1, NO_KEY, "Saves the state of this server, for a backup", run(|c, _, node| inspector::save(node, &mut c.writer))),
-    entry("snapshotpart", -3, NO_KEY, "Returns a part of the saved state: SNAPSHOTPART id number [GROUP]", run(Connection::snapshot_part)),
-    entry("grouplink", 1, NO_KEY, "Begins the protocol in which groups speak with each other", run(|c, _, node| c.link(node))).in_multi(Aborts),
-    entry("cluster", -2, NO_KEY, "Returns the slot of a key: CLUSTER KEYSLOT key. Clients need no other subcommand", run(|c, a, _| c.cluster(a))),
-    entry("info", -1, NO_KEY, "Describes the server: INFO [section ...]", run(|c, a, node| inspector::info(a, node, &mut c.writer))),
-    entry("role", 1, NO_KEY, "Returns that this server takes writes", run(|c, _, node| c.role(node))),
-    entry("reset", 1, NO_KEY, "Returns the connection to its first state", run(|c, _, _| c.reset())).in_multi(AtOnce).without_login(),
-    entry("quit", -1, NO_KEY, "Closes the connection", run(|c, _, _| c.quit())).in_multi(AtOnce).without_login(),
+    ]).early(),
+    entry("config", -2, NO_KEY, "server", "Returns settings: CONFIG GET pattern ...", SUBCOMMAND).with(&[("get", -3, |c, a, _| c.config(a))]).early(),
+    entry("bgsave", -1, NO_KEY, "server", "Saves the state of this server, for a backup: BGSAVE [SCHEDULE]", run(|c, a, node| inspector::save(a, node, &mut c.writer))),
+    entry("snapshotpart", -3, NO_KEY, "server", "Returns a part of the saved state: SNAPSHOTPART id number [GROUP]", run(Connection::snapshot_part)),
+    entry("grouplink", 1, NO_KEY, "cluster", "Begins the protocol in which groups speak with each other", run(|c, _, node| c.link(node))).in_multi(Aborts).for_links(),
+    entry("cluster", -2, NO_KEY, "cluster", "Returns the slot of a key: CLUSTER KEYSLOT key. Clients need no other subcommand", run(|c, a, _| c.cluster(a))).early(),
+    entry("info", -1, NO_KEY, "server", "Describes the server: INFO [section ...]", run(|c, a, node| inspector::info(a, node, &mut c.writer))),
+    entry("role", 1, NO_KEY, "server", "Returns that this server takes writes", run(|c, _, node| c.role(node))),
+    entry("reset", 1, NO_KEY, "connection", "Returns the connection to its first state", run(|c, _, _| c.reset())).in_multi(AtOnce).without_login(),
+    entry("quit", -1, NO_KEY, "connection", "Closes the connection", run(|c, _, _| c.quit())).in_multi(AtOnce).without_login(),
 ];
 
 impl Entry {
@@ -206,10 +216,17 @@ impl Entry {
         Self { action: Action::Ask(Ask { extra, ..ask }), ..self }
     }
 
-    /// Lets the store do this command alone: not with others, and not in a transaction.
-    const fn alone(self) -> Self {
+    const fn company(self, company: Company) -> Self {
         let Action::Ask(ask) = self.action else { panic!("the command asks no store") };
-        Self { action: Action::Ask(Ask { is_alone: true, ..ask }), in_multi: Aborts, ..self }
+        Self { action: Action::Ask(Ask { company, ..ask }), ..self }
+    }
+
+    const fn early(self) -> Self {
+        Self { may_run_early: true, ..self }
+    }
+
+    const fn for_links(self) -> Self {
+        Self { begins_links: true, ..self }
     }
 
     fn named(name: &[u8]) -> Option<&'static Self> {
@@ -252,14 +269,6 @@ impl Entry {
         let known: Vec<&str> = self.subcommands.iter().map(|it| it.0).collect();
         let known = format!("{} {}", self.name, known.join(", ")).to_ascii_uppercase();
         format!("ERR unknown subcommand '{:.128}'. Try {known}.", String::from_utf8_lossy(name))
-    }
-
-    /// Returns the group in which `redis-cli` shows the command, as in `help @string`.
-    fn group(&self) -> &'static str {
-        match self.action {
-            Action::Ask(_) => "string",
-            Action::Run(_) => "connection",
-        }
     }
 
     /// Writes the description of this command for the answer to `COMMAND`.
@@ -345,7 +354,7 @@ fn document(arguments: Arguments<'_>, writer: &mut Writer) {
     for entry in COMMANDS.iter().filter(is_wanted) {
         writer.bulk(entry.name.as_bytes());
         writer.map(2);
-        for text in ["summary", entry.summary, "group", entry.group()] {
+        for text in ["summary", entry.summary, "group", entry.group] {
             writer.bulk(text.as_bytes());
         }
     }

@@ -1,0 +1,75 @@
+//! Finds out whether the clients of all servers of a store would agree that a change is done.
+
+use crate::client::{Client, Servers, is_cut_off, number, role};
+use kvraft::store::group::Plan;
+use kvraft_server::access::Access;
+use std::time::{Duration, Instant};
+
+/// Servers ask each other once a second. After this time, those that are in no plan any more have heard of a change too.
+const SPREAD_TIME: Duration = Duration::from_millis(1_500);
+
+/// How long servers may take to hear of a plan, and to serve all slots under it.
+const HEARING_LIMIT: Duration = Duration::from_secs(3);
+const SERVING_LIMIT: Duration = Duration::from_secs(10);
+
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// Waits until each server that is up has a plan. Returns those that haven't, with the reason.
+pub fn wait_until_heard(access: &Access, plan: &Plan) -> Result<(), String> {
+    wait(access, plan, HEARING_LIMIT, |_| Ok(()))
+}
+
+/// Waits until each server that is up knows where a fulfilled plan has the slots, and reaches all of them.
+#[expect(clippy::disallowed_methods, reason = "this program waits for others")]
+pub fn wait_until_served(access: &Access, plan: &Plan) -> Result<(), String> {
+    if plan.groups.len() < plan.last_number as usize {
+        std::thread::sleep(SPREAD_TIME);
+    }
+    wait(access, plan, SERVING_LIMIT, |client| {
+        let info = client.info()?;
+        // Under a later plan, slots may be on their way again.
+        let is_outdated = number(&info, "plan_version") == Some(plan.version)
+            && number(&info, "misrouted_slots") > Some(0);
+        if is_outdated {
+            Err("it hasn't heard of all moves".into())
+        } else {
+            client.read_all_slots()
+        }
+    })
+}
+
+/// Waits until all servers that are up have a plan, and pass a test.
+#[expect(clippy::disallowed_methods, reason = "this program waits for others")]
+fn wait(
+    access: &Access,
+    plan: &Plan,
+    limit: Duration,
+    test: impl Fn(&mut Client) -> Result<(), String> + Sync,
+) -> Result<(), String> {
+    let servers = plan.living().flat_map(|group| group.servers.clone()).collect();
+    let (servers, start) = (Servers::new(servers, access.clone()), Instant::now());
+    loop {
+        let results = servers.each(|answer| {
+            let (info, mut client) = answer.ok().filter(|(info, _)| {
+                matches!(role(info), "leader" | "follower") && !is_cut_off(info)
+            })?;
+            let has_heard = number(&info, "plan_version") >= Some(plan.version);
+            Some(if has_heard {
+                test(&mut client)
+            } else {
+                Err("it hasn't heard of the plan".into())
+            })
+        })?;
+        let mut up =
+            results.into_iter().filter_map(|(server, result)| Some((server, result?))).peekable();
+        let why = match up.peek() {
+            None => Some("no server is up".to_string()),
+            Some(_) => up.find_map(|(server, result)| Some(format!("{server}: {}", result.err()?))),
+        };
+        match why {
+            None => return Ok(()),
+            Some(why) if start.elapsed() >= limit => return Err(why),
+            Some(_) => std::thread::sleep(PAUSE),
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! A command of a client in its batch.
+
+use crate::redis::answer::{
+    Answer, FORGOTTEN, NO_GROUP, NO_MAJORITY, Needs, OLD_VERSION, SUPERSEDED, UNKNOWN_IN_GROUPS,
+    UNKNOWN_OUTCOME,
+};
+use crate::redis::commands::Company;
+use crate::redis::meaning::Condition;
+use crate::redis::shared::Shared;
+use crate::redis::watched::Watched;
+use kvraft::rsm::NoAnswer;
+use kvraft::store::Response;
+use replicated::resp::Writer;
+use std::ops::Range;
+use std::slice;
+
+/// A command or a transaction of a client.
+pub(super) struct Item {
+    pub answers: Answers,
+    /// The places of its commands for the store, and of their responses.
+    pub places: Range<usize>,
+    pub is_write: bool,
+    pub company: Company,
+    /// What the client gets in place of the answers.
+    pub error: Option<&'static str>,
+}
+
+/// How to answer an item.
+pub(super) enum Answers {
+    One(Answer),
+    /// An array.
+    Transaction(Vec<Answer>),
+    /// The same, but the commands are in one `When`, which does nothing if a watched key has changed.
+    Conditional(Vec<Answer>),
+}
+
+impl Item {
+    pub fn new(answers: Answers, places: Range<usize>, is_write: bool, company: Company) -> Self {
+        Self { answers, places, is_write, company, error: None }
+    }
+
+    fn all_answers(&self) -> &[Answer] {
+        match &self.answers {
+            Answers::One(answer) => slice::from_ref(answer),
+            Answers::Transaction(answers) | Answers::Conditional(answers) => answers,
+        }
+    }
+
+    /// Returns whether the item needs this from the store.
+    pub fn needs(&self, need: Needs) -> bool {
+        need == Needs::OneMoment && !matches!(self.answers, Answers::One(_))
+            || self.all_answers().iter().any(|answer| answer.needs().1 == need)
+    }
+
+    /// Returns how many commands of the client have waited for the store.
+    pub fn requests(&self) -> usize {
+        if matches!(self.answers, Answers::One(Answer::Known(_))) {
+            0
+        } else {
+            self.all_answers().len()
+        }
+    }
+
+    /// Notes that there is no response. `needs_update` tells whether a server may not know the commands.
+    pub fn give_up(&mut self, why: NoAnswer, needs_update: bool, shared: &Shared) {
+        let own = if let Answers::One(answer) = &self.answers { answer.unanswered() } else { None };
+        self.error = own.or(Some(match why {
+            NoAnswer::Superseded if self.is_write => SUPERSEDED,
+            NoAnswer::Forgotten if self.is_write => FORGOTTEN,
+            _ if needs_update => OLD_VERSION,
+            _ if self.is_write && shared.has_groups() => UNKNOWN_IN_GROUPS,
+            _ if self.is_write => UNKNOWN_OUTCOME,
+            _ if shared.has_groups() => NO_GROUP,
+            _ => NO_MAJORITY,
+        }));
+    }
+
+    /// Writes what the client gets.
+    pub fn write(
+        &self,
+        responses: &[Response],
+        writer: &mut Writer,
+        watched: &mut Watched,
+        shared: &Shared,
+    ) {
+        if let Answers::One(Answer::Watch(keys)) = &self.answers
+            && let Err(error) =
+                watched.add(keys, if self.error.is_some() { &[] } else { responses })
+        {
+            return writer.error(&error);
+        }
+        if let Some(error) = self.error {
+            return writer.error(error);
+        }
+        match &self.answers {
+            Answers::One(answer) => answer.write(responses, writer, shared, &mut 0),
+            Answers::Transaction(answers) => write_array(answers, responses, writer, shared),
+            Answers::Conditional(answers) => match Condition::of(&responses[0]) {
+                Condition::Met(responses) => write_array(answers, responses, writer, shared),
+                Condition::NotMet => writer.null_array(),
+            },
+        }
+    }
+}
+
+/// Writes the answers of a transaction. If it has failed as a whole, there may be only one response.
+fn write_array(answers: &[Answer], responses: &[Response], writer: &mut Writer, shared: &Shared) {
+    writer.array(answers.len());
+    let (mut used, mut steps) = (0, 0);
+    for answer in answers {
+        let (count, _) = answer.needs();
+        let own =
+            if count == 0 { &[] } else { responses.get(used..used + count).unwrap_or(responses) };
+        answer.write(own, writer, shared, &mut steps);
+        used += count;
+    }
+}

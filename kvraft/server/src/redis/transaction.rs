@@ -1,0 +1,45 @@
+//! The commands between `MULTI` and `EXEC`.
+
+use crate::redis::answer::Answer;
+use crate::redis::commands::Ask;
+use crate::redis::commands::arguments::Extra;
+use crate::redis::shared::Shared;
+use kvraft::store::Command;
+use replicated::resp::Arguments;
+
+/// Commands that the store does at one moment. The client gets all their answers in one array.
+#[derive(Default)]
+pub(crate) struct Transaction {
+    pub commands: Vec<Command>,
+    pub answers: Vec<Answer>,
+    /// How much [room](Extra::size) the commands take.
+    pub size: usize,
+    /// The size of the arguments that the client has sent, and of the gaps that the store may fill.
+    pub input: usize,
+    pub is_write: bool,
+    /// Whether a command needs no store.
+    pub has_queued: bool,
+}
+
+impl Transaction {
+    /// Adds a command for the store. If its arguments are invalid, its answer is an error.
+    pub fn add(&mut self, ask: Ask, arguments: Arguments<'_>, extra: Extra, shared: &Shared) {
+        let length = self.commands.len();
+        let answer = (ask.build)(arguments, shared, &mut self.commands);
+        self.input += arguments.size() + answer.as_ref().map_or(0, |_| extra.filled);
+        self.answers.push(answer.unwrap_or_else(|error| {
+            self.commands.truncate(length);
+            Answer::Refused(error)
+        }));
+        self.size += extra.size(arguments);
+        self.is_write |= ask.is_write;
+    }
+
+    /// Adds a command that needs no store.
+    pub fn queue(&mut self, arguments: Arguments<'_>) {
+        self.input += arguments.size();
+        self.size += arguments.size();
+        self.answers.push(Answer::Queued(Box::new(arguments.copy())));
+        self.has_queued = true;
+    }
+}
