@@ -1,8 +1,10 @@
 //! What servers send each other: a length, a kind, and the encoded content.
 
+use labrpc::Instant;
 use std::collections::VecDeque;
 use std::mem;
 use std::ops::Range;
+use std::time::Duration;
 
 /// Marks the start of a connection between servers, and the version of everything that follows. A
 /// server refuses a connection of another version.
@@ -14,9 +16,14 @@ const MESSAGE_LIMIT: usize = labgob::LENGTH_LIMIT + (1 << 20);
 /// The largest content of a frame, in bytes. A longer message is sent in parts.
 const FRAME_LIMIT: usize = 64 << 10;
 
-/// While this many bytes of long messages wait for a server, further ones are dropped. The same limit
-/// holds for short messages.
+/// While this many bytes of short messages wait for a server, further ones are dropped. So many bytes of long messages can wait
+/// for any time.
 const QUEUE_LIMIT: usize = 16 << 20;
+
+/// How many bytes of long messages can wait in all, and for how long. Many clients may read a long value at the same time. If
+/// their answers were dropped, each would be made several times.
+const BURST_LIMIT: usize = 256 << 20;
+const BURST_TIME: Duration = Duration::from_secs(10);
 
 const HEADER: usize = 5;
 
@@ -52,15 +59,15 @@ pub(crate) fn write_frame(kind: Kind, output: &mut Vec<u8>, write: impl FnOnce(&
 pub(crate) struct Messages {
     /// The frames of short messages.
     short: Vec<u8>,
-    /// Long messages, each behind a header that isn't sent.
-    long: VecDeque<Vec<u8>>,
+    /// Long messages, each behind a header that isn't sent, and with the time since which it waits.
+    long: VecDeque<(Vec<u8>, Option<Instant>)>,
     /// How many bytes of the first long message have been sent.
     sent: usize,
 }
 
 impl Messages {
     /// Adds a message that `write` encodes. Drops it if too many bytes of such messages wait here
-    /// and in `others`.
+    /// and in `others`, or if it is long and waits already.
     pub fn add(&mut self, others: &Self, write: impl FnOnce(&mut Vec<u8>)) {
         let start = self.short.len();
         write_frame(Kind::Message, &mut self.short, write);
@@ -73,13 +80,24 @@ impl Messages {
         let message =
             if start == 0 { mem::take(&mut self.short) } else { self.short.split_off(start) };
         self.short.shrink_to(FRAME_LIMIT);
-        if self.long_bytes() + others.long_bytes() <= QUEUE_LIMIT {
-            self.long.push_back(message);
+        let is_copy = self.long.iter().chain(&others.long).any(|(it, _)| *it == message);
+        if !is_copy && self.long_bytes() + others.long_bytes() <= BURST_LIMIT {
+            self.long.push_back((message, None));
         }
     }
 
+    /// Drops the rest of a burst that a slow link hasn't carried in time. Call this after messages were added.
+    pub fn expire(&mut self, now: Instant) {
+        let mut ahead = 0;
+        self.long.retain_mut(|(message, since)| {
+            let stays = now < *since.get_or_insert(now) + BURST_TIME || ahead <= QUEUE_LIMIT;
+            ahead += message.len();
+            stays
+        });
+    }
+
     fn long_bytes(&self) -> usize {
-        self.long.iter().map(|message| message.len() - HEADER).sum::<usize>() - self.sent
+        self.long.iter().map(|(message, _)| message.len() - HEADER).sum::<usize>() - self.sent
     }
 
     /// Moves all messages to the end of `to`. None of them may have been sent in part.
@@ -93,7 +111,7 @@ impl Messages {
     pub fn take(&mut self, output: &mut Vec<u8>) -> bool {
         let before = output.len();
         output.append(&mut self.short);
-        if let Some(message) = self.long.front() {
+        if let Some((message, _)) = self.long.front() {
             let rest = &message[HEADER + self.sent..];
             let part = &rest[..rest.len().min(FRAME_LIMIT)];
             let kind = if part.len() < rest.len() { Kind::Part } else { Kind::LastPart };
@@ -243,14 +261,30 @@ mod tests {
     }
 
     /// Heartbeats must reach a server while a snapshot for it waits.
+    fn long(byte: u8) -> impl FnOnce(&mut Vec<u8>) {
+        move |bytes| bytes.extend_from_slice(&vec![byte; QUEUE_LIMIT])
+    }
+
+    #[test]
+    fn a_burst_has_no_copies_and_waits_only_for_a_while() {
+        let mut ready = Messages::default();
+        for byte in [1, 2, 1, 3, 2] {
+            ready.add(&Messages::default(), long(byte));
+        }
+        for (seconds, expected) in [(5, 3), (14, 3), (15, 1)] {
+            ready.expire(Instant::ZERO + Duration::from_secs(seconds));
+            assert_eq!(ready.long.len(), expected, "after {seconds} s");
+        }
+    }
+
     #[test]
     fn a_queue_full_of_long_messages_takes_short_ones() {
         let (mut ready, mut held) = (Messages::default(), Messages::default());
-        for _ in 0..3 {
-            ready.add(&held, |bytes| bytes.resize(bytes.len() + QUEUE_LIMIT, 0));
-            held.add(&ready, |bytes| bytes.resize(bytes.len() + QUEUE_LIMIT, 0));
+        for number in 0..10 {
+            ready.add(&held, long(2 * number));
+            held.add(&ready, long(2 * number + 1));
         }
-        assert_eq!((ready.long.len(), held.long.len()), (1, 1));
+        assert_eq!((ready.long.len(), held.long.len()), (9, 8));
         held.add(&ready, |bytes| bytes.push(9));
         assert_eq!(held.short.len(), HEADER + 1);
     }

@@ -335,6 +335,7 @@ impl Peers {
             let State::Open { stream, ready, .. } = &mut self.outgoing[number].state else {
                 continue;
             };
+            ready.expire(now);
             let mut result = stream.flush();
             // Heartbeats can't overtake what the stream has, so it gets more only when it is empty.
             while result.is_ok() && stream.is_flushed() && ready.take(stream.output()) {

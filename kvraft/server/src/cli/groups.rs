@@ -3,7 +3,7 @@
 use crate::admin::{self, Admin, finish, show_servers, wait_for_rest, wished_slots};
 use crate::client::{DEFAULT_SERVERS, Servers, has_groups, number};
 use crate::output::{print_line, warn};
-use crate::readiness::{wait_until_heard, wait_until_served};
+use crate::readiness::{wait_for_former_groups, wait_until_heard, wait_until_served};
 use kvraft::slots::{SLOTS, Slot};
 use kvraft::store::group::{Group, Plan, Standing};
 use kvraft_groups::Survey;
@@ -233,6 +233,7 @@ pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), Strin
             group.number
         ));
     }
+    wait_for_former_groups();
     groups.iter().try_for_each(|group| {
         if lost {
             print_line!(

@@ -5,7 +5,7 @@ use kvraft::store::group::Plan;
 use kvraft_server::access::Access;
 use std::time::{Duration, Instant};
 
-/// Servers ask each other once a second. After this time, those that are in no plan any more have heard of a change too.
+/// Servers ask each other for news once a second.
 const SPREAD_TIME: Duration = Duration::from_millis(1_500);
 
 /// How long servers may take to hear of a plan, and to serve all slots under it.
@@ -14,28 +14,28 @@ const SERVING_LIMIT: Duration = Duration::from_secs(10);
 
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Waits until each server that is up has a plan. Returns those that haven't, with the reason.
+/// Waits until each server that is up has a plan. Fails with one that hasn't.
 pub fn wait_until_heard(access: &Access, plan: &Plan) -> Result<(), String> {
     wait(access, plan, HEARING_LIMIT, |_| Ok(()))
 }
 
 /// Waits until each server that is up knows where a fulfilled plan has the slots, and reaches all of them.
-#[expect(clippy::disallowed_methods, reason = "this program waits for others")]
 pub fn wait_until_served(access: &Access, plan: &Plan) -> Result<(), String> {
-    if plan.groups.len() < plan.last_number as usize {
-        std::thread::sleep(SPREAD_TIME);
-    }
     wait(access, plan, SERVING_LIMIT, |client| {
+        // On the way, the server learns of most moves.
+        client.read_all_slots()?;
         let info = client.info()?;
         // Under a later plan, slots may be on their way again.
         let is_outdated = number(&info, "plan_version") == Some(plan.version)
             && number(&info, "misrouted_slots") > Some(0);
-        if is_outdated {
-            Err("it hasn't heard of all moves".into())
-        } else {
-            client.read_all_slots()
-        }
+        if is_outdated { Err("it hasn't heard of all moves".into()) } else { Ok(()) }
     })
+}
+
+/// Waits until the servers of groups that have left know the latest plan. They can't be asked: no plan has their addresses.
+#[expect(clippy::disallowed_methods, reason = "this program waits for others")]
+pub fn wait_for_former_groups() {
+    std::thread::sleep(SPREAD_TIME);
 }
 
 /// Waits until all servers that are up have a plan, and pass a test.
