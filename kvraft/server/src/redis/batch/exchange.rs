@@ -1,0 +1,237 @@
+//! Sends the rounds of a batch to the store, and takes their responses.
+
+use super::Batch;
+use super::item::{Answers, Item};
+use super::round::{self, Facts, Lengths, Round};
+use crate::redis::answer::failure_of;
+use crate::redis::meaning::is_unanswered;
+use crate::redis::shared::Shared;
+use kvraft::rsm::NoAnswer;
+use kvraft::store::group::UNANSWERED;
+use kvraft::store::{Access, Command, Failure, Response};
+use labgob::Bytes;
+use replicated::NodeInfo;
+use std::collections::BTreeSet;
+use std::mem;
+
+/// What the store is doing.
+pub(super) enum Sent {
+    /// It returns the lengths of these values.
+    Lengths(BTreeSet<Bytes>),
+    /// It does the open commands of the unanswered items before `end`. There are `count` of them.
+    Items { end: usize, count: usize, needs_update: bool },
+}
+
+impl Batch {
+    pub(super) fn is_pending(&self, item: &Item) -> bool {
+        item.error.is_none() && self.is_open[item.places.clone()].contains(&true)
+    }
+
+    /// Iterates over the items from this one on that still need the store, with their numbers.
+    fn pending(&self, first: usize) -> impl Iterator<Item = (usize, &Item)> {
+        (first..).zip(&self.items[first..]).filter(|(_, item)| self.is_pending(item))
+    }
+
+    /// Begins the next round, and returns what to ask the store. The first unanswered item must need it.
+    pub fn begin_round(&mut self, node: &dyn NodeInfo, shared: &Shared) -> Command {
+        let (first, level) = (self.answered, node.level());
+        let (mut end, is_first) = (self.items.len(), !mem::replace(&mut self.has_begun, true));
+        if self.may_split && first + 1 < end {
+            let keys = if is_first { self.returned_keys() } else { Vec::new() };
+            let lengths = (!keys.is_empty()).then(Lengths::new);
+            let facts = Facts {
+                lengths: lengths.as_ref().or(self.lengths.as_ref()),
+                level,
+                is_full: self.is_full,
+            };
+            end = self.end_of_round(first, facts);
+            // To ask for the lengths is a round too, so it pays only if they keep two rounds from going further.
+            let reach = |facts| self.end_of_round(self.end_of_round(first, facts), facts);
+            if !keys.is_empty() && reach(facts) < reach(Facts { lengths: None, ..facts }) {
+                let keys: BTreeSet<Bytes> = keys.into_iter().cloned().collect();
+                let lengths = keys.iter().map(|key| Command::Length { key: key.clone() }).collect();
+                self.sent = Some(Sent::Lengths(keys));
+                return Command::All(lengths);
+            }
+            self.lengths = lengths.or(self.lengths.take());
+        }
+        let (command, count) = self.command(end, node, shared);
+        if let Some(lengths) = &mut self.lengths {
+            round::grow(lengths, &command);
+        }
+        self.sent = Some(Sent::Items { end, count, needs_update: command.level() > level });
+        command
+    }
+
+    /// Returns the keys whose lengths decide which items can share a round.
+    fn returned_keys(&self) -> Vec<&Bytes> {
+        let mut keys = Vec::new();
+        if self.pending(self.answered).any(|(_, item)| item.is_write) {
+            for (_, item) in self.pending(self.answered) {
+                for command in &self.commands[item.places.clone()] {
+                    command.visit_values(&mut |key, access| {
+                        keys.extend(matches!(access, Access::Returns).then_some(key));
+                    });
+                }
+            }
+        }
+        keys
+    }
+
+    /// Returns the first item that doesn't belong to the round that begins with this one.
+    fn end_of_round(&self, first: usize, facts: Facts<'_>) -> usize {
+        let mut round = Round::default();
+        let mut rest = self.pending(first);
+        let next =
+            rest.find(|(_, item)| !round.add(item, &self.commands[item.places.clone()], facts));
+        next.map_or(self.items.len(), |(number, _)| number)
+    }
+
+    /// Returns one command for the open commands of the items before `end`, and their number.
+    fn command(&mut self, end: usize, node: &dyn NodeInfo, shared: &Shared) -> (Command, usize) {
+        if let Item { answers: Answers::One(answer), places, .. } = &mut self.items[self.answered]
+            && let [command] = &mut self.commands[places.clone()]
+        {
+            answer.begin(command, node, shared);
+            if end == self.answered + 1 {
+                return (command.clone(), 1);
+            }
+        }
+        let mut commands = Vec::with_capacity(end - self.answered);
+        for item in self.items[self.answered..end].iter().filter(|item| item.error.is_none()) {
+            for at in item.places.clone().filter(|at| self.is_open[*at]) {
+                commands.push(self.commands[at].clone());
+            }
+        }
+        let count = commands.len();
+        (if count == 1 { commands.remove(0) } else { Command::All(commands) }, count)
+    }
+
+    /// Takes the result of the round under way.
+    pub fn finish_round(&mut self, result: Result<Response, NoAnswer>, shared: &Shared) {
+        let (end, count, needs_update) = match self.sent.take().expect("no command is under way") {
+            Sent::Lengths(keys) => return self.take_lengths(keys, result, shared),
+            Sent::Items { end, count, needs_update } => (end, count, needs_update),
+        };
+        let places = self.items[self.answered].places.start..self.items[end - 1].places.end;
+        let is_whole = count == places.len();
+        let is_plain = |it: &Response| !matches!(it, Response::Failed(_) | Response::All(_));
+        let mut again = Vec::new();
+        match result {
+            Ok(response) if is_whole && count == 1 && is_plain(&response) => {
+                self.responses[places.start] = response
+            }
+            Ok(Response::All(mut all))
+                if is_whole && count > 1 && all.len() == count && all.iter().all(is_plain) =>
+            {
+                self.responses[places.clone()].swap_with_slice(&mut all);
+            }
+            result => {
+                let why = result.as_ref().err().copied().unwrap_or(NoAnswer::NoMajority);
+                let responses = match result.unwrap_or(UNANSWERED) {
+                    Response::All(all) if count > 1 && all.len() == count => all,
+                    // It is a single command, or has failed as a whole.
+                    response => vec![response; count],
+                };
+                self.take_responses(end, responses, |item| item.give_up(why, needs_update, shared));
+                again = self.to_send_again(end);
+            }
+        }
+        self.is_open[places].fill(false);
+        for at in again {
+            self.is_open[at] = true;
+        }
+        if let Item { answers: Answers::One(answer), places, error: None, .. } =
+            &mut self.items[self.answered]
+            && let [response] = &self.responses[places.clone()]
+            && let Some(next) = answer.next_page(response)
+        {
+            (self.commands[places.start], self.is_open[places.start]) = (next, true);
+        }
+    }
+
+    /// A command whose value can't be measured fails at once. Otherwise each would wait as long again.
+    fn take_lengths(
+        &mut self,
+        keys: BTreeSet<Bytes>,
+        result: Result<Response, NoAnswer>,
+        shared: &Shared,
+    ) {
+        let responses =
+            if let Ok(Response::All(responses)) = result { responses } else { Vec::new() };
+        let length = |(key, response)| match response {
+            Response::Integer(length) => Some((key, usize::try_from(length).ok()?)),
+            _ => None,
+        };
+        let lengths: Lengths = keys.into_iter().zip(responses).filter_map(length).collect();
+        for item in &mut self.items[self.answered..] {
+            let mut is_known = true;
+            for at in item.places.clone().filter(|at| self.is_open[*at]) {
+                self.commands[at].visit_values(&mut |key, access| {
+                    is_known &= !matches!(access, Access::Returns) || lengths.contains_key(key);
+                });
+            }
+            if !is_known && item.error.is_none() {
+                item.give_up(NoAnswer::NoMajority, false, shared);
+            }
+        }
+        self.lengths = Some(lengths);
+    }
+
+    /// Takes a response for each open command of the items before `end`.
+    fn take_responses(
+        &mut self,
+        end: usize,
+        responses: Vec<Response>,
+        give_up: impl Fn(&mut Item),
+    ) {
+        let mut responses = responses.into_iter();
+        for item in self.items[self.answered..end].iter_mut().filter(|item| item.error.is_none()) {
+            let open = item.places.clone().filter(|at| self.is_open[*at]);
+            for (at, response) in open.zip(&mut responses) {
+                if is_unanswered(&response) {
+                    give_up(item);
+                }
+                self.responses[at] = response;
+            }
+        }
+    }
+
+    /// Returns the places of the commands that have failed only because of others in their round.
+    fn to_send_again(&mut self, end: usize) -> Vec<usize> {
+        let round = self.pending(self.answered).take_while(|(number, _)| *number < end);
+        let round: Vec<&Item> = round.map(|(_, item)| item).collect();
+        if round.len() < 2 {
+            return Vec::new();
+        }
+        let open = |item: &Item| item.places.clone().filter(|at| self.is_open[*at]);
+        let failure = |at: &usize| failure_of(&self.responses[*at]);
+        let is_refused = |at: &usize| matches!(failure(at), Some(Failure::Full | Failure::NoRoom));
+        // A store with a fixed limit also fails single commands for lack of room, but only those that need some.
+        if !round
+            .iter()
+            .flat_map(|item| open(item))
+            .any(|at| is_refused(&at) && !self.commands[at].stores())
+        {
+            // No read can be sent again after a write that follows it.
+            let write = self.items[self.answered..end].iter().rfind(|item| item.is_write);
+            let reads = round[1..]
+                .iter()
+                .filter(|it| write.is_none_or(|write| it.places.start >= write.places.end));
+            let fits = |item: &&&Item| open(item).all(|at| failure(&at) != Some(Failure::TooLarge));
+            return reads.skip_while(fits).flat_map(|item| open(item)).collect();
+        }
+        let (mut again, mut has_freed, mut is_any_final) = (Vec::new(), false, false);
+        for item in round.iter().filter(|item| open(item).any(|at| is_refused(&at))) {
+            let stores = self.commands[item.places.clone()].iter().any(Command::stores);
+            if stores && !has_freed {
+                is_any_final = true;
+            } else {
+                again.extend(open(item).filter(is_refused));
+                has_freed |= item.is_write;
+            }
+        }
+        // The next rounds are shorter. If this one was so already, the same would happen again.
+        if mem::replace(&mut self.is_full, true) && !is_any_final { Vec::new() } else { again }
+    }
+}
