@@ -8,6 +8,8 @@ mod client;
 mod groups;
 #[expect(clippy::disallowed_types, reason = "this command looks for free ports")]
 mod local;
+#[cfg(feature = "mimalloc")]
+mod memory;
 mod output;
 #[expect(clippy::disallowed_types, reason = "the commands that use it wait for real servers")]
 mod readiness;
@@ -90,7 +92,11 @@ fn arguments() -> Result<Vec<OsString>, String> {
 fn run(Arguments { command, local }: Arguments) -> Result<ExitCode, String> {
     let done = match command {
         None => local::run(&local),
-        Some(Command::Serve(serve)) => serve::run(&serve),
+        Some(Command::Serve(serve)) => {
+            #[cfg(feature = "mimalloc")]
+            memory::keep_returning();
+            serve::run(&serve)
+        }
         Some(Command::Status(status)) => return status::run(&status),
         Some(Command::Join(join)) => groups::join(&join),
         Some(Command::Leave(leave)) => groups::leave(&leave),
