@@ -52,7 +52,8 @@ fn the_log_names_the_operation() {
     log::set_max_level(LevelFilter::Error);
     assert!(catch_unwind(|| write(purse::Op::Take(5))).is_err());
     let logged = LOGGED.0.lock().unwrap().join("\n");
-    assert!(logged.starts_with("the service panics at entry 2 of the log: Take(5). "), "{logged}");
+    // Other tests write to the same log.
+    assert!(logged.contains("the service panics at entry 2 of the log: Take(5). "), "{logged}");
 }
 
 /// A read is in no log. If each leader ended, one read could stop the whole cluster.

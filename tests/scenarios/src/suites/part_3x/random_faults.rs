@@ -13,12 +13,12 @@ use std::time::Duration;
 const KEYS: u64 = 3;
 
 /// Clients that share the keys during the faults.
-struct Load {
+struct BusyClients {
     clients: usize,
     background: Background<()>,
 }
 
-impl Load {
+impl BusyClients {
     /// Waits for a leader, and starts this many clients.
     async fn start(lab: &KvLab, clients: usize) -> Outcome<Self> {
         lab.wait_for_leader().await?;
@@ -75,7 +75,7 @@ fn restart_some(lab: &KvLab, max_down: usize) {
 }
 
 pub(super) async fn server_crashes_3x(lab: KvLab) -> Outcome {
-    let load = Load::start(&lab, 5).await?;
+    let load = BusyClients::start(&lab, 5).await?;
     let mut leaders = 0;
     for _ in 0..25 {
         restart_some(&lab, 1);
@@ -89,7 +89,7 @@ pub(super) async fn server_crashes_3x(lab: KvLab) -> Outcome {
 }
 
 pub(super) async fn crash_points_3x(lab: KvLab) -> Outcome {
-    let load = Load::start(&lab, 5).await?;
+    let load = BusyClients::start(&lab, 5).await?;
     let mut crashes = 0;
     for _ in 0..40 {
         let victim = random_victim(&lab);
@@ -122,7 +122,7 @@ async fn crashing_clients(lab: KvLab, stop: Rc<Cell<bool>>, crashes: Rc<Cell<u32
 }
 
 pub(super) async fn client_crashes_3x(lab: KvLab) -> Outcome {
-    let load = Load::start(&lab, 2).await?;
+    let load = BusyClients::start(&lab, 2).await?;
     let crashes = Rc::new(Cell::new(0));
     let clients = Background::start(&lab, 0..3, |_, stop| {
         crashing_clients(lab.clone(), stop, Rc::clone(&crashes))
@@ -144,7 +144,7 @@ pub(super) async fn client_crashes_3x(lab: KvLab) -> Outcome {
 }
 
 pub(super) async fn late_messages_3x(lab: KvLab) -> Outcome {
-    let load = Load::start(&lab, 5).await?;
+    let load = BusyClients::start(&lab, 5).await?;
     lab.set_network(Network::unreliable().with_late_messages());
     for _ in 0..8 {
         lab.sleep_ms(ELECTION_MS).await;
@@ -187,7 +187,7 @@ fn end_random_faults(lab: &KvLab) {
 }
 
 pub(super) async fn restless_3x(lab: KvLab) -> Outcome {
-    let load = Load::start(&lab, 4).await?;
+    let load = BusyClients::start(&lab, 4).await?;
     let clients =
         Background::start(&lab, 0..1, |_, stop| crashing_clients(lab.clone(), stop, Rc::default()));
     for _ in 0..12 {
