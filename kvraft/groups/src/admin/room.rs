@@ -75,24 +75,23 @@ impl<T: Transport> Admin<T> {
         servers: &[String],
         size: u64,
     ) -> Result<(), String> {
-        let megabytes = |bytes: u64| format!("{:.1} MB", bytes as f64 / 1e6);
         let mut short = Vec::new();
         for server in servers {
             let Some(sizes) = self.ask_for_sizes(server, None, false).await else { continue };
-            let (from, to) = (megabytes(sizes.bytes), megabytes(size));
+            let (from, to) = (show(sizes.bytes), show(size));
             let growth = format!("{name} has no room: it would grow from {from} to {to}");
             if size > limit_for_moves(sizes.max_data) {
                 return Err(format!(
                     "{growth}, but {server} has --max-data {}, and takes slots only up to {}. Nothing has changed. Raise the \
                      limit, delete keys, or let another group join",
-                    megabytes(sizes.max_data),
-                    megabytes(limit_for_moves(sizes.max_data))
+                    show(sizes.max_data),
+                    show(limit_for_moves(sizes.max_data))
                 ));
             }
             if size.saturating_sub(sizes.bytes) > sizes.free_bytes {
                 short.push(format!(
                     "{growth}, but the disk of {server} has {} free",
-                    megabytes(sizes.free_bytes)
+                    show(sizes.free_bytes)
                 ));
             }
         }
@@ -117,4 +116,12 @@ fn size_in(plan: &Plan, id: GroupId, shares: &[Share]) -> u64 {
 
 fn part_of(bytes: u64, part: usize, all: usize) -> u64 {
     (u128::from(bytes) * part as u128 / all.max(1) as u128) as u64
+}
+
+fn show(bytes: u64) -> String {
+    if bytes < 1_000_000 {
+        format!("{bytes} bytes")
+    } else {
+        format!("{:.1} MB", bytes as f64 / 1e6)
+    }
 }

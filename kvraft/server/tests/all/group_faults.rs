@@ -149,3 +149,20 @@ fn random_keys_come_from_all_groups() {
     assert!((50..150).contains(&second), "{second} of 200");
     servers.into_iter().for_each(stop);
 }
+
+#[test]
+fn a_write_that_has_never_left_finds_the_new_owner_of_its_slot() {
+    let machine = Machine::new();
+    let [first, second] = machine.two_groups();
+    let third = machine.start_group(3, &[]);
+    succeeds(&machine.join(3, 1), "");
+    let [mut near, mut new] = [1, 3].map(|number| machine.client(number));
+    let served = new.figure("served_slots");
+    succeeds(&format!("move 12182 --to 3 --store {}", machine.address(1)), "");
+    assert!(wait_for(60, || new.figure("served_slots") > served));
+    stop(second);
+    // After this, the first server knows that its link has ended.
+    assert_eq!(near.ask("GET bar"), "1");
+    assert_eq!(near.ask("INCR foo"), "3");
+    [first, third].into_iter().for_each(stop);
+}

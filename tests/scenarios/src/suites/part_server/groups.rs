@@ -2,6 +2,7 @@
 
 mod commands;
 mod losses;
+mod trouble;
 
 use crate::suites::scenarios;
 use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings};
@@ -16,7 +17,7 @@ use kvraft_groups::{Answer, Ask, Request};
 use labrpc::{CrashPoint, FaultKind, FaultSchedule, Network, NodeId};
 use std::time::Duration;
 #[allow(clippy::wildcard_imports, reason = "the list below names each script")]
-use {commands::*, losses::*};
+use {commands::*, losses::*, trouble::*};
 
 scenarios! { "server" names_groups, GroupCluster;
     first_group_server: 1 reliable 20000 []
@@ -57,6 +58,12 @@ scenarios! { "server" names_groups, GroupCluster;
         "a transaction notices a change of a watched key after the loss of its group";
     moving_deadlines_server: 1 reliable 4000 []
         "a key expires on time after a move";
+    unreachable_leaders_server: 3 reliable 4000 []
+        "a server that reaches only the followers of another group stays with them";
+    silent_groups_server: 1 reliable 4000 []
+        "commands that need a silent group fail at once, and others beside them are done";
+    outdated_routes_server: 1 reliable 4000 []
+        "a read finds the new owner of its slot, although the old one is silent";
 }
 
 /// Starts some clusters that are on their own.
@@ -210,27 +217,34 @@ async fn large_slots_server(lab: GroupLab) -> Outcome {
 async fn full_receivers_server(lab: GroupLab) -> Outcome {
     start(&lab, 2, with_large_slot).await?;
     let (slot, receiver) = (large_slot(), server(&lab, 1));
-    let stays = async |why| {
-        lab.sleep_ms(700).await;
+    let stays = async |group, why| {
+        let (order, node) = (Order::Move(slot..slot + 1, group), server(&lab, group));
+        let is_refused = lab.try_order(&order).await.is_err_and(|it| it.contains("has no room"));
+        ensure!(is_refused, "room for slots", "the plan can send a slot to a group {why}");
+        // While the group can't be asked, the plan changes nevertheless.
+        lab.stop_clients(true);
+        lab.world(|world| world.pause(node));
+        lab.order(order).await?;
+        lab.world(|world| world.resume(node));
+        lab.stop_clients(false);
+        lab.sleep_ms(1_500).await;
         let is_served = lab.has(0, slot, Phase::Serving);
         ensure!(is_served, "room for slots", "a slot has left for a group {why}");
         Ok(())
     };
     move_slot(&lab, slot, 0).await?;
     lab.world(|world| world.set_disk_full(receiver, true));
-    lab.order(Order::Move(slot..slot + 1, 1)).await?;
-    stays("with a full disk").await?;
+    stays(1, "with a full disk").await?;
     lab.world(|world| world.set_disk_full(receiver, false));
     until(&lab, 0, slot, Phase::Leaving).await?;
     lab.world(|world| world.set_disk_full(receiver, true));
     until(&lab, 1, slot, Phase::Serving).await?;
     lab.end_faults(Network::reliable());
 
-    move_slot(&lab, slot, 0).await?;
     boot(&lab, 1, |it| it.max_data = 2_000);
     lab.order(Order::Join(2)).await?;
-    lab.order(Order::Move(slot..slot + 1, 2)).await?;
-    stays("whose limit is too low").await?;
+    move_slot(&lab, slot, 0).await?;
+    stays(2, "whose limit is too low").await?;
     lab.order(Order::Leave(2)).await?;
     settle(&lab).await
 }
