@@ -244,6 +244,7 @@ impl<T: Transport> Admin<T> {
                 let plan = with_group(&now.plan, known.unwrap_or_default(), &new.servers);
                 self.check_room(now, &plan).await?;
             }
+            // The sizes of slots are known only after the first change.
             None => self.check_size("the new group", &new.servers, old.bytes / 2).await?,
         }
         let previous = match overview {
@@ -256,7 +257,7 @@ impl<T: Transport> Admin<T> {
                 }
                 plan
             }
-            None => self.found(&old).await?,
+            None => self.found(&old, &new.servers).await?,
         };
         let id = if let Some(id) = known { id } else { self.enter(&new, &previous).await? };
         let plan = self.change(&previous, with_group(&previous, id, &new.servers)).await?;
@@ -283,8 +284,8 @@ impl<T: Transport> Admin<T> {
         Ok(survey)
     }
 
-    /// Makes a cluster the first group of a store, and returns the plan.
-    async fn found(&mut self, first: &Survey) -> Result<Plan, String> {
+    /// Makes a cluster the first group of a store, if the cluster `new` has room for its share. Returns the plan.
+    async fn found(&mut self, first: &Survey, new: &[String]) -> Result<Plan, String> {
         let mut done = 0;
         while IndexProgress::of(&self.call(&first.servers, None, GroupOp::Index).await?)
             == IndexProgress::Partial
@@ -293,6 +294,7 @@ impl<T: Transport> Admin<T> {
             self.transport.show_progress("sorts the keys by slot", done, first.keys.max(done));
         }
         let plan = Plan::new(GroupId::new(self.rng.next_u64()), first.servers.clone());
+        self.check_first_share(&plan, new).await?;
         self.call(&first.servers, None, GroupOp::Found(plan.clone())).await?;
         Ok(plan)
     }

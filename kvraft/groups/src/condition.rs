@@ -39,8 +39,10 @@ pub struct Condition {
 pub(super) struct Signs {
     /// When others first and last took this cluster for a group.
     addressed: Option<(Instant, Instant)>,
-    /// When to ask for the next second opinion, and how many were asked for.
-    next_question: (Option<Instant>, usize),
+    /// When to ask for the next second opinion.
+    ask_at: Option<Instant>,
+    /// How many were asked for.
+    asked: usize,
     /// When another server last said that it reaches a silent group.
     reached_at: Option<Instant>,
 }
@@ -63,10 +65,9 @@ impl Signs {
         silence: &Silence,
         others: impl Iterator<Item = &'a String> + Clone,
     ) -> Option<(String, Request)> {
-        let (due, asked) = self.next_question;
-        let group = unheard(view, silence).filter(|_| due.is_none_or(|at| at <= now))?;
-        self.next_question = (Some(now + OPINION_INTERVAL), asked + 1);
-        let server = others.clone().nth(asked.checked_rem(others.count())?)?;
+        let group = unheard(view, silence).filter(|_| self.ask_at.is_none_or(|at| at <= now))?;
+        (self.ask_at, self.asked) = (Some(now + OPINION_INTERVAL), self.asked + 1);
+        let server = others.clone().nth(self.asked.checked_rem(others.count())?)?;
         Some((server.clone(), Request { id: SECOND_OPINION, to: None, ask: Ask::Probe(group) }))
     }
 

@@ -5,7 +5,7 @@ use crate::protocol::{CallError, Server};
 use crossbeam_channel::Receiver;
 use kvraft::rsm::{NoAnswer, Service};
 use labrpc::Instant;
-use runtime::{Frontend, Output, Status, Stopper};
+use runtime::{Frontend, Output, Reserve, Status, Stopper};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
@@ -181,8 +181,8 @@ impl<S: Service> Frontend<Server<S>> for WithCalls<'_, S> {
         self.clients.forgetful(server)
     }
 
-    fn reserved_links(&self) -> usize {
-        self.clients.reserved_links()
+    fn reserve(&self) -> Reserve {
+        self.clients.reserve()
     }
 
     fn is_link(&self, client: usize) -> bool {

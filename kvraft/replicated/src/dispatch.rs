@@ -3,7 +3,7 @@
 use crate::protocol::{Health, SERVES, Server, ServerMessage};
 use kvraft::rsm::{Finished, Seq, Service, SessionId};
 use labrpc::{Context, Instant};
-use runtime::Output;
+use runtime::{Output, Reserve};
 
 pub type Cx<'a, S> = Context<'a, ServerMessage<S>>;
 
@@ -94,8 +94,8 @@ pub trait Dispatch<S: Service> {
     }
 
     /// Returns how many links are possible even while the server has too many clients.
-    fn reserved_links(&self) -> usize {
-        0
+    fn reserve(&self) -> Reserve {
+        Reserve::default()
     }
 
     /// Takes over the connection of a client, and first sends it these bytes.

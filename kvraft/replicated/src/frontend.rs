@@ -10,7 +10,7 @@ use crossbeam_channel::never;
 use kvraft::rsm::{NoAnswer, Outcome, Service};
 use labrpc::{Instant, NodeId};
 use raft::Consensus;
-use runtime::{Frontend, Output, Status};
+use runtime::{Frontend, Output, Reserve, Status};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -446,8 +446,8 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
         self.dispatch.next_output()
     }
 
-    fn reserved_links(&self) -> usize {
-        self.dispatch.reserved_links()
+    fn reserve(&self) -> Reserve {
+        self.dispatch.reserve()
     }
 
     fn is_link(&self, client: usize) -> bool {

@@ -49,7 +49,7 @@ pub trait Protocol<S: Service> {
         0
     }
 
-    /// Returns the key behind which to look for a random one.
+    /// Returns a random place among the keys. `RANDOMKEY` draws one of the keys after it.
     #[doc(hidden)]
     fn random_key(_service: &S, _rng: &mut Rng) -> Option<Bytes> {
         None

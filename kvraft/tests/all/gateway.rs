@@ -1,6 +1,6 @@
 //! When a gateway repeats a request.
 
-use crate::cluster::{SERVERS, gateways, next_finished, start_op, with_pre_vote};
+use crate::cluster::{Gateways, SERVERS, gateways, next_finished, start_op, with_pre_vote};
 use crate::short_forms::{get, put};
 use kvraft::rsm::{Config, NoAnswer, Reads};
 use kvraft::store::Store;
@@ -43,4 +43,26 @@ fn reads_that_wait_behind_others_are_neither_repeated_nor_given_up() {
     assert_eq!(outcomes.filter(|(_, outcome)| outcome.is_ok()).count(), 100);
     let sent = world.totals().bytes - sent_before;
     assert!(sent < 102 * 100_000, "sent {sent} bytes");
+}
+
+#[test]
+fn a_step_answers_only_some_reads_of_a_long_value() {
+    let mut world =
+        gateways::<Store>(&SERVERS, &Config { reads: Reads::Index, ..Config::default() });
+    world.run_for(Duration::from_secs(2));
+    let leader = world.node(SERVERS[0]).unwrap().leader().expect("a leader has been elected");
+    start_op(&mut world, leader, put("x", vec![7; 4 << 20]));
+    world.run_for(Duration::from_secs(1));
+    world.poke(leader, |gateway, cx| {
+        for _ in 0..20 {
+            let session = gateway.open();
+            gateway.start(cx, session, get("x"));
+        }
+    });
+    let waiting = |world: &Gateways<Store>| world.node(leader).unwrap().server().waiting();
+    world.run_until(Duration::from_secs(1), |world| waiting(world) == 20).unwrap();
+    while let before @ 1.. = waiting(&world) {
+        world.run_until(Duration::from_secs(1), |world| waiting(world) < before).unwrap();
+        assert!(before - waiting(&world) <= 4, "{before} reads waited before the step");
+    }
 }

@@ -2,7 +2,7 @@
 
 mod frontend;
 
-pub use frontend::{Frontend, Output};
+pub use frontend::{Frontend, Output, Reserve};
 
 use crate::stream::Stream;
 use labrpc::{Instant, Process};
@@ -77,7 +77,6 @@ pub(crate) struct Client {
     /// When the socket last took a part of the output.
     sent_at: Instant,
     state: State,
-    place: Place,
     /// See [`Output::has_more`].
     has_more: bool,
     /// Whether the connection is in [`Clients::unread`].
@@ -91,6 +90,8 @@ pub(crate) struct Clients {
     limit: usize,
     /// How many connections the limit on open files allows.
     files: usize,
+    /// The [surplus](Frontend::set_surplus) connections, the oldest first.
+    surplus: VecDeque<usize>,
     /// Whether the last client was refused because of the limit.
     is_full: bool,
     /// When to look next for clients that don't log in.
@@ -114,6 +115,7 @@ impl Clients {
             connections: Slab::new(),
             limit,
             files: client_limit(),
+            surplus: VecDeque::new(),
             is_full: false,
             next_search: Instant::ZERO,
             unread: VecDeque::new(),
@@ -135,7 +137,7 @@ impl Clients {
         frontend: &mut impl Frontend<P>,
         now: Instant,
     ) -> Option<Place> {
-        let reserved = frontend.reserved_links();
+        let Reserve { links: reserved, used: links } = frontend.reserve();
         let spare = if reserved > 0 { (reserved + MAX_SURPLUS).min(self.files / 2) } else { 0 };
         let limit = self.limit.min(self.files - spare);
         if self.len() < limit {
@@ -153,35 +155,31 @@ impl Clients {
                 stays
             });
         }
-        let links = self.connections.iter().filter(|(client, _)| frontend.is_link(*client)).count();
-        let surplus = self.surplus(frontend);
+        self.update_surplus(frontend);
         let was_full = self.is_full;
-        self.is_full = self.len() - surplus.len() - links.min(reserved) >= limit;
+        self.is_full = self.len() - self.surplus.len() - links.min(reserved) >= limit;
         if self.is_full && !was_full {
             warn!(
                 "refused a client: the limit on open files (ulimit -n) or that on clients allows \
                  {limit} clients"
             );
         }
-        if surplus.len() >= MAX_SURPLUS {
-            self.refuse(surplus[0].1, frontend);
+        if self.surplus.len() >= MAX_SURPLUS {
+            self.refuse_surplus(frontend);
         }
         let place = if self.is_full { Place::Surplus } else { Place::Client };
         (self.len() < self.files && (!self.is_full || links < reserved)).then_some(place)
     }
 
-    /// Returns the surplus connections that haven't become links, with their times. The oldest comes first.
-    fn surplus<P: Process>(&self, frontend: &impl Frontend<P>) -> Vec<(Instant, usize)> {
-        let all = self.connections.iter();
-        let surplus =
-            all.filter(|(client, it)| it.place == Place::Surplus && !frontend.is_link(*client));
-        let mut surplus: Vec<_> = surplus.map(|(client, it)| (it.since, client)).collect();
-        surplus.sort_unstable();
-        surplus
+    /// Forgets the surplus connections that have ended, or have become links.
+    fn update_surplus<P: Process>(&mut self, frontend: &impl Frontend<P>) {
+        let is_open = |client| self.connections.get(client).is_some();
+        self.surplus.retain(|client| is_open(*client) && !frontend.is_link(*client));
     }
 
-    /// Tells a connection that there are too many, and closes it.
-    fn refuse<P: Process>(&mut self, client: usize, frontend: &mut impl Frontend<P>) {
+    /// Tells the oldest surplus connection that there are too many, and closes it.
+    fn refuse_surplus<P: Process>(&mut self, frontend: &mut impl Frontend<P>) {
+        let Some(client) = self.surplus.pop_front() else { return };
         let mut stream = self.connections.remove(client).stream;
         stream.queue(frontend.too_many_clients());
         // The client may have gone already.
@@ -195,7 +193,11 @@ impl Clients {
 
     /// Adds a connection that was accepted at the time `since`, and returns its number.
     pub fn add(&mut self, stream: Stream, since: Instant, place: Place) -> usize {
+        // A surplus connection that has ended may have had the same number.
+        let number = self.next_number();
+        self.surplus.retain(|client| *client != number);
         if place == Place::Surplus {
+            self.surplus.push_back(number);
             self.look_at(since + SURPLUS_LIMIT);
         }
         self.connections.insert(Client {
@@ -203,7 +205,6 @@ impl Clients {
             since,
             sent_at: since,
             state: State::Open,
-            place,
             has_more: false,
             is_unread: false,
         })
@@ -247,12 +248,14 @@ impl Clients {
         now: Instant,
     ) {
         if self.next_look.take_if(|at| *at <= now).is_some() {
-            for (since, client) in self.surplus(frontend) {
-                if now >= since + SURPLUS_LIMIT {
-                    self.refuse(client, frontend);
-                } else {
-                    self.look_at(since + SURPLUS_LIMIT);
+            self.update_surplus(frontend);
+            while let Some(oldest) = self.surplus.front() {
+                let limit = self.connections[*oldest].since + SURPLUS_LIMIT;
+                if now < limit {
+                    self.look_at(limit);
+                    break;
                 }
+                self.refuse_surplus(frontend);
             }
             let all: Vec<usize> = self.connections.iter().map(|(client, _)| client).collect();
             for client in all {

@@ -16,7 +16,7 @@ const MESSAGE_LIMIT: usize = labgob::LENGTH_LIMIT + (1 << 20);
 /// The largest content of a frame, in bytes. A longer message is sent in parts.
 const FRAME_LIMIT: usize = 64 << 10;
 
-/// While this many bytes of short messages wait for a server, further ones are dropped. So many bytes of long messages can wait
+/// While this many bytes of short messages wait for a server, further ones are dropped. The same amount of long messages can wait
 /// for any time.
 const QUEUE_LIMIT: usize = 16 << 20;
 
@@ -260,7 +260,6 @@ mod tests {
         assert_eq!(reader.next_frame(), Ok(None));
     }
 
-    /// Heartbeats must reach a server while a snapshot for it waits.
     fn long(byte: u8) -> impl FnOnce(&mut Vec<u8>) {
         move |bytes| bytes.extend_from_slice(&vec![byte; QUEUE_LIMIT])
     }
@@ -277,6 +276,7 @@ mod tests {
         }
     }
 
+    /// Heartbeats must reach a server while a snapshot for it waits.
     #[test]
     fn a_queue_full_of_long_messages_takes_short_ones() {
         let (mut ready, mut held) = (Messages::default(), Messages::default());

@@ -1,6 +1,6 @@
 //! Checks that a plan fits into the groups, before it is made. Otherwise its moves would stop halfway.
 
-use super::{Admin, Overview, Transport};
+use super::{Admin, Overview, Transport, with_group};
 use crate::{Answer, Ask, Name, Sizes, Survey};
 use kvraft::handover::Phase;
 use kvraft::slots::{SLOTS, Slot};
@@ -55,6 +55,24 @@ impl<T: Transport> Admin<T> {
         Ok(())
     }
 
+    /// Checks that a new group has room for its share of a cluster that has just sorted its keys by slot.
+    pub(super) async fn check_first_share(
+        &mut self,
+        first: &Plan,
+        new: &[String],
+    ) -> Result<(), String> {
+        let Some(Sizes { slots, .. }) = self.sizes(&first.groups[0].servers, None).await else {
+            return Ok(());
+        };
+        let shares: Vec<_> =
+            slots.iter().map(|it| (it.slot..it.slot.saturating_add(1), it.bytes)).collect();
+        let id = GroupId::default();
+        let size = size_in(&with_group(first, id, new), id, &shares);
+        self.check_size("the new group", new, size).await.map_err(|why| {
+            format!("{why}. The folders of the first cluster are marked for groups, so programs before 0.3.0 refuse them")
+        })
+    }
+
     /// Returns the sizes of the slots that a group serves or sends.
     async fn shares(&mut self, survey: &Survey, name: Name) -> Vec<Share> {
         let Some(group) = &survey.membership else { return Vec::new() };
@@ -82,22 +100,25 @@ impl<T: Transport> Admin<T> {
             let growth = format!("{name} has no room: it would grow from {from} to {to}");
             if size > limit_for_moves(sizes.max_data) {
                 return Err(format!(
-                    "{growth}, but {server} has --max-data {}, and takes slots only up to {}. Nothing has changed. Raise the \
+                    "{growth}, but {server} has --max-data {}, and takes slots only up to {}. No slot has moved. Raise the \
                      limit, delete keys, or let another group join",
                     show(sizes.max_data),
                     show(limit_for_moves(sizes.max_data))
                 ));
             }
-            if size.saturating_sub(sizes.bytes) > sizes.free_bytes {
+            // A disk has two snapshots, and a log of up to half their size.
+            let needed = (size.saturating_sub(sizes.bytes) / 2).saturating_mul(5);
+            if needed > sizes.free_bytes {
                 short.push(format!(
-                    "{growth}, but the disk of {server} has {} free",
+                    "{growth}, which needs {} more on disk, but {server} has {} free",
+                    show(needed),
                     show(sizes.free_bytes)
                 ));
             }
         }
         if 2 * short.len() >= servers.len().max(1) {
             return Err(format!(
-                "{}. Nothing has changed. Make room, or let another group join",
+                "{}. No slot has moved. Make room, or let another group join",
                 short[0]
             ));
         }

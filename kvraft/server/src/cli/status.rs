@@ -120,9 +120,8 @@ impl Status {
         let has_left =
             |(_, info): &&State| info.as_ref().is_ok_and(|it| number(it, "group") == Some(0));
         let outside: Vec<_> = named.states.iter().filter(has_left).map(|it| it.0.clone()).collect();
-        let failures = self.check_reads(&mut clusters, &outside)?;
-        clusters.push(Cluster { group: Some(0), states: Vec::new(), missing: failures });
-        Ok((clusters, Some(Store { known, outside, overview })))
+        let failing = self.check_reads(&mut clusters, &outside)?;
+        Ok((clusters, Some(Store { known, outside, failing, overview })))
     }
 
     /// Counts the servers of a store as missing whose clients can't read. Returns those of the `others` whose clients can't.
@@ -157,7 +156,9 @@ impl Status {
             let found = self.ask_all(admin, &mut lasts);
             let left = self.wait.unwrap_or_default().saturating_sub(start.elapsed());
             let clusters = found.iter().flat_map(|(clusters, _)| clusters);
-            let missing: Vec<_> = clusters.flat_map(|it| it.missing.clone()).collect();
+            let outside = found.iter().flat_map(|(_, store)| store).flat_map(|it| &it.failing);
+            let missing: Vec<_> =
+                clusters.flat_map(|it| &it.missing).chain(outside).cloned().collect();
             if left.is_zero() || found.is_ok() && missing.is_empty() {
                 return found;
             }
@@ -178,6 +179,8 @@ struct Store {
     /// The named servers that know it, and those of them whose group has left.
     known: Vec<String>,
     outside: Vec<String>,
+    /// Those of the latter whose clients can't read.
+    failing: Vec<Missing>,
     overview: Overview,
 }
 
@@ -256,6 +259,10 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
         warn("kvraft: --slots: only a store with groups knows the sizes of its slots");
     }
     let mut status = 0;
+    for (server, why) in store.iter().flat_map(|it| &it.failing) {
+        warn(&format!("kvraft: {server}: {why}"));
+        status = MAJORITY_IS_UP;
+    }
     for cluster @ Cluster { states, missing, .. } in &clusters {
         if !missing.is_empty() {
             let servers: Vec<_> = missing.iter().map(|(it, why)| format!("{it} ({why})")).collect();

@@ -12,7 +12,7 @@ use raft::{Consensus, Index};
 use replicated::dispatch::Kind::{Counter, Gauge};
 use replicated::dispatch::{Cx, Dispatch, Figure, figure};
 use replicated::health::{Health, SERVES};
-use runtime::Output;
+use runtime::{Output, Reserve};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -318,8 +318,9 @@ impl Dispatch<Store> for Groups {
         true
     }
 
-    fn reserved_links(&self) -> usize {
-        if self.servers > 0 { self.servers + SPARE_LINKS } else { 0 }
+    fn reserve(&self) -> Reserve {
+        let links = if self.servers > 0 { self.servers + SPARE_LINKS } else { 0 };
+        Reserve { links, used: self.incoming.len() }
     }
 
     fn add_link(&mut self, client: usize, output: Vec<u8>) {

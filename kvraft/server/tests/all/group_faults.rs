@@ -118,6 +118,10 @@ fn slots_are_refused_before_they_fill_a_group() {
     let [large, small] = [4, 5].map(|number| machine.start_group(number, &["--max-data", "1MB"]));
     assert_eq!(machine.client(4).ask("SETRANGE bar 1999999 x"), "2000000");
     fails(&machine.join(5, 4), "the new group has no room");
+    // Half of the data would fit, but all of it is in one slot.
+    assert_eq!(machine.client(4).ask("DEL bar"), "1");
+    assert_eq!(machine.client(4).ask("SETRANGE foo 1499999 x"), "1500000");
+    fails(&machine.join(5, 4), "from 0 bytes to 1.5 MB");
     assert!(!machine.client(4).ask("INFO").contains("plan_version"));
     servers.into_iter().chain([large, small]).for_each(stop);
 }

@@ -10,6 +10,10 @@ use crate::rsm::{
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, LogId, NotLeader};
 
+/// How many bytes of answers to reads one step makes. The next wake-up goes on. A leader that answers a hundred reads of long
+/// values at once sends no heartbeats for so long that it is deposed.
+const MAX_READ: usize = 16 << 20;
+
 impl<S: Service, R: Consensus> Server<S, R> {
     /// Proposes an operation on behalf of the service itself, not of a client. The operation has no
     /// session, so it must be safe to apply twice.
@@ -205,8 +209,13 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 }
             }
         }
+        let mut bytes = 0;
         // Reads are in the order of their indexes, so it is enough to look at the first.
         while self.confirmed_reads.front().is_some_and(|(index, _)| *index <= self.applied) {
+            if bytes > MAX_READ {
+                self.apply_at = Some(cx.now);
+                break;
+            }
             let (_, mut waiting) =
                 self.confirmed_reads.pop_front().expect("the queue is not empty");
             let mut op = waiting.read.take().expect("only reads are confirmed");
@@ -223,6 +232,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 Some(Outcome::Refused(reply)) => Answer::Refused(reply),
                 None => continue,
             };
+            if !self.confirmed_reads.is_empty() {
+                bytes += labgob::encoded_len(&answer);
+            }
             send_reply::<S, R>(cx, waiting.node, waiting.client, waiting.seq, answer);
         }
         has_proposed

@@ -76,11 +76,10 @@ pub trait Frontend<P: Process> {
     /// no answer.
     fn too_many_clients(&self) -> &'static [u8];
 
-    /// Returns how many *links* don't count as clients: connections from servers of other clusters. While that is above 0,
-    /// a node with too many clients still accepts some [surplus](Frontend::set_surplus) connections.
+    /// Returns how many links don't count as clients.
     #[doc(hidden)]
-    fn reserved_links(&self) -> usize {
-        0
+    fn reserve(&self) -> Reserve {
+        Reserve::default()
     }
 
     /// Returns whether a connection has become a link.
@@ -115,4 +114,15 @@ pub struct Output<'a> {
     /// much to send. The runtime calls [`Frontend::receive`] again, without bytes, after it has handled what
     /// others have sent.
     pub has_more: bool,
+}
+
+/// The places for *links*: connections from servers of other clusters. While one is free, a node with too many clients still accepts
+/// some [surplus](Frontend::set_surplus) connections.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reserve {
+    /// The number of places.
+    pub links: usize,
+    /// The number of open links, which can be higher.
+    pub used: usize,
 }
