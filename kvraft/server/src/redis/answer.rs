@@ -210,6 +210,9 @@ impl Answer {
                 let _ = write!(text, ". {stored} of {count} values are set");
             } else if matches!(self, Self::Sum(_)) && responses.contains(&Response::Integer(1)) {
                 text.push_str(". The keys of other groups are deleted");
+            } else if matches!((self, responses), (Self::First, [_, Response::Integer(1)])) {
+                // The store does the second command of `GETEX` even if the value doesn't fit into the response.
+                text.push_str(". The key has its new time limit");
             }
             return writer.error(&text);
         }
