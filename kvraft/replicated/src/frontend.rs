@@ -65,11 +65,21 @@ impl<C> GatewayFrontend<C> {
     /// Creates the frontend of a server without clients. `connect` creates the state for a client
     /// that has just connected.
     pub fn new(connect: impl FnMut() -> C + 'static, figures: Figures) -> Self {
-        Self::with_dispatch(connect, Direct, figures, Questions::new(never()))
+        Self::without_monitoring(connect, Direct, figures)
     }
 }
 
 impl<C, D> GatewayFrontend<C, D> {
+    /// Creates a frontend that gets no questions about its health.
+    #[doc(hidden)]
+    pub fn without_monitoring(
+        connect: impl FnMut() -> C + 'static,
+        dispatch: D,
+        figures: Figures,
+    ) -> Self {
+        Self::with_dispatch(connect, dispatch, figures, Questions::new(never()))
+    }
+
     pub(crate) fn with_dispatch(
         connect: impl FnMut() -> C + 'static,
         dispatch: D,

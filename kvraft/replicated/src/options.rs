@@ -78,7 +78,7 @@ impl Options {
     }
 
     /// Returns settings for real networks. The default ones are for the tests of the labs.
-    pub(crate) fn config(&self) -> Config {
+    pub fn config(&self) -> Config {
         let &Self { me, log_limit, part_bytes, .. } = self;
         let raft = raft::Config {
             election_timeout: Duration::from_millis(500)..Duration::from_secs(1),

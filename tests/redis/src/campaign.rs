@@ -1,0 +1,125 @@
+//! Runs and checks cases.
+
+use crate::case::Case;
+use crate::cluster::{self, Run};
+use crate::events::{self, Counts};
+use crate::history::{Failure, Request};
+use crate::{draw, oracle};
+use labrpc::{Fingerprint, Trace};
+use std::fmt::{self, Write};
+use std::ops::{ControlFlow, Range};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// The result of a case.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Outcome {
+    /// The promise that the servers have broken, if any.
+    pub failure: Option<Failure>,
+    /// Whether the search for an order of the commands has ended without a result.
+    pub is_undecided: bool,
+    /// A hash of all that has happened.
+    pub fingerprint: u64,
+    events: Counts,
+}
+
+/// Runs a case, and checks it.
+pub fn run(case: &Case) -> Outcome {
+    checked(case, Trace::off(), |_| {})
+}
+
+/// Does what [`run`] does. Also returns all commands with their answers, and if `has_trace` is set, the steps of the servers.
+pub fn run_with_log(case: &Case, has_trace: bool) -> (Outcome, String) {
+    let mut log = String::new();
+    let outcome = checked(case, if has_trace { Trace::all() } else { Trace::off() }, |run| {
+        log.clone_from(&run.trace);
+        for conversation in &run.history {
+            let _ = writeln!(log, "a connection to {}:", conversation.server);
+            for request in &conversation.requests {
+                let _ = writeln!(log, "  {request}");
+            }
+        }
+    });
+    (outcome, log)
+}
+
+fn checked(case: &Case, trace: Trace, look: impl FnOnce(&Run)) -> Outcome {
+    let outcome = catch_unwind(AssertUnwindSafe(|| {
+        let run = cluster::run(case, trace);
+        look(&run);
+        let mut fingerprint = Fingerprint::default();
+        fingerprint.word(run.fingerprint);
+        for reply in run.history.iter().flat_map(|it| &it.requests).filter_map(Request::reply) {
+            fingerprint.bytes(reply.to_string().as_bytes());
+        }
+        // A wrong answer can be the reason why there is no progress.
+        let result = oracle::check(case, &run.history, run.end);
+        let result = result.and_then(|is_decided| run.result.map(|()| is_decided));
+        Outcome {
+            is_undecided: result == Ok(false),
+            failure: result.err(),
+            fingerprint: fingerprint.value(),
+            events: events::count(&run.history, &run.notes),
+        }
+    }));
+    outcome.unwrap_or_else(|panic| {
+        let text = panic.downcast_ref::<&str>().copied();
+        let text = text.or_else(|| panic.downcast_ref().map(String::as_str)).unwrap_or_default();
+        let failure = Some(Failure { property: "panic", facts: text.into() });
+        Outcome { failure, ..Outcome::default() }
+    })
+}
+
+/// The results of many cases.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Summary {
+    /// How many cases have run.
+    pub cases: u64,
+    /// The seeds of those that have failed.
+    pub failed: Vec<u64>,
+    /// The seeds of those that are [undecided](Outcome::is_undecided).
+    pub undecided: Vec<u64>,
+    fingerprint: Fingerprint,
+    events: Counts,
+}
+
+impl Summary {
+    /// Returns the answers and other events that never occurred.
+    pub fn missing_events(&self) -> Vec<&'static str> {
+        events::all().filter(|event| !self.events.contains_key(event)).collect()
+    }
+}
+
+impl fmt::Display for Summary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for event in events::all() {
+            let count = self.events.get(event).map_or("NEVER".into(), u64::to_string);
+            writeln!(f, "{count:>10}  {event}")?;
+        }
+        let (failed, undecided) = (self.failed.len(), self.undecided.len());
+        writeln!(f, "{} cases, {failed} failed, {undecided} not decided", self.cases)?;
+        write!(f, "fingerprint {:016x}", self.fingerprint.value())
+    }
+}
+
+/// Runs the cases of some seeds on `jobs` threads. `report` gets the outcomes in the order of the seeds, and can end the campaign.
+pub fn campaign(
+    seeds: Range<u64>,
+    jobs: usize,
+    mut report: impl FnMut(u64, &Outcome) -> ControlFlow<()>,
+) -> Summary {
+    let mut summary = Summary::default();
+    let seed = |number| seeds.start + number as u64;
+    let count = seeds.end.saturating_sub(seeds.start) as usize;
+    let work = |number| run(&draw(seed(number)));
+    let _ = process::workers::in_order(jobs, count, work, |number, outcome: Outcome| {
+        summary.cases += 1;
+        summary.failed.extend(outcome.failure.as_ref().map(|_| seed(number)));
+        summary.undecided.extend(outcome.is_undecided.then(|| seed(number)));
+        summary.fingerprint.word(outcome.fingerprint);
+        for (event, count) in &outcome.events {
+            *summary.events.entry(event).or_default() += count;
+        }
+        report(seed(number), &outcome).continue_value().ok_or(())
+    });
+    summary
+}

@@ -1,0 +1,171 @@
+//! Everything that decides a run, and its file.
+
+use crate::history::Failure;
+use labrpc::{Fault, Network, NodeId, Plan};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+/// A store, its clients and its faults. The same case always gives the same run.
+///
+/// Times count from the moment at which the store is ready.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Case {
+    /// Why the case was written to a file. A run ignores it.
+    #[serde(default)]
+    pub(crate) failure: Vec<String>,
+    /// Decides delays, and the random numbers of servers.
+    pub(crate) seed: u64,
+    pub(crate) groups: u16,
+    /// How many of them belong to the store at the start.
+    pub(crate) joined: u16,
+    /// How many servers each group has.
+    pub(crate) servers: u16,
+    pub(crate) limits: Limits,
+    /// The network within groups.
+    #[serde(serialize_with = "write_network", deserialize_with = "read_network")]
+    pub(crate) network: Network,
+    pub(crate) streams: Streams,
+    pub(crate) fault_phase_ms: u64,
+    #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
+    pub(crate) faults: Plan,
+    /// Each begins at its time, or when the one before has ended.
+    pub(crate) changes: Vec<(u64, Change)>,
+    pub(crate) clients: Vec<Vec<Pipeline>>,
+}
+
+/// The settings of all servers. `None` means that no case reaches the limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Limits {
+    pub max_data: Option<usize>,
+    pub max_input: Option<usize>,
+    pub log_limit: Option<u64>,
+    /// How many sessions the servers remember.
+    pub sessions: Option<usize>,
+}
+
+/// What happens to the connections of clients, and to the links between groups. Each number is a chance in 1,000.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Streams {
+    /// That bytes arrive in one more piece.
+    pub cuts: u32,
+    /// That a piece is late, and all that follow it.
+    pub stalls: u32,
+    /// That a link breaks. For clients, it is a quarter of this.
+    pub breaks: u32,
+}
+
+/// What a person asks the store for. Groups count from 0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Change {
+    Join(u16),
+    Leave(u16),
+    Move { slot: u16, to: u16 },
+    Balance,
+}
+
+/// Commands that a client sends together.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Pipeline {
+    /// The client also waits until its last pipeline is answered.
+    pub at_ms: u64,
+    /// The server to which the client connects anew, modulo the number of those that have joined.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server: Option<usize>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_inline: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ending: Option<Ending>,
+    /// As [text](crate::words::words). `$session` and `$cursor` stand for the latest ones that the client has got.
+    pub commands: Vec<String>,
+}
+
+/// How a client ends its connection after a pipeline.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Ending {
+    /// It closes its direction, and reads the answers.
+    HalfClose,
+    /// It leaves after this time, unless it has all answers.
+    LeaveAfterMs(u64),
+}
+
+impl Case {
+    /// Returns the servers of a group.
+    pub(crate) fn group(&self, group: u16) -> Vec<NodeId> {
+        (group * self.servers..(group + 1) * self.servers).map(NodeId::new).collect()
+    }
+
+    /// Returns whether nothing keeps the servers from answering each command in time.
+    pub(crate) fn is_quiet(&self) -> bool {
+        let Streams { stalls, breaks, .. } = self.streams;
+        self.faults.0.is_empty() && self.changes.is_empty() && stalls == 0 && breaks == 0
+    }
+
+    /// Returns the text of a file with this case, which has failed in this way.
+    pub fn to_json(&self, failure: &Failure) -> String {
+        let failure = failure.to_string().lines().map(String::from).collect();
+        let text = serde_json::to_string_pretty(&Self { failure, ..self.clone() });
+        text.expect("a case has no maps") + "\n"
+    }
+
+    /// Reads the text of a file. Fails if it isn't a case that can run.
+    pub fn from_json(text: &str) -> Result<Self, String> {
+        let case: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;
+        case.check()?;
+        Ok(Self { failure: Vec::new(), ..case })
+    }
+
+    pub(crate) fn check(&self) -> Result<(), String> {
+        let Self { groups, joined, servers, .. } = *self;
+        if !(1..=9).contains(&servers) || groups > 9 || !(1..=groups).contains(&joined) {
+            return Err(format!(
+                "{joined} of {groups} groups with {servers} servers have joined: each number must be from 1 to 9"
+            ));
+        }
+        let mut has_lost_disk = false;
+        for (_, fault) in &self.faults.0 {
+            let why = match fault {
+                _ if fault.nodes().iter().any(|it| it.index() >= (groups * servers).into()) => {
+                    "it names a server that doesn't exist"
+                }
+                Fault::Drift { .. } => "the model has only exact clocks",
+                Fault::Network(network) if network.duplicate.num > 0 => "TCP makes no duplicates",
+                Fault::LoseDisk { .. } if servers < 3 || has_lost_disk => "data may be lost",
+                _ => {
+                    has_lost_disk |= matches!(fault, Fault::LoseDisk { .. });
+                    continue;
+                }
+            };
+            return Err(format!("remove the fault `{fault}`: {why}"));
+        }
+        let is_invalid = |change: &Change| match *change {
+            Change::Join(group) | Change::Leave(group) => group >= groups,
+            Change::Move { slot, to } => to >= groups || slot >= kvraft::slots::SLOTS,
+            Change::Balance => false,
+        };
+        match self.changes.iter().find(|(_, change)| is_invalid(change)) {
+            Some((_, it)) => Err(format!("{it:?} names a group or a slot that doesn't exist")),
+            None => Ok(()),
+        }
+    }
+}
+
+fn write_network<S: Serializer>(network: &Network, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_str(network)
+}
+
+fn read_network<'de, D: Deserializer<'de>>(from: D) -> Result<Network, D::Error> {
+    String::deserialize(from)?.parse().map_err(de::Error::custom)
+}
+
+fn write_plan<S: Serializer>(plan: &Plan, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(plan.to_string().lines().map(str::trim))
+}
+
+fn read_plan<'de, D: Deserializer<'de>>(from: D) -> Result<Plan, D::Error> {
+    Vec::<String>::deserialize(from)?.join("\n").parse().map_err(de::Error::custom)
+}

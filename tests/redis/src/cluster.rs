@@ -1,0 +1,242 @@
+//! Runs a case: servers in a [`World`], and around it their connections, their clients and a person who changes groups.
+
+mod admin;
+mod client;
+mod server;
+mod wires;
+
+use crate::case::{Case, Pipeline};
+use crate::history::{Conversation, Failure};
+use crate::reply::Reply;
+use admin::Operator;
+use client::Client;
+use labrpc::{Disk, Fault, NodeId, SimTime, Trace, World};
+use server::Node;
+use std::time::Duration;
+use wires::{Content, Host, Packet, Wires};
+
+/// How long each phase without faults may take.
+const LIMIT: Duration = Duration::from_secs(120);
+
+/// The time in which followers hear what their leaders have committed.
+const CATCHING_UP: Duration = Duration::from_millis(250);
+
+/// What a run has led to.
+pub struct Run {
+    pub history: Vec<Conversation>,
+    pub end: SimTime,
+    pub fingerprint: u64,
+    /// The notes of the servers, and what has happened to connections.
+    pub notes: Vec<(&'static str, u64)>,
+    pub trace: String,
+    pub result: Result<(), Failure>,
+}
+
+struct Cluster<'a> {
+    case: &'a Case,
+    world: World<Node>,
+    /// The life of each server that was up after the last event.
+    lives: Vec<Option<u32>>,
+    wires: Wires,
+    /// Packets that have arrived, but wait for a link or a server.
+    held: Vec<Packet>,
+    clients: Vec<Client>,
+    operator: Operator,
+}
+
+pub fn run(case: &Case, trace: Trace) -> Run {
+    let mut world = World::new(case.seed, case.network.clone());
+    world.set_trace(trace);
+    world.count_notes();
+    world.explain_panics(false);
+    for number in 0..case.groups * case.servers {
+        let (group, limits) = (case.group(number / case.servers), case.limits);
+        world.add(move |cx| Node::boot(cx, &group, limits));
+    }
+    let lives = world.ids().map(|id| Some(world.life(id))).collect();
+    let (wires, operator) = (Wires::new(case), Operator::new(case));
+    let (held, clients) = Default::default();
+    let mut cluster = Cluster { case, world, lives, wires, held, clients, operator };
+    let result = cluster.start().and_then(|()| cluster.suffer()).and_then(|()| cluster.recover());
+    let Cluster { world, wires, clients, .. } = cluster;
+    Run {
+        history: clients.into_iter().flat_map(|client| client.history).collect(),
+        end: world.now(),
+        fingerprint: world.fingerprint(),
+        notes: world.notes().chain(wires.notes).collect(),
+        trace: world.trace().to_string(),
+        result,
+    }
+}
+
+impl Cluster<'_> {
+    fn start(&mut self) -> Result<(), Failure> {
+        self.wait_for("the first leaders", |it| {
+            it.world.ids().all(|id| it.world.node(id).is_some_and(Node::knows_leader))
+        })?;
+        self.operator.build();
+        self.wait_for("the first joins", |it| it.operator.is_idle())?;
+        self.run_to(self.world.now() + CATCHING_UP)
+    }
+
+    fn suffer(&mut self) -> Result<(), Failure> {
+        let (case, start) = (self.case, self.world.now());
+        self.wires.has_faults = true;
+        self.operator.change(start);
+        for pipelines in &case.clients {
+            self.clients.push(Client::new(self.clients.len(), start, pipelines.clone()));
+        }
+        let end = start + Duration::from_millis(case.fault_phase_ms);
+        for (at, fault) in &case.faults.0 {
+            self.run_to(end.min(start + at.since(SimTime::ZERO)))?;
+            if let Fault::Restart { node } = *fault {
+                self.replace_lost_disk(node);
+            }
+            fault.apply(&mut self.world);
+            self.exchange()?;
+        }
+        self.run_to(end)
+    }
+
+    fn replace_lost_disk(&mut self, id: NodeId) {
+        if self.world.is_disk_lost(id) {
+            let mut disk = Disk::default();
+            raft::prepare_to_rejoin(&mut disk);
+            self.world.replace_disk(id, disk);
+        }
+    }
+
+    /// Ends all faults, and demands that each server serves all keys again.
+    fn recover(&mut self) -> Result<(), Failure> {
+        for id in self.world.ids() {
+            self.replace_lost_disk(id);
+        }
+        self.world.end_faults(self.case.network.clone());
+        self.wires.has_faults = false;
+        self.exchange()?;
+        self.wait_for("the answers to all clients", |it| it.clients.iter().all(Client::is_done))?;
+        self.wait_for("the changes of groups", |it| it.operator.is_idle())?;
+        self.operator.settle();
+        self.wait_for("the end of all moves", |it| it.operator.is_idle())?;
+        let (servers, keys) = (self.operator.servers(), crate::words::KEYS);
+        let probe = ["DEL {a}- {b}- {c}-", "EXISTS {a}- {b}- {c}-"].map(String::from);
+        self.insist(servers.len(), probe.into())?;
+        let reads = keys.iter().flat_map(|key| [format!("GET {key}"), format!("PTTL {key}")]);
+        self.insist(1, reads.chain(["KEYS *", "DBSIZE", "KEYS *"].map(String::from)).collect())?;
+        self.check_count()?;
+        self.insist(1, ["FLUSHALL", "SET {a}0 1", "GET {a}0"].map(String::from).into())
+    }
+
+    /// Repeats a pipeline at each of the first servers, until nothing is refused for the moment.
+    fn insist(&mut self, servers: usize, commands: Vec<String>) -> Result<(), Failure> {
+        let what = format!("answers without errors to {}", commands.join(", "));
+        let pipeline = Pipeline { commands, ..Pipeline::default() };
+        for server in 0..servers {
+            let pipelines = vec![Pipeline { server: Some(server), ..pipeline.clone() }];
+            let mut client = Client::new(self.clients.len(), self.world.now(), pipelines);
+            client.insists = true;
+            self.clients.push(client);
+        }
+        self.wait_for(&what, |it| it.clients.iter().all(Client::is_done))
+    }
+
+    /// With groups, the oracle knows only bounds for `DBSIZE`. Between two equal lists of keys, it must be exact.
+    fn check_count(&self) -> Result<(), Failure> {
+        let last = self.clients.last().and_then(|client| client.history.last());
+        let Some([.., before, count, after]) = last.map(|it| &it.requests[..]) else {
+            return Ok(());
+        };
+        match before.reply().filter(|it| Some(*it) == after.reply()) {
+            Some(Reply::Array(keys)) if count.reply() != Some(&Reply::count(keys.len())) => {
+                Err(count.failure("answer", &format!("there are {} keys", keys.len())))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn wait_for(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) -> Result<(), Failure> {
+        let limit = self.world.now() + LIMIT;
+        while !is_done(self) {
+            if !self.step(limit)? {
+                let facts = format!("waited {LIMIT:?} without faults for {what}");
+                return Err(Failure { property: "progress", facts });
+            }
+        }
+        Ok(())
+    }
+
+    fn run_to(&mut self, time: SimTime) -> Result<(), Failure> {
+        while self.step(time)? {}
+        Ok(())
+    }
+
+    /// Handles the next event. Returns false if there is none before `limit`.
+    fn step(&mut self, limit: SimTime) -> Result<bool, Failure> {
+        let clients = self.clients.iter().filter_map(|client| client.wake_at);
+        let next = clients.chain(self.operator.wake_at()).chain(self.wires.next_arrival()).min();
+        let has_stepped = self.world.step_until(next.map_or(limit, |next| next.min(limit)));
+        if let Some(why) = self.world.halted() {
+            return Err(Failure { property: "progress", facts: why.into() });
+        }
+        let now = self.world.now();
+        for client in self.clients.iter_mut().filter(|it| it.wake_at.is_some_and(|at| at <= now)) {
+            client.on_wakeup(now, &self.operator.servers(), &mut self.wires);
+        }
+        if self.operator.wake_at().is_some_and(|at| at <= now) {
+            self.operator.on_wakeup(now, &mut self.wires);
+        }
+        self.exchange()?;
+        Ok(has_stepped || next.is_some_and(|next| next <= limit))
+    }
+
+    /// Moves packets from the servers to the wires, and from the wires to their receivers.
+    fn exchange(&mut self) -> Result<(), Failure> {
+        let now = self.world.now();
+        self.collect();
+        while let Some(packet) = self.wires.take_arrived(now) {
+            match packet.receiver() {
+                Host::Server(_) => self.held.push(packet),
+                Host::Client(it) => self.clients[it].on_packet(now, packet, &mut self.wires)?,
+                Host::Admin => self.operator.on_packet(now, packet, &mut self.wires),
+            }
+        }
+        while let Some(id) = self.held.iter().find_map(|it| ready_receiver(&self.world, it)) {
+            let is_due = |packet: &mut Packet| ready_receiver(&self.world, packet) == Some(id);
+            let packets: Vec<Packet> = self.held.extract_if(.., is_due).collect();
+            if self.world.node(id).is_some() {
+                self.world.poke(id, |node, cx| node.on_packets(cx, packets));
+                self.collect();
+            } else {
+                for packet in packets.iter().filter(|it| matches!(it.content, Content::Open)) {
+                    self.wires.refuse(now, packet.stream);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes what servers have sent, once their writes are durable. Breaks the connections of those that have crashed.
+    fn collect(&mut self) {
+        let now = self.world.now();
+        for (id, known) in self.world.ids().zip(&mut self.lives) {
+            let node = self.world.node(id);
+            let life = node.map(|_| self.world.life(id));
+            if std::mem::replace(known, life).is_some_and(|known| Some(known) != life) {
+                self.wires.on_crash(now, id);
+            }
+            if let Some(node) = node.filter(|_| !self.world.is_syncing(id)) {
+                for packet in node.take_packets() {
+                    self.wires.send(now, packet);
+                }
+            }
+        }
+    }
+}
+
+/// Returns the server for which a packet is, unless the packet has to wait.
+fn ready_receiver(world: &World<Node>, packet: &Packet) -> Option<NodeId> {
+    let Host::Server(to) = packet.receiver() else { return None };
+    let is_stalled = matches!(packet.sender(), Host::Server(from)
+        if world.links().is_cut(from, to) || world.links().is_clogged(from, to));
+    (!is_stalled && !world.is_paused(to) && !world.is_syncing(to)).then_some(to)
+}

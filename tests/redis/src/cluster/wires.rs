@@ -1,0 +1,172 @@
+//! Connections as TCP has them: bytes arrive in order, in any pieces and after any time, or the connection breaks.
+
+use crate::case::{Case, Streams};
+use labrpc::{NodeId, Rng, SimTime};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+const DELAY: Range<Duration> = Duration::from_micros(50)..Duration::from_millis(1);
+const STALL: Range<Duration> = Duration::ZERO..Duration::from_millis(1_500);
+
+/// How late bytes can arrive that were on their way when their connection broke.
+const STRAGGLING: Range<Duration> = Duration::ZERO..Duration::from_millis(400);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Host {
+    Server(NodeId),
+    Client(usize),
+    Admin,
+}
+
+/// A connection to the port for clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Stream {
+    pub opener: Host,
+    pub server: NodeId,
+    /// The opener uses it only once.
+    pub number: u64,
+}
+
+pub struct Packet {
+    pub stream: Stream,
+    /// Whether it goes to the opener.
+    pub is_reply: bool,
+    pub content: Content,
+}
+
+pub enum Content {
+    /// Asks for the connection, or accepts it.
+    Open,
+    Data(Vec<u8>),
+    /// The sender has closed its direction.
+    End,
+    /// The connection is gone.
+    Reset,
+}
+
+impl Stream {
+    pub fn request(self, content: Content) -> Packet {
+        Packet { stream: self, is_reply: false, content }
+    }
+
+    pub fn reply(self, content: Content) -> Packet {
+        Packet { stream: self, is_reply: true, content }
+    }
+}
+
+impl Packet {
+    pub fn sender(&self) -> Host {
+        if self.is_reply { Host::Server(self.stream.server) } else { self.stream.opener }
+    }
+
+    pub fn receiver(&self) -> Host {
+        if self.is_reply { self.stream.opener } else { Host::Server(self.stream.server) }
+    }
+}
+
+/// Returns the address of a server. It is valid, but nothing ever connects to it.
+pub fn address(server: NodeId) -> String {
+    format!("n{}.invalid:1", server.index())
+}
+
+pub fn server_at(address: &str) -> NodeId {
+    let number = address.strip_prefix('n').and_then(|it| it.split_once('.')?.0.parse().ok());
+    NodeId::new(number.expect("servers know only the addresses of each other"))
+}
+
+pub struct Wires {
+    rng: Rng,
+    chances: Streams,
+    /// Whether connections stall and break.
+    pub has_faults: bool,
+    /// When the last packet of each direction arrives, for the connections that haven't ended.
+    streams: BTreeMap<Stream, [SimTime; 2]>,
+    packets: BTreeMap<(SimTime, u64), Packet>,
+    sent: u64,
+    pub notes: BTreeMap<&'static str, u64>,
+}
+
+impl Wires {
+    pub fn new(case: &Case) -> Self {
+        let (streams, packets, sent, notes) = Default::default();
+        let (rng, chances) = (Rng::stream(case.seed, [2, 0, 0]), case.streams);
+        Self { rng, chances, has_faults: false, streams, packets, sent, notes }
+    }
+
+    pub fn next_arrival(&self) -> Option<SimTime> {
+        self.packets.first_key_value().map(|((at, _), _)| *at)
+    }
+
+    pub fn take_arrived(&mut self, now: SimTime) -> Option<Packet> {
+        self.packets.first_entry().filter(|first| first.key().0 <= now).map(|first| first.remove())
+    }
+
+    pub fn send(&mut self, now: SimTime, packet: Packet) {
+        let Packet { stream, is_reply, .. } = packet;
+        match packet.content {
+            Content::Data(bytes) => return self.send_bytes(now, stream, is_reply, bytes),
+            Content::Reset => return self.end(stream, [now; 2]),
+            Content::Open if !is_reply => drop(self.streams.insert(stream, [now; 2])),
+            Content::Open | Content::End => {}
+        }
+        self.push(now, packet);
+    }
+
+    fn send_bytes(&mut self, now: SimTime, stream: Stream, is_reply: bool, mut bytes: Vec<u8>) {
+        let Streams { cuts, stalls, breaks } = self.chances;
+        let packet = |bytes| Packet { stream, is_reply, content: Content::Data(bytes) };
+        let is_client = matches!(stream.opener, Host::Client(_));
+        if self.has_faults && self.rng.chance(breaks, if is_client { 4_000 } else { 1_000 }) {
+            let is_whole = self.rng.chance(1, 2);
+            if !is_whole {
+                bytes.truncate(self.rng.below(bytes.len() as u64 + 1) as usize);
+            }
+            if is_reply && !is_whole && !is_client {
+                *self.notes.entry("link breaks in a reply").or_default() += 1;
+            }
+            let delay = self.rng.duration(&STRAGGLING) * u32::from(self.rng.chance(1, 2));
+            self.push(now + delay, packet(bytes));
+            return self.end(stream, [now; 2]);
+        }
+        while !bytes.is_empty() {
+            let is_cut = self.rng.chance(cuts, 1_000);
+            let length =
+                bytes.len() - usize::from(is_cut) * self.rng.below(bytes.len() as u64) as usize;
+            let rest = bytes.split_off(length);
+            let is_late = self.has_faults && self.rng.chance(stalls, 1_000);
+            let delay = if is_late { self.rng.duration(&STALL) } else { Duration::ZERO };
+            self.push(now + delay, packet(std::mem::replace(&mut bytes, rest)));
+        }
+    }
+
+    /// Lets a packet arrive soon after `at`, and after all earlier ones.
+    fn push(&mut self, at: SimTime, packet: Packet) {
+        let Some(last) = self.streams.get_mut(&packet.stream) else { return };
+        let last = &mut last[usize::from(packet.is_reply)];
+        *last = at.max(*last) + self.rng.duration(&DELAY);
+        self.sent += 1;
+        self.packets.insert((*last, self.sent), packet);
+    }
+
+    /// Tells the server and the opener, at these times, that their connection is gone.
+    fn end(&mut self, stream: Stream, [server, opener]: [SimTime; 2]) {
+        self.push(server, stream.request(Content::Reset));
+        self.push(opener, stream.reply(Content::Reset));
+        self.streams.remove(&stream);
+    }
+
+    /// Ends a connection to a server that is down.
+    pub fn refuse(&mut self, now: SimTime, stream: Stream) {
+        self.end(stream, [now; 2]);
+    }
+
+    /// Ends the connections of a server. After a power cut, the others notice that late.
+    pub fn on_crash(&mut self, now: SimTime, id: NodeId) {
+        let at = now + self.rng.duration(&STALL) * u32::from(self.rng.chance(1, 3));
+        let is_own = |stream: &&Stream| stream.server == id || stream.opener == Host::Server(id);
+        for stream in self.streams.keys().filter(is_own).copied().collect::<Vec<_>>() {
+            self.end(stream, [at; 2]);
+        }
+    }
+}

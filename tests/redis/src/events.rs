@@ -1,0 +1,97 @@
+//! Counts which answers and refusals occurred. Random cases that never reach one prove nothing about it.
+
+use crate::history::Conversation;
+use crate::model::{COMMANDS, SCRIPTS, Spec};
+use crate::reply::Reply;
+use crate::words::is;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// How often each event occurred.
+pub type Counts = BTreeMap<&'static str, u64>;
+
+const ERRORS: &[&str] = &[
+    "CROSSSLOT Keys in request",
+    "CROSSSLOT this store has several groups",
+    "ERR Protocol error",
+    "ERR cursor",
+    "ERR decrement would overflow",
+    "ERR increment or decrement would overflow",
+    "ERR increment would produce NaN or Infinity",
+    "ERR invalid expire time",
+    "ERR string exceeds maximum allowed size",
+    "ERR syntax error",
+    "ERR the command is too large",
+    "ERR the key has",
+    "ERR the pattern is too long",
+    "ERR the session has already done",
+    "ERR the transaction has more",
+    "ERR the value has",
+    "ERR too large",
+    "ERR too many keys match",
+    "ERR too many watched keys",
+    "ERR unknown command",
+    "ERR unknown script",
+    "ERR unknown session",
+    "ERR value is not a valid float",
+    "ERR value is not an integer",
+    "ERR wrong number of arguments",
+    "ERR …is not possible in a transaction",
+    "EXECABORT",
+    "LOADING",
+    "NOMAJORITY no majority",
+    "NOSCRIPT",
+    "OOM command not allowed: the clients",
+    "OOM command not allowed: the disks",
+    "OOM command not allowed: the store",
+    "UNKNOWN outcome: no majority",
+    "UNKNOWN outcome: the servers remember",
+];
+
+/// The notes of servers and connections that count.
+const NOTES: &[&str] =
+    &["group is silent", "link breaks in a reply", "reads after a tick", "slot has moved"];
+
+const EXEC_DONE: &str = "EXEC";
+const EXEC_PREVENTED: &str = "EXEC prevented by WATCH";
+const REPEATED: &str = "ONCE repeats an answer";
+const RESP3: &str = "null of RESP3";
+const UNANSWERED: &str = "connection ends before an answer";
+
+/// Iterates over all events: errors, commands that succeed, and some others.
+pub fn all() -> impl Iterator<Item = &'static str> {
+    let commands = COMMANDS.iter().chain(SCRIPTS.iter().map(|(spec, ..)| spec));
+    let commands = commands.map(|spec| spec.name).filter(|name| !name.starts_with("EVAL"));
+    let others = [EXEC_DONE, EXEC_PREVENTED, REPEATED, RESP3, UNANSWERED];
+    ERRORS.iter().chain(NOTES).copied().chain(commands).chain(others)
+}
+
+pub fn count(history: &[Conversation], notes: &[(&'static str, u64)]) -> Counts {
+    let mut counts: Counts = notes.iter().filter(|it| NOTES.contains(&it.0)).copied().collect();
+    let mut add = |event| *counts.entry(event).or_default() += 1;
+    let mut answered_once = BTreeSet::new();
+    for request in history.iter().flat_map(|it| &it.requests) {
+        let (words, Some(answer)) = (&request.words, &request.answer) else {
+            add(UNANSWERED);
+            continue;
+        };
+        let replies = match &answer.reply {
+            Reply::Array(replies) => &replies[..],
+            reply => std::slice::from_ref(reply),
+        };
+        for reply in replies.iter().filter(|reply| reply.is_error("")) {
+            ERRORS.iter().copied().filter(|error| reply.is_error(error)).for_each(&mut add);
+        }
+        if answer.nulls.contains(&b'_') {
+            add(RESP3);
+        }
+        match &answer.reply {
+            Reply::Error(_) => {}
+            Reply::Status(status) if status == "QUEUED" => {}
+            Reply::Null if is(&words[0], "EXEC") => add(EXEC_PREVENTED),
+            _ if is(&words[0], "EXEC") => add(EXEC_DONE),
+            _ if is(&words[0], "ONCE") && !answered_once.insert(&words[1..3]) => add(REPEATED),
+            _ => Spec::find(words).iter().for_each(|spec| add(spec.name)),
+        }
+    }
+    counts
+}

@@ -1,0 +1,32 @@
+//! Sends random pipelines of Redis commands to simulated servers under faults, and checks the answers. `README.md` is the
+//! manual.
+//!
+//! Each module uses only modules below it:
+//!
+//! | module | contents |
+//! |---|---|
+//! | `campaign`, `shrink` | run and check many cases; make a failing one smaller |
+//! | `draw` | makes a case from a seed, with its commands |
+//! | `cluster` | runs a case: servers, connections, clients, and changes of groups |
+//! | `events` | counts which answers and refusals occurred |
+//! | `oracle` | checks what clients have seen against the model |
+//! | `model` | what each command does in Redis |
+//! | `case`, `history`, `reply`, `words` | the input and the output of a run |
+
+mod campaign;
+mod case;
+mod cluster;
+mod draw;
+mod events;
+mod history;
+mod model;
+mod oracle;
+mod reply;
+mod shrink;
+mod words;
+
+pub use campaign::{Outcome, Summary, campaign, run, run_with_log};
+pub use case::Case;
+pub use draw::draw;
+pub use history::Failure;
+pub use shrink::shrink;

@@ -1,0 +1,122 @@
+//! The program `redis`: runs random cases, or one from a file.
+
+use clap::Parser;
+use redis::{Case, Failure, campaign, draw, run_with_log, shrink};
+use std::io::{IsTerminal, stderr};
+use std::num::NonZeroUsize;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::{fs, thread};
+
+/// Sends random Redis commands to simulated servers under faults, and checks the answers.
+///
+/// Exit status: 0 if no case failed, 1 if one failed, 2 for invalid arguments or files, 3 if an event never occurred in
+/// 1,000 cases or more.
+#[derive(Parser)]
+#[command(args_conflicts_with_subcommands = true)]
+struct Arguments {
+    /// How many cases to run [default: 1000, or 1 with --seed]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    seeds: Option<u64>,
+    /// The first seed [default: 0]
+    #[arg(long)]
+    seed: Option<u64>,
+    /// How many threads to use [default: one for each core]
+    #[arg(long, value_name = "N")]
+    jobs: Option<NonZeroUsize>,
+    /// Go on after a failure
+    #[arg(long)]
+    keep_going: bool,
+    /// Write a failing case as it is
+    #[arg(long)]
+    no_shrink: bool,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Runs the case in a file, and prints each command with its answer
+    Replay {
+        /// A file such as redis-17.json
+        file: PathBuf,
+        /// Also print each step of the servers
+        #[arg(long)]
+        trace: bool,
+    },
+}
+
+/// Each event should occur in this many cases.
+const ENOUGH: u64 = 1_000;
+
+fn main() -> ExitCode {
+    let arguments = Arguments::parse();
+    let status = match &arguments.command {
+        Some(Command::Replay { file, trace }) => replay(file, *trace),
+        None => fuzz(&arguments),
+    };
+    ExitCode::from(status.unwrap_or_else(|error| {
+        eprintln!("error: {error}");
+        2
+    }))
+}
+
+fn replay(file: &Path, has_trace: bool) -> Result<u8, String> {
+    let text = fs::read_to_string(file).map_err(|error| error.to_string());
+    let case = text.and_then(|text| Case::from_json(&text));
+    let case = case.map_err(|error| format!("can't use {}: {error}", file.display()))?;
+    let (outcome, log) = run_with_log(&case, has_trace);
+    println!("{log}fingerprint {:016x}", outcome.fingerprint);
+    match &outcome.failure {
+        Some(failure) => println!("{failure}"),
+        None if outcome.is_undecided => println!("not decided"),
+        None => println!("passed"),
+    }
+    Ok(outcome.failure.is_some().into())
+}
+
+fn fuzz(arguments: &Arguments) -> Result<u8, String> {
+    let first = arguments.seed.unwrap_or(0);
+    let count = arguments.seeds.unwrap_or(if arguments.seed.is_some() { 1 } else { ENOUGH });
+    let jobs = arguments.jobs.or(thread::available_parallelism().ok()).map_or(1, usize::from);
+    let progress = |text: &str| {
+        if stderr().is_terminal() {
+            eprint!("\r\x1b[K{text}");
+        }
+    };
+    let mut result = Ok(());
+    let summary = campaign(first..first.saturating_add(count), jobs, |seed, outcome| {
+        if let Some(failure) = &outcome.failure {
+            progress("");
+            result = report(seed, failure.clone(), !arguments.no_shrink);
+            if result.is_err() || !arguments.keep_going {
+                return ControlFlow::Break(());
+            }
+        }
+        if (seed - first).is_multiple_of(20) {
+            progress(&format!("{} of {count} cases", seed - first));
+        }
+        ControlFlow::Continue(())
+    });
+    progress("");
+    result?;
+    println!("{summary}");
+    let lacks_event = summary.cases >= ENOUGH && !summary.missing_events().is_empty();
+    Ok(if summary.failed.is_empty() { 3 * u8::from(lacks_event) } else { 1 })
+}
+
+/// Prints a failure, and writes its case to a file.
+fn report(seed: u64, mut failure: Failure, shrinks: bool) -> Result<(), String> {
+    println!("seed {seed}: {failure}");
+    let mut case = draw(seed);
+    if shrinks {
+        (case, failure) = shrink(case, failure);
+        println!("after shrinking: {failure}");
+    }
+    let file = format!("redis-{seed}.json");
+    fs::write(&file, case.to_json(&failure))
+        .map_err(|error| format!("can't write {file}: {error}"))?;
+    println!("To run it again: cargo run --release -p redis -- replay {file}");
+    Ok(())
+}

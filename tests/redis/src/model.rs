@@ -1,0 +1,231 @@
+//! What commands do in a single Redis server, with the limits of `docs/CLIENTS.md`. It shares no code with the store.
+//!
+//! Clients don't know when exactly a command was done, so they don't know exact deadlines either. Where that leaves several
+//! results, a command [chooses](Call::choose), and [`outcomes`] tries every choice.
+
+mod expiry;
+mod keys;
+mod scripts;
+mod strings;
+mod table;
+
+pub use keys::matches;
+pub use scripts::{RELEASE_TEXT, SCRIPTS};
+pub use table::{COMMANDS, Effect, Keys, Spec, Split};
+
+use crate::reply::Reply;
+use crate::words::{show, show_all};
+use expiry::{Deadline, Expiry};
+use labgob::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+pub const MAX_KEY: usize = 64 << 10;
+pub const MAX_VALUE: usize = 8 << 20;
+
+/// The values in the answer to a command or a transaction always fit up to this size. The limit depends on whether it writes.
+const SURELY_RETURNED: usize = 11 << 20;
+
+const TOO_LARGE: &str = "ERR too large…16777216";
+const SYNTAX: &str = "ERR syntax error";
+const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+
+/// An answer, or the [text](Reply::Error) of an error.
+type Done = Result<Reply, &'static str>;
+
+/// A watched key, and a number that no other `WATCH` has.
+pub type Mark = (Bytes, usize);
+
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct State {
+    entries: BTreeMap<Bytes, Entry>,
+    /// The watched keys that haven't changed.
+    unchanged: BTreeSet<Mark>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Entry {
+    value: Bytes,
+    deadline: Option<Deadline>,
+}
+
+/// What happens at one moment.
+#[derive(Clone)]
+pub enum Action {
+    Watch(Mark),
+    /// An `EXEC` that does nothing, because one of these keys has changed.
+    Prevented(Vec<Mark>),
+    /// Commands that are done because none of these keys has changed.
+    Commands(Vec<Mark>, Vec<Step>),
+}
+
+/// A command, and what the client knows of its answer.
+#[derive(Clone)]
+pub struct Step {
+    pub spec: &'static Spec,
+    pub words: Vec<Bytes>,
+    pub reply: Reply,
+    /// Whether keys that the model doesn't see may have prevented it.
+    pub is_optional: bool,
+}
+
+/// Between which times of day an action happens, in milliseconds.
+#[derive(Clone, Copy, Default)]
+pub struct Span {
+    pub from: i64,
+    pub to: i64,
+    /// Whether keys expire in time. Changes of leaders and moves delay that.
+    pub is_punctual: bool,
+}
+
+/// An action under way.
+pub struct Call {
+    state: State,
+    span: Span,
+    /// The choices of this attempt. Further ones are `false`.
+    choices: Vec<bool>,
+    chosen: usize,
+    /// The size of the values that the answer has so far.
+    returned: usize,
+}
+
+/// Returns the states that an action can lead to, with the answers that the client has got. `keys` are those that it
+/// uses, or `None` for all.
+pub fn outcomes(state: &State, action: &Action, keys: Option<&[Bytes]>, span: Span) -> Vec<State> {
+    let (mut states, mut choices) = (Vec::new(), Vec::new());
+    loop {
+        let mut call = Call { state: state.clone(), span, choices, chosen: 0, returned: 0 };
+        for (key, entry) in &state.entries {
+            if let Some(deadline) = entry.deadline
+                && keys.is_none_or(|keys| keys.contains(key))
+                && call.is_over(deadline)
+            {
+                call.remove(key);
+            }
+        }
+        if call.act(action) && !states.contains(&call.state) {
+            states.push(call.state);
+        }
+        choices = call.choices;
+        let Some(last) = choices.iter().rposition(|choice| !choice) else { return states };
+        choices.truncate(last);
+        choices.push(true);
+    }
+}
+
+impl State {
+    pub fn value(&self, key: &[u8]) -> Option<&Bytes> {
+        self.entries.get(key).map(|entry| &entry.value)
+    }
+}
+
+impl Call {
+    /// Returns whether the answers are right.
+    fn act(&mut self, action: &Action) -> bool {
+        match action {
+            Action::Watch(mark) => self.state.unchanged.insert(mark.clone()),
+            Action::Prevented(marks) => !self.unwatch(marks),
+            Action::Commands(marks, steps) => {
+                self.unwatch(marks) && steps.iter().all(|step| self.step(step))
+            }
+        }
+    }
+
+    fn step(&mut self, Step { spec, words, reply, is_optional }: &Step) -> bool {
+        if *is_optional && self.choose() {
+            return true;
+        }
+        let expected = if spec.keys(words).any(|key| key.len() > MAX_KEY) {
+            Err("ERR the key has")
+        } else if spec.effect == Effect::Stores && words.iter().any(|it| it.len() > MAX_VALUE) {
+            Err("ERR the value has")
+        } else {
+            (spec.run)(self, words)
+        };
+        reply.fits(&expected.unwrap_or_else(|error| Reply::Error(error.into())))
+    }
+
+    /// Returns whether all these keys are unchanged.
+    fn unwatch(&mut self, marks: &[Mark]) -> bool {
+        marks.iter().filter(|mark| self.state.unchanged.remove(*mark)).count() == marks.len()
+    }
+
+    /// Returns `false` in one attempt, and `true` in another.
+    fn choose(&mut self) -> bool {
+        if self.chosen == self.choices.len() {
+            self.choices.push(false);
+        }
+        self.chosen += 1;
+        self.choices[self.chosen - 1]
+    }
+
+    fn get(&self, key: &[u8]) -> Option<&Bytes> {
+        self.state.value(key)
+    }
+
+    /// Returns a value for the answer, if that has room for it.
+    fn read(&mut self, key: &[u8]) -> Result<Option<Bytes>, &'static str> {
+        let value = self.get(key).cloned();
+        if let Some(value) = &value {
+            self.take_room(value.len())?;
+        }
+        Ok(value)
+    }
+
+    fn take_room(&mut self, size: usize) -> Result<(), &'static str> {
+        self.returned += size;
+        if self.returned > SURELY_RETURNED && self.choose() { Err(TOO_LARGE) } else { Ok(()) }
+    }
+
+    fn put(&mut self, key: &Bytes, value: Bytes, expiry: Expiry) {
+        let old = self.state.entries.remove(key);
+        self.state.unchanged.retain(|(watched, _)| watched != key);
+        let deadline = match expiry {
+            Expiry::Over => return,
+            Expiry::Keep => old.and_then(|old| old.deadline),
+            Expiry::Never => None,
+            Expiry::At(deadline) => Some(deadline),
+        };
+        self.state.entries.insert(key.clone(), Entry { value, deadline });
+    }
+
+    /// Changes when a key expires. Returns whether it exists.
+    fn expire(&mut self, key: &Bytes, expiry: Expiry) -> bool {
+        self.get(key).cloned().map(|value| self.put(key, value, expiry)).is_some()
+    }
+
+    fn remove(&mut self, key: &Bytes) -> bool {
+        self.expire(key, Expiry::Over)
+    }
+}
+
+/// Reads a number, which has only one spelling.
+pub fn integer(word: &[u8]) -> Result<i64, &'static str> {
+    let number = str::from_utf8(word).ok().and_then(|text| text.parse::<i64>().ok());
+    number.filter(|number| number.to_string().as_bytes() == word).ok_or(NOT_AN_INTEGER)
+}
+
+impl fmt::Display for State {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let entries = self.entries.iter().map(|(key, Entry { value, deadline })| {
+            let note = if deadline.is_some() { " (expires)" } else { "" };
+            format!("{} = {}{note}", show(key), show(value))
+        });
+        write!(f, "[{}]", entries.collect::<Vec<_>>().join(", "))
+    }
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Watch((key, _)) => write!(f, "WATCH {}", show(key)),
+            Self::Prevented(_) => f.write_str("EXEC -> nil"),
+            Self::Commands(marks, steps) => {
+                let marks = marks.iter().map(|(key, _)| format!("{} is unchanged", show(key)));
+                let steps =
+                    steps.iter().map(|it| format!("{} -> {}", show_all(&it.words), it.reply));
+                f.write_str(&marks.chain(steps).collect::<Vec<_>>().join("; "))
+            }
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Keys that expire. All times are in milliseconds.
+
+use super::{Call, Done, SYNTAX, Span, integer};
+use crate::reply::Reply;
+use crate::words::is;
+use labgob::Bytes;
+
+/// How much rounding can add to a time.
+const ROUNDING: i64 = 20;
+
+const INVALID: &str = "ERR invalid expire time";
+
+/// What clients know of the time at which a key expires.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Deadline {
+    earliest: i64,
+    latest: i64,
+    /// The time that was left at the start, at most.
+    longest: i64,
+}
+
+/// What a write does to the deadline of its key.
+#[derive(Clone, Copy)]
+pub enum Expiry {
+    Keep,
+    Never,
+    At(Deadline),
+    /// The key is deleted.
+    Over,
+}
+
+/// How a client writes a time.
+#[derive(Clone, Copy)]
+pub struct Unit {
+    millis: i64,
+    is_absolute: bool,
+}
+
+pub const EX: Unit = Unit { millis: 1_000, is_absolute: false };
+pub const PX: Unit = Unit { millis: 1, is_absolute: false };
+pub const EXAT: Unit = Unit { millis: 1_000, is_absolute: true };
+pub const PXAT: Unit = Unit { millis: 1, is_absolute: true };
+
+impl Unit {
+    pub fn named(option: &[u8]) -> Option<Self> {
+        let units = [("EX", EX), ("PX", PX), ("EXAT", EXAT), ("PXAT", PXAT)];
+        units.into_iter().find(|(name, _)| is(option, name)).map(|(_, unit)| unit)
+    }
+}
+
+impl Deadline {
+    pub fn later(self, by: i64) -> Self {
+        let [earliest, latest, longest] =
+            [self.earliest, self.latest, self.longest].map(|time| time.saturating_add(by));
+        Self { earliest, latest, longest }
+    }
+
+    /// Returns the least and the most time that can be left.
+    fn left(self, span: Span) -> (i64, i64) {
+        ((self.earliest - span.to).max(0), self.longest.min(self.latest - span.from))
+    }
+}
+
+impl Call {
+    pub(super) fn is_over(&mut self, deadline: Deadline) -> bool {
+        self.span.from > deadline.latest || self.span.to >= deadline.earliest && self.choose()
+    }
+
+    pub(super) fn deadline(&self, key: &[u8]) -> Option<Deadline> {
+        self.state.entries.get(key)?.deadline
+    }
+
+    pub(super) fn expiry(&self, unit: Unit, time: &[u8]) -> Result<Expiry, &'static str> {
+        let Span { from, to, is_punctual } = self.span;
+        let time = integer(time)?.checked_mul(unit.millis).ok_or(INVALID)?;
+        let earliest = time.checked_add(if unit.is_absolute { 0 } else { from }).ok_or(INVALID)?;
+        if earliest <= from {
+            return Ok(Expiry::Over);
+        }
+        let longest = (earliest - from).saturating_add(ROUNDING);
+        let latest = if is_punctual { to.saturating_add(longest) } else { i64::MAX };
+        Ok(Expiry::At(Deadline { earliest, latest, longest }))
+    }
+
+    pub(super) fn positive_expiry(&self, unit: Unit, time: &[u8]) -> Result<Expiry, &'static str> {
+        if integer(time)? > 0 { self.expiry(unit, time) } else { Err(INVALID) }
+    }
+
+    pub(super) fn persist(&mut self, key: &Bytes) -> bool {
+        self.deadline(key).is_some() && self.expire(key, Expiry::Never)
+    }
+
+    pub(super) fn time_left(&self, key: &[u8], unit: Unit) -> Reply {
+        let Some(deadline) = self.deadline(key) else {
+            return Reply::Integer(if self.get(key).is_some() { -1 } else { -2 });
+        };
+        let (least, most) = deadline.left(self.span);
+        let (from, to) = if unit.is_absolute { (self.span.from, self.span.to) } else { (0, 0) };
+        let round = |time: i64| time.saturating_add(unit.millis / 2) / unit.millis;
+        Reply::Between(round(from + least), round(most.saturating_add(to)))
+    }
+
+    /// Returns whether the first deadline is before the second one by more than `margin`.
+    fn is_before(&mut self, first: Deadline, second: Deadline, margin: i64) -> bool {
+        let (first, second) = (first.left(self.span), second.left(self.span));
+        first.1.saturating_add(margin) < second.0 || first.0 < second.1 && self.choose()
+    }
+}
+
+pub fn expire(call: &mut Call, words: &[Bytes], unit: Unit) -> Done {
+    const OPTIONS: [&str; 4] = ["NX", "XX", "GT", "LT"];
+    let (key, options) = (&words[1], &words[3..]);
+    if !options.iter().all(|option| OPTIONS.iter().any(|name| is(option, name))) {
+        return Err("ERR Unsupported option");
+    }
+    let [nx, xx, gt, lt] = OPTIONS.map(|name| options.iter().any(|option| is(option, name)));
+    if nx && (xx || gt || lt) || gt && lt {
+        return Err("ERR …at the same time are not compatible");
+    }
+    let expiry = call.expiry(unit, &words[2])?;
+    let is_met = match (call.deadline(key), expiry) {
+        (None, _) => !xx && !gt,
+        (Some(old), Expiry::At(new)) if gt || lt => {
+            let (first, second) = if gt { (old, new) } else { (new, old) };
+            // Times of day that are this close count as equal, but the key may get the new one.
+            let margin = if unit.is_absolute { 500 } else { 0 };
+            let is_met = call.is_before(first, second, margin);
+            if !is_met && unit.is_absolute && call.is_before(first, second, margin) {
+                call.expire(key, expiry);
+            }
+            is_met
+        }
+        (Some(_), _) => !nx && !gt,
+    };
+    Ok((is_met && call.expire(key, expiry)).into())
+}
+
+pub fn get_and_expire(call: &mut Call, words: &[Bytes]) -> Done {
+    let key = &words[1];
+    let expiry = match &words[2..] {
+        [] => None,
+        [option] if is(option, "PERSIST") => call.deadline(key).map(|_| Expiry::Never),
+        [unit, time] => Some(call.positive_expiry(Unit::named(unit).ok_or(SYNTAX)?, time)?),
+        _ => return Err(SYNTAX),
+    };
+    let value = call.read(key);
+    // No command of the store reads and expires a key, so this happens even if the value doesn't fit. The error must say so.
+    if expiry.is_some_and(|expiry| call.expire(key, expiry)) && value.is_err() {
+        return Err("ERR too large…The key has its new time limit");
+    }
+    Ok(value?.into())
+}

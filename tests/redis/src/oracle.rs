@@ -1,0 +1,72 @@
+//! Checks what clients have seen against the promises of `docs/CLIENTS.md`.
+//!
+//! | module | job |
+//! |---|---|
+//! | `connection` | follows one connection through its transactions, and finds the operations on keys |
+//! | `refusals` | decides whether a refusal is allowed, and what it says about the command |
+//! | `pages` | turns the answers to `KEYS`, `SCAN` and `RANDOMKEY` into reads of single keys |
+//! | `once` | joins the copies of a write with `ONCE` |
+//! | `slots` | splits operations by slot, for a store with groups |
+//! | `search` | looks for an order of the operations that explains their answers |
+
+mod connection;
+mod once;
+mod pages;
+mod refusals;
+mod search;
+mod slots;
+
+use crate::case::Case;
+use crate::history::{Conversation, Failure};
+use crate::model::{Action, Effect, MAX_KEY, Spec};
+use crate::words::is;
+use labgob::Bytes;
+use labrpc::SimTime;
+use std::collections::BTreeSet;
+
+/// Something that takes effect at one moment, if at all.
+#[derive(Clone)]
+struct Op {
+    /// Its connection, and its place there. `None` if it has no order with other commands.
+    place: Option<(usize, usize)>,
+    /// Whether it belongs to the session of its connection, and not to one of `ONCE`.
+    is_in_session: bool,
+    /// When its first command was sent. Times of day count from then.
+    began: SimTime,
+    sent: SimTime,
+    /// `None` if it may or may not have taken effect, and may still do so.
+    answered: Option<SimTime>,
+    action: Action,
+}
+
+/// What the check of a run knows beforehand.
+struct Facts<'a> {
+    case: &'a Case,
+    /// The keys that may ever have had a value.
+    keys: BTreeSet<Bytes>,
+    end: SimTime,
+}
+
+/// Checks a run that has ended at the time `end`. Returns whether the search has come to a result.
+pub fn check(case: &Case, history: &[Conversation], end: SimTime) -> Result<bool, Failure> {
+    let mut keys = BTreeSet::new();
+    for request in history.iter().flat_map(|it| &it.requests) {
+        let is_once = is(&request.words[0], "ONCE") && request.words.len() > 3;
+        let words = &request.words[if is_once { 3 } else { 0 }..];
+        if let Ok(spec @ Spec { effect: Effect::Stores, .. }) = Spec::find(words) {
+            keys.extend(spec.keys(words).filter(|key| key.len() <= MAX_KEY).cloned());
+        }
+    }
+    let facts = Facts { case, keys, end };
+    let (mut ops, mut copies) = (Vec::new(), Vec::new());
+    for (number, conversation) in history.iter().enumerate() {
+        connection::read(&facts, number, conversation, &mut ops, &mut copies)?;
+    }
+    ops.extend(once::join(copies)?);
+    let parts = if case.groups > 1 { slots::split(&facts, &ops) } else { vec![ops] };
+    let mut is_decided = true;
+    for part in parts {
+        is_decided &= search::explain(&facts, &part)?;
+    }
+    Ok(is_decided)
+}

@@ -1,0 +1,311 @@
+//! Follows one connection: its protocol, its transaction and its watched keys. Checks the answers that depend on no key.
+
+use super::once::Copy;
+use super::pages::Pages;
+use super::refusals::{self, Fate, MAX_COMMAND, WRONG, size};
+use super::{Facts, Op};
+use crate::history::{Conversation, Failure, Request};
+use crate::model::{self, Action, Effect, Keys, MAX_KEY, Mark, Span, Spec, State, Step, integer};
+use crate::reply::Reply;
+use crate::words::{garbage, is};
+use labgob::Bytes;
+use labrpc::SimTime;
+
+/// How many bytes of watched keys the servers remember at least.
+const MIN_WATCHED: usize = 1 << 20;
+
+type Checked = Result<(), Failure>;
+
+struct Reader<'a, 'b> {
+    facts: &'a Facts<'a>,
+    ops: &'b mut Vec<Op>,
+    copies: &'b mut Vec<Copy<'a>>,
+    /// The number of the connection, and that of the present command.
+    place: (usize, usize),
+    is_resp3: bool,
+    transaction: Option<Transaction>,
+    watched: Watched,
+    pages: Pages,
+    /// Whether the server must close the connection, and do nothing more.
+    is_closing: bool,
+}
+
+struct Transaction {
+    began: SimTime,
+    steps: Vec<Step>,
+    is_aborted: bool,
+}
+
+#[derive(Default)]
+struct Watched {
+    /// They count only if an `EXEC` follows.
+    marks: Vec<(Mark, Op)>,
+    has_failed: bool,
+}
+
+/// Adds the operations of a connection to `ops`, and those with `ONCE` to `copies`.
+pub(super) fn read<'a>(
+    facts: &'a Facts<'a>,
+    number: usize,
+    conversation: &'a Conversation,
+    ops: &mut Vec<Op>,
+    copies: &mut Vec<Copy<'a>>,
+) -> Checked {
+    let (is_resp3, transaction, watched, pages, is_closing) = Default::default();
+    let place = (number, 0);
+    let mut reader =
+        Reader { facts, ops, copies, place, is_resp3, transaction, watched, pages, is_closing };
+    for request in &conversation.requests {
+        match (reader.is_closing, request.answer.is_some()) {
+            (true, false) => {}
+            (true, true) => return Err(request.failure("one answer", "it follows the last answer")),
+            (false, false) if conversation.is_closed => {
+                return Err(request.failure("one answer", "the server has closed the connection"));
+            }
+            (false, _) => {
+                reader.place.1 += 1;
+                reader.read(request)?;
+                reader.check_nulls(request)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn expect(request: &Request, expected: &Reply) -> Checked {
+    if request.reply().is_none_or(|reply| reply.fits(expected)) {
+        return Ok(());
+    }
+    Err(request.failure(WRONG, &format!("expected {expected}")))
+}
+
+fn expect_error(request: &Request, error: &str) -> Checked {
+    expect(request, &Reply::Error(error.into()))
+}
+
+fn step(spec: &'static Spec, words: &[Bytes]) -> Step {
+    Step { spec, words: words.to_vec(), reply: Reply::Any, is_optional: false }
+}
+
+impl<'a> Reader<'a, '_> {
+    fn read(&mut self, request: &'a Request) -> Checked {
+        let words = &request.words[..];
+        if garbage(words).is_some() {
+            self.is_closing = true;
+            return expect_error(request, "ERR Protocol error");
+        }
+        if size(words) > MAX_COMMAND {
+            return self.refuse(request, "ERR the command is too large");
+        }
+        let queued = self.transaction.as_ref().map(|it| &it.steps[..]);
+        if refusals::is_too_much(self.facts, request, queued)? {
+            return self.refuse(request, "");
+        }
+        if request.reply().is_some_and(|reply| reply.is_error("LOADING")) {
+            self.is_closing = true;
+            return refusals::check_trouble(self.facts, request);
+        }
+        let (name, is_open) = (words[0].to_ascii_uppercase(), self.transaction.is_some());
+        match (&name[..], &words[1..]) {
+            (b"MULTI", []) if is_open => expect_error(request, "ERR MULTI calls can not be nested"),
+            (b"MULTI", []) => {
+                let (began, steps) = (request.sent, Vec::new());
+                self.transaction = Some(Transaction { began, steps, is_aborted: false });
+                expect(request, &Reply::ok())
+            }
+            (b"EXEC" | b"DISCARD", []) if !is_open => expect_error(request, "ERR …without MULTI"),
+            (b"EXEC", []) => self.exec(request),
+            (b"DISCARD", []) => {
+                (self.transaction, self.watched) = Default::default();
+                expect(request, &Reply::ok())
+            }
+            (b"RESET", []) => {
+                (self.transaction, self.watched, self.is_resp3) = Default::default();
+                expect(request, &Reply::Status("RESET".into()))
+            }
+            (b"QUIT", _) => {
+                self.is_closing = true;
+                expect(request, &Reply::ok())
+            }
+            (b"WATCH", [_, ..]) if is_open => expect_error(request, "ERR WATCH inside MULTI"),
+            (b"WATCH", [_, ..]) => self.watch(request),
+            (b"GETDEL" | b"KEYS", [_]) | (b"RANDOMKEY", []) | (b"ONCE", [_, _, _, ..])
+                if is_open =>
+            {
+                self.refuse(request, "ERR …is not possible in a transaction")
+            }
+            (b"ONCE", [_, _, _, ..]) => self.once(request),
+            (b"HELLO" | b"SESSION" | b"SCAN", _) if is_open => {
+                Err(request.failure("model", "the model doesn't know this in a transaction"))
+            }
+            (b"HELLO", [version]) => self.hello(request, version),
+            (b"SESSION", []) => match request.reply() {
+                None | Some(Reply::Bulk(_)) => Ok(()),
+                _ => Err(request.failure(WRONG, "expected a session")),
+            },
+            _ => match Spec::find(words) {
+                Ok(spec) => self.command(request, step(spec, words)),
+                Err(error) => self.refuse(request, error),
+            },
+        }
+    }
+
+    /// Expects an error that also prevents the transaction under way.
+    fn refuse(&mut self, request: &Request, error: &str) -> Checked {
+        if let Some(transaction) = &mut self.transaction {
+            transaction.is_aborted = true;
+        }
+        expect_error(request, error)
+    }
+
+    fn hello(&mut self, request: &Request, version: &[u8]) -> Checked {
+        let Ok(version @ (2 | 3)) = integer(version) else {
+            return expect_error(request, "NOPROTO");
+        };
+        self.is_resp3 = version == 3;
+        let mut elements = vec![Reply::Any; 14];
+        elements[5] = Reply::Integer(version);
+        expect(request, &Reply::Array(elements))
+    }
+
+    fn check_nulls(&self, request: &Request) -> Checked {
+        let Some(answer) = &request.answer else { return Ok(()) };
+        let is_array = answer.reply == Reply::Null && is(&request.words[0], "EXEC");
+        let expected = match (self.is_resp3, is_array) {
+            (true, _) => b'_',
+            (false, true) => b'*',
+            (false, false) => b'$',
+        };
+        if answer.nulls.iter().all(|null| *null == expected) {
+            return Ok(());
+        }
+        Err(request.failure(WRONG, &format!("a null must begin with {}", char::from(expected))))
+    }
+
+    fn op(&self, request: &Request, fate: Fate<'_>, action: Action) -> Op {
+        let is_known = matches!(fate, Fate::Answered(_));
+        let answered = request.answer.as_ref().filter(|_| is_known).map(|answer| answer.at);
+        let (place, sent) = (Some(self.place), request.sent);
+        Op { place, is_in_session: true, began: sent, sent, answered, action }
+    }
+
+    fn command(&mut self, request: &Request, mut step: Step) -> Checked {
+        if let Some(transaction) = &mut self.transaction {
+            transaction.steps.push(step);
+            return expect(request, &Reply::Status("QUEUED".into()));
+        }
+        if step.spec.name == "UNWATCH" {
+            self.watched = Watched::default();
+        }
+        let fate = refusals::fate(self.facts, request, &[], std::slice::from_ref(&step), false)?;
+        match fate {
+            Fate::Answered(reply) => step.reply = reply.clone(),
+            Fate::Unknown if step.spec.effect != Effect::Reads => {}
+            Fate::Unknown | Fate::Refused => return Ok(()),
+        }
+        if step.spec.keys == Keys::None {
+            return check_alone(request, step);
+        }
+        let (name, op) = (step.spec.name, self.op(request, fate, one(step)));
+        if ["KEYS", "SCAN", "RANDOMKEY"].contains(&name) {
+            return self.pages.read(self.facts, request, &op, self.ops);
+        }
+        self.ops.push(op);
+        Ok(())
+    }
+
+    fn once(&mut self, request: &'a Request) -> Checked {
+        let words = &request.words;
+        let mut step = match Spec::find(&words[3..]) {
+            _ if !words[1].contains(&b'-') => return expect_error(request, "ERR unknown session"),
+            Ok(spec) if spec.effect != Effect::Reads => step(spec, &words[3..]),
+            _ => return expect_error(request, "ERR"),
+        };
+        let fate = refusals::fate(self.facts, request, &[], std::slice::from_ref(&step), true)?;
+        if let Fate::Answered(reply) = fate {
+            step.reply = reply.clone();
+        }
+        let op = Op { is_in_session: false, ..self.op(request, fate, one(step)) };
+        self.copies.push(Copy { request, fate, op });
+        Ok(())
+    }
+
+    fn watch(&mut self, request: &Request) -> Checked {
+        let keys = &request.words[1..];
+        if keys.iter().any(|key| key.len() > MAX_KEY) {
+            return expect_error(request, "ERR the key has");
+        }
+        let fate = refusals::fate(self.facts, request, &[], &[], false)?;
+        let Fate::Answered(reply) = fate else {
+            // Without an answer, the keys may be watched. An `EXEC` has no answer either then, so it may be done or not.
+            self.watched.has_failed |= request.answer.is_some();
+            return Ok(());
+        };
+        for key in keys {
+            if self.watched.marks.iter().all(|((watched, _), _)| watched != key) {
+                let mark = (key.clone(), self.place.0 << 16 | self.place.1);
+                self.watched
+                    .marks
+                    .push((mark.clone(), self.op(request, fate, Action::Watch(mark))));
+            }
+        }
+        let size: usize = self.watched.marks.iter().map(|((key, _), _)| key.len() + 64).sum();
+        if size > MIN_WATCHED && reply.is_error("ERR too many watched keys") {
+            self.watched.has_failed = true;
+            return Ok(());
+        }
+        expect(request, &Reply::ok())
+    }
+
+    fn exec(&mut self, request: &Request) -> Checked {
+        let Transaction { began, mut steps, is_aborted } =
+            self.transaction.take().expect("MULTI has come before");
+        let Watched { marks, has_failed } = std::mem::take(&mut self.watched);
+        if is_aborted {
+            return expect_error(request, "EXECABORT");
+        } else if has_failed {
+            return expect(request, &Reply::Null);
+        }
+        let (marks, watches): (Vec<_>, Vec<_>) = marks.into_iter().unzip();
+        let fate = refusals::fate(self.facts, request, &marks, &steps, true)?;
+        let action = match fate {
+            Fate::Refused => return Ok(()),
+            Fate::Unknown => Action::Commands(marks, steps),
+            Fate::Answered(Reply::Null) if !marks.is_empty() => {
+                // The keys of a slot that has moved count as changed.
+                if !self.facts.case.changes.is_empty() {
+                    return Ok(());
+                }
+                Action::Prevented(marks)
+            }
+            Fate::Answered(Reply::Array(replies)) if replies.len() == steps.len() => {
+                for (step, reply) in steps.iter_mut().zip(replies) {
+                    step.reply = reply.clone();
+                    if step.spec.keys == Keys::None {
+                        check_alone(request, step.clone())?;
+                    }
+                }
+                Action::Commands(marks, steps)
+            }
+            Fate::Answered(_) => {
+                return Err(request.failure(WRONG, &format!("expected {} answers", steps.len())));
+            }
+        };
+        let op = Op { began, ..self.op(request, fate, action) };
+        self.ops.extend(watches.into_iter().chain([op]));
+        Ok(())
+    }
+}
+
+fn one(step: Step) -> Action {
+    Action::Commands(Vec::new(), vec![step])
+}
+
+/// Checks a command whose answer depends on no key.
+fn check_alone(request: &Request, step: Step) -> Checked {
+    let action = one(step);
+    if model::outcomes(&State::default(), &action, None, Span::default()).is_empty() {
+        return Err(request.failure(WRONG, &format!("`{action}` is wrong")));
+    }
+    Ok(())
+}

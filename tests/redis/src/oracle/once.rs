@@ -1,0 +1,45 @@
+//! Joins the copies of a write with `ONCE` into one operation.
+
+use super::Op;
+use super::refusals::Fate;
+use crate::history::{Failure, Request};
+use crate::model::integer;
+use std::collections::BTreeMap;
+
+const SUPERSEDED: &str = "ERR the session has already done a command with a higher number";
+
+/// One of the times that a write was sent.
+pub(super) struct Copy<'a> {
+    pub request: &'a Request,
+    pub fate: Fate<'a>,
+    pub op: Op,
+}
+
+pub(super) fn join(mut copies: Vec<Copy<'_>>) -> Result<Vec<Op>, Failure> {
+    copies.sort_by_key(|copy| copy.op.sent);
+    let (mut writes, mut highest) = (BTreeMap::<_, (Op, Option<_>)>::new(), BTreeMap::new());
+    for Copy { request, fate, op } in copies {
+        let (session, number) = (&request.words[1], integer(&request.words[2]).unwrap_or(0));
+        let highest = highest.entry(session).or_insert(number);
+        *highest = number.max(*highest);
+        let reply = match fate {
+            Fate::Answered(reply) if reply.is_error(SUPERSEDED) && number < *highest => continue,
+            Fate::Refused => continue,
+            Fate::Unknown => None,
+            Fate::Answered(reply) => Some(reply),
+        };
+        match (writes.get_mut(&(session, number)), reply) {
+            (None, _) => drop(writes.insert((session, number), (op, reply))),
+            (Some((_, Some(first))), Some(reply)) if *first != reply => {
+                return Err(request.failure("once", &format!("the first answer was {first}")));
+            }
+            (Some((_, Some(_))), _) => {}
+            // Any of the copies may be the one that takes effect.
+            (Some((first, answer)), _) => {
+                (*first, *answer) =
+                    (Op { place: None, began: first.began, sent: first.sent, ..op }, reply);
+            }
+        }
+    }
+    Ok(writes.into_values().map(|(op, _)| op).collect())
+}

@@ -1,0 +1,153 @@
+//! Decides whether a refusal is allowed, and what it says about its command.
+
+use super::Facts;
+use crate::history::{Failure, Request};
+use crate::model::{Effect, Keys, MAX_VALUE, Mark, Split, Step, integer};
+use crate::reply::Reply;
+use crate::words::is;
+use kvraft::slots::slot_of;
+use labgob::Bytes;
+use std::collections::BTreeSet;
+
+/// The property that an answer violates if no state of the keys explains it.
+pub const WRONG: &str = "answer";
+
+pub const MAX_COMMAND: usize = 16 << 20;
+
+/// Commands up to this size are taken even beyond `--max-input`.
+const SHORT_COMMAND: usize = 64 << 10;
+
+/// Deletions up to this size are taken even while disks are full. Their encoding is a little longer.
+const SHORT_DELETION: usize = 2_000_000;
+
+const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data";
+const DISK_FULL: &str = "OOM command not allowed: the disks";
+const CROWDED: &str = "OOM command not allowed: the clients";
+
+/// What the client knows of a command.
+#[derive(Clone, Copy)]
+pub enum Fate<'a> {
+    Answered(&'a Reply),
+    /// It may have taken effect, or may still do so.
+    Unknown,
+    /// It has changed nothing.
+    Refused,
+}
+
+pub fn size(words: &[Bytes]) -> usize {
+    words.iter().map(|word| word.len() + 64).sum()
+}
+
+/// Returns how much room a command takes at most: servers repeat some arguments, and fill the gap of `SETRANGE`.
+fn room(words: &[Bytes]) -> usize {
+    let offset = words.get(2).filter(|_| is(&words[0], "SETRANGE"));
+    let gap = offset.and_then(|offset| usize::try_from(integer(offset).ok()?).ok());
+    let is_script = is(&words[0], "EVAL") || is(&words[0], "EVALSHA");
+    size(words) * if is_script { 9 } else { 2 } + gap.unwrap_or(0).min(MAX_VALUE)
+}
+
+fn allow(is_allowed: bool, request: &Request, why_not: &str) -> Result<(), Failure> {
+    if is_allowed { Ok(()) } else { Err(request.failure("refusal", why_not)) }
+}
+
+/// Returns whether a command is refused for its size, together with those that are queued since `MULTI`.
+pub(super) fn is_too_much(
+    facts: &Facts<'_>,
+    request: &Request,
+    queued: Option<&[Step]>,
+) -> Result<bool, Failure> {
+    let Some(reply) = request.reply() else { return Ok(false) };
+    let total = |measure: fn(&[Bytes]) -> usize| -> usize {
+        let earlier = queued.unwrap_or_default().iter().map(|step| measure(&step.words));
+        earlier.sum::<usize>() + measure(&request.words)
+    };
+    let is_allowed = if reply.is_error(CROWDED) {
+        let words = &request.words[if is(&request.words[0], "ONCE") { 3 } else { 0 }..];
+        facts.case.limits.max_input.is_some() && total(room).max(room(words)) > SHORT_COMMAND
+    } else if reply.is_error("ERR the transaction has more than") {
+        total(room) > MAX_COMMAND
+    } else {
+        let is_queued = *reply == Reply::Status("QUEUED".into());
+        allow(!is_queued || total(size) <= MAX_COMMAND, request, "the transaction is too large")?;
+        return Ok(false);
+    };
+    allow(is_allowed, request, "the command is below the limit").map(|()| true)
+}
+
+/// Checks an error that only a fault explains.
+pub(super) fn check_trouble(facts: &Facts<'_>, request: &Request) -> Result<(), Failure> {
+    // If one of several groups has forgotten the session, the client learns only that a part has no answer.
+    let may_forget = facts.case.groups > 1 && facts.case.limits.sessions.is_some();
+    allow(may_forget || !facts.case.is_quiet(), request, "there is no fault")
+}
+
+/// Returns what the answer says about some commands. `is_one` tells whether they are in a transaction, or have `ONCE`.
+pub(super) fn fate<'a>(
+    facts: &Facts<'_>,
+    request: &'a Request,
+    marks: &[Mark],
+    steps: &[Step],
+    is_one: bool,
+) -> Result<Fate<'a>, Failure> {
+    let Some(reply) = request.reply() else { return Ok(Fate::Unknown) };
+    let replies = match reply {
+        Reply::Array(replies) if is(&request.words[0], "EXEC") => &replies[..],
+        _ => std::slice::from_ref(reply),
+    };
+    let is_full = |reply: &Reply| reply.is_error(STORE_FULL) || reply.is_error(DISK_FULL);
+    if let Some(refusal) = replies.iter().find(|reply| is_full(reply)) {
+        check_room(facts, request, steps, refusal)?;
+        let is_done =
+            |(step, reply): (&Step, &Reply)| step.spec.keys != Keys::None && !reply.is_error("");
+        allow(!steps.iter().zip(replies).any(is_done), request, "only a part is refused")?;
+        let is_partial = reply.is_error("…The keys of other groups are deleted");
+        return Ok(if is_partial && !is_one { Fate::Unknown } else { Fate::Refused });
+    }
+    if reply.is_error("CROSSSLOT") {
+        let is_allowed = facts.case.groups > 1 && crosses_slots(marks, steps.iter(), is_one);
+        allow(is_allowed, request, "it needs no two slots at one moment")?;
+        return Ok(Fate::Refused);
+    }
+    if reply.is_error("UNKNOWN outcome: the servers remember only recent writes") {
+        return Ok(Fate::Unknown);
+    }
+    if reply.is_error("UNKNOWN") || reply.is_error("NOMAJORITY") {
+        check_trouble(facts, request)?;
+        return Ok(if reply.is_error("UNKNOWN") { Fate::Unknown } else { Fate::Refused });
+    }
+    // After a fault, a server may not know yet that there are groups.
+    if facts.case.joined > 1 && facts.case.is_quiet() && !reply.is_error("") {
+        let valid = steps.iter().zip(replies).filter(|(_, reply)| !reply.is_error(""));
+        let crosses = crosses_slots(marks, valid.map(|(step, _)| step), is_one);
+        allow(!crosses, request, "expected CROSSSLOT")?;
+    }
+    Ok(Fate::Answered(reply))
+}
+
+fn check_room(
+    facts: &Facts<'_>,
+    request: &Request,
+    steps: &[Step],
+    refusal: &Reply,
+) -> Result<(), Failure> {
+    let stores = steps.iter().any(|step| step.spec.effect == Effect::Stores);
+    let is_long = steps.iter().map(|step| size(&step.words)).sum::<usize>() > SHORT_DELETION;
+    let is_disk = refusal.is_error(DISK_FULL);
+    allow(stores || is_disk && is_long, request, "it needs no room")?;
+    allow(is_disk || facts.case.limits.max_data.is_some(), request, "the store has no limit")
+}
+
+/// Returns whether commands need keys of several slots at one moment.
+fn crosses_slots<'a>(marks: &[Mark], steps: impl Iterator<Item = &'a Step>, is_one: bool) -> bool {
+    let mut slots: BTreeSet<_> = marks.iter().map(|(key, _)| slot_of(key)).collect();
+    for Step { spec, words, .. } in steps {
+        let is_split = spec.keys == Keys::All
+            || spec.keys == Keys::Each && matches!(spec.split, Split::Sum | Split::Elements);
+        if is_one && spec.keys == Keys::All {
+            return true;
+        } else if is_one || !is_split {
+            slots.extend(spec.keys(words).map(|key| slot_of(key)));
+        }
+    }
+    slots.len() > 1
+}

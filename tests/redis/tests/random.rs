@@ -1,0 +1,68 @@
+//! Random cases, and the tools around them.
+
+use redis::{Case, campaign, draw, run, shrink};
+use std::ops::ControlFlow;
+
+/// Planted bugs name this test.
+#[test]
+fn random_cases_pass_and_reach_every_answer() {
+    let summary = campaign(0..600, 1, |seed, outcome| match &outcome.failure {
+        Some(failure) => panic!("cargo run --release -p redis -- --seed {seed}\n{failure}"),
+        None => ControlFlow::Continue(()),
+    });
+    assert_eq!(summary.missing_events(), [""; 0]);
+    assert!(summary.undecided.len() <= 6, "not decided: {:?}", summary.undecided);
+}
+
+#[test]
+fn the_number_of_jobs_changes_nothing() {
+    let [one, three] = [1, 3].map(|jobs| campaign(0..24, jobs, |_, _| ControlFlow::Continue(())));
+    assert_eq!(one, three);
+}
+
+/// The model expects an error for bytes that begin with `!`. These are a valid command, so the server seems to be wrong.
+const FAILING: &str = r#"{
+    "seed": 5, "groups": 2, "joined": 2, "servers": 3, "network": "reliable", "fault_phase_ms": 500,
+    "limits": {"max_data": 400, "max_input": null, "log_limit": 2048, "sessions": null},
+    "streams": {"cuts": 300, "stalls": 10, "breaks": 0},
+    "faults": ["100ms crash n4", "200ms restart n4"],
+    "changes": [[50, "balance"]],
+    "clients": [
+        [{"commands": ["SET a 1", "GET a"]}],
+        [{"commands": ["INCR b"]}, {"at_ms": 300, "commands": ["GET b", "!PING%0d%0a", "DEL b"]}]
+    ]
+}"#;
+
+#[test]
+fn a_failure_shrinks_and_its_file_replays() {
+    let case = Case::from_json(FAILING).unwrap();
+    let failure = run(&case).failure.unwrap();
+    let (small, failure) = shrink(case, failure);
+    let text = small.to_json(&failure);
+    let file: serde_json::Value = serde_json::from_str(&text).unwrap();
+    assert_eq!(file["clients"], serde_json::json!([[{"at_ms": 300, "commands": ["!PING%0d%0a"]}]]));
+    assert_eq!((&file["groups"], &file["faults"]), (&1.into(), &serde_json::json!([])));
+    assert_eq!(run(&Case::from_json(&text).unwrap()).failure, Some(failure));
+}
+
+#[test]
+fn a_file_has_the_whole_case() {
+    let failure = redis::Failure { property: "answer", facts: String::new() };
+    for seed in 0..100 {
+        assert_eq!(Case::from_json(&draw(seed).to_json(&failure)), Ok(draw(seed)));
+    }
+}
+
+#[test]
+fn a_file_that_cannot_run_is_refused() {
+    for (old, new, why) in [
+        ("crash n4", "crash n6", "`crash n6`: it names a server that doesn't exist"),
+        ("crash n4", "drift n4 5ppm", "exact clocks"),
+        ("\"joined\": 2", "\"joined\": 3", "3 of 2 groups"),
+        ("\"balance\"", "{\"leave\": 2}", "Leave(2) names a group"),
+        ("\"cuts\"", "\"cut\"", "unknown field `cut`"),
+    ] {
+        let error = Case::from_json(&FAILING.replace(old, new)).unwrap_err();
+        assert!(error.contains(why), "{error}");
+    }
+}
