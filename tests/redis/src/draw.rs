@@ -55,10 +55,26 @@ pub fn draw(seed: u64) -> Case {
         case.faults = faults(rng, &case);
         case.changes = changes(rng, &case);
     }
+    let has_stragglers = !is_quiet && groups > 1 && seed.is_multiple_of(4);
+    if has_stragglers {
+        let faults = Plan::default();
+        let (network, changes) = (Network::reliable(), Vec::new());
+        case = Case {
+            joined: groups,
+            servers: 3,
+            network,
+            fault_phase_ms: 1_000,
+            faults,
+            changes,
+            ..case
+        };
+        (case.streams.stalls, case.streams.breaks, case.limits.max_data) = (0, 150, None);
+        case.faults = disks_fill_often(rng, &case);
+    }
     if seed % LARGE_EVERY == LARGE_EVERY - 1 {
         large::fill(rng, &mut case, seed / LARGE_EVERY);
     } else {
-        case.clients = clients(rng, &case);
+        case.clients = clients(rng, &case, if has_stragglers { 3 } else { 1 + seed % 4 });
     }
     case
 }
@@ -120,6 +136,20 @@ fn faults(rng: &mut Rng, case: &Case) -> Plan {
     Plan::new(faults)
 }
 
+/// Lets groups have room and lack it in turns. A write is then refused while a copy from a broken link can still be done.
+fn disks_fill_often(rng: &mut Rng, case: &Case) -> Plan {
+    let (mut faults, period) = (Vec::new(), rng.between(12..40));
+    for servers in (0..case.groups).map(|group| case.group(group)) {
+        // The first server leads. With a second full disk, its own decides at once.
+        faults.push((at(0), Fault::FillDisk { node: servers[1] }));
+        for begin in (0..case.fault_phase_ms).step_by(period as usize) {
+            faults.push((at(begin), Fault::FillDisk { node: servers[0] }));
+            faults.push((at(begin + period / 2), Fault::FreeDisk { node: servers[0] }));
+        }
+    }
+    Plan::new(faults)
+}
+
 fn changes(rng: &mut Rng, case: &Case) -> Vec<(u64, Change)> {
     let mut changes: Vec<Change> = (case.joined..case.groups).map(Change::Join).collect();
     for _ in 0..if case.groups > 1 { rng.below(5) } else { 0 } {
@@ -137,7 +167,7 @@ fn changes(rng: &mut Rng, case: &Case) -> Vec<(u64, Change)> {
 }
 
 /// Returns the pipelines of all clients. They come in bursts, mostly around faults and changes.
-fn clients(rng: &mut Rng, case: &Case) -> Vec<Vec<Pipeline>> {
+fn clients(rng: &mut Rng, case: &Case, count: u64) -> Vec<Vec<Pipeline>> {
     let faults = case.faults.0.iter().map(|(at, _)| at.as_nanos() / 1_000_000);
     let changes = case.changes.iter().flat_map(|(at, _)| [at + 30, at + 100]);
     let events: Vec<u64> = faults.chain(changes).collect();
@@ -167,6 +197,5 @@ fn clients(rng: &mut Rng, case: &Case) -> Vec<Vec<Pipeline>> {
         commands.next_client();
         pipelines
     };
-    let count = 1 + case.seed % 4;
     (0..count).map(client).collect()
 }

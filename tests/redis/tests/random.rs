@@ -6,12 +6,12 @@ use std::ops::ControlFlow;
 /// Planted bugs name this test.
 #[test]
 fn random_cases_pass_and_reach_every_answer() {
-    let summary = campaign(0..600, 1, |seed, outcome| match &outcome.failure {
+    let summary = campaign(0..800, 1, |seed, outcome| match &outcome.failure {
         Some(failure) => panic!("cargo run --release -p redis -- --seed {seed}\n{failure}"),
         None => ControlFlow::Continue(()),
     });
     assert_eq!(summary.missing_events(), [""; 0]);
-    assert!(summary.undecided.len() <= 6, "not decided: {:?}", summary.undecided);
+    assert!(summary.undecided.len() <= 4, "not decided: {:?}", summary.undecided);
 }
 
 #[test]

@@ -76,8 +76,8 @@ pub(super) fn is_too_much(
 
 /// Checks an error that only a fault explains.
 pub(super) fn check_trouble(facts: &Facts<'_>, request: &Request) -> Result<(), Failure> {
-    // If one of several groups has forgotten the session, the client learns only that a part has no answer.
-    let may_forget = facts.case.groups > 1 && facts.case.limits.sessions.is_some();
+    // If a group has forgotten the session, the reads in the same round, or the parts for this group, have no answer.
+    let may_forget = facts.case.limits.sessions.is_some();
     allow(may_forget || !facts.case.is_quiet(), request, "there is no fault")
 }
 
@@ -92,6 +92,7 @@ pub(super) fn fate<'a>(
     let Some(reply) = request.reply() else { return Ok(Fate::Unknown) };
     let replies = match reply {
         Reply::Array(replies) if is(&request.words[0], "EXEC") => &replies[..],
+        Reply::Null if is(&request.words[0], "EXEC") => &[],
         _ => std::slice::from_ref(reply),
     };
     let is_full = |reply: &Reply| reply.is_error(STORE_FULL) || reply.is_error(DISK_FULL);
