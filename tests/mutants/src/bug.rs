@@ -226,6 +226,7 @@ mod tests {
                     let text = sources(&workspace().join(folder));
                     text.contains(&format!("fn {name}()"))
                         || text.contains(&format!("\n    {name}\n"))
+                        || bug.tests.iter().any(|test| test.name == *expected)
                 } else {
                     properties.contains(&format!("\"{expected}\""))
                 };

@@ -177,6 +177,14 @@ impl Hunt {
             return Ok(Examined::default());
         }
         let run = |tests| tree.test_package(bug.tested_package(), tests, TEST_LIMITS);
+        for test in &bug.tests {
+            if !tree.passes(test, self.limits())? {
+                let caught = Some(Catch::by_test(&test.name, true));
+                let scenarios = Some(Finding { caught, ..Finding::default() });
+                let package_tests = self.package_tests.then(|| run(&[])).transpose()?;
+                return Ok(Examined { scenarios, package_tests, ..Examined::default() });
+            }
+        }
         let mut tests = run(&bug.expects)?;
         if tests == PackageTests::Pass || self.package_tests {
             tests = run(&[])?;
