@@ -132,7 +132,7 @@ impl Router {
                 }
             }
             Outcome::Misrouted => {
-                cx.note("command turns to another group", format_args!("session {session}"))
+                cx.note("command turns to another group", format_args!("session {session}"));
             }
             Outcome::Refused(Refusal::OldSession) => job.give_up(&parts, NoAnswer::Forgotten),
             Outcome::Refused(_) | Outcome::NoGroup => job.give_up(&parts, NoAnswer::NoMajority),

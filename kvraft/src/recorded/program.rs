@@ -10,7 +10,10 @@ use labrpc::{CrashPoint, Fingerprint, Network, NodeId, World};
 use raft::{Consensus, Raft};
 use std::time::Duration;
 
-/// Returns the program's version, a hash of its behaviour, and its [level](Service::level). The hash covers the limits and a short
+/// Grows when servers do something else in a rare situation that the hash doesn't cover, such as a slow link.
+const REVISION: u32 = 1;
+
+/// Returns the program's version, a hash of its behaviour, its [level](Service::level) and a revision. The hash covers the limits and a short
 /// simulated run, in which three servers elect a leader, do all commands of level 0, and replace the leader.
 ///
 /// ```
@@ -76,7 +79,7 @@ pub fn program_over<R: Consensus + 'static>() -> String {
         hash.word(limit as u64);
     }
     format!(
-        "{} {:016x}, level {}",
+        "{} {:016x}, level {}, revision {REVISION}",
         env!("CARGO_PKG_VERSION"),
         hash.value(),
         Store::default().level()

@@ -237,9 +237,10 @@ fn replay_lives<S: Service>(
         };
         let (life, disk, failure) = replay_life(&recording, &setup, service, states, shown);
         let recorded_by = &recording.start.program;
-        // A program without levels does the same, until a later one asks it to mark its disk.
-        let lacks_levels = program.split(',').next() == Some(recorded_by);
-        let is_same = *recorded_by == program || lacks_levels && failure.is_none();
+        // An earlier program with the same hash does the same, except in rare situations: a later one may ask it to mark its disk.
+        let has_same_hash = program.split(',').next() == recorded_by.split(',').next();
+        let is_earlier = has_same_hash && program.starts_with(recorded_by.as_str());
+        let is_same = *recorded_by == program || is_earlier && failure.is_none();
         if !is_same && !mem::replace(&mut is_other_program, true) {
             run.warnings.push(format!(
                 "{name} was recorded by another version of the program ({recorded_by}; this one is \

@@ -197,7 +197,7 @@ impl Cluster<'_> {
             match packet.receiver() {
                 Host::Server(_) => self.held.push(packet),
                 Host::Client(it) => self.clients[it].on_packet(now, packet, &mut self.wires)?,
-                Host::Admin => self.operator.on_packet(now, packet, &mut self.wires),
+                Host::Admin => self.operator.on_packet(now, &packet, &mut self.wires),
             }
         }
         while let Some(id) = self.held.iter().find_map(|it| ready_receiver(&self.world, it)) {

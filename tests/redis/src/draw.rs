@@ -39,9 +39,10 @@ pub fn draw(seed: u64) -> Case {
             log_limit: rng.chance(1, 2).then(|| 2_048 << rng.below(5)),
             sessions: rng.chance(1, 8).then(|| rng.between(1..5) as usize),
         },
-        network: match rng.chance(1, 2) {
-            true => Network::reliable(),
-            false => Network { delay: fast, ..Network::reliable() },
+        network: if rng.chance(1, 2) {
+            Network::reliable()
+        } else {
+            Network { delay: fast, ..Network::reliable() }
         },
         streams: Streams { cuts: pick(rng, &[0, 300, 800]), stalls: 0, breaks: 0 },
         fault_phase_ms: pick(rng, &[300, 1_000, 2_000, 6_000]),

@@ -38,6 +38,9 @@ pub enum News<'a> {
     Reached(Asker, Result<(), String>),
 }
 
+/// Takes the bytes that have arrived at a link, or why it has ended.
+type Take<'a> = &'a mut dyn FnMut(usize, Result<&[u8], String>);
+
 /// Connections to other servers, with the functions of [`Links`]. A simulator has its own.
 #[expect(missing_docs, reason = "`Links` has them")]
 pub trait Sockets {
@@ -45,7 +48,7 @@ pub trait Sockets {
     fn close(&mut self, link: usize);
     fn send(&mut self, link: usize, bytes: &[u8]);
     fn unsent(&self, link: usize) -> usize;
-    fn read(&mut self, now: Instant, take: &mut dyn FnMut(usize, Result<&[u8], String>));
+    fn read(&mut self, now: Instant, take: Take<'_>);
     fn next_wakeup(&self, now: Instant) -> Option<Instant>;
 }
 
@@ -66,7 +69,7 @@ impl Sockets for Links {
         self.unsent(link)
     }
 
-    fn read(&mut self, now: Instant, take: &mut dyn FnMut(usize, Result<&[u8], String>)) {
+    fn read(&mut self, now: Instant, take: Take<'_>) {
         self.read(now, take);
     }
 

@@ -4,7 +4,7 @@ use crate::redis::glob::Pattern;
 use crate::redis::meaning::Condition;
 use crate::redis::scripts::Reply;
 use crate::redis::shared::Shared;
-use kvraft::store::{Command, Failure, MAX_COMMAND, MAX_VALUE, OVERHEAD, Response};
+use kvraft::store::{Command, Failure, MAX_COMMAND, MAX_SESSIONS, MAX_VALUE, OVERHEAD, Response};
 use labgob::Bytes;
 use replicated::NodeInfo;
 use replicated::resp::{Copied, NOT_AN_INTEGER, Writer};
@@ -356,8 +356,8 @@ pub(crate) fn describe(failure: Failure) -> String {
         Failure::NotAnInteger => NOT_AN_INTEGER.into(),
         Failure::Overflow => "ERR increment or decrement would overflow".into(),
         Failure::TooLarge => format!(
-            "ERR too large: a value can have {MAX_VALUE} bytes, and the answer to a command or \
-             transaction {MAX_COMMAND}"
+            "ERR too large: a value can have {MAX_VALUE} bytes, the answer to a write {MAX_SESSIONS}, and \
+             that to a read {MAX_COMMAND}"
         ),
         Failure::Full => STORE_FULL.into(),
         Failure::NoRoom => DISK_FULL.into(),

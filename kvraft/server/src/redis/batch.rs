@@ -52,8 +52,9 @@ pub(crate) struct Batch {
     pub input: usize,
     /// The size of the answers that need no store.
     known: usize,
-    /// Whether the answer to a `WATCH` is missing, on which later commands depend.
-    has_watch: bool,
+    /// Whether an answer changes the connection, so that commands without the store must wait for it: that to `WATCH`, or to `HELLO`
+    /// in a transaction.
+    changes_connection: bool,
     /// The session and the number of a command that the client has sent with `ONCE`. It is alone in its batch.
     pub once: Option<(SessionId, Seq)>,
     /// Whether the commands were made for a store with groups.
@@ -87,7 +88,7 @@ impl Batch {
 
     /// Returns whether a command that needs no store can run before the batch, and [wait](Self::add_known) in it.
     pub fn takes_known(&self) -> bool {
-        self.once.is_none() && !self.has_watch && self.known < MAX_KNOWN
+        self.once.is_none() && !self.changes_connection && self.known < MAX_KNOWN
     }
 
     /// Adds a command. If its arguments are invalid, its answer is an error.
@@ -106,18 +107,24 @@ impl Batch {
             self.commands.truncate(start);
             Answer::Refused(error)
         });
-        self.has_watch |= matches!(answer, Answer::Watch(_));
-        self.push(Answers::One(answer), ask.is_write, ask.company, shared);
+        self.changes_connection |= matches!(answer, Answer::Watch(_));
+        // Groups take several steps for it, and one may refuse the commands before it while another does those after it.
+        let is_walk =
+            shared.has_groups() && self.commands[start..].iter().any(Command::is_for_all_keys);
+        let company = if is_walk { Company::None } else { ask.company };
+        let item = self.push(Answers::One(answer), ask.is_write, company, shared);
+        item.time_of_day = extra.has_time_of_day.then(|| shared.time_of_day());
     }
 
     /// Adds a transaction. The store does it only if the watched keys still have these versions.
     pub fn add_transaction(
         &mut self,
-        Transaction { mut commands, answers, size, input, is_write, .. }: Transaction,
+        Transaction { mut commands, answers, size, input, is_write, has_queued, .. }: Transaction,
         versions: Vec<(Bytes, i64)>,
         shared: &Shared,
     ) {
         (self.size, self.input) = (self.size + size, self.input + input);
+        self.changes_connection |= has_queued;
         if versions.is_empty() {
             let is_alone = commands.iter().any(Command::is_for_all_keys);
             let company = if is_alone { Company::None } else { Company::Any };
@@ -145,11 +152,18 @@ impl Batch {
     }
 
     /// Adds an item for the latest commands.
-    fn push(&mut self, answers: Answers, is_write: bool, company: Company, shared: &Shared) {
+    fn push(
+        &mut self,
+        answers: Answers,
+        is_write: bool,
+        company: Company,
+        shared: &Shared,
+    ) -> &mut Item {
         let places = self.items.last().map_or(0, |last| last.places.end)..self.commands.len();
         self.may_split |= is_write || company == Company::None;
         self.has_groups = shared.has_groups();
         self.items.push(Item::new(answers, places, is_write, company));
+        self.items.last_mut().expect("it is there")
     }
 
     /// Writes the answers up to the first item that still needs the store. Returns how many commands they are for.

@@ -29,6 +29,6 @@ pub(crate) enum Company {
     Any,
     /// It would change a value even if the response had no room for it. So the others must not return values.
     NoOtherValues,
-    /// It may take long, need several pages, or go through all groups.
+    /// It may take long, or need several pages.
     None,
 }

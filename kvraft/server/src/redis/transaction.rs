@@ -19,6 +19,8 @@ pub(crate) struct Transaction {
     pub is_write: bool,
     /// Whether a command needs no store.
     pub has_queued: bool,
+    /// See [`Extra::has_time_of_day`].
+    pub has_time_of_day: bool,
 }
 
 impl Transaction {
@@ -33,6 +35,12 @@ impl Transaction {
         }));
         self.size += extra.size(arguments);
         self.is_write |= ask.is_write;
+        self.has_time_of_day |= extra.has_time_of_day;
+    }
+
+    /// Returns whether `EXEC` must wait until all earlier commands are answered.
+    pub fn needs_its_turn(&self) -> bool {
+        self.has_queued || self.has_time_of_day
     }
 
     /// Adds a command that needs no store.

@@ -135,7 +135,9 @@ fn a_long_value_is_passed_on_once_for_each_read() {
     assert_eq!(client.ask("SETRANGE foo 3999999 x"), "4000000");
     let before = client.figure("forwarded_requests");
     let mut readers: Vec<_> = (0..CLIENTS).map(|_| machine.client(1)).collect();
-    readers.iter_mut().for_each(|it| it.send("GET foo"));
+    for reader in &mut readers {
+        reader.send("GET foo");
+    }
     let served = readers.iter_mut().filter_map(|it| it.value().ok()).count() as u64;
     // On a very slow machine, the other group may not answer for seconds. Its reads then fail, and are repeated.
     assert!(served < CLIENTS || client.figure("forwarded_requests") - before == CLIENTS);

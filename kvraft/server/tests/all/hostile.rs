@@ -104,8 +104,8 @@ fn many_long_values_are_read_in_several_batches() {
     let others = [long, missing, b"*2\r\n", long, long, long, b"+PONG\r\n"].concat();
     assert!(answers == [first, others].concat(), "{} bytes", answers.len());
 
-    let error = "-ERR too large: a value can have 8388608 bytes, and the answer to a command or \
-                 transaction 16777216\r\n";
+    let error = "-ERR too large: a value can have 8388608 bytes, the answer to a write 12582912, and \
+                 that to a read 16777216\r\n";
     assert_eq!(send(&mut server, b"MGET a b c\r\n"), error);
 }
 

@@ -3,9 +3,10 @@
 use crate::answers::show;
 use kvraft::rsm::{Outcome, Service};
 use kvraft::store::{Command, Failure, MAX_VALUE, Store};
-use kvraft_server::{Connection, NodeInfo, Protocol, Shared};
+use kvraft_server::{Connection, NoAnswer, NodeInfo, Protocol, Shared};
 use labgob::Bytes;
 use labrpc::Rng;
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -88,6 +89,7 @@ fn any_mixture_takes_a_few_rounds_and_gives_the_answers_of_single_commands() {
         "GETSET k #;SET k 1 GET;GETEX k EX 100;",
         "SET k# #;PING;ECHO #;UNKNOWN;GET;CLIENT SETNAME a;",
         "MULTI;INCR n;GET n;EXEC;GET k#;",
+        "SET k# #;DBSIZE;",
         "SET k# # EX 100;TTL k#;DEL k#;TYPE k#;",
     ] {
         let (mut together, mut alone) = (Server::new(usize::MAX), Server::new(usize::MAX));
@@ -184,4 +186,36 @@ fn the_same_time_of_day_is_neither_greater_nor_less() {
     }
     let answers = server.ask("EXPIREAT a 2001 GT;PEXPIRETIME a;EXPIREAT a 2000 LT;PEXPIRETIME a;");
     assert_eq!(answers, [":1", ":2001000", ":1", ":2000000"]);
+}
+
+#[test]
+fn a_transaction_changes_the_protocol_for_all_later_commands() {
+    let answers = Server::new(usize::MAX).ask("MULTI;GET a;HELLO 3;EXEC;PING;GET a;");
+    assert_eq!(answers[4..], ["+PONG", "_"]);
+}
+
+#[test]
+fn a_time_of_day_counts_from_the_round_of_its_command() {
+    thread_local!(static NOW: Cell<u64> = const { Cell::new(1_000) });
+    let shared = Shared::new(None, 0);
+    shared.set_time_of_day(|| Duration::from_secs(NOW.get()));
+    let (mut client, mut store) = (Connection::new(&shared), Store::default());
+    client.receive(
+        b"KEYS *\r\nSET a 1 EXAT 1010\r\nTTL a\r\nEXPIRETIME a\r\nSET b 1 EX 10\r\nTTL b\r\n",
+    );
+    while let Some(command) = client.next_command(&Node(&store, 1)) {
+        client.finish(Ok(store.apply(&command).reply().clone()));
+        NOW.set(1_004);
+    }
+    assert_eq!(show(client.output())[1..], ["+OK", ":6", ":1010", "+OK", ":10"]);
+}
+
+#[test]
+fn without_a_majority_a_pipeline_waits_once() {
+    let mut client = Connection::new(&Shared::new(None, 0));
+    client.receive(b"GET a\r\nSET b 1\r\nPING\r\nGET c\r\n");
+    assert!(client.next_command(&Node(&Store::default(), 1)).is_some());
+    client.finish(Err(NoAnswer::NoMajority));
+    let codes: Vec<_> = show(client.output()).iter().map(|it| it[..5].to_string()).collect();
+    assert_eq!(codes, ["-NOMA", "-UNKN", "+PONG", "-NOMA"]);
 }

@@ -119,7 +119,7 @@ impl Operator {
         self.resume(now, reply, wires);
     }
 
-    pub fn on_packet(&mut self, now: SimTime, packet: Packet, wires: &mut Wires) {
+    pub fn on_packet(&mut self, now: SimTime, packet: &Packet, wires: &mut Wires) {
         let Some(line) = self.line.as_mut().filter(|it| it.stream == packet.stream) else { return };
         let mut send = |bytes| wires.send(now, packet.stream.request(Content::Data(bytes)));
         let reply = match &packet.content {

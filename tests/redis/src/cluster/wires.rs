@@ -3,6 +3,7 @@
 use crate::case::{Case, Streams};
 use labrpc::{NodeId, Rng, SimTime};
 use std::collections::BTreeMap;
+use std::collections::btree_map::OccupiedEntry;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -99,7 +100,7 @@ impl Wires {
     }
 
     pub fn take_arrived(&mut self, now: SimTime) -> Option<Packet> {
-        self.packets.first_entry().filter(|first| first.key().0 <= now).map(|first| first.remove())
+        self.packets.first_entry().filter(|first| first.key().0 <= now).map(OccupiedEntry::remove)
     }
 
     pub fn send(&mut self, now: SimTime, packet: Packet) {

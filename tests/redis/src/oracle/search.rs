@@ -112,12 +112,14 @@ enum Task {
     Open,
 }
 
+type Queue = BTreeMap<(usize, Reverse<usize>), (Node, Task)>;
+
 struct Search<'a> {
     answered: Vec<Item<'a>>,
     open: Vec<Item<'a>>,
     /// Tasks by the length of the run of open operations that they lead to. The deepest node comes last, and among these the
     /// oldest. The queues take turns, so that neither many open operations nor an early mistake take all the time.
-    queues: [BTreeMap<(usize, Reverse<usize>), (Node, Task)>; QUEUES],
+    queues: [Queue; QUEUES],
     tasks: usize,
     /// With which spent operations each state was reached. To reach it with more is of no use.
     seen: BTreeMap<(Set, Rc<State>), Vec<Set>>,

@@ -45,9 +45,7 @@ impl Batch {
                 is_full: self.is_full,
             };
             end = self.end_of_round(first, facts);
-            // To ask for the lengths is a round too, so it pays only if they keep two rounds from going further.
-            let reach = |facts| self.end_of_round(self.end_of_round(first, facts), facts);
-            if !keys.is_empty() && reach(facts) < reach(Facts { lengths: None, ..facts }) {
+            if !keys.is_empty() && self.needs_lengths(facts) {
                 let keys: BTreeSet<Bytes> = keys.into_iter().cloned().collect();
                 let lengths = keys.iter().map(|key| Command::Length { key: key.clone() }).collect();
                 self.sent = Some(Sent::Lengths(keys));
@@ -55,12 +53,24 @@ impl Batch {
             }
             self.lengths = lengths.or(self.lengths.take());
         }
+        if !is_first {
+            for item in &mut self.items[first..end] {
+                item.catch_up(&mut self.commands, shared);
+            }
+        }
         let (command, count) = self.command(end, node, shared);
         if let Some(lengths) = &mut self.lengths {
             round::grow(lengths, &command);
         }
         self.sent = Some(Sent::Items { end, count, needs_update: command.level() > level });
         command
+    }
+
+    /// Returns whether it pays to ask for the lengths, which is a round too. It does for `GET a`, `SET b`, `GET c`, which take three
+    /// rounds without them, and doesn't for `GET a`, `SET b`.
+    fn needs_lengths(&self, facts: Facts<'_>) -> bool {
+        let after_two = |facts| self.end_of_round(self.end_of_round(self.answered, facts), facts);
+        after_two(facts) < after_two(Facts { lengths: None, ..facts })
     }
 
     /// Returns the keys whose lengths decide which items can share a round.
@@ -119,7 +129,7 @@ impl Batch {
         let mut again = Vec::new();
         match result {
             Ok(response) if is_whole && count == 1 && is_plain(&response) => {
-                self.responses[places.start] = response
+                self.responses[places.start] = response;
             }
             Ok(Response::All(mut all))
                 if is_whole && count > 1 && all.len() == count && all.iter().all(is_plain) =>
@@ -134,7 +144,7 @@ impl Batch {
                     response => vec![response; count],
                 };
                 self.take_responses(end, responses, |item| item.give_up(why, needs_update, shared));
-                again = self.to_send_again(end);
+                again = self.choose_repeats(end);
             }
         }
         self.is_open[places].fill(false);
@@ -150,13 +160,15 @@ impl Batch {
         }
     }
 
-    /// A command whose value can't be measured fails at once. Otherwise each would wait as long again.
+    /// A command whose value can't be measured fails at once, and so do all if a cluster on its own doesn't answer. Otherwise
+    /// they would wait as long again.
     fn take_lengths(
         &mut self,
         keys: BTreeSet<Bytes>,
         result: Result<Response, NoAnswer>,
         shared: &Shared,
     ) {
+        let is_all_down = result.is_err() && !shared.has_groups();
         let responses =
             if let Ok(Response::All(responses)) = result { responses } else { Vec::new() };
         let length = |(key, response)| match response {
@@ -165,7 +177,7 @@ impl Batch {
         };
         let lengths: Lengths = keys.into_iter().zip(responses).filter_map(length).collect();
         for item in &mut self.items[self.answered..] {
-            let mut is_known = true;
+            let mut is_known = !is_all_down || item.places.is_empty();
             for at in item.places.clone().filter(|at| self.is_open[*at]) {
                 self.commands[at].visit_values(&mut |key, access| {
                     is_known &= !matches!(access, Access::Returns) || lengths.contains_key(key);
@@ -198,40 +210,58 @@ impl Batch {
     }
 
     /// Returns the places of the commands that have failed only because of others in their round.
-    fn to_send_again(&mut self, end: usize) -> Vec<usize> {
+    fn choose_repeats(&mut self, end: usize) -> Vec<usize> {
         let round = self.pending(self.answered).take_while(|(number, _)| *number < end);
         let round: Vec<&Item> = round.map(|(_, item)| item).collect();
         if round.len() < 2 {
             return Vec::new();
         }
-        let open = |item: &Item| item.places.clone().filter(|at| self.is_open[*at]);
-        let failure = |at: &usize| failure_of(&self.responses[*at]);
-        let is_refused = |at: &usize| matches!(failure(at), Some(Failure::Full | Failure::NoRoom));
         // A store with a fixed limit also fails single commands for lack of room, but only those that need some.
-        if !round
-            .iter()
-            .flat_map(|item| open(item))
-            .any(|at| is_refused(&at) && !self.commands[at].stores())
-        {
-            // No read can be sent again after a write that follows it.
-            let write = self.items[self.answered..end].iter().rfind(|item| item.is_write);
-            let reads = round[1..]
-                .iter()
-                .filter(|it| write.is_none_or(|write| it.places.start >= write.places.end));
-            let fits = |item: &&&Item| open(item).all(|at| failure(&at) != Some(Failure::TooLarge));
-            return reads.skip_while(fits).flat_map(|item| open(item)).collect();
+        if round.iter().flat_map(|item| self.refused(item)).all(|at| self.commands[at].stores()) {
+            return self.crowded_out(&round[1..], end);
         }
+        let again = self.refused_for_others(&round);
+        self.is_full = true;
+        again
+    }
+
+    fn open(&self, item: &Item) -> impl Iterator<Item = usize> {
+        item.places.clone().filter(|at| self.is_open[*at])
+    }
+
+    /// Iterates over the places of an item's commands that the store has refused for lack of room.
+    fn refused(&self, item: &Item) -> impl Iterator<Item = usize> {
+        self.open(item).filter(|at| {
+            matches!(failure_of(&self.responses[*at]), Some(Failure::Full | Failure::NoRoom))
+        })
+    }
+
+    /// Returns the places of the reads from the first one on that didn't fit into the response. A read can't be sent again if a
+    /// write follows it.
+    fn crowded_out(&self, items: &[&Item], end: usize) -> Vec<usize> {
+        let write = self.items[self.answered..end].iter().rfind(|item| item.is_write);
+        let reads =
+            items.iter().filter(|it| write.is_none_or(|write| it.places.start >= write.places.end));
+        let fits = |at: usize| failure_of(&self.responses[at]) != Some(Failure::TooLarge);
+        reads
+            .skip_while(|item| self.open(item).all(fits))
+            .flat_map(|item| self.open(item))
+            .collect()
+    }
+
+    /// Returns the places of the refused commands that need no room, or come after a deletion.
+    fn refused_for_others(&self, round: &[&Item]) -> Vec<usize> {
         let (mut again, mut has_freed, mut is_any_final) = (Vec::new(), false, false);
-        for item in round.iter().filter(|item| open(item).any(|at| is_refused(&at))) {
+        for item in round.iter().filter(|item| self.refused(item).next().is_some()) {
             let stores = self.commands[item.places.clone()].iter().any(Command::stores);
             if stores && !has_freed {
                 is_any_final = true;
             } else {
-                again.extend(open(item).filter(is_refused));
+                again.extend(self.refused(item));
                 has_freed |= item.is_write;
             }
         }
-        // The next rounds are shorter. If this one was so already, the same would happen again.
-        if mem::replace(&mut self.is_full, true) && !is_any_final { Vec::new() } else { again }
+        // After the first refusal, rounds are shorter. If this one was so already, the same would happen again.
+        if self.is_full && !is_any_final { Vec::new() } else { again }
     }
 }

@@ -9,10 +9,11 @@ use crate::redis::meaning::Condition;
 use crate::redis::shared::Shared;
 use crate::redis::watched::Watched;
 use kvraft::rsm::NoAnswer;
-use kvraft::store::Response;
+use kvraft::store::{Command, Expires, Response};
 use replicated::resp::Writer;
 use std::ops::Range;
 use std::slice;
+use std::time::Duration;
 
 /// A command or a transaction of a client.
 pub(super) struct Item {
@@ -23,6 +24,8 @@ pub(super) struct Item {
     pub company: Company,
     /// What the client gets in place of the answers.
     pub error: Option<&'static str>,
+    /// The time of day from which its commands count, if the client has named one or asked for one.
+    pub time_of_day: Option<Duration>,
 }
 
 /// How to answer an item.
@@ -36,7 +39,7 @@ pub(super) enum Answers {
 
 impl Item {
     pub fn new(answers: Answers, places: Range<usize>, is_write: bool, company: Company) -> Self {
-        Self { answers, places, is_write, company, error: None }
+        Self { answers, places, is_write, company, error: None, time_of_day: None }
     }
 
     fn all_answers(&self) -> &[Answer] {
@@ -58,6 +61,23 @@ impl Item {
             0
         } else {
             self.all_answers().len()
+        }
+    }
+
+    /// Takes the time that the item has waited for earlier rounds off its remaining times.
+    pub fn catch_up(&mut self, commands: &mut [Command], shared: &Shared) {
+        let Some(then) = &mut self.time_of_day else { return };
+        let waited = shared.time_of_day().saturating_sub(*then);
+        *then += waited;
+        for command in &mut commands[self.places.clone()] {
+            if let Command::SetFor { expires: Expires::In(left), .. }
+            | Command::Expire { expires: Expires::In(left), .. } = command
+            {
+                *left = left.saturating_sub(waited);
+            }
+        }
+        if let Answers::One(Answer::TimeLeft { since, .. }) = &mut self.answers {
+            *since += waited;
         }
     }
 

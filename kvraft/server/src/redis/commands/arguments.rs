@@ -33,13 +33,15 @@ pub(crate) fn too_long_pattern() -> String {
     format!("ERR the pattern is too long: the limit is {} bytes", Pattern::MAX_LENGTH)
 }
 
-/// How many bytes a command takes beside its arguments, at most.
+/// What a command needs beside its arguments. The sizes are upper limits.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Extra {
     /// What the commands for the store repeat.
     pub repeated: usize,
     /// The gap that the store may fill. This also counts as input of the client.
     pub filled: usize,
+    /// Whether it turns a time of day into a remaining time, or back. That changes while it waits.
+    pub has_time_of_day: bool,
 }
 
 impl Extra {

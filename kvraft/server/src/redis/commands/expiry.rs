@@ -167,7 +167,18 @@ pub fn expire(
 
 /// Counts the key of `EXPIREAT` again, for its second command.
 pub fn repeated_key(arguments: Arguments<'_>) -> Extra {
-    Extra { repeated: arguments[1].len(), ..Extra::default() }
+    Extra { repeated: arguments[1].len(), ..time_of_day(arguments) }
+}
+
+pub fn time_of_day(_: Arguments<'_>) -> Extra {
+    Extra { has_time_of_day: true, ..Extra::default() }
+}
+
+/// Looks for the options `EXAT` and `PXAT` of `SET` and `GETEX`. One of them is followed by its time.
+pub fn time_of_day_if_asked(arguments: Arguments<'_>) -> Extra {
+    let is_absolute =
+        |at: usize| [b"EXAT", b"PXAT"].iter().any(|it| arguments[at].eq_ignore_ascii_case(*it));
+    Extra { has_time_of_day: (2..arguments.len() - 1).any(is_absolute), ..Extra::default() }
 }
 
 /// TTL, PTTL, EXPIRETIME and PEXPIRETIME.
