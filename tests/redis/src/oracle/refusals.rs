@@ -78,7 +78,11 @@ pub(super) fn is_too_much(
 pub(super) fn check_trouble(facts: &Facts<'_>, request: &Request) -> Result<(), Failure> {
     // If a group has forgotten the session, the reads in the same round, or the parts for this group, have no answer.
     let may_forget = facts.case.limits.sessions.is_some();
-    allow(may_forget || !facts.case.is_quiet(), request, "there is no fault")
+    // The first write of a level is repeated until all folders are marked. If the store is full by then, the gateway can't
+    // tell that no earlier copy was done.
+    let is_refused_copy = facts.case.limits.max_data.is_some()
+        && request.reply().is_some_and(|reply| reply.is_error("UNKNOWN…shows the versions"));
+    allow(may_forget || is_refused_copy || !facts.case.is_quiet(), request, "there is no fault")
 }
 
 /// Returns what the answer says about some commands. `is_one` tells whether they are in a transaction, or have `ONCE`.
