@@ -310,8 +310,14 @@ fn a_replay_compares_the_servers() {
 
 #[test]
 fn a_program_without_levels_is_named_if_the_replay_fails() {
-    for (calls, warnings) in [(labgob::encode(&GatewayCall::<Command>::Open), 0), (vec![99], 1)] {
-        let program = program().replace(", level 2", "");
+    let (valid, present) = (labgob::encode(&GatewayCall::<Command>::Open), program());
+    for (missing, calls, warnings) in [
+        (", level", valid.clone(), 0),
+        (", level", vec![99], 1),
+        (", revision", valid, 0),
+        (", revision", vec![99], 1),
+    ] {
+        let program = present.split_once(missing).unwrap().0.to_string();
         let start = Start { program, ..Cluster::start(0, 7, 0) };
         let mut recorder = Recorder::new(Vec::new(), &start, &Disk::default()).unwrap();
         recorder.begin_step(Instant::ZERO, true, &Input::Boot);
