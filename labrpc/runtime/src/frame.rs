@@ -25,6 +25,9 @@ const QUEUE_LIMIT: usize = 16 << 20;
 const BURST_LIMIT: usize = 256 << 20;
 const BURST_TIME: Duration = Duration::from_secs(10);
 
+/// The buffer of a long message is used for the next one if it isn't larger than this. A new buffer is copied whenever it grows.
+const REUSED: usize = 4 << 20;
+
 const HEADER: usize = 5;
 
 /// The kind of a frame.
@@ -118,7 +121,12 @@ impl Messages {
             write_frame(kind, output, |bytes| bytes.extend_from_slice(part));
             self.sent += part.len();
             if kind == Kind::LastPart {
-                self.long.pop_front();
+                if let Some((mut buffer, _)) =
+                    self.long.pop_front().filter(|it| it.0.capacity() <= REUSED)
+                {
+                    buffer.clear();
+                    self.short = buffer;
+                }
                 self.sent = 0;
             }
         }
@@ -158,7 +166,9 @@ impl FrameReader {
     /// If the other side doesn't speak this protocol in this version.
     pub fn next_frame(&mut self) -> Result<Option<(Kind, &[u8])>, String> {
         if self.is_long_read {
-            (self.long, self.is_long_read) = (Vec::new(), false);
+            self.is_long_read = false;
+            self.long.clear();
+            self.long.shrink_to(REUSED);
         }
         while let Some((kind, content)) = self.next_range()? {
             if !self.is_trusted || !matches!(kind, Kind::Part | Kind::LastPart) {

@@ -20,9 +20,13 @@ pub const MAX_FRAME: usize = MAX_COMMAND + MAX_OVERHEAD;
 /// How much memory for input is kept between frames.
 const KEPT_BYTES: usize = 64 << 10;
 
+/// How much memory a frame gets before its bytes are there. A parcel fits, so it is not copied while it grows.
+const RESERVED_BYTES: usize = 2 << 20;
+
 /// Appends a frame.
 pub fn write_frame(message: &impl Serialize, output: &mut Vec<u8>) {
     let start = output.len();
+    output.reserve(4 + labgob::encoded_len(message));
     output.extend([0; 4]);
     labgob::encode_into(message, output);
     let length = (output.len() - start - 4) as u32;
@@ -64,6 +68,7 @@ impl Frames {
     /// # Errors
     /// If the frame is longer than `limit`, or has no such message.
     pub fn next<T: DeserializeOwned>(&mut self, limit: usize) -> Result<Option<T>, String> {
+        let mut missing = 0;
         if let Some((length, rest)) = self.input[self.start..].split_first_chunk() {
             let length = u32::from_le_bytes(*length) as usize;
             if length > limit {
@@ -74,8 +79,10 @@ impl Frames {
                 let message = labgob::decode(frame).map(Some);
                 return message.map_err(|error| format!("a message can't be decoded: {error}"));
             }
+            missing = length.min(RESERVED_BYTES).saturating_sub(rest.len());
         }
         self.input.drain(..std::mem::take(&mut self.start));
+        self.input.reserve(missing);
         if self.input.is_empty() {
             self.input.shrink_to(KEPT_BYTES);
         }
