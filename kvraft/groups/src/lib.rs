@@ -25,7 +25,8 @@
 //!
 //! - A request names the number of each slot, and is done only under these numbers: for all its slots, or for none.
 //! - The router repeats a request at the same group until that answers. It turns to another group only after a *final*
-//!   refusal, from a group that knows a higher number and hasn't done the request. Or if no copy has ever left.
+//!   refusal, from a group that knows a higher number and hasn't done the request. It may also turn while no copy
+//!   of the request has been sent.
 //! - Groups forget sessions by their counts of writes ([`Once`]). So a request has the highest count that
 //!   its server has heard of, and a group raises its own to that.
 //! - A client with a session of its own may repeat a write anywhere. A slot refuses such a session if it is older than the

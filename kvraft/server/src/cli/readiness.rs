@@ -14,7 +14,7 @@ const SERVING_LIMIT: Duration = Duration::from_secs(10);
 
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Waits until each server that is up has a plan. Fails with one that hasn't.
+/// Waits until each server that is up has a plan. The error names a server that has none.
 pub fn wait_until_heard(access: &Access, plan: &Plan) -> Result<(), String> {
     wait(access, plan, HEARING_LIMIT, |_| Ok(()))
 }

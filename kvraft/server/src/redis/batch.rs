@@ -108,7 +108,8 @@ impl Batch {
             Answer::Refused(error)
         });
         self.changes_connection |= matches!(answer, Answer::Watch(_));
-        // Groups take several steps for it, and one may refuse the commands before it while another does those after it.
+        // A command for all keys visits the groups in several steps, so it goes alone. Otherwise one group might refuse
+        // the commands before it while another does those after it.
         let is_walk =
             shared.has_groups() && self.commands[start..].iter().any(Command::is_for_all_keys);
         let company = if is_walk { Company::None } else { ask.company };
