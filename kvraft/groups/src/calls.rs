@@ -99,7 +99,8 @@ impl Call {
     /// Returns whether the operation can go to another group, and has to.
     fn is_misrouted(&self, view: &View) -> bool {
         let Command::Group { op, .. } = &self.op.op else { return false };
-        matches!(&**op, GroupOp::Client { route, command } if (self.copies == 0 || command.is_read()) && view.has_moved(route))
+        let GroupOp::Client { route, command } = &**op else { return false };
+        (self.copies == 0 || command.is_read()) && view.has_moved(route)
     }
 }
 

@@ -226,6 +226,9 @@ impl Job {
 
     /// Ends the next parts that need a silent group. Returns whether there were any.
     fn give_up_silent(&mut self, view: &View, silence: &Silence) -> bool {
+        if silence.groups().next().is_none() {
+            return false;
+        }
         let is_stuck = |slot| silence.groups().any(|group| view.depends_on(slot, group));
         let stuck: Vec<_> = self.next_parts().filter(|it| is_stuck(it.1)).map(|it| it.0).collect();
         if !stuck.is_empty() {
