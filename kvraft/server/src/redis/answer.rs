@@ -40,8 +40,8 @@ pub(crate) const UNKNOWN_IN_GROUPS: &str = "UNKNOWN outcome: no majority of the 
 pub(crate) const NO_GROUP: &str = "NOMAJORITY no majority of the servers answered in time: read again later. A \
     group may be down or have no known address, or a slot is still on its way: see 'kvraft status'";
 pub(crate) const OLD_VERSION: &str = "UNKNOWN outcome: no majority of the servers answered in time, or one has an \
-    earlier version, which doesn't know this command, or can't write to its data folder. 'kvraft status' shows the \
-    versions";
+    earlier version, which doesn't know this command, or can't write to its data folder, or the store has just run \
+    full. 'kvraft status' shows the versions";
 pub(crate) const SUPERSEDED: &str = "ERR the session has already done a command with a higher number: give \
     each new command a higher one";
 pub(crate) const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes, and this one may \

@@ -17,7 +17,7 @@ use crate::redis::answer::{Answer, Needs};
 use crate::redis::commands::arguments::Extra;
 use crate::redis::commands::{Ask, Company};
 use crate::redis::shared::Shared;
-use crate::redis::transaction::Transaction;
+use crate::redis::transaction::{Dated, Transaction};
 use crate::redis::watched::Watched;
 use exchange::Sent;
 use item::{Answers, Item};
@@ -114,13 +114,16 @@ impl Batch {
             shared.has_groups() && self.commands[start..].iter().any(Command::is_for_all_keys);
         let company = if is_walk { Company::None } else { ask.company };
         let item = self.push(Answers::One(answer), ask.is_write, company, shared);
-        item.time_of_day = extra.has_time_of_day.then(|| shared.time_of_day());
+        if extra.has_time_of_day {
+            let (commands, since) = (0..item.places.len(), shared.time_of_day());
+            item.dated.push(Dated { commands, answer: 0, since });
+        }
     }
 
     /// Adds a transaction. The store does it only if the watched keys still have these versions.
     pub fn add_transaction(
         &mut self,
-        Transaction { mut commands, answers, size, input, is_write, has_queued, .. }: Transaction,
+        Transaction { mut commands, answers, size, input, is_write, has_queued, dated }: Transaction,
         versions: Vec<(Bytes, i64)>,
         shared: &Shared,
     ) {
@@ -137,6 +140,9 @@ impl Batch {
             // In an `All`, it couldn't contain another `When`.
             self.push(Answers::Conditional(answers), is_write, Company::None, shared);
         }
+        let item = self.items.last_mut().expect("it is there");
+        item.dated = dated;
+        item.catch_up(&mut self.commands, shared);
     }
 
     /// Adds the answer to a command that needs no store.

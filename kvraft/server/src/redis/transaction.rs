@@ -6,6 +6,8 @@ use crate::redis::commands::arguments::Extra;
 use crate::redis::shared::Shared;
 use kvraft::store::Command;
 use replicated::resp::Arguments;
+use std::ops::Range;
+use std::time::Duration;
 
 /// Commands that the store does at one moment. The client gets all their answers in one array.
 #[derive(Default)]
@@ -19,8 +21,16 @@ pub(crate) struct Transaction {
     pub is_write: bool,
     /// Whether a command needs no store.
     pub has_queued: bool,
-    /// See [`Extra::has_time_of_day`].
-    pub has_time_of_day: bool,
+    pub dated: Vec<Dated>,
+}
+
+/// A command [with a time of day](Extra::has_time_of_day), alone or in a transaction.
+pub(crate) struct Dated {
+    /// The places of its commands for the store, and of its answer, in the transaction.
+    pub commands: Range<usize>,
+    pub answer: usize,
+    /// The time of day from which its remaining times count.
+    pub since: Duration,
 }
 
 impl Transaction {
@@ -35,12 +45,10 @@ impl Transaction {
         }));
         self.size += extra.size(arguments);
         self.is_write |= ask.is_write;
-        self.has_time_of_day |= extra.has_time_of_day;
-    }
-
-    /// Returns whether `EXEC` must wait until all earlier commands are answered.
-    pub fn needs_its_turn(&self) -> bool {
-        self.has_queued || self.has_time_of_day
+        if extra.has_time_of_day {
+            let (commands, answer) = (length..self.commands.len(), self.answers.len() - 1);
+            self.dated.push(Dated { commands, answer, since: shared.time_of_day() });
+        }
     }
 
     /// Adds a command that needs no store.

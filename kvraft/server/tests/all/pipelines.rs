@@ -90,6 +90,7 @@ fn any_mixture_takes_a_few_rounds_and_gives_the_answers_of_single_commands() {
         "SET k# #;PING;ECHO #;UNKNOWN;GET;CLIENT SETNAME a;",
         "MULTI;INCR n;GET n;EXEC;GET k#;",
         "SET k# #;DBSIZE;",
+        "MULTI;SET k# # EXAT 4000000000;EXEC;",
         "SET k# # EX 100;TTL k#;DEL k#;TYPE k#;",
     ] {
         let (mut together, mut alone) = (Server::new(usize::MAX), Server::new(usize::MAX));
@@ -196,18 +197,25 @@ fn a_transaction_changes_the_protocol_for_all_later_commands() {
 
 #[test]
 fn a_time_of_day_counts_from_the_round_of_its_command() {
-    thread_local!(static NOW: Cell<u64> = const { Cell::new(1_000) });
-    let shared = Shared::new(None, 0);
-    shared.set_time_of_day(|| Duration::from_secs(NOW.get()));
-    let (mut client, mut store) = (Connection::new(&shared), Store::default());
-    client.receive(
-        b"KEYS *\r\nSET a 1 EXAT 1010\r\nTTL a\r\nEXPIRETIME a\r\nSET b 1 EX 10\r\nTTL b\r\n",
-    );
-    while let Some(command) = client.next_command(&Node(&store, 1)) {
-        client.finish(Ok(store.apply(&command).reply().clone()));
-        NOW.set(1_004);
+    thread_local!(static NOW: Cell<u64> = const { Cell::new(0) });
+    for (commands, expected) in [
+        ("SET a 1 EXAT 1010;TTL a;EXPIRETIME a;SET b 1 EX 10;TTL b", "+OK :6 :1010 +OK :10"),
+        ("SET a exat EX 10;TTL a", "+OK :10"),
+        ("MULTI;SET b 1 EX 10;SET a 1 EXAT 1010;EXEC;TTL a;TTL b", ":6 :10"),
+        ("WATCH c;MULTI;SET b 1 EX 10;SET a 1 EXAT 1010;EXEC;TTL a;TTL b", ":6 :10"),
+    ] {
+        NOW.set(1_000);
+        let shared = Shared::new(None, 0);
+        shared.set_time_of_day(|| Duration::from_secs(NOW.get()));
+        let (mut client, mut store) = (Connection::new(&shared), Store::default());
+        client.receive(format!("KEYS *;{commands};").replace(';', "\r\n").as_bytes());
+        while let Some(command) = client.next_command(&Node(&store, 1)) {
+            client.finish(Ok(store.apply(&command).reply().clone()));
+            NOW.set(1_004);
+        }
+        let answers = show(client.output()).join(" ");
+        assert!(answers.ends_with(expected), "{commands}: {answers}");
     }
-    assert_eq!(show(client.output())[1..], ["+OK", ":6", ":1010", "+OK", ":10"]);
 }
 
 #[test]

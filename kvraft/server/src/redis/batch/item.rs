@@ -7,13 +7,13 @@ use crate::redis::answer::{
 use crate::redis::commands::Company;
 use crate::redis::meaning::Condition;
 use crate::redis::shared::Shared;
+use crate::redis::transaction::Dated;
 use crate::redis::watched::Watched;
 use kvraft::rsm::NoAnswer;
 use kvraft::store::{Command, Expires, Response};
 use replicated::resp::Writer;
 use std::ops::Range;
 use std::slice;
-use std::time::Duration;
 
 /// A command or a transaction of a client.
 pub(super) struct Item {
@@ -24,8 +24,7 @@ pub(super) struct Item {
     pub company: Company,
     /// What the client gets in place of the answers.
     pub error: Option<&'static str>,
-    /// The time of day from which its commands count, if the client has named one or asked for one.
-    pub time_of_day: Option<Duration>,
+    pub dated: Vec<Dated>,
 }
 
 /// How to answer an item.
@@ -39,7 +38,7 @@ pub(super) enum Answers {
 
 impl Item {
     pub fn new(answers: Answers, places: Range<usize>, is_write: bool, company: Company) -> Self {
-        Self { answers, places, is_write, company, error: None, time_of_day: None }
+        Self { answers, places, is_write, company, error: None, dated: Vec::new() }
     }
 
     fn all_answers(&self) -> &[Answer] {
@@ -64,20 +63,28 @@ impl Item {
         }
     }
 
-    /// Takes the time that the item has waited for earlier rounds off its remaining times.
+    /// Takes the time that the item has waited off its remaining times.
     pub fn catch_up(&mut self, commands: &mut [Command], shared: &Shared) {
-        let Some(then) = &mut self.time_of_day else { return };
-        let waited = shared.time_of_day().saturating_sub(*then);
-        *then += waited;
-        for command in &mut commands[self.places.clone()] {
-            if let Command::SetFor { expires: Expires::In(left), .. }
-            | Command::Expire { expires: Expires::In(left), .. } = command
-            {
-                *left = left.saturating_sub(waited);
+        let (commands, answers) = match (&mut commands[self.places.clone()], &mut self.answers) {
+            ([Command::When { then, .. }], Answers::Conditional(all)) => {
+                (&mut then[..], &mut all[..])
             }
-        }
-        if let Answers::One(Answer::TimeLeft { since, .. }) = &mut self.answers {
-            *since += waited;
+            (own, Answers::Transaction(all) | Answers::Conditional(all)) => (own, &mut all[..]),
+            (own, Answers::One(answer)) => (own, slice::from_mut(answer)),
+        };
+        for dated in &mut self.dated {
+            let waited = shared.time_of_day().saturating_sub(dated.since);
+            dated.since += waited;
+            for command in commands.get_mut(dated.commands.clone()).unwrap_or_default() {
+                if let Command::SetFor { expires: Expires::In(left), .. }
+                | Command::Expire { expires: Expires::In(left), .. } = command
+                {
+                    *left = left.saturating_sub(waited);
+                }
+            }
+            if let Answer::TimeLeft { since, .. } = &mut answers[dated.answer] {
+                *since += waited;
+            }
         }
     }
 

@@ -178,7 +178,8 @@ pub fn time_of_day(_: Arguments<'_>) -> Extra {
 pub fn time_of_day_if_asked(arguments: Arguments<'_>) -> Extra {
     let is_absolute =
         |at: usize| [b"EXAT", b"PXAT"].iter().any(|it| arguments[at].eq_ignore_ascii_case(*it));
-    Extra { has_time_of_day: (2..arguments.len() - 1).any(is_absolute), ..Extra::default() }
+    let first = if arguments[0].eq_ignore_ascii_case(b"SET") { 3 } else { 2 };
+    Extra { has_time_of_day: (first..arguments.len() - 1).any(is_absolute), ..Extra::default() }
 }
 
 /// TTL, PTTL, EXPIRETIME and PEXPIRETIME.

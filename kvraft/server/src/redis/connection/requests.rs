@@ -81,7 +81,7 @@ impl Connection {
         };
         if let Some(transaction) = &self.transaction {
             let may_exec = self.batch.is_empty()
-                || !transaction.needs_its_turn() && self.batch.takes(transaction.size);
+                || !transaction.has_queued && self.batch.takes(transaction.size);
             if !self.batch.takes_known() || entry.in_multi == InMulti::Ends && !may_exec {
                 return false;
             }
