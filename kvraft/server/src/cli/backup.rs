@@ -150,6 +150,11 @@ fn choose_server(
     servers: &Servers,
     asked: Vec<(String, Answer)>,
 ) -> Result<(Client, String, u64), String> {
+    if let Some((server, Err(why))) = asked.first()
+        && asked.iter().all(|(_, answer)| answer.is_err())
+    {
+        return Err(format!("none of these servers can be used. {server}: {why}"));
+    }
     let (mut answers, mut commit) = (Vec::new(), None);
     for (server, answer) in asked {
         match answer {

@@ -267,6 +267,9 @@ impl Client {
                     line if line.starts_with("-NOAUTH") => {
                         "it needs a password: add --password-file FILE"
                     }
+                    "-ERR max number of clients reached" => {
+                        "it has as many clients as --max-clients allows: close one, or raise the limit"
+                    }
                     line => line,
                 })),
             };

@@ -86,6 +86,12 @@ fn a_group_with_too_many_clients_takes_links() {
         line, "-ERR max number of clients reached\r\n",
         "also for a client that sends nothing"
     );
+    let backup = format!("backup {} {}", machine.path("backup"), machine.address(2));
+    let (is_success, output) = run(&backup);
+    assert!(
+        !is_success && output.contains("--max-clients") && !output.contains("leader"),
+        "{output}"
+    );
     clients.pop();
     expect_soon(machine.port(2), "PING", "PONG");
     [first, second].into_iter().for_each(stop);
@@ -171,4 +177,23 @@ fn a_write_that_has_never_left_finds_the_new_owner_of_its_slot() {
     assert_eq!(near.ask("GET bar"), "1");
     assert_eq!(near.ask("INCR foo"), "3");
     [first, third].into_iter().for_each(stop);
+}
+
+#[test]
+fn a_wait_fails_if_another_command_undoes_its_change() {
+    let machine = Machine::new();
+    let [first, second] = machine.two_groups();
+    let (mut client, store) = (machine.client(1), format!("--store {}", machine.address(1)));
+    let version = client.figure("plan_version");
+    // No move ends until it is back.
+    stop(second);
+    let second = std::thread::scope(|scope| {
+        scope.spawn(|| fails(&format!("move 5061 --to 2 --wait {store}"), "undoes this command"));
+        assert!(wait_for(60, || client.figure("plan_version") > version));
+        succeeds(&format!("move 5061 --to 1 {store}"), "");
+        assert_eq!(client.figure("plan_version"), version + 2);
+        machine.start_group(2, &[])
+    });
+    expect_soon(machine.port(2), BOTH, "1 2");
+    [first, second].into_iter().for_each(stop);
 }
