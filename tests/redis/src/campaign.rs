@@ -8,7 +8,6 @@ use crate::{draw, oracle};
 use labrpc::{Fingerprint, Trace};
 use std::fmt::{self, Write};
 use std::ops::{ControlFlow, Range};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The result of a case.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -43,7 +42,7 @@ pub fn run_with_log(case: &Case, has_trace: bool) -> (Outcome, String) {
 }
 
 fn checked(case: &Case, trace: Trace, look: impl FnOnce(&Run)) -> Outcome {
-    let outcome = catch_unwind(AssertUnwindSafe(|| {
+    let outcome = Failure::of_panic(|| {
         let run = cluster::run(case, trace);
         look(&run);
         let mut fingerprint = Fingerprint::default();
@@ -60,13 +59,8 @@ fn checked(case: &Case, trace: Trace, look: impl FnOnce(&Run)) -> Outcome {
             fingerprint: fingerprint.value(),
             events: events::count(&run.history, &run.notes),
         }
-    }));
-    outcome.unwrap_or_else(|panic| {
-        let text = panic.downcast_ref::<&str>().copied();
-        let text = text.or_else(|| panic.downcast_ref().map(String::as_str)).unwrap_or_default();
-        let failure = Some(Failure { property: "panic", facts: text.into() });
-        Outcome { failure, ..Outcome::default() }
-    })
+    });
+    outcome.unwrap_or_else(|failure| Outcome { failure: Some(failure), ..Outcome::default() })
 }
 
 /// The results of many cases.
@@ -96,6 +90,9 @@ impl fmt::Display for Summary {
             writeln!(f, "{count:>10}  {event}")?;
         }
         let (failed, undecided) = (self.failed.len(), self.undecided.len());
+        if undecided > 0 {
+            writeln!(f, "seeds that are not decided: {:?}", self.undecided)?;
+        }
         writeln!(f, "{} cases, {failed} failed, {undecided} not decided", self.cases)?;
         write!(f, "fingerprint {:016x}", self.fingerprint.value())
     }

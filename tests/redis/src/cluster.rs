@@ -57,7 +57,9 @@ pub fn run(case: &Case, trace: Trace) -> Run {
     let (wires, operator) = (Wires::new(case), Operator::new(case));
     let (held, clients) = Default::default();
     let mut cluster = Cluster { case, world, lives, wires, held, clients, operator };
-    let result = cluster.start().and_then(|()| cluster.suffer()).and_then(|()| cluster.recover());
+    let phases =
+        || cluster.start().and_then(|()| cluster.suffer()).and_then(|()| cluster.recover());
+    let result = Failure::of_panic(phases).flatten();
     let Cluster { world, wires, clients, .. } = cluster;
     Run {
         history: clients.into_iter().flat_map(|client| client.history).collect(),

@@ -4,6 +4,7 @@ use crate::reply::{Nulls, Reply};
 use crate::words::{Words, show_all};
 use labrpc::{NodeId, SimTime};
 use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// The time of day at which each run begins, in milliseconds since 1970.
 pub const EPOCH_MS: i64 = 1_800_000_000_000;
@@ -66,5 +67,16 @@ pub struct Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.property, self.facts)
+    }
+}
+
+impl Failure {
+    /// Calls a function, and turns its panic into a failure.
+    pub(crate) fn of_panic<T>(function: impl FnOnce() -> T) -> Result<T, Self> {
+        catch_unwind(AssertUnwindSafe(function)).map_err(|panic| {
+            let text = panic.downcast_ref::<&str>().copied();
+            let text = text.or_else(|| panic.downcast_ref().map(String::as_str));
+            Self { property: "panic", facts: text.unwrap_or_default().into() }
+        })
     }
 }

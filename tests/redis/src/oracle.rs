@@ -45,19 +45,22 @@ struct Facts<'a> {
     /// The keys that may ever have had a value.
     keys: BTreeSet<Bytes>,
     end: SimTime,
+    /// Whether a command [is long](refusals::is_long).
+    has_long_values: bool,
 }
 
 /// Checks a run that has ended at the time `end`. Returns whether the search has come to a result.
 pub fn check(case: &Case, history: &[Conversation], end: SimTime) -> Result<bool, Failure> {
-    let mut keys = BTreeSet::new();
+    let (mut keys, mut has_long_values) = (BTreeSet::new(), false);
     for request in history.iter().flat_map(|it| &it.requests) {
         let is_once = is(&request.words[0], "ONCE") && request.words.len() > 3;
         let words = &request.words[if is_once { 3 } else { 0 }..];
+        has_long_values |= refusals::is_long(words);
         if let Ok(spec @ Spec { effect: Effect::Stores, .. }) = Spec::find(words) {
             keys.extend(spec.keys(words).filter(|key| key.len() <= MAX_KEY).cloned());
         }
     }
-    let facts = Facts { case, keys, end };
+    let facts = Facts { case, keys, end, has_long_values };
     let (mut ops, mut copies) = (Vec::new(), Vec::new());
     for (number, conversation) in history.iter().enumerate() {
         connection::read(&facts, number, conversation, &mut ops, &mut copies)?;

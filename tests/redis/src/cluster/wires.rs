@@ -107,7 +107,7 @@ impl Wires {
         let Packet { stream, is_reply, .. } = packet;
         match packet.content {
             Content::Data(bytes) => return self.send_bytes(now, stream, is_reply, bytes),
-            Content::Reset => return self.end(stream, [now; 2]),
+            Content::Reset => return self.end(stream, now),
             Content::Open if !is_reply => drop(self.streams.insert(stream, [now; 2])),
             Content::Open | Content::End => {}
         }
@@ -128,7 +128,7 @@ impl Wires {
             }
             let delay = self.rng.duration(&STRAGGLING) * u32::from(self.rng.chance(1, 2));
             self.push(now + delay, packet(bytes));
-            return self.end(stream, [now; 2]);
+            return self.end(stream, now);
         }
         while !bytes.is_empty() {
             let is_cut = self.rng.chance(cuts, 1_000);
@@ -150,16 +150,16 @@ impl Wires {
         self.packets.insert((*last, self.sent), packet);
     }
 
-    /// Tells the server and the opener, at these times, that their connection is gone.
-    fn end(&mut self, stream: Stream, [server, opener]: [SimTime; 2]) {
-        self.push(server, stream.request(Content::Reset));
-        self.push(opener, stream.reply(Content::Reset));
+    /// Tells the server and the opener that their connection is gone.
+    fn end(&mut self, stream: Stream, at: SimTime) {
+        self.push(at, stream.request(Content::Reset));
+        self.push(at, stream.reply(Content::Reset));
         self.streams.remove(&stream);
     }
 
     /// Ends a connection to a server that is down.
     pub fn refuse(&mut self, now: SimTime, stream: Stream) {
-        self.end(stream, [now; 2]);
+        self.end(stream, now);
     }
 
     /// Ends the connections of a server. After a power cut, the others notice that late.
@@ -167,7 +167,7 @@ impl Wires {
         let at = now + self.rng.duration(&STALL) * u32::from(self.rng.chance(1, 3));
         let is_own = |stream: &&Stream| stream.server == id || stream.opener == Host::Server(id);
         for stream in self.streams.keys().filter(is_own).copied().collect::<Vec<_>>() {
-            self.end(stream, [at; 2]);
+            self.end(stream, at);
         }
     }
 }

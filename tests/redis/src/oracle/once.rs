@@ -1,7 +1,7 @@
 //! Joins the copies of a write with `ONCE` into one operation.
 
 use super::Op;
-use super::refusals::Fate;
+use super::refusals::{Fate, STORE_FULL};
 use crate::history::{Failure, Request};
 use crate::model::integer;
 use std::collections::BTreeMap;
@@ -24,7 +24,14 @@ pub(super) fn join(mut copies: Vec<Copy<'_>>) -> Result<Vec<Op>, Failure> {
         *highest = number.max(*highest);
         let reply = match fate {
             Fate::Answered(reply) if reply.is_error(SUPERSEDED) && number < *highest => continue,
-            Fate::Refused => continue,
+            Fate::Refused => {
+                let first = writes.get(&(session, number)).and_then(|(first, _)| first.answered);
+                let is_full = request.reply().is_some_and(|it| it.is_error(STORE_FULL));
+                if is_full && first.is_some_and(|at| at < op.sent) {
+                    return Err(request.failure("once", "an earlier copy was done"));
+                }
+                continue;
+            }
             Fate::Unknown => None,
             Fate::Answered(reply) => Some(reply),
         };

@@ -1,6 +1,7 @@
 //! Decides whether a refusal is allowed, and what it says about its command.
 
 use super::Facts;
+use crate::case::Case;
 use crate::history::{Failure, Request};
 use crate::model::{Effect, Keys, MAX_VALUE, Mark, Split, Step, integer};
 use crate::reply::Reply;
@@ -20,7 +21,7 @@ const SHORT_COMMAND: usize = 64 << 10;
 /// Deletions up to this size are taken even while disks are full. Their encoding is a little longer.
 const SHORT_DELETION: usize = 2_000_000;
 
-const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data";
+pub const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data";
 const DISK_FULL: &str = "OOM command not allowed: the disks";
 const CROWDED: &str = "OOM command not allowed: the clients";
 
@@ -44,6 +45,11 @@ fn room(words: &[Bytes]) -> usize {
     let gap = offset.and_then(|offset| usize::try_from(integer(offset).ok()?).ok());
     let is_script = is(&words[0], "EVAL") || is(&words[0], "EVALSHA");
     size(words) * if is_script { 9 } else { 2 } + gap.unwrap_or(0).min(MAX_VALUE)
+}
+
+/// Returns whether a command can make a value that fills a small log, or the memory for answers.
+pub fn is_long(words: &[Bytes]) -> bool {
+    room(words) > SHORT_COMMAND
 }
 
 fn allow(is_allowed: bool, request: &Request, why_not: &str) -> Result<(), Failure> {
@@ -114,6 +120,9 @@ pub(super) fn fate<'a>(
         return Ok(Fate::Refused);
     }
     if reply.is_error("UNKNOWN outcome: the servers remember only recent writes") {
+        let Case { limits, changes, .. } = facts.case;
+        let may_forget = limits.sessions.is_some() || !changes.is_empty() || facts.has_long_values;
+        allow(may_forget, request, "the servers have room for all sessions and answers")?;
         return Ok(Fate::Unknown);
     }
     if reply.is_error("UNKNOWN") || reply.is_error("NOMAJORITY") {
@@ -139,6 +148,7 @@ fn check_room(
     let is_long = steps.iter().map(|step| size(&step.words)).sum::<usize>() > SHORT_DELETION;
     let is_disk = refusal.is_error(DISK_FULL);
     allow(stores || is_disk && is_long, request, "it needs no room")?;
+    allow(!is_disk || !facts.case.is_quiet() || facts.has_long_values, request, "no disk is full")?;
     allow(is_disk || facts.case.limits.max_data.is_some(), request, "the store has no limit")
 }
 

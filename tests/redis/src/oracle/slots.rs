@@ -31,6 +31,10 @@ fn action_in(facts: &Facts<'_>, action: &Action, slot: Slot) -> Option<Action> {
     }
 }
 
+/// The errors that the key or the value in another slot can cause.
+const OF_OTHER_KEYS: [&str; 4] =
+    ["ERR the key has", "ERR the value has", "ERR too large", "ERR wrong number of arguments"];
+
 fn step_in(facts: &Facts<'_>, step: &Step, slot: Slot) -> Option<Step> {
     let Step { spec, words, .. } = step;
     let (here, mut elsewhere): (Vec<usize>, Vec<usize>) =
@@ -44,8 +48,12 @@ fn step_in(facts: &Facts<'_>, step: &Step, slot: Slot) -> Option<Step> {
         return Some(step.clone());
     }
     let reply = match (spec.split, &step.reply) {
-        (_, Reply::Error(_)) if spec.keys == Keys::All => step.reply.clone(),
-        (_, Reply::Error(_)) | (Split::AllOrNothing, Reply::Integer(0)) => return None,
+        (_, error)
+            if spec.keys != Keys::All && OF_OTHER_KEYS.iter().any(|it| error.is_error(it)) =>
+        {
+            return None;
+        }
+        (Split::AllOrNothing, Reply::Integer(0)) => return None,
         (Split::AllOrNothing, Reply::Integer(_)) => Reply::Between(1, i64::MAX),
         (Split::Sum, &Reply::Integer(sum)) => {
             Reply::Between(sum - others.cast_signed() as i64, sum)
