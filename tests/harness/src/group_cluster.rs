@@ -25,7 +25,7 @@ use crate::simulation::{ClusterMonitor, EventCounts, Simulation, StepObserver};
 use clients::Clients;
 use kvraft::rsm::{self, Config, NoAnswer, Reads, Seq, SessionId};
 use kvraft::store::{Command, Response};
-use kvraft_groups::{Reply, Request};
+use kvraft_groups::{Condition, Reply, Request};
 use labgob::Bytes;
 use labrpc::{NodeId, Trace, World};
 use litemap::LiteMap;
@@ -95,6 +95,7 @@ impl Settings {
 pub(crate) enum ScriptCall {
     Command(Command, Option<(SessionId, Seq)>),
     Request(Request),
+    Condition,
 }
 
 /// What the servers, the script and the monitors all see.
@@ -109,6 +110,7 @@ pub(crate) struct Shared {
     last_call: u64,
     pub answers: LiteMap<u64, Answer>,
     replies: LiteMap<u64, Reply>,
+    condition: Option<Condition>,
     /// The replies to the script in each server's latest step. They are lost if it ends in a crash.
     unsynced: Vec<(NodeId, Reply)>,
 }

@@ -148,6 +148,12 @@ impl GroupLab {
         self.submit(server, ScriptCall::Request(request), |it, _| it.replies.remove(&id)).await
     }
 
+    /// Returns what `/health` of a server is made from, or `None` if the server is down.
+    #[doc(hidden)]
+    pub async fn condition(&self, server: NodeId) -> Option<groups::Condition> {
+        self.submit(server, ScriptCall::Condition, |it, _| it.condition.take()).await
+    }
+
     /// Lets a client of a server do a command, perhaps in a session of its own. The command is in no history.
     pub async fn send(
         &self,

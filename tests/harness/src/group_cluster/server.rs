@@ -146,6 +146,7 @@ impl ServerWithClients {
                 ScriptCall::Request(request) => {
                     self.member.on_request(&mut self.gateway, cx, SCRIPT, request);
                 }
+                ScriptCall::Condition => shared.condition = Some(self.member.condition(cx.now)),
             }
         }
     }

@@ -62,6 +62,8 @@ scenarios! { "server" names_groups, GroupCluster;
         "a server that reaches only the followers of another group stays with them";
     silent_groups_server: 1 reliable 4000 []
         "commands that need a silent group fail at once, and others beside them are done";
+    cut_off_servers_server: 3 reliable 4000 []
+        "a server counts as cut off from a group only while another server of its own group reaches that one";
     outdated_routes_server: 1 reliable 4000 []
         "a read finds the new owner of its slot, although the old one is silent";
 }

@@ -72,6 +72,28 @@ pub(super) async fn silent_groups_server(lab: GroupLab) -> Outcome {
     settle(&lab).await
 }
 
+pub(super) async fn cut_off_servers_server(lab: GroupLab) -> Outcome {
+    start(&lab, 2, without_clients).await?;
+    let (own, far) = (lab.servers(0), lab.servers(1));
+    // First one server loses the other group, then all do.
+    for (losers, is_cut_off) in [(&own[..1], true), (&own[1..], false)] {
+        for (one, other) in losers.iter().flat_map(|one| far.iter().map(move |it| (*one, *it))) {
+            lab.world(|world| world.cut(one, other));
+        }
+        lab.send(own[0], delete("foo"), None).await.ok();
+        lab.sleep_ms(15_000).await;
+        let condition = lab.condition(own[0]).await.unwrap_or_default();
+        let is_right = condition.silent.len() == 1 && condition.is_cut_off == is_cut_off;
+        ensure!(is_right, "health", "with {losers:?} cut off, {} has {condition:?}", own[0]);
+    }
+    lab.end_faults(Network::reliable());
+    lab.sleep_ms(1_000).await;
+    let condition = lab.condition(own[0]).await;
+    let is_well = condition.as_ref().is_some_and(|it| it.silent.is_empty() && !it.is_cut_off);
+    ensure!(is_well, "health", "without faults, {} has {condition:?}", own[0]);
+    settle(&lab).await
+}
+
 pub(super) async fn outdated_routes_server(lab: GroupLab) -> Outcome {
     start(&lab, 3, without_clients).await?;
     let ([near, old], slot) = ([0, 1].map(|group| server(&lab, group)), slot_of(b"foo"));
