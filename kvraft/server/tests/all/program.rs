@@ -365,8 +365,11 @@ fn a_recorded_run_can_be_repeated_to_the_same_disk() {
     for number in 61..=90 {
         converse(connect(ports[2]), &set, &format!("+OK\r\n:{number}\r\n"));
     }
+    // No file begins for a second after a slow answer, such as one that has waited for an election.
+    let folders = [1, 2, 3].map(|id| PathBuf::from(machine.path(id)));
+    wait_for(60, || folders.iter().all(|it| it.join("recording-2").exists()));
     servers.into_iter().for_each(stop);
-    for folder in [1, 2, 3].map(|id| PathBuf::from(machine.path(id))) {
+    for folder in folders {
         let recordings: Vec<PathBuf> = (1..20)
             .map(|number| folder.join(format!("recording-{number}")))
             .filter(|path| path.exists())
