@@ -50,12 +50,13 @@
 #![cfg_attr(not(feature = "store"), allow(dead_code, rustdoc::broken_intra_doc_links))]
 
 #[doc(hidden)]
+#[cfg(feature = "balance")]
 pub mod balance;
 #[cfg(feature = "store")]
 mod clerk;
 #[cfg(feature = "rsm")]
 mod encodings;
-#[cfg(feature = "rsm")]
+#[cfg(feature = "store")]
 pub mod handover;
 pub mod kv;
 #[cfg(feature = "rsm")]

@@ -72,12 +72,14 @@
 
 #![cfg_attr(not(feature = "reference"), allow(dead_code, rustdoc::broken_intra_doc_links))]
 
+#[cfg(feature = "balance")]
 mod balance;
 mod config;
 #[cfg(feature = "reference")]
 mod master;
 mod op;
 
+#[cfg(feature = "balance")]
 pub use balance::balance;
 pub use config::{Config, ConfigNum, Gid, SHARDS, Shard};
 #[cfg(feature = "reference")]

@@ -3,11 +3,13 @@
 //! They are as short as a student's. For a real service, use [`kvraft::rsm`]: it also has reads without log entries,
 //! snapshots in parts, full disks and updates.
 
+#[cfg(feature = "reference")]
 mod clerk;
 #[cfg(feature = "reference")]
 mod controller;
 #[cfg(feature = "reference")]
 mod group;
+#[cfg(feature = "reference")]
 mod leaders;
 #[cfg(feature = "reference")]
 mod lock;
@@ -16,13 +18,19 @@ pub mod once;
 mod rsm;
 #[cfg(feature = "reference")]
 mod shard_clerk;
+#[cfg(feature = "reference")]
 mod store;
 
-pub use clerk::{Clerk, ReplicatedClerk};
 pub use rsm::Rsm;
-pub use store::Store;
 #[cfg(feature = "reference")]
-pub use {controller::Controller, group::Group, lock::Lock, shard_clerk::ShardClerk};
+pub use {
+    clerk::{Clerk, ReplicatedClerk},
+    controller::Controller,
+    group::Group,
+    lock::Lock,
+    shard_clerk::ShardClerk,
+    store::Store,
+};
 
 use std::time::Duration;
 

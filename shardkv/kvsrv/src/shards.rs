@@ -68,7 +68,10 @@ impl Config {
     pub fn servers(&self, shard: Shard) -> &[NodeId] {
         &self.groups[&self.owner(shard)]
     }
+}
 
+#[cfg(feature = "moves")]
+impl Config {
     /// Returns the next configuration, in which a group has joined. As few shards as possible move.
     #[must_use]
     pub fn with(&self, gid: Gid, servers: Vec<NodeId>) -> Self {

@@ -5,10 +5,11 @@ use crate::node::{Cx, Node};
 use crate::run::Testbed;
 use crate::script::Script;
 use crate::simulation::state_history::ClientCall;
-use crate::{Failure, Outcome, fail};
-use labrpc::{NodeId, SimTime};
+use crate::{Failure, Outcome};
+use labrpc::{NodeId, SimTime, World};
 use linearizability::{History, Model, Operation, OperationId, Verdict};
 use std::fmt::{Debug, Write};
+use std::time::Duration;
 
 /// The operations of all clients of a service.
 pub struct ClientHistory<M: Model> {
@@ -22,10 +23,22 @@ struct Times {
     node: NodeId,
     began: SimTime,
     ended: Option<SimTime>,
+    /// The event that has brought the reply; 0 if it isn't known.
+    event: u64,
 }
 
 /// The largest number of waiting clients that a failure lists.
 const MAX_LISTED: usize = 3;
+
+/// A client that has waited for less than this isn't stuck in its operation.
+const SHORT_WAIT: Duration = Duration::from_secs(1);
+
+/// The pause after an operation that has taken no time. Without one, a script could loop for ever while time stands still.
+const MIN_OPERATION_MS: u64 = 5;
+
+pub(crate) fn seconds(at: SimTime) -> f64 {
+    at.as_nanos() as f64 / 1e9
+}
 
 impl<M: Model> ClientHistory<M> {
     /// Creates the empty history of a service that should behave like `model`.
@@ -46,7 +59,7 @@ impl<M: Model> ClientHistory<M> {
         now: SimTime,
         op: M::Op,
     ) -> (OperationId, usize) {
-        self.times.push(Times { node, began: now, ended: None });
+        self.times.push(Times { node, began: now, ended: None, event: 0 });
         (self.history.call(client, op), self.times.len() - 1)
     }
 
@@ -61,11 +74,18 @@ impl<M: Model> ClientHistory<M> {
         self.history.operations()
     }
 
+    /// Iterates over all operations, each with the node of its client.
+    pub(crate) fn with_nodes(
+        &self,
+    ) -> impl DoubleEndedIterator<Item = (NodeId, &Operation<M::Op, M::Ret>)> {
+        self.times.iter().map(|times| times.node).zip(self.operations())
+    }
+
     /// Returns all operations with their times, for the trace viewer.
     pub fn client_calls(&self) -> Vec<ClientCall> {
         let all = self.times.iter().zip(self.operations());
         let call = |(times, operation): (&Times, &Operation<M::Op, M::Ret>)| {
-            let Times { node, began, ended } = *times;
+            let Times { node, began, ended, .. } = *times;
             let what = self.model.describe(&operation.op, operation.ret());
             let what = match self.model.part(&operation.op) {
                 part if part.is_empty() => what,
@@ -93,16 +113,17 @@ impl<M: Model> ClientHistory<M> {
                 {
                     let (times, client) =
                         (&self.times[operation], self.operations()[operation].client);
-                    let secs = |at: SimTime| at.as_nanos() as f64 / 1e9;
                     let ended =
-                        times.ended.map_or("now".to_string(), |at| format!("{:.6} s", secs(at)));
-                    let (node, began) = (times.node, secs(times.began));
+                        times.ended.map_or("now".to_string(), |at| format!("{:.6} s", seconds(at)));
+                    let (node, began) = (times.node, seconds(times.began));
                     let _ = write!(
                         text,
                         "\n  in the trace: client {client} is {node}, from {began:.6} s to {ended}"
                     );
                 }
-                fail!("linearizability", "{text}")
+                let Times { ended, event, .. } = self.times[violation.operation];
+                let nanos = ended.map_or(0, SimTime::as_nanos);
+                Err(Failure { event, nanos, ..Failure::new("linearizability", text) })
             }
             Verdict::Undecided(undecided) => Err(Failure::undecided(&undecided)),
         }
@@ -114,12 +135,26 @@ impl<M: Model> ClientHistory<M> {
     where
         M::Op: Debug,
     {
+        self.list_waiting(&|_| true)
+    }
+
+    /// Does what [`waiting`](Self::waiting) does, but tells clients that are stuck from those that still get replies.
+    pub(crate) fn waiting_in(&self, world: &World<Node>) -> Option<String> {
+        self.list_waiting(&|began| world.now().since(began) >= SHORT_WAIT)
+    }
+
+    fn list_waiting(&self, is_stuck: &dyn Fn(SimTime) -> bool) -> Option<String> {
         let all = self.times.iter().zip(self.operations());
         let open: Vec<_> = all.filter(|(times, _)| times.ended.is_none()).collect();
         let listed = open.iter().take(MAX_LISTED).map(|(times, operation)| {
             let (client, op, node) = (operation.client, &operation.op, times.node);
-            let began = times.began.as_nanos() as f64 / 1e9;
-            format!("client {client} ({node}) has waited since {began:.3} s for {op:?}")
+            let began = seconds(times.began);
+            let done = self.times.iter().filter(|it| it.node == node && it.ended.is_some()).count();
+            if done == 0 || is_stuck(times.began) {
+                format!("client {client} ({node}) has waited since {began:.3} s for {op:?}")
+            } else {
+                format!("client {client} ({node}) isn't stuck: it has done {done} operations, and began {op:?} at {began:.3} s")
+            }
         });
         let mut text = listed.collect::<Vec<_>>().join("; ");
         if open.len() > MAX_LISTED {
@@ -158,11 +193,26 @@ impl<C: Testbed> Script<C> {
                 node.and_then(&reply)
             };
             if let Some(reply) = reply {
-                let now = self.now();
-                history(&mut self.cluster_mut()).end(call, now, reply.clone());
+                self.end_call(now, history, call, reply.clone()).await;
                 return reply;
             }
             self.until_done(client).await;
+        }
+    }
+
+    /// Records the reply to an operation.
+    pub(crate) async fn end_call<M: Model>(
+        &self,
+        began: SimTime,
+        history: impl Fn(&mut C) -> &mut ClientHistory<M>,
+        call: (OperationId, usize),
+        reply: M::Ret,
+    ) {
+        let (now, event) = (self.now(), self.simulation().world().events());
+        history(&mut self.cluster_mut()).end(call, now, reply);
+        history(&mut self.cluster_mut()).times[call.1].event = event;
+        if now == began {
+            self.sleep_ms(MIN_OPERATION_MS).await;
         }
     }
 }

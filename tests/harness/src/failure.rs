@@ -21,7 +21,12 @@ pub struct Failure {
 impl Failure {
     /// Creates a failure. The simulation sets `event` and `nanos` later.
     pub fn new(property: impl Into<String>, facts: impl Into<String>) -> Self {
-        Self { property: property.into(), facts: facts.into(), event: 0, nanos: 0 }
+        Self {
+            property: property.into(),
+            facts: without_long_runs(&facts.into()),
+            event: 0,
+            nanos: 0,
+        }
     }
 
     /// Assigns the failure to the latest event of a world, unless it is about an event already.
@@ -34,6 +39,19 @@ impl Failure {
     pub(crate) fn undecided(undecided: &Undecided) -> Self {
         Self::new(UNDECIDED, undecided.to_string())
     }
+}
+
+/// Replaces each long run of one character, such as the padding of a value, by its beginning and its length.
+fn without_long_runs(text: &str) -> String {
+    const LONG: usize = 40;
+    let chars: Vec<char> = text.chars().collect();
+    let shown = |run: &[char]| match run {
+        [it, ..] if run.len() >= LONG && !it.is_whitespace() => {
+            format!("{it}{it}{it}<{} times>", run.len())
+        }
+        _ => run.iter().collect(),
+    };
+    chars.chunk_by(PartialEq::eq).map(shown).collect()
 }
 
 impl fmt::Display for Failure {
@@ -113,4 +131,15 @@ macro_rules! ensure {
             $crate::fail!($property, $($facts)+);
         }
     };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn padding_is_cut() {
+        let failure = Failure::new("reply", format!("{:.<1000} for {:x<39}", "k0 1", ""));
+        assert_eq!(failure.facts, format!("k0 1...<996 times> for {:x<39}", ""));
+    }
 }

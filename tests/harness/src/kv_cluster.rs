@@ -187,7 +187,7 @@ impl Testbed for KvCluster {
     }
 
     fn waiting(&self) -> Option<String> {
-        self.calls.waiting()
+        self.calls.waiting_in(self.world())
     }
 
     fn check_histories(&self) -> Outcome {

@@ -8,6 +8,7 @@ mod controller;
 mod counter;
 mod implementation;
 mod lab;
+mod lock;
 mod model;
 #[cfg(feature = "moves")]
 mod moves;
@@ -16,13 +17,12 @@ mod port;
 mod reference;
 mod server;
 
-pub use client::{Client, LockHandle};
+pub use client::Client;
 pub use controller::ControllerHandle;
 pub use counter::{Counted, Counter, Increment, Submitter};
 pub use implementation::{KvsrvImpl, MovesLab, OnceLab, RsmLab, VersionsLab};
 pub use lab::KvsrvLab;
-#[cfg(feature = "moves")]
-pub use moves::ReferenceRsm;
+pub use lock::LockHandle;
 #[cfg(feature = "reference")]
 pub use reference::ReferenceKvsrv;
 
@@ -38,7 +38,17 @@ use counter::Increments;
 use kvsrv::shards::Gid;
 use labrpc::{NodeId, Trace};
 use linearizability::{DEFAULT_LIMIT, check};
+use lock::Handles;
 use model::Register;
+use std::time::Duration;
+
+/// The reference solution of the replicated state machine, for the state machine `M` over the Raft `R`.
+#[cfg(feature = "reference-rsm")]
+pub type ReferenceRsm<M, R = raft::Raft> =
+    kvsrv::reference::Rsm<M, crate::simulation::RecordingRaft<R>>;
+
+/// The longest simulated time of a scenario. Some have long outages, and a clerk may wait a second for each lost message.
+const TIME_LIMIT: Duration = Duration::from_secs(400);
 
 /// The simulated cluster.
 pub struct KvsrvCluster {
@@ -54,6 +64,7 @@ pub struct KvsrvCluster {
     calls: ClientHistory<Register>,
     increments: Increments,
     configs: Configs,
+    locks: Handles,
 }
 
 impl KvsrvCluster {
@@ -71,6 +82,7 @@ impl KvsrvCluster {
             calls: ClientHistory::new(Register),
             increments: Increments::default(),
             configs: Configs::default(),
+            locks: Handles::default(),
         };
         if solution.replica.is_some() {
             (0..groups).for_each(|_| _ = cluster.add_group());
@@ -102,7 +114,9 @@ impl Testbed for KvsrvCluster {
     type Implementation = KvsrvImpl;
 
     fn of_scenario(solution: KvsrvImpl, scenario: &Scenario, seed: u64, options: &Options) -> Self {
-        Self::new(solution, Setup::of(scenario, options), 1, seed, options.trace.clone())
+        let mut setup = Setup::of(scenario, options);
+        setup.limits.time = TIME_LIMIT;
+        Self::new(solution, setup, 1, seed, options.trace.clone())
     }
 
     fn config(scenario: &Scenario, options: &Options) -> serde_json::Value {
@@ -126,7 +140,7 @@ impl Testbed for KvsrvCluster {
     }
 
     fn waiting(&self) -> Option<String> {
-        self.calls.waiting()
+        self.locks.describe(&self.calls).or_else(|| self.calls.waiting_in(self.simulation.world()))
     }
 
     fn check_histories(&self) -> Outcome {

@@ -15,9 +15,11 @@ use crate::simulation::{Replica, Simulation, StopReason};
 use crate::{Failure, Outcome};
 use labrpc::{Network, NodeId, Plan, Rng, SimTime, World};
 use raft::Status;
+use std::any::Any;
 use std::cell::{Ref, RefCell, RefMut};
 use std::future::Future;
 use std::ops::Range;
+use std::pin::Pin;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -142,7 +144,19 @@ impl<C: Testbed> Script<C> {
 
     /// Starts a task that runs concurrently with the current one.
     pub fn spawn<T: 'static>(&self, task: impl Future<Output = T> + 'static) -> Task<T> {
-        self.executor.spawn(task)
+        self.spawn_boxed(Box::pin(task))
+    }
+
+    fn spawn_boxed<T: 'static>(&self, task: Pin<Box<dyn Future<Output = T>>>) -> Task<T> {
+        let lab = self.clone();
+        self.executor.spawn(async move {
+            let mut result = task.await;
+            // The script may look at the result much later.
+            if let Some(Err(failure)) = (&mut result as &mut dyn Any).downcast_mut::<Outcome>() {
+                *failure = failure.clone().or_at(lab.simulation().world());
+            }
+            result
+        })
     }
 
     /// [Spawns](Self::spawn) a script, which gets a handle of its own.

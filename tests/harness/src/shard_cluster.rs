@@ -272,8 +272,10 @@ impl Testbed for ShardCluster {
     }
 
     fn waiting(&self) -> Option<String> {
-        let of_masters = self.masters.iter().filter_map(|master| master.calls.waiting());
-        let all: Vec<String> = self.calls.waiting().into_iter().chain(of_masters).collect();
+        let of_masters =
+            self.masters.iter().filter_map(|master| master.calls.waiting_in(self.world()));
+        let all: Vec<String> =
+            self.calls.waiting_in(self.world()).into_iter().chain(of_masters).collect();
         (!all.is_empty()).then(|| all.join("; "))
     }
 

@@ -247,8 +247,7 @@ impl Simulation {
     /// Records a failure, unless the run has already failed.
     pub fn fail(&mut self, failure: Failure) {
         if self.failure.is_none() {
-            let (event, nanos) = (self.world.events(), self.world.now().as_nanos());
-            self.failure = Some(Failure { event, nanos, ..failure });
+            self.failure = Some(failure.or_at(&self.world));
         }
     }
 

@@ -41,7 +41,7 @@
 //! | `lab0` | of `lab2` | Raft |
 //! | `lab3`, `lab4a`, `rsm` | of the skeleton | Raft |
 //! | `lab4b` | of `lab4a` and `lab4b` | Raft, [`kvraft::rsm`], the shard master |
-//! | `moves` | of the skeleton | Raft, those of `versions` and `rsm` |
+//! | `moves` | of the skeleton | Raft, and the replicated state machine of `rsm` |
 //! | `store` | none | Raft, and all of [`kvraft`] |
 //! | `reference`, the default | all | all, and the simulated server |
 //!
@@ -74,7 +74,7 @@ pub mod cli;
 
 pub use cli::main;
 pub use harness::kv_cluster::Lab3;
-#[cfg(feature = "moves")]
+#[cfg(feature = "reference-rsm")]
 pub use harness::kvsrv_cluster::ReferenceRsm;
 pub use harness::kvsrv_cluster::{MovesLab, OnceLab, RsmLab, VersionsLab};
 pub use harness::node::{GroupStatus, KvClerk, LabServer, MasterClerk};

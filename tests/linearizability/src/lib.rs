@@ -175,7 +175,7 @@ impl fmt::Display for Undecided {
         let Self { part, limit, ordered, operations } = self;
         write!(f, "undecided: the search reached its limit of {limit} positions")?;
         if !part.is_empty() {
-            write!(f, " in {}", kv::short(part))?;
+            write!(f, " in the operations on {}", kv::short(part))?;
         }
         write!(f, "; the longest valid order has {ordered} of {operations} operations")
     }

@@ -189,7 +189,7 @@ impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "not linearizable ({})", self.reason)?;
         if !self.part.is_empty() {
-            write!(f, " in {}", super::kv::short(&self.part))?;
+            write!(f, " in the operations on {}", super::kv::short(&self.part))?;
         }
         writeln!(f, "\n  {}", self.explanation)?;
         writeln!(f, "does not fit into any order:\n  {}", self.lines.operation)?;

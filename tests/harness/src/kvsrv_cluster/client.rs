@@ -1,10 +1,11 @@
 //! Clients of a store, whose operations are recorded, and their locks.
 
 use super::KvsrvLab;
+use super::lock::LockHandle;
 use super::model::{Call, Returned};
 use crate::{Outcome, ensure, fail};
 use kvraft::kv;
-use kvsrv::{Clerk, Driver, Kv, Lock, Op, Pending, Reply};
+use kvsrv::{Clerk, Driver, Kv, Op, Pending, Reply};
 use labrpc::NodeId;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -70,8 +71,7 @@ impl Client {
             let mut clerk = self.clerk.take().expect("a client does one operation at a time");
             let returned = clerk.call(call).await;
             self.clerk.set(Some(clerk));
-            let now = lab.now();
-            lab.cluster_mut().calls.end(begun, now, returned.clone());
+            lab.end_call(now, |it| &mut it.calls, begun, returned.clone()).await;
             returned
         })
     }
@@ -96,6 +96,9 @@ impl Client {
     pub async fn expect(&self, op: Op, expected: Reply) -> Outcome {
         let reply = self.call(op.clone()).await;
         let hint = match (&reply, &expected) {
+            (Reply::Maybe, Reply::Ok | Reply::NoKey) => {
+                "; a clerk returns `Maybe` only in place of `WrongVersion`, and waits long enough for a reply"
+            }
             (Reply::Maybe, _) => {
                 "; the server that answered the clerk's last request would have answered at once"
             }
@@ -144,37 +147,6 @@ impl Client {
             Box::pin(async move { client.call(op).await })
         };
         let store = Kv::new(Rc::clone(&self.driver), Box::new(call));
-        LockHandle(new.expect("this lab has locks")(store, name))
-    }
-}
-
-/// A lock of any type.
-pub trait AnyLock {
-    fn acquire(&mut self) -> Pending<'_, ()>;
-    fn release(&mut self) -> Pending<'_, ()>;
-}
-
-impl<L: Lock> AnyLock for L {
-    fn acquire(&mut self) -> Pending<'_, ()> {
-        Box::pin(Lock::acquire(self))
-    }
-
-    fn release(&mut self) -> Pending<'_, ()> {
-        Box::pin(Lock::release(self))
-    }
-}
-
-/// One client's handle of a lock.
-pub struct LockHandle(Box<dyn AnyLock>);
-
-impl LockHandle {
-    /// See [`Lock::acquire`].
-    pub async fn acquire(&mut self) {
-        self.0.acquire().await;
-    }
-
-    /// See [`Lock::release`].
-    pub async fn release(&mut self) {
-        self.0.release().await;
+        LockHandle::new(&self.lab, self.id, name, new.expect("this lab has locks")(store, name))
     }
 }

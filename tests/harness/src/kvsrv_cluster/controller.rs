@@ -1,7 +1,7 @@
 //! Controllers, and the checks of the configurations that they return and reach.
 
 use super::KvsrvLab;
-use crate::{Outcome, ensure};
+use crate::{Outcome, ensure, fail};
 use kvsrv::shards::{
     Config, ConfigNum, Controller, Gid, GroupOp, GroupReply, Shard, all_shards, shard_of,
 };
@@ -102,11 +102,15 @@ impl KvsrvLab {
 
     /// Reads keys at a group, without a clerk.
     pub async fn read_at(&self, gid: Gid, keys: &[String]) -> Vec<GroupReply> {
+        self.call_at(gid, &keys.iter().map(Op::get).collect::<Vec<_>>()).await
+    }
+
+    async fn call_at(&self, gid: Gid, ops: &[Op]) -> Vec<GroupReply> {
         let rpc: Rpc<GroupOp, Submitted<GroupReply>> = Rpc::new(self.add_port().1);
         let (servers, mut at, mut replies) = (self.group(gid), 0, Vec::new());
-        while let Some(key) = keys.get(replies.len()) {
-            let get = GroupOp::Client(Op::get(key));
-            if let Some(Ok(reply)) = rpc.call(servers[at], get, Duration::from_millis(300)).await {
+        while let Some(op) = ops.get(replies.len()) {
+            let op = GroupOp::Client(op.clone());
+            if let Some(Ok(reply)) = rpc.call(servers[at], op, Duration::from_millis(300)).await {
                 replies.push(reply);
             } else {
                 at = (at + 1) % servers.len();
@@ -118,12 +122,14 @@ impl KvsrvLab {
 
     /// Asks each group that is up for a key of each shard, and fails unless only the owner answers. No change may be in progress.
     pub async fn check_owners(&self, config: &Config) -> Outcome {
-        let keys: Vec<String> = all_shards().map(|shard| Self::key_in(shard, 0)).collect();
         for gid in self.gids() {
             if !self.group(gid).into_iter().any(|server| self.is_up(server)) {
                 continue;
             }
-            for (shard, reply) in all_shards().zip(self.read_at(gid, &keys).await) {
+            let (shards, ops) = probes(all_shards());
+            for ((shard, op), reply) in
+                shards.into_iter().zip(&ops).zip(self.call_at(gid, &ops).await)
+            {
                 let (owner, num) = (config.owner(shard), config.num);
                 ensure!(
                     if owner == gid {
@@ -132,10 +138,40 @@ impl KvsrvLab {
                         reply == GroupReply::WrongGroup
                     },
                     "one owner",
-                    "{gid} answers {reply:?} for {shard}, which {owner} owns in {num}"
+                    "{gid} answers {op:?} with {reply:?}, and {owner} owns {shard} in {num}"
                 );
             }
         }
         Ok(())
     }
+
+    /// Fails if a group serves a key of these shards after it has refused it, also after a restart. It must be in a change that
+    /// takes the shards away, and that can't end.
+    #[doc(hidden)]
+    pub async fn check_frozen(&self, gid: Gid, leaving: &[Shard]) -> Outcome {
+        let ((shards, ops), mut refused) = (probes(leaving.iter().copied()), Vec::new());
+        for _ in 0..2 {
+            for ((shard, op), reply) in shards.iter().zip(&ops).zip(self.call_at(gid, &ops).await) {
+                if reply == GroupReply::WrongGroup {
+                    refused.push((shard, op));
+                } else if let Some((_, earlier)) = refused.iter().find(|(it, _)| *it == shard) {
+                    fail!(
+                        "one owner",
+                        "{gid} has frozen {shard} and refused {earlier:?}, but then answers {op:?} with {reply:?}"
+                    );
+                }
+            }
+            self.switch_on(&self.group(gid));
+        }
+        Ok(())
+    }
+}
+
+/// Returns a put and a get for each shard, and their shards. The puts change nothing, because no key has their version.
+fn probes(shards: impl Iterator<Item = Shard>) -> (Vec<Shard>, Vec<Op>) {
+    let both = |shard| {
+        let key = KvsrvLab::key_in(shard, 0);
+        [(shard, Op::put(&key, "", u32::MAX.into())), (shard, Op::get(key))]
+    };
+    shards.flat_map(both).unzip()
 }

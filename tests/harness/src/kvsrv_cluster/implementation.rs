@@ -1,8 +1,9 @@
 //! What a solution of each lab has to implement, and [`KvsrvImpl`], which hides its types.
 
-use super::client::{AnyClerk, AnyLock, Plain, Versioned};
+use super::client::{AnyClerk, Plain, Versioned};
 use super::controller::AnyController;
 use super::counter::Counter;
+use super::lock::AnyLock;
 use super::server::{Data, Message, Replicated, Single};
 use crate::node::{AnyMessage, Cx, Node};
 use crate::simulation::Replica;

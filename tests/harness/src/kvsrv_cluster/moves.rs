@@ -1,18 +1,52 @@
-//! Starts a solution of the lab `moves`. Its server of configurations is the reference store.
+//! Starts a solution of the lab `moves`. Its server of configurations isn't the reference store, so that teachers can hand it out.
 
 use super::client::Versioned;
 use super::implementation::{KvsrvImpl, MovesLab, replica};
+use super::model::{Call, Register, Returned};
 use super::server::{Message, MessageOf, Single};
 use crate::node::{Cx, Node};
-use crate::simulation::RecordingRaft;
-use kvsrv::reference::{Rsm, Store};
-use kvsrv::{Clerk, Driver, Kv, Reply, Rpc, StateMachine};
+use kvsrv::{Driver, Kv, Op, Reply, Rpc, StateMachine};
 use labrpc::NodeId;
-use raft::Raft;
+use linearizability::Model;
+use litemap::LiteMap;
 use std::rc::Rc;
+use std::time::Duration;
 
-/// The reference solution of the replicated state machine, for the state machine `M` over the Raft `R`.
-pub type ReferenceRsm<M, R = Raft> = Rsm<M, RecordingRaft<R>>;
+/// How long to wait for the server of configurations.
+const TIMEOUT: Duration = Duration::from_millis(150);
+
+/// The server of configurations. It tries all replies, and takes the one that the model accepts.
+#[derive(Default)]
+struct Store(LiteMap<String, (String, u64)>);
+
+impl StateMachine for Store {
+    type Op = Op;
+    type Reply = Reply;
+
+    fn apply(&mut self, op: Op) -> Reply {
+        let state = self.0.entry(op.key().to_string()).or_default();
+        let (call, (value, version)) = (Call::Versioned(op), state.clone());
+        for reply in [Reply::Value { value, version }, Reply::Ok, Reply::NoKey, Reply::WrongVersion]
+        {
+            if let Some(next) =
+                Register.step(state, &call, Some(&Returned::Versioned(reply.clone())))
+            {
+                *state = next;
+                return reply;
+            }
+        }
+        unreachable!("the model accepts no reply to {call:?}")
+    }
+
+    fn snapshot(&self) -> Vec<u8> {
+        labgob::encode(&self.0.iter().collect::<Vec<_>>())
+    }
+
+    fn restore(&mut self, snapshot: &[u8]) {
+        let keys: Vec<_> = labgob::decode(snapshot).expect("it is the snapshot of this store");
+        self.0 = keys.into_iter().collect();
+    }
+}
 
 impl KvsrvImpl {
     /// Selects the sharded store of `L`.
@@ -44,9 +78,17 @@ impl KvsrvImpl {
 /// Returns a client of the server that stores configurations.
 fn configs(driver: &Rc<dyn Driver>, server: NodeId) -> Kv {
     let own = Rc::clone(driver);
-    let call = move |op| -> kvsrv::Pending<'static, Reply> {
-        let mut clerk = kvsrv::reference::Clerk::new(Rpc::new(Rc::clone(&own)), server);
-        Box::pin(async move { clerk.call(op).await })
+    let call = move |op: Op| -> kvsrv::Pending<'static, Reply> {
+        let (rpc, mut refusal) = (Rpc::<Op, Reply>::new(Rc::clone(&own)), Reply::WrongVersion);
+        Box::pin(async move {
+            loop {
+                match rpc.call(server, Op::clone(&op), TIMEOUT).await {
+                    Some(Reply::WrongVersion) => return refusal,
+                    Some(reply) => return reply,
+                    None => refusal = Reply::Maybe,
+                }
+            }
+        })
     };
     Kv::new(Rc::clone(driver), Box::new(call))
 }

@@ -14,23 +14,49 @@ use raft::Index;
 /// The state is checked at the multiples of this index, because encoding it takes time.
 const CHECKED_ONE_IN: u64 = 16;
 
+/// How many bytes of states are kept, to show how they differ. Of the others, only the digests are.
+const MAX_KEPT: usize = 4 << 20;
+
+/// How many bytes a failure shows before the first difference, and from it on.
+const SHOWN: (usize, usize) = (16, 32);
+
 #[derive(Default)]
 pub struct ReplicasAgree {
-    /// The digest of the first server's state at each checked index.
-    states: LiteMap<Index, Digest>,
+    /// The first server at each checked index, the digest of its state, and perhaps the state.
+    states: LiteMap<Index, (NodeId, Digest, Option<Vec<u8>>)>,
+    kept: usize,
 }
 
 impl ReplicasAgree {
-    fn compare(&mut self, server: NodeId, index: Index, state: &[u8]) -> Outcome {
-        let digest = digest(state);
+    fn compare(&mut self, server: NodeId, index: Index, state: Vec<u8>) -> Outcome {
+        let digest = digest(&state);
+        let Some((first, expected, known)) = self.states.get(&index) else {
+            self.kept += state.len();
+            self.states.insert(index, (server, digest, (self.kept <= MAX_KEPT).then_some(state)));
+            return Ok(());
+        };
         ensure!(
-            *self.states.entry(index).or_insert(digest) == digest,
+            *expected == digest,
             "replicas agree",
-            "{server} has applied all entries up to {index}, but its state differs from that of another \
-             server at this index"
+            "{server} has applied all entries up to {index}, but its state differs from the one that {first} had at this index{}",
+            known
+                .as_ref()
+                .map(|known| difference([(server, &state), (*first, known)]))
+                .unwrap_or_default()
         );
         Ok(())
     }
+}
+
+/// Shows where the states of two servers begin to differ.
+fn difference(states: [(NodeId, &[u8]); 2]) -> String {
+    let at = states[0].1.iter().zip(states[1].1).take_while(|(one, other)| one == other).count();
+    let from = at.saturating_sub(SHOWN.0);
+    let [one, other] = states.map(|(server, state)| {
+        let shown = state[from..state.len().min(at + SHOWN.1)].escape_ascii();
+        format!("\n{server} has {} bytes, and from byte {from} on: {shown}", state.len())
+    });
+    format!(", first in byte {at}{one}{other}")
 }
 
 impl Monitor for ReplicasAgree {
@@ -41,7 +67,7 @@ impl Monitor for ReplicasAgree {
         if !ends_snapshot && !index.get().is_multiple_of(CHECKED_ONE_IN) {
             return Ok(());
         }
-        (step.state)().map_or(Ok(()), |state| self.compare(step.node, index, &state))
+        (step.state)().map_or(Ok(()), |state| self.compare(step.node, index, state))
     }
 }
 
@@ -60,6 +86,24 @@ impl SnapshotsAgree {
         if self.checked.insert(id, (life, index)) == Some((life, index)) {
             return Ok(());
         }
-        self.states.compare(id, index, &replica.state())
+        self.states.compare(id, index, replica.state())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_names_both_servers_and_the_difference() {
+        let (mut monitor, index) = (ReplicasAgree::default(), Index::new(16));
+        let mut compare =
+            |server, state: &str| monitor.compare(NodeId::new(server), index, state.into());
+        assert_eq!([compare(2, "k=ab"), compare(0, "k=ab")], [Ok(()), Ok(())]);
+        assert_eq!(
+            compare(1, "k=a\0b").unwrap_err().facts,
+            "n1 has applied all entries up to 16, but its state differs from the one that n2 had at this index, first in byte 3\n\
+             n1 has 5 bytes, and from byte 0 on: k=a\\x00b\nn2 has 4 bytes, and from byte 0 on: k=ab"
+        );
     }
 }

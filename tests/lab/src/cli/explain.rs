@@ -12,6 +12,9 @@ use std::fmt::Write;
 /// How many records from the end of the trace are shown with a failure.
 pub const LAST_RECORDS: usize = 12;
 
+/// How many records are kept to find these: a run can go on long after a wrong reply.
+const KEPT_RECORDS: usize = 100_000;
+
 /// Records are cut after this many characters.
 const LINE: usize = 240;
 
@@ -52,7 +55,7 @@ pub fn ending(outcome: &Outcome) -> String {
 /// Describes one failure in detail. Runs the seed again to get the end of its trace.
 fn details(catalogue: &Catalogue, case: &Case, run: &Report, why: &Failure) -> String {
     let (name, seed) = (case.name(), run.seed);
-    let options = Options { trace: Trace::last(LAST_RECORDS), ..Options::default() };
+    let options = Options { trace: Trace::last(KEPT_RECORDS), ..Options::default() };
     // A run in an endless loop would hang again.
     let again = (!is_endless(run)).then(|| TimedRun::of(case, seed).run(&options, STEP_TIMEOUT));
     let calls = again.as_ref().map(|it| it.backtrace.as_slice()).unwrap_or_default();
@@ -83,7 +86,7 @@ fn details(catalogue: &Catalogue, case: &Case, run: &Report, why: &Failure) -> S
             "  `{program} determinism {name} --seed {seed}` shows the first difference."
         );
     }
-    text + &last_records(&again.as_ref().unwrap_or(run).trace)
+    text + &last_records(&again.as_ref().unwrap_or(run).trace, why)
 }
 
 /// Formats the reason of a failure, which may have several lines.
@@ -99,13 +102,20 @@ pub fn backtrace(calls: &[String]) -> String {
     format!("  backtrace: {}\n", calls.join("\n             "))
 }
 
-/// Formats the end of a trace.
-pub fn last_records(trace: &[Record]) -> String {
+/// Formats the end of a trace, without what has happened after the failure.
+pub fn last_records(whole: &[Record], failure: &Failure) -> String {
+    let end = whole.partition_point(|record| record.number <= failure.event);
+    let trace = if end == 0 || failure.event == 0 { whole } else { &whole[..end] };
+    let rest = if whole.last().map(|it| it.at) > trace.last().map(|it| it.at) {
+        " up to that event"
+    } else {
+        ""
+    };
     let last = &trace[trace.len().saturating_sub(LAST_RECORDS)..];
     if last.is_empty() {
         return "  The trace is empty: the run failed before its first event.\n".to_string();
     }
-    let mut text = format!("  the last {} of the trace:\n", count(last.len(), "record"));
+    let mut text = format!("  the last {} of the trace{rest}:\n", count(last.len(), "record"));
     for record in last {
         let _ = writeln!(text, "  {}", clip(&record.to_string(), LINE));
     }

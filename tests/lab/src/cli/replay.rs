@@ -121,7 +121,7 @@ pub fn replay(
     write!(console.out, "{}", explain::backtrace(&report.backtrace))?;
     writeln!(console.out, "  replay:    {command}")?;
     if !to_stdout {
-        write!(console.out, "{}", explain::last_records(&report.trace))?;
+        write!(console.out, "{}", explain::last_records(&report.trace, failure))?;
     }
     Ok(FAILED)
 }

@@ -244,7 +244,7 @@ fn replies_may_be_sent_as_requests() {
 fn a_violation_of_linearizability_is_explained() {
     let text = finds(Bug::IgnoresTerm, "paused_leader_3x", "linearizability");
     let lines = [
-        "\n  reason:    linearizability: not linearizable (stale read) in \"x\"\n",
+        "\n  reason:    linearizability: not linearizable (stale read) in the operations on \"x\"\n",
         "\n             does not fit into any order:\n               #",
         "\n             conflicts with:\n               #",
         "\n             valid order before it",

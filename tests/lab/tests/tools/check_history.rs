@@ -38,7 +38,7 @@ fn each_result_has_an_exit_status() {
     let out = expect(FAILED, check(BAD, &[]));
     assert_eq!(
         out,
-        "not linearizable (stale read) in \"k\"\n  client 2's get -> \"\" misses client 1's put \"a\", \
+        "not linearizable (stale read) in the operations on \"k\"\n  client 2's get -> \"\" misses client 1's put \"a\", \
          which returned at 3, before the get's call at 4; only a later put could hide it, and the \
          answer contains no put\ndoes not fit into any order:\n  #2 client 2 [4..5] get -> \"\"\n\
          conflicts with:\n  #1 client 1 [1..3] put \"a\"\nvalid order before it:\n  #1 client 1 [1..3] \
@@ -47,7 +47,9 @@ fn each_result_has_an_exit_status() {
 
     let out = expect(UNDECIDED, check(hard(), &["--limit", "1000"]));
     assert!(
-        out.starts_with("undecided: the search reached its limit of 1000 positions in \"k\""),
+        out.starts_with(
+            "undecided: the search reached its limit of 1000 positions in the operations on \"k\""
+        ),
         "{out}"
     );
     assert!(out.contains("--limit") && out.ends_with("1 key searched: 1,000 states\n"), "{out}");

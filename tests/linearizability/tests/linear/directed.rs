@@ -270,7 +270,7 @@ fn a_report() {
         (0..7).map(|n| append(1, 2 * n, 2 * n + 1, &value(n))).collect();
     let shown: String = (0..6).map(value).collect();
     history.push(get(2, 20, 21, &shown));
-    let text = "not linearizable (stale read) in \"k\"
+    let text = "not linearizable (stale read) in the operations on \"k\"
   client 2's get -> \"…xxxxxx4.xxxxxxxxxxxxxxxxxxxxxxxxxxxxxx5.\" misses client 1's \
 append \"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxx6.\", which returned at 13, before the get's call at 20; \
 only a later put could hide it, and the answer contains no put

@@ -30,7 +30,7 @@ fn a_search_stops_at_its_limit() {
     assert_eq!((report.searched, report.positions), (1, 1_000));
     assert_eq!(
         undecided.to_string(),
-        "undecided: the search reached its limit of 1000 positions in \"k\"; the longest valid \
+        "undecided: the search reached its limit of 1000 positions in the operations on \"k\"; the longest valid \
          order has 12 of 13 operations"
     );
     let report = check_kv(&hard(5, "k"), LIMIT);

@@ -1,24 +1,22 @@
 //! Fuzzing of the labs in [`kvsrv`].
 
+#[cfg(feature = "moves")]
+mod controllers;
+
 use super::draw::{any_scale, pick, some_of};
 use super::events::{self, Event};
-use super::phases::{pause, run_case, run_phases};
+use super::phases::{run_case, run_phases};
 use super::{FuzzCase, Subject, System};
 use crate::suites::kvsrv::appends::use_keys;
 use crate::suites::kvsrv::load::{Holder, Pace, compete, keys, use_lock};
-use crate::suites::kvsrv::sharded::try_change;
 use harness::Outcome;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvImpl, KvsrvLab, Submitter};
 use harness::run::{Options, Report};
 use harness::script::Task;
 use kvraft::rsm::Reads;
-use kvsrv::shards::{Config, Gid};
-use labrpc::{Chance, Fault, FaultKind, NodeId, Plan, Rng};
+use labrpc::{Chance, Fault, FaultKind, Plan, Rng};
 use std::cell::Cell;
 use std::rc::Rc;
-
-/// The largest number of controllers that run at once.
-const MAX_CONTROLLERS: usize = 4;
 
 /// The system that a lab in [`kvsrv`] builds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -151,7 +149,7 @@ impl Topic {
     }
 }
 
-async fn script(lab: KvsrvLab, topic: Topic, case: FuzzCase) -> Outcome {
+async fn script(lab: KvsrvLab, topic: Topic, mut case: FuzzCase) -> Outcome {
     let (stop, holder) = (Rc::new(Cell::new(false)), Holder::default());
     let keys: Rc<[String]> = keys(case.keys).into();
     // Clients of a sharded store begin when it has a configuration.
@@ -174,11 +172,18 @@ async fn script(lab: KvsrvLab, topic: Topic, case: FuzzCase) -> Outcome {
         }
     };
     let pace = Pace { stop: Rc::clone(&stop), rounds: case.operations, pause_ms: case.pause_ms };
+    #[allow(unused_mut, reason = "only the lab `moves` adds a task")]
     let mut tasks: Vec<_> = (0..case.clients).map(|_| start(pace.clone())).collect();
+    #[cfg(feature = "moves")]
     if topic == Topic::Moves {
-        tasks.push(spawn(&lab, control(lab.clone(), Rc::clone(&is_ready), Rc::clone(&stop))));
+        tasks.push(spawn(
+            &lab,
+            controllers::control(lab.clone(), Rc::clone(&is_ready), Rc::clone(&stop)),
+        ));
     }
     let late = || vec![start(Pace { stop: Rc::default(), rounds: 2, pause_ms: 0 })];
+    // A clerk ignores replies that come after its timeout. If most are seconds late, no limit holds for its operations.
+    case.network.reorder = Chance::NEVER;
     run_phases(&lab, &case, &stop, tasks, late).await
 }
 
@@ -194,58 +199,6 @@ async fn submit(lab: KvsrvLab, mut client: Submitter, mut pace: Pace) -> Outcome
         }
     }
     Ok(())
-}
-
-/// Starts controllers until told to stop, without waiting for them. Some crash, and the messages of some are held back. Then
-/// lets a last one recover, and checks the groups.
-async fn control(lab: KvsrvLab, is_ready: Rc<Cell<bool>>, stop: Rc<Cell<bool>>) -> Outcome {
-    lab.controller().init(Config::first(lab.servers())).await;
-    is_ready.set(true);
-    let early = lab.client();
-    let early = lab.spawn(async move { early.version("k0").await.map(|_| early) });
-    let (gids, mean_ms, mut alive) = (lab.gids(), 30 + lab.below(600), Vec::new());
-    let mut receivers: Vec<NodeId> = gids.iter().flat_map(|gid| lab.group(*gid)).collect();
-    receivers.push(lab.single());
-    while !stop.get() {
-        alive.retain(|task: &Task<Outcome>| !task.is_finished());
-        if alive.len() >= MAX_CONTROLLERS {
-            lab.sleep_ms(20).await;
-            continue;
-        }
-        let (controller, gid) = (lab.controller(), lab.rng(|rng| pick(rng, &gids)));
-        let (id, own) = (controller.id, lab.clone());
-        let task = spawn(&lab, async move { try_change(&own, controller, gid).await });
-        lab.sleep(pause(&lab, mean_ms)).await;
-        match lab.below(4) {
-            _ if stop.get() => alive.push(task),
-            // After a mere crash, it would be restarted when the faults end.
-            0 => lab.world(|world| world.lose_disk(id)),
-            1 => {
-                lab.world(|world| receivers.iter().for_each(|&to| world.clog(id, to)));
-                let (receivers, delay) = (receivers.clone(), pause(&lab, 4 * mean_ms));
-                lab.fork(|lab| async move {
-                    lab.sleep(delay).await;
-                    lab.world(|world| receivers.iter().for_each(|&to| world.unclog(id, to)));
-                });
-                alive.push(task);
-            }
-            _ => alive.push(task),
-        }
-    }
-    // A controller that has lost may wait until the winner's change is complete.
-    lab.controller().recover().await;
-    for task in alive {
-        task.await?;
-    }
-    let mut last = lab.controller();
-    last.recover().await;
-    let config = last.query().await?;
-    lab.check_owners(&config).await?;
-    // This client may remember a group that has left.
-    let early = early.await?;
-    let has_left = |gid: &&Gid| !config.groups.contains_key(gid);
-    gids.iter().filter(has_left).for_each(|gid| lab.shut_down(&lab.group(*gid)));
-    early.version("k0").await.map(drop)
 }
 
 /// Starts a task whose failure ends the run at once.

@@ -32,6 +32,12 @@ impl<T: 'static> Background<T> {
         Self { stop, tasks }
     }
 
+    /// Tells the tasks to stop, and returns how many haven't ended.
+    pub fn still_running(&self) -> usize {
+        self.stop.set(true);
+        self.tasks.iter().filter(|task| !task.is_finished()).count()
+    }
+
     /// Stops all tasks and returns their results.
     pub async fn stop(self) -> Vec<T> {
         self.stop.set(true);
@@ -61,6 +67,26 @@ pub(super) fn set_links<C: Testbed>(lab: &Script<C>, from: &[NodeId], to: &[Node
     for (&from, &to) in from.iter().flat_map(|from| to.iter().map(move |to| (from, to))) {
         lab.world(|world| if are_up { world.mend(from, to) } else { world.cut(from, to) });
     }
+}
+
+/// Restarts servers so that none leads, and keeps them apart until the world is healed. They still answer clients.
+pub(super) fn prevent_leaders<C: Testbed>(lab: &Script<C>, servers: &[NodeId]) {
+    let apart: Vec<_> = servers.iter().map(|server| vec![*server]).collect();
+    lab.world(|world| world.partition(&apart));
+    for &server in servers {
+        lab.world(|world| world.restart(server)).expect("these scripts don't destroy disks");
+    }
+}
+
+/// Waits until a client that limits its attempts would have given up: for 400 of its requests, or for half a minute.
+pub(super) async fn outlast<C: Testbed>(lab: &Script<C>, client: NodeId) {
+    let sent = || {
+        let simulation = lab.simulation();
+        let world = simulation.world();
+        world.ids().map(|to| world.links().sent(client, to)).sum::<u64>()
+    };
+    let enough = sent() + 400;
+    lab.poll(500, 30_000, || sent() >= enough).await;
 }
 
 /// Executes random operations on the keys `0..keys` until told to stop: 50 % appends, 5 % puts and

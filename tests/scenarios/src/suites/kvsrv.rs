@@ -21,6 +21,7 @@ pub mod recovery;
 pub mod replicas;
 #[cfg(feature = "rsm")]
 pub mod rsm;
+#[cfg(feature = "moves")]
 pub(crate) mod sharded;
 #[cfg(feature = "rsm")]
 pub mod snapshots;

@@ -14,7 +14,7 @@ use {directed::*, random_faults::*};
 
 scenarios! { "3x" names_3x, KvCluster;
     cut_from_leader_3x: 5 reliable plain, 2 speed []
-        "clients that can't reach the leader, or get no replies from it, complete in the end";
+        "clients that can't reach the leader, get no replies from it, or find none for long, complete in the end";
     late_request_3x: 3 reliable plain, 2 results []
         "a request that arrives seconds late, after newer ones of the same client, changes nothing";
     lost_answer_3x: 3 reliable 1000, 2 results []

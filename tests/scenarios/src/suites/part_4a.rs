@@ -1,6 +1,6 @@
 //! Lab 4A: the shard master.
 
-use super::background::concurrently;
+use super::background::{concurrently, outlast, prevent_leaders};
 use super::scenarios;
 use harness::kv_cluster::ELECTION_MS;
 use harness::shard_cluster::{Admin, ShardCluster, ShardLab, fewest_moves};
@@ -274,6 +274,17 @@ async fn same_on_all_servers(lab: &ShardLab, admin: Admin) -> Outcome {
         );
         lab.restart(leader);
     }
+    let before = lab.query(admin, None).await?;
+    prevent_leaders(lab, &lab.masters());
+    let query = lab.fork(|lab| async move { lab.query(admin, None).await });
+    outlast(lab, admin.id).await;
+    lab.world(labrpc::World::heal);
+    let after = query.await?;
+    ensure!(
+        is_same(&before, &after),
+        "same on all servers",
+        "the master had {before:?}, but after a restart it has {after:?}"
+    );
     Ok(())
 }
 

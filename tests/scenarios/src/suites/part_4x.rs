@@ -23,7 +23,7 @@ scenarios! { "4x" names_4x, ShardCluster;
     quiet_groups_4x: 3 reliable 100, 1 speed []
         "all groups restart during a migration and must finish it without client requests";
     fresh_query_4x: 3 reliable 100, 1 results []
-        "a deposed leader of the master must not answer queries with an old configuration";
+        "a deposed leader of the master must not answer with an old configuration; then a shard moves to a group without a leader";
     busy_giver_4x: 3 reliable 100, 2 speed []
         "a group serves its other shards while it can't hand one over";
     exchange_4x: 3 reliable 100, 2 speed []

@@ -187,3 +187,12 @@ fn names_are_unique_in_each_system() {
         assert_eq!(names.len(), events::of(system).count(), "{system}");
     }
 }
+
+/// In these cases, servers stay down while most replies are seconds late.
+#[test]
+fn a_clerk_is_not_blamed_for_late_replies() {
+    let catalogue = Catalogue::reference();
+    for seed in [91_226_272, 91_226_288, 91_226_686, 91_228_405] {
+        run_twice(&catalogue, Subject::Kvsrv(Topic::Replicas), seed);
+    }
+}

@@ -2,8 +2,10 @@
 
 mod catalogue;
 mod checks;
+mod fairness;
 mod fuzz_cases;
 mod graded;
+mod messages;
 mod recorded;
 mod reference;
 mod server;

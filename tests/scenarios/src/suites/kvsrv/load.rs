@@ -1,6 +1,6 @@
 //! Clients that work in the background, in scenarios and in random cases.
 
-use crate::suites::background::Background;
+use crate::suites::background::{Background, outlast, set_links};
 use harness::kvsrv_cluster::{Client, KvsrvLab};
 use harness::{Outcome, ensure, fail};
 use kvsrv::{Op, Reply};
@@ -9,8 +9,9 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// How long clients may need for their last operations after the faults, in seconds.
-pub(super) const LAST_OPERATIONS: u64 = 20;
+/// How long a client may need for its last operations, in seconds. With the longest timeout that the chapters allow, that is
+/// enough for dozens of lost messages in a row.
+pub(super) const LAST_OPERATIONS: u64 = 40;
 
 /// Tells a client when to stop, and how long to pause between operations.
 #[derive(Clone)]
@@ -48,13 +49,16 @@ impl<T: 'static> Workers<T> {
         }))
     }
 
-    /// Stops the clients, and returns their results.
+    /// Stops the clients, and returns their results. They may wait for each other, so the limit counts from the latest one to end.
     pub async fn stop(self, lab: &KvsrvLab) -> Outcome<Vec<T>> {
-        let all = lab.spawn(self.0.stop());
-        lab.within(LAST_OPERATIONS, "a client's last get, put or `acquire`", all)
-            .await?
-            .into_iter()
-            .collect()
+        while let running @ 1.. = self.0.still_running() {
+            ensure!(
+                lab.poll(10, LAST_OPERATIONS * 1_000, || self.0.still_running() < running).await,
+                "progress",
+                "the clients were told to stop, but for {LAST_OPERATIONS} s, none of the remaining {running} has"
+            );
+        }
+        self.0.stop().await.into_iter().collect()
     }
 }
 
@@ -151,4 +155,23 @@ pub(super) async fn check_replies(client: &Client) -> Outcome {
     client.check("x", "", 2).await?;
     client.expect(Op::put("y", "a", 1), Reply::NoKey).await?;
     client.expect(Op::get("y"), Reply::NoKey).await
+}
+
+/// Checks that a clerk repeats a put for as long as its requests to these servers are lost, and then returns the real reply. The
+/// network must be reliable.
+pub(super) async fn check_repeated_puts(lab: &KvsrvLab, servers: &[NodeId]) -> Outcome {
+    for (version, expected) in [(1, Reply::NoKey), (0, Reply::Ok)] {
+        let client = lab.client();
+        let (id, op) = (client.id, Op::put("repeated", "a", version));
+        set_links(lab, &[id], servers, false);
+        let put = lab.spawn(async move { client.expect(op, expected).await });
+        if version == 0 {
+            outlast(lab, id).await
+        } else {
+            lab.sleep_ms(2_000).await
+        }
+        set_links(lab, &[id], servers, true);
+        lab.within(LAST_OPERATIONS, "a put whose first requests were lost", put).await??;
+    }
+    lab.client().check("repeated", "a", 1).await
 }

@@ -1,6 +1,7 @@
 //! Lab 2 since 2025: a lock on the single server.
 
-use super::load::{Holder, Workers, check_speed, use_lock};
+use super::load::{Holder, LAST_OPERATIONS, Workers, check_speed, use_lock};
+use crate::suites::background::outlast;
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
 use harness::{Outcome, ensure};
@@ -22,14 +23,28 @@ scenarios! { "lock" names_lock, KvsrvCluster;
 }
 
 async fn basic_lock(lab: KvsrvLab) -> Outcome {
-    let name = format!("l{}", lab.below(1_000));
-    let (mut first, mut second) = (lab.client().lock(&name), lab.client().lock(&name));
-    first.acquire().await;
+    check_exclusion(&lab, &format!("l{}", lab.below(1_000)), true).await
+}
+
+/// Checks that a second client gets a free lock when a first one has released it, and not before.
+async fn check_exclusion(lab: &KvsrvLab, name: &str, waits_long: bool) -> Outcome {
+    let (mut first, other) = (lab.client().lock(name), lab.client());
+    let mut second = other.lock(name);
+    let holding = lab.spawn(async move {
+        first.acquire().await;
+        first
+    });
+    let mut first = lab.within(LAST_OPERATIONS, "the acquisition of a free lock", holding).await?;
     let waiting = lab.spawn(async move { second.acquire().await });
-    lab.sleep_ms(1_000).await;
-    ensure!(!waiting.is_finished(), "mutual exclusion", "two clients hold the lock {name}");
-    first.release().await;
-    lab.within(5, "the acquisition of a released lock", waiting).await
+    if waits_long {
+        outlast(lab, other.id).await
+    } else {
+        lab.sleep_ms(1_000).await
+    }
+    ensure!(!waiting.is_finished(), "mutual exclusion", "two clients hold the lock {name:?}");
+    lab.within(LAST_OPERATIONS, "a release", lab.spawn(async move { first.release().await }))
+        .await?;
+    lab.within(LAST_OPERATIONS, "the acquisition of a released lock", waiting).await
 }
 
 async fn nested_lock(lab: KvsrvLab) -> Outcome {
@@ -47,7 +62,8 @@ async fn nested_lock(lab: KvsrvLab) -> Outcome {
         a.acquire().await;
         others_b.acquire().await;
     });
-    lab.within(5, "the acquisition of locks with different names", nested).await
+    lab.within(5, "the acquisition of locks with different names", nested).await?;
+    check_exclusion(&lab, "c", false).await
 }
 
 async fn generic(lab: KvsrvLab, clients: usize) -> Outcome {
@@ -55,5 +71,6 @@ async fn generic(lab: KvsrvLab, clients: usize) -> Outcome {
     let work = |lab, client, pace| use_lock(lab, client, pace, Rc::clone(&holder));
     let clients = Workers::start(&lab, (clients, 5), work);
     lab.sleep_ms(3_000).await;
-    check_speed(clients.stop(&lab).await?.iter().sum(), 1, "acquisitions")
+    check_speed(clients.stop(&lab).await?.iter().sum(), 1, "acquisitions")?;
+    check_exclusion(&lab, "l", false).await
 }

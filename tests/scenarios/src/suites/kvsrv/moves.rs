@@ -31,7 +31,7 @@ scenarios! { "moves" names_moves, KvsrvCluster;
     progress_shutdown_moves: 3 reliable 300, 3 speed ["TestProgressShutdown5A"]
         "while two groups are down, the others serve their shards at once";
     progress_join_moves: 3 reliable 300, 4 speed ["TestProgressJoin5A"]
-        "while some shards move, the groups serve the others at once";
+        "while some shards move, the groups serve the others at once, and refuse gets and puts of frozen ones";
     one_clerk_moves: 3 reliable 300, 4 results ["TestOneConcurrentClerkReliable5A"]
         "a client puts and gets while three groups join and leave" => join_and_leave(3, 1);
     many_clerks_moves: 3 reliable 300, 5 results ["TestManyConcurrentClerkReliable5A"]
@@ -72,8 +72,9 @@ async fn config_moves(lab: KvsrvLab) -> Outcome {
 }
 
 async fn init_query_moves(lab: KvsrvLab) -> Outcome {
-    let config = Config::first(lab.servers());
-    lab.controller().init(config).await;
+    let mut servers = lab.servers();
+    lab.rng(|rng| rng.shuffle(&mut servers));
+    lab.controller().init(Config::first(servers)).await;
     // It checks that the configuration is the one that was given.
     lab.controller().query().await.map(drop)
 }
@@ -81,6 +82,7 @@ async fn init_query_moves(lab: KvsrvLab) -> Outcome {
 async fn static_one_group_moves(lab: KvsrvLab) -> Outcome {
     let store = Sharded::start(&lab, SMALL).await?;
     super::load::check_replies(&store.client).await?;
+    super::load::check_repeated_puts(&lab, &lab.servers()).await?;
     lab.shut_down(&[lab.leader_of(&lab.servers()).await?]);
     store.check_keys().await
 }
@@ -170,6 +172,11 @@ async fn progress_join_moves(lab: KvsrvLab) -> Outcome {
         lab.sleep_ms(500).await;
         let reads = store.read(&store.client, |it| store.config.owner(it) == next.owner(it));
         lab.within(2, "a get of each key that doesn't move", reads).await??;
+        let moves = |it: &_| store.config.owner(*it) == FIRST_GROUP && next.owner(*it) == third;
+        let leaving: Vec<_> = all_shards().filter(moves).collect();
+        if !leaving.is_empty() {
+            lab.check_frozen(FIRST_GROUP, &leaving).await?;
+        }
         lab.switch_on(&lab.group(third));
         lab.within(CHANGE, "a change of the configuration", change).await?;
         store.reached(next).await?;

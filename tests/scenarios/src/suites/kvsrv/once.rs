@@ -2,6 +2,7 @@
 
 use super::appends::{append, get, put, use_keys};
 use super::load::{Workers, keys};
+use crate::suites::background::{outlast, set_links};
 use crate::suites::generic::{check_appends, token};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
@@ -67,8 +68,17 @@ async fn unreliable_one_key_once(lab: KvsrvLab) -> Outcome {
     for task in (0..5).map(append_all).collect::<Vec<_>>() {
         numbers.push(task.await);
     }
-    lab.sleep_ms(5_000).await; // The late requests arrive.
+    // The late requests arrive, while one more client has to try for long.
+    let (patient, server) = (lab.client(), [lab.single()]);
+    let (id, number) = (patient.id, patient.number);
+    set_links(&lab, &[id], &server, false);
+    let last = lab.spawn(async move { append(&patient, "k", token(number, 0)).await });
+    lab.sleep_ms(5_000).await;
+    outlast(&lab, id).await;
+    set_links(&lab, &[id], &server, true);
+    last.await;
     let value = get(&lab.client(), "k").await;
+    check_appends(&value, number, 0..1)?;
     numbers.into_iter().try_for_each(|client| check_appends(&value, client, 0..APPENDS))
 }
 
@@ -94,8 +104,10 @@ async fn mem_get_once(lab: KvsrvLab) -> Outcome {
 async fn mem_put_once(lab: KvsrvLab) -> Outcome {
     let (one, other) = (lab.client(), lab.client());
     put(&one, "k", "x".repeat(LARGE)).await;
-    put(&other, "k", String::new()).await;
-    check_memory(&lab, SLACK, "a large value was replaced")
+    put(&other, "k", "0".into()).await;
+    check_memory(&lab, SLACK, "a large value was replaced")?;
+    get(&one, "k").await;
+    Ok(())
 }
 
 async fn mem_append_once(lab: KvsrvLab) -> Outcome {
@@ -121,7 +133,9 @@ async fn many_clients(lab: KvsrvLab, puts: bool, most_each: usize) -> Outcome {
             get(&client, "k").await;
         }
     }
-    check_memory(&lab, before + CLIENTS * most_each, "the requests of a hundred clients")
+    check_memory(&lab, before + CLIENTS * most_each, "the requests of a hundred clients")?;
+    get(&lab.client(), "k").await;
+    Ok(())
 }
 
 async fn mem_many_appends_once(lab: KvsrvLab) -> Outcome {

@@ -2,14 +2,15 @@
 
 use super::moves::SMALL;
 use super::sharded::{CHANGE, LARGE, Sharded};
+use crate::suites::background::{outlast, prevent_leaders};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
 use harness::{Outcome, ensure};
-use kvsrv::shards::FIRST_GROUP;
+use kvsrv::shards::{FIRST_GROUP, all_shards};
 
 scenarios! { "recovery" names_recovery, KvsrvCluster;
     join_leave_recovery: 3 reliable 300, 5 results ["TestJoinLeave5B"]
-        "a change waits while the old or the new owner is down, and ends when that is back";
+        "a change waits for as long as the old or the new owner is down or has no leader, and ends when that is back";
     recover_controller_recovery: 3 reliable 300, 10 results ["TestRecoverCtrler5B"]
         "five times, a controller crashes in the middle of a change, and a new one completes it";
 }
@@ -17,18 +18,33 @@ scenarios! { "recovery" names_recovery, KvsrvCluster;
 async fn join_leave_recovery(lab: KvsrvLab) -> Outcome {
     let mut store = Sharded::start(&lab, SMALL).await?;
     let second = lab.add_group();
-    for (changing, down) in [(second, FIRST_GROUP), (FIRST_GROUP, second)] {
-        let next = store.toggled(changing);
-        lab.shut_down(&lab.group(down));
-        let change = store.begin(lab.controller(), &next);
-        lab.sleep_ms(2_000).await;
+    let (first, is_off) = (FIRST_GROUP, [true, true, false, false]);
+    let changes = [(second, first), (first, second), (first, second), (second, first)];
+    for ((changing, down), is_off) in changes.into_iter().zip(is_off) {
+        let (next, servers) = (store.toggled(changing), lab.group(down));
+        if is_off {
+            lab.shut_down(&servers)
+        } else {
+            prevent_leaders(&lab, &servers)
+        }
+        let controller = lab.controller();
+        let (id, change) = (controller.id, store.begin(controller, &next));
+        let reads = store.read(&lab.client(), |shard| store.config.owner(shard) == down);
+        outlast(&lab, id).await;
         ensure!(
             !change.is_finished(),
             "configurations",
-            "a change has ended while {down} was down"
+            "`change_to` has returned while {down} {}; it must try until the change is complete",
+            if is_off { "was down" } else { "had no leader" }
         );
         store.reached(store.config.clone()).await?;
-        lab.switch_on(&lab.group(down));
+        if !next.groups.contains_key(&changing) {
+            let leaving = all_shards().filter(|it| store.config.owner(*it) == changing);
+            lab.check_frozen(changing, &leaving.collect::<Vec<_>>()).await?;
+        }
+        lab.world(labrpc::World::heal);
+        lab.switch_on(&servers);
+        lab.within(CHANGE, "a get of each key of a group that is back", reads).await??;
         lab.within(CHANGE, "a change of the configuration", change).await?;
         store.reached(next).await?;
     }

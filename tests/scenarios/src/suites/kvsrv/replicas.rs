@@ -1,6 +1,9 @@
 //! Lab 4B since 2025: the store with versions on a replicated state machine.
 
-use super::load::{Puts, check_replies, check_speed, competitors, keys};
+use super::load::{
+    LAST_OPERATIONS, Puts, check_repeated_puts, check_replies, check_speed, competitors, keys,
+};
+use crate::suites::background::{outlast, prevent_leaders};
 use crate::suites::generic::{Load, check_latency};
 use crate::suites::scenarios;
 use harness::kv_cluster::ELECTION_MS;
@@ -22,7 +25,7 @@ scenarios! { "replicas" names_replicas, KvsrvCluster;
         "five clients, over a network that loses requests and replies"
         => generic(Load { clients: 5, ..Load::default() });
     one_partition_replicas: 5 reliable plain, 4 results ["TestOnePartition4B"]
-        "requests to a minority don't complete until the partition ends";
+        "requests to a minority don't complete until the partition ends, however long that takes";
     many_partitions_one_client_replicas: 5 reliable plain, 3 results ["TestManyPartitionsOneClient4B"]
         "one client, while the servers are partitioned three times, for about a second"
         => generic(Load { clients: 1, partitions: true, ..Load::default() });
@@ -137,7 +140,20 @@ async fn one_partition_replicas(lab: KvsrvLab) -> Outcome {
     }
     lab.end_faults(labrpc::Network::reliable());
     // The history shows whether their replies are right.
-    lab.within(5, "a put after the partition", put).await?;
-    lab.within(5, "a get after the partition", get).await?;
-    checker.check("k", "16", 3).await
+    lab.within(LAST_OPERATIONS, "a put after the partition", put).await?;
+    lab.within(LAST_OPERATIONS, "a get after the partition", get).await?;
+    checker.check("k", "16", 3).await?;
+    check_repeated_puts(&lab, &lab.servers()).await?;
+    prevent_leaders(&lab, &lab.servers());
+    let patient = checker.clone();
+    let put = lab.spawn(async move { patient.write("k", "17", 3).await });
+    outlast(&lab, checker.id).await;
+    ensure!(
+        !put.is_finished(),
+        "no progress in a minority",
+        "a put has returned while no server led"
+    );
+    lab.world(labrpc::World::heal);
+    lab.within(LAST_OPERATIONS, "a put after a time without a leader", put).await??;
+    checker.check("k", "17", 4).await
 }

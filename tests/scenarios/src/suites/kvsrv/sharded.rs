@@ -7,8 +7,9 @@ use harness::{Outcome, ensure};
 use kvsrv::Reply;
 use kvsrv::shards::{Config, Gid, GroupReply, Shard, all_shards, shard_of};
 
-/// How long a change of the configuration may take, in seconds.
-pub const CHANGE: u64 = 30;
+/// How long a change of the configuration may take, in seconds. It is up to forty calls in a row. With the longest timeout that the
+/// chapter allows, each costs about a second on the unreliable network.
+pub const CHANGE: u64 = 90;
 
 /// The length of values that are larger than all else that a group keeps.
 pub const LARGE: usize = 1_000;

@@ -1,6 +1,6 @@
 //! Lab 2 since 2025: a single server with versions.
 
-use super::load::{Puts, check_replies, check_speed, competitors, keys};
+use super::load::{Puts, check_repeated_puts, check_replies, check_speed, competitors, keys};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
 use harness::{Outcome, ensure};
@@ -14,7 +14,7 @@ scenarios! { "versions" names_versions, KvsrvCluster;
     mem_put_many_clients_versions: 1 reliable plain, 5 speed ["TestMemPutManyClientsReliable"]
         "the server keeps nothing for a client";
     unreliable_net_versions: 1 unreliable plain, 20 results ["TestUnreliableNet"]
-        "a put whose reply is lost takes effect once, and returns `Maybe`";
+        "a put whose reply is lost takes effect once and returns `Maybe`; one whose requests are lost returns its reply";
 }
 
 async fn reliable_put_versions(lab: KvsrvLab) -> Outcome {
@@ -62,5 +62,6 @@ async fn unreliable_net_versions(lab: KvsrvLab) -> Outcome {
     }
     // The doubt about an earlier put says nothing about the next one.
     lab.set_network(labrpc::Network::reliable());
-    client.expect(Op::put("k", "late", 0), Reply::WrongVersion).await
+    client.expect(Op::put("k", "late", 0), Reply::WrongVersion).await?;
+    check_repeated_puts(&lab, &[server]).await
 }

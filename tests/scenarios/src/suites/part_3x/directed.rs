@@ -1,7 +1,7 @@
 //! Directed scenarios: the script decides which links work.
 
 use super::random_faults::{ids, recover};
-use crate::suites::background::{Background, restart_all, set_links};
+use crate::suites::background::{Background, outlast, prevent_leaders, restart_all, set_links};
 use crate::suites::generic::{check_appends, token};
 use harness::kv_cluster::{Client, ELECTION_MS, KvLab};
 use harness::script::Task;
@@ -91,7 +91,17 @@ pub(super) async fn cut_from_leader_3x(lab: KvLab) -> Outcome {
         check_appends(&value, without_replies.number, 0..1)?;
         check_appends(&value, checker.number, 0..5)?;
     }
-    Ok(())
+    prevent_leaders(&lab, &ids(&lab, &lab.everyone()));
+    let append = start_append(&lab, checker, "last", 0);
+    outlast(&lab, checker.id).await;
+    ensure!(
+        !append.is_finished(),
+        "replies come from servers",
+        "an append returned while no server led"
+    );
+    recover(&lab);
+    append.await;
+    check_appends(&lab.get(checker, "last").await, checker.number, 0..1)
 }
 
 pub(super) async fn late_request_3x(lab: KvLab) -> Outcome {
@@ -314,6 +324,8 @@ pub(super) async fn quiet_leader_3x(lab: KvLab) -> Outcome {
         recover(&lab);
         append.await;
     }
+    // The history shows whether the value is right.
+    lab.get(checker, "x").await;
     Ok(())
 }
 

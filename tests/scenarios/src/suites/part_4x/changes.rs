@@ -2,6 +2,7 @@
 //! over shards.
 
 use super::random_faults::{GIDS, KEYS, WATCH_MS, recover, restart_groups, start_groups};
+use crate::suites::background::{outlast, prevent_leaders};
 use crate::suites::generic::token;
 use crate::suites::part_4a::{check_balance, check_fewest_moves};
 use harness::kv_cluster::Client;
@@ -138,7 +139,21 @@ pub(super) async fn fresh_query_4x(lab: ShardLab) -> Outcome {
             lab.join(admin, &[GIDS[round as usize % 3]]).await?;
         }
     }
-    Ok(())
+    wait_for_leaderless_group(&lab, admin).await
+}
+
+/// Moves a shard to a group without a leader. Its old owner and a client must try until there is one.
+async fn wait_for_leaderless_group(lab: &ShardLab, admin: Admin) -> Outcome {
+    let (client, shard) = (lab.client(), shard_of("k", usize::from(lab.shards())));
+    lab.give(admin, shard, GIDS[0]).await?;
+    lab.put(client, "k", "1").await;
+    prevent_leaders(lab, &lab.group(GIDS[1]));
+    lab.give(admin, shard, GIDS[1]).await?;
+    let reader = lab.client();
+    let get = lab.fork(|lab| async move { lab.check(reader, "k", "1").await });
+    outlast(lab, reader.id).await;
+    lab.world(labrpc::World::heal);
+    get.await
 }
 
 /// Waits until the master has one leader and has answered both clients. Returns the latest
