@@ -6,9 +6,10 @@
 //! | 1 | a submission couldn't be graded, for example because the disk is full |
 //! | 2 | wrong arguments, or nothing can be graded on this machine |
 
+mod checks;
+
 use crate::Stopwatch;
 use crate::grade::AnyGrade;
-use crate::judge_process::JudgeProcess;
 use crate::lab::AnyLab;
 use crate::parts::Parts;
 use crate::report;
@@ -16,19 +17,22 @@ use crate::rules::{Allow, Rules};
 use crate::sandboxed_build::SandboxedBuild;
 use crate::saved_grades::SavedGrades;
 use crate::seeds::Seeds;
-use crate::submission::{AnySubmission, name_of};
+use crate::submission::{AnySubmission, Selection, Source, class};
 use crate::submission_grader::{AnyGrader, AnyStep, unreadable_any};
+use checks::{check_kernel, check_overwriting, check_sandbox, check_secrecy};
 use clap::{Parser, value_parser};
 use indicatif::{ProgressBar, ProgressStyle};
-use judge::protocol::Task;
+use labrpc::Fingerprint;
 use process::child::Limits;
 use process::workers::in_order;
 use std::fmt::Display;
 use std::fs;
 use std::io::{self, Write};
 use std::num::NonZeroUsize;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
 use std::time::Duration;
 
 /// The wall-clock limit of a run, as a multiple of its CPU limit. It is high because the machine may be busy.
@@ -38,10 +42,18 @@ const REAL_PER_CPU: u32 = 20;
 #[derive(Debug, Parser)]
 #[command(name = "grader", max_term_width = 100)]
 struct Arguments {
-    /// Submissions: folders or archives (.zip, .tar, .tar.gz, .tgz) that contain crates named lab2,
-    /// lab3, lab4a, lab4b, once, versions, rsm or moves
+    /// Submissions: folders or archives (.zip, .tar, .tar.gz, .tgz) with a repository, a lab's folder or its `src`.
+    /// Or one folder or zip with the submissions of all students
     #[arg(value_name = "PATH", required = true)]
     submissions: Vec<PathBuf>,
+    /// Whether each PATH has the submissions of many students [default: if there is one PATH, and several of its entries have
+    /// the same lab]
+    #[arg(long, value_name = "yes|no", num_args = 0..=1, require_equals = true, default_missing_value = "yes")]
+    #[arg(value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
+    class: Option<bool>,
+    /// Your own copy of the hand-out. Submissions can then use only the solutions that it gives
+    #[arg(long, value_name = "DIR")]
+    handout: Option<PathBuf>,
     /// File with hidden seeds, one number per line; `-` reads standard input
     #[arg(long, value_name = "FILE")]
     seeds_file: Option<PathBuf>,
@@ -91,17 +103,23 @@ pub fn main() -> ExitCode {
 
 /// Grades all submissions. Returns whether each submission has a grade.
 fn grade(arguments: &Arguments) -> Result<bool, String> {
-    let names = names(&arguments.submissions)?;
-    let rules = rules(arguments)?;
+    let sources = sources(arguments)?;
+    let names = names(&sources)?;
+    let rules = rules(arguments, &sources)?;
     let root = root(arguments.tree.as_deref())?;
-    let cores = || std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
+    let selection = Selection::new(&root, rules.parts.clone())?;
+    check_kernel(&rules)?;
+    let cores = || thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let jobs = arguments.jobs.map_or_else(cores, usize::from);
     let build = SandboxedBuild::new(&root, &target(&root)?.join("grader"), jobs, &rules.allowed);
-    let build = build.map_err(|error| error.to_string())?;
+    let mut build = build.map_err(|error| error.to_string())?;
+    if let Some(folder) = &arguments.handout {
+        let missing = || format!("{} isn't a hand-out: it has no handout.toml", folder.display());
+        build.restrict_to(&handout::Record::read(folder)?.ok_or_else(missing)?.course);
+    }
     check_secrecy(arguments, &build)?;
     check_overwriting(arguments, &names)?;
-    eprintln!("compiling the code that all submissions share");
-    build.build_base().map_err(|error| error.to_string())?;
+    build_base(&build).map_err(|error| error.to_string())?;
     check_sandbox(&build, &rules)?;
     let saved = SavedGrades::open(&arguments.out, &build.base_program(), arguments.fresh);
     let saved = saved.map_err(cannot_use(&arguments.out))?;
@@ -112,8 +130,16 @@ fn grade(arguments: &Arguments) -> Result<bool, String> {
         rules.seeds.hidden(),
         rules.parts.titles().map(|it| format!(", parts: {it}")).unwrap_or_default(),
     );
-    let batch =
-        Batch { arguments, names: &names, rules: &rules, build: &build, saved: &saved, jobs };
+    let batch = Batch {
+        arguments,
+        sources: &sources,
+        selection: &selection,
+        names: &names,
+        rules: &rules,
+        build: &build,
+        saved: &saved,
+        jobs,
+    };
     let is_complete = batch.run().map_err(cannot_use(&arguments.out))?;
     println!("results: {}", arguments.out.join("summary.html").display());
     Ok(is_complete)
@@ -123,17 +149,59 @@ fn cannot_use<E: Display>(path: &Path) -> impl Fn(E) -> String {
     move |error| format!("can't use {}: {error}", path.display())
 }
 
-/// Returns the names of the submissions, which are also the names of their result folders.
-fn names(paths: &[PathBuf]) -> Result<Vec<String>, String> {
-    let mut names: Vec<String> = Vec::new();
-    for path in paths {
-        if !path.exists() {
-            return Err(format!("{} doesn't exist", path.display()));
+/// Compiles the code that all submissions share, and shows how far it is.
+fn build_base(build: &SandboxedBuild) -> io::Result<()> {
+    eprintln!("compiling the code that all submissions share; the first time, that takes minutes");
+    let style = ProgressStyle::with_template("{elapsed:>4} {pos} packages are compiled");
+    let bar = ProgressBar::no_length().with_style(style.expect("the template is valid"));
+    let (done, wait) = mpsc::channel();
+    thread::scope(|scope| {
+        scope.spawn(move || done.send(build.build_base()));
+        loop {
+            match wait.recv_timeout(Duration::from_millis(500)) {
+                Err(RecvTimeoutError::Timeout) => bar.set_position(build.base_progress() as u64),
+                result => {
+                    bar.finish_and_clear();
+                    return result.map_err(io::Error::other)?;
+                }
+            }
         }
-        let name = folder_name(&name_of(path));
+    })
+}
+
+/// Returns where the submissions are.
+fn sources(Arguments { submissions, class, out, .. }: &Arguments) -> Result<Vec<Source>, String> {
+    if let Some(path) = submissions.iter().find(|it| !it.exists()) {
+        return Err(format!("{} doesn't exist", path.display()));
+    }
+    if *class == Some(true) {
+        let all = submissions.iter().map(|path| class::students(path, out));
+        let all = all.collect::<Result<Vec<_>, _>>()?.concat();
+        return if all.is_empty() {
+            Err("there is no folder or archive of a student".into())
+        } else {
+            Ok(all)
+        };
+    }
+    let students = match &submissions[..] {
+        [path] if class.is_none() => {
+            class::students(path, out).ok().filter(|it| class::is_class(it))
+        }
+        _ => None,
+    };
+    Ok(students.unwrap_or_else(|| class::named_apart(submissions)))
+}
+
+/// Returns the names of the submissions, which are also the names of their result folders.
+fn names(sources: &[Source]) -> Result<Vec<String>, String> {
+    let mut names: Vec<String> = Vec::new();
+    for source in sources {
+        let name = folder_name(&source.name);
         if let Some(first) = names.iter().position(|it| *it == name) {
-            let (one, other) = (paths[first].display(), path.display());
-            return Err(format!("{one} and {other} have the same name, `{name}`: rename one"));
+            let (one, other) = (sources[first].path.display(), source.path.display());
+            return Err(format!(
+                "two submissions, in {one} and {other}, have the same name, `{name}`: rename one"
+            ));
         }
         names.push(name);
     }
@@ -154,13 +222,13 @@ fn folder_name(name: &str) -> String {
     }
 }
 
-fn rules(arguments: &Arguments) -> Result<Rules, String> {
+fn rules(arguments: &Arguments, sources: &[Source]) -> Result<Rules, String> {
     let hidden = arguments.seeds_file.as_deref().map_or(Ok(Vec::new()), hidden_seeds)?;
     let cpu = Duration::from_secs(arguments.cpu.into());
     let memory = u64::from(arguments.memory) << 20;
     Ok(Rules {
         seeds: Seeds::new(arguments.visible, hidden)?,
-        parts: parts(arguments)?,
+        parts: parts(arguments, sources)?,
         allowed: arguments.allow.iter().copied().collect(),
         limits: Limits { cpu, real: REAL_PER_CPU * cpu, memory },
         budget: Duration::from_secs(60 * u64::from(arguments.budget)),
@@ -171,12 +239,14 @@ fn rules(arguments: &Arguments) -> Result<Rules, String> {
 ///
 /// # Errors
 /// If a part is unknown, or missing in all submissions that can be read.
-fn parts(arguments: &Arguments) -> Result<Parts, String> {
+fn parts(arguments: &Arguments, sources: &[Source]) -> Result<Parts, String> {
     let Some(names) = &arguments.parts else { return Ok(Parts::all()) };
     let parts = Parts::named(names)?;
-    let readable = arguments.submissions.iter().filter_map(|path| AnySubmission::read(path).ok());
+    let readable =
+        sources.iter().filter_map(|it| AnySubmission::read_from(it, &Selection::default()).ok());
     let labs: Vec<AnyLab> = readable.flat_map(|it| it.crates).map(|it| it.lab).collect();
-    if !labs.is_empty() {
+    // One student's upload of the wrong lab isn't a mistake in the arguments.
+    if !labs.is_empty() && arguments.class != Some(false) {
         parts.check_any(&labs)?;
     }
     Ok(parts)
@@ -207,81 +277,10 @@ fn target(root: &Path) -> Result<PathBuf, String> {
     }
 }
 
-/// Checks that no build can read the seeds, the grades or other submissions.
-fn check_secrecy(arguments: &Arguments, build: &SandboxedBuild) -> Result<(), String> {
-    let Arguments { submissions, seeds_file, out, .. } = arguments;
-    let mut readable: Vec<PathBuf> = build.readable().iter().map(|it| real_path(it)).collect();
-    let check = |path: &Path, readable: &[PathBuf]| {
-        let real = real_path(path);
-        match readable.iter().find(|it| real.starts_with(it)) {
-            None => Ok(()),
-            Some(folder) => Err(format!(
-                "move {} out of {}: submissions can read that folder while they are compiled",
-                path.display(),
-                folder.display(),
-            )),
-        }
-    };
-    check(build.shared(), &readable)?;
-    readable.push(build.shared().to_path_buf());
-    let seeds = seeds_file.iter().filter(|it| *it != Path::new("-"));
-    submissions.iter().chain(seeds).chain([out]).try_for_each(|path| check(path, &readable))
-}
-
-/// Checks that the result files won't replace a submission.
-fn check_overwriting(arguments: &Arguments, names: &[String]) -> Result<(), String> {
-    let out = &arguments.out;
-    let results: Vec<PathBuf> = names.iter().map(|it| real_path(&out.join(it))).collect();
-    for path in &arguments.submissions {
-        let real = real_path(path);
-        if results.iter().any(|it| real.starts_with(it)) {
-            let (path, out) = (path.display(), out.display());
-            return Err(format!("the results in {out} would replace {path}: change --out"));
-        }
-    }
-    Ok(())
-}
-
-/// Resolves links in a path whose end may not exist yet.
-fn real_path(path: &Path) -> PathBuf {
-    let path = std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf());
-    let existing = path.ancestors().find_map(|it| Some((it.canonicalize().ok()?, it)));
-    let Some((mut real, existing)) = existing else { return path };
-    for part in path.strip_prefix(existing).unwrap_or(Path::new("")).components() {
-        match part {
-            Component::ParentDir => _ = real.pop(),
-            part => real.push(part),
-        }
-    }
-    real
-}
-
-/// Warns if the sandbox is incomplete on this system.
-///
-/// # Errors
-/// If the sandbox is incomplete and there are hidden seeds, which submissions could then read.
-fn check_sandbox(build: &SandboxedBuild, rules: &Rules) -> Result<(), String> {
-    let process = JudgeProcess {
-        program: build.base_program(),
-        folder: build.empty_folder(),
-        limits: rules.limits,
-        threads: false,
-    };
-    let output = process.run("", 0, Task::CheckSandbox).map_err(|error| error.to_string())?;
-    let response = output
-        .response
-        .map_err(|reason| format!("can't run scenarios on this machine: {reason}"))?;
-    for missing in &response.missing {
-        eprintln!("warning: the sandbox is incomplete: {missing}; see docs/GRADING.md");
-    }
-    if response.missing.is_empty() || rules.seeds.hidden() == 0 || rules.allow(Allow::Unconfined) {
-        return Ok(());
-    }
-    Err("submissions could read the hidden seeds: use --allow unconfined to accept that".into())
-}
-
 struct Batch<'a> {
     arguments: &'a Arguments,
+    sources: &'a [Source],
+    selection: &'a Selection,
     names: &'a [String],
     rules: &'a Rules,
     build: &'a SandboxedBuild,
@@ -330,8 +329,13 @@ impl Batch<'_> {
     fn grade(&self, at: usize, jobs: usize, progress: &ProgressBar) -> io::Result<Graded> {
         let (began, name) = (Stopwatch::now(), &self.names[at]);
         let folder = self.arguments.out.join(name);
-        let submission = AnySubmission::read(&self.arguments.submissions[at]);
-        let key = submission.as_ref().ok().map(|it| self.rules.digest_any(it));
+        let submission = AnySubmission::read_from(&self.sources[at], self.selection);
+        let key = submission.as_ref().ok().map(|it| {
+            let mut key = Fingerprint::default();
+            key.word(self.rules.digest_any(it));
+            key.bytes(self.build.withheld().join(" ").as_bytes());
+            key.value()
+        });
         if let Some(grade) = key.and_then(|key| self.saved.load_any(name, key)) {
             return Ok(Graded { grade, is_saved: true, time: began.elapsed() });
         }

@@ -110,8 +110,12 @@ pub struct Crate {
 
 impl Submission {
     fn any(&self) -> AnySubmission {
-        let any =
-            |Crate { lab, files, dependencies }| AnyCrate { lab: lab.any(), files, dependencies };
+        let any = |Crate { lab, files, dependencies }| AnyCrate {
+            lab: lab.any(),
+            files,
+            dependencies,
+            is_skeleton: false,
+        };
         AnySubmission {
             name: self.name.clone(),
             crates: self.crates.iter().cloned().map(any).collect(),
@@ -126,7 +130,7 @@ impl Submission {
     pub fn read(path: &Path) -> Result<Self, Vec<String>> {
         let AnySubmission { name, crates } = AnySubmission::read(path)?;
         let packages: Vec<_> = crates.iter().map(|it| format!("`{}`", it.lab.package())).collect();
-        let keep = |AnyCrate { lab, files, dependencies }| {
+        let keep = |AnyCrate { lab, files, dependencies, .. }| {
             Some(Crate { lab: numbered(lab)?, files, dependencies })
         };
         let crates: Vec<Crate> = crates.into_iter().filter_map(keep).collect();

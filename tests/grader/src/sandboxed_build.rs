@@ -6,6 +6,7 @@
 //! compiled once, and each build starts with a copy of the result.
 
 mod generated;
+mod toolchain;
 
 pub use generated::PACKAGES;
 
@@ -22,9 +23,9 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::thread;
 use std::time::Duration;
+use toolchain::Toolchain;
 
 /// The wall-clock time for compiling all crates of a submission together.
 pub const COMPILE_TIME: Duration = Duration::from_secs(900);
@@ -71,6 +72,12 @@ pub struct SandboxedBuild {
     /// The folder of this process in `shared`. It is removed on drop.
     folder: PathBuf,
     toolchain: Toolchain,
+    /// The home of cargo in builds.
+    home: PathBuf,
+    /// The library that compilers need under the first version of Landlock.
+    preload: Option<PathBuf>,
+    /// The labs whose solutions not even later labs may use.
+    withheld: Vec<&'static str>,
     jobs: usize,
     allowed: BTreeSet<Allow>,
 }
@@ -108,7 +115,32 @@ impl SandboxedBuild {
         let folder = folder.canonicalize()?;
         remove_leftovers(&shared)?;
         let toolchain = Toolchain::find(&root)?;
-        Ok(Self { root, shared, folder, toolchain, jobs, allowed: allowed.clone() })
+        let home = toolchain.create_home(&shared.join("home"))?;
+        let preload = (sandbox::landlock_version() == 1)
+            .then(|| toolchain.build_rename(&folder))
+            .transpose()?;
+        let (withheld, allowed) = (Vec::new(), allowed.clone());
+        Ok(Self { root, shared, folder, toolchain, home, preload, withheld, jobs, allowed })
+    }
+
+    /// Hides the solutions that a hand-out lacks.
+    pub(crate) fn restrict_to(&mut self, course: &handout::Course) {
+        self.withheld =
+            ["lab2", "rsm", "lab4a"].into_iter().filter(|it| !course.gives(it)).collect();
+    }
+
+    /// Returns what [`restrict_to`](Self::restrict_to) has hidden.
+    pub(crate) fn withheld(&self) -> &[&str] {
+        &self.withheld
+    }
+
+    /// Returns how many packages of the shared code are compiled.
+    pub(crate) fn base_progress(&self) -> usize {
+        let files = fs::read_dir(self.shared.join(BASE).join("target/release/deps"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        files.filter(|it| it.path().extension().is_some_and(|it| it == "rlib")).count()
     }
 
     /// Compiles the code that all submissions share. Call this before [`build`](Self::build).
@@ -147,15 +179,14 @@ impl SandboxedBuild {
     /// Returns the files and folders that builds can read. Keep secrets elsewhere.
     pub fn readable(&self) -> Vec<PathBuf> {
         let root = ["Cargo.toml", "Cargo.lock"].into_iter().chain(FOLDERS);
-        let cargo = ["registry", "git", "config.toml", "config", ".package-cache", ".global-cache"];
         let system = ["/usr", "/lib", "/lib64", "/bin", "/sbin", "/etc", "/nix", "/dev/urandom"];
-        let config = [".cargo/config.toml", ".cargo/config"];
-        let above = self.folder.ancestors().flat_map(|it| config.map(|name| it.join(name)));
         let all = root
             .map(|name| self.root.join(name))
-            .chain(cargo.map(|name| self.toolchain.cargo_home.join(name)))
+            .chain(["registry", "git"].map(|name| self.toolchain.cargo_home.join(name)))
+            .chain(["config.toml", ".package-cache"].map(|name| self.home.join(name)))
+            .chain(self.toolchain.vendored())
+            .chain(self.preload.clone())
             .chain(system.map(PathBuf::from))
-            .chain(above)
             .chain([self.toolchain.sysroot.clone()]);
         all.filter(|path| path.exists()).collect()
     }
@@ -211,7 +242,7 @@ impl SandboxedBuild {
 
     /// Returns compiler flags that turn warnings off and keep local paths out of the programs.
     fn flags(&self) -> OsString {
-        let Toolchain { sysroot, cargo_home } = &self.toolchain;
+        let (sysroot, cargo_home) = (&self.toolchain.sysroot, &self.home);
         let mut flags = OsString::from("-Awarnings");
         for (path, name) in [(sysroot, "rust"), (cargo_home, "cargo"), (&self.root, "labs")] {
             flags.push("\u{1f}--remap-path-prefix=");
@@ -231,7 +262,7 @@ impl SandboxedBuild {
         if text.contains("No space left on device") || !is_compiled {
             return Err(io::Error::other(format!("the build failed: {}", text.trim())));
         }
-        let Toolchain { sysroot, cargo_home } = &self.toolchain;
+        let (sysroot, cargo_home) = (&self.toolchain.sysroot, &self.home);
         let places =
             [(folder, ""), (sysroot, "rust/"), (cargo_home, "cargo/"), (&self.root, "labs/")];
         for (path, name) in places {
@@ -259,7 +290,7 @@ impl SandboxedBuild {
             |line: &String| ["`lab::", "`lab`", "provided-lab"].iter().any(|it| line.contains(it));
         if !self.allowed.contains(&Allow::Reference) && lines.iter().any(is_missing) {
             lines.push(
-                "note: in the grader, `lab` lacks the reference solution of the lab being graded"
+                "note: in the grader, `lab` lacks the reference solution of the lab being graded, and those that the course doesn't give"
                     .into(),
             );
         }
@@ -275,7 +306,7 @@ impl SandboxedBuild {
         time: Duration,
     ) -> io::Result<Output> {
         let limits = Limits { real: time, ..LIMITS };
-        let Toolchain { sysroot, cargo_home } = &self.toolchain;
+        let (sysroot, cargo_home) = (&self.toolchain.sysroot, &self.home);
         let home = folder.join("home");
         fs::create_dir_all(&home)?;
         let path = [sysroot.join("bin"), "/usr/local/bin".into(), "/usr/bin".into(), "/bin".into()];
@@ -284,8 +315,12 @@ impl SandboxedBuild {
             .args(["build", "--release", "--offline", "--quiet", "--color", "never", "--package"])
             .arg(package)
             .args(["--jobs", &jobs.to_string()])
-            .current_dir(folder)
+            // Cargo reads the settings of all folders above its own.
+            .arg("--manifest-path")
+            .arg(folder.join("Cargo.toml"))
+            .current_dir(folder.ancestors().last().unwrap_or(folder))
             .env_clear()
+            .envs(self.preload.iter().map(|library| ("LD_PRELOAD", library)))
             .env("PATH", std::env::join_paths(path).unwrap_or_default())
             .env("CARGO_HOME", cargo_home)
             .env("CARGO_TARGET_DIR", folder.join("target"))
@@ -391,33 +426,4 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-/// The folders of the compiler itself, not of `rustup`'s proxies.
-#[derive(Debug)]
-struct Toolchain {
-    sysroot: PathBuf,
-    cargo_home: PathBuf,
-}
-
-impl Toolchain {
-    fn find(root: &Path) -> io::Result<Self> {
-        let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
-        let asked = Command::new(&rustc).args(["--print", "sysroot"]).current_dir(root).output();
-        let output = asked.map_err(|error| {
-            io::Error::new(error.kind(), format!("cannot run {}: {error}", rustc.display()))
-        })?;
-        let sysroot = PathBuf::from(String::from_utf8_lossy(&output.stdout).trim());
-        if !sysroot.join("bin").is_dir() {
-            return Err(io::Error::other(format!(
-                "`{} --print sysroot` returned no toolchain",
-                rustc.display()
-            )));
-        }
-        let cargo_home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
-        let cargo_home = cargo_home.or_else(|| Some(std::env::home_dir()?.join(".cargo")));
-        let cargo_home = cargo_home
-            .ok_or_else(|| io::Error::other("cannot find cargo's home folder: set CARGO_HOME"))?;
-        Ok(Self { sysroot, cargo_home })
-    }
 }

@@ -5,7 +5,9 @@
 //! disk, and links aren't followed.
 
 mod archive;
+pub(crate) mod class;
 mod manifest;
+mod source;
 mod tree;
 
 #[cfg(test)]
@@ -13,7 +15,10 @@ mod tests;
 
 pub use crate::numbered::{Crate, Submission};
 
+pub(crate) use source::Source;
+
 use crate::lab::AnyLab;
+use crate::parts::Parts;
 use labrpc::Fingerprint;
 use manifest::Found;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +40,39 @@ pub(crate) struct AnyCrate {
     pub lab: AnyLab,
     pub files: BTreeMap<String, String>,
     pub dependencies: BTreeSet<String>,
+    /// Whether the student hasn't begun it. It isn't graded, but a later lab depends on it.
+    pub is_skeleton: bool,
+}
+
+/// Which labs of a submission count. The default is all.
+#[derive(Default)]
+pub(crate) struct Selection {
+    parts: Parts,
+    /// The [code](code) of each form of each skeleton.
+    skeletons: BTreeSet<Vec<String>>,
+}
+
+impl Selection {
+    /// Selects the labs with these parts, unless they are as a hand-out of the repository in `root` has them.
+    pub fn new(root: &Path, parts: Parts) -> Result<Self, String> {
+        let mut skeletons = BTreeSet::new();
+        for lab in AnyLab::all() {
+            for given in [&[][..], &["lab2"], &["lab2", "rsm", "lab4a"]] {
+                let files = handout::skeleton(root, lab.package(), |it| given.contains(&it))?;
+                let sources = files
+                    .iter()
+                    .filter(|(name, _)| name.starts_with("src/") && *name != "src/main.rs");
+                skeletons
+                    .insert(code(sources.map(|(_, it)| str::from_utf8(it).unwrap_or_default())));
+            }
+        }
+        Ok(Self { parts, skeletons })
+    }
+}
+
+/// Returns what sources have in common if they differ only in comments and spaces.
+fn code<'a>(sources: impl Iterator<Item = &'a str>) -> Vec<String> {
+    sources.map(|it| manifest::code_of(it).replace([' ', ','], "")).collect()
 }
 
 impl AnySubmission {
@@ -45,10 +83,15 @@ impl AnySubmission {
     /// twice, or needs something that the grader doesn't support. The error is a list of lines for the
     /// student.
     pub fn read(path: &Path) -> Result<Self, Vec<String>> {
-        Self::of(name_of(path), &files_of(path).map_err(|why| vec![why])?)
+        Self::read_from(&Source::whole(path), &Selection::default())
     }
 
-    fn of(name: String, tree: &Tree) -> Result<Self, Vec<String>> {
+    /// Reads the selected labs, and those that they depend on.
+    pub fn read_from(source: &Source, selection: &Selection) -> Result<Self, Vec<String>> {
+        Self::of(source.name.clone(), &source.files().map_err(|why| vec![why])?, selection)
+    }
+
+    fn of(name: String, tree: &Tree, selection: &Selection) -> Result<Self, Vec<String>> {
         let mut found: BTreeMap<AnyLab, Vec<Found<'_>>> = BTreeMap::new();
         let (mut others, mut errors) = (Vec::new(), Vec::new());
         for (file, text) in tree.manifests() {
@@ -58,26 +101,49 @@ impl AnySubmission {
                     None => others.push(format!("`{package}`")),
                 },
                 Ok(None) => {}
-                Err(why) => errors.push(why),
+                Err(why) => {
+                    let lab = file.rsplit('/').nth(1).and_then(AnyLab::of_package);
+                    errors.extend(
+                        lab.is_none_or(|it| selection.parts.include_any(it)).then_some(why),
+                    );
+                }
             }
         }
         let labs: BTreeSet<AnyLab> = found.keys().copied().collect();
-        let mut crates = Vec::new();
-        for (lab, places) in found {
-            let [one] = &places[..] else {
+        let code_of =
+            |it: &Found<'_>| code(it.sources(tree, &mut Vec::new()).values().map(String::as_str));
+        let (mut crates, mut needed, mut has_begun) =
+            (Vec::new(), BTreeSet::<AnyLab>::new(), false);
+        // A lab depends only on earlier ones.
+        for (lab, mut places) in found.into_iter().rev() {
+            let is_begun = |it: &Found<'_>| !selection.skeletons.contains(&code_of(it));
+            let is_skeleton = !places.iter().any(is_begun);
+            places.retain(|it| is_skeleton || is_begun(it));
+            has_begun |= !is_skeleton;
+            if (is_skeleton || !selection.parts.include_any(lab)) && !needed.contains(&lab) {
+                continue;
+            }
+            if !is_skeleton && places.len() > 1 {
                 let places: Vec<_> = places.iter().map(|it| format!("`{}`", it.file)).collect();
                 let (package, places) = (lab.package(), places.join(", "));
                 errors
                     .push(format!("`{package}` occurs more than once: keep only one of {places}"));
                 continue;
-            };
-            match one.read(tree, &labs) {
-                Ok(it) => crates.push(it),
+            }
+            needed.extend(labs.iter().filter(|it| places[0].depends_on(**it)));
+            match places[0].read(tree, &labs) {
+                Ok(it) => crates.insert(0, AnyCrate { is_skeleton, ..it }),
                 Err(lines) => errors.extend(lines),
             }
         }
         if crates.is_empty() && errors.is_empty() {
-            errors.push(nothing_found(&others));
+            errors.push(match selection.parts.titles() {
+                _ if labs.is_empty() => nothing_found(&others),
+                Some(parts) if has_begun => {
+                    format!("it contains none of the graded parts, {parts}")
+                }
+                _ => "no lab is begun: it has only the skeletons, as they were handed out".into(),
+            });
         }
         if errors.is_empty() { Ok(Self { name, crates }) } else { Err(errors) }
     }
@@ -114,22 +180,9 @@ pub fn name_of(path: &Path) -> String {
     }
 }
 
-fn files_of(path: &Path) -> Result<Tree, String> {
-    let unreadable = |error| format!("can't read `{}`: {error}", path.display());
-    let metadata = fs::metadata(path).map_err(unreadable)?;
-    if metadata.is_dir() {
-        return Tree::of_folder(path);
-    }
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    match archive::Format::of(&name).filter(|_| metadata.is_file()) {
-        Some((format, _)) => archive::read(path, format),
-        None => Err(format!("`{name}` isn't a folder, .zip, .tar, .tar.gz or .tgz")),
-    }
-}
-
 fn nothing_found(others: &[String]) -> String {
     let mut text = format!(
-        "no lab found: a Cargo.toml, at most {} folders deep, must contain a package named `lab2`, `lab3`, \
+        "no lab found: hand in a lab's folder or its `src`, also in a .zip, .tar or .tar.gz. A Cargo.toml, at most {} folders deep, must contain a package named `lab2`, `lab3`, \
          `lab4a`, `lab4b`, `once`, `versions`, `rsm` or `moves`",
         tree::DEPTH,
     );

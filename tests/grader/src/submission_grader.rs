@@ -52,7 +52,7 @@ impl AnyGrader<'_> {
     /// If something fails that isn't the submission's fault.
     pub fn grade(&self, folder: &Path) -> io::Result<AnyGrade> {
         let mut grade = ungraded_submission(self.rules, &self.submission.name);
-        let labs = self.submission.crates.iter().map(|it| it.lab);
+        let labs = self.submission.crates.iter().filter(|it| !it.is_skeleton).map(|it| it.lab);
         let labs: Vec<AnyLab> = labs.filter(|lab| self.rules.parts.include_any(*lab)).collect();
         if labs.is_empty() {
             let parts = self.rules.parts.titles().unwrap_or_default();

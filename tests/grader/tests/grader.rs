@@ -1,10 +1,11 @@
 //! Tests the program `grader`.
 //!
-//! `grade_all` and `endless_compilation_is_stopped` compile submissions. They take minutes, and only `.ci/run` runs
-//! them.
+//! The tests that compile submissions take minutes, and only `.ci/run` runs them.
+
+#[path = "grader/course.rs"]
+mod course;
 
 use grader::grade::{Grade, Reason};
-use grader::lab::AnyLab;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -58,13 +59,17 @@ fn wrong_arguments_are_refused() {
     };
     refused(&[], "PATH");
     refused(&["nowhere"], "nowhere doesn't exist");
-    refused(&[&one, &other], "have the same name, `one`");
+    refused(&[&other, &other], "have the same name, `one`");
+    refused(&[&one, "--handout", &other], "has no handout.toml");
     refused(&[&one, "--visible", "0"], "there are no seeds");
     refused(&[&one, "--seeds-file", "/nowhere"], "can't use /nowhere");
     refused(&[&one, "--allow", "everything"], "reference");
     refused(&[&one, "--parts", "2a,2e"], "there is no part `2e`: use one of 2a, 2b");
     refused(&[&panics, "--parts", "2a,3b"], "no submission contains part `3b`");
     refused(&[&one, "--seeds-file", &file("known", "3\n")], "the hidden seed 3 is public");
+    let mut without_landlock = command(&[&one, "--seeds-file", &file("seeds", "17\n")]);
+    without_landlock.env("GRADER_LANDLOCK", "0");
+    assert!(is_refused(without_landlock, "there is no Landlock").contains("--allow unconfined"));
     let error = refused(&[&one, "--seeds-file", &file("bad", "17\nsecret\n")], "line 2");
     assert!(!error.contains("secret"), "{error}");
 }
@@ -150,9 +155,9 @@ fn check_explanations(once: &Path) {
     );
 }
 
-/// Grades every submission in `tests/submissions` and every skeleton, and grades three of the submissions again.
+/// Grades every submission in `tests/submissions`, and grades three of the submissions again.
 #[test]
-#[ignore = "takes minutes, because it compiles and runs forty crates"]
+#[ignore = "takes minutes, because it compiles and runs thirty crates"]
 fn grade_all() {
     const HIDDEN: [&str; 2] = ["20261121174711", "31415926535897"];
     /// The submissions that are graded twice: one mostly passes, one fails, and one is stopped.
@@ -174,18 +179,16 @@ fn grade_all() {
     let table =
         |out: &Path| fs::read_to_string(out.join("grades.csv")).unwrap().replace("\r\n", "\n");
 
-    // Without access to the reference solution, the skeletons compile, and so does `aborts`, which has the dependencies
-    // of older skeletons. The reference submissions don't compile.
+    // Without access to the reference solution, `aborts` compiles, which has the dependencies of older skeletons. The reference
+    // submissions don't.
     let strict = folder.path().join("strict");
     let submissions = root().join("tests/submissions");
-    let skeletons = AnyLab::all().map(|it| root().join("docs/labs").join(it.package()));
-    let others = ["aborts", "reference", "reference_since_2024"].map(|name| submissions.join(name));
-    grade(&strict, &skeletons.chain(others).collect::<Vec<_>>(), &[]);
+    grade(
+        &strict,
+        &["aborts", "reference", "reference_since_2024"].map(|name| submissions.join(name)),
+        &[],
+    );
     let mut csv = table(&strict);
-    for lab in AnyLab::all() {
-        let grade = fs::read_to_string(strict.join(lab.package()).join("grade.json")).unwrap();
-        assert!(grade.contains("not written yet: lab"), "the skeleton of {lab:?} must say so");
-    }
 
     let mut paths: Vec<PathBuf> = fs::read_dir(&submissions)
         .unwrap()

@@ -19,11 +19,17 @@ pub fn for_build(read: &[&Path], write: &[&Path]) -> Vec<String> {
     system::for_build(read, write)
 }
 
+/// Returns the version of Landlock that this kernel has, up to the latest that the sandbox uses. 0 means none.
+#[doc(hidden)]
+pub fn landlock_version() -> u8 {
+    system::landlock_version()
+}
+
 #[cfg(target_os = "linux")]
 mod system {
     use landlock::{
-        ABI, Access, AccessFs, AccessNet, Ruleset, RulesetAttr, RulesetCreatedAttr, RulesetError,
-        RulesetStatus, path_beneath_rules,
+        ABI, Access, AccessFs, AccessNet, CompatLevel, Compatible, Ruleset, RulesetAttr,
+        RulesetCreatedAttr, RulesetError, RulesetStatus, path_beneath_rules,
     };
     use seccompiler::{
         BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
@@ -32,9 +38,20 @@ mod system {
     use std::error::Error;
     use std::path::Path;
 
-    /// The Landlock version to ask for. An older kernel enforces only the rules that it knows, and
-    /// reports that.
-    const LANDLOCK: ABI = ABI::V5;
+    /// The versions of Landlock that add something for a sandbox. Each of them hides files.
+    const VERSIONS: [ABI; 5] = [ABI::V1, ABI::V2, ABI::V3, ABI::V4, ABI::V5];
+
+    pub fn landlock_version() -> u8 {
+        let is_known = |version: &&ABI| {
+            let rules = Ruleset::default().set_compatibility(CompatLevel::HardRequirement);
+            let rules = rules.handle_access(AccessFs::from_all(**version));
+            let net = AccessNet::from_all(**version);
+            rules.and_then(|it| if net.is_empty() { Ok(it) } else { it.handle_access(net) }).is_ok()
+        };
+        // This shows what an older kernel does.
+        let most = std::env::var("GRADER_LANDLOCK").ok().and_then(|it| it.parse().ok());
+        VERSIONS.iter().take(most.unwrap_or(usize::MAX)).take_while(is_known).count() as u8
+    }
 
     pub fn for_run(threads: bool) -> Vec<String> {
         let files = landlock(&[], &[]);
@@ -47,25 +64,30 @@ mod system {
     }
 
     fn landlock(read: &[&Path], write: &[&Path]) -> Result<(), String> {
-        match restrict(read, write) {
-            Ok(RulesetStatus::FullyEnforced) => Ok(()),
-            Ok(RulesetStatus::PartiallyEnforced) => {
-                Err("Landlock: this kernel supports only part of it".to_string())
-            }
-            Ok(RulesetStatus::NotEnforced) => {
+        let version = usize::from(landlock_version()).checked_sub(1).map(|it| VERSIONS[it]);
+        match version.map(|version| restrict(version, read, write)) {
+            Some(Ok(RulesetStatus::FullyEnforced | RulesetStatus::PartiallyEnforced)) => Ok(()),
+            Some(Ok(RulesetStatus::NotEnforced)) | None => {
                 Err("Landlock: this kernel doesn't support it".to_string())
             }
-            Err(why) => Err(format!("Landlock: {why}")),
+            Some(Err(why)) => Err(format!("Landlock: {why}")),
         }
     }
 
-    fn restrict(read: &[&Path], write: &[&Path]) -> Result<RulesetStatus, RulesetError> {
-        let status = Ruleset::default()
-            .handle_access(AccessFs::from_all(LANDLOCK))?
-            .handle_access(AccessNet::from_all(LANDLOCK))?
+    fn restrict(
+        version: ABI,
+        read: &[&Path],
+        write: &[&Path],
+    ) -> Result<RulesetStatus, RulesetError> {
+        let (mut rules, net) = (Ruleset::default(), AccessNet::from_all(version));
+        if !net.is_empty() {
+            rules = rules.handle_access(net)?;
+        }
+        let status = rules
+            .handle_access(AccessFs::from_all(version))?
             .create()?
-            .add_rules(path_beneath_rules(read, AccessFs::from_read(LANDLOCK)))?
-            .add_rules(path_beneath_rules(write, AccessFs::from_all(LANDLOCK)))?
+            .add_rules(path_beneath_rules(read, AccessFs::from_read(version)))?
+            .add_rules(path_beneath_rules(write, AccessFs::from_all(version)))?
             .restrict_self()?;
         Ok(status.ruleset)
     }
@@ -132,6 +154,10 @@ mod system {
 #[cfg(not(target_os = "linux"))]
 mod system {
     use std::path::Path;
+
+    pub fn landlock_version() -> u8 {
+        0
+    }
 
     pub fn for_run(_: bool) -> Vec<String> {
         vec!["Landlock and seccomp exist only on Linux".to_string()]

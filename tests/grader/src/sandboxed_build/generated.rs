@@ -53,8 +53,13 @@ impl SandboxedBuild {
             dependencies.insert(package, dependency);
         }
         if is_hidden {
+            let withheld = self.withheld.iter().map(|it| format!("without-{it}"));
+            let on: Vec<String> = withheld.chain([name.to_string()]).collect();
+            let mut features: BTreeMap<_, _> =
+                on.iter().map(|it| (it.as_str(), json!([]))).collect();
+            features.insert("default", json!(on));
             let manifest = self.manifest(&provided("lab"), &json!({ "lab": self.real("lab") }))
-                + &format!("[features]\ndefault = [\"{name}\"]\n{name} = []\n");
+                + &toml_of(&json!({ "features": features }));
             packages.push(library(provided("lab"), manifest, PROVIDED.to_string()));
         }
         let manifest = self.manifest(name, &json!(dependencies));

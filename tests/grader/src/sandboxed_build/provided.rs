@@ -1,7 +1,7 @@
 //! The package `lab` as submissions see it: without the solutions that students have to write.
 //!
 //! The grader compiles submissions against this file. For each lab, it hides the solutions of that
-//! lab and of all later labs, since a later solution can contain an earlier one.
+//! lab and of all later labs, since a later solution can contain an earlier one. The features `without-…` hide earlier ones too.
 
 pub use lab::{
     ApplyRecords, GroupStatus, KvClerk, Lab3, Lab4A, Lab4B, LabServer, MasterClerk, GroupInfo,
@@ -13,17 +13,17 @@ pub use lab::{
     shard_tests_4x, moves_tests, once_tests, rsm_tests, versions_tests,
 };
 
-#[cfg(not(any(feature = "once", feature = "versions", feature = "lab2")))]
+#[cfg(not(any(feature = "once", feature = "versions", feature = "lab2", feature = "without-lab2")))]
 pub use lab::raft;
-#[cfg(any(feature = "once", feature = "versions", feature = "lab2"))]
+#[cfg(any(feature = "once", feature = "versions", feature = "lab2", feature = "without-lab2"))]
 pub mod raft {
     pub use lab::raft::*;
     struct Raft; // The reference solution isn't available: write your own.
 }
 
-#[cfg(feature = "lab4b")]
+#[cfg(all(feature = "lab4b", not(feature = "without-lab4a")))]
 pub use lab::{kvraft, shardmaster};
-#[cfg(not(feature = "lab4b"))]
+#[cfg(not(all(feature = "lab4b", not(feature = "without-lab4a"))))]
 pub mod kvraft {
     pub mod kv {
         pub use lab::kvraft::kv::{Op, Reply};
@@ -32,7 +32,7 @@ pub mod kvraft {
         pub use lab::kvraft::rsm::{ClientId, Config, Reads, Seq};
     }
 }
-#[cfg(not(feature = "lab4b"))]
+#[cfg(not(all(feature = "lab4b", not(feature = "without-lab4a"))))]
 pub mod shardmaster {
     pub use lab::shardmaster::{Config, ConfigNum, Gid, Op, Problem, Reply, SHARDS, Shard};
 }
@@ -41,7 +41,7 @@ pub mod shardkv {
     pub use lab::shardkv::{Phase, shard_of};
 }
 
-#[cfg(feature = "moves")]
+#[cfg(all(feature = "moves", not(feature = "without-rsm")))]
 pub use lab::ReferenceRsm;
 pub mod kvsrv {
     #[cfg(feature = "moves")]

@@ -1,13 +1,19 @@
-//! Reads archives into memory.
+//! Walks through the files in folders and archives.
 //!
-//! The size limits apply to the unpacked bytes, even if the archive's headers give smaller sizes. Links are refused.
+//! The size limits apply to the unpacked bytes, even if an archive's headers give smaller sizes. Links aren't followed.
 
-use super::tree::{self, Tree};
+use super::tree;
 use flate2::read::MultiGzDecoder;
-use std::fs::File;
-use std::io::{self, Cursor, Read};
+use std::fs::{self, File};
+use std::io::{self, BufReader, Read, Seek};
 use std::path::Path;
 use zip::ZipArchive;
+
+/// The maximum size of an unpacked tar in bytes. It may have `target` and `.git`, which a zip lets the grader skip.
+pub const TAR_BYTES: u64 = 1 << 30;
+
+/// Gets the path and the content of each file, and returns the number of bytes if it has read the file.
+pub type Visit<'a> = &'a mut dyn FnMut(&str, &mut dyn Read) -> Result<Option<u64>, String>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
@@ -33,67 +39,115 @@ impl Format {
     }
 }
 
-pub fn read(path: &Path, format: Format) -> Result<Tree, String> {
-    let file = File::open(path).map_err(|error| broken(&error))?;
-    match format {
-        Format::Zip => read_zip(file),
-        Format::Tar => read_tar(file),
-        Format::TarGz => read_tar(MultiGzDecoder::new(file)),
+/// Visits the files of a folder whose paths begin with `prefix`. Ignores links.
+pub fn walk_folder(folder: &Path, prefix: &str, visit: Visit<'_>) -> Result<(), String> {
+    let place = if prefix.is_empty() { "the folder" } else { prefix };
+    let unreadable = |error: io::Error| format!("can't read {place}: {error}");
+    let mut entries: Vec<_> =
+        fs::read_dir(folder).and_then(Iterator::collect).map_err(unreadable)?;
+    entries.sort_by_key(fs::DirEntry::file_name);
+    for entry in entries {
+        walk_entry(
+            &entry.path(),
+            &format!("{prefix}{}", entry.file_name().to_string_lossy()),
+            visit,
+        )?;
     }
+    Ok(())
+}
+
+/// Visits a file, or the files of a folder, under another name.
+pub fn walk_entry(path: &Path, name: &str, visit: Visit<'_>) -> Result<(), String> {
+    let unreadable = |error: io::Error| format!("can't read {name}: {error}");
+    let kind = fs::symlink_metadata(path).map_err(unreadable)?.file_type();
+    if tree::is_ignored(name) || name.matches('/').count() > tree::FILE_DEPTH {
+        return Ok(());
+    }
+    if kind.is_dir() {
+        walk_folder(path, &format!("{name}/"), visit)?;
+    } else if kind.is_file() && (tree::is_needed(name) || Format::of(name).is_some()) {
+        visit(name, &mut File::open(path).map_err(unreadable)?)?;
+    }
+    Ok(())
+}
+
+/// Visits the files of an archive whose paths are wanted.
+pub fn walk(
+    archive: impl Read + Seek,
+    format: Format,
+    is_wanted: &dyn Fn(&str) -> bool,
+    visit: Visit<'_>,
+) -> Result<(), String> {
+    match format {
+        Format::Zip => walk_zip(archive, is_wanted, visit),
+        Format::Tar => walk_tar(archive, is_wanted, visit),
+        Format::TarGz => walk_tar(MultiGzDecoder::new(archive), is_wanted, visit),
+    }
+}
+
+/// Returns the paths of the files in a zip.
+pub fn names_in_zip(path: &Path) -> Result<Vec<String>, String> {
+    let file = File::open(path).map_err(|error| broken(&error))?;
+    names_of(&ZipArchive::new(BufReader::new(file)).map_err(|error| broken(&error))?)
+}
+
+fn names_of(archive: &ZipArchive<impl Read + Seek>) -> Result<Vec<String>, String> {
+    archive.file_names().map(|name| tree::clean(&name.map_err(|error| broken(&error))?)).collect()
 }
 
 fn broken(error: &dyn std::error::Error) -> String {
     format!("the archive is damaged or has the wrong extension: {error}")
 }
 
-fn read_zip(file: File) -> Result<Tree, String> {
-    let mut bytes = Vec::new();
-    file.take(tree::BYTES).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
-    if bytes.len() as u64 == tree::BYTES {
-        return Err(tree::too_large());
-    }
-    let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(|error| broken(&error))?;
-    let mut tree = Tree::default();
-    for number in 0..archive.len() {
-        let file = archive.by_index(number).map_err(|error| broken(&error))?;
-        let name = tree::clean(&file.name().map_err(|error| broken(&error))?)?;
+fn walk_zip(
+    file: impl Read + Seek,
+    is_wanted: &dyn Fn(&str) -> bool,
+    visit: Visit<'_>,
+) -> Result<(), String> {
+    let mut archive = ZipArchive::new(BufReader::new(file)).map_err(|error| broken(&error))?;
+    for (number, name) in names_of(&archive)?.iter().enumerate().filter(|(_, it)| is_wanted(it)) {
+        let mut file = archive.by_index(number).map_err(|error| broken(&error))?;
         if file.is_symlink() {
-            return Err(is_a_link(&name));
+            return Err(is_a_link(name));
         }
-        if file.is_file() && tree::is_needed(&name) {
-            tree.add(name, file)?;
-        }
-    }
-    Ok(tree)
-}
-
-fn read_tar(stream: impl Read) -> Result<Tree, String> {
-    let mut archive = tar::Archive::new(stream.take(tree::BYTES));
-    let mut tree = Tree::default();
-    let result = add_entries(&mut archive, &mut tree);
-    // Reaching the limit can look like a damaged archive.
-    if archive.into_inner().limit() == 0 {
-        return Err(tree::too_large());
-    }
-    result.map(|()| tree)
-}
-
-fn add_entries(archive: &mut tar::Archive<impl Read>, tree: &mut Tree) -> Result<(), String> {
-    for entry in archive.entries().map_err(|error| broken(&error))? {
-        let entry = entry.map_err(|error| broken(&error))?;
-        let name = tree::clean(&String::from_utf8_lossy(&entry.path_bytes()))?;
-        let kind = entry.header().entry_type();
-        if kind.is_symlink() || kind.is_hard_link() {
-            return Err(is_a_link(&name));
-        }
-        if kind.is_file() && tree::is_needed(&name) {
-            let size = entry.size();
-            if tree.add(name, entry)? != size {
-                return Err(broken(&io::Error::from(io::ErrorKind::UnexpectedEof)));
-            }
+        if file.is_file() {
+            visit(name, &mut file)?;
         }
     }
     Ok(())
+}
+
+pub fn walk_tar(
+    stream: impl Read,
+    is_wanted: &dyn Fn(&str) -> bool,
+    visit: Visit<'_>,
+) -> Result<(), String> {
+    let mut archive = tar::Archive::new(stream.take(TAR_BYTES));
+    let mut walk = || {
+        for entry in archive.entries().map_err(|error| broken(&error))? {
+            let mut entry = entry.map_err(|error| broken(&error))?;
+            let name = tree::clean(&String::from_utf8_lossy(&entry.path_bytes()))?;
+            let (kind, size) = (entry.header().entry_type(), entry.size());
+            if !is_wanted(&name) {
+                continue;
+            }
+            if kind.is_symlink() || kind.is_hard_link() {
+                return Err(is_a_link(&name));
+            }
+            if kind.is_file() && visit(&name, &mut entry)?.is_some_and(|read| read != size) {
+                return Err(broken(&io::Error::from(io::ErrorKind::UnexpectedEof)));
+            }
+        }
+        Ok(())
+    };
+    let result = walk();
+    // Reaching the limit can look like a damaged archive.
+    if archive.into_inner().limit() == 0 {
+        return Err(format!(
+            "larger than {TAR_BYTES} bytes, unpacked: pack it without `target` and `.git`"
+        ));
+    }
+    result
 }
 
 fn is_a_link(name: &str) -> String {

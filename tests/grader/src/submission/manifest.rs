@@ -27,6 +27,50 @@ pub fn parse(file: &str, text: &[u8]) -> Result<Option<(String, Table)>, String>
     Ok(name.map(str::to_string).map(|name| (name, manifest)))
 }
 
+/// Returns the manifest for the files of a folder `src`, if they implement the trait of a lab.
+pub fn for_sources(files: &[(String, Vec<u8>)]) -> Option<String> {
+    use AnyLab::{Lab2, Lab3, Lab4A, Lab4B, Moves, Once, Rsm, Versions};
+    let code: String =
+        files.iter().map(|(_, bytes)| code_of(&String::from_utf8_lossy(bytes))).collect();
+    // A later lab may have a copy of an earlier one.
+    let traits = [
+        (Moves, "MovesLab"),
+        (Lab4B, "Lab4B"),
+        (Lab4A, "Lab4A"),
+        (Rsm, "RsmLab"),
+        (Lab3, "Lab3"),
+        (Lab2, "Consensus"),
+        (Versions, "VersionsLab"),
+        (Once, "OnceLab"),
+    ];
+    let (lab, _) = traits.into_iter().find(|(_, name)| code.contains(&format!("{name} for ")))?;
+    let is_used = |package: &&str| {
+        let is_own_module = code.contains(&format!("mod {package};"));
+        let is_in_path = |it: char| it == ':' || it == '_' || it.is_alphanumeric();
+        let path = format!("{package}::");
+        !is_own_module && code.match_indices(&path).any(|(at, _)| !code[..at].ends_with(is_in_path))
+    };
+    let earlier = AnyLab::all().filter(|it| *it < lab).map(AnyLab::package).filter(is_used);
+    let dependencies: Vec<_> = earlier
+        .chain(["lab", "serde"])
+        .map(|it| format!("{it} = {{ optional = true }}\n"))
+        .collect();
+    Some(format!(
+        "[package]\nname = '{}'\n[dependencies]\n{}",
+        lab.package(),
+        dependencies.concat()
+    ))
+}
+
+/// Returns the words of a source, without the lines that are comments.
+pub fn code_of(source: &str) -> String {
+    let lines = source
+        .trim_start_matches('\u{feff}')
+        .lines()
+        .filter(|line| !line.trim_start().starts_with("//"));
+    lines.flat_map(str::split_whitespace).flat_map(|word| [word, " "]).collect()
+}
+
 impl Found<'_> {
     /// Reads the crate. `labs` are all labs of the submission.
     pub fn read(&self, tree: &Tree, labs: &BTreeSet<AnyLab>) -> Result<AnyCrate, Vec<String>> {
@@ -34,11 +78,16 @@ impl Found<'_> {
         let dependencies = self.dependencies(labs, &mut errors);
         let files = self.sources(tree, &mut errors);
         if errors.is_empty() {
-            Ok(AnyCrate { lab: self.lab, files, dependencies })
+            Ok(AnyCrate { lab: self.lab, files, dependencies, is_skeleton: false })
         } else {
             let lines = errors.into_iter().map(|what| format!("`{}`: {what}", self.file));
             Err(lines.collect())
         }
+    }
+
+    /// Returns whether the manifest names a lab as a dependency.
+    pub fn depends_on(&self, lab: AnyLab) -> bool {
+        self.manifest.get("dependencies").is_some_and(|it| it.get(lab.package()).is_some())
     }
 
     /// Returns the folder of the crate: empty, or with a `/` at the end.
@@ -90,7 +139,12 @@ impl Found<'_> {
                     "renamed dependencies aren't supported: use `{package}` instead of `{name}`"
                 ));
             } else if lab.is_some_and(|it| !labs.contains(&it)) {
-                errors.push(format!("it depends on `{name}`, which is missing in the submission"));
+                // The dependencies of sources without a manifest are only guessed.
+                if how.get("optional").is_none() {
+                    errors.push(format!(
+                        "it depends on `{name}`, which is missing in the submission"
+                    ));
+                }
             } else if lab.is_some_and(|it| it >= self.lab) {
                 errors.push(format!("a lab can only depend on earlier labs, not on `{name}`"));
             } else if self.lab == AnyLab::Moves && lab == Some(AnyLab::Lab4B) {
@@ -110,7 +164,7 @@ impl Found<'_> {
     }
 
     /// Returns the library's sources, without those of programs.
-    fn sources(&self, tree: &Tree, errors: &mut Vec<String>) -> BTreeMap<String, String> {
+    pub fn sources(&self, tree: &Tree, errors: &mut Vec<String>) -> BTreeMap<String, String> {
         let mut files = BTreeMap::new();
         for (name, bytes) in tree.below(self.folder()) {
             let is_source = name.starts_with("src/") && is_source(name);

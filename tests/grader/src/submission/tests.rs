@@ -16,7 +16,7 @@ fn of(files: &[(&str, &str)]) -> Result<AnySubmission, Vec<String>> {
     for (name, text) in files {
         tree.add((*name).to_string(), text.as_bytes()).unwrap();
     }
-    AnySubmission::of("ann".to_string(), &tree)
+    AnySubmission::of("ann".to_string(), &tree, &Selection::default())
 }
 
 /// Returns the errors about lab 2 with this manifest and these other files.
@@ -169,12 +169,15 @@ fn links_in_folders_are_ignored() {
 #[test]
 fn archive_bombs_are_refused() {
     let zeros = vec![0; 20 << 20];
-    let hidden = [("target/a.rs", zeros.as_slice())];
-    let tar = tarred(&hidden);
-    for (name, content) in [("a.tar.gz", gzipped(&tar)), ("a.tar", tar)] {
-        let errors = read(name, &content).unwrap_err();
-        assert_eq!(errors, [tree::too_large()], "{name}");
-    }
+    let mut header = tar::Header::new_ustar();
+    header.set_path("target/a").unwrap();
+    header.set_size(2 * archive::TAR_BYTES);
+    header.set_cksum();
+    let endless = std::io::Read::chain(&header.as_bytes()[..], std::io::repeat(0));
+    let error = archive::walk_tar(endless, &|_| false, &mut |_, _| Ok(None)).unwrap_err();
+    assert!(error.contains("pack it without `target`"), "{error}");
+    let built = [(LAB2[0].0, LAB2[0].1.as_bytes()), ("src/lib.rs", b""), ("target/a.rs", &zeros)];
+    assert!(read("a.tar", &tarred(&built)).is_ok());
     let errors = read("a.zip", &zipped(&[("src/lib.rs", &zeros)])).unwrap_err();
     assert!(errors[0].contains("`src/lib.rs` is larger"), "{errors:?}");
     let names: Vec<_> = (0..20).map(|number| format!("src/{number}.rs")).collect();
@@ -231,19 +234,19 @@ fn sources_must_be_text_files() {
 }
 
 #[test]
-fn labs_can_be_four_folders_deep() {
+fn labs_can_be_eight_folders_deep() {
     let at = |folder: &str| {
         let manifest = format!("{folder}Cargo.toml");
         of(&[(&manifest, MANIFEST), (&format!("{folder}src/lib.rs"), "")])
     };
-    assert!(at("").is_ok() && at("a/b/c/d/").is_ok());
-    assert!(at("a/b/c/d/e/").unwrap_err()[0].contains("no lab found"));
+    assert!(at("").is_ok() && at("a/b/c/d/e/f/g/h/").is_ok());
+    assert!(at("a/b/c/d/e/f/g/h/i/").unwrap_err()[0].contains("no lab found"));
     let other = "[package]\nname = \"homework\"";
     let errors = of(&[("Cargo.toml", other), ("a/Cargo.toml", "[workspace]")]).unwrap_err();
     assert_eq!(
         errors,
         [
-            "no lab found: a Cargo.toml, at most 4 folders deep, must contain a package named `lab2`, `lab3`, \
+            "no lab found: hand in a lab's folder or its `src`, also in a .zip, .tar or .tar.gz. A Cargo.toml, at most 8 folders deep, must contain a package named `lab2`, `lab3`, \
              `lab4a`, `lab4b`, `once`, `versions`, `rsm` or `moves`; found only `homework`"
         ]
     );
@@ -290,4 +293,142 @@ fn a_lab_can_depend_on_an_earlier_one() {
     ])
     .unwrap();
     assert_eq!(read.crates[1].dependencies, BTreeSet::from(["lab2".to_string()]));
+}
+
+fn labs_of(source: &Source, selection: &Selection) -> Result<Vec<AnyLab>, Vec<String>> {
+    let read = AnySubmission::read_from(source, selection)?;
+    Ok(read.crates.iter().filter(|it| !it.is_skeleton).map(|it| it.lab).collect())
+}
+
+#[test]
+fn only_begun_labs_count_and_their_sources_are_enough() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let selection = Selection::new(&root, Parts::all()).unwrap();
+    assert!(labs_of(&Source::whole(&root), &selection).unwrap_err()[0].contains("no lab is begun"));
+    for lab in AnyLab::all() {
+        // Only `src` of each lab is there, with the line ends of Windows.
+        let folder = tempfile::tempdir().unwrap();
+        for other in AnyLab::all() {
+            let files = handout::skeleton(&root, other.package(), |_| false).unwrap();
+            for (name, bytes) in files.iter().filter(|(name, _)| name.starts_with("src/")) {
+                let path = folder.path().join(other.package()).join(name);
+                let more = if other == lab { "struct Begun;" } else { "// later" };
+                fs::create_dir_all(path.parent().unwrap()).unwrap();
+                fs::write(path, str::from_utf8(bytes).unwrap().replace('\n', "\r\n") + more)
+                    .unwrap();
+            }
+        }
+        let source = Source::whole(folder.path());
+        assert_eq!(labs_of(&source, &selection), Ok(vec![lab]));
+        let read = AnySubmission::read_from(&source, &selection).unwrap();
+        let own = read
+            .crates
+            .last()
+            .unwrap()
+            .dependencies
+            .iter()
+            .filter(|it| AnyLab::of_package(it).is_some());
+        let bases = handout::LABS.iter().find(|it| it.0 == lab.package()).unwrap().1;
+        assert_eq!(own.collect::<Vec<_>>(), bases, "{lab:?}");
+    }
+}
+
+#[test]
+fn exports_of_platforms_have_a_submission_for_each_student() {
+    let (packed, raft) = (zipped(&LAB2), b"impl Consensus for Raft {} mod log;");
+    let files: [(&str, &[u8]); 11] = [
+        ("export/Ann Lee_4711_assignsubmission_file/lab2.zip", &packed),
+        ("export/Bo_4712_assignsubmission_file_lab2.zip", &packed),
+        ("export/cy_LATE_17_815_lib-1.rs", raft),
+        ("export/cy_LATE_17_816_log.rs", b""),
+        ("export/Lab 2_di_attempt_2026-01-31-23-59-00.txt", b""),
+        ("export/Lab 2_di_attempt_2026-01-31-23-59-00_my_lab.zip", &packed),
+        ("export/lab-2-eve/docs/labs/lab2/Cargo.toml", MANIFEST.as_bytes()),
+        ("export/lab-2-eve/docs/labs/lab2/src/lib.rs", b""),
+        ("export/fay.7z", b""),
+        ("export/gus_18_817_lab2.zip", &packed),
+        ("export/submission_metadata.yml", b""),
+    ];
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    fs::write(path("all.zip"), zipped(&files)).unwrap();
+    for (name, content) in files {
+        fs::create_dir_all(path(name).parent().unwrap()).unwrap();
+        fs::write(path(name), content).unwrap();
+    }
+    fs::create_dir(path("export/grades")).unwrap();
+    for export in ["all.zip", "export"] {
+        let students = class::students(&path(export), &path("export/grades")).unwrap();
+        assert!(class::is_class(&students));
+        let files = |it: &Source| {
+            AnySubmission::read_from(it, &Selection::default())
+                .map_or(0, |it| it.crates[0].files.len())
+        };
+        let found: Vec<_> = students.iter().map(|it| (it.name.as_str(), files(it))).collect();
+        assert_eq!(
+            found,
+            [
+                ("Ann Lee_4711", 1),
+                ("Bo_4712", 1),
+                ("Lab 2_di", 1),
+                ("cy_17", 2),
+                ("fay.7z", 0),
+                ("gus_18", 1),
+                ("lab-2-eve", 1)
+            ]
+        );
+    }
+    let copies = ["lab2", "lab2-old"]
+        .map(|it| LAB2.map(|(name, text)| (format!("{it}/{name}"), text)))
+        .concat();
+    fs::write(
+        path("one.zip"),
+        zipped(&copies.iter().map(|(name, text)| (name.as_str(), text)).collect::<Vec<_>>()),
+    )
+    .unwrap();
+    assert!(!class::is_class(&class::students(&path("one.zip"), &path("grades")).unwrap()));
+}
+
+#[test]
+fn equal_names_are_told_apart_by_their_folders() {
+    let names = |paths: &[&str]| -> Vec<String> {
+        let paths: Vec<_> = paths.iter().map(Into::into).collect();
+        class::named_apart(&paths).into_iter().map(|it| it.name).collect()
+    };
+    assert_eq!(names(&["in/ann/docs/labs", "in/bo/docs/labs"]), ["ann", "bo"]);
+    assert_eq!(
+        names(&["ann/lab2.zip", "ann/lab3", "bo/lab2"]),
+        ["ann-lab2", "ann-lab3", "bo-lab2"]
+    );
+    assert_eq!(names(&["x/ann.zip", "y/bo"]), ["ann", "bo"]);
+}
+
+#[test]
+fn loose_files_and_copies_inside_a_crate() {
+    let raft = "impl Consensus for Raft {}";
+    let files = |names: &[(&str, &str)]| {
+        let read = read("a.zip", &zipped(names)).unwrap();
+        read.crates.iter().flat_map(|it| it.files.keys().cloned()).collect::<Vec<_>>()
+    };
+    assert_eq!(files(&[LAB2[0], ("lib.rs", raft), ("log.rs", "")]), ["src/lib.rs", "src/log.rs"]);
+    assert_eq!(files(&[LAB2[0], LAB2[1], ("old/lib.rs", raft)]), ["src/lib.rs"]);
+    assert_eq!(
+        files(&[("src/lib.rs", "use lab::kvraft::{kv, rsm::Config}; impl Lab4A for Lab {}")]),
+        ["src/lib.rs"]
+    );
+}
+
+#[test]
+fn no_student_of_a_class_is_dropped_or_merged() {
+    let (folder, packed) = (tempfile::tempdir().unwrap(), zipped(&LAB2));
+    let names = ["cs_6_824_ann.zip", "cs_6_824_bo.zip", "cy.tar.zst", "lab2.zip"];
+    for name in names {
+        fs::write(folder.path().join(name), &packed).unwrap();
+    }
+    let students = class::students(folder.path(), Path::new("grades")).unwrap();
+    assert!(class::is_class(&students));
+    assert_eq!(
+        students.iter().map(|it| &it.name).collect::<Vec<_>>(),
+        names.map(|it| it.trim_end_matches(".zip"))
+    );
 }

@@ -4,22 +4,21 @@
 //! are ignored, so that people can hand in their folder as it is.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io::{self, Read};
+use std::io::Read;
 use std::path::Path;
 
-/// The maximum size of a submission in bytes, unpacked.
+/// The maximum size of the sources of a submission, in bytes.
 pub const BYTES: u64 = 16 << 20;
 /// The maximum number of files in a submission.
 pub const FILES: usize = 2000;
 /// The maximum size of a file in bytes.
 pub const FILE_BYTES: u64 = 1 << 20;
 /// A crate may be at most this many folders deep.
-pub const DEPTH: usize = 4;
+pub const DEPTH: usize = 8;
 /// Files that are more than this many folders deep are ignored.
-const FILE_DEPTH: usize = 16;
+pub const FILE_DEPTH: usize = 16;
 /// The maximum length of a path in bytes.
-const NAME_BYTES: usize = 200;
+const NAME_BYTES: usize = 400;
 
 /// Files by path, with `/` between folders.
 #[derive(Debug, Default)]
@@ -29,33 +28,6 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// Reads a folder. Ignores links.
-    pub fn of_folder(folder: &Path) -> Result<Self, String> {
-        let mut tree = Self::default();
-        tree.add_folder(folder, "", 0)?;
-        Ok(tree)
-    }
-
-    fn add_folder(&mut self, folder: &Path, prefix: &str, depth: usize) -> Result<(), String> {
-        let place = if prefix.is_empty() { "the folder" } else { prefix };
-        let unreadable = |error: io::Error| format!("can't read {place}: {error}");
-        let mut entries: Vec<_> =
-            fs::read_dir(folder).and_then(Iterator::collect).map_err(unreadable)?;
-        entries.sort_by_key(fs::DirEntry::file_name);
-        for entry in entries {
-            let kind = entry.file_type().map_err(unreadable)?;
-            let path = entry.path();
-            let name = format!("{prefix}{}", entry.file_name().to_string_lossy());
-            if kind.is_dir() && depth < FILE_DEPTH && !is_ignored(&name) {
-                self.add_folder(&path, &format!("{name}/"), depth + 1)?;
-            } else if kind.is_file() && is_needed(&name) {
-                let file = fs::File::open(&path).map_err(unreadable)?;
-                self.add(name, file)?;
-            }
-        }
-        Ok(())
-    }
-
     /// Adds a file that [is needed](is_needed). Returns its size in bytes.
     pub fn add(&mut self, name: String, content: impl Read) -> Result<u64, String> {
         if name.len() > NAME_BYTES || name.chars().any(char::is_control) {
@@ -102,6 +74,40 @@ impl Tree {
         files.map_while(move |(name, bytes)| Some((name.strip_prefix(prefix)?, bytes.as_slice())))
     }
 
+    /// Adds the sources that are handed in without their crate, as crates.
+    pub fn complete_crates(&mut self) -> Result<(), String> {
+        let folders = self.files.keys().filter_map(|name| name.strip_suffix("lib.rs"));
+        let folders: Vec<String> =
+            folders.filter(|it| it.is_empty() || it.ends_with('/')).map(String::from).collect();
+        for folder in folders {
+            let has = |end: usize, name: &str| self.has(&format!("{}{name}", &folder[..end]));
+            let mut ends = folder.match_indices('/').map(|(at, _)| at + 1).chain([0]);
+            if ends.any(|end| has(end, "Cargo.toml") && has(end, "src/lib.rs")) {
+                continue;
+            }
+            let parent =
+                folder.strip_suffix("src/").filter(|it| it.is_empty() || it.ends_with('/'));
+            let files: Vec<_> =
+                self.below(&folder).map(|(name, it)| (name.to_string(), it.to_vec())).collect();
+            let Some(manifest) = super::manifest::for_sources(&files) else { continue };
+            let path = format!("{}Cargo.toml", parent.unwrap_or(&folder));
+            if !self.has(&path) {
+                self.add(path, manifest.as_bytes())?;
+            }
+            for (name, bytes) in
+                files.iter().filter(|(name, _)| parent.is_none() && is_source(name))
+            {
+                self.add(format!("{folder}src/{name}"), &bytes[..])?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether there is no file.
+    pub fn is_empty(&self) -> bool {
+        self.files.is_empty()
+    }
+
     /// Whether there is a file with this path.
     pub fn has(&self, name: &str) -> bool {
         self.files.contains_key(name)
@@ -110,9 +116,7 @@ impl Tree {
 
 /// Returns the error for a submission that is too large.
 pub fn too_large() -> String {
-    format!(
-        "larger than {BYTES} bytes, unpacked: hand in only sources, without `target` and `.git`"
-    )
+    format!("the sources have more than {BYTES} bytes: hand in only the labs' crates")
 }
 
 /// Normalizes the path of a file in an archive.
@@ -144,19 +148,21 @@ pub fn is_source(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|it| it == "rs")
 }
 
-/// Whether a file or folder is hidden or generated. Below `src`, a folder named `target` is a module and isn't ignored.
-fn is_ignored(name: &str) -> bool {
+/// Whether a file or folder is hidden, generated, or a sample in a clone of this repository. Below `src`, a folder named `target` is a module and isn't ignored.
+pub fn is_ignored(name: &str) -> bool {
     let mut is_in_src = false;
-    name.split('/').any(|part| {
-        let is_hidden = part.starts_with('.') && part != ".cargo";
-        is_in_src |= part == "src";
-        is_hidden || part == "__MACOSX" || (part == "target" && !is_in_src)
-    })
+    format!("/{name}/").contains("/tests/submissions/")
+        || name.split('/').any(|part| {
+            let is_hidden = part.starts_with('.') && part != ".cargo";
+            is_in_src |= part == "src";
+            is_hidden || part == "__MACOSX" || (part == "target" && !is_in_src)
+        })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::io;
 
     #[test]
     fn sources_manifests_and_settings_are_needed() {
@@ -191,8 +197,8 @@ mod tests {
         assert!(twice.contains("twice"), "{twice}");
         let large = tree.add("b.rs".into(), io::repeat(b' ')).unwrap_err();
         assert!(large.contains("`b.rs` is larger"), "{large}");
-        let long = tree.add("x".repeat(300), &b""[..]).unwrap_err();
-        assert!(long.contains("at most 200 bytes"), "{long}");
+        let long = tree.add("x".repeat(500), &b""[..]).unwrap_err();
+        assert!(long.contains("at most 400 bytes"), "{long}");
         let control = tree.add("\u{1b}[2J.rs".into(), &b""[..]).unwrap_err();
         assert!(control.contains("no control characters"), "{control}");
         for number in 1..FILES {

@@ -1,0 +1,54 @@
+//! Writes a repository for students: chapters, skeletons and tests, without solutions. `docs/GRADING.md` is the manual.
+//!
+//! The items are for the programs `handout` and `grader`, and can change with any version.
+
+#![doc(hidden)]
+
+mod course;
+mod folder;
+mod packages;
+mod texts;
+
+pub use course::{Course, LABS, labs_of_year};
+pub use folder::{Record, Written};
+pub use texts::skeleton;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+/// Contents by path, with `/` between folders.
+pub type Files = BTreeMap<String, Vec<u8>>;
+
+/// Writes or extends the hand-out in `folder`. `root` is this repository.
+pub fn write(root: &Path, course: &Course, folder: &Path) -> Result<Written, String> {
+    let mut files = packages::files(root, course)?;
+    files.extend(texts::files(root, course)?);
+    texts::remove_dead_links(&mut files);
+    folder::write(folder, course, &files)
+}
+
+fn read(root: &Path, name: &str) -> Result<Vec<u8>, String> {
+    let path = root.join(name);
+    fs::read(&path).map_err(|error| format!("can't read {}: {error}", path.display()))
+}
+
+fn read_text(root: &Path, name: &str) -> Result<String, String> {
+    Ok(String::from_utf8_lossy(&read(root, name)?).into_owned())
+}
+
+/// Returns the paths of all files below a folder of the repository, except hidden ones and builds.
+fn paths_below(root: &Path, folder: &str) -> Result<Vec<String>, String> {
+    let failed = |error| format!("can't read {}: {error}", root.join(folder).display());
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(root.join(folder)).map_err(failed)? {
+        let entry = entry.map_err(failed)?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if name.starts_with('.') || name == "target" {
+            continue;
+        }
+        let path = format!("{folder}/{name}");
+        paths.extend(if entry.path().is_dir() { paths_below(root, &path)? } else { vec![path] });
+    }
+    Ok(paths)
+}

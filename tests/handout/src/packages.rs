@@ -1,0 +1,202 @@
+//! Copies the simulator and the scenarios.
+//!
+//! Solutions are modules behind features. A hand-out gets only the modules that its features turn on, so a new file of a
+//! solution stays out without an entry in any list.
+
+use crate::course::{Course, SOLUTIONS};
+use crate::{Files, paths_below, read, read_text};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use toml::{Table, Value};
+
+/// The packages that labs compile, with their folders.
+const PACKAGES: [(&str, &str); 12] = [
+    ("labgob", "labgob"),
+    ("labrpc", "labrpc"),
+    ("raft", "raft"),
+    ("kvraft", "kvraft"),
+    ("shardmaster", "shardmaster"),
+    ("shardkv", "shardkv"),
+    ("kvsrv", "shardkv/kvsrv"),
+    ("linearizability", "tests/linearizability"),
+    ("viewer", "tests/viewer"),
+    ("harness", "tests/harness"),
+    ("scenarios", "tests/scenarios"),
+    ("lab", "tests/lab"),
+];
+
+/// The first pages of these packages explain their solutions, unless the feature is on.
+const EXPLAINED: [&str; 4] =
+    ["raft/reference", "kvraft/store", "shardmaster/reference", "shardkv/reference"];
+
+/// Features as `package/feature`, and optional dependencies as `package/dep:name`.
+type Features = BTreeSet<String>;
+
+/// The manifests of the workspace and of its packages.
+struct Manifests {
+    workspace: Value,
+    packages: BTreeMap<&'static str, Table>,
+}
+
+pub fn files(root: &Path, course: &Course) -> Result<Files, String> {
+    let manifests = Manifests::read(root)?;
+    let features = manifests.features(course);
+    let mut files = Files::new();
+    for (package, folder) in PACKAGES {
+        let is_on = |feature: &str| features.contains(&format!("{package}/{feature}"));
+        let (source, lib) = (format!("{folder}/src"), format!("{folder}/src/lib.rs"));
+        add_module(root, &lib, &source, &is_on, &mut files)?;
+        if EXPLAINED
+            .iter()
+            .any(|it| it.split('/').next() == Some(package) && !features.contains(*it))
+        {
+            let text = read_text(root, &lib)?;
+            let code: String =
+                text.split_inclusive('\n').skip_while(|it| it.starts_with("//!")).collect();
+            files.insert(
+                lib,
+                format!("//! The types that solutions of the labs share.\n{code}").into(),
+            );
+        }
+        // Pages are included in the programs.
+        for path in paths_below(root, &source)? {
+            if [".css", ".html", ".js"].iter().any(|it| path.ends_with(it)) {
+                files.insert(path.clone(), read(root, &path)?);
+            }
+        }
+        let manifest = manifests.standalone(package, folder, &features);
+        files.insert(format!("{folder}/Cargo.toml"), manifest.to_string().into());
+    }
+    Ok(files)
+}
+
+/// Adds a file, and the modules that it declares. Their files are in `folder`.
+fn add_module(
+    root: &Path,
+    path: &str,
+    folder: &str,
+    is_on: &dyn Fn(&str) -> bool,
+    files: &mut Files,
+) -> Result<(), String> {
+    let text = read_text(root, path)?;
+    // The folder of an inline module, and whether the next declaration is compiled.
+    let (mut inline, mut is_compiled) = (String::new(), true);
+    for line in text.lines() {
+        if line == "}" {
+            inline.clear();
+        }
+        let code = line.trim_start();
+        if let Some(condition) = code.strip_prefix("#[cfg(") {
+            let feature = condition.split('"').nth(1).filter(|_| condition.contains("feature"));
+            is_compiled &= feature.is_some_and(|it| is_on(it) != condition.starts_with("not("));
+        } else if !code.starts_with("#[") && !code.starts_with("//") {
+            let declared = code
+                .split_once("mod ")
+                .filter(|(before, _)| before.is_empty() || before.starts_with("pub"));
+            let name = declared.map_or("", |(_, name)| name);
+            if let Some(name) = name.strip_suffix(';').filter(|_| is_compiled) {
+                let module = format!("{folder}/{inline}{name}");
+                add_module(root, &format!("{module}.rs"), &module, is_on, files)?;
+            } else if let Some(name) = name.strip_suffix(" {").filter(|_| code == line) {
+                inline = format!("{name}/");
+            }
+            // A module that isn't compiled ends at its brace.
+            is_compiled = is_compiled || inline.is_empty();
+        }
+        is_compiled |= line == "}";
+    }
+    files.insert(path.to_string(), text.into());
+    Ok(())
+}
+
+impl Manifests {
+    fn read(root: &Path) -> Result<Self, String> {
+        let parse = |path: &str| {
+            read_text(root, path)?.parse::<Table>().map_err(|error| format!("{path}: {error}"))
+        };
+        let workspace =
+            parse("Cargo.toml")?.remove("workspace").ok_or("Cargo.toml has no workspace")?;
+        let packages =
+            PACKAGES.map(|(name, folder)| Ok((name, parse(&format!("{folder}/Cargo.toml"))?)));
+        Ok(Self { workspace, packages: packages.into_iter().collect::<Result<_, String>>()? })
+    }
+
+    /// Returns what a feature turns on directly: as its manifest writes it, and with the package.
+    fn edges(&self, feature: &str) -> Vec<(&str, String)> {
+        let (package, name) = feature.split_once('/').expect("it has a package");
+        let list = self.packages[package].get("features").and_then(|it| it.get(name)?.as_array());
+        let edges = list.into_iter().flatten().filter_map(Value::as_str);
+        edges
+            .map(|it| (it, if it.contains('/') { it.into() } else { format!("{package}/{it}") }))
+            .collect()
+    }
+
+    fn reaches(&self, feature: &str, others: &[&str]) -> bool {
+        others.contains(&feature)
+            || self.edges(feature).iter().any(|(_, it)| self.reaches(it, others))
+    }
+
+    /// Returns the features of a course's labs, without those that lead to a solution which it doesn't give.
+    fn features(&self, course: &Course) -> Features {
+        let solutions = |is_given| {
+            SOLUTIONS
+                .iter()
+                .filter(move |it| course.gives(it.0) == is_given)
+                .flat_map(|it| it.2)
+                .copied()
+        };
+        let withheld: Vec<_> = solutions(false).collect();
+        let labs = course.labs.iter().map(|lab| format!("lab/{lab}"));
+        let (mut open, mut features): (Vec<_>, _) =
+            (labs.chain(solutions(true).map(String::from)).collect(), Features::new());
+        while let Some(feature) = open.pop() {
+            let edges = self.edges(&feature).into_iter().map(|(_, it)| it);
+            open.extend(edges.filter(|it| !self.reaches(it, &withheld)));
+            features.insert(feature);
+        }
+        features
+    }
+
+    /// Returns the manifest of a package's library, with only these features, and without anything from the workspace.
+    fn standalone(&self, package: &str, folder: &str, features: &Features) -> Table {
+        let own = &self.packages[package];
+        let table = |name: &str| own.get(name).and_then(Value::as_table).into_iter().flatten();
+        let inherited = |(key, value): (&String, &Value)| {
+            let shared = value.get("workspace").map(|_| &self.workspace["package"][key]);
+            (key.clone(), shared.unwrap_or(value).clone())
+        };
+        let about: Table =
+            table("package").filter(|(key, _)| *key != "default-run").map(inherited).collect();
+        let mut dependencies = Table::new();
+        for (name, how) in table("dependencies") {
+            let is_optional = how.get("optional").is_some();
+            if is_optional && !features.contains(&format!("{package}/dep:{name}")) {
+                continue;
+            }
+            let mut dependency = match &self.workspace["dependencies"][name] {
+                Value::Table(table) => table.clone(),
+                version => Table::from_iter([("version".to_string(), version.clone())]),
+            };
+            if let Some(Value::String(path)) = dependency.get_mut("path") {
+                path.insert_str(0, &"../".repeat(folder.split('/').count()));
+            }
+            dependency.extend(is_optional.then(|| ("optional".to_string(), true.into())));
+            dependencies.insert(name.clone(), dependency.into());
+        }
+        let mut kept = Table::new();
+        for (name, _) in table("features") {
+            let feature = format!("{package}/{name}");
+            if features.contains(&feature) {
+                let edges =
+                    self.edges(&feature).into_iter().filter(|(_, it)| features.contains(it));
+                kept.insert(name.clone(), edges.map(|(it, _)| it).collect::<Vec<_>>().into());
+            }
+        }
+        // The sources still name the other features.
+        let mut manifest: Table =
+            "lints.rust.unexpected_cfgs = 'allow'".parse().expect("it is valid");
+        let tables = [("package", about), ("dependencies", dependencies), ("features", kept)];
+        manifest.extend(tables.map(|(name, table)| (name.to_string(), table.into())));
+        manifest
+    }
+}

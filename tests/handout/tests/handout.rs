@@ -1,0 +1,139 @@
+//! Tests the program `handout`. The test `course` of the grader compiles hand-outs, and grades them.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+/// Runs the program. Returns whether it has succeeded, and all that it has said.
+fn handout(folder: &Path, arguments: &str) -> (bool, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_handout"));
+    let output = command.arg(folder).args(arguments.split_whitespace()).output().unwrap();
+    (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+#[track_caller]
+fn expect(folder: &Path, arguments: &str, succeeds: bool, part: &str) {
+    let (has_succeeded, said) = handout(folder, arguments);
+    assert!(has_succeeded == succeeds && said.contains(part), "{arguments}: {said}");
+}
+
+/// Returns the texts of all files below a folder.
+fn all_text(folder: &Path) -> String {
+    let text = |path: &Path| match fs::read(path) {
+        Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+        Err(_) => all_text(path),
+    };
+    fs::read_dir(folder).unwrap().map(|entry| text(&entry.unwrap().path())).collect()
+}
+
+/// Returns the files of solutions, and of the server, that have a long comment in common with a hand-out.
+fn revealed(folder: &Path) -> Vec<&'static str> {
+    let (root, text) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), all_text(folder));
+    let is_revealed = |file: &&str| {
+        let source = fs::read_to_string(root.join(file)).unwrap();
+        let first = source.lines().next().unwrap();
+        assert!(first.starts_with("//! ") && first.len() > 25, "{file}");
+        text.contains(&source[..source.len().min(300)])
+    };
+    let files = [
+        "raft/src/election.rs",
+        "raft/src/replication.rs",
+        "kvraft/src/balance.rs",
+        "kvraft/src/handover.rs",
+        "kvraft/src/rsm/server.rs",
+        "kvraft/src/store.rs",
+        "kvraft/groups/src/router.rs",
+        "shardmaster/src/master.rs",
+        "shardkv/src/lib.rs",
+        "shardkv/src/store.rs",
+        "shardkv/kvsrv/src/reference/clerk.rs",
+        "shardkv/kvsrv/src/reference/controller.rs",
+        "shardkv/kvsrv/src/reference/lock.rs",
+        "shardkv/kvsrv/src/reference/rsm.rs",
+        "shardkv/kvsrv/src/reference/store.rs",
+        "tests/harness/src/group_cluster.rs",
+    ];
+    files.into_iter().filter(is_revealed).collect()
+}
+
+#[test]
+fn only_given_solutions_are_handed_out() {
+    let raft = ["raft/src/election.rs", "raft/src/replication.rs"];
+    for (arguments, says, expected) in [
+        ("--year 2024", "It has no solution", vec![]),
+        ("--labs versions,lab2,rsm", "It has no solution", vec![]),
+        ("--year 2025", "like the clerk of versions", vec!["kvraft/src/balance.rs"]),
+        ("--labs lab3 --give Raft", "It reveals Raft", raft.to_vec()),
+        (
+            "--labs moves --give lab2,rsm",
+            "the replicated state machine",
+            [&raft[..], &["kvraft/src/balance.rs", "shardkv/kvsrv/src/reference/rsm.rs"]].concat(),
+        ),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        expect(folder.path(), arguments, true, says);
+        assert_eq!(revealed(folder.path()), expected, "{arguments}");
+        for other in
+            ["tests/mutants", "tests/submissions", "tests/released", "kvraft/server", "raft/tests"]
+        {
+            assert!(!folder.path().join(other).exists(), "{arguments}: {other}");
+        }
+    }
+}
+
+#[test]
+fn a_lab_needs_what_it_builds_on() {
+    let folder = tempfile::tempdir().unwrap();
+    for (arguments, why) in [
+        ("", "name the labs"),
+        ("--labs lab5", "there is no lab `lab5`: use one of lab0, once"),
+        ("--labs lab3", "lab3 builds on lab2"),
+        ("--labs lab0,lab2", "lab0 would reveal Raft"),
+        ("--labs moves --give rsm", "the solution of rsm would reveal Raft"),
+        ("--labs lab2 --give moves", "no lab builds on the solution of `moves`"),
+    ] {
+        expect(folder.path(), arguments, false, why);
+    }
+    assert_eq!(all_text(folder.path()), "");
+    fs::write(folder.path().join("Cargo.toml"), "").unwrap();
+    expect(folder.path(), "--year 2025", false, "isn't a hand-out");
+}
+
+#[test]
+fn the_next_lab_overwrites_no_work() {
+    let temporary = tempfile::tempdir().unwrap();
+    let folder = temporary.path();
+    let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap();
+    expect(folder, "--labs lab2", true, "has the labs lab2;");
+    let edited = ["docs/labs/lab2/src/lib.rs", "README.md", "labrpc/src/world.rs"];
+    for name in edited {
+        fs::write(folder.join(name), "mine").unwrap();
+    }
+    fs::remove_file(folder.join("docs/labs/lab2/src/main.rs")).unwrap();
+    expect(folder, "--labs rsm", true, "README.md has been edited");
+    assert_eq!(edited.map(read), ["mine"; 3]);
+    assert!(!folder.join("docs/labs/lab2/src/main.rs").exists());
+    assert!(read(".github/workflows/labs.yml").contains("lab: [lab2, rsm]"));
+    assert!(read("docs/labs/rsm/src/lib.rs").contains("pub type Raft = lab2::Raft;"));
+
+    // A student can edit the record, and add links.
+    fs::write(
+        folder.join("handout.toml"),
+        read("handout.toml").replace("\"rsm\"]", "\"rsm\", \"moves\"]"),
+    )
+    .unwrap();
+    expect(folder, "", true, "has the labs lab2, rsm;");
+    fs::write(
+        folder.join("handout.toml"),
+        read("handout.toml").replace("given = []", "given = ['lab2']"),
+    )
+    .unwrap();
+    expect(folder, "--labs moves", false, "repeat --give lab2");
+    assert_eq!(revealed(folder), [""; 0]);
+    #[cfg(unix)]
+    {
+        std::os::unix::fs::symlink(folder.join("elsewhere"), folder.join("docs/labs/moves"))
+            .unwrap();
+        expect(folder, "--labs moves --give lab2", false, "docs/labs/moves is a link");
+    }
+}
