@@ -48,7 +48,7 @@ pub(crate) struct AnyCrate {
 #[derive(Default)]
 pub(crate) struct Selection {
     parts: Parts,
-    /// The [code](code) of each form of each skeleton.
+    /// The [`code`] of each form of each skeleton.
     skeletons: BTreeSet<Vec<String>>,
 }
 

@@ -166,9 +166,9 @@ pub(super) async fn check_repeated_puts(lab: &KvsrvLab, servers: &[NodeId]) -> O
         set_links(lab, &[id], servers, false);
         let put = lab.spawn(async move { client.expect(op, expected).await });
         if version == 0 {
-            outlast(lab, id).await
+            outlast(lab, id).await;
         } else {
-            lab.sleep_ms(2_000).await
+            lab.sleep_ms(2_000).await;
         }
         set_links(lab, &[id], servers, true);
         lab.within(LAST_OPERATIONS, "a put whose first requests were lost", put).await??;

@@ -37,9 +37,9 @@ async fn check_exclusion(lab: &KvsrvLab, name: &str, waits_long: bool) -> Outcom
     let mut first = lab.within(LAST_OPERATIONS, "the acquisition of a free lock", holding).await?;
     let waiting = lab.spawn(async move { second.acquire().await });
     if waits_long {
-        outlast(lab, other.id).await
+        outlast(lab, other.id).await;
     } else {
-        lab.sleep_ms(1_000).await
+        lab.sleep_ms(1_000).await;
     }
     ensure!(!waiting.is_finished(), "mutual exclusion", "two clients hold the lock {name:?}");
     lab.within(LAST_OPERATIONS, "a release", lab.spawn(async move { first.release().await }))

@@ -23,9 +23,9 @@ async fn join_leave_recovery(lab: KvsrvLab) -> Outcome {
     for ((changing, down), is_off) in changes.into_iter().zip(is_off) {
         let (next, servers) = (store.toggled(changing), lab.group(down));
         if is_off {
-            lab.shut_down(&servers)
+            lab.shut_down(&servers);
         } else {
-            prevent_leaders(&lab, &servers)
+            prevent_leaders(&lab, &servers);
         }
         let controller = lab.controller();
         let (id, change) = (controller.id, store.begin(controller, &next));
