@@ -1,7 +1,6 @@
 //! Decides whether a refusal is allowed, and what it says about its command.
 
 use super::Facts;
-use crate::case::Case;
 use crate::history::{Failure, Request};
 use crate::model::{Effect, Keys, MAX_VALUE, Mark, Split, Step, integer};
 use crate::reply::Reply;
@@ -120,8 +119,9 @@ pub(super) fn fate<'a>(
         return Ok(Fate::Refused);
     }
     if reply.is_error("UNKNOWN outcome: the servers remember only recent writes") {
-        let Case { limits, changes, .. } = facts.case;
-        let may_forget = limits.sessions.is_some() || !changes.is_empty() || facts.has_long_values;
+        // A group refuses sessions that may be older than the arrival of the slot.
+        let may_forget =
+            facts.case.limits.sessions.is_some() || facts.case.groups > 1 || facts.has_long_values;
         allow(may_forget, request, "the servers have room for all sessions and answers")?;
         return Ok(Fate::Unknown);
     }
@@ -148,7 +148,9 @@ fn check_room(
     let is_long = steps.iter().map(|step| size(&step.words)).sum::<usize>() > SHORT_DELETION;
     let is_disk = refusal.is_error(DISK_FULL);
     allow(stores || is_disk && is_long, request, "it needs no room")?;
-    allow(!is_disk || !facts.case.is_quiet() || facts.has_long_values, request, "no disk is full")?;
+    // The same error says that the log grows faster than snapshots are saved.
+    let may_lag = facts.case.limits.log_limit.is_some() || facts.has_long_values;
+    allow(!is_disk || !facts.case.is_quiet() || may_lag, request, "no disk is full")?;
     allow(is_disk || facts.case.limits.max_data.is_some(), request, "the store has no limit")
 }
 
