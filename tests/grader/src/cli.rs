@@ -47,7 +47,7 @@ struct Arguments {
     #[arg(value_name = "PATH", required = true)]
     submissions: Vec<PathBuf>,
     /// Whether each PATH has the submissions of many students [default: if there is one PATH, and several of its entries have
-    /// the same lab]
+    /// the same lab or are named by Moodle or Blackboard]
     #[arg(long, value_name = "yes|no", num_args = 0..=1, require_equals = true, default_missing_value = "yes")]
     #[arg(value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
     class: Option<bool>,
@@ -63,7 +63,7 @@ struct Arguments {
     /// Folder for the results
     #[arg(long, value_name = "DIR", default_value = "grades")]
     out: PathBuf,
-    /// Grade only these parts, such as 2a,2b
+    /// Grade only these parts, such as 2a,2b. A part that no submission has is an error, except with --class=no
     #[arg(long, value_name = "PARTS", value_delimiter = ',')]
     parts: Option<Vec<String>>,
     /// Number of threads [default: one per core]
@@ -242,11 +242,19 @@ fn rules(arguments: &Arguments, sources: &[Source]) -> Result<Rules, String> {
 fn parts(arguments: &Arguments, sources: &[Source]) -> Result<Parts, String> {
     let Some(names) = &arguments.parts else { return Ok(Parts::all()) };
     let parts = Parts::named(names)?;
-    let readable =
-        sources.iter().filter_map(|it| AnySubmission::read_from(it, &Selection::default()).ok());
-    let labs: Vec<AnyLab> = readable.flat_map(|it| it.crates).map(|it| it.lab).collect();
     // One student's upload of the wrong lab isn't a mistake in the arguments.
-    if !labs.is_empty() && arguments.class != Some(false) {
+    if arguments.class == Some(false) {
+        return Ok(parts);
+    }
+    let mut labs: Vec<AnyLab> = Vec::new();
+    for source in sources {
+        let submission = AnySubmission::read_from(source, &Selection::default());
+        labs.extend(submission.into_iter().flat_map(|it| it.crates).map(|it| it.lab));
+        if parts.check_any(&labs).is_ok() {
+            break;
+        }
+    }
+    if !labs.is_empty() {
         parts.check_any(&labs)?;
     }
     Ok(parts)

@@ -125,8 +125,7 @@ impl SandboxedBuild {
 
     /// Hides the solutions that a hand-out lacks.
     pub(crate) fn restrict_to(&mut self, course: &handout::Course) {
-        self.withheld =
-            ["lab2", "rsm", "lab4a"].into_iter().filter(|it| !course.gives(it)).collect();
+        self.withheld = handout::solutions().into_iter().filter(|it| !course.gives(it)).collect();
     }
 
     /// Returns what [`restrict_to`](Self::restrict_to) has hidden.

@@ -57,7 +57,7 @@ impl Selection {
     pub fn new(root: &Path, parts: Parts) -> Result<Self, String> {
         let mut skeletons = BTreeSet::new();
         for lab in AnyLab::all() {
-            for given in [&[][..], &["lab2"], &["lab2", "rsm", "lab4a"]] {
+            for given in [&[][..], &["lab2"], &handout::solutions()] {
                 let files = handout::skeleton(root, lab.package(), |it| given.contains(&it))?;
                 let sources = files
                     .iter()

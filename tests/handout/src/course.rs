@@ -30,6 +30,11 @@ pub(crate) const SOLUTIONS: [(&str, &str, &[&str]); 3] = [
     ),
 ];
 
+/// Returns the labs whose solutions a teacher can give.
+pub fn solutions() -> [&'static str; 3] {
+    SOLUTIONS.map(|it| it.0)
+}
+
 /// The parts of other labs that the simulator of `moves` has.
 const NEEDED_BY_MOVES: [(&str, &str); 2] = [
     (
@@ -61,7 +66,7 @@ impl Course {
     /// Checks the names that a teacher has typed, and that each lab has what it builds on.
     pub fn new(labs: &[String], given: &[String]) -> Result<Self, String> {
         let labs = known(labs, &LABS.map(|it| it.0), "there is no lab")?;
-        let given = known(given, &SOLUTIONS.map(|it| it.0), "no lab builds on the solution of")?;
+        let given = known(given, &solutions(), "no lab builds on the solution of")?;
         let course = Self { labs, given };
         for (lab, bases) in LABS {
             for base in bases.iter().filter(|base| !course.gives(base)) {

@@ -9,7 +9,7 @@ mod folder;
 mod packages;
 mod texts;
 
-pub use course::{Course, LABS, labs_of_year};
+pub use course::{Course, LABS, labs_of_year, solutions};
 pub use folder::{Record, Written};
 pub use texts::skeleton;
 

@@ -48,6 +48,10 @@ impl<P: Process<Message = <lab4a::Lab as Lab4A>::Message>> Process for Wrapped<P
         cx.within(Message::Master, |cx| self.0.on_wakeup(cx));
     }
 
+    fn on_lost(&mut self, cx: &mut Context<'_, Message>, peer: NodeId) {
+        cx.within(Message::Master, |cx| self.0.on_lost(cx, peer));
+    }
+
     fn next_wakeup(&self) -> Option<Instant> {
         self.0.next_wakeup()
     }

@@ -38,8 +38,16 @@ pub fn students(path: &Path, results: &Path) -> Result<Vec<Source>, String> {
         .collect())
 }
 
-/// Returns whether these are different students: several have the same lab, and not the name of a lab's folder.
+/// Returns whether these are different students: a platform has named several, or several have the same lab, and not the name of a lab's
+/// folder.
 pub fn is_class(students: &[Source]) -> bool {
+    let is_exported = |it: &&Source| {
+        let mut names = it.entries.iter().flatten().filter_map(|(path, _)| path.rsplit('/').next());
+        names.any(|name| of_platform(name).is_some())
+    };
+    if students.iter().filter(is_exported).count() > 1 {
+        return true;
+    }
     let students = students.iter().filter(|it| !is_of_one_student(&it.name));
     let mut seen = BTreeSet::new();
     let readable =

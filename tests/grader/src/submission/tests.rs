@@ -432,3 +432,11 @@ fn no_student_of_a_class_is_dropped_or_merged() {
         names.map(|it| it.trim_end_matches(".zip"))
     );
 }
+
+#[test]
+fn an_export_is_a_class_even_if_no_lab_occurs_twice() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("Ann_1_assignsubmission_file_a.zip"), zipped(&LAB2)).unwrap();
+    fs::write(folder.path().join("Bo_2_assignsubmission_file_b.pdf"), "").unwrap();
+    assert!(class::is_class(&class::students(folder.path(), Path::new("grades")).unwrap()));
+}
