@@ -143,6 +143,15 @@ impl<M: Model> ClientHistory<M> {
         self.list_waiting(&|began| world.now().since(began) >= SHORT_WAIT)
     }
 
+    /// Describes the operation that has been open for the longest time, if that is seconds.
+    pub(crate) fn stuck_in(&self, world: &World<Node>) -> Option<String> {
+        let mut all = self.times.iter().zip(self.operations());
+        let (times, operation) = all.find(|(times, _)| times.ended.is_none())?;
+        let (node, began, op) = (times.node, seconds(times.began), &operation.op);
+        (world.now().since(times.began) >= 10 * SHORT_WAIT)
+            .then(|| format!("the clerk of {node} has waited since {began:.3} s for {op:?}"))
+    }
+
     fn list_waiting(&self, is_stuck: &dyn Fn(SimTime) -> bool) -> Option<String> {
         let all = self.times.iter().zip(self.operations());
         let open: Vec<_> = all.filter(|(times, _)| times.ended.is_none()).collect();

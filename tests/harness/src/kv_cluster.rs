@@ -10,7 +10,7 @@ mod reference;
 
 pub use client::{Client, KvTestbed};
 pub use implementation::Lab3;
-pub(crate) use lab::check_disk;
+pub(crate) use lab::{check_disk, check_group};
 pub use lab::{ELECTION_MS, KvLab};
 #[cfg(feature = "reference")]
 pub(crate) use reference::text;

@@ -140,7 +140,11 @@ impl Testbed for KvsrvCluster {
     }
 
     fn waiting(&self) -> Option<String> {
-        self.locks.describe(&self.calls).or_else(|| self.calls.waiting_in(self.simulation.world()))
+        let world = self.simulation.world();
+        match (self.locks.describe(&self.calls), self.calls.stuck_in(world)) {
+            (Some(locks), Some(clerk)) => Some(format!("{clerk}; {locks}")),
+            (locks, _) => locks.or_else(|| self.calls.waiting_in(world)),
+        }
     }
 
     fn check_histories(&self) -> Outcome {

@@ -2,10 +2,11 @@
 //! and more.
 
 use super::{Client, KvCluster, KvImpl, Setup};
+use crate::node::Node;
 use crate::script::Script;
 use crate::simulation::SLACK;
 use crate::{Outcome, ensure};
-use labrpc::{Disk, NodeId, Persister, Trace};
+use labrpc::{Disk, NodeId, Persister, Trace, World};
 
 /// The handle with which a script of lab 3 controls its cluster. Servers are numbered from 0.
 pub type KvLab = Script<KvCluster>;
@@ -76,7 +77,7 @@ impl KvLab {
 
     /// Ends a partition.
     pub fn heal(&self) {
-        self.world(labrpc::World::heal);
+        self.world(World::heal);
     }
 
     // ---- leaders -----------------------------------------------------------------------------
@@ -101,12 +102,12 @@ impl KvLab {
     // ---- disks -------------------------------------------------------------------------------
 
     /// Checks the disks of all servers, as the labs do at the end of a test. If the size of the
-    /// Raft state is limited, it may be at most [`SLACK`] times the limit. If not, there must be no
-    /// snapshot.
+    /// Raft state is limited, it may be at most [`SLACK`] times the limit, and only twice before the first snapshot. If not,
+    /// there must be no snapshot.
     pub fn check_disks(&self) -> Outcome {
         let cluster = self.cluster();
         let limit = cluster.setup.config.max_raft_state;
-        cluster.servers.iter().try_for_each(|&id| check_disk(id, cluster.world().disk(id), limit))
+        check_group(cluster.world(), &cluster.servers, limit)
     }
 
     /// Returns the size of a server's snapshot in bytes.
@@ -120,7 +121,26 @@ impl KvLab {
     }
 }
 
-/// Checks a server's disk: see [`KvLab::check_disks`].
+/// Checks the disks of a group: see [`KvLab::check_disks`].
+pub(crate) fn check_group(
+    world: &World<Node>,
+    servers: &[NodeId],
+    limit: Option<usize>,
+) -> Outcome {
+    servers.iter().try_for_each(|&id| check_disk(id, world.disk(id), limit))?;
+    let Some(limit) = limit else { return Ok(()) };
+    let disks = || servers.iter().map(|&id| world.disk(id));
+    // The entries of a minority may not be committed.
+    let long = disks().filter(|it| it.raft_state_bytes() > 2 * limit).count();
+    ensure!(
+        2 * long <= servers.len() || disks().any(|it| !it.snapshot().is_empty()),
+        "state size",
+        "no server has taken a snapshot, although most have more than twice the limit of {limit} bytes of Raft state"
+    );
+    Ok(())
+}
+
+/// Checks a server's disk.
 pub(crate) fn check_disk(id: NodeId, disk: &Disk, limit: Option<usize>) -> Outcome {
     let (bytes, snapshot) = (disk.raft_state_bytes(), disk.snapshot().len());
     if let Some(limit) = limit {

@@ -1,7 +1,7 @@
 //! What scripts can do with the servers of a [`KvsrvCluster`].
 
 use super::KvsrvCluster;
-use crate::kv_cluster::check_disk;
+use crate::kv_cluster::check_group;
 use crate::node::Node;
 use crate::script::{Script, Task};
 use crate::{Outcome, ensure, fail};
@@ -94,7 +94,7 @@ impl KvsrvLab {
     pub fn check_disks(&self) -> Outcome {
         let cluster = self.cluster();
         let (world, limit) = (cluster.simulation.world(), cluster.setup.config.max_raft_state);
-        cluster.groups.iter().flatten().try_for_each(|&id| check_disk(id, world.disk(id), limit))
+        cluster.groups.iter().try_for_each(|servers| check_group(world, servers, limit))
     }
 
     /// Returns the sizes of the largest Raft state and of the largest snapshot on the disks of the first group, in bytes.

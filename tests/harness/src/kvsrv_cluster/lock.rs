@@ -5,6 +5,7 @@ use super::model::{Call, Register, Returned};
 use crate::client_history::{ClientHistory, seconds};
 use kvsrv::{Lock, Op, Pending, Reply};
 use labrpc::{NodeId, SimTime};
+use std::collections::BTreeSet;
 
 /// The largest number of handles that a failure lists.
 const MAX_LISTED: usize = 3;
@@ -82,8 +83,17 @@ fn latest_value(calls: &ClientHistory<Register>, client: NodeId) -> Option<Strin
             _ => None,
         })?;
     let put = Op::put(key, value, version.checked_sub(1)?);
-    let (writer, _) =
-        latest_first().find(|(_, it)| matches!(&it.op, Call::Versioned(op) if *op == put))?;
+    let writers = |replies: &[Option<Reply>]| -> BTreeSet<NodeId> {
+        let replies: Vec<_> =
+            replies.iter().map(|it| it.clone().map(Returned::Versioned)).collect();
+        let puts =
+            latest_first().filter(|(_, it)| matches!(&it.op, Call::Versioned(op) if *op == put));
+        puts.filter(|(_, it)| replies.contains(&it.ret().cloned())).map(|it| it.0).collect()
+    };
+    // Several clients may have tried the same put.
+    let writers = [writers(&[Some(Reply::Ok)]), writers(&[Some(Reply::Maybe), None])];
+    let writers = writers.into_iter().find(|it| !it.is_empty())?;
+    let writer = writers.iter().map(ToString::to_string).collect::<Vec<_>>().join(" or ");
     Some(format!("{client} has last read {value:?} in key {key:?}, which {writer} has put there"))
 }
 

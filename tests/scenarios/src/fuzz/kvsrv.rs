@@ -82,6 +82,8 @@ impl Topic {
             // Each retry of a clerk is a new entry. With shorter appends, a leader that is behind would never catch up.
             max_entries: 64,
             fault_phase_ms: any_scale(rng, 2_000..8_000),
+            // Clerks may have timeouts of a second, and clients of a lock and controllers wait for each other.
+            recovery_limit_ms: if self == Self::Moves { 600_000 } else { 240_000 },
             ..FuzzCase::without_faults(self.system(), seed, rng)
         };
         let mut kinds = FaultKind::ALL.to_vec();

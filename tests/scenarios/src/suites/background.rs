@@ -80,13 +80,22 @@ pub(super) fn prevent_leaders<C: Testbed>(lab: &Script<C>, servers: &[NodeId]) {
 
 /// Waits until a client that limits its attempts would have given up: for 400 of its requests, or for half a minute.
 pub(super) async fn outlast<C: Testbed>(lab: &Script<C>, client: NodeId) {
+    outlast_within(lab, client, 30_000).await;
+}
+
+/// Does what [`outlast`] does for a client without replies, whose attempts may take a second each.
+pub(super) async fn outlast_timeouts<C: Testbed>(lab: &Script<C>, client: NodeId) {
+    outlast_within(lab, client, 120_000).await;
+}
+
+async fn outlast_within<C: Testbed>(lab: &Script<C>, client: NodeId, limit_ms: u64) {
     let sent = || {
         let simulation = lab.simulation();
         let world = simulation.world();
         world.ids().map(|to| world.links().sent(client, to)).sum::<u64>()
     };
     let enough = sent() + 400;
-    lab.poll(500, 30_000, || sent() >= enough).await;
+    lab.poll(500, limit_ms, || sent() >= enough).await;
 }
 
 /// Executes random operations on the keys `0..keys` until told to stop: 50 % appends, 5 % puts and

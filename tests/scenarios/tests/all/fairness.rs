@@ -1,11 +1,7 @@
-//! Grades must be fair: code that does nothing gets no points, and the slowest clients that the chapters allow get all.
-//!
-//! `LAB_SEEDS=1000 cargo test -p scenarios slowest` runs the second part on more seeds.
+//! Code that does nothing gets no points.
 
-use harness::kv_cluster::Lab3;
-use harness::kvsrv_cluster::{
-    MovesLab, OnceLab, ReferenceKvsrv, ReferenceRsm, RsmLab, VersionsLab,
-};
+use harness::kv_cluster::{Lab3, ReferenceKv};
+use harness::kvsrv_cluster::{MovesLab, OnceLab, ReferenceRsm, RsmLab, VersionsLab};
 use harness::node::{KvClerk, LabServer, MasterClerk};
 use harness::run::Options;
 use harness::shard_cluster::{GroupInfo, Lab4A, Lab4B, ReferenceShardKv};
@@ -13,18 +9,12 @@ use harness::simulation::RecordingRaft;
 use kvraft::kv;
 use kvraft::rsm::Config;
 use kvsrv::shards::{self, Controller, Gid, GroupOp, GroupReply};
-use kvsrv::{
-    Clerk, Driver, Kv, Lock, Op, Pending, Reply, Rpc, StateMachine, Submitted, Ticket, reference,
-};
+use kvsrv::{Clerk, Kv, Lock, Op, Reply, Rpc, StateMachine, Submitted, Ticket, reference};
 use labrpc::{Context, Instant, NodeId, Persister, Process, Wire};
 use raft::{Applied, Consensus, Index, LogId, NotLeader, Raft, Status, Term};
 use scenarios::catalogue::Catalogue;
 use scenarios::points;
-use std::any::Any;
-use std::fmt;
 use std::marker::PhantomData;
-use std::rc::Rc;
-use std::time::Duration;
 
 type GroupRpc = Rpc<GroupOp, Submitted<GroupReply>>;
 type Sharded = ReferenceShardKv<Raft>;
@@ -181,10 +171,10 @@ impl StateMachine for Nothing {
     fn restore(&mut self, _: &[u8]) {}
 }
 
-/// The reference Raft, as in the skeleton, below a replicated state machine that ignores all operations.
-struct IdleRsm<M>(RecordingRaft<Raft>, M);
+/// The reference solution without snapshots. Unless it `SUBMITS`, it ignores all operations.
+struct PartialRsm<M: StateMachine, const SUBMITS: bool>(ReferenceRsm<M>);
 
-impl<M> Process for IdleRsm<M> {
+impl<M: StateMachine, const SUBMITS: bool> Process for PartialRsm<M, SUBMITS> {
     type Message = raft::Message;
     fn on_message(
         &mut self,
@@ -202,7 +192,7 @@ impl<M> Process for IdleRsm<M> {
     }
 }
 
-impl<M: StateMachine> kvsrv::Rsm<M> for IdleRsm<M> {
+impl<M: StateMachine, const SUBMITS: bool> kvsrv::Rsm<M> for PartialRsm<M, SUBMITS> {
     type Raft = RecordingRaft<Raft>;
     fn boot(
         cx: &mut Context<'_, raft::Message>,
@@ -210,17 +200,21 @@ impl<M: StateMachine> kvsrv::Rsm<M> for IdleRsm<M> {
         machine: M,
         config: &Config,
     ) -> Self {
-        Self(RecordingRaft::boot(cx, all, config.raft.clone()), machine)
+        Self(kvsrv::Rsm::boot(cx, all, machine, &unlimited(config)))
     }
-    fn submit(&mut self, _: &mut Context<'_, raft::Message>, _: Ticket, _: M::Op) {}
+    fn submit(&mut self, cx: &mut Context<'_, raft::Message>, ticket: Ticket, op: M::Op) {
+        if SUBMITS {
+            self.0.submit(cx, ticket, op);
+        }
+    }
     fn next_finished(&mut self) -> Option<(Ticket, Submitted<M::Reply>)> {
-        None
+        self.0.next_finished()
     }
     fn machine(&self) -> &M {
-        &self.1
+        self.0.machine()
     }
     fn raft(&self) -> &Self::Raft {
-        &self.0
+        self.0.raft()
     }
 }
 
@@ -245,7 +239,7 @@ impl VersionsLab for Nothing {
 }
 
 impl RsmLab for Nothing {
-    type Rsm<M: StateMachine> = IdleRsm<M>;
+    type Rsm<M: StateMachine> = PartialRsm<M, false>;
     type Store = Self;
     type Clerk = Self;
     fn clerk(_: Rpc<Op, Submitted<Reply>>, _: &[NodeId]) -> Self {
@@ -284,6 +278,38 @@ impl VersionsLab for EmptyLock {
     }
 }
 
+/// The reference solutions, except that they take no snapshots.
+struct NoSnapshots;
+
+fn unlimited(config: &Config) -> Config {
+    Config { max_raft_state: None, ..config.clone() }
+}
+
+impl Lab3 for NoSnapshots {
+    type Message = <ReferenceKv<Raft> as Lab3>::Message;
+    type Server = <ReferenceKv<Raft> as Lab3>::Server;
+    type Clerk = <ReferenceKv<Raft> as Lab3>::Clerk;
+    fn server(
+        cx: &mut Context<'_, Self::Message>,
+        all: &[NodeId],
+        config: &Config,
+    ) -> Self::Server {
+        ReferenceKv::<Raft>::server(cx, all, &unlimited(config))
+    }
+    fn clerk(cx: &mut Context<'_, Self::Message>, all: &[NodeId]) -> Self::Clerk {
+        ReferenceKv::<Raft>::clerk(cx, all)
+    }
+}
+
+impl RsmLab for NoSnapshots {
+    type Rsm<M: StateMachine> = PartialRsm<M, true>;
+    type Store = reference::Store;
+    type Clerk = reference::ReplicatedClerk;
+    fn clerk(rpc: Rpc<Op, Submitted<Reply>>, servers: &[NodeId]) -> Self::Clerk {
+        reference::ReplicatedClerk::new(rpc, servers)
+    }
+}
+
 /// Returns the scenarios of some parts that give points on three seeds.
 fn with_points(catalogue: &Catalogue, is_graded: impl Fn(&str) -> bool) -> Vec<&str> {
     let cases = catalogue.cases().iter().filter(|case| is_graded(case.scenario.part));
@@ -308,124 +334,8 @@ fn code_that_does_nothing_gets_no_points() {
     assert_eq!(with_points(&Catalogue::of_versions::<EmptyLock>(), |part| part == "lock"), [""; 0]);
 }
 
-/// The reference solutions with the longest timeout and the longest pause that the chapters allow.
-struct Slowest;
-
-const TIMEOUT: Duration = Duration::from_secs(1);
-const PAUSE: Duration = Duration::from_millis(100);
-
-/// Replaces the times of a client.
-struct Slow<Q, A>(Option<Rpc<Q, A>>, Option<Rc<Kv>>);
-
-impl<Q: 'static, A: 'static> Driver for Slow<Q, A> {
-    fn call(
-        &self,
-        server: NodeId,
-        request: Box<dyn Any>,
-        _: Duration,
-    ) -> Pending<'_, Option<Box<dyn Any>>> {
-        let reply = self.0.as_ref().unwrap().call(server, *request.downcast().unwrap(), TIMEOUT);
-        Box::pin(async move { Some(Box::new(reply.await?) as Box<dyn Any>) })
-    }
-    fn sleep(&self, _: Duration) -> Pending<'_, ()> {
-        match &self.0 {
-            Some(rpc) => Box::pin(rpc.sleep(PAUSE)),
-            None => Box::pin(self.1.as_ref().unwrap().sleep(PAUSE)),
-        }
-    }
-    fn random(&self) -> u64 {
-        self.0.as_ref().map_or_else(|| self.1.as_ref().unwrap().random(), Rpc::random)
-    }
-    fn note(&self, _: &'static str, _: fmt::Arguments<'_>) {}
-}
-
-fn slow<Q: 'static, A: 'static>(rpc: Rpc<Q, A>) -> Rpc<Q, A> {
-    Rpc::new(Rc::new(Slow(Some(rpc), None)))
-}
-
-fn slow_store(store: Kv) -> Kv {
-    let store = Rc::new(store);
-    let driver = Rc::new(Slow::<(), ()>(None, Some(Rc::clone(&store))));
-    let call = move |op| -> Pending<'static, Reply> {
-        let store = Rc::clone(&store);
-        Box::pin(async move {
-            match op {
-                Op::Get { key } => store
-                    .get(&key)
-                    .await
-                    .map_or(Reply::NoKey, |(value, version)| Reply::Value { value, version }),
-                Op::Put { key, value, version } => store.put(&key, &value, version).await,
-            }
-        })
-    };
-    Kv::new(driver, Box::new(call))
-}
-
-impl OnceLab for Slowest {
-    type Server = reference::once::Server;
-    type Clerk = reference::once::Clerk;
-    fn clerk(rpc: Rpc<kvraft::rsm::Request<kv::Op>, String>, server: NodeId) -> Self::Clerk {
-        <ReferenceKvsrv as OnceLab>::clerk(slow(rpc), server)
-    }
-}
-
-impl VersionsLab for Slowest {
-    type Store = reference::Store;
-    type Clerk = reference::Clerk;
-    type Lock = reference::Lock;
-    fn clerk(rpc: Rpc<Op, Reply>, server: NodeId) -> Self::Clerk {
-        reference::Clerk::new(slow(rpc), server)
-    }
-    fn lock(store: Kv, name: &str) -> Self::Lock {
-        reference::Lock::new(slow_store(store), name)
-    }
-}
-
-impl RsmLab for Slowest {
-    type Rsm<M: StateMachine> = ReferenceRsm<M>;
-    type Store = reference::Store;
-    type Clerk = reference::ReplicatedClerk;
-    fn clerk(rpc: Rpc<Op, Submitted<Reply>>, servers: &[NodeId]) -> Self::Clerk {
-        reference::ReplicatedClerk::new(slow(rpc), servers)
-    }
-}
-
-impl MovesLab for Slowest {
-    type Group = reference::Group;
-    type Rsm = ReferenceRsm<reference::Group>;
-    type Clerk = reference::ShardClerk;
-    type Controller = reference::Controller;
-    fn group(gid: Gid) -> reference::Group {
-        reference::Group::new(gid)
-    }
-    fn clerk(rpc: GroupRpc, configs: Kv) -> Self::Clerk {
-        reference::ShardClerk::new(slow(rpc), slow_store(configs))
-    }
-    fn controller(rpc: GroupRpc, configs: Kv) -> Self::Controller {
-        reference::Controller::new(slow(rpc), slow_store(configs))
-    }
-}
-
 #[test]
-fn the_slowest_clients_that_the_chapters_allow_pass() {
-    let seeds = std::env::var("LAB_SEEDS").map_or(1, |it| it.parse().expect("a number of seeds"));
-    let all = Catalogue::of_once::<Slowest>()
-        .and(Catalogue::of_versions::<Slowest>())
-        .and(Catalogue::of_rsm::<Slowest>())
-        .and(Catalogue::of_moves::<Slowest>());
-    let mut failures = Vec::new();
-    for case in all.cases() {
-        // With a limit for all clients together, this scenario fails on about one seed in 500.
-        let seeds =
-            if case.name() == "many_clients_unreliable_lock" { seeds.max(1_000) } else { seeds };
-        let failed = |seed| {
-            Some(format!(
-                "{}, seed {seed}: {}",
-                case.name(),
-                case.run(seed, &Options::default()).outcome.err()?
-            ))
-        };
-        failures.extend((0..seeds).find_map(failed));
-    }
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
+fn servers_without_snapshots_get_no_points_for_snapshots() {
+    let all = Catalogue::of_kv::<NoSnapshots>().and(Catalogue::of_rsm::<NoSnapshots>());
+    assert_eq!(with_points(&all, |part| ["3b", "snapshots"].contains(&part)), [""; 0]);
 }

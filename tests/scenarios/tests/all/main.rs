@@ -11,5 +11,6 @@ mod reference;
 mod server;
 mod service;
 mod shrink;
+mod slowest;
 mod states;
 mod wrapped_raft;

@@ -2,7 +2,7 @@
 
 use harness::kvsrv_cluster::VersionsLab;
 use harness::run::{Options, Report};
-use kvsrv::{Kv, Lock, Op, Reply, Rpc, StateMachine, reference};
+use kvsrv::{Clerk, Kv, Lock, Op, Reply, Rpc, StateMachine, reference};
 use labrpc::{NodeId, Trace};
 use scenarios::catalogue::Catalogue;
 
@@ -89,6 +89,46 @@ fn a_stuck_lock_names_its_holder() {
         kept.contains("n1 has last read \"mine\" in key \"l\", which n1 has put there"),
         "{kept}"
     );
+}
+
+#[test]
+fn a_refused_put_is_not_named_as_the_holder() {
+    let report = run::<Stuck<true>>("many_clients_lock", Trace::off());
+    let facts = report.outcome.unwrap_err().facts;
+    let holder = facts.split_once(" has been in `release`").unwrap().0.rsplit(' ').next().unwrap();
+    assert!(facts.contains(&format!("which {holder} has put there")), "{facts}");
+}
+
+/// A solution whose clerk never ends a put.
+struct Endless(reference::Clerk);
+
+impl Clerk for Endless {
+    async fn call(&mut self, op: Op) -> Reply {
+        while matches!(op, Op::Put { .. }) {
+            self.0.call(op.clone()).await;
+        }
+        self.0.call(op).await
+    }
+}
+
+impl VersionsLab for Endless {
+    type Store = reference::Store;
+    type Clerk = Self;
+    type Lock = reference::Lock;
+
+    fn clerk(rpc: Rpc<Op, Reply>, server: NodeId) -> Self {
+        Self(reference::Clerk::new(rpc, server))
+    }
+
+    fn lock(store: Kv, name: &str) -> reference::Lock {
+        reference::Lock::new(store, name)
+    }
+}
+
+#[test]
+fn a_stuck_clerk_is_named_before_its_lock() {
+    let facts = run::<Endless>("one_client_lock", Trace::off()).outcome.unwrap_err().facts;
+    assert!(facts.contains("the clerk of n1 has waited since 0."), "{facts}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Clients that work in the background, in scenarios and in random cases.
 
-use crate::suites::background::{Background, outlast, set_links};
+use crate::suites::background::{Background, outlast_timeouts, set_links};
 use harness::kvsrv_cluster::{Client, KvsrvLab};
 use harness::{Outcome, ensure, fail};
 use kvsrv::{Op, Reply};
@@ -87,7 +87,7 @@ pub async fn compete(
         round += 1;
         if lab.chance(1, 50) {
             // The history shows whether the reply is right.
-            client.call(Op::put("missing", "x", 1)).await;
+            client.call(Op::put("other", "x", 1)).await;
         }
         let key = &keys[lab.below(keys.len() as u64) as usize];
         let version = client.version(key).await?;
@@ -166,7 +166,7 @@ pub(super) async fn check_repeated_puts(lab: &KvsrvLab, servers: &[NodeId]) -> O
         set_links(lab, &[id], servers, false);
         let put = lab.spawn(async move { client.expect(op, expected).await });
         if version == 0 {
-            outlast(lab, id).await;
+            outlast_timeouts(lab, id).await;
         } else {
             lab.sleep_ms(2_000).await;
         }

@@ -2,7 +2,7 @@
 
 use super::appends::{append, get, put, use_keys};
 use super::load::{Workers, keys};
-use crate::suites::background::{outlast, set_links};
+use crate::suites::background::{outlast_timeouts, set_links};
 use crate::suites::generic::{check_appends, token};
 use crate::suites::scenarios;
 use harness::kvsrv_cluster::{KvsrvCluster, KvsrvLab};
@@ -74,7 +74,7 @@ async fn unreliable_one_key_once(lab: KvsrvLab) -> Outcome {
     set_links(&lab, &[id], &server, false);
     let last = lab.spawn(async move { append(&patient, "k", token(number, 0)).await });
     lab.sleep_ms(5_000).await;
-    outlast(&lab, id).await;
+    outlast_timeouts(&lab, id).await;
     set_links(&lab, &[id], &server, true);
     last.await;
     let value = get(&lab.client(), "k").await;

@@ -10,7 +10,7 @@ use kvsrv::shards::{FIRST_GROUP, all_shards};
 
 scenarios! { "recovery" names_recovery, KvsrvCluster;
     join_leave_recovery: 3 reliable 300, 5 results ["TestJoinLeave5B"]
-        "a change waits for as long as the old or the new owner is down or has no leader, and ends when that is back";
+        "a change waits for as long as the old or the new owner is down or has no leader, and ends when that is back; then a controller crashes";
     recover_controller_recovery: 3 reliable 300, 10 results ["TestRecoverCtrler5B"]
         "five times, a controller crashes in the middle of a change, and a new one completes it";
 }
@@ -48,6 +48,10 @@ async fn join_leave_recovery(lab: KvsrvLab) -> Outcome {
         lab.within(CHANGE, "a change of the configuration", change).await?;
         store.reached(next).await?;
     }
+    // Without this, a controller that can't recover would get points in this part.
+    let next = store.toggled(second);
+    lab.shut_down(&[store.interrupt(&next).await?.id]);
+    store.recover(next).await?;
     store.check_keys().await
 }
 

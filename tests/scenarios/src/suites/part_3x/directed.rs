@@ -295,7 +295,7 @@ pub(super) async fn quiet_leader_3x(lab: KvLab) -> Outcome {
         let before = lab.status(leader).map(|status| status.last);
         let append = start_append(&lab, client, "x", 0);
         // The client may try other servers first.
-        lab.poll(5, 1_000, || lab.status(leader).map(|status| status.last) != before).await;
+        lab.poll(5, 5_000, || lab.status(leader).map(|status| status.last) != before).await;
         lab.sleep_ms(if before.is_some() { 15 } else { 1_000 }).await;
         let pending = lab.status(leader).is_none_or(|status| status.last.index > status.commit);
         ensure!(
