@@ -27,12 +27,12 @@ pub fn shard_of(key: impl AsRef<[u8]>, shards: usize) -> Shard {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Phase {
-    /// See [`State::Serving`](crate::State::Serving).
+    /// The group owns the shard and has it.
     Serving,
-    /// See [`State::Awaited`](crate::State::Awaited).
+    /// The group owns the shard, but hasn't received it yet.
     Awaited,
-    /// See [`State::Leaving`](crate::State::Leaving).
+    /// Another group owns the shard, but may not have it yet.
     Leaving,
-    /// See [`State::Parked`](crate::State::Parked).
+    /// No group owns the shard. Its last owner keeps it for the next one.
     Parked,
 }

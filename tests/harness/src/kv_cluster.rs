@@ -10,8 +10,8 @@ mod reference;
 
 pub use client::{Client, KvTestbed};
 pub use implementation::Lab3;
-pub(crate) use lab::{check_disk, check_group};
 pub use lab::{ELECTION_MS, KvLab};
+pub(crate) use lab::{check_disk, check_group};
 #[cfg(feature = "reference")]
 pub(crate) use reference::text;
 #[cfg(feature = "reference")]

@@ -58,7 +58,7 @@ impl Group {
     }
 }
 
-// ---- Connects the server to the simulator. Below, add only the messages between groups. -----------
+// ---- Connects the server to the simulator. Add your own messages and timers below. ----------------
 
 impl Process for Group {
     type Message = Message;

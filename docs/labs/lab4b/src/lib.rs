@@ -1,6 +1,6 @@
 //! Lab 4B: a sharded key/value store. The hand-out is `docs/labs/lab4b.md`.
 //!
-//! The shard master and the code that connects your solution to the simulator are complete. Write the
+//! The code that connects your solution to the shard master and the simulator is complete. Write the
 //! parts marked with `not_written!`. Don't rename [`Lab`]: the tests and `main.rs` use `lab4b::Lab`.
 
 mod clerk;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// Any message of this lab. 4B: add the messages that move shards between groups.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Message {
-    /// From one server's Raft to another's, within a group or within the master.
+    /// From one server's Raft to another's.
     Raft(<Raft as Consensus>::Message),
     /// Between the shard master and its clerks.
     Master(ClientMessage<lab::shardmaster::Op, lab::shardmaster::Reply>),

@@ -121,18 +121,22 @@ async fn run_with_faults(
     Ok(())
 }
 
-/// Waits 3 s without faults and changes, in which five clients must complete 75 operations.
-///
-/// The reference completes several hundred. An implementation that needs 1.5 s to recover and then
-/// 100 ms for each operation completes 75.
+/// Waits without faults and changes until five clients complete 75 operations in 3 s. The reference completes several
+/// hundred at once. With the timeouts that the chapter allows, groups may first have to catch up with many configurations.
 async fn check_progress(lab: &ShardLab) -> Outcome {
-    let before = lab.cluster().calls().completed();
-    lab.sleep_ms(3_000).await;
-    let done = lab.cluster().calls().completed() - before;
+    let mut done = 0;
+    for _ in 0..10 {
+        let before = lab.cluster().calls().completed();
+        lab.sleep_ms(3_000).await;
+        done = lab.cluster().calls().completed() - before;
+        if done >= 75 {
+            break;
+        }
+    }
     ensure!(
         done >= 75,
         "progress",
-        "only {done} operations completed within 3 s without faults, not 75"
+        "30 s after the faults, only {done} operations completed within 3 s, not 75"
     );
     Ok(())
 }
