@@ -20,7 +20,7 @@ pub struct ManualDriver<M> {
     pub me: NodeId,
     /// The node's clock, which starts at zero.
     pub now: Instant,
-    /// The node's random numbers, the same in every run.
+    /// The node's random numbers, the same in every run. Each node has others, so that timers differ.
     pub rng: Rng,
     /// The node's disk, which is empty at first.
     pub disk: Disk,
@@ -33,7 +33,7 @@ pub struct ManualDriver<M> {
 impl<M> ManualDriver<M> {
     /// Creates a driver for the node `me`.
     pub fn new(me: NodeId) -> Self {
-        let (now, rng, disk) = (Instant::ZERO, Rng::new(1), Disk::default());
+        let (now, rng, disk) = (Instant::ZERO, Rng::new(1 + me.index() as u64), Disk::default());
         Self { me, now, rng, disk, sent: Vec::new(), notes: Notes::on() }
     }
 

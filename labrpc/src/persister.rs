@@ -317,15 +317,22 @@ impl Disk {
     /// Counts a write. If a crash can undo the write, first saves what the write will replace.
     fn begin_write(&mut self, replaced: impl FnOnce(&mut Self) -> Replaced) {
         if self.replaced.is_some() {
-            let entry = (self.writes, replaced(self));
-            self.replaced.get_or_insert_default().push(entry);
+            self.keep_replaced(replaced);
         }
         self.writes.count += 1;
     }
 
+    #[cold]
+    #[inline(never)]
+    fn keep_replaced(&mut self, replaced: impl FnOnce(&mut Self) -> Replaced) {
+        let entry = (self.writes, replaced(self));
+        self.replaced.get_or_insert_default().push(entry);
+    }
+
     /// Begins a write that replaces the records from `from` on.
+    #[inline]
     fn begin_log_write(&mut self, from: u64) {
-        self.begin_write(|disk| replaced_from(&disk.records, from));
+        self.begin_write(move |disk| replaced_from(&disk.records, from));
         self.writes.log_from = Some(self.writes.log_from.map_or(from, |lowest| lowest.min(from)));
     }
 }
@@ -388,8 +395,8 @@ impl Persister for Disk {
     }
 
     fn space(&self) -> usize {
-        let limit = self.full_at.map_or(usize::MAX, |bytes| bytes + RESERVE);
-        limit.saturating_sub(self.raft_state_bytes())
+        self.full_at
+            .map_or(usize::MAX, |bytes| (bytes + RESERVE).saturating_sub(self.raft_state_bytes()))
     }
 
     fn save_part(&mut self, set: u64, number: u32, part: &[u8]) {

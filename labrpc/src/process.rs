@@ -152,6 +152,16 @@ pub struct Notes {
 }
 
 impl Notes {
+    #[cold]
+    fn add(&mut self, what: &'static str, detail: fmt::Arguments<'_>) {
+        if let Some(counts) = &mut self.counts {
+            *counts.entry(what).or_default() += 1;
+        }
+        if let Some(kept) = &mut self.kept {
+            kept.push(Note { what, detail: detail.to_string() });
+        }
+    }
+
     /// Ignores all notes, without formatting them.
     pub fn off() -> Self {
         Self::default()
@@ -236,12 +246,10 @@ impl<'a, M> Context<'a, M> {
 
     /// Writes a note into the trace, if there is one:
     /// `cx.note("became leader", format_args!("term {term}"))`.
+    #[inline]
     pub fn note(&mut self, what: &'static str, detail: fmt::Arguments<'_>) {
-        if let Some(counts) = &mut self.notes.counts {
-            *counts.entry(what).or_default() += 1;
-        }
-        if let Some(kept) = &mut self.notes.kept {
-            kept.push(Note { what, detail: detail.to_string() });
+        if self.notes.counts.is_some() || self.notes.kept.is_some() {
+            self.notes.add(what, detail);
         }
     }
 

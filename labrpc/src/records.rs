@@ -17,9 +17,9 @@ pub struct Records {
     pub first: u64,
     /// The offset at which each record starts. Offsets go on from one chunk to the next.
     starts: VecDeque<u64>,
-    /// There is always at least one chunk. The first few may be unused: see
-    /// [`Records::free_chunks`].
-    chunks: VecDeque<Chunk>,
+    /// The chunks before `last`. The first few may be unused: see [`Records::free_chunks`].
+    full: VecDeque<Chunk>,
+    last: Chunk,
 }
 
 #[derive(Clone, Default)]
@@ -38,7 +38,7 @@ impl Chunk {
 impl Records {
     /// Returns an empty log that starts at `first`.
     pub fn starting_at(first: u64) -> Self {
-        Self { first, starts: VecDeque::new(), chunks: [Chunk::default()].into() }
+        Self { first, starts: VecDeque::new(), full: VecDeque::new(), last: Chunk::default() }
     }
 
     /// Returns the index of the next record.
@@ -50,63 +50,70 @@ impl Records {
         self.starts.is_empty()
     }
 
-    fn last_chunk(&mut self) -> &mut Chunk {
-        self.chunks.back_mut().expect("there is always a chunk")
-    }
-
-    fn end_offset(&self) -> u64 {
-        self.chunks.back().map_or(0, Chunk::end)
-    }
-
     pub fn used_bytes(&self) -> usize {
-        self.starts.front().map_or(0, |&start| (self.end_offset() - start) as usize)
+        self.starts.front().map_or(0, |&start| (self.last.end() - start) as usize)
     }
 
     #[inline]
     pub fn get(&self, index: u64) -> &[u8] {
-        let range = self.first..self.end();
-        assert!(range.contains(&index), "record {index} is not in the log {range:?}");
-        let at = (index - self.first) as usize;
-        let start = self.starts[at];
-        let end = self.starts.get(at + 1).copied().unwrap_or_else(|| self.end_offset());
+        let at = usize::try_from(index.wrapping_sub(self.first)).unwrap_or(usize::MAX);
+        let Some(&start) = self.starts.get(at) else { self.missing(index) };
+        let end = self.starts.get(at + 1).copied().unwrap_or_else(|| self.last.end());
         // An empty record can lie between two chunks. Then either chunk will do.
-        let chunk = match self.chunks.len() {
-            1 => &self.chunks[0],
-            _ => &self.chunks[self.chunks.partition_point(|chunk| chunk.base <= start) - 1],
-        };
+        let chunk = if start >= self.last.base { &self.last } else { self.full_chunk(start) };
         &chunk.bytes[(start - chunk.base) as usize..(end - chunk.base) as usize]
     }
 
+    #[cold]
+    fn missing(&self, index: u64) -> ! {
+        panic!("record {index} is not in the log {:?}", self.first..self.end())
+    }
+
+    #[cold]
+    fn full_chunk(&self, offset: u64) -> &Chunk {
+        &self.full[self.full.partition_point(|chunk| chunk.base <= offset) - 1]
+    }
+
+    #[inline]
     pub fn append(&mut self, index: u64, record: &[u8]) {
+        if index != self.end() {
+            self.move_end(index);
+        }
+        if !self.full.is_empty() {
+            self.free_chunks(1);
+        }
+        self.starts.push_back(self.last.end());
+        let length = self.last.bytes.len();
+        if length + record.len() > CHUNK_BYTES && length > 0 {
+            self.begin_chunk(CHUNK_BYTES.max(record.len()));
+        }
+        self.last.bytes.extend_from_slice(record);
+    }
+
+    #[cold]
+    fn move_end(&mut self, index: u64) {
         self.truncate(index);
         if self.starts.is_empty() {
             self.first = index;
         }
-        assert!(
-            index == self.end(),
-            "record {index} would leave a gap: the next is {}",
-            self.end()
-        );
-        self.free_chunks(1);
-        let base = self.end_offset();
-        self.starts.push_back(base);
-        let length = self.last_chunk().bytes.len();
-        if length > 0 && length + record.len() > CHUNK_BYTES {
-            let bytes = Vec::with_capacity(CHUNK_BYTES.max(record.len()));
-            self.chunks.push_back(Chunk { base, bytes });
-        }
-        self.last_chunk().bytes.extend_from_slice(record);
+        let end = self.end();
+        assert!(index == end, "record {index} would leave a gap: the next is {end}");
+    }
+
+    #[cold]
+    fn begin_chunk(&mut self, capacity: usize) {
+        let next = Chunk { base: self.last.end(), bytes: Vec::with_capacity(capacity) };
+        self.full.push_back(std::mem::replace(&mut self.last, next));
     }
 
     /// Frees up to `most` chunks that have no records any more. Freeing hundreds of them at once
     /// could take too long for a step.
     fn free_chunks(&mut self, most: usize) {
-        for _ in 0..most.min(self.chunks.len() - 1) {
-            let start = self.starts.front().copied().unwrap_or_else(|| self.end_offset());
-            if self.chunks[0].end() > start {
+        for _ in 0..most.min(self.full.len()) {
+            if self.starts.front().is_some_and(|start| self.full[0].end() > *start) {
                 return;
             }
-            self.chunks.pop_front();
+            self.full.pop_front();
         }
     }
 
@@ -120,11 +127,12 @@ impl Records {
         let keep = from.saturating_sub(self.first) as usize;
         if let Some(&start) = self.starts.get(keep) {
             self.starts.truncate(keep);
-            while self.chunks.len() > 1 && self.last_chunk().base >= start {
-                self.chunks.pop_back();
+            while self.last.base >= start
+                && let Some(chunk) = self.full.pop_back()
+            {
+                self.last = chunk;
             }
-            let chunk = self.last_chunk();
-            chunk.bytes.truncate((start - chunk.base) as usize);
+            self.last.bytes.truncate((start - self.last.base) as usize);
         }
     }
 
@@ -132,11 +140,10 @@ impl Records {
         if below >= self.end() || self.starts.is_empty() {
             self.first = below.max(self.first);
             self.starts.clear();
-            if self.chunks.len() == 1 {
-                self.chunks[0].bytes.clear();
+            if self.full.is_empty() {
+                self.last.bytes.clear();
             } else {
-                let base = self.end_offset();
-                self.chunks.push_back(Chunk { base, bytes: Vec::new() });
+                self.begin_chunk(0);
                 self.free_chunks(FREE_AT_ONCE);
             }
             return;
@@ -148,7 +155,7 @@ impl Records {
         self.free_chunks(FREE_AT_ONCE);
         // Moves the remaining bytes to the front only if more than half of the chunk is unused, so that
         // the average cost per record stays constant.
-        let chunk = &mut self.chunks[0];
+        let chunk = self.full.front_mut().unwrap_or(&mut self.last);
         let unused = (start - chunk.base) as usize;
         if chunk.end() > start && unused > chunk.bytes.len() - unused {
             chunk.bytes.drain(..unused);
@@ -162,8 +169,8 @@ mod tests {
     use super::*;
 
     fn buffer(records: &Records) -> &Chunk {
-        assert_eq!(records.chunks.len(), 1);
-        &records.chunks[0]
+        assert!(records.full.is_empty());
+        &records.last
     }
 
     /// Checks that all trims together move no more bytes than they free, and that at most half of
@@ -229,7 +236,7 @@ mod tests {
             assert_eq!(records.used_bytes(), expected.iter().map(Vec::len).sum::<usize>());
             let is_equal = |(index, record): (u64, &Vec<u8>)| records.get(index) == record;
             assert!((first..).zip(&expected).all(is_equal), "step {step}");
-            assert!(records.chunks.len() <= 10 + expected.len());
+            assert!(records.full.len() < 10 + expected.len());
         }
     }
 }

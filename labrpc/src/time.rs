@@ -6,6 +6,7 @@ use std::ops::{Add, Sub};
 use std::time::Duration;
 
 /// Returns a duration in nanoseconds, or `u64::MAX` (584 years) if it is longer.
+#[inline]
 pub(crate) fn nanos(d: Duration) -> u64 {
     u64::try_from(d.as_nanos()).unwrap_or(u64::MAX)
 }
@@ -87,6 +88,7 @@ macro_rules! point_in_time {
 
         impl Add<Duration> for $name {
             type Output = Self;
+            #[inline]
             fn add(self, d: Duration) -> Self {
                 Self(self.0.saturating_add(nanos(d)))
             }

@@ -145,6 +145,12 @@ pub trait Consensus: Sized + Clone {
         None
     }
 
+    /// Tells the followers what is committed, if this server leads. Otherwise they learn it with the next entries or the next
+    /// heartbeat. Does nothing by default.
+    fn announce_commit(&mut self, cx: &mut Context<'_, Self::Message>) {
+        let _ = cx;
+    }
+
     /// Returns the server's status; `GetState` in the labs.
     fn status(&self) -> Status;
 

@@ -6,7 +6,6 @@
 
 use crate::types::{Index, LogId, Term};
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
 use std::ops::Range;
 
 /// Consecutive entries of one term. A run ends where the next run begins, or at the end of the log.
@@ -26,7 +25,7 @@ pub(crate) struct Log {
     first: Index,
     /// One past the index of the last entry in the log.
     end: Index,
-    runs: VecDeque<Run>,
+    runs: Vec<Run>,
     /// The paper's `lastIncludedIndex` and `lastIncludedTerm`.
     last_included: LogId,
 }
@@ -34,7 +33,7 @@ pub(crate) struct Log {
 impl Log {
     /// Creates an empty log whose next entry has the index `first`.
     pub fn new(first: Index, last_included: LogId) -> Self {
-        Self { first, end: first, runs: VecDeque::new(), last_included }
+        Self { first, end: first, runs: Vec::new(), last_included }
     }
 
     /// Returns the indexes of the entries in the log.
@@ -50,7 +49,7 @@ impl Log {
     /// Returns the last entry. If the log is empty, that is the last entry that the snapshot
     /// covers.
     pub fn last(&self) -> LogId {
-        match self.runs.back() {
+        match self.runs.last() {
             Some(run) => LogId { term: run.term, index: self.end.prev() },
             None => self.last_included,
         }
@@ -59,7 +58,7 @@ impl Log {
     /// Returns the earliest entry whose term is known. Earlier entries can't be sent, or compared
     /// with another server's log.
     pub fn earliest(&self) -> LogId {
-        match self.runs.front() {
+        match self.runs.first() {
             Some(run) if self.last_included.index >= self.first => {
                 LogId { term: run.term, index: self.first }
             }
@@ -67,6 +66,7 @@ impl Log {
         }
     }
 
+    #[inline]
     fn run_at(&self, index: Index) -> Option<usize> {
         if !self.range().contains(&index) {
             return None;
@@ -110,22 +110,28 @@ impl Log {
     }
 
     /// Appends an entry and returns its id.
+    #[inline]
     pub fn push(&mut self, term: Term) -> LogId {
-        let last = self.last();
-        assert!(term >= last.term, "an entry of {term} can't follow {last}");
-        if self.runs.back().is_none_or(|run| run.term != term) {
-            self.runs.push_back(Run { from: self.end, term });
+        if self.runs.last().is_none_or(|run| run.term != term) {
+            self.begin_run(term);
         }
         let index = self.end;
         self.end = self.end.next();
         LogId { term, index }
     }
 
+    #[cold]
+    fn begin_run(&mut self, term: Term) {
+        let last = self.last();
+        assert!(term >= last.term, "an entry of {term} can't follow {last}");
+        self.runs.push(Run { from: self.end, term });
+    }
+
     /// Removes all entries at or after `from`.
     pub fn truncate(&mut self, from: Index) {
         self.end = self.end.min(from).max(self.first);
-        while self.runs.back().is_some_and(|run| run.from >= self.end) {
-            self.runs.pop_back();
+        while self.runs.last().is_some_and(|run| run.from >= self.end) {
+            self.runs.pop();
         }
     }
 
@@ -134,9 +140,8 @@ impl Log {
     pub fn compact(&mut self, last: LogId, keep_from: Index) {
         self.last_included = last;
         self.first = self.first.max(keep_from.min(last.index.next()));
-        while self.runs.get(1).is_some_and(|next| next.from <= self.first) {
-            self.runs.pop_front();
-        }
+        let begun = self.runs.partition_point(|run| run.from <= self.first);
+        self.runs.drain(..begun.saturating_sub(1));
         if self.first >= self.end {
             self.runs.clear();
         }
@@ -148,7 +153,7 @@ impl Log {
         assert!(*first <= last_included.index.next(), "gap between {last_included} and {first}");
         assert!(end > &last_included.index, "log ends at {end}, before snapshot {last_included}");
         assert!(self.runs.is_empty() == (first == end), "wrong runs for {first}..{end}: {self:?}");
-        if let Some(run) = self.runs.back() {
+        if let Some(run) = self.runs.last() {
             assert!(run.from < *end && run.term >= last_included.term, "wrong last run: {self:?}");
         }
     }

@@ -57,6 +57,12 @@ enum Role {
 }
 
 impl Raft {
+    /// Returns the [leader](Consensus::leader), unless this server believes that it is gone.
+    #[doc(hidden)]
+    pub fn live_leader(&self) -> Option<NodeId> {
+        self.node.leader.filter(|it| *it == self.node.me || !self.node.leader_lost)
+    }
+
     // ---- the transitions of figure 4 ---------------------------------------------------------
 
     /// "Discovers current leader or new term" (figure 4). Adopts `term` if it is later. A leader can
@@ -461,6 +467,12 @@ impl Consensus for Raft {
         // The new leader is looked up only now, because this server may have learned of it after
         // the read failed.
         Some((id, index.ok_or(self.not_leader())))
+    }
+
+    fn announce_commit(&mut self, cx: &mut Cx<'_>) {
+        if let Role::Leader(leader) = &self.role {
+            leader.announce_commit(&mut self.node, cx);
+        }
     }
 
     fn status(&self) -> Status {

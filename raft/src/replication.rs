@@ -47,12 +47,18 @@ use std::collections::VecDeque;
 /// The driver can drop messages if too many wait for a slow link.
 const IN_FLIGHT_LIMIT: usize = 4 << 20;
 
+/// How much memory a leader keeps for the next proposal.
+const KEPT_BYTES: usize = 64 << 10;
+
 /// The state of a leader in its current term.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Leader {
     /// The leader's knowledge about each follower, by slot.
     followers: Vec<Progress>,
     pub reads: Reads,
+    /// A buffer for the entry that is proposed. It is empty between steps.
+    #[serde(skip)]
+    record: Vec<u8>,
 }
 
 /// What a leader knows about a follower.
@@ -103,9 +109,9 @@ impl Progress {
     fn has_unsent(&self, node: &Node) -> bool {
         let ProgressState::Streaming { in_flight, .. } = &self.state else { return false };
         let last_sent = in_flight.back().map_or(self.match_index, |append| append.last);
-        in_flight.len() < node.config.max_in_flight
+        last_sent < node.log.last().index
+            && in_flight.len() < node.config.max_in_flight
             && total_bytes(in_flight) <= IN_FLIGHT_LIMIT
-            && last_sent < node.log.last().index
     }
 
     fn start_streaming(&mut self, match_index: Index) {
@@ -122,7 +128,8 @@ impl Leader {
         let state = ProgressState::Probing { prev };
         let followers =
             vec![Progress { match_index: Index::BEFORE_FIRST, state }; node.peers.len()];
-        let mut leader = Self { followers, reads: Reads::new(node.peers.len()) };
+        let mut leader =
+            Self { followers, reads: Reads::new(node.peers.len()), record: Vec::new() };
         node.timers.replied.fill(cx.now);
         for slot in 0..node.peers.len() {
             leader.probe(node, cx, slot, prev);
@@ -138,11 +145,15 @@ impl Leader {
             "command of {bytes} bytes, but {COMMAND_LIMIT} is the most"
         );
         let id = node.log.push(node.term());
-        let mut record = Vec::with_capacity(command.len() + 9);
-        storage::encode_entry(id.term, command, &mut record);
-        cx.disk.append(id.index.get(), &record);
+        storage::encode_entry(id.term, command, &mut self.record);
+        cx.disk.append(id.index.get(), &self.record);
+        self.record.clear();
+        self.record.shrink_to(KEPT_BYTES);
         cx.note("proposed", format_args!("{id}, {bytes} bytes"));
-        self.maybe_commit(node, cx);
+        if node.quorum() == 1 || self.followers.iter().any(|it| it.match_index > node.commit_index)
+        {
+            self.maybe_commit(node, cx);
+        }
         if !node.config.batching {
             self.send_batch(node, cx);
         }
@@ -246,6 +257,18 @@ impl Leader {
         if !is_idle {
             let Timers { resend, give_up, .. } = &mut node.timers;
             resend[slot] = resend[slot].min(give_up[slot]);
+        }
+    }
+
+    /// Sends an append without entries behind those that are on their way. It changes no timer.
+    pub fn announce_commit(&self, node: &mut Node, cx: &mut Cx<'_>) {
+        for (slot, follower) in self.followers.iter().enumerate() {
+            let ProgressState::Streaming { in_flight, .. } = &follower.state else { continue };
+            let sent = in_flight.back().map_or(follower.match_index, |append| append.last);
+            let Some(prev) = node.log.id_at(sent) else { continue };
+            let resend = node.timers.resend[slot];
+            send_append(node, cx, slot, prev, 0, self.reads.round());
+            node.timers.resend[slot] = resend;
         }
     }
 

@@ -91,9 +91,10 @@ pub struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
+    #[inline]
     pub(crate) fn decode(record: &'a [u8]) -> Option<Self> {
-        let (term, command) = labgob::decode_prefix::<Term>(record).ok()?;
-        Some(Self { term, command, record })
+        let (term, command) = labgob::decode_number(record)?;
+        Some(Self { term: Term::new(term), command, record })
     }
 }
 
@@ -110,11 +111,13 @@ impl fmt::Debug for Entry<'_> {
     }
 }
 
+#[inline]
 pub(crate) fn encode_entry(term: Term, command: &[u8], record: &mut Vec<u8>) {
-    labgob::encode_into(&term, record);
+    labgob::encode_number(term.get(), record);
     record.extend_from_slice(command);
 }
 
+#[inline]
 pub(crate) fn read_entry(disk: &dyn Persister, index: u64) -> Entry<'_> {
     Entry::decode(disk.record(index)).expect("a record on disk is an entry")
 }

@@ -14,3 +14,14 @@ where
     assert_eq!(encoded_len(value), bytes.len(), "length of {value:?}");
     assert_eq!(decode::<T>(bytes).as_ref(), Ok(value));
 }
+
+#[test]
+fn the_functions_for_numbers_have_the_same_format() {
+    for number in (0..300).chain([1 << 16, 1 << 32, u64::MAX]) {
+        let mut bytes = Vec::new();
+        labgob::encode_number(number, &mut bytes);
+        assert_eq!(decode(&bytes), Ok(number));
+        assert_eq!(labgob::decode_number(&bytes), Some((number, &[][..])));
+        assert_eq!(labgob::decode_number(&bytes[..bytes.len() - 1]), None);
+    }
+}

@@ -1,8 +1,8 @@
 //! The first leader of a new cluster.
 
 use crate::simulated::{self, PEERS};
-use labrpc::NodeId;
-use raft::Config;
+use labrpc::{ManualDriver, NodeId};
+use raft::{Config, Consensus, Raft};
 use std::time::Duration;
 
 /// Returns the leader after some seconds. All servers but the first wait longer for a leader.
@@ -26,4 +26,13 @@ fn a_server_without_a_delay_leads_a_new_cluster() {
         assert_eq!(leader(seed, true), Some(NodeId::new(0)));
         assert!(leader(seed, false).is_some(), "the others don't wait for ever");
     }
+}
+
+/// With equal timers, each server would vote for itself in every term.
+#[test]
+fn servers_with_manual_drivers_stand_at_different_times() {
+    let [a, b, c] = PEERS.map(|id| {
+        Raft::boot(&mut ManualDriver::new(id).cx(), &PEERS, Config::default()).next_wakeup()
+    });
+    assert!(a != b && b != c && a != c);
 }

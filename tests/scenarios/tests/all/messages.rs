@@ -104,10 +104,12 @@ struct Endless(reference::Clerk);
 
 impl Clerk for Endless {
     async fn call(&mut self, op: Op) -> Reply {
-        while matches!(op, Op::Put { .. }) {
-            self.0.call(op.clone()).await;
+        loop {
+            let reply = self.0.call(op.clone()).await;
+            if matches!(op, Op::Get { .. }) {
+                return reply;
+            }
         }
-        self.0.call(op).await
     }
 }
 
