@@ -8,6 +8,7 @@
 //! |---|---|
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`SessionId::OWN`] | client 0, since `u64::MAX` |
+//! | `NoAnswer::UNDECODABLE` | `Superseded`, which the latest operation of a session never is |
 //! | `Response::UNANSWERED` | `Failure::Nested` |
 //! | `GroupOp::DELETE_LEFTOVERS` | `GroupOp::Forget` of no slots |
 //! | `Refusal` | its bytes, as a `Response::Value` |
@@ -15,7 +16,7 @@
 //! | `Receipt` | `Response::Stored` or `Response::Value` |
 //! | `Walked` | `Response::All` with two responses |
 
-use crate::rsm::{ClientId, Notice, PartMessage, PeerMessage, SessionId};
+use crate::rsm::{ClientId, NoAnswer, Notice, PartMessage, PeerMessage, SessionId};
 
 /// The set of the parts that contain a [`Notice`]. Earlier versions ignore parts that they haven't asked for.
 const NOTICES: u64 = u64::MAX;
@@ -42,6 +43,12 @@ impl PartMessage {
         }
         PeerMessage::Snapshot(self)
     }
+}
+
+impl NoAnswer {
+    /// The answer in a session of the gateway if the leader has a reply that can't be decoded.
+    #[doc(hidden)]
+    pub const UNDECODABLE: Self = Self::Superseded;
 }
 
 impl SessionId {

@@ -183,6 +183,8 @@
 //!   [store](crate::store#limits) does.
 
 mod actor;
+#[doc(hidden)]
+pub mod checks;
 mod clerk;
 mod clients;
 mod config;

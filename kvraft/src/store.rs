@@ -171,6 +171,11 @@ impl Service for Store {
         Some(Command::Get { key: "".into() })
     }
 
+    /// Tests check its encodings, and its state may not fit into memory twice.
+    fn checks_encoding() -> bool {
+        false
+    }
+
     fn is_idempotent(command: &Command) -> bool {
         matches!(command, Command::Tick(_))
     }

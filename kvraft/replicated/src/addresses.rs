@@ -15,6 +15,9 @@ const SERVER_PORT_OFFSET: u16 = 10_000;
 /// again while it runs.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(3);
 
+/// The advice for users of the command line.
+pub(crate) const MAKE_CERTIFICATES: &str = "Make them with 'kvraft certificates --peers … --out FOLDER', copy them to the servers, and add --certificates FOLDER";
+
 /// The addresses that a server needs.
 pub(crate) struct Addresses {
     /// See [`runtime::Options::servers`].
@@ -240,9 +243,7 @@ fn needed_twice<T: Clone + Ord>(
 fn check_loopback(addresses: &[SocketAddr], has_certificates: bool) -> Result<(), String> {
     match addresses.iter().find(|address| !(has_certificates || address.ip().is_loopback())) {
         Some(address) => Err(format!(
-            "{address} can be reached from other machines, so the servers need certificates. Make \
-             them with 'kvraft certificates --peers … --out FOLDER', copy them to the servers, and \
-             add --certificates FOLDER"
+            "{address} can be reached from other machines, so the servers need certificates. {MAKE_CERTIFICATES}"
         )),
         None => Ok(()),
     }

@@ -130,11 +130,18 @@ pub fn cannot_restore(file: &Path) -> impl Fn(String) -> String {
 /// # Errors
 /// If the backup is damaged or of another service, or if the folder isn't empty or can't be written.
 pub fn restore<S: Service>(file: &Path, folder: &Path, service: S) -> Result<(), String> {
-    fill_new_folder(folder, |folder| fill(file, 0, folder, service)).map_err(cannot_restore(file))
+    fill_new_folder(folder, |folder| fill(file, 0, folder, service, JournalOptions::default()))
+        .map_err(cannot_restore(file))
 }
 
 /// Fills a folder from the backup that begins at `start` in a file.
-pub fn fill<S: Service>(file: &Path, start: u64, folder: &Path, service: S) -> Result<(), String> {
+pub fn fill<S: Service>(
+    file: &Path,
+    start: u64,
+    folder: &Path,
+    service: S,
+    options: JournalOptions,
+) -> Result<(), String> {
     let mut file = File::open(file).map_err(|error| error.to_string())?;
     if start > 0 {
         file.seek(SeekFrom::Start(start)).map_err(damaged)?;
@@ -150,7 +157,6 @@ pub fn fill<S: Service>(file: &Path, start: u64, folder: &Path, service: S) -> R
         return Err("it isn't a backup, or another version of kvraft made it".into());
     }
     let up_to = Index::new(file.number().map_err(damaged)?);
-    let options = JournalOptions::default();
     let mut journal = Journal::open(folder, options).map_err(|error| error.to_string())?;
     let mut restore = Restore::new(service);
     loop {
@@ -185,7 +191,14 @@ pub fn fill<S: Service>(file: &Path, start: u64, folder: &Path, service: S) -> R
 /// # Errors
 /// If the folder can't be written.
 pub fn prepare_to_rejoin(folder: &Path) -> Result<(), String> {
-    let journal = Journal::open(folder, JournalOptions::default());
+    prepare_journal_to_rejoin(folder, JournalOptions::default())
+}
+
+pub(crate) fn prepare_journal_to_rejoin(
+    folder: &Path,
+    options: JournalOptions,
+) -> Result<(), String> {
+    let journal = Journal::open(folder, options);
     let mut journal = journal.map_err(|error| error.to_string())?;
     raft::prepare_to_rejoin(&mut journal);
     journal.sync().and_then(|()| mark_rejoining(folder)).map_err(|error| error.to_string())

@@ -1,13 +1,22 @@
-//! Passes the calls of a program to the server that runs in it.
+//! Passes the operations of a program to the gateway of its server, in order, and ends those that take too long.
 
 use crate::dispatch::Cx;
 use crate::protocol::{CallError, Server};
-use crossbeam_channel::Receiver;
-use kvraft::rsm::{NoAnswer, Service};
+use kvraft::rsm::checks::check_value;
+use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
-use runtime::{Frontend, Output, Reserve, Status, Stopper};
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use runtime::{Frontend, Status};
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// The length of an encoded operation. In the log, it also has its session and its number.
+pub const MAX_OPERATION: usize = raft::COMMAND_LIMIT - 64;
+
+/// How long a call may take by default, with its time in the queue.
+pub const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A call that begins within this time hasn't waited for others.
+const PROMPT: Duration = Duration::from_secs(1);
 
 /// How many calls begin in one step. The server does nothing else meanwhile.
 const MAX_AT_ONCE: usize = 1_000;
@@ -15,25 +24,8 @@ const MAX_AT_ONCE: usize = 1_000;
 /// How many calls are under way together. The others wait, because too many would get no answer in time.
 const MAX_UNDER_WAY: usize = 10_000;
 
-/// An operation that the program wants, and where its answer goes.
-pub struct Call<S: Service> {
-    pub op: S::Op,
-    pub answer: Sender<S::Reply>,
-}
-
-type Sender<T> = oneshot::Sender<Result<T, CallError>>;
-
-type Unsent<T> = (Sender<T>, Result<T, CallError>);
-
-impl<S: Service> Call<S> {
-    pub fn answer(self, answer: Result<S::Reply, CallError>) {
-        // The program may no longer wait.
-        let _ = self.answer.send(answer);
-    }
-}
-
 /// Takes the session and the result of an operation that the program has started. Returns when it began.
-pub(crate) type OnCalled<'a, T> = &'a mut dyn FnMut(usize, Result<T, NoAnswer>) -> Instant;
+pub(crate) type OnCalled<'a, T> = &'a mut dyn FnMut(usize, Result<Outcome<T>, NoAnswer>) -> Instant;
 
 /// A frontend that also takes operations from the program.
 pub(crate) trait Callable<S: Service>: Frontend<Server<S>> {
@@ -43,7 +35,11 @@ pub(crate) trait Callable<S: Service>: Frontend<Server<S>> {
         server: &mut Server<S>,
         cx: &mut Cx<'_, S>,
         op: S::Op,
+        once: Option<(SessionId, Seq)>,
     ) -> Result<usize, CallError>;
+
+    /// Stops waiting for an operation, which may still take effect.
+    fn cancel_call(&mut self, server: &mut Server<S>, session: usize);
 
     /// Does what [`Frontend::advance`] does. `on_called` takes the results of [`start_call`](Self::start_call).
     fn advance_with(
@@ -55,145 +51,171 @@ pub(crate) trait Callable<S: Service>: Frontend<Server<S>> {
     );
 }
 
-/// The frontend of a server: its clients, and the calls of its program.
-///
-/// The clients are behind `dyn`, so that the runtime is compiled once for a service, whatever protocols it has.
-pub struct WithCalls<'a, S: Service> {
-    clients: &'a mut dyn Callable<S>,
-    inbox: Receiver<Call<S>>,
-    waker: Stopper,
-    /// The calls under way, by their sessions.
-    waiting: BTreeMap<usize, Waiting<S::Reply>>,
-    /// Answers that are sent after the next sync of the disk.
-    unsent: Vec<Unsent<S::Reply>>,
+/// Returns whether the servers could decode an operation. If not, logs why.
+pub(crate) fn is_decodable<S: Service>(op: &S::Op) -> bool {
+    let log = |why: &String| {
+        log::error!("an operation can't be decoded: {why}: {:.1000}", format!("{op:?}"));
+    };
+    !S::checks_encoding() || check_value(op).inspect_err(log).is_ok()
 }
 
-struct Waiting<T> {
-    answer: Sender<T>,
+/// Why a call has no outcome.
+#[derive(Clone, Copy)]
+pub(crate) enum Failure {
+    Call(CallError),
+    /// The leader has answered this.
+    Answer(NoAnswer),
+}
+
+pub(crate) type CallResult<T> = Result<Outcome<T>, Failure>;
+
+/// The calls of a program. A `C` says who waits for each.
+pub(crate) struct Calls<S: Service, C> {
+    pub timeout: Duration,
+    /// Whether the gateway ends calls that began promptly. It gives more time to long ones, and on a busy link.
+    has_gateway_timeout: bool,
+    queue: VecDeque<Queued<S::Op, C>>,
+    by_session: Vec<Option<UnderWay<C>>>,
+    under_way: usize,
+    /// When the calls under way were made, in order, with their sessions. Some have ended.
+    timed: VecDeque<(Instant, usize)>,
+    /// The results may depend on writes that aren't durable yet.
+    pub finished: Vec<(C, CallResult<S::Reply>)>,
+}
+
+struct Queued<O, C> {
+    op: O,
+    once: Option<(SessionId, Seq)>,
+    caller: C,
+    since: Instant,
+}
+
+struct UnderWay<C> {
+    caller: C,
     since: Instant,
     /// What the program gets if no majority answers.
     no_answer: CallError,
 }
 
-impl<'a, S: Service> WithCalls<'a, S> {
-    pub fn new(clients: &'a mut dyn Callable<S>, inbox: Receiver<Call<S>>, waker: Stopper) -> Self {
-        Self { clients, inbox, waker, waiting: BTreeMap::new(), unsent: Vec::new() }
+impl<S: Service, C> Calls<S, C> {
+    /// For a gateway that [leaves timeouts to its caller](Server::embed).
+    pub fn new(timeout: Duration) -> Self {
+        Self {
+            timeout,
+            has_gateway_timeout: false,
+            queue: VecDeque::new(),
+            by_session: Vec::new(),
+            under_way: 0,
+            timed: VecDeque::new(),
+            finished: Vec::new(),
+        }
     }
 
-    fn start_calls(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
-        let count = MAX_AT_ONCE.min(MAX_UNDER_WAY - self.waiting.len());
-        for Call { op, answer } in self.inbox.try_iter().take(count) {
+    pub fn with_gateway_timeout() -> Self {
+        Self { has_gateway_timeout: true, ..Self::new(TIMEOUT) }
+    }
+
+    pub fn add(&mut self, op: S::Op, once: Option<(SessionId, Seq)>, caller: C, now: Instant) {
+        self.queue.push_back(Queued { op, once, caller, since: now });
+    }
+
+    /// Starts and ends calls, and advances the clients.
+    pub fn advance(
+        &mut self,
+        clients: &mut dyn Callable<S>,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+        status: &Status,
+    ) {
+        // Under overload, each call would begin just before its deadline, and end with an unknown outcome.
+        self.expire_queued(
+            cx.now,
+            if self.under_way > 0 { self.timeout / 2 } else { self.timeout },
+        );
+        self.expire_under_way(clients, server, cx.now);
+        self.start(clients, server, cx);
+        clients.advance_with(server, cx, status, &mut |session, result| {
+            let UnderWay { caller, since, no_answer } = self.take(session);
+            let result = result.map_err(|why| match why {
+                NoAnswer::NoMajority => Failure::Call(no_answer),
+                why => Failure::Answer(why),
+            });
+            self.finished.push((caller, result));
+            since
+        });
+    }
+
+    fn start(&mut self, clients: &mut dyn Callable<S>, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
+        let count = MAX_AT_ONCE.min(MAX_UNDER_WAY - self.under_way).min(self.queue.len());
+        for Queued { op, once, caller, since } in self.queue.drain(..count) {
             let no_answer = if S::is_read(&op) { CallError::NotDone } else { CallError::Unknown };
-            match self.clients.start_call(server, cx, op) {
+            match clients.start_call(server, cx, op, once) {
                 Ok(session) => {
-                    self.waiting.insert(session, Waiting { answer, since: cx.now, no_answer });
+                    if session >= self.by_session.len() {
+                        self.by_session.resize_with(session + 1, || None);
+                    }
+                    self.by_session[session] = Some(UnderWay { caller, since, no_answer });
+                    self.under_way += 1;
+                    if !self.has_gateway_timeout || cx.now > since + PROMPT {
+                        self.timed.push_back((since, session));
+                    }
                 }
-                Err(why) => self.unsent.push((answer, Err(why))),
+                Err(why) => self.finished.push((caller, Err(Failure::Call(why)))),
             }
         }
     }
-}
 
-impl<S: Service> Drop for WithCalls<'_, S> {
-    fn drop(&mut self) {
-        for call in self.inbox.try_iter() {
-            call.answer(Err(CallError::Stopped));
+    fn take(&mut self, session: usize) -> UnderWay<C> {
+        self.under_way -= 1;
+        self.by_session[session].take().expect("this call is under way")
+    }
+
+    /// Ends the calls that couldn't begin in time. Returns when the next one is due.
+    pub fn expire_queued(&mut self, now: Instant, limit: Duration) -> Option<Instant> {
+        let late = self.queue.partition_point(|it| it.since + limit <= now);
+        let late = self.queue.drain(..late);
+        self.finished.extend(late.map(|it| (it.caller, Err(Failure::Call(CallError::NotDone)))));
+        Some(self.queue.front()?.since + limit)
+    }
+
+    fn expire_under_way(
+        &mut self,
+        clients: &mut dyn Callable<S>,
+        server: &mut Server<S>,
+        now: Instant,
+    ) {
+        while let Some(&(since, session)) = self.timed.front() {
+            if self.by_session[session].as_ref().is_some_and(|it| it.since == since) {
+                if now < since + self.timeout && !server.server().has_stopped() {
+                    return;
+                }
+                let UnderWay { caller, no_answer, .. } = self.take(session);
+                // A store with groups may have sent it elsewhere.
+                let is_unsent = !self.has_gateway_timeout && server.is_unsent(session);
+                let why = if is_unsent { CallError::NotDone } else { no_answer };
+                clients.cancel_call(server, session);
+                self.finished.push((caller, Err(Failure::Call(why))));
+            }
+            self.timed.pop_front();
         }
     }
-}
 
-impl<S: Service> Frontend<Server<S>> for WithCalls<'_, S> {
-    fn advance(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>, status: &Status) {
-        self.start_calls(server, cx);
-        let Self { waiting, unsent, .. } = self;
-        self.clients.advance_with(server, cx, status, &mut |session, result| {
-            let call = waiting.remove(&session).expect("this call is under way");
-            unsent.push((call.answer, result.map_err(|_| call.no_answer)));
-            call.since
-        });
-        if !self.inbox.is_empty() && self.waiting.len() < MAX_UNDER_WAY {
-            self.waker.wake();
+    pub fn next_wakeup(&self) -> Option<Instant> {
+        if !self.queue.is_empty() && self.under_way < MAX_UNDER_WAY {
+            return Some(Instant::ZERO);
         }
+        let queued = self.queue.front().map(|it| it.since + self.timeout / 2);
+        self.timed.front().map(|it| it.0 + self.timeout).into_iter().chain(queued).min()
     }
 
-    fn next_output(&mut self) -> Option<Output<'_>> {
-        for (answer, result) in self.unsent.drain(..) {
-            // The program may no longer wait.
-            let _ = answer.send(result);
-        }
-        self.clients.next_output()
+    pub fn is_idle(&self) -> bool {
+        self.queue.is_empty() && self.finished.is_empty()
     }
 
-    fn is_idle(&self) -> bool {
-        self.inbox.is_empty() && self.unsent.is_empty() && self.clients.is_idle()
-    }
-
-    fn give_up(&mut self) {
-        for call in std::mem::take(&mut self.waiting).into_values() {
-            self.unsent.push((call.answer, Err(call.no_answer)));
-        }
-        self.clients.give_up();
-    }
-
-    // ---- only for clients --------------------------------------------------------------------
-
-    fn open(&mut self, client: usize) {
-        self.clients.open(client);
-    }
-
-    fn open_from(&mut self, client: usize, address: SocketAddr) {
-        self.clients.open_from(client, address);
-    }
-
-    fn receive(&mut self, client: usize, bytes: &[u8]) {
-        self.clients.receive(client, bytes);
-    }
-
-    fn wants_input(&self, client: usize) -> bool {
-        self.clients.wants_input(client)
-    }
-
-    fn is_stranger(&self, client: usize) -> bool {
-        self.clients.is_stranger(client)
-    }
-
-    fn is_answered(&self, client: usize) -> bool {
-        self.clients.is_answered(client)
-    }
-
-    fn close(&mut self, client: usize) {
-        self.clients.close(client);
-    }
-
-    fn next_wakeup(&self) -> Option<Instant> {
-        self.clients.next_wakeup()
-    }
-
-    fn take_calls(&mut self, calls: &mut Vec<u8>) {
-        self.clients.take_calls(calls);
-    }
-
-    fn memory(&self, server: &Server<S>) -> Option<Vec<u8>> {
-        self.clients.memory(server)
-    }
-
-    fn forgetful(&self, server: &Server<S>) -> Option<u16> {
-        self.clients.forgetful(server)
-    }
-
-    fn reserve(&self) -> Reserve {
-        self.clients.reserve()
-    }
-
-    fn is_link(&self, client: usize) -> bool {
-        self.clients.is_link(client)
-    }
-
-    fn set_surplus(&mut self, client: usize) {
-        self.clients.set_surplus(client);
-    }
-
-    fn too_many_clients(&self) -> &'static [u8] {
-        self.clients.too_many_clients()
+    /// Ends all calls, because the server ends.
+    pub fn give_up(&mut self) {
+        let under_way = self.by_session.drain(..).flatten().map(|it| (it.caller, it.no_answer));
+        let all = under_way.chain(self.queue.drain(..).map(|it| (it.caller, CallError::Stopped)));
+        self.finished.extend(all.map(|(caller, why)| (caller, Err(Failure::Call(why)))));
     }
 }

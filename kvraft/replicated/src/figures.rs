@@ -21,8 +21,9 @@ pub struct Figures {
     pub port: u16,
     /// The addresses at which clients reach all servers, if they are known.
     pub servers: Vec<String>,
+    pub(crate) election_timeout: Duration,
     /// The text for monitoring, which is replaced once a second.
-    published: Published,
+    pub(crate) published: Published,
     pub(crate) publish_at: Instant,
     /// Answers that are sent after the next sync of the disk: the number of requests, when they
     /// began, and when their answers were known.
@@ -43,6 +44,7 @@ impl Figures {
         Self {
             port,
             servers: Vec::new(),
+            election_timeout: Duration::ZERO,
             published,
             publish_at: Instant::ZERO,
             unsent: Vec::new(),

@@ -1,24 +1,18 @@
 //! Connects the clients of a server with its gateway, whatever protocol they speak.
 
-use crate::calls::{Callable, OnCalled};
+use crate::calls::{Callable, OnCalled, is_decodable};
 use crate::dispatch::{Cx, Direct, Dispatch};
 use crate::figures::Figures;
 use crate::health::Questions;
 use crate::info::{Effect, NodeView};
 use crate::protocol::{CallError, Protocol, Server};
+use crate::warnings::Warnings;
 use crossbeam_channel::never;
-use kvraft::rsm::{NoAnswer, Outcome, Service};
-use labrpc::{Instant, NodeId};
+use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
+use labrpc::Instant;
 use raft::Consensus;
 use runtime::{Frontend, Output, Reserve, Status};
 use std::net::SocketAddr;
-use std::time::Duration;
-
-/// The log target, by which users filter.
-const LOG: &str = "kvraft_server::frontend";
-
-/// A warning that writes are refused is logged again only after this much time without refusals.
-const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 /// All clients of a server. `C` is the [`Protocol`] that they speak.
 pub struct GatewayFrontend<C, D = Direct> {
@@ -41,16 +35,7 @@ pub struct GatewayFrontend<C, D = Direct> {
     /// The encoded calls of the gateway since [`take_calls`](Frontend::take_calls) was last called.
     /// `None` if the server isn't recorded.
     calls: Option<Vec<u8>>,
-    /// Whether the log says that the server [has stopped](kvraft::rsm::Server::has_stopped).
-    has_logged_stop: bool,
-    /// Whether the server could not vote at the last step, because it had [lost its disk](raft::prepare_to_rejoin).
-    was_rejoining: bool,
-    /// Whether the server [had lost its state](kvraft::rsm::Server::has_lost_state) at the last step.
-    had_lost_state: bool,
-    /// The server that [needed an update](kvraft::rsm::Server::outdated) at the last step.
-    outdated: Option<NodeId>,
-    /// Until then, refused writes are not logged again: see [`WARNING_PAUSE`].
-    next_warning: Instant,
+    warnings: Warnings,
 }
 
 struct Client<C> {
@@ -98,11 +83,7 @@ impl<C, D> GatewayFrontend<C, D> {
             figures,
             health,
             calls: None,
-            has_logged_stop: false,
-            was_rejoining: false,
-            had_lost_state: false,
-            outdated: None,
-            next_warning: Instant::ZERO,
+            warnings: Warnings::default(),
         }
     }
 
@@ -124,22 +105,22 @@ impl<C, D> GatewayFrontend<C, D> {
     {
         while let Some((session, outcome)) = self.dispatch.next_finished(server) {
             self.in_progress -= 1;
-            let result = outcome.map(|outcome| match outcome {
-                Outcome::Done(reply) | Outcome::Refused(reply) => reply,
-            });
-            let is_answer = result.is_ok();
+            let is_answer = outcome.is_ok();
             let (requests, started) = if let Some(client) = self.by_session[session] {
                 let Some(Client { connection, started, .. }) = &mut self.clients[client] else {
                     continue;
                 };
                 self.touched.push(client);
+                let result = outcome.map(|outcome| match outcome {
+                    Outcome::Done(reply) | Outcome::Refused(reply) => reply,
+                });
                 (connection.finish(result), started.take().expect("an operation is under way"))
             } else {
                 self.left.push(session);
                 if self.health.on_result(session, is_answer, server, &self.dispatch) {
                     continue;
                 }
-                (1, on_called(session, result))
+                (1, on_called(session, outcome))
             };
             if is_answer {
                 self.figures.on_answers(requests, started, now);
@@ -147,77 +128,6 @@ impl<C, D> GatewayFrontend<C, D> {
                 self.figures.unanswered += requests as u64;
             }
         }
-    }
-
-    /// Logs when a server can't take its full part in the cluster.
-    fn log_changes<S: Service>(&mut self, server: &Server<S>) {
-        if let Some(reason) = server.server().stop_reason()
-            && !std::mem::replace(&mut self.has_logged_stop, true)
-        {
-            log::error!(target: LOG,
-                "this server takes no part in the cluster any more, because it can't read {reason}. \
-                 If the servers run different versions of the program, run the latest on all of them, \
-                 and start this one again. If it is a service of your own, its 'load' may not know what \
-                 an older version has saved: correct it, and nothing is lost"
-            );
-        }
-        let has_lost_state = server.server().has_lost_state();
-        if std::mem::replace(&mut self.had_lost_state, has_lost_state) != has_lost_state {
-            if has_lost_state {
-                log::error!(target: LOG,
-                    "the snapshot in the data folder is damaged, so this server fetches the state \
-                     from another one. Check the disk"
-                );
-            } else {
-                log::info!(target: LOG, "this server has a complete state again");
-            }
-        }
-        let rejoins = !server.server().may_vote();
-        if std::mem::replace(&mut self.was_rejoining, rejoins) != rejoins {
-            if rejoins {
-                log::warn!(target: LOG,
-                    "this server has lost an earlier folder. First it needs an answer from every other \
-                     server. Then it fetches all data, and can't vote until it has the log"
-                );
-            } else {
-                log::info!(target: LOG, "this server has the log again, and is a full member of the cluster");
-            }
-        }
-        let outdated = server.server().outdated();
-        if std::mem::replace(&mut self.outdated, outdated) != outdated
-            && let Some(other) = outdated
-        {
-            log::warn!(target: LOG,
-                "server {} gets no new data, because clients have used commands that its program doesn't know. \
-                 Update it. If it has this version already, see its log",
-                other.index() + 1
-            );
-        }
-    }
-
-    /// Logs a warning when this server leads and begins to refuse writes. The runtime warns of a
-    /// full disk.
-    fn log_refusals<S: Service>(&mut self, server: &Server<S>, cx: &Cx<'_, S>)
-    where
-        C: Protocol<S>,
-    {
-        let server = server.server();
-        if server.leading_term().is_none() {
-            return;
-        }
-        let size = C::data_size(server.service().service());
-        let reason = if let Some((size, limit)) = size.filter(|(size, limit)| size >= limit) {
-            format!("the data has {size} bytes, and --max-data is {limit}. Delete keys")
-        } else if server.is_behind(&*cx.disk) {
-            let bytes = cx.disk.raft_state_bytes();
-            format!("the log has {bytes} bytes. Clients write faster than the disk can save")
-        } else {
-            return;
-        };
-        if cx.now >= self.next_warning {
-            log::warn!(target: LOG, "writes are refused: {reason}");
-        }
-        self.next_warning = cx.now + WARNING_PAUSE;
     }
 
     /// Returns a session for an operation that no client has sent.
@@ -251,10 +161,14 @@ impl<C, D> GatewayFrontend<C, D> {
         };
         let view = NodeView::new::<C>(server, &self.dispatch, status, &self.figures, cx);
         let mut command = connection.next_command(&view);
-        while let Some(op) = &command
-            && !can_send(server, &self.dispatch, op, connection.once().is_some())
-        {
-            connection.refuse();
+        while let Some(op) = &command {
+            if !can_send(server, &self.dispatch, op, connection.once().is_some()) {
+                connection.refuse();
+            } else if !is_decodable::<S>(op) {
+                connection.refuse_undecodable();
+            } else {
+                break;
+            }
             command = connection.next_command(&view);
         }
         match view.into_effect() {
@@ -287,17 +201,23 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
         server: &mut Server<S>,
         cx: &mut Cx<'_, S>,
         op: S::Op,
+        once: Option<(SessionId, Seq)>,
     ) -> Result<usize, CallError> {
         self.take_calls_of(server);
-        if !can_send(server, &self.dispatch, &op, false) {
+        if !can_send(server, &self.dispatch, &op, once.is_some()) {
             return Err(CallError::NotDone);
         }
         if !self.dispatch.is_atomic(server, &op) {
             return Err(CallError::CrossSlot);
         }
         let session = self.open_for_program(server);
-        self.dispatch.start(server, cx, session, op, None);
+        self.dispatch.start(server, cx, session, op, once);
         Ok(session)
+    }
+
+    fn cancel_call(&mut self, server: &mut Server<S>, session: usize) {
+        self.in_progress -= usize::from(self.dispatch.close(server, session));
+        self.figures.unanswered += 1;
     }
 
     fn advance_with(
@@ -337,8 +257,8 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
         }
         self.take_calls_of(server);
         self.figures.on_leader(server.leader());
-        self.log_changes(server);
-        self.log_refusals(server, cx);
+        self.warnings.log_changes(server);
+        self.warnings.log_refusals::<S, C>(server, cx);
         if self.figures.is_due(cx.now) {
             let view = NodeView::new::<C>(server, &self.dispatch, status, &self.figures, cx);
             let metrics = self.figures.has_readers().then(|| view.metrics());

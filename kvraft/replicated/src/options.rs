@@ -4,12 +4,16 @@ use crate::addresses::{Addresses, only_here, server_address};
 use kvraft::rsm::{Config, Reads};
 use runtime::{Certificates, JournalOptions};
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// After a snapshot, the log keeps its latest entries for followers that are a little behind: one
 /// entry for this many bytes of `--log-limit`.
 const LIMIT_PER_KEPT_ENTRY: u64 = 8 << 10;
+
+const ELECTION_TIMEOUTS: RangeInclusive<Duration> =
+    Duration::from_millis(50)..=Duration::from_secs(60);
 
 /// The options of a server. `kvraft serve --help` explains each, and errors name them as it does.
 #[expect(missing_docs, reason = "the help explains them")]
@@ -23,9 +27,13 @@ pub struct Options {
     pub certificates: Option<PathBuf>,
     pub password: Option<String>,
     pub data: PathBuf,
+    /// Whether the server is a `Replica`.
+    pub has_machine: bool,
     /// The size limit of recordings in bytes, and the version of the program that they name.
     pub record: Option<(u64, String)>,
     pub log_limit: u64,
+    pub segment_bytes: u64,
+    pub election_timeout: Duration,
     pub part_bytes: usize,
     pub max_data: usize,
     pub max_output: usize,
@@ -43,6 +51,12 @@ impl Options {
         checks_password: bool,
     ) -> Result<(runtime::Options, MoreAddresses), String> {
         let Self { me, peers, through, certificates, .. } = self;
+        if !ELECTION_TIMEOUTS.contains(&self.election_timeout) {
+            let (time, (least, most)) = (self.election_timeout, ELECTION_TIMEOUTS.into_inner());
+            return Err(format!(
+                "--election-timeout is {time:?}, but must be from {least:?} to {most:?}"
+            ));
+        }
         if !through.is_empty() && through.len() != peers.len() {
             return Err(format!(
                 "--through has {} addresses, and --peers {}",
@@ -55,6 +69,7 @@ impl Options {
         let why = "there is no password: add --password-file FILE, or set KVRAFT_PASSWORD";
         let mut clients = match self.password {
             _ if !checks_password => only_here(&listen, "this service has no passwords"),
+            None if self.has_machine => only_here(&listen, "there is no `Builder::password`"),
             None => only_here(&listen, why),
             Some(_) => listen.clone(),
         };
@@ -71,7 +86,7 @@ impl Options {
                 .map(|it| Certificates::load(it, *me))
                 .transpose()?,
             folder: self.data.clone(),
-            journal: JournalOptions { segment_bytes: self.log_limit },
+            journal: JournalOptions { segment_bytes: self.segment_bytes },
             recording: None,
         };
         Ok((options, [listen, clients]))
@@ -79,11 +94,12 @@ impl Options {
 
     /// Returns settings for real networks. The default ones are for the tests of the labs.
     pub fn config(&self) -> Config {
-        let &Self { me, log_limit, part_bytes, .. } = self;
+        let &Self { me, log_limit, part_bytes, election_timeout, .. } = self;
+        let retry = election_timeout.min(Duration::from_millis(500));
         let raft = raft::Config {
-            election_timeout: Duration::from_millis(500)..Duration::from_secs(1),
-            heartbeat: Duration::from_millis(100),
-            retry: Duration::from_millis(500),
+            election_timeout: election_timeout..2 * election_timeout,
+            heartbeat: retry / 5,
+            retry,
             max_entries: 1024,
             max_in_flight: 4,
             snapshot_tail: log_limit / LIMIT_PER_KEPT_ENTRY,
@@ -92,7 +108,7 @@ impl Options {
             check_quorum: true,
             batching: true,
             // Server 1 becomes the first leader of a new cluster, as in the examples of the documentation.
-            first_election_delay: Duration::from_secs(if me == 0 { 0 } else { 3 }),
+            first_election_delay: election_timeout * if me == 0 { 0 } else { 6 },
             ..raft::Config::default()
         };
         Config {

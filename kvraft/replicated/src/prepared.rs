@@ -1,25 +1,29 @@
 //! Opens the sockets and the folder of a server, and runs it.
 
-use crate::calls::{Call, WithCalls};
 use crate::dispatch::{Cx, Dispatch};
 use crate::figures::Figures;
 use crate::frontend::GatewayFrontend;
 use crate::health::{self, Questions};
 use crate::monitoring::{Monitoring, Pages, Published, ports};
 use crate::options::Options;
+use crate::program::{Program, WithProgram};
 use crate::protocol::Protocol;
-use crossbeam_channel::{Receiver, never};
 use kvraft::recorded::Setup;
 use kvraft::rsm::Service;
+use kvraft::rsm::checks::check_state;
 use runtime::{Node, RecordingOptions};
+use std::path::Path;
 use std::sync::Arc;
+
+/// The file that only the folder of a `Machine` has.
+const MACHINE: &str = "machine";
 
 /// A server that has its sockets and its folder, but doesn't run yet.
 pub struct Prepared {
     /// The runtime of the server.
     pub node: Node,
     setup: Setup,
-    figures: Figures,
+    pub(crate) figures: Figures,
     questions: Questions,
     is_recorded: bool,
     monitoring: Vec<Monitoring>,
@@ -41,6 +45,7 @@ impl Prepared {
         });
         let (port, certificates) = (runtime.clients.port(), runtime.certificates.clone());
         let mut node = Node::new(runtime).map_err(|error| error.to_string())?;
+        check_interface(&options, &node)?;
         node.also_listen(&servers, &clients);
         node.limit_unsent(options.max_output);
         let (health, questions) = health::connect(node.stopper());
@@ -51,18 +56,28 @@ impl Prepared {
             None => Vec::new(),
         };
         let mut figures = Figures::new(port, pages.figures);
-        figures.servers = options.peers;
+        (figures.servers, figures.election_timeout) = (options.peers, options.election_timeout);
         let is_recorded = options.record.is_some();
         Ok(Self { node, setup, figures, questions, is_recorded, monitoring })
     }
 
     /// Runs the server on this thread, until it is stopped. `clients` creates the state for a client that has just
-    /// connected, and takes its operations to where they are done. `inbox` has the calls of the program, if it makes any.
+    /// connected, and takes its operations to where they are done.
     pub fn run<S: Service, C: Protocol<S>>(
         self,
         service: S,
+        clients: (impl FnMut() -> C + 'static, impl Dispatch<S>),
+    ) -> Result<(), String> {
+        check_service(&service)?;
+        self.run_in(None, service, clients)
+    }
+
+    /// Does what [`run`](Self::run) does. In a program, a server ends if it can't take part in its cluster.
+    pub(crate) fn run_in<S: Service, C: Protocol<S>>(
+        self,
+        program: Option<&mut dyn Program<S>>,
+        service: S,
         (connect, dispatch): (impl FnMut() -> C + 'static, impl Dispatch<S>),
-        inbox: Option<Receiver<Call<S>>>,
     ) -> Result<(), String> {
         // The port for monitoring is closed at the end.
         let Self { node, setup, figures, questions, is_recorded, monitoring: _monitoring } = self;
@@ -70,9 +85,50 @@ impl Prepared {
         if is_recorded {
             clients = clients.with_recording();
         }
-        let frontend = WithCalls::new(&mut clients, inbox.unwrap_or_else(never), node.stopper());
-        run_node(node, &setup, service, frontend)
+        let (stopper, mut result) = (node.stopper(), Ok(()));
+        let on_failure = &mut |reason: &str| {
+            if result.is_ok() {
+                result = Err(format!(
+                    "this program can't read the data of its cluster ({reason}). Start one that can: nothing is lost"
+                ));
+                stopper.stop();
+            }
+        };
+        let program = program.map(|it| it as &mut dyn Program<S>);
+        run_node(
+            node,
+            &setup,
+            service,
+            WithProgram { clients: &mut clients, program, on_failure },
+        )?;
+        result
     }
+}
+
+/// Refuses the folder of a `Service` for a `Machine`, and the reverse. Each would misread the other's entries, and then trim them.
+fn check_interface(Options { data, has_machine, .. }: &Options, node: &Node) -> Result<(), String> {
+    let owner = match (data.join(MACHINE).exists(), has_machine) {
+        (false, true) if node.is_empty() => return mark_for_machine(data),
+        (false, true) => "a `Service` or of `kvraft serve`",
+        (true, false) => "a `replicated::Machine`",
+        _ => return Ok(()),
+    };
+    Err(format!(
+        "{} has the data of {owner}, which this program can't read. Use another folder",
+        data.display()
+    ))
+}
+
+pub(crate) fn mark_for_machine(folder: &Path) -> Result<(), String> {
+    runtime::replace_file(&folder.join(MACHINE), "machine format 1\n")
+        .map_err(|error| format!("can't write to {}: {error}", folder.display()))
+}
+
+/// Checks that a service can load its initial state.
+pub(crate) fn check_service<S: Service>(service: &S) -> Result<(), String> {
+    check_state(service).map_err(|why| {
+        format!("the service can't load the state that it saves: {why}. Correct `save` and `load`, or use `replicated::Machine`")
+    })
 }
 
 /// Runs a node. This function depends only on the service, so that a second protocol doesn't compile the runtime again.
@@ -80,7 +136,7 @@ fn run_node<S: Service>(
     node: Node,
     setup: &Setup,
     service: S,
-    frontend: WithCalls<'_, S>,
+    frontend: WithProgram<'_, S>,
 ) -> Result<(), String> {
     let boot = |cx: &mut Cx<'_, S>| setup.boot(cx, service);
     node.run(boot, frontend).map_err(|error| error.to_string())

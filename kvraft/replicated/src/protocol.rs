@@ -100,6 +100,12 @@ pub trait Protocol<S: Service> {
         self.finish(Err(NoAnswer::NoMajority));
     }
 
+    /// Refuses that operation because it can't be decoded.
+    #[doc(hidden)]
+    fn refuse_undecodable(&mut self) {
+        self.refuse();
+    }
+
     /// Returns the bytes for the client. The caller removes those that it has sent.
     fn output(&mut self) -> &mut Vec<u8>;
 
@@ -153,8 +159,8 @@ pub trait NodeInfo {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CallError {
-    /// Nothing was done, so the call can be repeated: no majority of the servers has answered a read in time, or
-    /// this server has no data yet.
+    /// Nothing was done, so the call can be repeated: no majority of the servers has answered a read in time, the
+    /// call has waited for too long behind others, or this server has no data yet.
     NotDone,
     /// No majority of the servers has answered in time. The write may have been done, or may still be done.
     Unknown,
@@ -165,6 +171,12 @@ pub enum CallError {
     /// Nothing was done, because the store has several groups, and the keys of the command are in several
     /// [slots](kvraft::slots).
     CrossSlot,
+    /// Nothing was done, because 100,000 calls, or 256 MiB of them, have no answer yet.
+    Busy,
+    /// Nothing was done, because the operation can't be decoded after it was encoded. The log has the decoder's error.
+    BadOperation,
+    /// The leader has a reply that can't be decoded, so it can't send it. Its log has the decoder's error.
+    BadReply,
 }
 
 impl fmt::Display for CallError {
@@ -177,6 +189,15 @@ impl fmt::Display for CallError {
             Self::Stopped => "nothing was done: this server has stopped",
             Self::TooLong => "nothing was done: the operation is too long",
             Self::CrossSlot => "nothing was done: with several groups, the keys of a command need the same hash tag",
+            Self::Busy => "nothing was done: too many calls wait already",
+            Self::BadOperation => {
+                "nothing was done: the operation can't be decoded. labgob stores no types and names, which \
+                 `serde_json::Value`, `flatten`, `untagged` and `skip_serializing_if` need: use `replicated::Machine`"
+            }
+            Self::BadReply => {
+                "the leader's reply can't be decoded. labgob stores no types and names, which `serde_json::Value`, \
+                 `flatten`, `untagged` and `skip_serializing_if` need: use `replicated::Machine`"
+            }
         })
     }
 }

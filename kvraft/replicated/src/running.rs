@@ -1,28 +1,43 @@
 //! Servers that run in another program, which calls their service directly.
 
-use crate::calls::Call;
-use crate::dispatch::Dispatch;
-use crate::prepared::Prepared;
-use crate::protocol::{CallError, Protocol};
-use crossbeam_channel::{Sender, unbounded};
-use kvraft::rsm::Service;
-use runtime::Stopper;
+use crate::calls::{Callable, Calls, Failure, MAX_OPERATION, is_decodable};
+use crate::dispatch::{Cx, Dispatch};
+use crate::inbox::{Inbox, Permit};
+use crate::prepared::{Prepared, check_service};
+use crate::program::Program;
+use crate::protocol::{CallError, Protocol, Server};
+use crate::thread::ServerThread;
+use kvraft::rsm::{NoAnswer, Outcome, Service};
+use labrpc::Instant;
+use runtime::Status;
 use std::pin::Pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::thread::JoinHandle;
+use std::sync::Arc;
 use std::time::Duration;
-
-/// The log target, by which users filter.
-const LOG: &str = "kvraft_server::running";
-
-/// How much longer an operation is in the log: its session and its number.
-const OVERHEAD: usize = 64;
 
 /// A server on a thread of its own, which stops when this value is dropped. `kvraft_server::Running` documents its functions.
 pub struct Running<S: Service> {
-    calls: Sender<Call<S>>,
-    stopper: Stopper,
-    thread: Mutex<Option<JoinHandle<Result<(), String>>>>,
+    inbox: Arc<Inbox<Call<S>>>,
+    thread: ServerThread,
+}
+
+type Call<S> = (<S as Service>::Op, Caller<<S as Service>::Reply>, Permit);
+
+/// Where the answer to a call goes.
+enum Caller<T> {
+    Reply(oneshot::Sender<Result<T, CallError>>),
+    Outcome(oneshot::Sender<Result<Outcome<T>, CallError>>),
+}
+
+impl<T> Caller<T> {
+    /// The program may have dropped its side.
+    fn answer(self, result: Result<Outcome<T>, CallError>) {
+        match self {
+            Self::Reply(it) => {
+                drop(it.send(result.map(|(Outcome::Done(it) | Outcome::Refused(it))| it)));
+            }
+            Self::Outcome(it) => drop(it.send(result)),
+        }
+    }
 }
 
 /// The answer to a call, which may not be there yet.
@@ -74,59 +89,112 @@ where
         service: S,
         protocol: impl FnOnce() -> (F, D) + Send + 'static,
     ) -> Result<Self, String> {
-        let (calls, inbox) = unbounded();
+        check_service(&service)?;
         let stopper = prepared.node.stopper();
-        let thread = std::thread::Builder::new().name("kvraft".into()).spawn(move || {
-            let result = prepared.run(service, protocol(), Some(inbox));
-            // The program may not ask for the reason.
-            result.inspect_err(|why| log::error!(target: LOG, "a server has stopped: {why}"))
-        });
-        let thread = thread.map_err(|error| format!("can't start a thread: {error}"))?;
-        Ok(Self { calls, stopper, thread: Mutex::new(Some(thread)) })
+        let inbox = Arc::new(Inbox::new(stopper.clone()));
+        let mut program =
+            ServiceProgram { inbox: Arc::clone(&inbox), calls: Calls::with_gateway_timeout() };
+        let run = move || prepared.run_in(Some(&mut program), service, protocol());
+        Ok(Self { inbox, thread: ServerThread::start(stopper, run, |_| {})? })
     }
 }
 
 impl<S: Service> Running<S> {
     /// Begins an operation.
     pub fn begin(&self, op: S::Op) -> Answer<S::Reply> {
-        let (answer, receiver) = oneshot::channel();
-        let is_too_long = labgob::encoded_len(&op) + OVERHEAD > raft::COMMAND_LIMIT;
-        let call = Call { op, answer };
-        if is_too_long {
-            call.answer(Err(CallError::TooLong));
-        } else if let Err(refused) = self.calls.send(call) {
-            refused.0.answer(Err(CallError::Stopped));
-        } else {
-            self.stopper.wake();
-        }
+        let (sender, receiver) = oneshot::channel();
+        self.send(op, Caller::Reply(sender));
         Answer(receiver)
+    }
+
+    /// Begins an operation whose answer tells a refusal from a result.
+    pub fn begin_outcome(&self, op: S::Op) -> Answer<Outcome<S::Reply>> {
+        let (sender, receiver) = oneshot::channel();
+        self.send(op, Caller::Outcome(sender));
+        Answer(receiver)
+    }
+
+    fn send(&self, op: S::Op, caller: Caller<S::Reply>) {
+        let bytes = match labgob::try_encoded_len(&op) {
+            Some(bytes) if bytes > MAX_OPERATION => return caller.answer(Err(CallError::TooLong)),
+            bytes => bytes.unwrap_or_default(),
+        };
+        if !is_decodable::<S>(&op) {
+            return caller.answer(Err(CallError::BadOperation));
+        }
+        let Some(permit) = self.inbox.permit(bytes) else {
+            return caller.answer(Err(CallError::Busy));
+        };
+        if let Err((_, caller, _)) = self.inbox.send((op, caller, permit)) {
+            caller.answer(Err(CallError::Stopped));
+        }
     }
 
     /// Returns whether the server runs.
     pub fn is_running(&self) -> bool {
-        self.thread().as_ref().is_some_and(|thread| !thread.is_finished())
+        self.thread.is_running()
     }
 
     /// Stops the server.
     pub fn stop(&self) -> Result<(), String> {
-        self.stopper.stop();
-        let Some(thread) = self.thread().take() else { return Ok(()) };
-        thread.join().unwrap_or_else(|panic| {
-            let text = panic.downcast_ref::<&str>().copied();
-            let text =
-                text.or_else(|| panic.downcast_ref().map(String::as_str)).unwrap_or_default();
-            Err(format!("the server has panicked: {text}. The log of this program says more"))
-        })
-    }
-
-    fn thread(&self) -> MutexGuard<'_, Option<JoinHandle<Result<(), String>>>> {
-        self.thread.lock().unwrap_or_else(PoisonError::into_inner)
+        self.thread.stop()
     }
 }
 
-impl<S: Service> Drop for Running<S> {
+/// The server's side of a [`Running`].
+struct ServiceProgram<S: Service> {
+    inbox: Arc<Inbox<Call<S>>>,
+    calls: Calls<S, (Caller<S::Reply>, Permit)>,
+}
+
+impl<S: Service> Program<S> for ServiceProgram<S> {
+    fn advance(
+        &mut self,
+        clients: &mut dyn Callable<S>,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+        status: &Status,
+    ) {
+        for (op, caller, permit) in self.inbox.take() {
+            self.calls.add(op, None, (caller, permit), cx.now);
+        }
+        self.calls.advance(clients, server, cx, status);
+    }
+
+    /// Calls wait until all servers of a new cluster have started.
+    fn before_boot(&mut self, _: Instant) -> Option<Instant> {
+        None
+    }
+
+    fn on_synced(&mut self) {
+        for ((caller, _), result) in self.calls.finished.drain(..) {
+            caller.answer(result.map_err(|failure| match failure {
+                Failure::Call(error) => error,
+                Failure::Answer(NoAnswer::UNDECODABLE) if S::checks_encoding() => {
+                    CallError::BadReply
+                }
+                Failure::Answer(_) => CallError::Unknown,
+            }));
+        }
+    }
+
+    fn next_wakeup(&self) -> Option<Instant> {
+        self.calls.next_wakeup()
+    }
+
+    fn is_idle(&self) -> bool {
+        self.inbox.is_empty() && self.calls.is_idle()
+    }
+}
+
+impl<S: Service> Drop for ServiceProgram<S> {
     fn drop(&mut self) {
-        // The thread has logged the reason if it had ended.
-        let _ = self.stop();
+        // These results may not be durable.
+        self.calls.finished.clear();
+        self.calls.give_up();
+        self.on_synced();
+        for (_, caller, _) in self.inbox.close() {
+            caller.answer(Err(CallError::Stopped));
+        }
     }
 }

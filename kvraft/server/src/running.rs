@@ -3,7 +3,7 @@
 use crate::redis::connection::Connection;
 use crate::redis::inspector::Inspector;
 use crate::serve::Serve;
-use kvraft::rsm::Service;
+use kvraft::rsm::{Outcome, Service};
 use kvraft::store::Store;
 use replicated::dispatch::Direct;
 use replicated::{Answer, CallError, Protocol};
@@ -28,7 +28,8 @@ where
     /// Its port for clients answers `kvraft status` and `kvraft backup`.
     ///
     /// # Errors
-    /// If the server can't start, for example because its folder is in use.
+    /// If the server can't start, for example because its folder or a port is in use, or because the service can't
+    /// load what it saves.
     pub fn start(arguments: &Serve, service: S) -> Result<Self, String> {
         let password = arguments.access.password()?;
         let connect = || {
@@ -79,7 +80,12 @@ impl<S: Service> Running<S> {
         self.0.begin(op)
     }
 
-    /// Returns whether the server runs. It ends by itself if its disk fails, if its port for clients is in use, or if the service
+    /// Does what [`begin`](Running::begin) does, but its answer tells a refusal from a result.
+    pub fn begin_outcome(&self, op: S::Op) -> Answer<Outcome<S::Reply>> {
+        self.0.begin_outcome(op)
+    }
+
+    /// Returns whether the server runs. It ends by itself if its disk fails, if it can't read a snapshot, or if the service
     /// panics. The log says why.
     pub fn is_running(&self) -> bool {
         self.0.is_running()

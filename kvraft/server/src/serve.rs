@@ -21,6 +21,7 @@ use std::io::Read;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// Run one server of a cluster
 #[derive(clap::Parser, Debug)]
@@ -58,6 +59,11 @@ pub struct Serve {
         value_parser = |text: &str| size(text, 64 << 10..=1 << 30)
     )]
     log_limit: u64,
+    /// Begin an election after the leader has been silent for this long, or up to twice as long.
+    ///
+    /// Use the same time on all servers. It should be several times that of a round trip with a sync of the disk.
+    #[arg(long, value_name = "TIME", default_value = "500ms", value_parser = labrpc::parse_time_option)]
+    election_timeout: Duration,
     /// Refuse all but short commands while the commands that clients have sent take more memory than this
     #[arg(long, value_name = "BYTES", default_value_t = MAX_ALL_INPUT, value_parser = any_size)]
     max_input: usize,
@@ -177,8 +183,11 @@ impl Serve {
             certificates: self.access.certificates.clone(),
             password: if checks_password { self.access.password()? } else { None },
             data: self.data.clone(),
+            has_machine: false,
             record: self.record.record.map(|limit| (limit, kvraft::recorded::program())),
             log_limit: self.log_limit,
+            segment_bytes: self.log_limit,
+            election_timeout: self.election_timeout,
             part_bytes: self.part_bytes,
             max_data: self.max_data,
             max_output: self.max_output,
@@ -222,7 +231,7 @@ type Connect = Box<dyn FnMut() -> Connection>;
 pub fn run(arguments: &Serve) -> Result<(), String> {
     let mut prepared = prepare_process::<Store, Connection>(arguments)?;
     let (protocol, store) = arguments.store(&mut prepared)?;
-    prepared.run(store, protocol(), None).inspect(|()| log::info!("stopped"))
+    prepared.run(store, protocol()).inspect(|()| log::info!("stopped"))
 }
 
 /// Runs one server of a replicated service, until it is told to stop by a signal or by the end of
@@ -240,7 +249,7 @@ pub fn run_service<S: Service, C: Protocol<S>>(
     connect: impl FnMut() -> C + 'static,
 ) -> Result<(), String> {
     let prepared = prepare_process::<S, C>(arguments)?;
-    prepared.run(service, (connect, Direct), None).inspect(|()| log::info!("stopped"))
+    prepared.run(service, (connect, Direct)).inspect(|()| log::info!("stopped"))
 }
 
 /// Prepares a server that has its process for itself: with a log, and with signals that stop it.

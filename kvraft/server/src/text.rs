@@ -3,7 +3,7 @@
 use crate::redis::inspector::Inspector;
 use kvraft::rsm::{NoAnswer, Service};
 use replicated::resp::{Parser, is_web_request};
-use replicated::{NodeInfo, Protocol};
+use replicated::{CallError, NodeInfo, Protocol};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// A request, with its line break, has at most this many bytes.
@@ -183,7 +183,8 @@ impl<S: Service> Protocol<S> for TextProtocol<S> {
                 None => self.answer(&format!("error: the request was done, but {PANICKED}")),
             },
             Err(NoAnswer::NoMajority) => self.answer(unanswered),
-            Err(NoAnswer::Superseded | NoAnswer::Forgotten) => {
+            Err(NoAnswer::UNDECODABLE) => self.answer(&format!("error: {}", CallError::BadReply)),
+            Err(NoAnswer::Forgotten) => {
                 self.answer("error: unknown outcome: the servers remember only recent requests");
             }
         }
@@ -195,6 +196,11 @@ impl<S: Service> Protocol<S> for TextProtocol<S> {
         self.answer(
             "error: this server has no data yet, and has done nothing: try again, or another server",
         );
+    }
+
+    fn refuse_undecodable(&mut self) {
+        self.unanswered = None;
+        self.answer(&format!("error: {}", CallError::BadOperation));
     }
 
     fn output(&mut self) -> &mut Vec<u8> {

@@ -1,6 +1,7 @@
 //! The interface of a replicated service.
 
 use super::{Sessions, Stamp};
+use raft::Index;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
@@ -207,6 +208,29 @@ pub trait Service: Clone + Debug {
     fn load_part(&mut self, part: &[u8], is_first: bool) -> Result<(), labgob::Error> {
         assert!(is_first, "a service whose state has several parts must load them");
         self.load(part)
+    }
+
+    /// Returns whether real servers check that this service can decode what it encodes: each operation before it is sent,
+    /// each reply for another server, and each snapshot before the log is trimmed. A snapshot is loaded into a clone of
+    /// the initial state, so the state is in memory twice meanwhile; that is left out if clones share their data. By default, they do.
+    fn checks_encoding() -> bool {
+        true
+    }
+
+    /// Returns what to send in place of a reply that can't be decoded.
+    #[doc(hidden)]
+    fn undecodable_reply() -> Option<Self::Reply> {
+        None
+    }
+
+    /// Learns the index of the entry whose operation is applied next.
+    #[doc(hidden)]
+    fn on_entry(&mut self, _index: Index) {}
+
+    /// Returns why the last operation couldn't be applied. The server stops then.
+    #[doc(hidden)]
+    fn fault(&self) -> Option<&str> {
+        None
     }
 }
 

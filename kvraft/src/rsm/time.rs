@@ -30,6 +30,11 @@ impl Stamp {
     pub const fn new(term: Term, led_for: Duration) -> Self {
         Self { term, led_for }
     }
+
+    /// Returns the term of the leader.
+    pub const fn term(self) -> Term {
+        self.term
+    }
 }
 
 /// The time in a cluster: the time of the last stamp by an earlier leader, plus how long the

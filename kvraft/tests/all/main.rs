@@ -35,4 +35,5 @@ mod short_forms;
 mod store;
 mod sum;
 mod ticks;
+mod trial_loads;
 mod watch;

@@ -34,6 +34,35 @@ fn notice_loss(socket: &TcpStream) -> rustix::io::Result<()> {
     Ok(())
 }
 
+fn cannot_listen(address: SocketAddr, error: &io::Error) -> Error {
+    let hint = match error.kind() {
+        io::ErrorKind::AddrInUse => ": another program, perhaps an earlier server, uses it",
+        io::ErrorKind::AddrNotAvailable => ": it is not an address of this machine",
+        _ => "",
+    };
+    format!("can't listen on {address}: {error}{hint}").into()
+}
+
+/// Checks that a port could be opened now.
+pub(crate) fn check_free(address: SocketAddr) -> Result<(), Error> {
+    bind(address).map_err(|error| cannot_listen(address, &error))
+}
+
+/// Doesn't listen, because a client that waits for the server would connect.
+#[cfg(unix)]
+fn bind(address: SocketAddr) -> io::Result<()> {
+    use rustix::net::{self, AddressFamily, SocketType};
+    let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
+    let socket = net::socket(family, SocketType::STREAM, None)?;
+    net::sockopt::set_socket_reuseaddr(&socket, true)?;
+    Ok(net::bind(&socket, &address)?)
+}
+
+#[cfg(not(unix))]
+fn bind(address: SocketAddr) -> io::Result<()> {
+    TcpListener::bind(address).map(drop)
+}
+
 /// The ports on which a node accepts other servers, or clients.
 pub(crate) struct Listeners {
     sockets: Vec<TcpListener>,
@@ -57,14 +86,7 @@ impl Listeners {
             poll.registry().register(&mut socket, self.token, Interest::READABLE)?;
             Ok(socket)
         });
-        self.sockets.push(socket.map_err(|error| {
-            let hint = match error.kind() {
-                io::ErrorKind::AddrInUse => ": another program, perhaps an earlier server, uses it",
-                io::ErrorKind::AddrNotAvailable => ": it is not an address of this machine",
-                _ => "",
-            };
-            format!("can't listen on {address}: {error}{hint}")
-        })?);
+        self.sockets.push(socket.map_err(|error| cannot_listen(address, &error))?);
         Ok(())
     }
 

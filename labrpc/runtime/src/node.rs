@@ -8,7 +8,7 @@ use crate::durable;
 use crate::incoming::{self, Incoming};
 use crate::journal::Journal;
 use crate::links::{self, Links};
-use crate::listener::Listeners;
+use crate::listener::{self, Listeners};
 use crate::options::{Error, Options, Status};
 use crate::peers::Peers;
 use crate::slow_syncs::SlowSyncs;
@@ -60,7 +60,7 @@ impl Node {
     /// Opens the folder, and the port for the other servers.
     ///
     /// # Errors
-    /// If the folder is in use, is damaged or belongs to another cluster, or if the address is
+    /// If the folder is in use, is damaged or belongs to another cluster, or if an address is
     /// taken.
     pub fn new(options: Options) -> Result<Self, Error> {
         let Options { me, servers, names, folder, journal, listen: address, .. } = &options;
@@ -87,6 +87,7 @@ impl Node {
         let stopper = Stopper::new(poll.registry(), WAKER).map_err(|error| error.to_string())?;
         let mut listeners = Listeners::new(SERVERS, "server");
         listeners.open(&poll, *address)?;
+        listener::check_free(options.clients)?;
         let (more_clients, clients) = (Vec::new(), Clients::new(options.max_clients));
         Ok(Self {
             options,
@@ -124,6 +125,12 @@ impl Node {
         let (links, events) = Links::new(self.poll.registry().try_clone()?, certificates);
         self.link_events = Some(events);
         Ok(links)
+    }
+
+    /// Returns whether the folder has neither entries nor a snapshot.
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
+        self.journal.log().is_empty() && self.journal.snapshot().is_empty()
     }
 
     /// Returns a handle that stops the node.
@@ -168,6 +175,7 @@ impl Node {
             frontend,
             process: None,
             boot: Some(boot),
+            wakeup_before_boot: Some(Instant::ZERO),
             status,
             slow_syncs: SlowSyncs::default(),
             buffer: vec![0; 64 << 10],
@@ -199,6 +207,7 @@ struct Running<P: Process, F, B> {
     /// `None` until the cluster is complete.
     process: Option<P>,
     boot: Option<B>,
+    wakeup_before_boot: Option<Instant>,
     status: Status,
     slow_syncs: SlowSyncs,
     buffer: Vec<u8>,
@@ -283,7 +292,7 @@ where
         }
         let wakeups =
             self.process.iter().flat_map(|it| [it.next_wakeup(), self.frontend.next_wakeup()]);
-        let wakeup = wakeups.flatten().min();
+        let wakeup = wakeups.chain([self.wakeup_before_boot]).flatten().min();
         let expiry = incoming::next_expiry(&self.incoming);
         let (servers, clients) = (self.listeners.retry_at, self.client_listeners.retry_at);
         let look = self.clients.next_look.filter(|_| stop_at.is_none());
@@ -379,7 +388,11 @@ where
             let now = self.state.clock.now();
             self.clients.read(&mut self.frontend, &mut self.buffer, now);
         }
-        let Some(process) = &mut self.process else { return Ok(()) };
+        let Some(process) = &mut self.process else {
+            self.wakeup_before_boot = self.frontend.before_boot(self.state.clock.now());
+            return Ok(());
+        };
+        self.wakeup_before_boot = None;
         let (state, peers) = (&mut self.state, &mut self.peers);
         let mut timer_limit = None;
         loop {

@@ -1,9 +1,8 @@
 //! A non-blocking connection with a buffer for output, encrypted or not.
 
-use crate::tls::{check_server, explain};
+use crate::tls::{Connection, check_server, explain};
 use mio::net::TcpStream;
 use mio::{Interest, Registry, Token};
-use rustls::Connection;
 use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 #[cfg(unix)]

@@ -5,13 +5,15 @@
 //! certificates ([`ANY_SERVER`]). So a server knows which other server it speaks with, in both directions, and a
 //! client that trusts the authority knows that it has reached some server of the cluster.
 
+pub(crate) use rustls::Connection;
+
 use rustls::client::{Resumption, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::{TLS12, TLS13};
-use rustls::{CertificateError, ClientConfig, ClientConnection, ConfigBuilder, Connection, Error};
+use rustls::{CertificateError, ClientConfig, ClientConnection, ConfigBuilder, Error};
 use rustls::{
     RootCertStore, ServerConfig, ServerConnection, SupportedProtocolVersion, WantsVerifier,
 };

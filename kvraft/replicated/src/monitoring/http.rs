@@ -7,8 +7,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::borrow::Cow;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::time::{Duration, SystemTime};
-use time::OffsetDateTime;
+use std::time::SystemTime;
 
 /// The maximum size of a request, with its headers.
 const MAX_REQUEST: usize = 8 << 10;
@@ -34,7 +33,7 @@ pub(super) fn answer(
         "405" => "Allow: GET, HEAD\r\n",
         _ => "",
     };
-    let (date, length) = (date(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default()), text.len());
+    let (date, length) = (httpdate::fmt_http_date(SystemTime::now()), text.len());
     let body = if head.starts_with("HEAD ") { "" } else { &*text };
     let answer = format!(
         "HTTP/1.1 {status}\r\nDate: {date}\r\nContent-Type: text/plain; version=0.0.4\r\n\
@@ -42,14 +41,6 @@ pub(super) fn answer(
     );
     client.write_all(answer.as_bytes())?;
     client.flush()
-}
-
-/// Returns a time as in `Sun, 06 Nov 1994 08:49:37 GMT`.
-fn date(since_1970: Duration) -> String {
-    let time = OffsetDateTime::UNIX_EPOCH + since_1970;
-    let (weekday, month) = (time.weekday().to_string(), time.month().to_string());
-    let (day, year, (hour, minute, second)) = (time.day(), time.year(), time.to_hms());
-    format!("{weekday:.3}, {day:02} {month:.3} {year} {hour:02}:{minute:02}:{second:02} GMT")
 }
 
 fn bad_request(why: &'static str) -> Page {
@@ -325,7 +316,6 @@ mod tests {
             assert_eq!(status(&request), expected, "{headers}");
         }
         assert_eq!(ask(&pages, "HEAD /health HTTP/2.0\n\n", false), (505, String::new()));
-        assert_eq!(date(Duration::from_secs(784_111_777)), "Sun, 06 Nov 1994 08:49:37 GMT");
     }
 
     #[test]

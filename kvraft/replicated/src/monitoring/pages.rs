@@ -23,7 +23,7 @@ impl Published {
         Arc::strong_count(&self.0) > 1
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, Option<String>> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Option<String>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

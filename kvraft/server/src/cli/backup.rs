@@ -198,10 +198,11 @@ fn acknowledged(info: &Info, client: &mut Client) -> Option<u64> {
     match if has_no_slots { Err(ErrorKind::Other.into()) } else { client.command(&["DBSIZE"]) } {
         Ok(_) => {}
         // It may be another service, of which this program knows no read, or a group that gets no reads. But a leader that
-        // hears from no majority steps down within a second. All acknowledged writes are in the log of this one.
+        // hears from no majority steps down within two election timeouts. All acknowledged writes are in the log of this one.
         Err(error) if error.kind() == ErrorKind::Other => {
+            let timeout = Duration::from_millis(number(info, "election_timeout_ms").unwrap_or(0));
             #[expect(clippy::disallowed_methods, reason = "this program waits for another")]
-            std::thread::sleep(STEPS_DOWN);
+            std::thread::sleep(STEPS_DOWN.max(3 * timeout));
             return client.info().ok().filter(still_leads).and_then(|_| number(info, "last_index"));
         }
         Err(_) => return None,

@@ -92,7 +92,9 @@ pub fn restore_group(file: &Path, group: u64, folder: &Path) -> Result<(), Strin
     let restore = || {
         let found = find_groups(file)?.into_iter().find(|(number, _)| *number == group);
         let (_, start) = found.ok_or_else(|| format!("it has no group {group}"))?;
-        fill_new_folder(folder, |folder| fill(file, start, folder, Store::default()))
+        fill_new_folder(folder, |folder| {
+            fill(file, start, folder, Store::default(), runtime::JournalOptions::default())
+        })
     };
     restore().map_err(cannot_restore(file))
 }

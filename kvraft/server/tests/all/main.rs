@@ -20,6 +20,8 @@ mod info;
 mod machine;
 #[cfg(unix)]
 mod monitoring;
+#[cfg(unix)]
+mod own_service;
 mod pieces;
 mod pipelines;
 #[cfg(unix)]

@@ -2,6 +2,7 @@
 
 use super::parts::Joiner;
 use super::{Command, Cx, Levels, Manifest, Server, Ticks};
+use crate::rsm::checks::TrialLoad;
 use crate::rsm::mark::Mark;
 use crate::rsm::{Config, Service};
 use raft::Consensus;
@@ -70,6 +71,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             (self.levels, self.ticks) = labgob::decode::<(Levels, Ticks)>(rest_of_memory)
                 .map_err(|error| format!("its memory: {error}"))?;
         }
+        self.trial = TrialLoad::new(&service);
         (self.service, self.config, self.survives_reads) = (service.into(), config, true);
         let last = mem::replace(&mut self.applied, self.parts.up_to);
         let refused = self.refused;

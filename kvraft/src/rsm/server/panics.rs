@@ -25,6 +25,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Applies an operation that is in the log. If the service panics, so will all other servers, and again after each
     /// start. So this logs which operation it was.
     pub(super) fn apply_to_service(&mut self, op: &S::Op) -> Outcome<S::Reply> {
+        self.service.on_entry(self.applied);
         let outcome = catch_unwind(AssertUnwindSafe(|| self.service.apply(op)));
         outcome.unwrap_or_else(|panic| {
             let (entry, op) = (self.applied, format!("{op:?}"));

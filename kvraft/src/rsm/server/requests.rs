@@ -1,6 +1,7 @@
 //! Takes the requests of clients, and replies to them.
 
 use super::{Cx, Server};
+use crate::rsm::checks::check_value;
 use crate::rsm::mark::Mark;
 use crate::rsm::message::CommandRef;
 use crate::rsm::waiting::{WaitingClient, WaitingClients, WaitsFor};
@@ -246,7 +247,14 @@ pub(super) fn send_reply<S: Service, R: Consensus>(
     node: NodeId,
     client: ClientId,
     seq: Seq,
-    answer: Answer<S::Reply>,
+    mut answer: Answer<S::Reply>,
 ) {
+    // The other server would close the connection.
+    if let Some(instead) = S::undecodable_reply().filter(|_| node != cx.me)
+        && let Err(why) = check_value(&answer)
+    {
+        log::error!("a reply can't be decoded: {why}: {:.1000}", format!("{answer:?}"));
+        answer = Answer::Done(instead);
+    }
     cx.send(node, Message::Client(ClientMessage::Reply(Reply { client, seq, answer })));
 }

@@ -76,6 +76,12 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.stop_reason.is_some()
     }
 
+    /// Returns why the service couldn't load its latest snapshot. The server has kept the log instead: see
+    /// [`Service::checks_encoding`].
+    pub fn snapshot_error(&self) -> Option<&str> {
+        self.trial.error.as_deref()
+    }
+
     /// Returns a message that says why the server [has stopped](Server::has_stopped).
     pub fn stop_reason(&self) -> Option<&str> {
         self.stop_reason.as_deref()

@@ -54,6 +54,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Proposes a tick if something may have expired, so that the next entry doesn't see it.
     pub(super) fn tick_before_operation(&mut self, cx: &mut Cx<'_, S, R>) {
+        if self.is_embedded {
+            return;
+        }
         let Some(stamp) = self.present_stamp(cx.now) else { return };
         let left = self.service.time_left(stamp);
         let may_have_expired = left == Some(Duration::ZERO)
@@ -90,7 +93,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
         let left = self.present_stamp(now).and_then(|stamp| self.service.time_left(stamp));
         let is_waiting = left == Some(Duration::ZERO) && self.ticks.next_at > Some(now);
-        if !is_waiting {
+        // An operation may have set a deadline that has passed already.
+        let is_retry = self.ticks.next_at == self.ticks.told_at.map(|at| at + RETRY_PAUSE);
+        if !is_waiting || self.is_embedded && !is_retry {
             self.ticks.next_at = left.map(|left| now + left);
         }
     }

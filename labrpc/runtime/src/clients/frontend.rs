@@ -47,6 +47,12 @@ pub trait Frontend<P: Process> {
         None
     }
 
+    /// Takes the place of [`advance`](Frontend::advance) while a new cluster waits for its servers. Returns when to call it again.
+    #[doc(hidden)]
+    fn before_boot(&mut self, _now: Instant) -> Option<Instant> {
+        None
+    }
+
     /// Appends to `calls` how the last [`advance`](Frontend::advance) has changed the process, so that
     /// a [replay](labrpc::recording) can do the same. Only recorded nodes need this.
     fn take_calls(&mut self, calls: &mut Vec<u8>) {

@@ -21,7 +21,8 @@ const NOT_READY: &str = "This folder isn't ready. Run 'kvraft restore' or 'kvraf
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// The files beside the journal that can be there after an interrupted attempt.
-const NAMES: [&str; 5] = [FILE, "rejoining", "rejoining.new", "restored", "restored.new"];
+const NAMES: [&str; 7] =
+    [FILE, "machine", "machine.new", "rejoining", "rejoining.new", "restored", "restored.new"];
 
 /// Fills the data folder of a new server. The folder must be empty or missing, unless an earlier attempt was
 /// interrupted, or a server has started there without ever joining a cluster: then it begins anew. If `fill` fails, the

@@ -211,6 +211,22 @@ impl<S: Service> Service for Watched<S> {
     fn load_part(&mut self, part: &[u8], is_first: bool) -> Result<(), labgob::Error> {
         self.service.load_part(part, is_first)
     }
+
+    fn checks_encoding() -> bool {
+        S::checks_encoding()
+    }
+
+    fn undecodable_reply() -> Option<Self::Reply> {
+        S::undecodable_reply()
+    }
+
+    fn on_entry(&mut self, index: raft::Index) {
+        self.service.on_entry(index);
+    }
+
+    fn fault(&self) -> Option<&str> {
+        self.service.fault()
+    }
 }
 
 #[cfg(test)]

@@ -109,6 +109,9 @@ fn step<T>(
 /// Returns the settings of `kvraft serve`.
 fn config(me: usize, limits: Limits) -> rsm::Config {
     let options = replicated::Options {
+        election_timeout: Duration::from_millis(500),
+        has_machine: false,
+        segment_bytes: 0,
         me: me as u16,
         peers: Vec::new(),
         through: Vec::new(),

@@ -1,0 +1,190 @@
+//! Turns bytes into values. No length in the input makes it allocate.
+
+use super::{
+    ARRAY, BIG_NEGATIVE, BIG_UNSIGNED, BYTES, END, Error, F32, F64, FALSE, MAP, NEGATIVE, NULL,
+    Result, SOME, TAG, TEXT, TRUE, UNSIGNED, too_deep,
+};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{DeserializeSeed, Error as _, IntoDeserializer, MapAccess, SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer, forward_to_deserialize_any};
+
+/// Decodes a value with at most `depth` levels of arrays and maps.
+pub fn decode<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) -> Result<T> {
+    let mut decoder = Decoder { rest: bytes, depth_left: depth };
+    let value = T::deserialize(&mut decoder)?;
+    if decoder.rest.is_empty() { Ok(value) } else { Err(decoder.unexpected()) }
+}
+
+struct Decoder<'de> {
+    rest: &'de [u8],
+    depth_left: usize,
+}
+
+/// The start of a value.
+enum Item<'de> {
+    Unsigned(u128),
+    Negative(i128),
+    F32(f32),
+    F64(f64),
+    Bool(bool),
+    Bytes(&'de [u8]),
+    Text(&'de str),
+    Null,
+    Some,
+    Array,
+    Map,
+}
+
+impl<'de> Decoder<'de> {
+    #[cold]
+    fn unexpected(&self) -> Error {
+        Error::custom(format_args!("unexpected data, {} bytes before the end", self.rest.len()))
+    }
+
+    fn take(&mut self, length: u64) -> Result<&'de [u8]> {
+        let taken = usize::try_from(length).ok().and_then(|it| self.rest.split_off(..it));
+        taken.ok_or_else(|| self.unexpected())
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
+        let (bytes, rest) = self.rest.split_first_chunk().ok_or_else(|| self.unexpected())?;
+        self.rest = rest;
+        Ok(*bytes)
+    }
+
+    /// Skips these bytes if they come next.
+    #[inline]
+    fn skip(&mut self, bytes: &[u8]) -> bool {
+        self.rest.strip_prefix(bytes).map(|rest| self.rest = rest).is_some()
+    }
+
+    fn item(&mut self) -> Result<Item<'de>> {
+        let [first] = self.array()?;
+        let number = match first {
+            FALSE | TRUE => return Ok(Item::Bool(first == TRUE)),
+            NULL => return Ok(Item::Null),
+            ARRAY => return Ok(Item::Array),
+            MAP => return Ok(Item::Map),
+            F32 => return self.array().map(f32::from_be_bytes).map(Item::F32),
+            F64 => return self.array().map(f64::from_be_bytes).map(Item::F64),
+            TAG if self.skip(&[SOME]) => return Ok(Item::Some),
+            BIG_UNSIGNED if self.skip(&[BYTES + 16]) => {
+                return self.array().map(u128::from_be_bytes).map(Item::Unsigned);
+            }
+            BIG_NEGATIVE if self.skip(&[BYTES + 16]) => {
+                let number = i128::try_from(u128::from_be_bytes(self.array()?));
+                return number.map(|it| Item::Negative(!it)).map_err(Error::custom);
+            }
+            _ => match first & 0x1f {
+                small @ 0..24 => small.into(),
+                24 => u8::from_be_bytes(self.array()?).into(),
+                25 => u16::from_be_bytes(self.array()?).into(),
+                26 => u32::from_be_bytes(self.array()?).into(),
+                27 => u64::from_be_bytes(self.array()?),
+                _ => return Err(self.unexpected()),
+            },
+        };
+        match first & 0xe0 {
+            UNSIGNED => Ok(Item::Unsigned(number.into())),
+            NEGATIVE => Ok(Item::Negative(!i128::from(number))),
+            BYTES => self.take(number).map(Item::Bytes),
+            TEXT => str::from_utf8(self.take(number)?).map(Item::Text).map_err(Error::custom),
+            _ => Err(self.unexpected()),
+        }
+    }
+
+    /// Reads the contents of an item, and the bytes that `end` it.
+    fn nested<T>(&mut self, end: &[u8], read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.depth_left = self.depth_left.checked_sub(1).ok_or_else(too_deep)?;
+        let value = read(self)?;
+        self.depth_left += 1;
+        if self.skip(end) {
+            Ok(value)
+        } else {
+            Err(Error::custom("more elements than the type has"))
+        }
+    }
+
+    fn visit<V: Visitor<'de>>(&mut self, item: &Item<'de>, visitor: V) -> Result<V::Value> {
+        match *item {
+            Item::Unsigned(number) => match u64::try_from(number) {
+                Ok(number) => visitor.visit_u64(number),
+                Err(_) => visitor.visit_u128(number),
+            },
+            Item::Negative(number) => match i64::try_from(number) {
+                Ok(number) => visitor.visit_i64(number),
+                Err(_) => visitor.visit_i128(number),
+            },
+            Item::F32(number) => visitor.visit_f32(number),
+            Item::F64(number) => visitor.visit_f64(number),
+            Item::Bool(value) => visitor.visit_bool(value),
+            Item::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
+            Item::Text(text) => visitor.visit_borrowed_str(text),
+            Item::Null => visitor.visit_unit(),
+            Item::Some => self.nested(&[], |it| visitor.visit_some(it)),
+            Item::Array => self.nested(&[END], |it| visitor.visit_seq(it)),
+            Item::Map => self.nested(&[END], |it| visitor.visit_map(it)),
+        }
+    }
+}
+
+impl<'de> Deserializer<'de> for &mut Decoder<'de> {
+    type Error = Error;
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let item = self.item()?;
+        self.visit(&item, visitor)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        if self.skip(&[NULL]) {
+            return visitor.visit_none();
+        }
+        self.skip(&[TAG, SOME]);
+        self.nested(&[], |it| visitor.visit_some(it))
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        _: &str,
+        _: &[&str],
+        visitor: V,
+    ) -> Result<V::Value> {
+        match self.item()? {
+            Item::Text(name) => visitor.visit_enum(name.into_deserializer()),
+            Item::Map => {
+                self.nested(&[END], |it| visitor.visit_enum(MapAccessDeserializer::new(it)))
+            }
+            other => self.visit(&other, visitor),
+        }
+    }
+
+    forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct
+        seq tuple tuple_struct map struct identifier ignored_any
+    }
+}
+
+impl<'de> SeqAccess<'de> for Decoder<'de> {
+    type Error = Error;
+
+    fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
+        if self.rest.first() == Some(&END) { Ok(None) } else { seed.deserialize(self).map(Some) }
+    }
+}
+
+impl<'de> MapAccess<'de> for Decoder<'de> {
+    type Error = Error;
+
+    fn next_key_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
+        self.next_element_seed(seed)
+    }
+
+    fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value> {
+        seed.deserialize(self)
+    }
+}

@@ -1,0 +1,214 @@
+//! Turns values into bytes.
+
+use super::{
+    ARRAY, BIG_NEGATIVE, BIG_UNSIGNED, BYTES, END, Error, F32, F64, FALSE, MAP, NEGATIVE, NULL,
+    Result, SOME, STATE_DEPTH, TAG, TEXT, TRUE, UNSIGNED, too_deep,
+};
+use serde::{Serialize, Serializer, ser};
+
+/// Appends a value to `bytes`.
+pub fn encode_into(value: &impl Serialize, bytes: &mut Vec<u8>) -> Result {
+    value.serialize(&mut Encoder { bytes, depth_left: STATE_DEPTH })
+}
+
+struct Encoder<'a> {
+    bytes: &'a mut Vec<u8>,
+    depth_left: usize,
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "serde's methods return these results")]
+impl Encoder<'_> {
+    #[inline]
+    fn item(&mut self, first: u8, rest: &[u8]) -> Result {
+        self.bytes.push(first);
+        self.bytes.extend_from_slice(rest);
+        Ok(())
+    }
+
+    #[inline]
+    fn head(&mut self, major: u8, number: u64) -> Result {
+        match number {
+            0..24 => self.item(major | number as u8, &[]),
+            24..0x100 => self.item(major + 24, &[number as u8]),
+            0x100..0x1_0000 => self.item(major + 25, &(number as u16).to_be_bytes()),
+            0x1_0000..0x1_0000_0000 => self.item(major + 26, &(number as u32).to_be_bytes()),
+            _ => self.item(major + 27, &number.to_be_bytes()),
+        }
+    }
+
+    #[inline]
+    fn string(&mut self, major: u8, bytes: &[u8]) -> Result {
+        self.head(major, bytes.len() as u64).map(|()| self.bytes.extend_from_slice(bytes))
+    }
+
+    fn big(&mut self, major: u8, tag: u8, number: u128) -> Result {
+        if let Ok(number) = u64::try_from(number) {
+            return self.head(major, number);
+        }
+        self.bytes.push(tag);
+        self.string(BYTES, &number.to_be_bytes())
+    }
+
+    #[inline]
+    fn open(&mut self, kind: u8) -> Result<&mut Self> {
+        self.depth_left = self.depth_left.checked_sub(1).ok_or_else(too_deep)?;
+        self.bytes.push(kind);
+        Ok(self)
+    }
+
+    fn open_variant(&mut self, name: &str) -> Result<&mut Self> {
+        self.open(MAP)?.string(TEXT, name.as_bytes())?;
+        Ok(self)
+    }
+
+    #[inline]
+    fn close(&mut self, levels: usize) -> Result {
+        self.depth_left += levels;
+        self.bytes.extend(std::iter::repeat_n(END, levels));
+        Ok(())
+    }
+}
+
+macro_rules! widened {
+    ($($name:ident($type:ty) => $wide:ident,)*) => {$(
+        #[inline]
+        fn $name(self, value: $type) -> Result {
+            self.$wide(value.into())
+        }
+    )*};
+}
+
+impl Serializer for &mut Encoder<'_> {
+    type Ok = ();
+    type Error = Error;
+    type SerializeSeq = Self;
+    type SerializeTuple = Self;
+    type SerializeTupleStruct = Self;
+    type SerializeTupleVariant = Self;
+    type SerializeMap = Self;
+    type SerializeStruct = Self;
+    type SerializeStructVariant = Self;
+
+    widened! {
+        serialize_u8(u8) => serialize_u64,
+        serialize_u16(u16) => serialize_u64,
+        serialize_u32(u32) => serialize_u64,
+        serialize_i8(i8) => serialize_i128,
+        serialize_i16(i16) => serialize_i128,
+        serialize_i32(i32) => serialize_i128,
+        serialize_i64(i64) => serialize_i128,
+    }
+
+    #[inline]
+    fn serialize_u64(self, value: u64) -> Result {
+        self.head(UNSIGNED, value)
+    }
+    fn serialize_u128(self, value: u128) -> Result {
+        self.big(UNSIGNED, BIG_UNSIGNED, value)
+    }
+    fn serialize_i128(self, value: i128) -> Result {
+        match u128::try_from(value) {
+            Ok(value) => self.serialize_u128(value),
+            Err(_) => self.big(NEGATIVE, BIG_NEGATIVE, !value.cast_unsigned()),
+        }
+    }
+    fn serialize_bool(self, value: bool) -> Result {
+        self.item(if value { TRUE } else { FALSE }, &[])
+    }
+    fn serialize_f32(self, value: f32) -> Result {
+        self.item(F32, &value.to_be_bytes())
+    }
+    fn serialize_f64(self, value: f64) -> Result {
+        self.item(F64, &value.to_be_bytes())
+    }
+    fn serialize_char(self, value: char) -> Result {
+        self.serialize_str(value.encode_utf8(&mut [0; 4]))
+    }
+    fn serialize_str(self, value: &str) -> Result {
+        self.string(TEXT, value.as_bytes())
+    }
+    fn serialize_bytes(self, value: &[u8]) -> Result {
+        self.string(BYTES, value)
+    }
+    fn serialize_none(self) -> Result {
+        self.serialize_unit()
+    }
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
+        let start = self.bytes.len();
+        value.serialize(&mut *self)?;
+        if matches!(self.bytes.get(start), Some(&(NULL | TAG))) {
+            self.bytes.splice(start..start, [TAG, SOME]);
+        }
+        Ok(())
+    }
+    fn serialize_unit(self) -> Result {
+        self.item(NULL, &[])
+    }
+    fn serialize_unit_struct(self, _: &str) -> Result {
+        self.serialize_unit()
+    }
+    fn serialize_unit_variant(self, _: &str, _: u32, name: &str) -> Result {
+        self.serialize_str(name)
+    }
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Result {
+        value.serialize(self)
+    }
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: &str,
+        _: u32,
+        name: &str,
+        value: &T,
+    ) -> Result {
+        value.serialize(self.open_variant(name)?)?;
+        self.close(1)
+    }
+    fn serialize_seq(self, _: Option<usize>) -> Result<Self> {
+        self.open(ARRAY)
+    }
+    fn serialize_tuple(self, _: usize) -> Result<Self> {
+        self.open(ARRAY)
+    }
+    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Self> {
+        self.open(ARRAY)
+    }
+    fn serialize_tuple_variant(self, _: &str, _: u32, name: &str, _: usize) -> Result<Self> {
+        self.open_variant(name)?.open(ARRAY)
+    }
+    fn serialize_map(self, _: Option<usize>) -> Result<Self> {
+        self.open(MAP)
+    }
+    fn serialize_struct(self, _: &str, _: usize) -> Result<Self> {
+        self.open(MAP)
+    }
+    fn serialize_struct_variant(self, _: &str, _: u32, name: &str, _: usize) -> Result<Self> {
+        self.open_variant(name)?.open(MAP)
+    }
+}
+
+/// Implements a trait for the contents of arrays and maps, of which it closes this many at its end.
+macro_rules! contents {
+    ($trait:ident, $levels:literal: $($method:ident($($name:ident)?)),*) => {
+        impl ser::$trait for &mut Encoder<'_> {
+            type Ok = ();
+            type Error = Error;
+
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result {
+                $(self.string(TEXT, $name.as_bytes())?;)?
+                value.serialize(&mut **self)
+            })*
+
+            fn end(self) -> Result {
+                self.close($levels)
+            }
+        }
+    };
+}
+
+contents!(SerializeSeq, 1: serialize_element());
+contents!(SerializeTuple, 1: serialize_element());
+contents!(SerializeTupleStruct, 1: serialize_field());
+contents!(SerializeTupleVariant, 2: serialize_field());
+contents!(SerializeMap, 1: serialize_key(), serialize_value());
+contents!(SerializeStruct, 1: serialize_field(name));
+contents!(SerializeStructVariant, 2: serialize_field(name));

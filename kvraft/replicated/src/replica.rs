@@ -1,0 +1,263 @@
+//! A server of a [`Machine`] that runs in a program.
+
+pub(crate) mod builder;
+mod chores;
+pub(crate) mod error;
+pub(crate) mod machine;
+pub(crate) mod operator;
+pub(crate) mod pending;
+pub(crate) mod reads;
+pub(crate) mod request_id;
+pub(crate) mod requests;
+pub(crate) mod service;
+pub(crate) mod status;
+
+use crate::calls::Callable;
+use crate::dispatch::{Cx, Direct};
+use crate::inbox::{Inbox, Permit};
+use crate::monitoring::Published;
+use crate::prepared::Prepared;
+use crate::program::Program;
+use crate::protocol::Server;
+use crate::thread::ServerThread;
+use builder::{Builder, for_programs};
+use error::{Error, ServerError};
+use labrpc::Instant;
+use machine::Machine;
+use operator::Operator;
+use pending::{Pending, watcher};
+use reads::Kind;
+use request_id::RequestId;
+use requests::{Request, Requests};
+use service::{MachineService, Op};
+use status::{Board, Status};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A server that runs in this program. Every server takes calls and reads, whether it leads or not.
+///
+/// Clones share the server, which [stops](Replica::stop) when the last one is dropped. It writes to the program's logger, and
+/// handles no signals.
+///
+/// The closures run on the server's thread, which does nothing else meanwhile. They must be short, and must not wait.
+pub struct Replica<M: Machine> {
+    shared: Arc<Shared<M>>,
+    thread: Arc<ServerThread>,
+}
+
+/// What the program shares with the server's thread.
+struct Shared<M: Machine> {
+    inbox: Inbox<Request<M>>,
+    board: Board,
+    metrics: Published,
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "callers make an operation for each call")]
+impl<M: Machine> Replica<M> {
+    /// Begins the options of a server. `peers` has a `host:port` for each server, this one included, in the same order
+    /// everywhere. `id` is this server's place there, from 1.
+    ///
+    /// A server uses its port, and the one that is higher by 10000. A new cluster begins when all of its servers run. From
+    /// then on, a majority is enough.
+    pub fn builder(id: usize, peers: impl IntoIterator<Item: ToString>) -> Builder<M> {
+        Builder::new(id, peers.into_iter().map(|it| it.to_string().trim().into()).collect())
+    }
+
+    fn start(
+        prepared: Prepared,
+        service: MachineService<M>,
+        id: usize,
+        timeout: Duration,
+        password: Option<String>,
+    ) -> Result<Self, ServerError> {
+        let (stopper, requests) = (prepared.node.stopper(), Requests::new(id, timeout));
+        let shared = Arc::new(Shared {
+            inbox: Inbox::new(stopper.clone()),
+            board: Board::new(requests.status.clone()),
+            metrics: prepared.figures.published.clone(),
+        });
+        let mut program = MachineProgram { shared: Arc::clone(&shared), requests };
+        let clients = (move || Operator::new(password.clone()), Direct);
+        let run = move || prepared.run_in(Some(&mut program), service, clients);
+        let ending = Arc::clone(&shared);
+        let thread = ServerThread::start(stopper, run, move |result| {
+            *ending.metrics.lock() = None;
+            ending.inbox.close().into_iter().for_each(Request::refuse);
+            ending.board.end(result.clone().map_err(|why| for_programs(&why)));
+        });
+        let server = Self { shared, thread: Arc::new(thread.map_err(ServerError)?) };
+        let started =
+            server.wait_for_status(|it| it.ended.clone().or(it.has_started.then_some(Ok(()))));
+        started.wait().unwrap_or(Ok(())).map(|()| server)
+    }
+
+    /// Does an operation, at most once. It has a reply when a majority has it on disk. Until the
+    /// [timeout](Builder::timeout), the server repeats it at each new leader.
+    ///
+    /// Calls that are under way together can be done in any order.
+    pub fn call(&self, op: M::Op) -> Pending<M::Reply> {
+        self.begin(&op, None, None)
+    }
+
+    /// Returns a new id for [`call_once`](Replica::call_once). It can be handed to a client.
+    pub fn request_id(&self) -> Pending<RequestId> {
+        match getrandom::u64() {
+            Ok(random) => self.send(0, |permit| Request::id(random, permit)),
+            Err(_) => Pending::failed(Error::Unavailable),
+        }
+    }
+
+    /// Does an operation, unless one with this id is done already: then returns the reply of that one. So after any error,
+    /// the call can be repeated, at any server.
+    ///
+    /// The servers remember an id at least for 65,536 later calls of any kind, and its reply until theirs have 6 MiB, with 64
+    /// bytes more for each. After that, the result is [`Error::Forgotten`], and nothing is done again.
+    pub fn call_once(&self, id: RequestId, op: M::Op) -> Pending<M::Reply> {
+        self.begin(&op, Some(id), None)
+    }
+
+    /// Does an operation of a task that runs only on the leader of this [term](Status::leading_term). It is done before any
+    /// later leader begins, or never: then the result is [`Error::NotLeader`].
+    pub fn call_as_leader(&self, term: u64, op: M::Op) -> Pending<M::Reply> {
+        self.begin(&op, None, Some(term))
+    }
+
+    /// Reads the state, linearizably: it has all operations that were answered before, at any server. That needs a majority,
+    /// but no write to a disk.
+    pub fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&M) -> T + Send + 'static,
+    ) -> Pending<T> {
+        self.read_as(Kind::Linearizable, read)
+    }
+
+    /// Reads this server's state at once, also without a majority. It may lack recent operations, even this server's own calls.
+    /// After a restart, it is that of the last snapshot, until a leader is heard. A new cluster has none before all servers have run.
+    pub fn read_local<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&M) -> T + Send + 'static,
+    ) -> Pending<T> {
+        self.read_as(Kind::Local, read)
+    }
+
+    /// Waits until `condition` returns something, without a timeout. It sees the state as [`read`](Replica::read) does, and
+    /// again after changes.
+    ///
+    /// Several operations, or a snapshot, can be one change. So wait for something that lasts, such as a version above 7.
+    pub fn wait_until<T: Send + 'static>(
+        &self,
+        condition: impl FnMut(&M) -> Option<T> + Send + 'static,
+    ) -> Pending<T> {
+        self.send(0, |permit| Request::read(Kind::Condition, condition, permit))
+    }
+
+    /// Returns who leads, how far this server is, and whether it has ended.
+    pub fn status(&self) -> Status {
+        self.shared.board.status()
+    }
+
+    /// Waits until `condition` returns something for the status, now or after a change, without a timeout. If it returns
+    /// nothing for a server that has ended, the result is [`Error::Stopped`].
+    pub fn wait_for_status<T: Send + 'static>(
+        &self,
+        condition: impl FnMut(&Status) -> Option<T> + Send + 'static,
+    ) -> Pending<T> {
+        let (watcher, pending) = watcher(condition);
+        self.shared.board.watch(watcher);
+        pending
+    }
+
+    /// Returns figures of the last second, in the text format of Prometheus. The text is empty while a new cluster waits for its
+    /// servers, and when this one has ended.
+    pub fn metrics(&self) -> String {
+        self.shared.metrics.lock().clone().unwrap_or_default()
+    }
+
+    /// Stops the server, and blocks until its ports and its folder are free. Calls that have begun get four more seconds.
+    ///
+    /// # Errors
+    /// If the server had ended by itself.
+    pub fn stop(&self) -> Result<(), ServerError> {
+        // The status has the result, also for the second caller.
+        let _ = self.thread.stop();
+        self.wait_for_status(|it| it.ended.clone()).wait().unwrap_or(Ok(()))
+    }
+
+    fn begin(&self, op: &M::Op, id: Option<RequestId>, term: Option<u64>) -> Pending<M::Reply> {
+        match Op::of::<M>(op, term) {
+            Ok(op) => self.send(labgob::encoded_len(&op), |permit| Request::call(op, id, permit)),
+            Err(error) => Pending::failed(error),
+        }
+    }
+
+    fn read_as<T: Send + 'static>(
+        &self,
+        kind: Kind,
+        read: impl FnOnce(&M) -> T + Send + 'static,
+    ) -> Pending<T> {
+        let mut read = Some(read);
+        self.send(0, |permit| Request::read(kind, move |it| Some(read.take()?(it)), permit))
+    }
+
+    fn send<T>(
+        &self,
+        bytes: usize,
+        make: impl FnOnce(Permit) -> (Request<M>, Pending<T>),
+    ) -> Pending<T> {
+        let Some((request, pending)) = self.shared.inbox.permit(bytes).map(make) else {
+            return Pending::failed(Error::Busy);
+        };
+        self.shared.inbox.send(request).unwrap_or_else(Request::refuse);
+        pending
+    }
+}
+
+impl<M: Machine> Clone for Replica<M> {
+    fn clone(&self) -> Self {
+        Self { shared: Arc::clone(&self.shared), thread: Arc::clone(&self.thread) }
+    }
+}
+
+impl<M: Machine> fmt::Debug for Replica<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Replica").field(&self.status()).finish()
+    }
+}
+
+/// Connects [`Requests`] with the threads of the program.
+struct MachineProgram<M: Machine> {
+    shared: Arc<Shared<M>>,
+    requests: Requests<M>,
+}
+
+impl<M: Machine> Program<MachineService<M>> for MachineProgram<M> {
+    fn advance(
+        &mut self,
+        clients: &mut dyn Callable<MachineService<M>>,
+        server: &mut Server<MachineService<M>>,
+        cx: &mut Cx<'_, MachineService<M>>,
+        status: &runtime::Status,
+    ) {
+        self.requests.add(self.shared.inbox.take(), cx.now);
+        self.requests.advance(clients, server, cx, status);
+    }
+
+    fn before_boot(&mut self, now: Instant) -> Option<Instant> {
+        self.requests.add(self.shared.inbox.take(), now);
+        self.requests.before_boot(now)
+    }
+
+    fn on_synced(&mut self) {
+        self.shared.board.publish(&self.requests.status);
+        self.requests.on_synced();
+    }
+
+    fn next_wakeup(&self) -> Option<Instant> {
+        self.requests.next_wakeup()
+    }
+
+    fn is_idle(&self) -> bool {
+        self.shared.inbox.is_empty() && self.requests.is_idle()
+    }
+}

@@ -1,0 +1,193 @@
+//! The options of a `Replica`, and the preparation of its folder.
+
+use super::Replica;
+use super::error::ServerError;
+use super::machine::Machine;
+use super::operator::Operator;
+use super::service::MachineService;
+use crate::addresses::MAKE_CERTIFICATES;
+use crate::backup::{cannot_restore, fill, prepare_journal_to_rejoin};
+use crate::calls::TIMEOUT;
+use crate::options::Options;
+use crate::prepared::{Prepared, mark_for_machine};
+use runtime::{JournalOptions, fill_new_folder};
+use std::marker::PhantomData;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// An empty server has two files of this size.
+const JOURNAL: JournalOptions = JournalOptions { segment_bytes: 4 << 20 };
+
+/// A longer timeout means "never", and would overflow the clock.
+const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
+
+const CERTIFICATES: &str = if cfg!(feature = "tls") {
+    "Make them with `replicated::create_certificates`, and pass their folder to `Builder::certificates`"
+} else {
+    "Turn on the feature `tls` of `replicated` in Cargo.toml, and use `Builder::certificates`"
+};
+
+/// The options of a server: see [`Replica::builder`].
+#[must_use = "`start` starts the server"]
+pub struct Builder<M> {
+    id: usize,
+    pub(crate) options: Options,
+    timeout: Duration,
+    machine: PhantomData<fn() -> M>,
+}
+
+impl<M: Machine> Builder<M> {
+    pub(crate) fn new(id: usize, peers: Vec<String>) -> Self {
+        let options = Options {
+            me: id.saturating_sub(1) as u16,
+            peers,
+            through: Vec::new(),
+            listen: None,
+            metrics: None,
+            certificates: None,
+            password: None,
+            data: format!("replica-{id}").into(),
+            has_machine: true,
+            record: None,
+            log_limit: 16 << 20,
+            segment_bytes: JOURNAL.segment_bytes,
+            election_timeout: Duration::from_millis(500),
+            part_bytes: 256 << 10,
+            max_data: usize::MAX,
+            max_output: 1 << 30,
+            max_clients: 64,
+        };
+        Self { id, options, timeout: TIMEOUT, machine: PhantomData }
+    }
+
+    /// Sets this server's own folder, which is created if it is missing. The default for server 1 is `replica-1`.
+    pub fn data(mut self, folder: impl Into<PathBuf>) -> Self {
+        self.options.data = folder.into();
+        self
+    }
+
+    /// Sets how long a call or a read may take, with its time in the queue. The default is 5 s.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout.min(MAX_TIMEOUT);
+        self
+    }
+
+    /// Begins an election after the leader has been silent for this long, or up to twice as long: from 50 ms to a minute.
+    /// The default is 500 ms. Use the same on all servers, well above the time of a round trip, a sync or a snapshot.
+    pub fn election_timeout(mut self, timeout: Duration) -> Self {
+        self.options.election_timeout = timeout;
+        self
+    }
+
+    /// Takes a snapshot at the latest when the log exceeds this many bytes, and a quarter of the state: from 64 KiB to 1 GiB.
+    /// The default is 16 MiB.
+    pub fn log_limit(mut self, bytes: u64) -> Self {
+        self.options.log_limit = bytes;
+        self
+    }
+
+    /// Listens at another address than the one that the others use, such as `0.0.0.0:7001`.
+    pub fn listen(mut self, address: impl Into<String>) -> Self {
+        self.options.listen = Some(address.into());
+        self
+    }
+
+    /// Uses TLS, with the files of `create_certificates` in this folder. Servers on several machines need that, and it
+    /// needs the feature `tls`.
+    pub fn certificates(mut self, folder: impl Into<PathBuf>) -> Self {
+        self.options.certificates = Some(folder.into());
+        self
+    }
+
+    /// Sets the password for `kvraft status` and `kvraft backup`. Without one, they work for all users of the server's own
+    /// machine, and from no other.
+    pub fn password(mut self, password: impl Into<String>) -> Self {
+        self.options.password = Some(password.into());
+        self
+    }
+
+    /// Starts the server on a thread of its own, and waits until it has loaded its snapshot. It doesn't wait for other servers.
+    ///
+    /// `initial` is the state before the first operation. It must be the same on all servers, and at each start.
+    ///
+    /// # Errors
+    /// If an option is invalid, if a port or the folder is in use, or if the state can't be loaded.
+    pub fn start(self, initial: M) -> Result<Replica<M>, ServerError> {
+        self.check().map_err(ServerError)?;
+        let service = MachineService::new(initial).map_err(ServerError)?;
+        let password = self.options.password.clone();
+        let prepared = Prepared::new::<MachineService<M>, Operator>(self.options);
+        let prepared = prepared.map_err(|why| for_programs(&why))?;
+        Replica::start(prepared, service, self.id, self.timeout, password)
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let Self { id, options: Options { peers, log_limit, password, .. }, .. } = self;
+        let count = peers.len();
+        if !(1..=count).contains(id) {
+            return Err(format!(
+                "the id is {id}, but must be this server's place among the {count} peers, from 1"
+            ));
+        }
+        if !(64 << 10..=1 << 30).contains(log_limit) {
+            return Err(format!(
+                "`log_limit` is {log_limit} bytes, but must be from 64 KiB to 1 GiB"
+            ));
+        }
+        if password.as_deref() == Some("") {
+            return Err("the password is empty".into());
+        }
+        if self.timeout.is_zero() {
+            return Err(
+                "`timeout` is zero, so all calls would fail. For no limit, use `Duration::MAX`"
+                    .into(),
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Replaces the options of `kvraft serve` in a message by those of a [`Builder`].
+pub(super) fn for_programs(why: &str) -> ServerError {
+    let words = [
+        (MAKE_CERTIFICATES, CERTIFICATES),
+        ("--peers", "`peers`"),
+        ("--id", "`id`"),
+        ("--data", "`data`"),
+        ("--listen", "`listen`"),
+        ("--election-timeout", "`election_timeout`"),
+    ];
+    ServerError(words.iter().fold(why.into(), |why, (flag, word)| why.replace(flag, word)))
+}
+
+/// Fills the empty folder of a server of a new cluster with the file of `kvraft backup`. Do this for all servers before they start.
+pub fn restore<M: Machine>(
+    backup: impl AsRef<Path>,
+    folder: impl AsRef<Path>,
+    initial: M,
+) -> Result<(), ServerError> {
+    let (file, service) = (backup.as_ref(), MachineService::new(initial).map_err(ServerError)?);
+    let filled = fill_new_folder(folder.as_ref(), |folder| {
+        fill(file, 0, folder, service, JOURNAL).and_then(|()| mark_for_machine(folder))
+    });
+    filled.map_err(cannot_restore(file)).map_err(ServerError)
+}
+
+/// Prepares an empty folder for a server that has lost its own, as `kvraft rejoin` does. Then start the server while all
+/// others run. They refuse the old folder from then on.
+pub fn rejoin(folder: impl AsRef<Path>) -> Result<(), ServerError> {
+    let folder = folder.as_ref();
+    fill_new_folder(folder, |folder| prepare_journal_to_rejoin(folder, JOURNAL))
+        .map_err(|why| ServerError(format!("can't prepare {}: {why}", folder.display())))
+}
+
+/// Writes the certificates of a new cluster into a folder. Server 1 needs `authority.crt`, `server-1.crt` and the secret
+/// `server-1.key`, and so on. It needs the feature `tls`.
+///
+/// # Errors
+/// If a file can't be written, or exists already.
+#[cfg(feature = "tls")]
+pub fn create_certificates(folder: impl AsRef<Path>, servers: u16) -> Result<(), ServerError> {
+    runtime::create_certificates(folder.as_ref(), &vec![Vec::new(); servers.into()])
+        .map_err(ServerError)
+}

@@ -1,0 +1,75 @@
+//! Why a request has no result, and why a server can't run.
+
+use std::fmt;
+
+/// Why a call or a read has no result. [`may_be_done`](Error::may_be_done) tells whether a call may have had an effect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Error {
+    /// No majority has answered in time, or this server has ended meanwhile. The operation may be done, or may still be.
+    /// With a [`RequestId`](crate::RequestId), it can be repeated.
+    Unknown,
+    /// The [`RequestId`](crate::RequestId) is too old, or of another cluster. If an earlier call had it, that may be done.
+    Forgotten,
+    /// The operation is done, but its reply is too long, or can't be encoded and decoded.
+    BadReply(String),
+    /// This server hasn't reached a majority in time, or has no state yet.
+    Unavailable,
+    /// 100,000 requests, or 256 MiB of them, wait at this server.
+    Busy,
+    /// The disks of a majority are full, or the log grows faster than snapshots shorten it.
+    NoRoom,
+    /// The term of [`call_as_leader`](crate::Replica::call_as_leader) is over.
+    NotLeader,
+    /// The operation is too long, or can't be encoded and decoded.
+    BadOperation(String),
+    /// The closure has panicked, with this message. The server goes on.
+    Panicked(String),
+    /// This server has ended. Its [status](crate::Status::ended) says why.
+    Stopped,
+}
+
+impl Error {
+    /// Returns false if this call has changed nothing, and never will.
+    pub fn may_be_done(&self) -> bool {
+        matches!(self, Self::Unknown | Self::Forgotten | Self::BadReply(_))
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unknown => "unknown outcome: no majority has answered in time, or a server lacks the operation's level. It may still take effect",
+            Self::Forgotten => "unknown outcome: the servers don't remember this request id, which is too old or of another cluster",
+            Self::BadReply(why) => return write!(f, "the operation is done, but its reply can't be sent: {why}"),
+            Self::Unavailable => "nothing was done: this server reaches no majority, or has no state yet. A new cluster needs all of its servers",
+            Self::Busy => "nothing was done: too many requests wait at this server. Try again later",
+            Self::NoRoom => "nothing was done: disks are full, or snapshots don't keep up with the log",
+            Self::NotLeader => "nothing was done: that leader's term is over",
+            Self::BadOperation(why) => return write!(f, "nothing was done: the operation can't be stored: {why}"),
+            Self::Panicked(why) => return write!(f, "the closure has panicked: {why}"),
+            Self::Stopped => "nothing was done: this server has ended",
+        })
+    }
+}
+
+impl std::error::Error for Error {}
+
+/// Why a server can't start or go on, and what to do about it.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ServerError(pub(crate) String);
+
+impl fmt::Display for ServerError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// Shows the plain text, because `main` prints its error in this way.
+impl fmt::Debug for ServerError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for ServerError {}

@@ -1,0 +1,138 @@
+//! Results that come later, for threads and for asynchronous functions.
+
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "the threads of a program wait in real time"
+)]
+
+use super::error::Error;
+use kvraft::rsm::checks::panic_text;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+use std::time::{Duration, Instant};
+
+/// The result of a request that has begun. Use `.await`, on any runtime, or [`wait`](Pending::wait) without one.
+///
+/// If it is dropped, an operation goes on, and a wait for a condition ends.
+#[must_use = "the request may fail"]
+pub struct Pending<T>(oneshot::AsyncReceiver<Result<T, Error>>);
+
+pub type Promise<T> = oneshot::Sender<Result<T, Error>>;
+
+impl<T> Pending<T> {
+    pub(crate) fn new() -> (Promise<T>, Self) {
+        let (sender, receiver) = oneshot::channel();
+        (sender, Self(receiver.into_future()))
+    }
+
+    pub(crate) fn failed(error: Error) -> Self {
+        let (promise, pending) = Self::new();
+        let _ = promise.send(Err(error));
+        pending
+    }
+
+    /// Blocks this thread until the result is there.
+    pub fn wait(mut self) -> Result<T, Error> {
+        loop {
+            if let Some(result) = self.wait_timeout(Duration::MAX) {
+                return result;
+            }
+        }
+    }
+
+    /// Blocks this thread for at most `limit`. Returns `None` if there is no result yet. A result can be taken once.
+    pub fn wait_timeout(&mut self, limit: Duration) -> Option<Result<T, Error>> {
+        let waker = Waker::from(Arc::new(Unpark(thread::current())));
+        let mut began = None;
+        loop {
+            if let Poll::Ready(result) = Pin::new(&mut *self).poll(&mut Context::from_waker(&waker))
+            {
+                return Some(result);
+            }
+            thread::park_timeout(
+                limit.checked_sub(began.get_or_insert_with(Instant::now).elapsed())?,
+            );
+        }
+    }
+}
+
+impl<T> Future for Pending<T> {
+    type Output = Result<T, Error>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        Pin::new(&mut self.0).poll(cx).map(|it| it.unwrap_or(Err(Error::Unknown)))
+    }
+}
+
+impl<T> fmt::Debug for Pending<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Pending")
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+/// A closure of the program that looks at a value until it has a result. If it is dropped, its server has ended.
+pub trait Watcher<V>: Send {
+    /// Returns whether there is a result.
+    fn look(&mut self, value: &V) -> bool;
+
+    /// Returns whether the program still waits.
+    fn is_wanted(&self) -> bool;
+
+    /// Sends the result, or [`Error::Unavailable`] if there is none.
+    fn finish(self: Box<Self>);
+}
+
+pub fn watcher<V, T: Send + 'static>(
+    look: impl FnMut(&V) -> Option<T> + Send + 'static,
+) -> (Box<dyn Watcher<V>>, Pending<T>) {
+    let (promise, pending) = Pending::new();
+    (Box::new(Closure { look, result: None, promise: Some(promise) }), pending)
+}
+
+struct Closure<F, T> {
+    look: F,
+    result: Option<Result<T, Error>>,
+    promise: Option<Promise<T>>,
+}
+
+impl<F, T> Closure<F, T> {
+    fn send(&mut self, result: Result<T, Error>) {
+        let _ = self.promise.take().map(|it| it.send(result));
+    }
+}
+
+impl<V, T: Send, F: FnMut(&V) -> Option<T> + Send> Watcher<V> for Closure<F, T> {
+    fn look(&mut self, value: &V) -> bool {
+        let result = catch_unwind(AssertUnwindSafe(|| (self.look)(value)));
+        self.result = result.map_err(|it| Error::Panicked(panic_text(&*it).into())).transpose();
+        self.result.is_some()
+    }
+
+    fn is_wanted(&self) -> bool {
+        self.promise.as_ref().is_some_and(|it| !it.is_closed())
+    }
+
+    fn finish(mut self: Box<Self>) {
+        let result = self.result.take();
+        self.send(result.unwrap_or(Err(Error::Unavailable)));
+    }
+}
+
+impl<F, T> Drop for Closure<F, T> {
+    fn drop(&mut self) {
+        self.send(Err(Error::Stopped));
+    }
+}

@@ -1,0 +1,60 @@
+//! The names of calls that can be repeated.
+
+use kvraft::rsm::SessionId;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::str::FromStr;
+
+/// Names one operation, so that it is [done once](crate::Replica::call_once), however often and wherever it is called.
+///
+/// As text, also with serde, it has digits, letters and a hyphen.
+///
+/// ```
+/// let id: replicated::RequestId = "7-9f3a61c2d04be815".parse()?;
+/// assert_eq!(id.to_string(), "7-9f3a61c2d04be815");
+/// # Ok::<_, replicated::ParseRequestIdError>(())
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
+pub struct RequestId(pub(crate) SessionId);
+
+/// The error for a text that isn't a [`RequestId`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ParseRequestIdError;
+
+impl fmt::Display for RequestId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl FromStr for RequestId {
+    type Err = ParseRequestIdError;
+
+    fn from_str(text: &str) -> Result<Self, ParseRequestIdError> {
+        text.trim().parse().map(Self).map_err(|_| ParseRequestIdError)
+    }
+}
+
+impl From<RequestId> for String {
+    fn from(id: RequestId) -> Self {
+        id.to_string()
+    }
+}
+
+impl TryFrom<String> for RequestId {
+    type Error = ParseRequestIdError;
+
+    fn try_from(text: String) -> Result<Self, ParseRequestIdError> {
+        text.parse()
+    }
+}
+
+impl fmt::Display for ParseRequestIdError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("expected a request id that a server has made, such as 7-9f3a61c2d04be815")
+    }
+}
+
+impl std::error::Error for ParseRequestIdError {}

@@ -1,0 +1,84 @@
+//! What a program sees of its server.
+
+use super::error::ServerError;
+use super::pending::Watcher;
+use crate::thread::lock;
+use std::sync::Mutex;
+
+/// The state of a server, as it was a moment ago.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Status {
+    /// The number of this server, from 1.
+    pub id: usize,
+    /// The number of the leader, if this server hears one.
+    pub leader: Option<usize>,
+    /// The latest term that this server knows. Each term has at most one leader.
+    pub term: u64,
+    /// The term, if this server leads and has applied an entry of that term, and so all operations of earlier leaders.
+    ///
+    /// A server that is cut off or frozen learns late that another one leads. So pass the term to
+    /// [`call_as_leader`](crate::Replica::call_as_leader), or to a system that refuses lower terms than it has seen.
+    pub leading_term: Option<u64>,
+    /// The [index](crate::At::index) up to which this server has applied the log.
+    pub applied: u64,
+    /// Why the state can't be saved and loaded. The server keeps its whole log instead, and refuses writes when that is too long.
+    pub snapshot_error: Option<String>,
+    /// `Ok` if the server was stopped, and the reason if it has ended by itself.
+    pub ended: Option<Result<(), ServerError>>,
+    /// Whether the server has loaded what it can without other servers.
+    pub(crate) has_started: bool,
+}
+
+/// The latest status, and the closures that wait for another one.
+pub struct Board {
+    status: Mutex<Status>,
+    /// The closures run without the other lock, because they may ask for the status.
+    watchers: Mutex<Vec<Box<dyn Watcher<Status>>>>,
+}
+
+impl Board {
+    pub fn new(status: Status) -> Self {
+        Self { status: Mutex::new(status), watchers: Mutex::default() }
+    }
+
+    pub fn status(&self) -> Status {
+        lock(&self.status).clone()
+    }
+
+    pub fn watch(&self, mut watcher: Box<dyn Watcher<Status>>) {
+        let mut watchers = lock(&self.watchers);
+        let status = self.status();
+        if watcher.look(&status) {
+            watcher.finish();
+        } else if status.ended.is_none() {
+            // The status of an idle server doesn't change, so nothing else would drop these.
+            if watchers.len() == watchers.capacity() {
+                watchers.retain(|it| it.is_wanted());
+                let kept = watchers.len();
+                watchers.reserve(kept);
+            }
+            watchers.push(watcher);
+        }
+    }
+
+    pub fn publish(&self, status: &Status) {
+        if *lock(&self.status) == *status {
+            return;
+        }
+        lock(&self.status).clone_from(status);
+        let is_done = |it: &mut Box<dyn Watcher<Status>>| !it.is_wanted() || it.look(status);
+        let done: Vec<_> = lock(&self.watchers).extract_if(.., is_done).collect();
+        done.into_iter().for_each(Watcher::finish);
+    }
+
+    pub fn end(&self, result: Result<(), ServerError>) {
+        self.publish(&Status {
+            leader: None,
+            leading_term: None,
+            ended: Some(result),
+            ..self.status()
+        });
+        let _others = std::mem::take(&mut *lock(&self.watchers));
+    }
+}

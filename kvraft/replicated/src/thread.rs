@@ -1,0 +1,70 @@
+//! The thread on which a server runs in a program.
+
+use kvraft::rsm::checks::panic_text;
+use runtime::Stopper;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread::{self, JoinHandle};
+
+/// The log target, by which users filter.
+const LOG: &str = "kvraft_server::running";
+
+/// Enough to decode a deeply nested state in a debug build.
+const STACK_BYTES: usize = 32 << 20;
+
+/// Stops its server when it is dropped.
+pub struct ServerThread {
+    stopper: Stopper,
+    handle: Mutex<Option<JoinHandle<Result<(), String>>>>,
+}
+
+impl ServerThread {
+    /// Calls `run`, and then `on_end` with its result, or with the message of its panic.
+    pub fn start(
+        stopper: Stopper,
+        run: impl FnOnce() -> Result<(), String> + Send + 'static,
+        on_end: impl FnOnce(&Result<(), String>) + Send + 'static,
+    ) -> Result<Self, String> {
+        let handle =
+            thread::Builder::new().name("kvraft".into()).stack_size(STACK_BYTES).spawn(move || {
+                let result = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
+                    let text = panic_text(&*panic);
+                    Err(format!(
+                        "the server has panicked: {text}. The log of this program says more"
+                    ))
+                });
+                // The program may not ask for the reason.
+                let result = result
+                    .inspect_err(|why| log::error!(target: LOG, "a server has stopped: {why}"));
+                on_end(&result);
+                result
+            });
+        let handle = handle.map_err(|error| format!("can't start a thread: {error}"))?;
+        Ok(Self { stopper, handle: Mutex::new(Some(handle)) })
+    }
+
+    pub fn is_running(&self) -> bool {
+        lock(&self.handle).as_ref().is_some_and(|thread| !thread.is_finished())
+    }
+
+    /// Stops the server. The first call waits for that, and returns the result.
+    pub fn stop(&self) -> Result<(), String> {
+        self.stopper.stop();
+        // A closure of the program may own the last handle of its server.
+        #[expect(clippy::disallowed_methods, reason = "a thread can't wait for itself")]
+        let handle = lock(&self.handle).take_if(|it| it.thread().id() != thread::current().id());
+        handle.and_then(|it| it.join().ok()).unwrap_or(Ok(()))
+    }
+}
+
+impl Drop for ServerThread {
+    fn drop(&mut self) {
+        // The thread has logged the reason if it had ended.
+        let _ = self.stop();
+    }
+}
+
+/// Locks a value that stays valid if a thread panics.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,98 @@
+//! Logs the troubles of a server, each once.
+
+use crate::dispatch::Cx;
+use crate::protocol::{Protocol, Server};
+use kvraft::rsm::Service;
+use labrpc::{Instant, NodeId};
+use std::time::Duration;
+
+/// The log target, by which users filter.
+const LOG: &str = "kvraft_server::frontend";
+
+/// A warning that writes are refused is logged again only after this much time without refusals.
+const WARNING_PAUSE: Duration = Duration::from_secs(60);
+
+/// What the log says already.
+#[derive(Default)]
+pub struct Warnings {
+    /// Whether the log says that the server [has stopped](kvraft::rsm::Server::has_stopped).
+    has_logged_stop: bool,
+    /// Whether the server could not vote at the last step, because it had [lost its disk](raft::prepare_to_rejoin).
+    was_rejoining: bool,
+    /// Whether the server [had lost its state](kvraft::rsm::Server::has_lost_state) at the last step.
+    had_lost_state: bool,
+    /// The server that [needed an update](kvraft::rsm::Server::outdated) at the last step.
+    outdated: Option<NodeId>,
+    /// Until then, refused writes are not logged again: see [`WARNING_PAUSE`].
+    next_warning: Option<Instant>,
+}
+
+impl Warnings {
+    /// Logs when a server can't take its full part in the cluster.
+    pub fn log_changes<S: Service>(&mut self, server: &Server<S>) {
+        if let Some(reason) = server.server().stop_reason()
+            && !std::mem::replace(&mut self.has_logged_stop, true)
+        {
+            log::error!(target: LOG,
+                "this server takes no part in the cluster any more, because it can't read {reason}. \
+                 If the servers run different versions of the program, run the latest on all of them, \
+                 and start this one again. If it is a service of your own, its 'load' may not know what \
+                 an older version has saved: correct it, and nothing is lost"
+            );
+        }
+        let has_lost_state = server.server().has_lost_state();
+        if std::mem::replace(&mut self.had_lost_state, has_lost_state) != has_lost_state {
+            if has_lost_state {
+                log::error!(target: LOG,
+                    "the snapshot in the data folder is damaged, so this server fetches the state \
+                     from another one. Check the disk"
+                );
+            } else {
+                log::info!(target: LOG, "this server has a complete state again");
+            }
+        }
+        let rejoins = !server.server().may_vote();
+        if std::mem::replace(&mut self.was_rejoining, rejoins) != rejoins {
+            if rejoins {
+                log::warn!(target: LOG,
+                    "this server has lost an earlier folder. First it needs an answer from every other \
+                     server. Then it fetches all data, and can't vote until it has the log"
+                );
+            } else {
+                log::info!(target: LOG, "this server has the log again, and is a full member of the cluster");
+            }
+        }
+        let outdated = server.server().outdated();
+        if std::mem::replace(&mut self.outdated, outdated) != outdated
+            && let Some(other) = outdated
+        {
+            log::warn!(target: LOG,
+                "server {} gets no new data, because clients have used commands that its program doesn't know. \
+                 Update it. If it has this version already, see its log",
+                other.index() + 1
+            );
+        }
+    }
+
+    /// Logs a warning when this server leads and begins to refuse writes. The runtime warns of a
+    /// full disk.
+    pub fn log_refusals<S: Service, C: Protocol<S>>(&mut self, server: &Server<S>, cx: &Cx<'_, S>) {
+        let server = server.server();
+        if server.leading_term().is_none() {
+            return;
+        }
+        let size = C::data_size(server.service().service());
+        let reason = if let Some((size, limit)) = size.filter(|(size, limit)| size >= limit) {
+            format!("the data has {size} bytes, and --max-data is {limit}. Delete keys")
+        } else if server.is_behind(&*cx.disk) {
+            let bytes = cx.disk.raft_state_bytes();
+            format!("the log has {bytes} bytes. Clients write faster than the disk can save")
+        } else {
+            return;
+        };
+        if Some(cx.now) >= self.next_warning {
+            log::warn!(target: LOG, "writes are refused: {reason}");
+        }
+        self.next_warning = Some(cx.now + WARNING_PAUSE);
+    }
+}

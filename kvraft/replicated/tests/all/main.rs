@@ -1,0 +1,17 @@
+//! Tests of `Replica` with real servers, and of the simulation for users.
+
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "real servers need real time and sockets"
+)]
+
+mod cluster;
+mod flags;
+mod guide;
+#[path = "../../../server/tests/all/ports.rs"]
+mod ports;
+mod replica;
+mod simulation;
+mod traps;
+mod updates;

@@ -1,0 +1,135 @@
+//! Mistakes and limits get an error with their cause, and lose nothing.
+
+use crate::cluster::{Cluster, get};
+use crate::flags::{Flags, OneWay, Op};
+use replicated::{Builder, Error, Replica};
+use serde_json::Value;
+use std::net::TcpListener;
+use std::time::Duration;
+
+#[test]
+fn what_cannot_be_sent_is_refused() {
+    let cluster = Cluster::new(1);
+    let server = cluster.start(1);
+    let deep = (0..200).fold(Value::Null, |it, _| Value::Array(vec![it]));
+    for (op, cause, may_be_done) in [
+        (Op::OneWay(OneWay::Value), "unknown variant `Value`", false),
+        (Op::Set("x".repeat(5 << 20), Value::Null), "the limit is 4194304", false),
+        (Op::Set("x".into(), deep), "nested too deeply", false),
+        (Op::LongReply, "its reply can't be sent", true),
+    ] {
+        let error = server.call(op).wait().unwrap_err();
+        assert!(error.to_string().contains(cause) && error.may_be_done() == may_be_done, "{error}");
+    }
+    assert_eq!(get(server.read(Flags::clone)), Flags::default());
+}
+
+#[test]
+fn a_state_that_cannot_be_loaded_keeps_its_log() {
+    let cluster = Cluster::new(1);
+    let server = cluster.start(1);
+    get(server.call(Op::OneWayState(true)));
+    get(server.call(Op::Set("x".repeat(100_000), Value::Null)));
+    let why = get(server.wait_for_status(|it| it.snapshot_error.clone()));
+    assert!(why.contains("unknown variant `Value`"), "{why}");
+    drop(server);
+    let server = cluster.start(1);
+    assert_eq!(get(server.read(|it| it.values.len())), 1);
+    get(server.wait_for_status(|it| it.snapshot_error.clone()));
+    get(server.call(Op::OneWayState(false)));
+    get(server.wait_for_status(|it| it.snapshot_error.is_none().then_some(())));
+}
+
+#[test]
+fn a_panic_ends_the_server_with_its_message() {
+    let cluster = Cluster::new(1);
+    let server = cluster.start(1);
+    assert_eq!(server.call(Op::Panic).wait(), Err(Error::Unknown));
+    let why = get(server.wait_for_status(|it| it.ended.clone())).unwrap_err();
+    assert!(why.to_string().contains("on purpose"), "{why}");
+    assert_eq!(server.stop(), Err(why));
+}
+
+#[test]
+fn the_queue_is_bounded() {
+    let cluster = Cluster::new(2);
+    let server = cluster.start(1);
+    let count = (0..200_000).position(|_| {
+        server.call(Op::Count).wait_timeout(Duration::ZERO) == Some(Err(Error::Busy))
+    });
+    assert_eq!(count.map(|it| it / 100), Some(1_000));
+}
+
+#[test]
+fn the_timeout_includes_the_time_in_the_queue() {
+    let cluster = Cluster::new(2);
+    let start =
+        || cluster.builder(1).timeout(Duration::from_millis(300)).start(Flags::default()).unwrap();
+    let server = start();
+    assert_eq!(
+        server.call(Op::Count).wait(),
+        Err(Error::Unavailable),
+        "a new cluster lacks a server"
+    );
+    assert_eq!(get(cluster.start(2).read(|it| it.count)), 0);
+    drop(server);
+    let server = start();
+    // While the server is in this closure, the others arrive. So they are all due at the same time.
+    let (sender, receiver) = std::sync::mpsc::sync_channel(0);
+    let _busy = server.read_local(move |_| receiver.iter().count());
+    sender.send(()).unwrap();
+    let calls: Vec<_> = (0..50_000).map(|_| server.call(Op::Count)).collect();
+    let mut read = server.read(|_| ());
+    drop(sender);
+    assert_eq!(calls.into_iter().next().unwrap().wait(), Err(Error::Unavailable));
+    get(server.read_local(|_| ()));
+    assert_eq!(read.wait_timeout(Duration::ZERO), Some(Err(Error::Unavailable)));
+}
+
+#[test]
+fn start_names_what_is_wrong() {
+    let cluster = Cluster::new(3);
+    let fails = |builder: Builder<Flags>, state, cause| {
+        let why = builder.start(state).unwrap_err().to_string();
+        assert!(why.contains(cause) && !why.contains("--"), "{why}");
+    };
+    let _taken = TcpListener::bind(&cluster.peers[1]).unwrap();
+    let _running = cluster.start(3);
+    for (builder, cause) in [
+        (cluster.builder(2), "another program, perhaps an earlier server, uses it"),
+        (cluster.builder(1).data(cluster.path(3)), "another server is using"),
+        (cluster.builder(0), "the id is 0"),
+        (cluster.builder(1).election_timeout(Duration::ZERO), "`election_timeout` is 0ns"),
+        (cluster.builder(1).log_limit(1), "`log_limit` is 1 bytes"),
+        (cluster.builder(1).listen("0.0.0.0:7001"), "`Builder::certificates`"),
+        (Replica::builder(1, ["localhost"]), "not a host and port"),
+    ] {
+        fails(builder, Flags::default(), cause);
+    }
+    fails(
+        cluster.builder(1),
+        Flags { one_way: Some(OneWay::Value), ..Flags::default() },
+        "unknown variant",
+    );
+}
+
+#[test]
+fn an_empty_server_is_small_and_waits_for_its_election_timeout() {
+    let cluster = Cluster::new(1);
+    let (began, timeout) = (std::time::Instant::now(), Duration::from_millis(1_100));
+    let server = cluster
+        .builder(1)
+        .election_timeout(timeout)
+        .log_limit(1 << 30)
+        .start(Flags::default())
+        .unwrap();
+    get(server.call(Op::Count));
+    assert!(began.elapsed() >= timeout);
+    crate::cluster::wait_for_snapshot(&server);
+    drop(server);
+    let bytes: u64 = std::fs::read_dir(cluster.path(1))
+        .unwrap()
+        .map(|it| it.unwrap().metadata().unwrap().len())
+        .sum();
+    assert!(bytes < 10 << 20, "{bytes}");
+}

@@ -1,0 +1,190 @@
+//! Services of one's own: what can't be decoded, refusals, long queues, and the commands for operators.
+
+#![expect(clippy::disallowed_types, reason = "the servers are real")]
+
+use crate::machine::{succeeds, wait_for};
+use crate::ports::free_port;
+use clap::Parser;
+use kvraft::rsm::{Outcome, Service, Sessions};
+use kvraft_server::{CallError, Running, serve::Serve};
+use replicated::{At, Machine, Replica};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::time::Duration;
+
+/// `labgob` can't decode a `Value`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Texts {
+    count: u64,
+    json: Option<Value>,
+    /// It imitates a later program, which can't load the states of this one.
+    is_later: bool,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Op {
+    Add(String),
+    Set(Value),
+    SetNull,
+    Count,
+    Get,
+    Refuse,
+}
+
+impl Service for Texts {
+    type Op = Op;
+    type Reply = (u64, Option<Value>);
+
+    fn apply(&mut self, op: &Op) -> Outcome<Self::Reply> {
+        match op {
+            Op::Add(_) => self.count += 1,
+            Op::Set(_) | Op::SetNull => self.json = Some(Value::Null),
+            Op::Count => {}
+            Op::Get => return Outcome::Done((0, Some(Value::Null))),
+            Op::Refuse => return Outcome::Refused((0, None)),
+        }
+        Outcome::Done((self.count, None))
+    }
+    fn sessions(&mut self, _: &Op) -> Option<&mut Sessions<Self::Reply>> {
+        None
+    }
+    fn is_read(op: &Op) -> bool {
+        matches!(op, Op::Count | Op::Get | Op::Refuse)
+    }
+    fn save(&self) -> Vec<u8> {
+        labgob::encode(self)
+    }
+    fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
+        let loaded = Some(labgob::decode::<Self>(state)?).filter(|it| it.is_later == self.is_later);
+        loaded.map(|it| *self = it).ok_or(labgob::Error::Invalid("an old state".into()))
+    }
+}
+
+struct Cluster(tempfile::TempDir, Vec<String>);
+
+impl Cluster {
+    fn new(servers: usize) -> Self {
+        let peers = (free_port()..).take(servers).map(|port| format!("127.0.0.1:{port}"));
+        Self(tempfile::tempdir().unwrap(), peers.collect())
+    }
+
+    fn start_with(&self, id: usize, service: Texts) -> Result<Running<Texts>, String> {
+        let (peers, folder) = (self.1.join(","), self.0.path().display());
+        let arguments = format!(
+            "x --id {id} --peers {peers} --data {folder}/{id} --log-limit 64KiB --election-timeout 400ms"
+        );
+        Running::start(&Serve::parse_from(arguments.split(' ')), service)
+    }
+
+    fn start(&self, id: usize) -> Running<Texts> {
+        self.start_with(id, Texts::default()).unwrap()
+    }
+}
+
+fn count(server: &Running<Texts>) -> u64 {
+    (0..30).find_map(|_| server.call(Op::Count).ok()).expect("an answer").0
+}
+
+#[test]
+fn what_cannot_be_decoded_is_refused_with_its_cause() {
+    let cluster = Cluster::new(2);
+    let why =
+        cluster.start_with(1, Texts { json: Some(Value::Null), ..Texts::default() }).err().unwrap();
+    assert!(why.contains("the format has no type information"), "{why}");
+    let servers = [1, 2].map(|id| cluster.start(id));
+    assert_eq!(servers[0].call(Op::Set(Value::Null)), Err(CallError::BadOperation));
+    assert!(wait_for(60, || servers.iter().any(|it| it.call(Op::Get) == Err(CallError::BadReply))));
+    assert!(wait_for(60, || servers[1].begin_outcome(Op::Refuse).wait()
+        == Ok(Outcome::Refused((0, None)))));
+}
+
+#[test]
+fn only_a_snapshot_that_loads_replaces_the_log() {
+    let cluster = Cluster::new(1);
+    let server = cluster.start(1);
+    count(&server);
+    server.call(Op::Add(String::new())).unwrap();
+    succeeds(&format!("backup {}/file {}", cluster.0.path().display(), cluster.1[0]), "");
+    server.call(Op::SetNull).unwrap();
+    for _ in 1..200 {
+        server.call(Op::Add("x".repeat(20_000))).unwrap();
+    }
+    drop(server);
+    let later = cluster.start_with(1, Texts { is_later: true, ..Texts::default() }).unwrap();
+    assert!(wait_for(60, || !later.is_running()));
+    let why = later.stop().unwrap_err();
+    assert!(why.contains("an old state"), "{why}");
+    assert_eq!(count(&cluster.start(1)), 200);
+}
+
+#[test]
+fn calls_end_in_the_queue_and_a_taken_port_fails_the_start() {
+    let cluster = Cluster::new(2);
+    let taken = std::net::TcpListener::bind(&cluster.1[0]).unwrap();
+    assert!(cluster.start_with(1, Texts::default()).err().unwrap().contains("can't listen on"));
+    drop(taken);
+    let server = cluster.start(1);
+    count(&cluster.start(2));
+    let calls: Vec<_> = (0..50_000).map(|_| server.begin(Op::Add(String::new()))).collect();
+    assert!(calls.into_iter().any(|it| it.wait() == Err(CallError::NotDone)), "all have begun");
+}
+
+/// Counts deadlines.
+#[derive(Default, Serialize, Deserialize)]
+struct Alarm(Option<Duration>, u64);
+
+impl Machine for Alarm {
+    type Op = ();
+    type Reply = u64;
+    fn apply(&mut self, (): &(), at: At) -> u64 {
+        self.0 = Some(at.now + Duration::from_millis(100));
+        at.index
+    }
+    fn deadline(&self) -> Option<Duration> {
+        self.0
+    }
+    fn expire(&mut self, _: At) {
+        *self = Self(None, self.1 + 1);
+    }
+}
+
+#[test]
+fn a_replica_has_a_status_and_backups() {
+    let Cluster(folder, peers) = Cluster::new(1);
+    let (path, long) = (|name| folder.path().join(name), Duration::from_secs(60));
+    let ring = |name, count| {
+        let server = Replica::builder(1, &peers)
+            .data(path(name))
+            .timeout(long)
+            .start(Alarm::default())
+            .unwrap();
+        let index = server.call(()).wait().unwrap();
+        assert_eq!(
+            server.wait_until(move |it| (it.1 == count).then_some(())).wait_timeout(long),
+            Some(Ok(()))
+        );
+        (server, index)
+    };
+    // The new cluster has lower terms than this one.
+    ring("old", 1);
+    ring("old", 2);
+    let (server, index) = ring("old", 3);
+    succeeds(&format!("status {}", peers[0]), "leader");
+    succeeds(&format!("backup {} {}", path("file").display(), peers[0]), "");
+    drop(server);
+    replicated::restore(path("file"), path("new"), Alarm::default()).unwrap();
+    assert!(ring("new", 4).1 > index);
+}
+
+#[test]
+fn a_folder_belongs_to_one_interface() {
+    let start = |it: &Cluster| {
+        Replica::builder(1, &it.1).data(it.0.path().join("1")).start(Alarm::default())
+    };
+    let [of_service, of_machine] = [1, 1].map(Cluster::new);
+    count(&of_service.start(1));
+    assert!(start(&of_service).unwrap_err().to_string().contains("has the data of a `Service`"));
+    start(&of_machine).unwrap();
+    let why = of_machine.start_with(1, Texts::default()).err().unwrap();
+    assert!(why.contains("has the data of a `replicated::Machine`"), "{why}");
+}
