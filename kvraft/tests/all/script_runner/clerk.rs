@@ -105,7 +105,8 @@ impl ScriptRunner {
         &mut self,
         f: impl FnOnce(&mut Clerk<String, String>, &mut Context<'_, Message>) -> T,
     ) -> T {
-        let mut driver = ManualDriver::new(NodeId::new(9));
+        let mut driver =
+            ManualDriver { rng: labrpc::Rng::new(1), ..ManualDriver::new(NodeId::new(9)) };
         driver.now = self.now;
         let result = f(&mut self.clerk, &mut driver.cx());
         for (to, message) in driver.sent {

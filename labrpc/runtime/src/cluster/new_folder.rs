@@ -21,8 +21,7 @@ const NOT_READY: &str = "This folder isn't ready. Run 'kvraft restore' or 'kvraf
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// The files beside the journal that can be there after an interrupted attempt.
-const NAMES: [&str; 7] =
-    [FILE, "machine", "machine.new", "rejoining", "rejoining.new", "restored", "restored.new"];
+const NAMES: [&str; 5] = [FILE, "rejoining", "rejoining.new", "restored", "restored.new"];
 
 /// Fills the data folder of a new server. The folder must be empty or missing, unless an earlier attempt was
 /// interrupted, or a server has started there without ever joining a cluster: then it begins anew. If `fill` fails, the
@@ -83,11 +82,11 @@ fn lock_if_new(folder: &Path) -> Result<File, String> {
 /// Returns a file that must not be deleted, if there is one.
 fn first_needed_file(folder: &Path) -> io::Result<Option<PathBuf>> {
     let was_interrupted = is_not_ready(folder);
-    // `kvraft` writes the `log` of each server that it starts.
+    // `kvraft` writes the `log` of each server that it starts, and `replicated` the file `machine`.
     let was_started = was_interrupted || folder.join("format").exists();
     for path in contents(folder)? {
         let is_left = was_interrupted && (is_journal_file(&path) || is_one_of(&path, &NAMES))
-            || was_started && path.ends_with("log")
+            || was_started && is_one_of(&path, &["log", "machine", "machine.new"])
             || path.ends_with("cluster.new");
         if !is_left && !is_unused_file(&path)? {
             return Ok(Some(path));

@@ -108,7 +108,8 @@ impl goldenscript::Runner for ScriptRunner {
 impl ScriptRunner {
     fn step(&mut self, f: impl FnOnce(&mut Clerk, &mut Context<'_, Msg>)) {
         // Each step gets the same random numbers.
-        let mut driver = ManualDriver { now: self.now, ..ManualDriver::new(ME) };
+        let mut driver =
+            ManualDriver { now: self.now, rng: labrpc::Rng::new(1), ..ManualDriver::new(ME) };
         f(&mut self.clerk, &mut driver.cx());
         for message in self.script.record(&mut driver) {
             let Message::Store(ClientMessage::Request(it)) = message else {

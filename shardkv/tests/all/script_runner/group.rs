@@ -74,7 +74,8 @@ pub struct ScriptRunner {
 
 impl Default for ScriptRunner {
     fn default() -> Self {
-        let mut driver = ManualDriver::new(NodeId::new(10));
+        let mut driver =
+            ManualDriver { rng: labrpc::Rng::new(1), ..ManualDriver::new(NodeId::new(10)) };
         let server = boot(&mut driver, None);
         Self { server, driver, script: Script::new(), installs: Default::default() }
     }
