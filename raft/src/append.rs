@@ -128,12 +128,14 @@ impl Node {
                         cx.note("dropped several terms", format_args!("{term} to {}", last.term));
                     }
                     self.log.truncate(index);
+                    self.drop_lists(index);
                 }
                 None => {}
             }
             self.log.push(entry.term);
             // On disk, writing a record removes all records after it.
             cx.disk.append(index.get(), entry.record);
+            self.on_record(index, entry.record);
         }
         if !request.entries.is_empty() && self.log.last() == last_before {
             cx.note("entries already in log", format_args!("up to {index}"));

@@ -1,6 +1,7 @@
 //! The interface between Raft, the service above it and the tests. Any Raft can implement it: this
 //! one, a student's, or a broken one.
 
+use crate::members::{Change, ChangeError, Members};
 use crate::types::{Config, Index, LogId, NotLeader, ReadId, Status, Term};
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Persister, Wire};
@@ -40,7 +41,8 @@ pub trait Consensus: Sized + Clone {
     const SHOWS_SNAPSHOTS: bool = false;
 
     /// Starts a server from its disk, which is empty the first time. `peers` lists all servers of
-    /// the cluster, this one included, in the same order on every server.
+    /// the cluster, this one included, in the same order on every server. They stay the same after a
+    /// [change](Consensus::change), and are empty for a server that one has added.
     fn boot(cx: &mut Context<'_, Self::Message>, peers: &[NodeId], config: Config) -> Self;
 
     /// Handles a message.
@@ -163,6 +165,59 @@ pub trait Consensus: Sized + Clone {
     /// tests skip the checks that need it. A graded submission must return a view.
     fn view(&self) -> Option<&dyn View> {
         None
+    }
+
+    // ---- changes of the servers, which the labs don't need ------------------------------------
+
+    /// Returns the list of servers as of an entry, or of the snapshot if that is later. The list of the last entry counts.
+    /// Returns `None` before the first change.
+    fn members(&self, at: Index) -> Option<&Members> {
+        let _ = at;
+        None
+    }
+
+    /// Does what [`propose`](Consensus::propose) does, with an entry that also changes the list. `version` must be that of the
+    /// latest list, or 0. A leader learns which followers keep up after the first call, so repeat a refused change later.
+    fn change(
+        &mut self,
+        cx: &mut Context<'_, Self::Message>,
+        version: u64,
+        change: &Change,
+        command: &[u8],
+    ) -> Result<LogId, ChangeError> {
+        let _ = (cx, version, change, command);
+        Err(ChangeError::Unsupported)
+    }
+
+    /// Begins an election now, without a pre-vote, if this server is a follower that votes. A leader asks for that to hand over
+    /// (the dissertation, section 3.10). Does nothing by default.
+    fn stand(&mut self, cx: &mut Context<'_, Self::Message>) {
+        let _ = cx;
+    }
+
+    /// Returns this leader, and the followers that have what was committed a second ago.
+    #[doc(hidden)]
+    fn keeping_up(&mut self, _now: Instant) -> Vec<NodeId> {
+        Vec::new()
+    }
+
+    /// Replaces the list of the snapshot in a message, and returns the old one. [`snapshot_in`](Consensus::snapshot_in) needs
+    /// a message without a list.
+    #[doc(hidden)]
+    fn replace_list(_message: &mut Self::Message, _list: Option<&Members>) -> Option<Members> {
+        None
+    }
+
+    /// Returns what `Serialize` leaves out. It is empty until a change has been tried.
+    #[doc(hidden)]
+    fn rest_of_memory(&self) -> Vec<u8> {
+        Vec::new()
+    }
+
+    /// Completes a server that was decoded.
+    #[doc(hidden)]
+    fn resume(&mut self, _rest_of_memory: &[u8]) -> Result<(), labgob::Error> {
+        Ok(())
     }
 }
 

@@ -57,7 +57,7 @@ impl PreCandidate {
 
     /// Returns whether a majority of all servers, including this one, agrees.
     pub fn has_majority(&self, node: &Node) -> bool {
-        1 + self.agreed.iter().filter(|agreed| **agreed).count() >= node.quorum()
+        node.is_majority(|slot| self.agreed[slot])
     }
 
     /// Repeats the question to all peers that have not agreed. They may have lost the leader by
@@ -77,8 +77,7 @@ impl PreCandidate {
 
 fn request_pre_vote(node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
     let request = PreVote { term: node.term(), last: node.log.last() };
-    cx.send(node.peers[slot], Message::PreVote(request));
-    node.timers.resend[slot] = cx.now + node.config.heartbeat;
+    ask_voter(node, cx, slot, Message::PreVote(request));
 }
 
 /// The state of a candidate in its current election.
@@ -106,8 +105,7 @@ impl Candidate {
     /// Returns whether a majority of all servers voted for this candidate, which has also voted for
     /// itself.
     pub fn has_won(&self, node: &Node) -> bool {
-        let granted = self.votes.iter().filter(|vote| **vote == Some(true));
-        1 + granted.count() >= node.quorum()
+        node.is_majority(|slot| self.votes[slot] == Some(true))
     }
 
     /// Repeats the request to each peer that has not replied: "Servers retry RPCs if they do not
@@ -128,7 +126,13 @@ impl Candidate {
 
 fn request_vote(node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
     let request = RequestVote { term: node.term(), last: node.log.last() };
-    cx.send(node.peers[slot], Message::RequestVote(request));
+    ask_voter(node, cx, slot, Message::RequestVote(request));
+}
+
+fn ask_voter(node: &mut Node, cx: &mut Cx<'_>, slot: usize, request: Message) {
+    if node.lists.votes(slot) {
+        cx.send(node.peers[slot], request);
+    }
     node.timers.resend[slot] = cx.now + node.config.heartbeat;
 }
 
@@ -193,7 +197,6 @@ impl Node {
     /// Returns whether a majority has replied to this leader within the longest election timeout.
     pub fn has_quorum(&self, now: Instant) -> bool {
         let limit = self.config.election_timeout.end;
-        let replied = self.timers.replied.iter().filter(|at| now.since(**at) < limit);
-        1 + replied.count() >= self.quorum()
+        self.is_majority(|slot| now.since(self.timers.replied[slot]) < limit)
     }
 }

@@ -8,8 +8,11 @@
 use crate::acknowledged::Acknowledged;
 use crate::consensus::{Applied, Consensus, View};
 use crate::election::{Candidate, PreCandidate};
+use crate::encodings::{put_list, take_list};
+use crate::lists::Lists;
+use crate::members::{Change, ChangeError, Members};
 use crate::message::Message;
-use crate::node::{Cx, Node, Timers};
+use crate::node::{Cx, NEVER, Node, Timers};
 use crate::rejoin::Rejoining;
 use crate::replication::Leader;
 use crate::storage::{self, Forgotten};
@@ -20,6 +23,9 @@ use labrpc::{Instant, Kind, NodeId, Persister, Wire};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
+
+/// Stands for a server that this one doesn't know yet. Its requests need no slot.
+const NO_SLOT: usize = usize::MAX;
 
 /// A Raft server: the reference implementation of [`Consensus`].
 ///
@@ -101,6 +107,10 @@ impl Raft {
         if !node.may_vote() {
             return node.reset_election_timer(cx);
         }
+        if !node.is_voter() {
+            node.leader_lost = true;
+            return node.reset_election_timer(cx);
+        }
         if !node.config.pre_vote {
             return self.become_candidate(cx);
         }
@@ -146,25 +156,19 @@ impl Raft {
         &mut self,
         cx: &mut Cx<'_>,
         from: NodeId,
-        message: Message,
+        mut message: Message,
     ) -> Result<(), InvalidMessage> {
-        let slot = self.node.validate(from, &message)?;
-        match (&message, &mut self.role) {
-            (Message::RejoinReply(reply), Role::Rejoining(rejoining)) => {
-                if let Some(term) = rejoining.on_reply(slot, reply) {
-                    self.node.hard_state.forgotten = Forgotten::Before(term);
-                    self.become_follower(cx, term);
-                    self.node.await_leader(cx);
-                }
+        let list = take_list(&mut message);
+        let slot = match self.node.validate(from, &message)? {
+            Some(slot) => slot,
+            // Before a restart, this server may have asked one that its lists lack now.
+            None if message.kind() == Kind::Reply || matches!(message, Message::Rejoin(_)) => {
                 return Ok(());
             }
-            (Message::RejoinReply(_), _) | (_, Role::Rejoining(_)) => return Ok(()),
-            (Message::Rejoin(request), _) => {
-                self.node.acknowledged.on_new_disk(slot);
-                self.node.on_rejoin(cx, from, request);
-                return Ok(());
-            }
-            _ => {}
+            None => NO_SLOT,
+        };
+        if self.handle_rejoin(cx, from, slot, &message) {
+            return Ok(());
         }
         let term = message.term();
         // "If RPC request or response contains term T > currentTerm: set currentTerm = T, convert
@@ -205,7 +209,7 @@ impl Raft {
                 if is_current {
                     self.recognise_leader(cx, from)?;
                 }
-                self.node.on_install_snapshot(cx, from, &request)?;
+                self.node.on_install_snapshot(cx, from, &request, list)?;
             }
             Message::InstallSnapshotReply(reply) => {
                 if let (true, Role::Leader(leader), Some(matched)) =
@@ -221,6 +225,32 @@ impl Raft {
             Message::PreVoteReply(_) | Message::Rejoin(_) | Message::RejoinReply(_) => {}
         }
         Ok(())
+    }
+
+    /// Handles a message if this server or its sender has lost its disk. Returns whether it has.
+    fn handle_rejoin(
+        &mut self,
+        cx: &mut Cx<'_>,
+        from: NodeId,
+        slot: usize,
+        message: &Message,
+    ) -> bool {
+        match (message, &mut self.role) {
+            (Message::RejoinReply(reply), Role::Rejoining(rejoining)) => {
+                if let Some(term) = rejoining.on_reply(slot, reply) {
+                    self.node.hard_state.forgotten = Forgotten::Before(term);
+                    self.become_follower(cx, term);
+                    self.node.await_leader(cx);
+                }
+            }
+            (Message::RejoinReply(_), _) | (_, Role::Rejoining(_)) => {}
+            (Message::Rejoin(request), _) => {
+                self.node.acknowledged.on_new_disk(slot);
+                self.node.on_rejoin(cx, from, request);
+            }
+            _ => return false,
+        }
+        true
     }
 
     fn on_pre_vote_granted(&mut self, cx: &mut Cx<'_>, slot: usize) {
@@ -296,7 +326,8 @@ impl Consensus for Raft {
     const SHOWS_SNAPSHOTS: bool = true;
 
     fn boot(cx: &mut Cx<'_>, peers: &[NodeId], config: Config) -> Self {
-        assert!(peers.contains(&cx.me), "{} is not in the cluster {peers:?}", cx.me);
+        let is_added = peers.is_empty();
+        assert!(is_added || peers.contains(&cx.me), "{} is not in the cluster {peers:?}", cx.me);
         assert!((1..=1024).contains(&config.max_entries), "max_entries out of range: {config:?}");
         assert!((1..=64).contains(&config.max_in_flight), "max_in_flight out of range: {config:?}");
         assert!(
@@ -315,6 +346,7 @@ impl Consensus for Raft {
             round: cx.now,
             awaits_since: cx.now,
             replied: times,
+            paces: Vec::new(),
         };
         // After a restart, only the entries in the snapshot are known to be committed. A leader
         // will report later commits.
@@ -334,8 +366,10 @@ impl Consensus for Raft {
             finished_reads: VecDeque::new(),
             refused: 0,
             acknowledged: Acknowledged::default(),
+            lists: Lists::default(),
             timers,
         };
+        node.load_lists(cx.disk, is_added);
         node.await_leader(cx);
         if node.term() == Term::default() {
             node.timers.election = node.timers.election + node.config.first_election_delay;
@@ -402,7 +436,7 @@ impl Consensus for Raft {
             Role::Leader(leader) => {
                 let round = leader.reads.is_round_open().then_some(*round);
                 let batch = leader.has_batch(&self.node).then_some(Instant::ZERO);
-                resend.iter().copied().chain(round).chain(batch).min()
+                resend.iter().copied().chain(round).chain(batch).min().filter(|at| *at != NEVER)
             }
         }
     }
@@ -491,6 +525,64 @@ impl Consensus for Raft {
 
     fn view(&self) -> Option<&dyn View> {
         Some(self)
+    }
+
+    fn members(&self, at: Index) -> Option<&Members> {
+        self.node.lists.at(at.max(self.node.log.last_included().index))
+    }
+
+    fn change(
+        &mut self,
+        cx: &mut Cx<'_>,
+        version: u64,
+        change: &Change,
+        command: &[u8],
+    ) -> Result<LogId, ChangeError> {
+        if !self.node.may_change() {
+            return Err(ChangeError::Unsupported);
+        }
+        let Role::Leader(leader) = &mut self.role else {
+            return Err(ChangeError::NotLeader(self.not_leader()));
+        };
+        let list = self.node.next_list(cx.now, version, change)?;
+        let id = leader.on_change(&mut self.node, cx, &list, command);
+        self.check();
+        Ok(id)
+    }
+
+    fn stand(&mut self, cx: &mut Cx<'_>) {
+        if self.role == Role::Follower && self.node.may_vote() && self.node.is_voter() {
+            self.become_candidate(cx);
+            self.check();
+        }
+    }
+
+    fn keeping_up(&mut self, now: Instant) -> Vec<NodeId> {
+        self.node.keeping_up(now)
+    }
+
+    fn replace_list(message: &mut Message, list: Option<&Members>) -> Option<Members> {
+        let old = take_list(message);
+        if let Some(list) = list {
+            put_list(message, list);
+        }
+        old
+    }
+
+    fn rest_of_memory(&self) -> Vec<u8> {
+        let (lists, paces) = (&self.node.lists, &self.node.timers.paces);
+        if *lists == Lists::default() && paces.is_empty() {
+            Vec::new()
+        } else {
+            labgob::encode(&(lists, paces))
+        }
+    }
+
+    fn resume(&mut self, rest_of_memory: &[u8]) -> Result<(), labgob::Error> {
+        if !rest_of_memory.is_empty() {
+            (self.node.lists, self.node.timers.paces) = labgob::decode(rest_of_memory)?;
+        }
+        Ok(())
     }
 }
 

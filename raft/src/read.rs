@@ -98,6 +98,10 @@ impl Reads {
         Self { unfinished: VecDeque::new(), round: 0, confirmed: 0, replied: vec![0; peers] }
     }
 
+    pub fn resize(&mut self, peers: usize) {
+        self.replied.resize(peers, 0);
+    }
+
     /// Returns the number of the latest round. Every append carries this number.
     pub fn round(&self) -> u64 {
         self.round
@@ -117,7 +121,7 @@ impl Reads {
     pub fn add(&mut self, node: &mut Node, cx: &mut Cx<'_>) -> ReadId {
         node.reads_taken += 1;
         let id = ReadId::new(node.reads_taken);
-        let index = has_committed_in_term(node).then_some(node.commit_index);
+        let index = node.has_committed_in_term().then_some(node.commit_index);
         if index.is_none() {
             cx.note("read waits for a commit", format_args!("in {}", node.term()));
         }
@@ -164,8 +168,7 @@ impl Reads {
     /// Returns whether the leader and the followers that have replied to the latest round are a
     /// majority.
     fn has_majority(&self, node: &Node) -> bool {
-        let replied = self.replied.iter().filter(|&&replied| replied >= self.round);
-        1 + replied.count() >= node.quorum()
+        node.is_majority(|slot| self.replied[slot] >= self.round)
     }
 
     /// Sets the read index of the reads that were waiting for the first commit of the term. Call
@@ -219,13 +222,8 @@ impl Reads {
         assert!(last.round <= round + u64::from(may_wait), "{last:?} in {round}");
         assert!(first.round > *confirmed || first.index.is_none(), "{first:?} should be finished");
         for read in [first, last] {
-            assert!(read.index.is_some() == has_committed_in_term(node), "wrong index: {read:?}");
+            assert!(read.index.is_some() == node.has_committed_in_term(), "wrong index: {read:?}");
             assert!(read.index <= Some(node.commit_index), "{read:?} > {}", node.commit_index);
         }
     }
-}
-
-/// Returns whether this server knows that an entry of the current term is committed.
-fn has_committed_in_term(node: &Node) -> bool {
-    node.log.term_at(node.commit_index) == Some(node.term())
 }

@@ -34,12 +34,15 @@
 //! without entries at `matchIndex`, which also carries the commit index. The reply to a heartbeat
 //! tells the leader nothing new and triggers no further message.
 
+mod changes;
+
 use crate::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Entries, Message};
 use crate::node::{Cx, Node, Timers};
 use crate::read::Reads;
 use crate::storage;
 use crate::types::{COMMAND_LIMIT, Config, Index, LogId, ReadId, Term};
 use crate::validation::InvalidMessage;
+use changes::last_for;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
@@ -83,6 +86,8 @@ enum ProgressState {
         resent: bool,
     },
     Installing,
+    /// The server isn't in the list, and gets nothing.
+    Outside,
 }
 
 /// An `AppendEntries` request with entries.
@@ -106,10 +111,10 @@ impl Progress {
     }
 
     /// Returns whether there are entries that can be sent to this follower now.
-    fn has_unsent(&self, node: &Node) -> bool {
+    fn has_unsent(&self, node: &Node, slot: usize) -> bool {
         let ProgressState::Streaming { in_flight, .. } = &self.state else { return false };
         let last_sent = in_flight.back().map_or(self.match_index, |append| append.last);
-        last_sent < node.log.last().index
+        last_sent < last_for(node, slot)
             && in_flight.len() < node.config.max_in_flight
             && total_bytes(in_flight) <= IN_FLIGHT_LIMIT
     }
@@ -124,16 +129,10 @@ impl Leader {
     /// "Upon election: send initial empty `AppendEntries` RPCs (heartbeat) to each server" (figure
     /// 2). What the leader knew about its followers in an earlier term may no longer be true.
     pub fn new(node: &mut Node, cx: &mut Cx<'_>) -> Self {
-        let prev = node.log.last().index;
-        let state = ProgressState::Probing { prev };
-        let followers =
-            vec![Progress { match_index: Index::BEFORE_FIRST, state }; node.peers.len()];
-        let mut leader =
-            Self { followers, reads: Reads::new(node.peers.len()), record: Vec::new() };
+        let mut leader = Self { followers: Vec::new(), reads: Reads::new(0), record: Vec::new() };
         node.timers.replied.fill(cx.now);
-        for slot in 0..node.peers.len() {
-            leader.probe(node, cx, slot, prev);
-        }
+        node.timers.paces.clear();
+        leader.follow_list(node, cx);
         leader
     }
 
@@ -173,8 +172,16 @@ impl Leader {
 
     /// Returns whether commands or reads wait for the next wake-up: see `Config::batching`.
     pub fn has_batch(&self, node: &Node) -> bool {
-        let has_unsent = |follower: &Progress| follower.has_unsent(node);
-        node.config.batching && (self.reads.needs_round() || self.followers.iter().any(has_unsent))
+        let has_unsent = |(slot, follower): (_, &Progress)| follower.has_unsent(node, slot);
+        // A commit lets entries go to learners.
+        (node.config.batching || node.lists.without_vote > 0)
+            && (self.reads.needs_round() || self.followers.iter().enumerate().any(has_unsent))
+    }
+
+    /// Returns the commit index and the round that each append carries.
+    #[inline]
+    fn news(&self, node: &Node) -> (Index, u64) {
+        (self.announced_commit(node), self.reads.round())
     }
 
     /// Sends new commands, and starts a round for new reads.
@@ -187,7 +194,8 @@ impl Leader {
 
     /// Sends the entries that the follower lacks, as far as `Config::max_in_flight` allows.
     fn maybe_append(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
-        while self.followers[slot].has_unsent(node) {
+        while self.followers[slot].has_unsent(node, slot) {
+            let news = self.news(node);
             let Progress { match_index, state } = &mut self.followers[slot];
             let ProgressState::Streaming { in_flight, .. } = state else { return };
             let prev = in_flight.back().map_or(*match_index, |append| append.last);
@@ -195,8 +203,7 @@ impl Leader {
                 // The next entries are no longer in the log.
                 return self.install(node, cx, slot);
             };
-            let (max_entries, round) = (node.config.max_entries, self.reads.round());
-            in_flight.push_back(send_append(node, cx, slot, prev, max_entries, round));
+            in_flight.push_back(send_append(node, cx, slot, prev, node.config.max_entries, news));
             node.await_reply(cx, slot, node.config.retry, total_bytes(in_flight));
         }
     }
@@ -205,7 +212,7 @@ impl Leader {
     /// has discarded `prev`.
     fn probe(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize, prev: Index) {
         let prev = node.log.id_at(prev).unwrap_or_else(|| node.log.earliest());
-        send_append(node, cx, slot, prev, 0, self.reads.round());
+        send_append(node, cx, slot, prev, 0, self.news(node));
         self.followers[slot].state = ProgressState::Probing { prev: prev.index };
     }
 
@@ -248,12 +255,14 @@ impl Leader {
     /// next heartbeat or probe, but doesn't delay the retry of entries or of a snapshot.
     fn send_round(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
         let follower = &self.followers[slot];
-        if let ProgressState::Probing { prev } = follower.state {
-            return self.probe(node, cx, slot, prev);
+        match follower.state {
+            ProgressState::Probing { prev } => return self.probe(node, cx, slot, prev),
+            ProgressState::Outside => return,
+            _ => {}
         }
         let is_idle = follower.is_idle();
         let prev = node.log.id_at(follower.match_index).unwrap_or_else(|| node.log.earliest());
-        send_append(node, cx, slot, prev, 0, self.reads.round());
+        send_append(node, cx, slot, prev, 0, self.news(node));
         if !is_idle {
             let Timers { resend, give_up, .. } = &mut node.timers;
             resend[slot] = resend[slot].min(give_up[slot]);
@@ -267,7 +276,7 @@ impl Leader {
             let sent = in_flight.back().map_or(follower.match_index, |append| append.last);
             let Some(prev) = node.log.id_at(sent) else { continue };
             let resend = node.timers.resend[slot];
-            send_append(node, cx, slot, prev, 0, self.reads.round());
+            send_append(node, cx, slot, prev, 0, self.news(node));
             node.timers.resend[slot] = resend;
         }
     }
@@ -293,12 +302,13 @@ impl Leader {
         let match_index = *match_index;
         match state {
             &mut ProgressState::Probing { prev } => self.probe(node, cx, slot, prev),
+            ProgressState::Outside => {}
             ProgressState::Installing => self.probe(node, cx, slot, match_index),
             ProgressState::Streaming { in_flight, resent } => match in_flight.back() {
                 None => {
                     let prev =
                         node.log.id_at(match_index).expect("an idle follower has all entries");
-                    send_append(node, cx, slot, prev, 0, self.reads.round());
+                    send_append(node, cx, slot, prev, 0, self.news(node));
                 }
                 Some(_) if !*resent => {
                     cx.note("resent entries", format_args!("to {}", node.peers[slot]));
@@ -376,8 +386,10 @@ impl Leader {
         if index > node.log.last().index {
             return Err(InvalidMessage::ImpossibleReply);
         }
+        node.note_pace(slot, index, cx.now);
         let follower = &mut self.followers[slot];
         match &mut follower.state {
+            ProgressState::Outside => return Ok(()),
             ProgressState::Probing { .. } | ProgressState::Installing => {
                 follower.start_streaming(index);
             }
@@ -452,7 +464,8 @@ impl Leader {
     fn maybe_commit(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
         let matches =
             || self.followers.iter().map(|f| f.match_index).chain([node.log.last().index]);
-        let on_majority = |n: &Index| matches().filter(|index| index >= n).count() >= node.quorum();
+        let on_majority =
+            |n: &Index| node.is_majority(|slot| self.followers[slot].match_index >= *n);
         let uncommitted = matches().filter(|index| *index > node.commit_index);
         let Some(by_majority) = uncommitted.filter(on_majority).max() else { return };
         if node.log.term_at(by_majority) == Some(node.term()) {
@@ -488,12 +501,12 @@ fn send_append(
     slot: usize,
     prev: LogId,
     max_entries: usize,
-    round: u64,
+    (commit, round): (Index, u64),
 ) -> Append {
     let Config { max_append_bytes, heartbeat, .. } = node.config;
     let mut entries = Entries::default();
     let mut last = prev.index;
-    let end = node.log.last().index.get().min(last.get() + max_entries as u64);
+    let end = last_for(node, slot).get().min(last.get() + max_entries as u64);
     for index in Index::span(last.next(), Index::new(end)) {
         let record = cx.disk.record(index.get());
         if entries.is_empty() {
@@ -506,7 +519,7 @@ fn send_append(
         last = index;
     }
     node.timers.resend[slot] = cx.now + heartbeat;
-    let (commit, bytes) = (node.commit_index, entries.size_with(&[]));
+    let bytes = entries.size_with(&[]);
     let request = AppendEntries { term: node.term(), prev, entries, commit, round };
     cx.send(node.peers[slot], Message::AppendEntries(request));
     Append { last, bytes }

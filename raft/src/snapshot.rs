@@ -1,6 +1,8 @@
 //! Log compaction (lab 2D; section 7).
 
+use crate::encodings::put_list;
 use crate::log::Log;
+use crate::members::Members;
 use crate::message::{InstallSnapshot, InstallSnapshotReply, Message};
 use crate::node::{Cx, Node};
 use crate::storage;
@@ -29,8 +31,10 @@ impl Node {
         }
         let last =
             self.log.id_at(up_to).expect("the log knows the snapshot's last entry and later ones");
-        storage::save_snapshot(cx.disk, last, state);
+        let list = self.lists.at(up_to).cloned();
+        storage::save_snapshot(cx.disk, last, list.as_ref(), state);
         storage::compact(cx.disk, &mut self.log, last, &self.config);
+        self.on_snapshot(up_to, list);
         cx.note("snapshot", format_args!("up to {last}, {} bytes", state.len()));
     }
 
@@ -41,7 +45,11 @@ impl Node {
         cx.note("sent snapshot", format_args!("up to {last} to {}", self.peers[slot]));
         let request = InstallSnapshot { term: self.term(), last, state };
         self.await_reply(cx, slot, self.config.heartbeat, bytes);
-        cx.send(self.peers[slot], Message::InstallSnapshot(request));
+        let mut message = Message::InstallSnapshot(request);
+        if let Some(list) = self.lists.at(last.index) {
+            put_list(&mut message, list);
+        }
+        cx.send(self.peers[slot], message);
     }
 
     /// Handles an `InstallSnapshot` RPC (figure 13, receiver implementation).
@@ -50,6 +58,7 @@ impl Node {
         cx: &mut Cx<'_>,
         from: NodeId,
         request: &InstallSnapshot,
+        list: Option<Members>,
     ) -> Result<(), InvalidMessage> {
         let matched = if request.term < self.term() {
             None
@@ -61,7 +70,7 @@ impl Node {
             // Terms never decrease along a log, and every leader has all committed entries.
             return Err(InvalidMessage::ConflictWithCommitted);
         } else {
-            self.install(cx, request);
+            self.install(cx, request, list);
             Some(request.last.index)
         };
         let reply = InstallSnapshotReply { term: self.term(), matched };
@@ -69,10 +78,10 @@ impl Node {
         Ok(())
     }
 
-    fn install(&mut self, cx: &mut Cx<'_>, request: &InstallSnapshot) {
+    fn install(&mut self, cx: &mut Cx<'_>, request: &InstallSnapshot, list: Option<Members>) {
         let last = request.last;
         // The snapshot is written before the log that it replaces is dropped: see `storage`.
-        storage::save_snapshot(cx.disk, last, &request.state);
+        storage::save_snapshot(cx.disk, last, list.as_ref(), &request.state);
         if self.log.term_at(last.index) == Some(last.term) {
             // "If existing log entry has same index and term as snapshot's last included entry,
             // retain log entries following it and reply": they may have been acknowledged.
@@ -84,7 +93,9 @@ impl Node {
         } else {
             storage::discard_log(cx.disk, last);
             self.log = Log::new(last.index.next(), last);
+            self.drop_lists(last.index);
         }
+        self.on_snapshot(last.index, list);
         self.commit_up_to(cx, last.index);
         cx.note("installed snapshot", format_args!("up to {last}"));
     }

@@ -6,6 +6,8 @@
 //! | record *i* | entry *i*: its term, then the command | [`encode_entry`] |
 //! | snapshot | the last entry that it covers, then the service's state | [`save_snapshot`] |
 //!
+//! A record and a snapshot can begin with a list of servers: see `encodings`.
+//!
 //! # The order of writes
 //!
 //! A crash can come between any two writes of a step, so a server must be able to boot when only
@@ -26,7 +28,9 @@
 //! `commitIndex` and `lastApplied` are not written. After a restart the service first gets the
 //! snapshot, if there is one. Later entries follow when a leader says that they are committed.
 
+use crate::encodings::{split_list, write_list};
 use crate::log::Log;
+use crate::members::Members;
 use crate::types::{Config, Index, LogId, Term};
 use labrpc::{NodeId, Persister};
 use serde::{Deserialize, Serialize};
@@ -93,9 +97,15 @@ pub struct Entry<'a> {
 impl<'a> Entry<'a> {
     #[inline]
     pub(crate) fn decode(record: &'a [u8]) -> Option<Self> {
-        let (term, command) = labgob::decode_number(record)?;
+        let (term, command) = labgob::decode_number(record).or_else(|| after_list(record))?;
         Some(Self { term: Term::new(term), command, record })
     }
+}
+
+#[cold]
+#[inline(never)]
+fn after_list(record: &[u8]) -> Option<(u64, &[u8])> {
+    labgob::decode_number(split_list(record)?.1)
 }
 
 /// Shows at most 32 bytes of the command.
@@ -122,8 +132,16 @@ pub(crate) fn read_entry(disk: &dyn Persister, index: u64) -> Entry<'_> {
     Entry::decode(disk.record(index)).expect("a record on disk is an entry")
 }
 
-pub(crate) fn save_snapshot(disk: &mut dyn Persister, last: LogId, state: &[u8]) {
+pub(crate) fn save_snapshot(
+    disk: &mut dyn Persister,
+    last: LogId,
+    list: Option<&Members>,
+    state: &[u8],
+) {
     let mut bytes = Vec::with_capacity(state.len() + 18);
+    if let Some(list) = list {
+        write_list(list, &mut bytes);
+    }
     labgob::encode_into(&last, &mut bytes);
     bytes.extend_from_slice(state);
     disk.save_snapshot(&bytes);
@@ -148,7 +166,7 @@ pub(crate) fn save_snapshot(disk: &mut dyn Persister, last: LogId, state: &[u8])
 pub fn restore(disk: &mut dyn Persister, last: LogId, state: &[u8]) {
     assert!(disk.state().is_empty() && disk.log() == (1..1), "this server has run");
     save_hard_state(disk, HardState { term: last.term, ..HardState::default() });
-    save_snapshot(disk, last, state);
+    save_snapshot(disk, last, None, state);
     discard_log(disk, last);
 }
 
@@ -159,6 +177,7 @@ pub(crate) fn read_snapshot(disk: &dyn Persister) -> Option<(LogId, &[u8])> {
     if bytes.is_empty() {
         return None;
     }
+    let bytes = split_list(bytes).map_or(bytes, |it| it.1);
     Some(labgob::decode_prefix(bytes).expect("a snapshot on disk begins with its last entry"))
 }
 

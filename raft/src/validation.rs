@@ -49,10 +49,16 @@ const HIGHEST: u64 = u64::MAX / 4;
 
 impl Node {
     /// Checks everything about a message that doesn't depend on this server's log. Returns the
-    /// sender's slot, which is its position in `peers`.
-    pub fn validate(&self, from: NodeId, message: &Message) -> Result<usize, InvalidMessage> {
+    /// sender's slot, which is its position in `peers`. If the servers can change, any server may send requests.
+    pub fn validate(
+        &self,
+        from: NodeId,
+        message: &Message,
+    ) -> Result<Option<usize>, InvalidMessage> {
         let slot = self.peers.iter().position(|&peer| peer == from);
-        let slot = slot.ok_or(InvalidMessage::UnknownSender)?;
+        if slot.is_none() && (from == self.me || !self.may_change()) {
+            return Err(InvalidMessage::UnknownSender);
+        }
         let term = message.term();
         // Before the first election, servers are in term 0. So is a server that has lost its disk.
         let may_be_first = matches!(

@@ -7,6 +7,7 @@ mod macros;
 #[path = "../../../labgob/tests/all/properties.rs"]
 mod properties;
 
+mod changes;
 mod driver;
 mod first_leader;
 mod hostile;

@@ -323,9 +323,8 @@ fn read<S: Service>(bytes: &[u8]) -> Result<(Recording<'_>, Setup), String> {
     let recording = Recording::read(bytes)?;
     let setup: Setup =
         labgob::decode(&recording.start.setup).map_err(|error| format!("its setup: {error}"))?;
-    let (me, servers) = (recording.start.me, setup.servers);
-    if me.index() >= usize::from(servers) {
-        return Err(format!("it is of {me}, but the cluster has only {servers} servers"));
+    if recording.start.me.index() >= u16::MAX.into() {
+        return Err(format!("it is of {}, which no cluster has", recording.start.me));
     }
     match setup.other_service::<S>() {
         Some(other) => Err(format!("this is the recording of another service, {other}")),

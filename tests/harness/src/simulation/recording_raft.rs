@@ -103,6 +103,47 @@ impl<R: Consensus> Consensus for RecordingRaft<R> {
         self.raft.view()
     }
 
+    fn announce_commit(&mut self, cx: &mut Context<'_, R::Message>) {
+        self.raft.announce_commit(cx);
+    }
+
+    fn members(&self, at: Index) -> Option<&raft::Members> {
+        self.raft.members(at)
+    }
+
+    fn change(
+        &mut self,
+        cx: &mut Context<'_, R::Message>,
+        version: u64,
+        change: &raft::Change,
+        command: &[u8],
+    ) -> Result<LogId, raft::ChangeError> {
+        self.raft.change(cx, version, change, command)
+    }
+
+    fn stand(&mut self, cx: &mut Context<'_, R::Message>) {
+        self.raft.stand(cx);
+    }
+
+    fn keeping_up(&mut self, now: Instant) -> Vec<NodeId> {
+        self.raft.keeping_up(now)
+    }
+
+    fn replace_list(
+        message: &mut R::Message,
+        list: Option<&raft::Members>,
+    ) -> Option<raft::Members> {
+        R::replace_list(message, list)
+    }
+
+    fn rest_of_memory(&self) -> Vec<u8> {
+        self.raft.rest_of_memory()
+    }
+
+    fn resume(&mut self, rest_of_memory: &[u8]) -> Result<(), labgob::Error> {
+        self.raft.resume(rest_of_memory)
+    }
+
     fn snapshot_in(message: &mut R::Message) -> Option<(Term, &mut LogId, &mut Bytes)> {
         R::snapshot_in(message)
     }

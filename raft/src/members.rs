@@ -1,0 +1,149 @@
+//! The list of a cluster's servers, and its changes.
+
+use crate::types::NotLeader;
+use labgob::Bytes;
+use labrpc::NodeId;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The servers of a cluster whose list has been [changed](crate::Consensus::change).
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Members {
+    /// The number of changes so far.
+    pub version: u64,
+    /// The highest id that a server has had. Ids are never used again.
+    pub highest: NodeId,
+    /// In the order of their ids.
+    pub servers: Vec<Member>,
+}
+
+/// A server in the list.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Member {
+    /// Its id.
+    pub id: NodeId,
+    /// False for a *learner*, which gets committed entries, but counts in no majority.
+    pub is_voter: bool,
+    /// What the service has said of it, such as its address. It is empty for the first servers.
+    pub note: Bytes,
+}
+
+impl Members {
+    /// A list has at most this many servers.
+    pub const MAX_SERVERS: usize = 64;
+
+    /// Returns the list of the servers with which a cluster has begun.
+    pub fn first(ids: &[NodeId]) -> Self {
+        let mut servers = Vec::new();
+        for &id in ids {
+            let at = servers.partition_point(|it: &Member| it.id < id);
+            servers.insert(at, Member { id, is_voter: true, note: Bytes::default() });
+        }
+        Self { version: 0, highest: servers.last().map_or(NodeId::new(0), |it| it.id), servers }
+    }
+
+    /// Returns a server.
+    pub fn get(&self, id: NodeId) -> Option<&Member> {
+        self.servers.iter().find(|it| it.id == id)
+    }
+
+    /// Returns whether a server votes.
+    pub fn is_voter(&self, id: NodeId) -> bool {
+        self.get(id).is_some_and(|it| it.is_voter)
+    }
+
+    /// Returns whether a server is gone. One with a higher id may be in a later list.
+    pub fn has_removed(&self, id: NodeId) -> bool {
+        id <= self.highest && self.get(id).is_none()
+    }
+
+    /// Returns whether more than half of the voters pass a test.
+    pub fn is_majority(&self, test: &dyn Fn(NodeId) -> bool) -> bool {
+        let voters = self.servers.iter().filter(|it| it.is_voter);
+        2 * voters.clone().filter(|it| test(it.id)).count() > voters.count()
+    }
+
+    /// Returns the list after a change.
+    pub fn after(&self, change: &Change) -> Result<Self, ChangeError> {
+        let mut next = Self { version: self.version.saturating_add(1), ..self.clone() };
+        let place =
+            |id| self.servers.iter().position(|it| it.id == id).ok_or(ChangeError::NoSuchServer);
+        match change {
+            Change::AddLearner { note } => {
+                // People count servers from 1, so the last id stays free.
+                let id = self.highest.index() + 1;
+                if id >= u16::MAX.into()
+                    || self.servers.len() >= Self::MAX_SERVERS
+                    || note.len() > 1024
+                {
+                    return Err(ChangeError::TooMany);
+                }
+                next.highest = NodeId::new(id as u16);
+                next.servers.push(Member { id: next.highest, is_voter: false, note: note.clone() });
+            }
+            Change::Promote(id) => next.servers[place(*id)?].is_voter = true,
+            Change::Remove(id) => _ = next.servers.remove(place(*id)?),
+        }
+        Ok(next)
+    }
+}
+
+/// A change of one server in the list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Change {
+    /// Adds a learner with the id after the [highest](Members::highest). Boot it, with an empty disk and without
+    /// peers, only when this change is committed.
+    AddLearner {
+        /// At most 1,024 bytes: see [`Member::note`].
+        note: Bytes,
+    },
+    /// Makes a learner a voter.
+    Promote(NodeId),
+    /// Removes a voter or a learner.
+    Remove(NodeId),
+}
+
+/// Why the list can't be changed now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ChangeError {
+    /// This Raft has no changes, or runs without `pre_vote` and `check_quorum`.
+    Unsupported,
+    /// Only the leader makes changes.
+    NotLeader(NotLeader),
+    /// The list has another version.
+    Outdated,
+    /// The last change, or the leader's first entry, isn't committed yet.
+    Uncommitted,
+    /// The server isn't in the list.
+    NoSuchServer,
+    /// A leader doesn't remove itself.
+    IsLeader,
+    /// The learner lacks recent entries.
+    Behind,
+    /// The voters that have all recent entries wouldn't be a majority of the new list.
+    NoMajority,
+    /// The list is full, the ids are used up, or the note is too long.
+    TooMany,
+}
+
+impl fmt::Display for ChangeError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Unsupported => "this Raft can't change its servers",
+            Self::NotLeader(_) => "this server doesn't lead",
+            Self::Outdated => "the list of servers has changed meanwhile",
+            Self::Uncommitted => "the last change isn't committed yet",
+            Self::NoSuchServer => "there is no such server",
+            Self::IsLeader => "another server has to lead first",
+            Self::Behind => "the learner lacks recent entries",
+            Self::NoMajority => "too few voters have all recent entries",
+            Self::TooMany => "a cluster has at most 64 servers, and 65,535 in its whole life",
+        })
+    }
+}
+
+impl std::error::Error for ChangeError {}

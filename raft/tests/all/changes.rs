@@ -1,0 +1,342 @@
+//! Servers come and go while an adversary chooses each delivery, timeout and crash. `LAB_SEEDS=100000` makes more runs.
+//!
+//! The monitors keep their own lists: the command of each change names the voters after it.
+
+use labrpc::{Disk, ManualDriver, NodeId, Notes, Rng, Wire};
+use raft::{
+    Applied, Change, ChangeError, Config, Consensus, Index, LogId, Members, Message, Raft, ReadId,
+    Term, View,
+};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+struct Server {
+    raft: Raft,
+    driver: ManualDriver<Message>,
+    applied: Index,
+    /// The entries that each read must see.
+    reads: BTreeMap<ReadId, usize>,
+}
+
+struct Cluster {
+    config: Config,
+    founders: Vec<NodeId>,
+    servers: Vec<Server>,
+    in_flight: VecDeque<(NodeId, NodeId, Message)>,
+    leaders: BTreeMap<Term, NodeId>,
+    /// The committed entries, each with the term of the server that applied it first.
+    committed: Vec<(LogId, Vec<u8>, Term)>,
+    rng: Rng,
+}
+
+fn id(index: usize) -> NodeId {
+    NodeId::new(index as u16)
+}
+
+impl Cluster {
+    fn new(founders: usize, seed: u64) -> Self {
+        let mut rng = Rng::new(seed);
+        let (batching, max_entries) = (rng.chance(1, 2), 1 << rng.below(5));
+        let config = Config {
+            pre_vote: true,
+            check_quorum: true,
+            batching,
+            max_entries,
+            snapshot_tail: rng.below(3),
+            ..Config::default()
+        };
+        let (servers, in_flight, leaders, committed) = Default::default();
+        let mut cluster = Self {
+            config,
+            founders: (0..founders).map(id).collect(),
+            servers,
+            in_flight,
+            leaders,
+            committed,
+            rng,
+        };
+        (0..founders).for_each(|_| cluster.add_server());
+        cluster
+    }
+
+    fn add_server(&mut self) {
+        self.servers.push(self.boot(ManualDriver {
+            notes: Notes::off(),
+            ..ManualDriver::new(id(self.servers.len()))
+        }));
+    }
+
+    fn boot(&self, mut driver: ManualDriver<Message>) -> Server {
+        let peers = if self.founders.contains(&driver.me) { &self.founders[..] } else { &[] };
+        let raft = Raft::boot(&mut driver.cx(), peers, self.config.clone());
+        Server { raft, driver, applied: Index::BEFORE_FIRST, reads: BTreeMap::new() }
+    }
+
+    /// Restarts a server. If it gets the disk from before its last step, only the appends of that step have left.
+    fn restart(&mut self, at: usize, disk: Option<Disk>) {
+        let mut driver = self.servers[at].driver.clone();
+        driver.sent.retain(|it| it.1.may_precede_sync());
+        driver.disk = disk.unwrap_or(driver.disk);
+        self.servers[at] = self.boot(driver);
+        self.after_step(at);
+    }
+
+    fn committed_list(&self, up_to: usize) -> Members {
+        let list = self.committed[..up_to].iter().rev().find(|it| !it.1.is_empty());
+        list.map_or_else(|| Members::first(&self.founders), |it| labgob::decode(&it.1).unwrap())
+    }
+
+    /// Returns the latest list in a server's log.
+    fn list_of(&self, at: usize) -> Members {
+        let Server { raft, driver, .. } = &self.servers[at];
+        let covered = raft.last_included().index;
+        let mut commands = Index::span(covered.next(), raft.status().last.index)
+            .rev()
+            .map(|it| raft.entry(&driver.disk, it).unwrap().1);
+        commands.find(|it| !it.is_empty()).map_or_else(
+            || self.committed_list(covered.get() as usize),
+            |it| labgob::decode(it).unwrap(),
+        )
+    }
+
+    fn has(&self, server: NodeId, entry: LogId) -> bool {
+        let Server { raft, driver, .. } = &self.servers[server.index()];
+        entry.index <= raft.last_included().index
+            || raft.entry(&driver.disk, entry.index).is_some_and(|it| it.0 == entry.term)
+    }
+
+    fn after_step(&mut self, at: usize) {
+        let (Server { raft, driver, applied, reads }, known) =
+            (&mut self.servers[at], self.committed.len());
+        let status = raft.status();
+        self.in_flight.extend(driver.sent.drain(..).map(|(to, message)| (id(at), to, message)));
+        assert_eq!(status.refused, 0, "refusal");
+        while let Some(entry) = raft.next_applied(&driver.disk) {
+            let (Applied::Command { id, command } | Applied::Snapshot { last: id, state: command }) =
+                entry;
+            if id.index.get() as usize > self.committed.len() {
+                self.committed.push((id, command.into(), status.term));
+            }
+            assert_eq!(self.committed[id.index.get() as usize - 1].0, id, "state machine safety");
+            *applied = id.index;
+        }
+        while let Some((read, result)) = raft.next_read() {
+            assert!(result.ok().is_none_or(|it| it.get() as usize >= reads[&read]), "stale read");
+        }
+        let used = raft.members(status.last.index).cloned();
+        let list = self.list_of(at);
+        assert_eq!(
+            used.as_ref(),
+            Some(&list).filter(|it| it.version > 0),
+            "the latest list counts"
+        );
+        if let Some(&(entry, ..)) = self.committed[known..].last() {
+            assert!(list.is_majority(&|it| self.has(it, entry)), "committed on a majority");
+            while self.servers.len() <= self.committed_list(self.committed.len()).highest.index() {
+                self.add_server();
+            }
+        }
+        if status.is_leader {
+            assert!(list.is_voter(id(at)), "only voters lead");
+            assert_eq!(
+                *self.leaders.entry(status.term).or_insert(id(at)),
+                id(at),
+                "election safety"
+            );
+            let last = self.committed.iter().rfind(|it| it.2 < status.term);
+            assert!(last.is_none_or(|it| self.has(id(at), it.0)), "leader completeness");
+        }
+    }
+
+    fn change(&mut self, at: usize, change: &Change) -> Result<LogId, ChangeError> {
+        let list = self.list_of(at);
+        let Server { raft, driver, .. } = &mut self.servers[at];
+        raft.change(&mut driver.cx(), list.version, change, &labgob::encode(&list.after(change)?))
+    }
+
+    fn deliver(&mut self, (from, to, message): (NodeId, NodeId, Message)) {
+        if let Some(Server { raft, driver, .. }) = self.servers.get_mut(to.index()) {
+            raft.on_message(&mut driver.cx(), from, message);
+            self.after_step(to.index());
+        }
+    }
+
+    /// Lets these servers work without faults.
+    fn run(&mut self, up: &[usize], ms: u64) {
+        for _ in 0..ms / 10 {
+            for &at in up {
+                let Server { raft, driver, .. } = &mut self.servers[at];
+                driver.now = driver.now + Duration::from_millis(10);
+                if raft.status().is_leader && raft.status().last.term < raft.status().term {
+                    raft.propose(&mut driver.cx(), b"").unwrap();
+                } else if raft.next_wakeup().is_some_and(|it| it <= driver.now) {
+                    raft.on_wakeup(&mut driver.cx());
+                } else if driver.sent.is_empty() {
+                    continue;
+                }
+                self.after_step(at);
+            }
+            while let Some(message) = self.in_flight.pop_front() {
+                if up.contains(&message.0.index()) && up.contains(&message.1.index()) {
+                    self.deliver(message);
+                }
+            }
+        }
+    }
+
+    fn random_step(&mut self, is_cut: impl Fn(NodeId, NodeId) -> bool) {
+        if !self.in_flight.is_empty() && self.rng.chance(4, 5) {
+            let at =
+                if self.rng.chance(1, 5) { self.rng.below(self.in_flight.len() as u64) } else { 0 };
+            let message = self.in_flight.remove(at as usize).unwrap();
+            self.in_flight.extend(self.rng.chance(1, 20).then(|| message.clone()));
+            return if is_cut(message.0, message.1) {
+            } else {
+                self.deliver(message)
+            };
+        }
+        let kind = self.rng.below(100);
+        let all = (0..self.servers.len())
+            .filter(|at| kind >= 80 || self.servers[*at].raft.status().is_leader);
+        let Some(&at) = self.rng.pick(&all.collect::<Vec<_>>()) else { return };
+        let list = self.list_of(at);
+        let Server { raft, driver, applied, reads } = &mut self.servers[at];
+        let disk = (kind < 50 && self.rng.chance(1, 30)).then(|| driver.disk.clone());
+        match kind {
+            0..15 => _ = raft.propose(&mut driver.cx(), b""),
+            15..50 => {
+                let member = self.rng.pick(&list.servers).unwrap();
+                let change = match self.rng.below(12) as usize {
+                    _ if !member.is_voter && self.rng.chance(9, 10) => Change::Promote(member.id),
+                    0 | 1 => Change::Remove(member.id),
+                    size if size > 2 * list.servers.len() && list.highest.index() < 11 => {
+                        Change::AddLearner { note: "".into() }
+                    }
+                    _ => return,
+                };
+                let _ = self.change(at, &change);
+            }
+            50..58 => {
+                _ = reads
+                    .insert(raft.read(&mut driver.cx()).unwrap().unwrap(), self.committed.len())
+            }
+            80..84 => raft.stand(&mut driver.cx()),
+            84..86 => return self.restart(at, None),
+            86..90 if *applied > Index::BEFORE_FIRST => {
+                raft.snapshot(&mut driver.cx(), *applied, b"")
+            }
+            _ => {
+                driver.now = driver.now.max(raft.next_wakeup().unwrap_or(driver.now));
+                raft.on_wakeup(&mut driver.cx());
+            }
+        }
+        if disk.is_some() { self.restart(at, disk) } else { self.after_step(at) }
+    }
+
+    /// Checks that a majority of each list that may still count is enough for a commit.
+    fn check_progress(&mut self) {
+        let committed = self.committed_list(self.committed.len());
+        let mut lists: Vec<_> = (0..self.servers.len()).map(|at| self.list_of(at)).collect();
+        lists.retain(|it| it.version >= committed.version);
+        lists.push(committed);
+        let mut up: Vec<usize> = (0..self.servers.len()).collect();
+        self.rng.shuffle(&mut up);
+        for down in up.clone() {
+            if lists
+                .iter()
+                .all(|list| list.is_majority(&|it| it.index() != down && up.contains(&it.index())))
+            {
+                up.retain(|it| *it != down);
+            }
+        }
+        let before = self.committed.len();
+        for at in &up {
+            self.restart(*at, None);
+        }
+        let commits = |_| {
+            self.run(&up, 200);
+            self.committed.len() > before
+        };
+        assert!((0..200).any(commits), "progress");
+    }
+}
+
+#[test]
+fn random_changes_keep_all_properties() {
+    let seeds = std::env::var("LAB_SEEDS").map_or(0, |it| it.parse().unwrap()).max(1_000);
+    let run = |seed| {
+        let mut cluster = Cluster::new(1 + seed as usize % 5, seed);
+        for _ in 0..10 + seed % 41 {
+            let side = if cluster.rng.chance(1, 2) { cluster.rng.next_u64() } else { 0 };
+            for _ in 0..cluster.rng.below(200) {
+                cluster.random_step(|a, b| (side >> a.index() ^ side >> b.index()) & 1 == 1);
+            }
+        }
+        cluster.check_progress();
+        cluster.committed_list(cluster.committed.len()).version
+    };
+    let changes: u64 = (0..seeds)
+        .map(|seed| {
+            std::panic::catch_unwind(|| run(seed)).unwrap_or_else(|_| panic!("seed {seed}"))
+        })
+        .sum();
+    println!("{changes} changes in {seeds} runs");
+    assert!(changes > 3 * seeds);
+}
+
+/// Returns three voters and the learner 3. Server 0 leads, and knows that all keep up.
+fn with_learner() -> Cluster {
+    let mut cluster = Cluster::new(3, 0);
+    stand(&mut cluster, 0);
+    cluster.run(&[0, 1, 2], 100);
+    cluster.change(0, &Change::AddLearner { note: "".into() }).unwrap();
+    assert_eq!(cluster.change(0, &Change::Remove(id(3))), Err(ChangeError::Uncommitted));
+    cluster.run(&[0, 1, 2], 100);
+    assert_eq!(cluster.change(0, &Change::Promote(id(3))), Err(ChangeError::Behind));
+    cluster.run(&[0, 1, 2, 3], 500);
+    cluster
+}
+
+fn stand(cluster: &mut Cluster, at: usize) {
+    let Server { raft, driver, .. } = &mut cluster.servers[at];
+    raft.stand(&mut driver.cx());
+}
+
+#[test]
+fn a_dead_voter_goes_first() {
+    let mut cluster = with_learner();
+    cluster.run(&[0, 1, 3], 1_100);
+    for (change, error) in [
+        (Change::Promote(id(3)), ChangeError::NoMajority),
+        (Change::Remove(id(1)), ChangeError::NoMajority),
+        (Change::Remove(id(0)), ChangeError::IsLeader),
+    ] {
+        assert_eq!(cluster.change(0, &change), Err(error));
+    }
+    for change in [Change::Remove(id(2)), Change::Promote(id(3))] {
+        cluster.change(0, &change).unwrap();
+        cluster.run(&[0, 1, 3], 100);
+    }
+}
+
+#[test]
+fn a_new_leader_commits_an_entry_first_and_a_learner_gets_only_committed_ones() {
+    let mut cluster = with_learner();
+    stand(&mut cluster, 1);
+    cluster.run(&[0, 1, 2, 3], 10);
+    // It knows that the last change is committed.
+    assert_eq!(cluster.change(1, &Change::Remove(id(3))), Err(ChangeError::Uncommitted));
+    let before = cluster.servers[3].raft.status().last;
+    cluster.run(&[1, 3], 2_000);
+    assert_eq!(cluster.servers[3].raft.status().last, before);
+    assert!(!cluster.servers[1].raft.status().is_leader, "a learner keeps no leader in office");
+}
+
+#[test]
+fn a_lost_disk_cannot_rejoin_a_changed_cluster() {
+    let (mut cluster, mut disk) = (with_learner(), Disk::default());
+    raft::prepare_to_rejoin(&mut disk);
+    cluster.restart(2, Some(disk));
+    cluster.run(&[0, 1, 2, 3], 3_000);
+    assert_eq!(cluster.servers[2].raft.status().term, Term::default());
+}
