@@ -17,7 +17,7 @@ mod encoder;
 #[cfg(test)]
 mod tests;
 
-pub use decoder::decode;
+pub use decoder::{decode, decode_known};
 pub use encoder::encode_into;
 
 use std::fmt;

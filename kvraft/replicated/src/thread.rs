@@ -2,6 +2,7 @@
 
 use kvraft::rsm::checks::panic_text;
 use runtime::Stopper;
+use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -11,6 +12,11 @@ const LOG: &str = "kvraft_server::running";
 
 /// Enough to decode a deeply nested state in a debug build.
 const STACK_BYTES: usize = 32 << 20;
+
+thread_local! {
+    /// Whether a server runs on this thread.
+    pub static IS_SERVER: Cell<bool> = const { Cell::new(false) };
+}
 
 /// Stops its server when it is dropped.
 pub struct ServerThread {
@@ -27,6 +33,7 @@ impl ServerThread {
     ) -> Result<Self, String> {
         let handle =
             thread::Builder::new().name("kvraft".into()).stack_size(STACK_BYTES).spawn(move || {
+                IS_SERVER.set(true);
                 let result = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
                     let text = panic_text(&*panic);
                     Err(format!(

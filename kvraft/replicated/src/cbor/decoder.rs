@@ -9,8 +9,24 @@ use serde::de::{DeserializeSeed, Error as _, IntoDeserializer, MapAccess, SeqAcc
 use serde::{Deserialize, Deserializer, forward_to_deserialize_any};
 
 /// Decodes a value with at most `depth` levels of arrays and maps.
+///
+/// A field that the type lacks must be empty. Otherwise a server with another version of the program would silently differ.
 pub fn decode<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) -> Result<T> {
-    let mut decoder = Decoder { rest: bytes, depth_left: depth };
+    decode_with(bytes, depth, false)
+}
+
+/// Decodes a value, and skips the fields that the type lacks.
+pub fn decode_known<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) -> Result<T> {
+    decode_with(bytes, depth, true)
+}
+
+fn decode_with<'de, T: Deserialize<'de>>(
+    bytes: &'de [u8],
+    depth: usize,
+    skips_fields: bool,
+) -> Result<T> {
+    let mut decoder =
+        Decoder { rest: bytes, depth_left: depth, skips_fields, field: "", type_name: "" };
     let value = T::deserialize(&mut decoder)?;
     if decoder.rest.is_empty() { Ok(value) } else { Err(decoder.unexpected()) }
 }
@@ -18,6 +34,10 @@ pub fn decode<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) -> Resul
 struct Decoder<'de> {
     rest: &'de [u8],
     depth_left: usize,
+    skips_fields: bool,
+    /// The names of the latest field and struct.
+    field: &'de str,
+    type_name: &'static str,
 }
 
 /// The start of a value.
@@ -163,9 +183,50 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         }
     }
 
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        _: &[&str],
+        visitor: V,
+    ) -> Result<V::Value> {
+        self.type_name = name;
+        self.deserialize_any(visitor)
+    }
+
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let item = self.item()?;
+        if let Item::Text(name) = item {
+            self.field = name;
+        }
+        self.visit(&item, visitor)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let item = self.item()?;
+        let is_empty = match item {
+            Item::Unsigned(0)
+            | Item::F32(0.0)
+            | Item::F64(0.0)
+            | Item::Bool(false)
+            | Item::Bytes([])
+            | Item::Null => true,
+            // A struct with `#[serde(tag)]` writes its name, and never reads it.
+            Item::Text(text) => text.is_empty() || text == self.type_name,
+            Item::Array | Item::Map => self.rest.first() == Some(&END),
+            _ => false,
+        };
+        if is_empty || self.skips_fields {
+            return self.visit(&item, visitor);
+        }
+        Err(Error::custom(format_args!(
+            "unknown field `{}`, whose value would be lost",
+            self.field
+        )))
+    }
+
     forward_to_deserialize_any! {
         bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit unit_struct
-        seq tuple tuple_struct map struct identifier ignored_any
+        seq tuple tuple_struct map
     }
 }
 

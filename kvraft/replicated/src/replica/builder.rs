@@ -151,6 +151,9 @@ impl<M: Machine> Builder<M> {
 pub(super) fn for_programs(why: &str) -> ServerError {
     let words = [
         (MAKE_CERTIFICATES, CERTIFICATES),
+        ("kvraft rejoin --help", "replicated::rejoin"),
+        ("kvraft rejoin", "replicated::rejoin"),
+        ("kvraft restore", "replicated::restore"),
         ("--peers", "`peers`"),
         ("--id", "`id`"),
         ("--data", "`data`"),

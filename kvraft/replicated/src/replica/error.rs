@@ -13,7 +13,7 @@ pub enum Error {
     Forgotten,
     /// The operation is done, but its reply is too long, or can't be encoded and decoded.
     BadReply(String),
-    /// This server hasn't reached a majority in time, or has no state yet.
+    /// This server hasn't reached a majority in time, or has no state yet. Or the leader's program lacks the operation's level.
     Unavailable,
     /// 100,000 requests, or 256 MiB of them, wait at this server.
     Busy,
@@ -39,16 +39,16 @@ impl Error {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Unknown => "unknown outcome: no majority has answered in time, or a server lacks the operation's level. It may still take effect",
+            Self::Unknown => "unknown outcome: no majority has answered in time, a server lacks the operation's level, or this one has ended. It may still take effect",
             Self::Forgotten => "unknown outcome: the servers don't remember this request id, which is too old or of another cluster",
             Self::BadReply(why) => return write!(f, "the operation is done, but its reply can't be sent: {why}"),
-            Self::Unavailable => "nothing was done: this server reaches no majority, or has no state yet. A new cluster needs all of its servers",
+            Self::Unavailable => "nothing was done: this server reaches no majority or has no state yet, or the leader lacks the operation's level. If the cluster is new, it needs all of its servers",
             Self::Busy => "nothing was done: too many requests wait at this server. Try again later",
             Self::NoRoom => "nothing was done: disks are full, or snapshots don't keep up with the log",
             Self::NotLeader => "nothing was done: that leader's term is over",
             Self::BadOperation(why) => return write!(f, "nothing was done: the operation can't be stored: {why}"),
             Self::Panicked(why) => return write!(f, "the closure has panicked: {why}"),
-            Self::Stopped => "nothing was done: this server has ended",
+            Self::Stopped => "nothing was done: this server has ended. `status().ended` says why",
         })
     }
 }

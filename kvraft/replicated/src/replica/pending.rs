@@ -7,6 +7,7 @@
 )]
 
 use super::error::Error;
+use crate::thread::IS_SERVER;
 use kvraft::rsm::checks::panic_text;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -46,6 +47,9 @@ impl<T> Pending<T> {
     }
 
     /// Blocks this thread for at most `limit`. Returns `None` if there is no result yet. A result can be taken once.
+    ///
+    /// # Panics
+    /// In a closure that runs on a server's thread, which would wait for itself.
     pub fn wait_timeout(&mut self, limit: Duration) -> Option<Result<T, Error>> {
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
         let mut began = None;
@@ -54,6 +58,10 @@ impl<T> Pending<T> {
             {
                 return Some(result);
             }
+            assert!(
+                limit.is_zero() || !IS_SERVER.get(),
+                "code that runs on a server's thread must not wait for a request"
+            );
             thread::park_timeout(
                 limit.checked_sub(began.get_or_insert_with(Instant::now).elapsed())?,
             );

@@ -72,6 +72,7 @@ pub struct Requests<M: Machine> {
     led: (Term, Index),
     announcer: Announcer,
     saver: Saver,
+    has_ended: bool,
     pub status: Status,
 }
 
@@ -84,6 +85,7 @@ impl<M: Machine> Requests<M> {
             led: Default::default(),
             announcer: Announcer::default(),
             saver: Saver::default(),
+            has_ended: false,
             status: Status { id, ..Status::default() },
         }
     }
@@ -113,8 +115,9 @@ impl<M: Machine> Requests<M> {
     ) {
         server.embed();
         self.calls.advance(clients, server, cx, status);
-        self.take_results();
         let replica = server.server();
+        self.has_ended = replica.has_stopped();
+        self.take_results();
         let changes = replica.service().service().changes;
         if replica.has_state() && !replica.is_loading() && !replica.has_stopped() {
             self.reads.show(replica.service(), replica.applied().get(), changes);
@@ -140,11 +143,13 @@ impl<M: Machine> Requests<M> {
                 (Caller::Reads(batch), Ok(Reply::Index(index))) => {
                     self.reads.on_answer(batch, Some(index));
                 }
+                // Reads that are dropped say that the server has ended.
+                (Caller::Reads(_), _) if self.has_ended => {}
                 (Caller::Reads(batch), _) => self.reads.on_answer(batch, None),
                 (Caller::Call { promise, has_id, .. }, result) => {
                     let result = result.map_err(|failure| match failure {
-                        Failure::Call(CallError::NotDone) => Error::Unavailable,
-                        Failure::Call(CallError::Stopped) => Error::Stopped,
+                        Failure::Call(CallError::NotDone) if !self.has_ended => Error::Unavailable,
+                        Failure::Call(CallError::NotDone | CallError::Stopped) => Error::Stopped,
                         Failure::Answer(NoAnswer::Forgotten) if has_id => Error::Forgotten,
                         _ => Error::Unknown,
                     });

@@ -67,9 +67,8 @@ impl Op {
 impl Reply {
     pub fn decode<M: Machine>(self) -> Result<M::Reply, Error> {
         match self {
-            Self::Applied(bytes) => {
-                cbor::decode(&bytes, STATE_DEPTH).map_err(|why| Error::BadReply(why.to_string()))
-            }
+            Self::Applied(bytes) => cbor::decode_known(&bytes, STATE_DEPTH)
+                .map_err(|why| Error::BadReply(why.to_string())),
             Self::NotLeader => Err(Error::NotLeader),
             Self::NoRoom => Err(Error::NoRoom),
             Self::BadOperation(why) => Err(Error::BadOperation(why)),

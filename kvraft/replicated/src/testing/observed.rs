@@ -137,10 +137,10 @@ impl<'a, M: Testable> History<'a, M> {
                 return Err(format!("an operation is done twice\nfirst at entry {first}"));
             }
         } else if let Some(deadline) = state.deadline().filter(|it| *it < at.now)
-            && self.last().is_some_and(|it| it.state == *state)
+            && (self.last().is_some_and(|it| it.state == *state) || self.is_stuck_at(deadline))
         {
             return Err(format!(
-                "`expire` changes nothing, although the deadline has passed\ndeadline: {deadline:?}"
+                "`expire` leaves a deadline that has passed\ndeadline: {deadline:?}"
             ));
         }
         let loaded = MachineService::reloaded(state.clone())
@@ -161,6 +161,13 @@ impl<'a, M: Testable> History<'a, M> {
             }
             None => Ok(()),
         }
+    }
+
+    /// Returns whether many changes have left this deadline. A few may, if `expire` works in batches.
+    fn is_stuck_at(&self, deadline: Duration) -> bool {
+        let has_left =
+            |it: &&Change<M>| it.at.now > deadline && it.state.deadline() == Some(deadline);
+        self.changes.values().rev().take_while(has_left).nth(100).is_some()
     }
 
     fn last(&self) -> Option<&Change<M>> {

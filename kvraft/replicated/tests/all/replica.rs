@@ -18,6 +18,9 @@ fn a_read_at_any_server_sees_the_last_call() {
     }
     let result = servers[0].read(|it| assert!(it.count == 0, "not zero")).wait();
     assert_eq!(result, Err(Error::Panicked("not zero".into())));
+    let own = servers[0].clone();
+    let result = servers[0].read(move |_| own.read(|_| ()).wait()).wait();
+    assert!(result.unwrap_err().to_string().contains("must not wait"));
     assert_eq!(get(servers[0].read_local(|it| it.count)), 90);
 }
 

@@ -55,3 +55,26 @@ fn mistakes_are_named() {
         assert!(why.contains(cause) && why.contains("faults: none"), "{why}");
     }
 }
+
+#[test]
+#[should_panic(expected = "`expire` leaves a deadline")]
+fn an_expiry_that_only_counts_is_a_mistake() {
+    #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    struct Version(u64);
+
+    impl replicated::Machine for Version {
+        type Op = ();
+        type Reply = ();
+
+        fn apply(&mut self, (): &(), _: replicated::At) {}
+
+        fn deadline(&self) -> Option<Duration> {
+            Some(Duration::ZERO)
+        }
+
+        fn expire(&mut self, _: replicated::At) {
+            self.0 += 1;
+        }
+    }
+    Simulation::new(Version(0)).clients(1, |_, _| ()).run(0..1);
+}

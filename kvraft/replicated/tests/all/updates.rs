@@ -90,3 +90,26 @@ fn a_snapshot_that_the_program_cannot_read_fails_the_start() {
     assert!(why.to_string().contains("missing field `values`"), "{why}");
     assert_eq!(get(start_later(&cluster, 1).read_local(|it| it.count)), 1);
 }
+
+#[test]
+fn a_field_that_the_program_lacks_is_never_dropped() {
+    let cluster = Cluster::new(1);
+    let server = cluster.start(1);
+    get(server.call(Op::AlarmIn(Duration::from_secs(600))));
+    wait_for_snapshot(&server);
+    drop(server);
+    let why = cluster.builder(1).start(Later::default()).unwrap_err();
+    assert!(why.to_string().contains("unknown field `alarm"), "{why}");
+}
+
+#[test]
+fn an_old_program_that_has_missed_a_new_operation_ends() {
+    let cluster = Cluster::new(3);
+    let (updated, old) = ([1, 2].map(|id| start_later(&cluster, id)), cluster.start(3));
+    get(old.call(Op::Count));
+    drop(old);
+    until(|| updated[0].call(LaterOp::Reset).wait().ok());
+    let old = cluster.builder(3).start(Flags::default());
+    let why = old.and_then(|old| get(old.wait_for_status(|it| it.ended.clone()))).unwrap_err();
+    assert!(why.to_string().contains("has level 1"), "{why}");
+}

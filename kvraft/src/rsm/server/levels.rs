@@ -199,6 +199,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
             if let Some(level) = notice.asks {
                 if level <= self.service.level() {
                     self.raise_level(cx, level);
+                } else if self.is_embedded && notice.disk >= level {
+                    // This server would get no more entries, and its program would never learn that.
+                    self.understands(cx, level, "the leader's log, which");
                 }
                 self.send_notice(cx, from, None, notice.term);
             } else {
