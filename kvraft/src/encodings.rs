@@ -7,6 +7,8 @@
 //! | meaning | encoding |
 //! |---|---|
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
+//! | [`Control`] | a part of the set `u64::MAX - 1` |
+//! | a [`Wish`] among the recorded calls of a gateway | the variant after the last of `GatewayCall` |
 //! | [`SessionId::OWN`] | client 0, since `u64::MAX` |
 //! | `NoAnswer::UNDECODABLE` | `Superseded`, which the latest operation of a session never is |
 //! | `Response::UNANSWERED` | `Failure::Nested` |
@@ -16,7 +18,7 @@
 //! | `Receipt` | `Response::Stored` or `Response::Value` |
 //! | `Walked` | `Response::All` with two responses |
 
-use crate::rsm::{ClientId, NoAnswer, Notice, PartMessage, PeerMessage, SessionId};
+use crate::rsm::{ClientId, Control, NoAnswer, Notice, PartMessage, PeerMessage, SessionId, Wish};
 
 /// The set of the parts that contain a [`Notice`]. Earlier versions ignore parts that they haven't asked for.
 const NOTICES: u64 = u64::MAX;
@@ -24,7 +26,36 @@ const NOTICES: u64 = u64::MAX;
 /// The number of the part in which a leader asks. Other notices have 0.
 const FROM_LEADER: u32 = 1;
 
+/// The set of the parts that contain a [`Control`].
+const CONTROLS: u64 = u64::MAX - 1;
+
+const WISH_CALL: u8 = 6;
+
+impl Wish {
+    #[inline]
+    pub(crate) fn write_call(&self, token: u64, calls: &mut Vec<u8>) {
+        calls.push(WISH_CALL);
+        labgob::encode_into(&(token, self), calls);
+    }
+
+    /// Returns the first call and the rest, if it is a wish.
+    #[inline]
+    pub(crate) fn read_call(calls: &[u8]) -> Option<((u64, Self), &[u8])> {
+        labgob::decode_prefix(calls.strip_prefix(&[WISH_CALL])?).ok()
+    }
+}
+
 impl PartMessage {
+    pub(crate) fn from_control(message: &Control) -> Self {
+        Self::Part { set: CONTROLS, number: 0, part: Some(labgob::encode(message).into()) }
+    }
+
+    #[inline]
+    pub(crate) fn control(&self) -> Option<Control> {
+        let Self::Part { set: CONTROLS, part: Some(bytes), .. } = self else { return None };
+        labgob::decode(bytes).ok()
+    }
+
     pub(crate) fn from_notice(notice: &Notice, is_leaders_question: bool) -> Self {
         let number = if is_leaders_question { FROM_LEADER } else { 0 };
         Self::Part { set: NOTICES, number, part: Some(labgob::encode(notice).into()) }

@@ -18,7 +18,7 @@ use std::any::type_name;
 pub struct Setup {
     /// The type of the server's service.
     service: String,
-    /// How many servers the cluster has.
+    /// With how many servers the cluster has begun.
     pub servers: u16,
     /// The server's configuration.
     pub config: Config,
@@ -46,7 +46,9 @@ impl Setup {
         cx: &mut Context<'_, MessageOf<Once<S>, R>>,
         service: S,
     ) -> Gateway<S, R> {
-        let servers: Vec<NodeId> = (0..self.servers).map(NodeId::new).collect();
+        // A server that was added learns of the others from its log.
+        let founders = if cx.me.index() < self.servers.into() { self.servers } else { 0 };
+        let servers: Vec<NodeId> = (0..founders).map(NodeId::new).collect();
         let server = Server::boot(cx, &servers, Once::new(service), self.config.clone());
         Gateway::new(cx, server)
     }

@@ -170,8 +170,7 @@
 //!   (dissertation, 6.3). Use several clerks instead.
 //! - *Reads with leases*, which need no messages but rely on clocks (dissertation, 6.4.1), and
 //!   *reads at followers*, which would ask the leader for the read index (dissertation, 6.4).
-//! - *Membership changes* (dissertation, chapter 4): the set of servers is fixed at boot, and each
-//!   clerk is created with it.
+//! - *Other servers for a clerk*: it keeps those with which it was created. Only [`Gateway`]s change their list.
 //! - *Batches*: each request gets its own log entry, though Raft sends several entries in one
 //!   message.
 //! - *A limit on waiting clients*: any number can wait for a reply. A leader refuses writes only without room:
@@ -197,8 +196,10 @@ mod restore;
 mod server;
 mod service;
 mod session;
+mod survivor;
 mod time;
 mod waiting;
+mod wish;
 
 pub use actor::Actor;
 pub use clerk::{Clerk, with_jitter};
@@ -209,8 +210,13 @@ pub use ids::{ClientId, Seq};
 pub use message::{Answer, ClientMessage, Message, Reply, Request, describe, operation_in};
 pub use once::{MIN_RESULTS, MIN_SESSIONS, Once, OnceOp, SessionId};
 pub use restore::Restore;
+pub(crate) use server::{Control, Notice, PeerMessage};
 pub use server::{Manifest, MessageOf, PartMessage, Server, level_of_state};
-pub(crate) use server::{Notice, PeerMessage};
 pub use service::{Outcome, Service};
 pub use session::{Lookup, Sessions};
 pub use time::{ClusterClock, Stamp};
+#[doc(hidden)]
+pub use {
+    survivor::Survivor,
+    wish::{Newcomer, Verdict, Wish, is_same_address},
+};

@@ -208,6 +208,10 @@ impl Service for Store {
         group::LEVEL
     }
 
+    fn fixed_addresses(&self) -> Option<&[String]> {
+        self.membership().map(|own| own.plan().group(own.me()).map_or(&[][..], |it| &it.servers))
+    }
+
     fn shares_count(command: &Command) -> bool {
         matches!(command, Command::Group { .. })
     }

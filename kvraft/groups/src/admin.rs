@@ -199,22 +199,40 @@ impl<T: Transport> Admin<T> {
         self.call(&group.servers, Some((plan.store, group.id)), adopt).await.map(drop)
     }
 
-    /// Checks that each server of two clusters reaches each server of the other one.
-    async fn check_links(&mut self, one: &[String], other: &[String]) -> Result<(), String> {
-        for (sources, targets) in [(one, other), (other, one)] {
+    /// Checks that each server of two clusters reaches each server of the other one. A minority of the `old` one may be dead, so that
+    /// it can move to other machines.
+    async fn check_links(&mut self, old: &[String], new: &[String]) -> Result<(), String> {
+        let mut dead = Vec::new();
+        for (sources, targets) in [(old, new), (new, old)] {
             for (from, to) in
                 sources.iter().flat_map(|from| targets.iter().map(move |to| (from, to)))
             {
-                match self.ask(from, None, Ask::Reach(to.clone())).await?.answer {
-                    Answer::Reached(Err(why)) => {
+                if dead.contains(&from) || dead.contains(&to) {
+                    continue;
+                }
+                match self.ask(from, None, Ask::Reach(to.clone())).await.map(|it| it.answer) {
+                    Ok(Answer::Reached(Err(why))) => {
                         return Err(format!("{from} can't reach {to}: {why}"));
                     }
-                    Answer::Reached(Ok(())) => {}
-                    _ => return Err(format!("{from} can't say whether it reaches {to}")),
+                    Ok(Answer::Reached(Ok(()))) => {}
+                    Ok(_) => return Err(format!("{from} can't say whether it reaches {to}")),
+                    Err(_)
+                        if old.contains(from)
+                            && 2 * (dead.len() + 1) < old.len()
+                            && self.is_silent(from).await =>
+                    {
+                        dead.push(from);
+                    }
+                    Err(why) => return Err(why),
                 }
             }
         }
         Ok(())
+    }
+
+    async fn is_silent(&mut self, server: &str) -> bool {
+        let request = Request { id: self.rng.next_u64(), to: None, ask: Ask::Survey };
+        matches!(self.transport.ask(server, request).await, Err(NoReply::Silence(_)))
     }
 
     /// Adds the cluster of the servers `new` to the store of the servers `store`, and gives it its share of the slots. Returns

@@ -41,6 +41,7 @@ mod contacts;
 mod encodings;
 mod message;
 mod mover;
+mod places;
 mod router;
 mod silence;
 mod view;
@@ -79,8 +80,7 @@ const MAX_LEAD: u64 = 1 << 32;
 /// [wake-up](Member::next_wakeup). Requests and replies may leave only when the writes of the step are durable. They can be lost,
 /// copied and reordered.
 pub struct Member {
-    /// The servers of this group, with the addresses at which other groups reach them.
-    servers: Vec<(NodeId, String)>,
+    places: places::Places,
     view: View,
     calls: Calls,
     silence: Silence,
@@ -103,7 +103,7 @@ impl Member {
     pub fn new(servers: Vec<(NodeId, String)>, seed: u64) -> Self {
         let mut rng = Rng::new(seed);
         Self {
-            servers,
+            places: places::Places::new(servers),
             view: View::default(),
             calls: Calls::new(rng.next_u64()),
             silence: Silence::default(),
@@ -217,7 +217,7 @@ impl Member {
                 Answer::NoGroup
             }
             _ if to.is_some() && to != name => Answer::OtherGroup,
-            Ask::Survey => Answer::Survey(Survey::of(gateway, &self.servers).into()),
+            Ask::Survey => Answer::Survey(Survey::of(gateway, &self.places.servers).into()),
             Ask::Sizes { with_slots } => Answer::Sizes(
                 Sizes::of(gateway.server().service().service(), &*cx.disk, with_slots).into(),
             ),
@@ -256,7 +256,7 @@ impl Member {
         id: u64,
         answer: Answer,
     ) {
-        let leader = self.servers.iter().position(|(id, _)| Some(*id) == gateway.leader());
+        let leader = self.places.servers.iter().position(|(id, _)| Some(*id) == gateway.leader());
         let (writes, leader) = (self.writes(gateway), leader.map(|it| it as u16));
         self.replies.push_back((to, Reply { id, writes, leader, answer }));
     }
@@ -300,6 +300,9 @@ impl Member {
 
     /// Does all that is possible now.
     pub fn advance<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, cx: &mut Cx<'_, R>) {
+        if let Some(list) = gateway.server().committed_members() {
+            self.places.follow(list, membership(gateway));
+        }
         self.take_results(gateway, cx.now);
         let Some(membership) = membership(gateway) else { return };
         let me = membership.me();
@@ -336,7 +339,8 @@ impl Member {
         );
         self.mover.advance(cx, gateway.server(), &mut self.view, &mut self.calls);
         self.calls.send(gateway, cx, &self.view, me);
-        let others = self.servers.iter().filter(|(id, _)| *id != cx.me).map(|(_, address)| address);
+        let others =
+            self.places.servers.iter().filter(|(id, _)| *id != cx.me).map(|(_, address)| address);
         self.calls.requests.extend(self.signs.ask(cx.now, &self.view, &self.silence, others));
     }
 

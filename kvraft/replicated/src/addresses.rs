@@ -60,6 +60,35 @@ impl Addresses {
     }
 }
 
+/// Returns the host and port for other servers that belong to those for clients.
+pub(crate) fn server_name(address: &str) -> Result<String, String> {
+    let (host, port) = host_and_port(address)?;
+    let port = port.checked_add(SERVER_PORT_OFFSET).filter(|_| port > 0);
+    port.map(|port| format!("{host}:{port}"))
+        .ok_or_else(|| format!("{address} needs a port from 1 to 55535"))
+}
+
+/// Returns the host and port for clients that belong to those for other servers.
+pub fn client_name(name: &str) -> String {
+    host_and_port(name).map_or_else(
+        |_| name.into(),
+        |(host, port)| format!("{host}:{}", port.saturating_sub(SERVER_PORT_OFFSET)),
+    )
+}
+
+/// Refuses the address of a new server if the others could never use it.
+pub(crate) fn check_newcomer(address: &str, has_certificates: bool) -> Result<(), String> {
+    if address.parse().is_ok_and(|it: SocketAddr| it.ip().is_unspecified()) {
+        return Err("name the address at which the others reach the new server".into());
+    }
+    // With certificates, the name may be found only once its server runs.
+    if has_certificates {
+        Ok(())
+    } else {
+        check_loopback(&find_here("the new server", &address.into())?[..1], false)
+    }
+}
+
 /// Splits the text of an address such as `db1:7001`.
 pub fn host_and_port(text: &str) -> Result<(&str, u16), String> {
     let is_host = |host: &str| {

@@ -10,7 +10,7 @@ use raft::Index;
 use runtime::{Journal, JournalOptions, fill_new_folder, mark_rejoining, mark_restored};
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The start of the file. After it comes the index of the last log entry that the state covers.
@@ -116,6 +116,38 @@ impl<W: Write> BackupWriter<W> {
 #[expect(clippy::needless_pass_by_value, reason = "it is the argument of `map_err`")]
 pub fn damaged(error: io::Error) -> String {
     format!("it is damaged or incomplete ({error})")
+}
+
+/// Creates the file of a backup, which gets its name when `write` has filled it.
+pub fn create_backup<T>(
+    path: &Path,
+    write: impl FnOnce(&mut File) -> Result<T, String>,
+) -> Result<T, String> {
+    if path.exists() {
+        return Err(format!("{} exists: choose another file", path.display()));
+    }
+    // Without a slash at the end.
+    let mut unfinished = path.components().collect::<PathBuf>().into_os_string();
+    unfinished.push(".unfinished");
+    let unfinished = Path::new(&unfinished);
+    let result = create_secret(unfinished).and_then(|mut file| {
+        let value = write(&mut file).map_err(io::Error::other)?;
+        file.sync_all().map(|()| value)
+    });
+    result.and_then(|value| runtime::rename_durably(unfinished, path).map(|()| value)).map_err(
+        |error| {
+            let _ = std::fs::remove_file(unfinished);
+            format!("the backup {} is not finished: {error}", path.display())
+        },
+    )
+}
+
+/// Creates a file that other users can't read.
+fn create_secret(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    options.write(true).create(true).truncate(true).open(path)
 }
 
 pub fn cannot_restore(file: &Path) -> impl Fn(String) -> String {

@@ -19,8 +19,11 @@ const RECENT: Duration = Duration::from_secs(10);
 pub struct Figures {
     /// The port for clients.
     pub port: u16,
-    /// The addresses at which clients reach all servers, if they are known.
+    /// The addresses at which clients reach the first servers, if they are known.
     pub servers: Vec<String>,
+    /// Their addresses for each other.
+    pub(crate) names: Vec<String>,
+    pub(crate) cluster: u64,
     pub(crate) election_timeout: Duration,
     /// The text for monitoring, which is replaced once a second.
     pub(crate) published: Published,
@@ -44,6 +47,8 @@ impl Figures {
         Self {
             port,
             servers: Vec::new(),
+            names: Vec::new(),
+            cluster: 0,
             election_timeout: Duration::ZERO,
             published,
             publish_at: Instant::ZERO,

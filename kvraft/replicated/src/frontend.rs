@@ -2,16 +2,18 @@
 
 use crate::calls::{Callable, OnCalled, is_decodable};
 use crate::dispatch::{Cx, Direct, Dispatch};
+use crate::farewell::Farewell;
 use crate::figures::Figures;
-use crate::health::Questions;
+use crate::health::{Questions, REMOVED};
 use crate::info::{Effect, NodeView};
+use crate::members::KnownLists;
 use crate::protocol::{CallError, Protocol, Server};
 use crate::warnings::Warnings;
 use crossbeam_channel::never;
 use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
 use raft::Consensus;
-use runtime::{Frontend, Output, Reserve, Status};
+use runtime::{Frontend, Output, Phase, Reserve, Roster, Status};
 use std::net::SocketAddr;
 
 /// All clients of a server. `C` is the [`Protocol`] that they speak.
@@ -36,6 +38,8 @@ pub struct GatewayFrontend<C, D = Direct> {
     /// `None` if the server isn't recorded.
     calls: Option<Vec<u8>>,
     warnings: Warnings,
+    lists: KnownLists,
+    farewell: Farewell,
 }
 
 struct Client<C> {
@@ -84,6 +88,8 @@ impl<C, D> GatewayFrontend<C, D> {
             health,
             calls: None,
             warnings: Warnings::default(),
+            lists: KnownLists::default(),
+            farewell: Farewell::default(),
         }
     }
 
@@ -159,6 +165,13 @@ impl<C, D> GatewayFrontend<C, D> {
         let Some(Client { connection, session, started }) = &mut self.clients[client] else {
             return;
         };
+        if self.health.is_removed {
+            // Most client libraries try another server only when their connection breaks.
+            if session.is_none() && connection.output().is_empty() {
+                connection.output().extend(format!("-ERR {REMOVED}\r\n").bytes());
+            }
+            return self.with_output.push(client);
+        }
         let view = NodeView::new::<C>(server, &self.dispatch, status, &self.figures, cx);
         let mut command = connection.next_command(&view);
         while let Some(op) = &command {
@@ -171,7 +184,11 @@ impl<C, D> GatewayFrontend<C, D> {
             }
             command = connection.next_command(&view);
         }
-        match view.into_effect() {
+        let (effect, wish) = view.into_effects();
+        if let Some((token, wish)) = wish {
+            server.wish(cx, token, wish);
+        }
+        match effect {
             Some(Effect::Save) => server.save(cx),
             Some(Effect::KeepParts) => server.on_part_read(cx.now),
             Some(Effect::Link) => {
@@ -252,6 +269,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
             server.start(cx, session, read);
             self.health.on_read(session, cx.now);
         }
+        self.farewell.advance(server, cx, status.connected_servers > 0);
         if server.server().has_shrunk(cx.now, &*cx.disk) {
             server.save(cx);
         }
@@ -344,7 +362,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
     fn next_wakeup(&self) -> Option<Instant> {
         // A server that is alone and idle has no other reason to wake up.
         let figures = self.figures.has_readers().then_some(self.figures.publish_at);
-        self.dispatch.next_wakeup().into_iter().chain(figures).min()
+        self.dispatch.next_wakeup().into_iter().chain(figures).chain(self.farewell.due).min()
     }
 
     fn take_calls(&mut self, calls: &mut Vec<u8>) {
@@ -368,12 +386,31 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
             if self.clients[client].is_some() {
                 let Client { connection, started, .. } = self.clients[client].as_mut()?;
                 // The operation under way is answered first.
-                let close = started.is_none() && connection.is_closing();
+                let close =
+                    started.is_none() && (connection.is_closing() || self.health.is_removed);
                 let has_more = started.is_none() && !connection.wants_input();
                 return Some(Output { client, bytes: connection.output(), close, has_more });
             }
         }
         self.dispatch.next_output()
+    }
+
+    fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
+        self.lists.update(
+            [server.server().members(), server.server().committed_members()],
+            &self.figures.servers,
+        )
+    }
+
+    fn on_phase(&mut self, phase: Phase) {
+        match phase {
+            Phase::Booted(cluster) => self.figures.cluster = cluster,
+            Phase::Removed => {
+                self.health.is_removed = true;
+                self.with_output.extend(0..self.clients.len());
+            }
+            Phase::Stopping => self.farewell.due = Some(Instant::ZERO),
+        }
     }
 
     fn reserve(&self) -> Reserve {
@@ -395,7 +432,9 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
     }
 
     fn is_idle(&self) -> bool {
-        self.in_progress == usize::from(self.health.is_reading()) && self.dispatch.is_idle()
+        self.in_progress == usize::from(self.health.is_reading())
+            && self.dispatch.is_idle()
+            && self.farewell.due.is_none()
     }
 
     fn give_up(&mut self) {

@@ -19,6 +19,8 @@ pub const LIMIT: Duration = Duration::from_secs(2);
 /// How much longer to wait for a server that says nothing. It looks at the time twice a second.
 const MARGIN: Duration = Duration::from_secs(1);
 
+pub(crate) const REMOVED: &str = "this server has been removed from its cluster";
+
 type Question = oneshot::Sender<Health>;
 
 /// Returns a function with which other threads ask a server. It waits until the server has done a read, for three seconds at
@@ -49,11 +51,12 @@ pub struct Questions {
     waiting: Vec<Question>,
     /// The session of the read under way, and when it began.
     read: Option<(usize, Instant)>,
+    pub(crate) is_removed: bool,
 }
 
 impl Questions {
     pub fn new(inbox: Receiver<Question>) -> Self {
-        Self { inbox, waiting: Vec::new(), read: None }
+        Self { inbox, waiting: Vec::new(), read: None, is_removed: false }
     }
 
     /// Answers the questions whose answer is known. Returns a read if the others need one.
@@ -63,7 +66,9 @@ impl Questions {
             return None;
         }
         let is_late = self.read.is_some_and(|(_, began)| now.since(began) >= LIMIT);
-        if let Some(why) = obstacle(server).or_else(|| is_late.then(|| no_answer(server))) {
+        if self.is_removed {
+            self.answer(Err(REMOVED));
+        } else if let Some(why) = obstacle(server).or_else(|| is_late.then(|| no_answer(server))) {
             self.answer(Err(why));
         } else if self.read.is_none() {
             let read = S::health_read();

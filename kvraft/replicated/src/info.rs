@@ -3,8 +3,9 @@
 use crate::dispatch::Kind::{Counter, Gauge, Text};
 use crate::dispatch::{Dispatch, Figure, figure};
 use crate::figures::{Figures, mean};
+use crate::members::{self, Member};
 use crate::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
-use kvraft::rsm::Service;
+use kvraft::rsm::{Service, Wish};
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Persister, Rng};
 use raft::Consensus;
@@ -25,6 +26,7 @@ pub(crate) struct NodeView<'a, S: Service> {
     disk: &'a dyn Persister,
     /// A cell, because clients ask through a shared reference: see [`NodeInfo::save`].
     effect: Cell<Option<Effect>>,
+    wish: Cell<Option<(u64, Wish)>>,
     /// See [`Protocol::data_size`].
     data_size: fn(&S) -> Option<(usize, usize)>,
     /// See [`Protocol::keys`] and [`Protocol::expiring_keys`].
@@ -63,6 +65,7 @@ impl<'a, S: Service> NodeView<'a, S> {
             me: cx.me,
             disk: &*cx.disk,
             effect: Cell::new(None),
+            wish: Cell::new(None),
             data_size: C::data_size,
             keys: [C::keys, C::expiring_keys],
             random_key: C::random_key,
@@ -71,8 +74,8 @@ impl<'a, S: Service> NodeView<'a, S> {
     }
 
     /// Returns what the server must do for the commands that have used this view.
-    pub fn into_effect(self) -> Option<Effect> {
-        self.effect.into_inner()
+    pub fn into_effects(self) -> (Option<Effect>, Option<(u64, Wish)>) {
+        (self.effect.into_inner(), self.wish.into_inner())
     }
 }
 
@@ -112,6 +115,17 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
             self.effect.set(Some(Effect::Link));
         }
         is_possible
+    }
+
+    fn members(&self, arguments: &[&str]) -> String {
+        match members::parse_wish(arguments, &self.figures.servers) {
+            _ if arguments.is_empty() => members::describe(self.server, self.figures),
+            Ok((token, wish)) => {
+                self.wish.set(Some((token, wish)));
+                members::describe_verdict(self.server.verdict(token))
+            }
+            Err(why) => format!("refused {why}"),
+        }
     }
 
     fn random_key(&self, rng: &mut Rng) -> Option<Bytes> {
@@ -249,11 +263,12 @@ impl<S: Service> NodeView<'_, S> {
         let server = self.server.server();
         let raft = Consensus::status(server.raft());
         let leader = self.server.leader().map_or(0, |leader| leader.index() + 1);
-        let address = self.server.leader().and_then(|id| self.figures.servers.get(id.index()));
+        let members = Member::all(server.members(), &self.figures.servers);
+        let address = members.iter().find(|it| it.id == leader).map(|it| &it.address);
         let (connected, changes) = (self.status.connected_servers, self.figures.leader_changes);
-        vec![
+        [
             figure("server_id", Gauge, self.me.index() + 1, "Number of this server."),
-            figure("servers", Gauge, self.figures.servers.len(), "Servers in the cluster."),
+            figure("servers", Gauge, members.iter().filter(|it| it.is_voter).count(), "Servers in the cluster, without learners."),
             figure("leader_id", Gauge, leader, "Number of the leader; 0 if this server knows none."),
             figure("leader_address", Text, address.map_or("", String::as_str), ""),
             figure("leader_changes", Counter, changes, "How often this server has learned of a new leader."),
@@ -266,7 +281,31 @@ impl<S: Service> NodeView<'_, S> {
             figure("stopped", Gauge, u64::from(server.has_stopped()), "1 if this server can't read a snapshot, and takes no part any more."),
             figure("connected_servers", Gauge, connected, "Connections to other servers."),
             figure("refused_messages", Counter, server.refused(), "Invalid messages from servers."),
-        ]
+        ].into_iter().chain(self.about_changes(&members)).collect()
+    }
+
+    /// Returns the lines that only a cluster with a changed list has.
+    fn about_changes(&self, members: &[Member]) -> impl Iterator<Item = Figure> {
+        let (server, me) = (self.server.server(), self.me.index() + 1);
+        let is_learner =
+            !members.is_empty() && !members.iter().any(|it| it.id == me && it.is_voter);
+        let all = server.members().map(|_| {
+            members
+                .iter()
+                .map(|it| format!("{}={}", it.id, it.address))
+                .collect::<Vec<_>>()
+                .join(",")
+        });
+        let obstacle = |it: &Member| {
+            Some(format!("{}={}", it.id, server.obstacle(NodeId::new(it.id as u16 - 1))?))
+        };
+        let waits = members.iter().filter_map(obstacle).reduce(|all, it| all + ";" + &it);
+        let lines = [
+            ("learner", is_learner.then(|| "1".into())),
+            ("members", all),
+            ("changes_wait", waits),
+        ];
+        lines.into_iter().filter_map(|(name, text)| Some(figure(name, Text, text?, "")))
     }
 
     #[rustfmt::skip]

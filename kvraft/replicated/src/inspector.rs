@@ -81,3 +81,10 @@ pub fn snapshot_part(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut
         None => writer.null(),
     }
 }
+
+/// Answers `MEMBERS`, with which an [`Admin`](crate::Admin) reads and changes the list of servers.
+pub fn members(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) {
+    let words: Vec<_> =
+        arguments.from(1).take(5).map(|it| str::from_utf8(it).unwrap_or_default()).collect();
+    writer.text(&node.members(&words));
+}

@@ -38,12 +38,16 @@
 
 #[expect(clippy::disallowed_types, reason = "it checks which addresses this machine has")]
 mod addresses;
+mod admin;
 #[doc(hidden)]
 pub mod backup;
 mod calls;
 mod cbor;
 #[doc(hidden)]
+pub mod client;
+#[doc(hidden)]
 pub mod dispatch;
+mod farewell;
 mod figures;
 mod frontend;
 #[doc(hidden)]
@@ -52,6 +56,7 @@ mod inbox;
 mod info;
 #[doc(hidden)]
 pub mod inspector;
+mod members;
 mod monitoring;
 mod options;
 mod password;
@@ -62,16 +67,19 @@ mod replica;
 #[doc(hidden)]
 pub mod resp;
 mod running;
+mod survivors;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod thread;
 mod warnings;
 
+pub use admin::Admin;
+pub use members::Member;
 #[cfg(feature = "tls")]
 pub use replica::builder::create_certificates;
 pub use replica::{
     Replica,
-    builder::{Builder, rejoin, restore},
+    builder::{Builder, backup_folders, rejoin, restore},
     error::{Error, ServerError},
     machine::{At, Machine},
     pending::Pending,
@@ -81,7 +89,7 @@ pub use replica::{
 
 #[doc(hidden)]
 pub use {
-    addresses::host_and_port,
+    addresses::{client_name, host_and_port},
     figures::Figures,
     frontend::GatewayFrontend,
     monitoring::Published,
@@ -89,4 +97,5 @@ pub use {
     prepared::Prepared,
     protocol::{CallError, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage},
     running::{Answer, Running},
+    survivors::save_survivors,
 };

@@ -1,16 +1,19 @@
 //! The options of a server, and their checks.
 
-use crate::addresses::{Addresses, only_here, server_address};
-use kvraft::rsm::{Config, Reads};
-use runtime::{Certificates, JournalOptions};
-use std::net::SocketAddr;
+use crate::addresses::{Addresses, client_name, only_here, server_address};
+use kvraft::rsm::{Config, Reads, is_same_address};
+use runtime::{Certificates, Identity, JournalOptions};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// After a snapshot, the log keeps its latest entries for followers that are a little behind: one
 /// entry for this many bytes of `--log-limit`.
 const LIMIT_PER_KEPT_ENTRY: u64 = 8 << 10;
+
+/// A new server that is alone waits this long for a greeting from a cluster that has grown out of it. Servers connect each second.
+const GREETING_TIME: Duration = Duration::from_millis(1200);
 
 const ELECTION_TIMEOUTS: RangeInclusive<Duration> =
     Duration::from_millis(50)..=Duration::from_secs(60);
@@ -44,6 +47,59 @@ pub struct Options {
 type MoreAddresses = [Vec<SocketAddr>; 2];
 
 impl Options {
+    /// Takes the number and the first servers from a folder whose list has changed. The options must only name the same server.
+    pub fn follow_folder(&mut self) -> Result<(), String> {
+        let Some(own) = Identity::read(&self.data).filter(|it| it.standing.has_list) else {
+            return Ok(());
+        };
+        let address = client_name(own.address());
+        let is_own = |it: &String| is_same_address(it, &address);
+        let founders: Vec<_> = own.founders.iter().map(|it| client_name(it)).collect();
+        let is_listed = self.peers == founders || self.peers.iter().any(is_own);
+        if !(self.me == own.me && is_listed
+            || self.peers.get(usize::from(self.me)).is_some_and(is_own))
+        {
+            return Err(format!(
+                "{} belongs to server {} at {address}, but --id and --peers name another. A new address needs a new folder from 'kvraft add'",
+                self.data.display(),
+                own.me + 1
+            ));
+        }
+        (self.me, self.peers) = (own.me, founders);
+        Ok(())
+    }
+
+    /// Returns the addresses, and the number of the certificate's files.
+    fn find_place(&self) -> Result<(Addresses, u16), String> {
+        let find = |peers: &[String], me| {
+            Addresses::find(peers, me, self.listen.as_ref(), self.certificates.is_some())
+        };
+        let Some(own) = Identity::read(&self.data)
+            .filter(|it| it.me == self.me && it.standing.address.is_some())
+        else {
+            return Ok((find(&self.peers, self.me.into())?, self.me));
+        };
+        let address = client_name(own.address());
+        let founder = self.peers.iter().position(|it| is_same_address(it, &address));
+        let listen = match founder {
+            Some(founder) => find(&self.peers, founder)?.listen,
+            None => find(&[&[address], &self.peers[..]].concat(), 0)?.listen,
+        };
+        // The runtime looks up the host names.
+        let servers = own
+            .founders
+            .iter()
+            .map(|it| it.parse().unwrap_or_else(|_| (Ipv4Addr::UNSPECIFIED, 0).into()))
+            .collect();
+        let mut numbers =
+            [self.me].into_iter().chain(founder.map(|it| it as u16)).chain(0..self.me.max(100));
+        let has_key =
+            |folder: &Path, number: u16| folder.join(format!("server-{}.key", number + 1)).exists();
+        let files =
+            self.certificates.as_ref().and_then(|folder| numbers.find(|it| has_key(folder, *it)));
+        Ok((Addresses { servers, names: own.founders, listen }, files.unwrap_or(self.me)))
+    }
+
     /// Checks the options, and returns those for the runtime. `checks_password` is
     /// [`Protocol::CHECKS_PASSWORD`](crate::Protocol).
     pub fn for_runtime(
@@ -64,8 +120,7 @@ impl Options {
                 peers.len()
             ));
         }
-        let Addresses { servers, names, listen } =
-            Addresses::find(peers, (*me).into(), self.listen.as_ref(), certificates.is_some())?;
+        let (Addresses { servers, names, listen }, files) = self.find_place()?;
         let why = "there is no password: add --password-file FILE, or set KVRAFT_PASSWORD";
         let mut clients = match self.password {
             _ if !checks_password => only_here(&listen, "this service has no passwords"),
@@ -83,7 +138,7 @@ impl Options {
             max_clients: self.max_clients,
             certificates: certificates
                 .as_ref()
-                .map(|it| Certificates::load(it, *me))
+                .map(|it| Certificates::load(it, files))
                 .transpose()?,
             folder: self.data.clone(),
             journal: JournalOptions { segment_bytes: self.segment_bytes },
@@ -108,7 +163,11 @@ impl Options {
             check_quorum: true,
             batching: true,
             // Server 1 becomes the first leader of a new cluster, as in the examples of the documentation.
-            first_election_delay: election_timeout * if me == 0 { 0 } else { 6 },
+            first_election_delay: match (me, self.peers.len()) {
+                (0, 1) => GREETING_TIME.saturating_sub(election_timeout),
+                (0, _) => Duration::ZERO,
+                _ => 6 * election_timeout,
+            },
             ..raft::Config::default()
         };
         Config {

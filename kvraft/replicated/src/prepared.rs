@@ -16,14 +16,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 /// The file that only the folder of a `Machine` has.
-const MACHINE: &str = "machine";
+pub(crate) const MACHINE: &str = "machine";
 
 /// A server that has its sockets and its folder, but doesn't run yet.
 pub struct Prepared {
     /// The runtime of the server.
     pub node: Node,
     setup: Setup,
-    pub(crate) figures: Figures,
+    /// What it knows of itself so far.
+    pub figures: Figures,
+    /// Its number, from 0.
+    pub(crate) me: u16,
     questions: Questions,
     is_recorded: bool,
     monitoring: Vec<Monitoring>,
@@ -31,7 +34,8 @@ pub struct Prepared {
 
 impl Prepared {
     /// Opens the sockets and the folder of a server whose clients speak `C`.
-    pub fn new<S: Service, C: Protocol<S>>(options: Options) -> Result<Self, String> {
+    pub fn new<S: Service, C: Protocol<S>>(mut options: Options) -> Result<Self, String> {
+        options.follow_folder()?;
         let setup = Setup::of::<S>(options.peers.len() as u16, options.config(), options.max_data);
         Self::open(options, setup, C::CHECKS_PASSWORD)
     }
@@ -44,6 +48,7 @@ impl Prepared {
             setup: labgob::encode(&setup),
         });
         let (port, certificates) = (runtime.clients.port(), runtime.certificates.clone());
+        let names = runtime.names.clone();
         let mut node = Node::new(runtime).map_err(|error| error.to_string())?;
         check_interface(&options, &node)?;
         node.also_listen(&servers, &clients);
@@ -57,8 +62,9 @@ impl Prepared {
         };
         let mut figures = Figures::new(port, pages.figures);
         (figures.servers, figures.election_timeout) = (options.peers, options.election_timeout);
+        figures.names = names;
         let is_recorded = options.record.is_some();
-        Ok(Self { node, setup, figures, questions, is_recorded, monitoring })
+        Ok(Self { me: options.me, node, setup, figures, questions, is_recorded, monitoring })
     }
 
     /// Runs the server on this thread, until it is stopped. `clients` creates the state for a client that has just
@@ -80,7 +86,8 @@ impl Prepared {
         (connect, dispatch): (impl FnMut() -> C + 'static, impl Dispatch<S>),
     ) -> Result<(), String> {
         // The port for monitoring is closed at the end.
-        let Self { node, setup, figures, questions, is_recorded, monitoring: _monitoring } = self;
+        let Self { node, setup, figures, questions, is_recorded, monitoring: _monitoring, .. } =
+            self;
         let mut clients = GatewayFrontend::with_dispatch(connect, dispatch, figures, questions);
         if is_recorded {
             clients = clients.with_recording();
@@ -88,9 +95,7 @@ impl Prepared {
         let (stopper, mut result) = (node.stopper(), Ok(()));
         let on_failure = &mut |reason: &str| {
             if result.is_ok() {
-                result = Err(format!(
-                    "this program can't read the data of its cluster ({reason}). Start one that can: nothing is lost"
-                ));
+                result = Err(reason.into());
                 stopper.stop();
             }
         };

@@ -2,10 +2,11 @@
 
 use crate::calls::Callable;
 use crate::dispatch::Cx;
+use crate::health::REMOVED;
 use crate::protocol::Server;
 use kvraft::rsm::Service;
 use labrpc::Instant;
-use runtime::{Frontend, Output, Reserve, Status};
+use runtime::{Frontend, Output, Phase, Reserve, Roster, Status};
 use std::net::SocketAddr;
 
 /// The requests of a program, on the thread of its server. The methods are those of a [`Frontend`]. When it is dropped,
@@ -47,7 +48,9 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
         };
         program.advance(self.clients, server, cx, status);
         if let Some(reason) = server.server().stop_reason() {
-            (self.on_failure)(reason);
+            (self.on_failure)(&format!(
+                "this program can't read the data of its cluster ({reason}). Start one that can: nothing is lost"
+            ));
         }
     }
 
@@ -73,6 +76,13 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
 
     fn give_up(&mut self) {
         self.clients.give_up();
+    }
+
+    fn on_phase(&mut self, phase: Phase) {
+        self.clients.on_phase(phase);
+        if phase == Phase::Removed && self.program.is_some() {
+            (self.on_failure)(REMOVED);
+        }
     }
 
     // ---- only for clients --------------------------------------------------------------------
@@ -115,6 +125,10 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
 
     fn forgetful(&self, server: &Server<S>) -> Option<u16> {
         self.clients.forgetful(server)
+    }
+
+    fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
+        self.clients.new_roster(server)
     }
 
     fn reserve(&self) -> Reserve {

@@ -142,6 +142,12 @@ pub trait NodeInfo {
         false
     }
 
+    /// Returns the answer to `MEMBERS` with these arguments.
+    #[doc(hidden)]
+    fn members(&self, _arguments: &[&str]) -> String {
+        "refused this server can't change its cluster".into()
+    }
+
     /// See [`Protocol::random_key`].
     #[doc(hidden)]
     fn random_key(&self, _rng: &mut Rng) -> Option<Bytes> {

@@ -56,7 +56,7 @@ struct Shared<M: Machine> {
 #[expect(clippy::needless_pass_by_value, reason = "callers make an operation for each call")]
 impl<M: Machine> Replica<M> {
     /// Begins the options of a server. `peers` has a `host:port` for each server, this one included, in the same order
-    /// everywhere. `id` is this server's place there, from 1.
+    /// everywhere. `id` is this server's place there, from 1. A server that was [added](crate::Admin::add) needs only its number, and its own address.
     ///
     /// A server uses its port, and the one that is higher by 10000. A new cluster begins when all of its servers run. From
     /// then on, a majority is enough.
@@ -67,11 +67,12 @@ impl<M: Machine> Replica<M> {
     fn start(
         prepared: Prepared,
         service: MachineService<M>,
-        id: usize,
         timeout: Duration,
         password: Option<String>,
     ) -> Result<Self, ServerError> {
-        let (stopper, requests) = (prepared.node.stopper(), Requests::new(id, timeout));
+        let stopper = prepared.node.stopper();
+        let requests = Requests::new(usize::from(prepared.me) + 1, timeout)
+            .with_founders(&prepared.figures.servers);
         let shared = Arc::new(Shared {
             inbox: Inbox::new(stopper.clone()),
             board: Board::new(requests.status.clone()),

@@ -15,8 +15,8 @@ use kvraft::rsm::Service;
 use kvraft::store::Store;
 use logger::time_of_day;
 use replicated::dispatch::Direct;
-use replicated::{Options, Prepared, Protocol};
-use runtime::plain_host;
+use replicated::{Options, Prepared, Protocol, client_name};
+use runtime::{Identity, plain_host};
 use std::io::Read;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -32,14 +32,14 @@ pub struct Serve {
     /// `KVRAFT_MAX_DATA=1000`. The command line wins over variables, and these win over the file.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// This server's number in the list of servers, from 1, or its host name there
+    /// This server's number in the list of servers, from 1, or its host name there. A folder that is in use knows it
     #[arg(long, value_name = "N")]
-    id: String,
+    id: Option<String>,
     /// Addresses of all servers, this one included, in the same order everywhere.
     ///
     /// These are the addresses for clients. The servers reach each other on ports that are higher
-    /// by 10000.
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', num_args = 1.., required = true)]
+    /// by 10000. Only the first start of a cluster needs them.
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', num_args = 1..)]
     peers: Vec<String>,
     /// Folder for this server's data
     #[arg(long, value_name = "FOLDER", default_value = "kvraft-data")]
@@ -160,7 +160,36 @@ impl Serve {
     pub fn new(number: usize, peers: &[&str], data: impl Into<PathBuf>) -> Self {
         let defaults = <Self as clap::Parser>::parse_from(["", "--id=1", "--peers=host:1"]);
         let peers = peers.iter().map(ToString::to_string).collect();
-        Self { id: number.to_string(), peers, data: data.into(), ..defaults }
+        Self { id: Some(number.to_string()), peers, data: data.into(), ..defaults }
+    }
+
+    /// Returns the index of this server, and the addresses of all. The folder has what the options lack.
+    fn place(&self) -> Result<(u16, Vec<String>), String> {
+        let mut peers = words(&self.peers);
+        let Some(own) = Identity::read(&self.data) else {
+            let id = self.id.as_ref().filter(|_| !peers.is_empty()).ok_or_else(|| format!(
+                "{} is no folder of a server, or can't be read. A new cluster needs --id and --peers. For a cluster that exists, mount the \
+                 disk, or prepare the folder with 'kvraft add'", self.data.display()))?;
+            return Ok((position(id, &peers)?, peers));
+        };
+        if peers.is_empty() {
+            peers.extend(own.founders.iter().map(|it| client_name(it)));
+        }
+        let is_own = |id: &str| {
+            id.parse::<usize>().map_or_else(
+                |_| own.standing.has_list && position(id, &[own.address().into()]).is_ok(),
+                |it| it == usize::from(own.me) + 1,
+            )
+        };
+        let id = self.id.as_deref().filter(|it| !is_own(it));
+        match id.map_or(Ok(own.me), |id| position(id, &peers))? {
+            me if usize::from(me) < peers.len() || own.standing.has_list => Ok((me, peers)),
+            me => Err(format!(
+                "{} belongs to server {}, which --peers lacks",
+                self.data.display(),
+                me + 1
+            )),
+        }
     }
 
     /// Returns the plain options. `checks_password` is [`Protocol::CHECKS_PASSWORD`].
@@ -173,9 +202,9 @@ impl Serve {
         if !checks_password && self.access.password_file.is_some() {
             return Err("--password-file: this service has no passwords".into());
         }
-        let peers = words(&self.peers);
+        let (me, peers) = self.place()?;
         Ok(Options {
-            me: position(&self.id, &peers)?,
+            me,
             peers,
             through: self.through.clone(),
             listen: self.listen.clone(),
@@ -209,7 +238,7 @@ impl Serve {
         let (password, max_input) = (self.access.password()?, self.max_input);
         let links = prepared.node.links(self.access.certificates.clone());
         let links = links.map_err(|error| format!("can't wait for events: {error}"))?;
-        let servers = words(&self.peers);
+        let servers = prepared.figures.servers.clone();
         let protocol = move || {
             let shared = Shared::new(password, random);
             shared.set_time_of_day(time_of_day);
@@ -310,7 +339,7 @@ mod tests {
             let arguments = ["kvraft"].into_iter().chain(text.split(' '));
             let Serve { id, peers, max_data, log_limit, .. } = Serve::try_parse_from(arguments)?;
             let peers = words(&peers);
-            Ok::<_, clap::Error>((position(&id, &peers), peers, max_data, log_limit))
+            Ok::<_, clap::Error>((position(&id.unwrap(), &peers), peers, max_data, log_limit))
         };
         let expected = parse(expected).unwrap();
         assert_eq!(expected.0, Ok(1));

@@ -232,6 +232,12 @@ pub trait Service: Clone + Debug {
     fn fault(&self) -> Option<&str> {
         None
     }
+
+    /// Returns the addresses that the servers must keep, because other clusters know only these.
+    #[doc(hidden)]
+    fn fixed_addresses(&self) -> Option<&[String]> {
+        None
+    }
 }
 
 /// The outcome of an operation.

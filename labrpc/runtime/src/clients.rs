@@ -2,7 +2,7 @@
 
 mod frontend;
 
-pub use frontend::{Frontend, Output, Reserve};
+pub use frontend::{Frontend, Output, Phase, Reserve};
 
 use crate::stream::Stream;
 use labrpc::{Instant, Process};

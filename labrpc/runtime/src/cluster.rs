@@ -29,10 +29,15 @@
 //! their backups differ, or if only one has a backup. The lower half is random, so that two clusters with the
 //! same backup refuse each other too.
 
+mod changes;
+mod identity;
 mod new_folder;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use changes::News;
+pub use changes::Roster;
+pub use identity::{Identity, Standing};
 pub(crate) use new_folder::check_ready;
 pub use new_folder::fill_new_folder;
 
@@ -129,6 +134,11 @@ pub(crate) struct Hello {
     pub membership: Membership,
     /// The number of each server's latest folder, as far as the sender knows.
     pub folders: Vec<u32>,
+    #[serde(skip)]
+    pub news: Option<News>,
+    /// The address of a sender that was added later.
+    #[serde(skip)]
+    pub address: Option<String>,
 }
 
 /// This server's place in the cluster, and what it knows of the others.
@@ -146,6 +156,11 @@ pub(crate) struct Cluster {
     restored: Option<u64>,
     /// What each server has last reported, by its number. `None` until it has reported.
     others: Vec<Option<Membership>>,
+    pub standing: Standing,
+    /// What the process has said of its list, as far as that is durable.
+    pub roster: Roster,
+    /// The added servers whose folders are refused. Their folders have no numbers.
+    old_copies: Vec<u16>,
 }
 
 impl Cluster {
@@ -162,18 +177,29 @@ impl Cluster {
     ) -> Result<Self, String> {
         check_ready(folder)?;
         let file = folder.join(FILE);
-        let (membership, folders) = match read_durably(&file) {
+        let (membership, folders, standing) = match read_durably(&file) {
             Ok(text) => parse(&String::from_utf8_lossy(&text), me, servers)
                 .map_err(|why| format!("{why} (according to {})", file.display()))?,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                (Membership::None, vec![0; servers.len()])
+                (Membership::None, vec![0; servers.len()], Standing::default())
             }
             Err(error) => return Err(format!("can't read {}: {error}", file.display())),
         };
         let others = vec![None; servers.len()];
         let restored = restored(folder)?;
-        let mut cluster =
-            Self { file, me, servers: servers.to_vec(), membership, folders, restored, others };
+        let mut cluster = Self {
+            file,
+            me,
+            servers: servers.to_vec(),
+            membership,
+            folders,
+            restored,
+            others,
+            standing,
+            roster: Roster::default(),
+            old_copies: Vec::new(),
+        };
+        cluster.check_no_copy()?;
         cluster.advance(draw)?;
         Ok(cluster)
     }
@@ -181,7 +207,15 @@ impl Cluster {
     /// Returns how this server introduces itself to another.
     pub fn hello(&self, to: u16) -> Hello {
         let (servers, folders) = (self.servers.clone(), self.folders.clone());
-        Hello { from: self.me, to, servers, membership: self.membership, folders }
+        Hello {
+            from: self.me,
+            to,
+            servers,
+            membership: self.membership,
+            folders,
+            news: self.news_for(to),
+            address: self.standing.address.clone(),
+        }
     }
 
     fn folder(&self) -> &Path {
@@ -239,7 +273,7 @@ impl Cluster {
             if let Err(why) = self.save(self.membership) {
                 // A server with a new folder must wait until this is stored. For news of other servers, this server's
                 // memory is enough, or a full disk would cut it off.
-                if self.folders[from] != before[from] {
+                if self.folders.get(from) != before.get(from) {
                     self.folders = before;
                     return Err(why);
                 }
@@ -256,8 +290,9 @@ impl Cluster {
             return Err(format!(
                 "{0} is an old folder of this server, or the server has run with an old copy of it, which lacked \
                  what the server had acknowledged. If there is another folder, start the server with that. \
-                 Otherwise, delete {0} and run 'kvraft rejoin {0}'",
-                self.folder().display()
+                 Otherwise, delete {0} and run {1}",
+                self.folder().display(),
+                way_back(self.folder(), hello.news.is_some())
             ));
         }
         Ok(())
@@ -268,6 +303,7 @@ impl Cluster {
         let from = usize::from(hello.from);
         // A new folder has no number yet.
         hello.membership != Membership::None && hello.folders.get(from) < self.folders.get(from)
+            || self.old_copies.contains(&hello.from)
     }
 
     /// Refuses the present folder of another server from now on, as if that server had got another one.
@@ -275,7 +311,10 @@ impl Cluster {
     /// # Errors
     /// If the disk can't store this. Then it holds only until this server ends, unless another one has stored it.
     pub fn disown(&mut self, server: u16) -> Result<(), String> {
-        let number = &mut self.folders[usize::from(server)];
+        let Some(number) = self.folders.get_mut(usize::from(server)) else {
+            self.old_copies.push(server);
+            return Ok(());
+        };
         *number = number.saturating_add(1);
         self.save(self.membership)
     }
@@ -291,7 +330,12 @@ impl Cluster {
         theirs: Membership,
         draw: impl FnOnce() -> u64,
     ) -> Result<bool, String> {
-        self.others[usize::from(server)] = Some(theirs);
+        if let Some(heard) = self.others.get_mut(usize::from(server)) {
+            *heard = Some(theirs);
+        } else if self.membership.id() == theirs.id() && !self.is_complete() {
+            // Only a complete cluster adds servers.
+            return self.save(theirs).map(|()| true);
+        }
         self.advance(draw)
     }
 
@@ -399,47 +443,38 @@ impl Cluster {
     }
 
     fn text(&self, membership: Membership) -> String {
-        let id = membership.id().expect("only a server that has joined saves its state");
-        let is_complete = matches!(membership, Membership::Complete(_));
-        format!(
-            "cluster {id:016x}\nserver {}\nservers {}\ncomplete {is_complete}\nfolders {}\n",
-            self.me + 1,
-            self.servers.join(" "),
-            self.folders.iter().map(u32::to_string).collect::<Vec<_>>().join(" ")
-        )
+        let (founders, standing, folders) =
+            (self.servers.clone(), self.standing.clone(), self.folders.clone());
+        Identity { me: self.me, founders, standing, membership, folders }.text()
     }
 }
 
+/// Returns the command that replaces a lost folder.
+pub(crate) fn way_back(folder: &Path, has_list: bool) -> String {
+    if has_list { "'kvraft add'".into() } else { format!("'kvraft rejoin {}'", folder.display()) }
+}
+
 /// Reads the file, and checks that it belongs to this server and this list of servers.
-fn parse(text: &str, me: u16, servers: &[String]) -> Result<(Membership, Vec<u32>), String> {
-    let field = |name: &str| {
-        let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        line.ok_or_else(|| format!("the file is damaged: it has no line '{name} …'"))
-    };
-    let id = u64::from_str_radix(field("cluster")?, 16)
-        .map_err(|_| "the file is damaged: the cluster's id is not a number".to_string())?;
-    let (number, list) = (field("server")?, field("servers")?);
-    if number != (me + 1).to_string() {
+fn parse(
+    text: &str,
+    me: u16,
+    servers: &[String],
+) -> Result<(Membership, Vec<u32>, Standing), String> {
+    let Identity { me: owner, founders, standing, membership, folders } = Identity::parse(text)?;
+    if owner != me {
         return Err(format!(
-            "this folder belongs to server {number}, and can't be used by server {}",
+            "this folder belongs to server {}, and can't be used by server {}",
+            owner + 1,
             me + 1
         ));
     }
-    if !are_same_servers(&list.split(' ').collect::<Vec<_>>(), servers) {
+    if !are_same_servers(&founders, servers) {
         return Err(format!(
-            "this folder belongs to the cluster of {list}, and the servers given are {}. The \
-             servers of a cluster can't be changed",
+            "this folder belongs to the cluster of {}, and the servers given are {} (with their ports for each other). The \
+             servers can't be changed in this way: use 'kvraft add'",
+            founders.join(" "),
             servers.join(" ")
         ));
     }
-    let membership = match field("complete")? {
-        "true" => Membership::Complete(id),
-        _ => Membership::Joined(id),
-    };
-    // The line is missing if an earlier version wrote the file.
-    let Ok(folders) = field("folders") else { return Ok((membership, vec![0; servers.len()])) };
-    match folders.split(' ').map(str::parse).collect::<Result<Vec<_>, _>>() {
-        Ok(folders) if folders.len() == servers.len() => Ok((membership, folders)),
-        _ => Err("the file is damaged: the line 'folders …' needs a number for each server".into()),
-    }
+    Ok((membership, folders, standing))
 }

@@ -1,6 +1,6 @@
 //! The incoming connections on the port for other servers.
 
-use crate::cluster::Hello;
+use crate::cluster::{Hello, Membership};
 use crate::frame::{FrameReader, Kind, PREAMBLE, write_frame};
 use crate::lookup::are_same_servers;
 use crate::stream::Stream;
@@ -56,7 +56,7 @@ impl Incoming {
         me: u16,
         servers: &[String],
     ) -> Result<Hello, String> {
-        let hello: Hello = labgob::decode(content).map_err(|error| format!("invalid: {error}"))?;
+        let hello = Hello::decode(content)?;
         if !are_same_servers(&hello.servers, servers) {
             return Err(format!(
                 "server {} was started with the servers {}, and server {} with {}",
@@ -66,7 +66,13 @@ impl Incoming {
                 servers.join(" ")
             ));
         }
-        if hello.to != me || usize::from(hello.from) >= servers.len() || hello.from == me {
+        let is_added = hello.address.is_some()
+            && hello.news.is_some()
+            && matches!(hello.membership, Membership::Complete(_));
+        if hello.to != me
+            || (usize::from(hello.from) >= servers.len()) != is_added
+            || hello.from == me
+        {
             return Err(format!(
                 "server {} expected server {} here, but this is server {}",
                 hello.from + 1,
@@ -74,7 +80,10 @@ impl Incoming {
                 me + 1
             ));
         }
-        self.stream.check_server(hello.from)?;
+        // Nothing can sign a certificate for a new number, so any of a trusted authority will do.
+        if !is_added {
+            self.stream.check_server(hello.from)?;
+        }
         self.hello = Some(hello.clone());
         self.frames.is_trusted = true;
         Ok(hello)

@@ -22,7 +22,7 @@ impl Certificates {
         self.accept_client().map(|_| io::empty())
     }
 
-    pub(crate) fn connect(&self, _server: u16) -> io::Result<Connection> {
+    pub(crate) fn connect(&self, _server: Option<u16>) -> io::Result<Connection> {
         match self.0 {}
     }
 
@@ -69,6 +69,14 @@ impl Connection {
     pub fn send_close_notify(&mut self) {
         match self.0 {}
     }
+}
+
+/// Returns an error that names the feature.
+pub fn connect_client<S: Read + Write>(
+    folder: &Path,
+    _socket: S,
+) -> Result<impl Read + Write + use<S>, String> {
+    Err::<S, _>(needs_feature(folder))
 }
 
 pub(crate) fn to_any_server(folder: &Path) -> Result<Connection, String> {

@@ -1,9 +1,10 @@
 //! The event loop that runs one process.
 
+mod clients;
 mod servers;
 
-use crate::clients::{Clients, Frontend, Place};
-use crate::cluster::{self, Cluster};
+use crate::clients::{Clients, Frontend, Phase};
+use crate::cluster::{self, Cluster, Identity};
 use crate::durable;
 use crate::incoming::{self, Incoming};
 use crate::journal::Journal;
@@ -14,8 +15,6 @@ use crate::peers::Peers;
 use crate::slow_syncs::SlowSyncs;
 use crate::step::StepState;
 use crate::stopper::Stopper;
-use crate::stream::Stream;
-use crate::tls::Certificates;
 use getrandom::u64 as random_seed;
 use labrpc::recording::Input;
 use labrpc::{Context, Instant, NodeId, Persister, Process, Rng, Wire};
@@ -23,7 +22,7 @@ use log::{info, warn};
 use mio::event::Event;
 use mio::{Events, Poll, Token};
 use slab::Slab;
-use std::io::{self, Write};
+use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::mpsc::Sender;
@@ -64,7 +63,8 @@ impl Node {
     /// taken.
     pub fn new(options: Options) -> Result<Self, Error> {
         let Options { me, servers, names, folder, journal, listen: address, .. } = &options;
-        if usize::from(*me) >= servers.len() {
+        let has_list = Identity::read(folder).is_some_and(|it| it.standing.has_list);
+        if usize::from(*me) >= servers.len() && !has_list {
             return Err(format!("there is no server {}", me + 1).into());
         }
         // With a fixed seed, a restarted node could use the same random ids again, and its writes
@@ -74,8 +74,9 @@ impl Node {
             return Err(format!(
                 "{0} belongs to a cluster, but the log of this server is missing. Without it, the \
                  server could undo writes that were acknowledged. If files were moved, put them \
-                 back. Otherwise, delete {0} and run 'kvraft rejoin {0}'",
-                folder.display()
+                 back. Otherwise, delete {0} and run {1}",
+                folder.display(),
+                cluster::way_back(folder, has_list)
             )
             .into());
         }
@@ -243,6 +244,9 @@ where
         loop {
             let now = self.state.clock.now();
             if self.stopper.is_stopping() {
+                if stop_at.is_none() {
+                    self.frontend.on_phase(Phase::Stopping);
+                }
                 let limit = *stop_at.get_or_insert(now + STOP_LIMIT);
                 let is_done = self.frontend.is_idle() && self.clients.is_flushed();
                 if self.process.is_none() || is_done {
@@ -274,9 +278,11 @@ where
             self.refuse_old_copy();
             // Only now, because introductions may have arrived during the last sync.
             incoming::drop_unidentified(&mut self.incoming, self.state.clock.now());
+            let roster = self.new_roster()?;
             if !self.finish_batch()? {
                 return Ok(());
             }
+            self.follow_roster(roster);
         }
     }
 
@@ -328,37 +334,6 @@ where
                     }
                     _ => self.clients.on_event(number, event),
                 }
-            }
-        }
-    }
-
-    fn accept_clients(&mut self) {
-        let now = self.state.clock.now();
-        while let Some(mut socket) = self.client_listeners.accept(now) {
-            let certificates = &self.options.certificates;
-            let Some(place) = self.clients.make_room(&mut self.frontend, now) else {
-                if certificates.is_none() {
-                    // The client may have gone already.
-                    let _ = socket.write(self.frontend.too_many_clients());
-                }
-                continue;
-            };
-            let (address, client) = (socket.peer_addr(), self.clients.next_number());
-            let token = token(2, client);
-            let tls = certificates.as_ref().map(Certificates::accept_client).transpose();
-            let stream =
-                tls.and_then(|tls| Stream::register(socket, tls, self.poll.registry(), token));
-            match (stream.map(|stream| self.clients.add(stream, now, place)), address) {
-                (Ok(client), Ok(address)) => self.frontend.open_from(client, address),
-                // It has gone already.
-                (Ok(client), Err(_)) => self.frontend.open(client),
-                (Err(error), _) => {
-                    warn!("can't serve a client: {error}");
-                    continue;
-                }
-            }
-            if place == Place::Surplus {
-                self.frontend.set_surplus(client);
             }
         }
     }
@@ -422,6 +397,8 @@ where
         let boot = self.boot.take().expect("the process boots once");
         self.state.begin_recording(&self.options, self.cluster.id().unwrap_or_default());
         self.process = Some(self.state.step(&mut self.peers, Some(Input::Boot), boot));
+        self.frontend.on_phase(Phase::Booted(self.cluster.id().unwrap_or_default()));
+        self.tell_of_removal();
         self.client_listeners.open(&self.poll, self.options.clients)?;
         self.client_listeners.open_if_free(&self.poll, &self.more_clients);
         info!("ready for clients at {}", self.options.clients);

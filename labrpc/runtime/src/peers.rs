@@ -4,7 +4,7 @@
 //! reads from the connections that the others open. A message that can't be sent is dropped, as a
 //! network may do, and the process repeats it if it still matters.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Hello};
 use crate::frame::{FrameReader, Kind, Messages, PREAMBLE, write_frame};
 use crate::lookup::Lookup;
 use crate::options::Options;
@@ -14,8 +14,10 @@ use labrpc::{Codec, Instant};
 use log::{info, warn};
 use mio::net::TcpStream;
 use mio::{Registry, Token};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::rc::Rc;
 use std::time::Duration;
 
 /// How long to wait before connecting again, at first and at most.
@@ -39,6 +41,7 @@ pub(crate) const OTHER_MACHINE: &str = "it is on another machine, so all servers
 
 /// The connection that this server has opened to another.
 pub(crate) struct Outgoing {
+    name: String,
     /// `None` until the name of the server has been found.
     address: Option<SocketAddr>,
     /// Looks up the name of the server, which may have another address now.
@@ -73,9 +76,17 @@ enum State {
 }
 
 impl Outgoing {
-    fn new(address: Option<SocketAddr>) -> Self {
+    fn new(name: &str, address: Option<SocketAddr>) -> Self {
         let (state, pause) = (State::Waiting(Instant::ZERO), RETRY.start);
-        Self { address, lookup: None, state, pause, trouble: String::new(), is_unstable: false }
+        Self {
+            name: name.into(),
+            address,
+            lookup: None,
+            state,
+            pause,
+            trouble: String::new(),
+            is_unstable: false,
+        }
     }
 
     /// Returns the address to try now. After a failure, that is the next one of a host name.
@@ -99,7 +110,8 @@ impl Outgoing {
     }
 
     /// Returns where the server is, for the log.
-    fn place(&self, name: &str) -> String {
+    fn place(&self) -> String {
+        let name = self.name.as_str();
         match self.address.map(|address| address.to_string()) {
             Some(address) if address != name => format!("{name} ({address})"),
             _ => name.to_string(),
@@ -135,39 +147,95 @@ fn is_host_name(name: &str) -> bool {
 /// The connections that this server has opened to the others.
 pub(crate) struct Peers {
     me: u16,
-    names: Vec<String>,
-    /// By the server's number. The entry of this server itself isn't used.
-    outgoing: Vec<Outgoing>,
+    /// The first servers of the cluster, each with its address if that is known.
+    founders: Vec<(String, Option<SocketAddr>)>,
+    /// The servers in the latest list.
+    members: Vec<(u16, String)>,
+    /// By the server's number.
+    outgoing: BTreeMap<usize, Outgoing>,
+    /// The keys of `outgoing`.
+    numbers: Rc<[usize]>,
     certificates: Option<Certificates>,
 }
 
 impl Peers {
     pub fn new(options: &Options) -> Self {
-        let outgoing = options.servers.iter().zip(&options.names).map(|(address, name)| {
+        let founders = options.servers.iter().zip(&options.names).map(|(address, name)| {
             let is_known = !(address.ip().is_unspecified() && is_host_name(name));
-            Outgoing::new(is_known.then_some(*address))
+            (name.clone(), is_known.then_some(*address))
         });
-        Self {
+        let mut peers = Self {
             me: options.me,
-            names: options.names.clone(),
-            outgoing: outgoing.collect(),
+            founders: founders.collect(),
+            members: Vec::new(),
+            outgoing: BTreeMap::new(),
+            numbers: Rc::default(),
             certificates: options.certificates.clone(),
+        };
+        peers.set_members((0..).zip(options.names.clone()).collect());
+        peers
+    }
+
+    /// Connects to these servers from now on.
+    pub fn set_members(&mut self, members: Vec<(u16, String)>) {
+        for (number, name) in &members {
+            self.add(*number, name);
+        }
+        self.members = members;
+    }
+
+    fn add(&mut self, number: u16, name: &str) {
+        let (name, address) = match self.founders.get(usize::from(number)) {
+            Some((name, address)) => (name.as_str(), *address),
+            None => (
+                name,
+                name.parse()
+                    .ok()
+                    .and_then(|it| choose(vec![it], None, self.certificates.is_some()).ok()),
+            ),
+        };
+        // The number of a list that was overwritten can come back with another address.
+        if number != self.me && self.outgoing.get(&number.into()).is_none_or(|it| it.name != name) {
+            self.outgoing.insert(number.into(), Outgoing::new(name, address));
+            self.numbers = self.outgoing.keys().copied().collect();
+        }
+    }
+
+    fn is_member(&self, number: usize) -> bool {
+        self.members.iter().any(|it| usize::from(it.0) == number)
+    }
+
+    /// Forgets the servers that aren't members, once they have no connection in either direction.
+    pub fn drop_strangers(&mut self, is_greeting: impl Fn(usize) -> bool) {
+        for number in self.others() {
+            if matches!(self.outgoing[&number].state, State::Waiting(_))
+                && !self.is_member(number)
+                && !is_greeting(number)
+            {
+                self.outgoing.remove(&number);
+                self.numbers = self.outgoing.keys().copied().collect();
+            }
         }
     }
 
     fn others(&self) -> impl Iterator<Item = usize> + use<> {
-        let me = usize::from(self.me);
-        (0..self.outgoing.len()).filter(move |&number| number != me)
+        let numbers = Rc::clone(&self.numbers);
+        (0..numbers.len()).map(move |at| numbers[at])
     }
 
-    /// Returns the number of servers to which there is a connection.
+    /// Returns the number of members to which there is a connection.
     pub fn connected(&self) -> usize {
-        self.outgoing.iter().filter(|peer| matches!(peer.state, State::Open { .. })).count()
+        self.outgoing
+            .iter()
+            .filter(|(number, peer)| {
+                matches!(peer.state, State::Open { .. }) && self.is_member(**number)
+            })
+            .count()
     }
 
     /// Returns when to call [`connect`](Peers::connect) next.
     pub fn next_attempt(&self) -> Option<Instant> {
-        let waiting = self.others().filter_map(|number| match self.outgoing[number].state {
+        let waiting = self.outgoing.values().filter_map(|peer| match peer.state {
             State::Waiting(until) | State::Connecting { until, .. } => Some(until),
             State::Open { .. } => None,
         });
@@ -178,7 +246,7 @@ impl Peers {
     /// the token of each.
     pub fn connect(&mut self, now: Instant, registry: &Registry, token: impl Fn(usize) -> Token) {
         for number in self.others() {
-            let peer = &mut self.outgoing[number];
+            let Some(peer) = self.outgoing.get_mut(&number) else { continue };
             match peer.state {
                 State::Waiting(until) if until <= now => {}
                 State::Connecting { until, .. } if until <= now => {
@@ -189,7 +257,8 @@ impl Peers {
             }
             let stream = peer.next_address(self.certificates.is_some()).and_then(|address| {
                 let socket = TcpStream::connect(address)?;
-                let tls = self.certificates.as_ref().map(|it| it.connect(number as u16));
+                let founder = (number < self.founders.len()).then_some(number as u16);
+                let tls = self.certificates.as_ref().map(|it| it.connect(founder));
                 Stream::register(socket, tls.transpose()?, registry, token(number))
             });
             match stream {
@@ -202,8 +271,9 @@ impl Peers {
     }
 
     /// Connects at once to a server that has just shown that it runs.
-    pub fn on_alive(&mut self, number: u16) {
-        let peer = &mut self.outgoing[usize::from(number)];
+    pub fn on_alive(&mut self, hello: &Hello) {
+        self.add(hello.from, hello.address.as_deref().unwrap_or_default());
+        let Some(peer) = self.outgoing.get_mut(&hello.from.into()) else { return };
         if let State::Waiting(until) = &mut peer.state
             && !peer.is_unstable
         {
@@ -219,7 +289,7 @@ impl Peers {
         now: Instant,
         cluster: &Cluster,
     ) -> bool {
-        let peer = &mut self.outgoing[number];
+        let Some(peer) = self.outgoing.get_mut(&number) else { return false };
         let result = match &mut peer.state {
             State::Waiting(_) => return false,
             State::Connecting { stream, .. } => {
@@ -239,14 +309,14 @@ impl Peers {
             }
         };
         let Err(why) = result else { return false };
-        let was_open = matches!(self.outgoing[number].state, State::Open { .. });
+        let was_open = matches!(self.outgoing[&number].state, State::Open { .. });
         self.on_trouble(number, now, &why);
         was_open
     }
 
     /// Sends the first frame on a connection that has just opened.
     fn introduce(&mut self, number: usize, now: Instant, cluster: &Cluster) {
-        let peer = &mut self.outgoing[number];
+        let Some(peer) = self.outgoing.get_mut(&number) else { return };
         let State::Connecting { mut stream, .. } =
             std::mem::replace(&mut peer.state, State::Waiting(Instant::ZERO))
         else {
@@ -264,7 +334,7 @@ impl Peers {
             held: Messages::default(),
         };
         if !peer.is_unstable {
-            info!("connected to server {} at {}", number + 1, peer.place(&self.names[number]));
+            info!("connected to server {} at {}", number + 1, peer.place());
             peer.trouble.clear();
         }
         self.say_hello(number, cluster);
@@ -278,29 +348,31 @@ impl Peers {
     }
 
     fn say_hello(&mut self, number: usize, cluster: &Cluster) {
-        if let State::Open { stream, .. } = &mut self.outgoing[number].state {
+        if let Some(State::Open { stream, .. }) =
+            self.outgoing.get_mut(&number).map(|it| &mut it.state)
+        {
             let hello = cluster.hello(number as u16);
             let mut bytes = Vec::new();
-            write_frame(Kind::Hello, &mut bytes, |bytes| labgob::encode_into(&hello, bytes));
+            write_frame(Kind::Hello, &mut bytes, |bytes| hello.encode_into(bytes));
             stream.queue(&bytes);
         }
     }
 
     /// Closes the connection to a server, and plans the next attempt.
     fn on_trouble(&mut self, number: usize, now: Instant, why: &str) {
-        let peer = &mut self.outgoing[number];
+        let Some(peer) = self.outgoing.get_mut(&number) else { return };
         if let State::Open { since, .. } = peer.state {
             peer.is_unstable = now.since(since) < RETRY.end;
             if !peer.is_unstable {
                 peer.pause = RETRY.start;
             }
         }
-        let name = &self.names[number];
+        let name = &peer.name;
         if peer.trouble != why {
-            warn!("no connection to server {} at {}: {why}", number + 1, peer.place(name));
+            warn!("no connection to server {} at {}: {why}", number + 1, peer.place());
             peer.trouble = why.to_string();
         }
-        if peer.lookup.is_none() && is_host_name(name) {
+        if peer.lookup.is_none() && (is_host_name(name) || peer.address.is_none()) {
             peer.lookup = Some(Lookup::start(name));
         }
         peer.state = State::Waiting(now + peer.pause);
@@ -311,7 +383,7 @@ impl Peers {
     /// sync, it waits for [`release`](Peers::release) first.
     pub fn send<M>(&mut self, to: usize, message: &M, codec: Codec<M>, may_precede_sync: bool) {
         let Some(Outgoing { state: State::Open { ready, held, .. }, .. }) =
-            self.outgoing.get_mut(to)
+            self.outgoing.get_mut(&to)
         else {
             return;
         };
@@ -321,7 +393,7 @@ impl Peers {
 
     /// Releases the messages that waited for the sync.
     pub fn release(&mut self) {
-        for peer in &mut self.outgoing {
+        for peer in self.outgoing.values_mut() {
             if let State::Open { ready, held, .. } = &mut peer.state {
                 held.move_to(ready);
             }
@@ -332,7 +404,9 @@ impl Peers {
     pub fn flush(&mut self, now: Instant) -> Vec<usize> {
         let mut lost = Vec::new();
         for number in self.others() {
-            let State::Open { stream, ready, .. } = &mut self.outgoing[number].state else {
+            let Some(State::Open { stream, ready, .. }) =
+                self.outgoing.get_mut(&number).map(|it| &mut it.state)
+            else {
                 continue;
             };
             ready.expire(now);
@@ -372,7 +446,7 @@ mod tests {
 
     #[test]
     fn a_name_that_was_unknown_is_found_later() {
-        let mut peer = Outgoing::new(None);
+        let mut peer = Outgoing::new("localhost:1", None);
         assert!(peer.next_address(false).is_err());
         peer.lookup = Some(Lookup::start("localhost:1"));
         while peer.next_address(false).is_err() {

@@ -144,7 +144,7 @@ fn connect(address: SocketAddr) -> TcpStream {
 fn hello(servers: &[SocketAddr], from: u16, membership: Membership) -> Hello {
     let servers: Vec<_> = servers.iter().map(ToString::to_string).collect();
     let folders = vec![0; servers.len()];
-    Hello { from, to: 0, servers, membership, folders }
+    Hello { from, to: 0, servers, membership, folders, news: None, address: None }
 }
 
 /// Sends the first frame of a connection, and returns the [`refusal`].
@@ -184,7 +184,7 @@ fn certificates(servers: usize) -> TempDir {
 
 /// Encrypts a connection to the first server with the certificate of `server`.
 fn encrypt(folder: &TempDir, server: u16, socket: TcpStream) -> impl Read + Write {
-    let tls = Certificates::load(folder.path(), server).unwrap().connect(0).unwrap();
+    let tls = Certificates::load(folder.path(), server).unwrap().connect(Some(0)).unwrap();
     let rustls::Connection::Client(tls) = tls else { unreachable!("it connects as a client") };
     rustls::StreamOwned::new(tls, socket)
 }

@@ -82,9 +82,10 @@ impl Certificates {
         })
     }
 
-    /// Begins a connection to a server. It fails if another server answers.
-    pub(crate) fn connect(&self, server: u16) -> io::Result<Connection> {
-        let connection = ClientConnection::new(Arc::clone(&self.to_servers), name(server));
+    /// Begins a connection to a server. It fails if another server answers. `None` stands for any.
+    pub(crate) fn connect(&self, server: Option<u16>) -> io::Result<Connection> {
+        let connection =
+            ClientConnection::new(Arc::clone(&self.to_servers), server.map_or_else(any_name, name));
         connection.map(Connection::from).map_err(io::Error::other)
     }
 
@@ -160,8 +161,7 @@ pub fn connect_client<S: Read + Write>(
 pub(crate) fn to_any_server(folder: &Path) -> Result<ClientConnection, String> {
     let config =
         client_config().with_root_certificates(read_authority(folder)?).with_no_client_auth();
-    let name = ServerName::try_from(ANY_SERVER).expect("the name is valid");
-    ClientConnection::new(Arc::new(config), name).map_err(|error| error.to_string())
+    ClientConnection::new(Arc::new(config), any_name()).map_err(|error| error.to_string())
 }
 
 #[expect(deprecated, reason = "the alternative, aws-lc, takes minutes to compile")]
@@ -183,6 +183,10 @@ fn server_config(
 
 fn name(server: u16) -> ServerName<'static> {
     ServerName::try_from(server_name(server)).expect("the name is valid")
+}
+
+fn any_name() -> ServerName<'static> {
+    ServerName::try_from(ANY_SERVER).expect("the name is valid")
 }
 
 fn read_authority(folder: &Path) -> Result<Arc<RootCertStore>, String> {

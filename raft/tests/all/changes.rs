@@ -192,7 +192,7 @@ impl Cluster {
             self.in_flight.extend(self.rng.chance(1, 20).then(|| message.clone()));
             return if is_cut(message.0, message.1) {
             } else {
-                self.deliver(message)
+                self.deliver(message);
             };
         }
         let kind = self.rng.below(100);
@@ -218,12 +218,12 @@ impl Cluster {
             }
             50..58 => {
                 _ = reads
-                    .insert(raft.read(&mut driver.cx()).unwrap().unwrap(), self.committed.len())
+                    .insert(raft.read(&mut driver.cx()).unwrap().unwrap(), self.committed.len());
             }
             80..84 => raft.stand(&mut driver.cx()),
             84..86 => return self.restart(at, None),
             86..90 if *applied > Index::BEFORE_FIRST => {
-                raft.snapshot(&mut driver.cx(), *applied, b"")
+                raft.snapshot(&mut driver.cx(), *applied, b"");
             }
             _ => {
                 driver.now = driver.now.max(raft.next_wakeup().unwrap_or(driver.now));

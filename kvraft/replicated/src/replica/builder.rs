@@ -6,17 +6,18 @@ use super::machine::Machine;
 use super::operator::Operator;
 use super::service::MachineService;
 use crate::addresses::MAKE_CERTIFICATES;
-use crate::backup::{cannot_restore, fill, prepare_journal_to_rejoin};
+use crate::backup::{cannot_restore, create_backup, fill, prepare_journal_to_rejoin};
 use crate::calls::TIMEOUT;
 use crate::options::Options;
 use crate::prepared::{Prepared, mark_for_machine};
-use runtime::{JournalOptions, fill_new_folder};
+use crate::survivors::save_survivors;
+use runtime::{Identity, JournalOptions, fill_new_folder};
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// An empty server has two files of this size.
-const JOURNAL: JournalOptions = JournalOptions { segment_bytes: 4 << 20 };
+pub(crate) const JOURNAL: JournalOptions = JournalOptions { segment_bytes: 4 << 20 };
 
 /// A longer timeout means "never", and would overflow the clock.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -99,7 +100,7 @@ impl<M: Machine> Builder<M> {
         self
     }
 
-    /// Sets the password for `kvraft status` and `kvraft backup`. Without one, they work for all users of the server's own
+    /// Sets the password for `kvraft status`, `kvraft backup` and an [`Admin`](crate::Admin). Without one, they work for all users of the server's own
     /// machine, and from no other.
     pub fn password(mut self, password: impl Into<String>) -> Self {
         self.options.password = Some(password.into());
@@ -118,13 +119,15 @@ impl<M: Machine> Builder<M> {
         let password = self.options.password.clone();
         let prepared = Prepared::new::<MachineService<M>, Operator>(self.options);
         let prepared = prepared.map_err(|why| for_programs(&why))?;
-        Replica::start(prepared, service, self.id, self.timeout, password)
+        Replica::start(prepared, service, self.timeout, password)
     }
 
     fn check(&self) -> Result<(), String> {
         let Self { id, options: Options { peers, log_limit, password, .. }, .. } = self;
         let count = peers.len();
-        if !(1..=count).contains(id) {
+        let is_added = Identity::read(&self.options.data)
+            .is_some_and(|it| it.standing.has_list && usize::from(it.me) + 1 == *id);
+        if !(1..=count).contains(id) && !is_added {
             return Err(format!(
                 "the id is {id}, but must be this server's place among the {count} peers, from 1"
             ));
@@ -153,6 +156,7 @@ pub(super) fn for_programs(why: &str) -> ServerError {
         (MAKE_CERTIFICATES, CERTIFICATES),
         ("kvraft rejoin --help", "replicated::rejoin"),
         ("kvraft rejoin", "replicated::rejoin"),
+        ("kvraft add", "Admin::add"),
         ("kvraft restore", "replicated::restore"),
         ("--peers", "`peers`"),
         ("--id", "`id`"),
@@ -174,6 +178,18 @@ pub fn restore<M: Machine>(
         fill(file, 0, folder, service, JOURNAL).and_then(|()| mark_for_machine(folder))
     });
     filled.map_err(cannot_restore(file)).map_err(ServerError)
+}
+
+/// Makes a backup from the folders of stopped servers, as when a majority is gone for good. Returns whether they are a
+/// majority. If not, answered operations may be missing. Operations without an answer may be in it.
+pub fn backup_folders<M: Machine>(
+    backup: impl AsRef<Path>,
+    folders: &[impl AsRef<Path>],
+    initial: M,
+) -> Result<bool, ServerError> {
+    let service = MachineService::new(initial).map_err(ServerError)?;
+    create_backup(backup.as_ref(), |file| save_survivors(file, folders, service, true))
+        .map_err(ServerError)
 }
 
 /// Prepares an empty folder for a server that has lost its own, as `kvraft rejoin` does. Then start the server while all

@@ -58,6 +58,7 @@ impl<S: Service> Protocol<S> for Operator {
                 _ if self.is_stranger => writer.error(NO_LOGIN),
                 b"ping" => writer.status("PONG"),
                 b"info" => inspector::info(command, node, writer),
+                b"members" => inspector::members(command, node, writer),
                 b"bgsave" => inspector::save(command, node, writer),
                 b"snapshotpart" if command.len() == 3 => {
                     inspector::snapshot_part(command, node, writer);

@@ -11,6 +11,7 @@ use super::status::Status;
 use crate::calls::{Callable, Calls, Failure};
 use crate::dispatch::Cx;
 use crate::inbox::Permit;
+use crate::members::Member;
 use crate::protocol::{CallError, Server};
 use kvraft::rsm::{ClientId, NoAnswer, Once, Outcome, Seq, SessionId};
 use labrpc::Instant;
@@ -73,6 +74,9 @@ pub struct Requests<M: Machine> {
     announcer: Announcer,
     saver: Saver,
     has_ended: bool,
+    /// The first servers, and the version of the list in the status.
+    founders: Vec<String>,
+    version: u64,
     pub status: Status,
 }
 
@@ -86,8 +90,16 @@ impl<M: Machine> Requests<M> {
             announcer: Announcer::default(),
             saver: Saver::default(),
             has_ended: false,
+            founders: Vec::new(),
+            version: 0,
             status: Status { id, ..Status::default() },
         }
+    }
+
+    pub fn with_founders(mut self, founders: &[String]) -> Self {
+        (self.founders, self.status.members) =
+            (founders.to_vec(), Member::all(None, founders).into());
+        self
     }
 
     /// Takes the new requests, if there are any. Call this before each step.
@@ -172,6 +184,10 @@ impl<M: Machine> Requests<M> {
         status.leading_term = replica.leading_term().filter(has_applied).map(Term::get);
         status.leader = replica.raft().live_leader().map(|it| it.index() + 1);
         (status.term, status.applied) = (raft.term.get(), replica.applied().get());
+        if let Some(list) = replica.committed_members().filter(|it| it.version > self.version) {
+            (self.version, status.members) =
+                (list.version, Member::all(Some(list), &self.founders).into());
+        }
         status.snapshot_error = replica.snapshot_error().map(String::from);
         status.has_started |= !replica.is_loading() || replica.has_lost_state();
     }

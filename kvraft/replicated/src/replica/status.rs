@@ -2,8 +2,9 @@
 
 use super::error::ServerError;
 use super::pending::Watcher;
+use crate::members::Member;
 use crate::thread::lock;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 /// The state of a server, as it was a moment ago.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,6 +14,8 @@ pub struct Status {
     pub id: usize,
     /// The number of the leader, if this server hears one.
     pub leader: Option<usize>,
+    /// The servers, as far as this one knows that their [changes](crate::Admin) are committed.
+    pub members: Arc<[Member]>,
     /// The latest term that this server knows. Each term has at most one leader.
     pub term: u64,
     /// The term, if this server leads and has applied an entry of that term, and so all operations of earlier leaders.

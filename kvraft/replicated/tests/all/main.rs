@@ -9,6 +9,7 @@
 mod cluster;
 mod flags;
 mod guide;
+mod members;
 #[path = "../../../server/tests/all/ports.rs"]
 mod ports;
 mod replica;

@@ -3,20 +3,21 @@
 
 use crate::admin;
 use crate::client::{Answer, Client, Info, Servers, has_groups, number, role};
-use crate::output::{print_line, warn};
+use crate::output::{Progress, print_line, warn};
 use crate::status::is_outdated;
 use kvraft::store::Store;
 use kvraft_server::access::Access;
 use kvraft_server::serve::prepare_to_rejoin;
 use kvraft_server::{BackupWriter, GroupsWriter, groups_in_backup, restore_group};
-use runtime::{fill_new_folder, rename_durably};
+use replicated::{backup::create_backup, save_survivors};
+use runtime::fill_new_folder;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Seek, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 const NO_LEADER: &str = "these servers know no leader that answers, so the backup could lack the \
-    latest writes. See 'kvraft status', and try again";
+    latest writes. See 'kvraft status', and try again. If a majority is gone for good, use --folder";
 
 const THEN_START: &str =
     "Restore the same file for all servers of the new cluster, then start them.";
@@ -32,6 +33,9 @@ const STEPS_DOWN: Duration = Duration::from_secs(2);
 pub struct Backup {
     /// The file to write. It must not exist
     file: PathBuf,
+    /// Read the folders of stopped servers instead, as when a majority is gone for good. Name all that are left
+    #[arg(long, value_name = "FOLDER", num_args = 1.., conflicts_with = "named")]
+    folder: Vec<PathBuf>,
     #[command(flatten)]
     servers: Servers,
 }
@@ -56,32 +60,36 @@ pub struct Rejoin {
     folder: PathBuf,
 }
 
-pub fn backup(arguments: &Backup) -> Result<(), String> {
-    let file = &arguments.file;
-    if file.exists() {
-        return Err(format!("{} exists: choose another file", file.display()));
+pub fn backup(Backup { file, folder, servers }: &Backup) -> Result<(), String> {
+    if folder.is_empty() {
+        create_backup(file, |file| save_store(file, servers).map_err(|error| error.to_string()))?;
+    } else {
+        let mut progress = Progress::default();
+        progress.show("reads the folders, and applies the latest log");
+        let is_whole = create_backup(file, |file| {
+            save_survivors(file, folder, Store::large(usize::MAX), false)
+        })?;
+        drop(progress);
+        warn(if is_whole {
+            "These folders are a majority, so the backup has all writes that were answered before their servers stopped."
+        } else {
+            "These folders are no majority, so answered writes may be missing. If there are more, name them too."
+        });
     }
-    let unfinished = with_suffix(file);
-    let save = || {
-        let mut file = create_secret(&unfinished)?;
-        let servers = &arguments.servers;
-        let answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
-        let in_groups =
-            answers.iter().filter(|(_, it)| it.as_ref().is_ok_and(|(info, _)| has_groups(info)));
-        match &in_groups.map(|(server, _)| server.clone()).collect::<Vec<_>>()[..] {
-            [] => save_cluster(&mut file, servers, answers, None)?,
-            known => save_groups(&mut file, known, &servers.access)?,
-        }
-        file.sync_all()?;
-        Ok(file.metadata()?.len())
-    };
-    let result: io::Result<u64> = save();
-    let result = result.and_then(|bytes| rename_durably(&unfinished, file).map(|()| bytes));
-    let bytes = result.map_err(|error| {
-        let _ = fs::remove_file(&unfinished);
-        format!("the backup {} is not finished: {error}", file.display())
-    })?;
+    let bytes = fs::metadata(file)
+        .map_err(|error| format!("can't read {}: {error}", file.display()))?
+        .len();
     print_line!("{}: {:.1} MB", file.display(), bytes.div_ceil(100_000) as f64 / 10.0)
+}
+
+fn save_store(file: &mut File, servers: &Servers) -> io::Result<()> {
+    let answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
+    let in_groups =
+        answers.iter().filter(|(_, it)| it.as_ref().is_ok_and(|(info, _)| has_groups(info)));
+    match &in_groups.map(|(server, _)| server.clone()).collect::<Vec<_>>()[..] {
+        [] => save_cluster(file, servers, answers, None),
+        known => save_groups(file, known, &servers.access),
+    }
 }
 
 /// Saves all groups, one after the other. No slot may move meanwhile: it could be in the backups of two groups, or in none.
@@ -137,13 +145,6 @@ fn save_cluster(
     }
 }
 
-fn with_suffix(path: &Path) -> PathBuf {
-    // Without a slash at the end.
-    let mut unfinished = path.components().collect::<PathBuf>().into_os_string();
-    unfinished.push(".unfinished");
-    unfinished.into()
-}
-
 /// Chooses the server that saves its state, if possible not the leader. Also returns the last log
 /// entry that the state must cover, so that it has all acknowledged writes.
 fn choose_server(
@@ -174,7 +175,7 @@ fn choose_server(
     }
     let infos: Vec<Info> = answers.iter().map(|(_, info, _)| info.clone()).collect();
     answers.retain(|(_, info, _)| {
-        !matches!(role(info), "stopped" | "rejoins")
+        !matches!(role(info), "stopped" | "rejoins" | "learner")
             && !infos.iter().any(|other| is_outdated(info, other))
     });
     let chosen = answers
@@ -236,14 +237,6 @@ fn wait_for_state(client: &mut Client, commit: u64) -> Result<Info, String> {
         #[expect(clippy::disallowed_methods, reason = "this program waits for another")]
         std::thread::sleep(WAIT);
     }
-}
-
-/// Creates a file that other users can't read.
-fn create_secret(path: &Path) -> io::Result<File> {
-    let mut options = File::options();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.write(true).create(true).truncate(true).open(path)
 }
 
 /// Appends the saved state to a file. Returns false if the server no longer has all parts.

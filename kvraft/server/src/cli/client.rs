@@ -4,22 +4,15 @@ use kvraft_groups::admin::NoReply;
 use kvraft_groups::{Ask, Reply, Request};
 use kvraft_server::access::Access;
 use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
-use kvraft_server::resp::Writer;
 use kvraft_server::serve::words;
+use replicated::client::{CLOSED, Client as Connection};
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io::{self, BufRead, ErrorKind, Write};
 use std::path::Path;
 use std::thread;
-use std::time::Duration;
-
-/// How long a server may take for an answer.
-const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How many times as long a server may take if it has to wait for others. It gives up earlier.
 const LONG_WAITS: usize = 6;
-
-const CLOSED: &str = "the server has closed the connection";
 
 /// The cluster that `kvraft` starts.
 pub const DEFAULT_SERVERS: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
@@ -125,11 +118,12 @@ pub fn number(info: &Info, key: &str) -> Option<u64> {
 }
 
 /// Returns the role of a server: `leader`, `follower`, `stopped` if it has left the cluster after
-/// an error, `rejoins` if it has lost its folder and can't vote yet, or `?` if it knows no leader.
+/// an error, `rejoins` if it has lost its folder and can't vote yet, `learner` if it is new, or `?` if it knows no leader.
 pub fn role(info: &Info) -> &'static str {
     match info.get("leader_id") {
         _ if info.get("stopped").is_some_and(|it| it == "1") => "stopped",
         _ if info.get("rejoining").is_some_and(|it| it == "1") => "rejoins",
+        _ if info.contains_key("learner") => "learner",
         Some(leader) if leader == "0" => "?",
         leader if leader == info.get("server_id") => "leader",
         _ => "follower",
@@ -143,13 +137,8 @@ pub fn is_cut_off(info: &Info) -> bool {
         .is_some_and(|(connected, all)| 2 * (connected + 1) <= all)
 }
 
-trait Socket: Read + Write {}
-impl<T: Read + Write> Socket for T {}
-
 /// A connection to one server.
-pub struct Client {
-    socket: BufReader<Box<dyn Socket>>,
-}
+pub struct Client(Connection);
 
 impl Client {
     /// Connects to a server, with TLS if there is a folder with certificates. Logs in if there is a
@@ -159,22 +148,9 @@ impl Client {
         certificates: Option<&Path>,
         password: Option<&str>,
     ) -> Result<Self, NoReply> {
-        let connect = || -> io::Result<Self> {
-            let socket = open(server)?;
-            socket.set_read_timeout(Some(TIMEOUT))?;
-            let socket: Box<dyn Socket> = match certificates {
-                Some(folder) => {
-                    Box::new(runtime::connect_client(folder, socket).map_err(io::Error::other)?)
-                }
-                None => Box::new(socket),
-            };
-            let mut client = Self { socket: BufReader::new(socket) };
-            if let Some(password) = password {
-                client.command(&["AUTH", password])?;
-            }
-            Ok(client)
-        };
-        connect().map_err(|error| describe(&error))
+        Connection::connect(server, certificates, password)
+            .map(Self)
+            .map_err(|error| describe(&error))
     }
 
     pub fn info(&mut self) -> Result<Info, String> {
@@ -186,9 +162,10 @@ impl Client {
 
     /// Checks that a client of this server can read in all slots. `DBSIZE` goes through all of them.
     pub fn read_all_slots(&mut self) -> Result<(), String> {
-        self.send(&["DBSIZE"])
+        self.0
+            .send(&["DBSIZE"])
             .and_then(|()| self.wait(LONG_WAITS))
-            .and_then(|()| self.answer())
+            .and_then(|()| self.0.answer())
             .map(drop)
             .map_err(|error| {
                 let text = error.to_string();
@@ -202,7 +179,7 @@ impl Client {
     /// Waits for input, for this many timeouts at most.
     fn wait(&mut self, timeouts: usize) -> io::Result<()> {
         for _ in 0..timeouts {
-            match self.socket.fill_buf() {
+            match self.0.socket.fill_buf() {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 result => return result.map(drop),
             }
@@ -224,7 +201,7 @@ impl Client {
     pub fn request(&mut self, request: &Request) -> Result<Reply, NoReply> {
         let (mut bytes, mut frames) = (Vec::new(), Frames::default());
         write_frame(request, &mut bytes);
-        self.socket.get_mut().write_all(&bytes).map_err(|error| describe(&error))?;
+        self.0.socket.get_mut().write_all(&bytes).map_err(|error| describe(&error))?;
         let waits =
             if matches!(request.ask, Ask::Survey | Ask::Sizes { .. }) { 1 } else { LONG_WAITS };
         loop {
@@ -232,72 +209,18 @@ impl Client {
                 return Ok(reply);
             }
             self.wait(waits).map_err(|error| describe(&error))?;
-            let bytes = self.socket.buffer();
+            let bytes = self.0.socket.buffer();
             if bytes.is_empty() {
                 return Err(NoReply::Silence(CLOSED.into()));
             }
             frames.receive(bytes);
-            self.socket.consume(bytes.len());
+            self.0.socket.consume(bytes.len());
         }
     }
 
-    /// Sends a command. Returns the text, number or bytes in the answer, or `None` if the answer is null.
     pub fn command(&mut self, words: &[&str]) -> io::Result<Option<Vec<u8>>> {
-        self.send(words).and_then(|()| self.answer())
+        self.0.command(words)
     }
-
-    fn send(&mut self, words: &[&str]) -> io::Result<()> {
-        let mut command = Writer::default();
-        command.bulks(words);
-        self.socket.get_mut().write_all(&command.output)
-    }
-
-    fn answer(&mut self) -> io::Result<Option<Vec<u8>>> {
-        let mut line = String::new();
-        if self.socket.read_line(&mut line)? == 0 {
-            return Err(io::Error::new(ErrorKind::UnexpectedEof, CLOSED));
-        }
-        let line = line.trim_end();
-        let Some(length) = line.strip_prefix('$') else {
-            return match line.strip_prefix(['+', ':']) {
-                Some(status) => Ok(Some(status.into())),
-                None => Err(io::Error::other(match line {
-                    // This byte begins a TLS alert.
-                    line if line.starts_with('\x15') => "it uses TLS: add --certificates FOLDER",
-                    line if line.starts_with("-NOAUTH") => {
-                        "it needs a password: add --password-file FILE"
-                    }
-                    "-ERR max number of clients reached" => {
-                        "it has as many clients as --max-clients allows: close one, or raise the limit"
-                    }
-                    line => line,
-                })),
-            };
-        };
-        if length == "-1" {
-            return Ok(None);
-        }
-        let length: u64 = length.parse().map_err(io::Error::other)?;
-        let mut bytes = Vec::new();
-        self.socket.by_ref().take(length + 2).read_to_end(&mut bytes)?;
-        if bytes.len() as u64 != length + 2 {
-            return Err(ErrorKind::UnexpectedEof.into());
-        }
-        bytes.truncate(length as usize);
-        Ok(Some(bytes))
-    }
-}
-
-/// Connects to the first address of a host that answers. `localhost` can be `::1` and `127.0.0.1`.
-fn open(server: &str) -> io::Result<TcpStream> {
-    let mut result = Err(ErrorKind::NotFound.into());
-    for address in server.to_socket_addrs()? {
-        result = TcpStream::connect_timeout(&address, TIMEOUT);
-        if result.is_ok() {
-            break;
-        }
-    }
-    result
 }
 
 /// Describes an error. Those of the kinds `Other` and `InvalidData` come from this file and from TLS, never from the network.
@@ -313,6 +236,7 @@ fn describe(error: &io::Error) -> NoReply {
 }
 
 #[cfg(test)]
+#[expect(clippy::disallowed_types, reason = "the server is real")]
 mod tests {
     use super::*;
     use std::net::TcpListener;

@@ -7,6 +7,7 @@ use crate::output::{print_line, warn};
 use kvraft::store::group::{Membership, Plan};
 use kvraft_server::access::Access;
 use kvraft_server::serve::{Record, on_stop};
+use runtime::Identity;
 use std::env;
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -43,7 +44,7 @@ struct Server {
     /// Its number among the servers of all groups.
     number: usize,
     address: String,
-    /// The addresses of its own group.
+    /// The addresses of its own group. Empty if its folder knows better.
     peers: Vec<String>,
     folder: PathBuf,
     process: Child,
@@ -57,8 +58,11 @@ pub fn run(arguments: &Local) -> Result<(), String> {
         .map_err(|error| format!("can't handle signals: {error}"))?;
     let ports = arguments.port..arguments.port + arguments.servers * arguments.groups;
     let addresses: Vec<String> = ports.map(|port| format!("127.0.0.1:{port}")).collect();
+    let changed = changed_list(&arguments.data).filter(|_| arguments.groups == 1);
+    let places = changed.clone().unwrap_or_else(|| (1..).zip(addresses.clone()).collect());
+    let group_size = places.len() / usize::from(arguments.groups);
     // If another cluster used these ports, its servers would be taken for those started here.
-    for address in &addresses {
+    for (_, address) in &places {
         TcpListener::bind(address).map_err(|error| {
             format!(
                 "can't use {address}: {error}. Stop the program that uses it, or choose another \
@@ -68,16 +72,17 @@ pub fn run(arguments: &Local) -> Result<(), String> {
     }
     let groups: Vec<_> = addresses.chunks(arguments.servers.into()).collect();
     let mut servers = Vec::new();
-    for (number, address) in (1..).zip(&addresses) {
-        let (folder, address) = (arguments.data.join(number.to_string()), address.clone());
-        let peers = groups[(number - 1) / usize::from(arguments.servers)].to_vec();
+    for (number, address) in places {
+        let folder = arguments.data.join(number.to_string());
+        let peers =
+            if changed.is_some() { Vec::new() } else { groups[(number - 1) / group_size].to_vec() };
         let process = start(number, &peers, &folder, arguments.record)?;
         servers.push(Server { number, address, peers, folder, process, has_failed: false });
     }
     // The servers read the password from the same environment variable.
     let password = Access::default().password()?;
     let mut leader = None;
-    for group in servers.chunks_mut(arguments.servers.into()) {
+    for group in servers.chunks_mut(group_size) {
         leader = wait_for_leader(group, password.as_deref(), &stop)?;
         if leader.is_none() {
             return stop_all(servers);
@@ -87,15 +92,18 @@ pub fn run(arguments: &Local) -> Result<(), String> {
         Ok(plan) => drop(plan.as_ref().map(print_plan)),
         Err(why) => return stop_all(servers).and(Err(why)),
     }
-    for Server { number, address, process, .. } in servers.iter().filter(|_| groups.len() == 1) {
+    for Server { number, address, process, folder, .. } in
+        servers.iter().filter(|_| groups.len() == 1)
+    {
         let role = if Some(*number) == leader { "  leader" } else { "" };
+        let number = Identity::read(folder).map_or(*number, |it| usize::from(it.me) + 1);
         let _ = print_line!("server {number}  {address}  pid {}{role}", process.id());
     }
     // The servers go on if their output can't be printed, for example because the terminal is closed.
     let _ = print_line!(
         "data in {}; stop with Ctrl-C; try: redis-cli -p {} set greeting hello",
         arguments.data.display(),
-        arguments.port
+        servers[0].address.rsplit(':').next().unwrap_or_default()
     );
     while stop.recv_timeout(Duration::from_millis(500)).is_err() {
         for server in &mut servers {
@@ -103,6 +111,24 @@ pub fn run(arguments: &Local) -> Result<(), String> {
         }
     }
     stop_all(servers)
+}
+
+/// Returns the numbers of the folders whose servers aren't removed, with their addresses, if the cluster's list has changed.
+fn changed_list(data: &Path) -> Option<Vec<(usize, String)>> {
+    let read = |it: fs::DirEntry| {
+        Some((it.file_name().to_str()?.parse().ok()?, Identity::read(&it.path())?))
+    };
+    let mut all: Vec<(usize, _)> = fs::read_dir(data).ok()?.flatten().filter_map(read).collect();
+    all.sort_by_key(|it| it.0);
+    let cluster = all.first()?.1.cluster();
+    all.retain(|it| it.1.cluster() == cluster && !it.1.standing.is_removed);
+    let is_replaced =
+        |old: &Identity| all.iter().any(|it| it.1.address() == old.address() && it.1.me > old.me);
+    let places = all
+        .iter()
+        .filter(|it| !is_replaced(&it.1))
+        .map(|(number, it)| (*number, replicated::client_name(it.address())));
+    all.iter().any(|it| it.1.standing.has_list).then(|| places.collect())
 }
 
 /// Lets the groups join the first one, unless they have done so before. Returns the plan, if the store has groups.
@@ -172,9 +198,11 @@ fn start(
         for name in options {
             server.env_remove(name);
         }
-        let id = ((number - 1) % addresses.len() + 1).to_string();
+        server.args(["serve", "--stop-with-input"]);
+        if let Some(index) = (number.max(1) - 1).checked_rem(addresses.len()) {
+            server.args(["--id", &(index + 1).to_string(), "--peers", &addresses.join(",")]);
+        }
         server
-            .args(["serve", "--stop-with-input", "--id", &id, "--peers", &addresses.join(",")])
             .arg("--data")
             .arg(folder)
             .args(record.map(|limit| format!("--record={limit}")))
@@ -205,10 +233,15 @@ fn wait_for_leader(
             }
         }
         let ask = |server: &Server| Client::connect(&server.address, None, password)?.info();
-        let infos: Result<Vec<_>, _> = servers.iter().map(ask).collect();
+        let is_member =
+            |it: &&Server| Identity::read(&it.folder).is_none_or(|it| !it.standing.is_removed);
+        let servers: Vec<_> = servers.iter().filter(is_member).collect();
+        let infos: Result<Vec<_>, _> = servers.iter().copied().map(ask).collect();
         let Ok(infos) = infos else { continue };
         let is_ready = |info: &Info| {
-            role(info) != "?" && (number(info, "loading") != Some(1) || role(info) == "rejoins")
+            role(info) != "?"
+                && (number(info, "loading") != Some(1)
+                    || matches!(role(info), "rejoins" | "learner"))
         };
         if infos.iter().all(is_ready)
             && let Some(leader) = infos.iter().position(|info| role(info) == "leader")

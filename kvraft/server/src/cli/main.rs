@@ -3,11 +3,11 @@
 mod admin;
 mod backup;
 mod certificates;
-#[expect(clippy::disallowed_types, reason = "the commands that use it are clients")]
 mod client;
 mod groups;
 #[expect(clippy::disallowed_types, reason = "this command looks for free ports")]
 mod local;
+mod members;
 #[cfg(feature = "mimalloc")]
 mod memory;
 mod output;
@@ -41,6 +41,12 @@ enum Command {
     /// Show the leader, how far each server is, and the groups with their slots
     #[command(after_help = status::EXIT_STATUS)]
     Status(status::Status),
+    /// Prepare the folder of a new server, which joins the cluster or replaces one of its servers
+    Add(members::Add),
+    /// Remove a server from its cluster, alive or dead
+    Remove(members::Chosen),
+    /// Let another server lead
+    Lead(members::Chosen),
     /// Add a group to the store, and move its share of the keys there
     ///
     /// The group is a new cluster, which runs already. A cluster that has been on its own becomes group 1. A group that is
@@ -61,7 +67,7 @@ enum Command {
     /// Prepare a new folder for a server that has lost its own
     ///
     /// All other servers must have kept their folders, and the cluster needs three servers or more. Start the server
-    /// with the new folder while all others run. The old folder is useless from then on.
+    /// with the new folder while all others run. The old folder is useless from then on. Once the servers have changed, use 'kvraft add' instead.
     Rejoin(backup::Rejoin),
     /// Make the certificates for servers on several machines
     Certificates(certificates::Certificates),
@@ -82,9 +88,9 @@ fn arguments() -> Result<Vec<OsString>, String> {
     let arguments: Vec<_> = std::env::args_os().collect();
     match arguments.get(1).and_then(|command| command.to_str()) {
         Some("serve") => with_config_file(arguments),
-        Some("status" | "backup" | "join" | "leave" | "move" | "balance") => {
-            Ok(Access::with_variables(arguments))
-        }
+        Some(
+            "status" | "backup" | "add" | "remove" | "lead" | "join" | "leave" | "move" | "balance",
+        ) => Ok(Access::with_variables(arguments)),
         _ => Ok(arguments),
     }
 }
@@ -98,6 +104,9 @@ fn run(Arguments { command, local }: Arguments) -> Result<ExitCode, String> {
             serve::run(&serve)
         }
         Some(Command::Status(status)) => return status::run(&status),
+        Some(Command::Add(add)) => members::add(&add),
+        Some(Command::Remove(server)) => members::remove(&server),
+        Some(Command::Lead(server)) => members::lead(&server),
         Some(Command::Join(join)) => groups::join(&join),
         Some(Command::Leave(leave)) => groups::leave(&leave),
         Some(Command::Move(slots)) => groups::move_slots(&slots),

@@ -1,6 +1,7 @@
 //! `kvraft status`: asks all servers for their state.
 
 mod groups;
+mod members;
 mod slots;
 mod table;
 
@@ -63,6 +64,8 @@ struct Cluster {
     group: Option<u32>,
     states: Vec<State>,
     missing: Vec<Missing>,
+    /// What its leader says of a list of servers that has changed.
+    notes: Vec<String>,
 }
 
 /// The last entry that the leader of each group had when it was asked before.
@@ -81,15 +84,21 @@ impl Status {
         lasts: &mut LastEntries,
     ) -> Result<Cluster, String> {
         let states = servers.states()?;
+        let has_changed = infos(&states).any(members::has_changed);
+        let leader = (self.is_check() || has_changed).then(|| leader(servers, &states)).flatten();
+        let notes = leader.as_ref().map(members::notes).unwrap_or_default();
         if !self.is_check() {
-            return Ok(Cluster { group, states, missing: Vec::new() });
+            return Ok(Cluster { group, states, missing: Vec::new(), notes });
         }
         // While clients write, no server has all entries at any moment. So each must have those that the leader had when the
         // servers were asked before. Its commit index isn't enough: after an election, it is too low.
-        let leader = leader(servers, &states);
         let next = self.wait.and(leader.as_ref()).and_then(|it| number(it, "last_index"));
         let last = next.map(|next| lasts.insert(group, next).unwrap_or(next));
-        Ok(Cluster { group, missing: missing(&states, leader.as_ref(), last), states })
+        let mut missing = missing(&states, leader.as_ref(), last);
+        if self.wait.is_some() {
+            members::add_unsettled(&mut missing, &states, leader.as_ref());
+        }
+        Ok(Cluster { group, states, missing, notes })
     }
 
     /// Asks the named servers. If their store has groups, asks the servers of all groups too, and returns these instead.
@@ -186,7 +195,13 @@ struct Store {
 
 impl Cluster {
     fn has_majority(&self) -> bool {
-        2 * self.missing.len() < self.states.len()
+        let is_learner = |server: &String| {
+            self.states
+                .iter()
+                .any(|it| it.0 == *server && it.1.as_ref().is_ok_and(|it| role(it) == "learner"))
+        };
+        let voters = self.states.iter().filter(|it| !is_learner(&it.0)).count();
+        2 * self.missing.iter().filter(|it| !is_learner(&it.0)).count() < voters
     }
 
     fn up(&self) -> impl Iterator<Item = &String> {
@@ -212,6 +227,9 @@ impl Cluster {
 
 /// Warns of what the table doesn't show.
 fn warn_of_groups(clusters: &[Cluster], store: Option<&Store>) {
+    for note in clusters.iter().flat_map(|it| &it.notes) {
+        warn(&format!("kvraft: {note}"));
+    }
     for server in store.iter().flat_map(|it| &it.outside) {
         warn(&format!(
             "kvraft: {server} belongs to no group of the store. It only passes commands on"
@@ -312,6 +330,7 @@ fn missing(states: &[State], leader: Option<&Info>, last: Option<u64>) -> Vec<Mi
                 "stopped" => "it has stopped: see its log",
                 _ if leader.is_some_and(|leader| is_outdated(info, leader)) => OUTDATED,
                 _ if number(info, "taken_for_group") > Some(0) => TAKEN_FOR_GROUP,
+                "learner" => return None,
                 "rejoins" => "it can't vote yet",
                 "?" => "it knows no leader",
                 _ if number(info, "term") != last_term => "it follows an earlier leader",

@@ -19,6 +19,8 @@ mod info;
 #[cfg(unix)]
 mod machine;
 #[cfg(unix)]
+mod members;
+#[cfg(unix)]
 mod monitoring;
 #[cfg(unix)]
 mod own_service;

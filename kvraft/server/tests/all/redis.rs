@@ -30,6 +30,7 @@ use Same::{Elements, Nothing, Shape};
 const DIFFERENCES: &[(&str, Same, &str)] = &[
     ("session", Nothing, "Redis doesn't have it"),
     ("once", Nothing, "Redis doesn't have it"),
+    ("members", Nothing, "Redis doesn't have it"),
     ("snapshotpart", Nothing, "Redis doesn't have it"),
     ("grouplink", Nothing, "Redis doesn't have it"),
     ("cluster", Nothing, "the server knows the slots of keys, and says why clients need no more"),

@@ -1,7 +1,7 @@
 //! What a recording needs from a gateway: its calls, and its memory.
 
 use super::{Cx, Gateway};
-use crate::rsm::{Config, Once, OnceOp, Service};
+use crate::rsm::{Config, Once, OnceOp, Service, Wish};
 use raft::Consensus;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -68,6 +68,11 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
     /// If the calls are invalid.
     pub fn repeat(&mut self, cx: &mut Cx<'_, S, R>, mut calls: &[u8]) -> Result<(), String> {
         while !calls.is_empty() {
+            if let Some(((token, wish), rest)) = Wish::read_call(calls) {
+                self.wish(cx, token, wish);
+                calls = rest;
+                continue;
+            }
             let (call, rest) = labgob::decode_prefix::<GatewayCall<S::Op>>(calls)
                 .map_err(|error| format!("a call: {error}"))?;
             calls = rest;

@@ -151,7 +151,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Returns whether a majority passes a test, and each server that may be alive.
-    fn are_enough(&self, now: Instant, test: impl Fn(NodeId) -> bool) -> bool {
+    pub(super) fn are_enough(&self, now: Instant, test: impl Fn(NodeId) -> bool) -> bool {
         let others = || self.room.others().iter().copied();
         2 * others().filter(|it| test(*it)).count() >= others().len()
             && others().all(|it| test(it) || self.room.is_silent(it, self.leading_since, now))
@@ -163,7 +163,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Returns whether another server may get entries and states of a level.
-    fn is_ready(&self, server: NodeId, level: u16) -> bool {
+    pub(super) fn is_ready(&self, server: NodeId, level: u16) -> bool {
         let is_marked = |it: &Notice| it.disk >= level && it.term == self.raft.status().term;
         level == 0 || self.levels.others.get(&server).is_some_and(is_marked)
     }
@@ -195,7 +195,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     pub(super) fn on_notice(&mut self, cx: &mut Cx<'_, S, R>, from: NodeId, notice: Notice) {
-        if self.room.others().contains(&from) {
+        if self.may_be_server(from) {
             if let Some(level) = notice.asks {
                 if level <= self.service.level() {
                     self.raise_level(cx, level);
@@ -241,7 +241,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Returns the level that another server must be ready for, before it gets entries or a snapshot.
-    fn sent_level(&self) -> u16 {
+    pub(super) fn sent_level(&self) -> u16 {
         let Levels { disk, used, unknown_up_to, .. } = self.levels;
         if self.applied < unknown_up_to { disk.max(used) } else { used }
     }

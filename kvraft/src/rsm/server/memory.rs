@@ -1,7 +1,7 @@
 //! Recreates a server from its memory, so that a recording can begin while the server runs.
 
 use super::parts::Joiner;
-use super::{Command, Cx, Levels, Manifest, Server, Ticks};
+use super::{Changes, Command, Cx, Levels, Server, Ticks};
 use crate::rsm::checks::TrialLoad;
 use crate::rsm::mark::Mark;
 use crate::rsm::{Config, Service};
@@ -46,13 +46,27 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.config.part_bytes.is_some() && self.parts.is_idle() && !self.has_stopped()
     }
 
-    /// Returns what `Serialize` leaves out; empty until the servers have used or asked for a level. Earlier versions had
+    /// Returns what `Serialize` leaves out; empty until the servers have used or asked for a level or a change. Earlier versions had
     /// nothing like it.
     pub(in crate::rsm) fn rest_of_memory(&self) -> Vec<u8> {
+        let raft = self.raft.rest_of_memory();
+        if self.changes != Changes::default() || !raft.is_empty() {
+            return [labgob::encode(&(&self.levels, &self.ticks, &self.changes)), raft].concat();
+        }
         if self.levels.is_default() && S::tick().is_none_or(|tick| S::needs(&tick) > 0) {
             return Vec::new();
         }
         labgob::encode(&(&self.levels, &self.ticks))
+    }
+
+    fn remember(&mut self, mut rest: &[u8]) -> Result<(), labgob::Error> {
+        if !rest.is_empty() {
+            ((self.levels, self.ticks), rest) = labgob::decode_prefix::<(Levels, Ticks)>(rest)?;
+        }
+        if !rest.is_empty() {
+            (self.changes, rest) = labgob::decode_prefix(rest)?;
+        }
+        self.raft.resume(rest)
     }
 
     /// Completes a server that was decoded from its memory: loads the service's state from the disk.
@@ -67,25 +81,13 @@ impl<S: Service, R: Consensus> Server<S, R> {
         config: Config,
         rest_of_memory: &[u8],
     ) -> Result<(), String> {
-        if !rest_of_memory.is_empty() {
-            (self.levels, self.ticks) = labgob::decode::<(Levels, Ticks)>(rest_of_memory)
-                .map_err(|error| format!("its memory: {error}"))?;
-        }
+        self.remember(rest_of_memory).map_err(|error| format!("its memory: {error}"))?;
         self.trial = TrialLoad::new(&service);
         (self.service, self.config, self.survives_reads) = (service.into(), config, true);
         let last = mem::replace(&mut self.applied, self.parts.up_to);
         let refused = self.refused;
-        if let Some(Manifest { set, parts, .. }) = self.parts.current {
-            let mut joiner = Joiner::default();
-            for number in 0..parts {
-                let part = cx.disk.part(set, number);
-                let part = part.ok_or_else(|| format!("part {number} of the state is missing"))?;
-                let result = joiner.load(&mut *self.service, &part, number == 0);
-                result.map_err(|error| format!("part {number} of the state: {error}"))?;
-            }
-            if !joiner.is_complete() {
-                return Err("the end of the state is missing".into());
-            }
+        if let Some(manifest) = self.parts.current {
+            Joiner::load_all(&mut *self.service, &*cx.disk, manifest)?;
         }
         while self.applied < last {
             self.applied = self.applied.next();

@@ -129,7 +129,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             CommandRef::Client(request) => S::needs(&request.op),
             CommandRef::Internal(op) => S::needs(op),
         };
-        if !self.may_propose(cx, level) {
+        if self.hands_over(cx.now) || !self.may_propose(cx, level) {
             return Err(NotLeader { leader: None });
         }
         self.command_buffer.clear();

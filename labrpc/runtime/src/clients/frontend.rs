@@ -105,6 +105,16 @@ pub trait Frontend<P: Process> {
     /// Answers the requests that are still in progress with an error. A node that stops calls this when
     /// it can't wait any longer, and then sends the answers.
     fn give_up(&mut self) {}
+
+    /// Returns the servers of the cluster, if they have changed since the last call.
+    #[doc(hidden)]
+    fn new_roster(&mut self, _process: &P) -> Option<crate::Roster> {
+        None
+    }
+
+    /// Learns what has happened to the node.
+    #[doc(hidden)]
+    fn on_phase(&mut self, _phase: Phase) {}
 }
 
 /// Something to send to a client.
@@ -131,4 +141,16 @@ pub struct Reserve {
     pub links: usize,
     /// The number of open links, which can be higher.
     pub used: usize,
+}
+
+/// A step in the life of a node.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// Its process has started in the cluster with this id.
+    Booted(u64),
+    /// Its cluster has removed it.
+    Removed,
+    /// It has been told to stop.
+    Stopping,
 }

@@ -7,7 +7,7 @@
 //! A service manager may have started a server with the empty folder. That leaves a journal without batches, and no file
 //! `cluster`. Such a server has never voted or taken an entry, so its files count as nothing.
 
-use super::FILE;
+use super::{FILE, Identity};
 use crate::journal::{create_folder, is_journal_file, is_unused_file, lock_folder};
 use crate::journal::{rename_durably, replace_file};
 use std::fs::{self, File};
@@ -49,7 +49,14 @@ pub fn fill_new_folder(
     let result = cleared
         .map_err(failed)
         .and_then(|()| fill(folder))
-        .and_then(|()| rename_durably(&marker, &unused).map_err(failed));
+        // The folder of an added server has its file `cluster` from the start.
+        .and_then(|()| {
+            if Identity::read(folder).is_some() {
+                Ok(())
+            } else {
+                rename_durably(&marker, &unused).map_err(failed)
+            }
+        });
     if result.is_ok() {
         let _ = fs::remove_file(&unused);
     } else {
@@ -104,7 +111,7 @@ fn is_not_ready(folder: &Path) -> bool {
 pub(crate) fn check_ready(folder: &Path) -> Result<(), String> {
     if is_not_ready(folder) {
         return Err(format!(
-            "'kvraft restore' or 'kvraft rejoin' was interrupted. Run it again with the same folder \
+            "'kvraft add', 'kvraft restore' or 'kvraft rejoin' was interrupted. Run it again with the same folder \
              (according to {})",
             folder.join(FILE).display()
         ));

@@ -1,20 +1,20 @@
 //! How a node accepts other servers, and handles what they send.
 
 use super::{Running, token};
-use crate::clients::Frontend;
-use crate::cluster::Hello;
+use crate::clients::{Frontend, Phase};
+use crate::cluster::{Hello, Roster};
 use crate::frame::Kind;
 use crate::incoming::{self, Incoming};
 use crate::options::Error;
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use labrpc::recording::{Input, Slice};
-use labrpc::{Context, NodeId, Process, Wire};
+use labrpc::{Context, NodeId, Persister, Process, Wire};
 use log::warn;
 use std::io::ErrorKind;
 
 /// The log target, by which users filter.
-const LOG: &str = "runtime::node";
+pub(super) const LOG: &str = "runtime::node";
 
 impl<P, F, B> Running<P, F, B>
 where
@@ -82,7 +82,7 @@ where
                     let content = content.to_vec();
                     match self.check_hello(number, &content) {
                         Ok(hello) => self.on_hello(number, &hello)?,
-                        Err(why) => return Ok(Some(why)),
+                        Err(why) => return self.check_no_earlier(&content).map(|()| Some(why)),
                     }
                 }
                 (Ok(Some((kind, _))), _) => {
@@ -111,13 +111,56 @@ where
         self.incoming
             .retain(|it, other| it == number || other.hello.as_ref().is_none_or(is_latest));
         self.cluster.check_own_folder(hello)?;
-        self.peers.on_alive(hello.from);
+        let was_removed = self.cluster.standing.is_removed;
+        self.cluster.on_news(hello)?;
+        if !was_removed {
+            self.tell_of_removal();
+        }
+        self.peers.on_alive(hello);
         let rng = &mut self.state.rng;
         if self.cluster.on_hello(hello.from, hello.membership, || rng.next_u64())? {
             self.peers.say_hello_to_all(&self.cluster);
             self.maybe_boot()?;
         }
         Ok(())
+    }
+
+    fn check_no_earlier(&self, hello: &[u8]) -> Result<(), Error> {
+        let journal = &self.state.journal;
+        match &Hello::decode(hello) {
+            Ok(hello) if journal.log().is_empty() && journal.snapshot().is_empty() => {
+                Ok(self.cluster.check_no_earlier(hello)?)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn tell_of_removal(&mut self) {
+        if self.cluster.standing.is_removed {
+            warn!(target: LOG, "this server has been removed from its cluster, and serves no clients. Stop it for good, and then delete its folder");
+            self.frontend.on_phase(Phase::Removed);
+        }
+    }
+
+    /// Returns the list of servers if it has changed. Call this before the sync.
+    pub(super) fn new_roster(&mut self) -> Result<Option<Roster>, Error> {
+        let roster = self.process.as_ref().and_then(|it| self.frontend.new_roster(it));
+        if roster.is_some() {
+            self.cluster.mark_listed()?;
+        }
+        Ok(roster)
+    }
+
+    /// Call this after the sync, because a single voter commits a removal before it.
+    pub(super) fn follow_roster(&mut self, new: Option<Roster>) {
+        if let Some(roster) = new {
+            self.peers.set_members(roster.members.clone());
+            self.cluster.roster = roster;
+            self.peers.say_hello_to_all(&self.cluster);
+            self.lost.extend(self.peers.flush(self.state.clock.now()));
+        }
+        let hellos = || self.incoming.iter().filter_map(|it| it.1.hello.as_ref());
+        self.peers.drop_strangers(|number| hellos().any(|it| usize::from(it.from) == number));
     }
 
     /// Refuses a server whose folder was set back to an older copy. It ends when it learns of that.

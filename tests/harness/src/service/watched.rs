@@ -227,6 +227,10 @@ impl<S: Service> Service for Watched<S> {
     fn fault(&self) -> Option<&str> {
         self.service.fault()
     }
+
+    fn fixed_addresses(&self) -> Option<&[String]> {
+        self.service.fixed_addresses()
+    }
 }
 
 #[cfg(test)]

@@ -189,6 +189,7 @@ const COMMANDS: &[Entry] = &[
     ]).early(),
     entry("config", -2, NO_KEY, "server", "Returns settings: CONFIG GET pattern ...", SUBCOMMAND).with(&[("get", -3, |c, a, _| c.config(a))]).early(),
     entry("bgsave", -1, NO_KEY, "server", "Saves the state of this server, for a backup: BGSAVE [SCHEDULE]", run(|c, a, node| inspector::save(a, node, &mut c.writer))),
+    entry("members", -1, NO_KEY, "server", "Returns the servers of the cluster. With arguments, it is for kvraft add, remove and lead", run(|c, a, node| inspector::members(a, node, &mut c.writer))),
     entry("snapshotpart", -3, NO_KEY, "server", "Returns a part of the saved state: SNAPSHOTPART id number [GROUP]", run(Connection::snapshot_part)),
     entry("grouplink", 1, NO_KEY, "cluster", "Begins the protocol in which groups speak with each other", run(|c, _, node| c.link(node))).in_multi(Aborts).for_links(),
     entry("cluster", -2, NO_KEY, "cluster", "Returns the slot of a key: CLUSTER KEYSLOT key. Clients need no other subcommand", run(|c, a, _| c.cluster(a))).early(),

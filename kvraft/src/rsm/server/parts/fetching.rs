@@ -5,7 +5,7 @@ use crate::rsm::server::{Cx, Server};
 use crate::rsm::{Message, Service};
 use labgob::Bytes;
 use labrpc::NodeId;
-use raft::{Consensus, LogId};
+use raft::{Consensus, LogId, Members};
 use serde::{Deserialize, Serialize};
 
 /// A fetch ends if this many requests in a row get no answer.
@@ -44,7 +44,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
         from: NodeId,
         last: LogId,
         manifest: Manifest,
+        list: Option<Members>,
     ) {
+        self.changes.fetched_list = list;
         cx.note("fetches snapshot", format_args!("up to {last} from {from}"));
         let fetch = Fetch { from, last, manifest, next: 0, requests: 0 };
         self.parts.work = Some(Work::Fetching(fetch));
@@ -64,6 +66,22 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if self.config.part_bytes.is_none() {
             return true;
         }
+        let mut list = R::replace_list(message, None);
+        let is_accepted = self.accepts_with(cx, from, message, &mut list);
+        if list.is_some() {
+            R::replace_list(message, list.as_ref());
+        }
+        is_accepted
+    }
+
+    /// Does that for a message whose list of servers is apart. Whatever replaces the snapshot replaces its list too.
+    fn accepts_with(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        from: NodeId,
+        message: &mut R::Message,
+        list: &mut Option<Members>,
+    ) -> bool {
         let Some((term, last, state)) = R::snapshot_in(message) else { return true };
         // Raft will not install a snapshot from an earlier leader.
         if term < self.raft.status().term {
@@ -71,7 +89,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
         if self.parts.lost_at.is_some() {
             if let Ok(manifest) = labgob::decode(state) {
-                self.on_offer(cx, from, *last, manifest);
+                self.on_offer(cx, from, *last, manifest, list.take());
             }
             return false;
         }
@@ -79,6 +97,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             // Raft may lack the entries that the state covers. It gets this snapshot before the server fetches a later one:
             // on a full disk, it would wait for the parts of that one.
             (*last, *state) = (replaced, labgob::encode(&manifest).into());
+            list.clone_from(&self.changes.fetched_list);
             return true;
         }
         if last.index <= self.applied {
@@ -89,6 +108,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             && cx.disk.parts_in_progress() == 0
         {
             (*last, *state) = (fetch.last, labgob::encode(&fetch.manifest).into());
+            list.clone_from(&self.changes.fetched_list);
             self.parts.work = None;
             return true;
         }
@@ -104,7 +124,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             Some(Work::Loading { .. }) => {}
             // The offered state is newer than the one that this server may be saving.
             None | Some(Work::Saving { .. } | Work::Fetching(_)) => {
-                self.fetch(cx, from, *last, manifest);
+                self.fetch(cx, from, *last, manifest, list.take());
             }
         }
         false
@@ -188,7 +208,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 }
             }
             PartMessage::Wanted(up_to) => self.offer_snapshot(cx, from, up_to),
-            PartMessage::Offer(last, manifest) => self.on_offer(cx, from, last, manifest),
+            PartMessage::Offer(last, manifest) => self.on_offer(cx, from, last, manifest, None),
         }
     }
 }

@@ -3,8 +3,10 @@
 //! A service that only has [`Service::save`] returns its whole state as the first part. Such a part can be longer
 //! than a message between servers. The pieces are put together again before the service loads them.
 
+use super::Manifest;
 use crate::rsm::Service;
 use crate::rsm::mark::Mark;
+use labrpc::Persister;
 use std::borrow::Cow;
 
 /// How many pieces a first part would have at least. With pieces of 256 KiB, those of up to 64 MiB stay whole: versions
@@ -66,6 +68,25 @@ pub struct Joiner {
 }
 
 impl Joiner {
+    /// Loads a whole state from a disk.
+    pub fn load_all<S: Service>(
+        service: &mut S,
+        disk: &dyn Persister,
+        Manifest { set, parts, .. }: Manifest,
+    ) -> Result<(), String> {
+        let mut joiner = Self::default();
+        for number in 0..parts {
+            let part = disk.part(set, number);
+            let part = part.ok_or_else(|| format!("part {number} of the state is missing"))?;
+            let result = joiner.load(service, &part, number == 0);
+            result.map_err(|error| format!("part {number} of the state: {error}"))?;
+        }
+        if !joiner.is_complete() {
+            return Err("the end of the state is missing".into());
+        }
+        Ok(())
+    }
+
     /// Takes the next saved part. Returns what the service must load now, and whether that is its first part.
     pub fn join<'a>(&mut self, part: &'a [u8], is_first: bool) -> Option<(Cow<'a, [u8]>, bool)> {
         let piece = match part.strip_prefix(MARK).and_then(<[u8]>::split_first_chunk) {

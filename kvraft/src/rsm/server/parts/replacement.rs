@@ -7,9 +7,9 @@
 
 use super::{Manifest, PartMessage, REQUEST_TIMEOUT};
 use crate::rsm::server::{Cx, Server};
-use crate::rsm::{Message, Service};
+use crate::rsm::{Control, Message, Service};
 use labrpc::{Instant, NodeId};
-use raft::{Consensus, Index, LogId};
+use raft::{Consensus, Index, LogId, Members};
 use std::time::Duration;
 
 /// How long a server that has lost its state waits until it stands for election.
@@ -37,7 +37,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Handles a missing or damaged part of the snapshot up to `last`.
     pub(super) fn on_lost_part(&mut self, cx: &mut Cx<'_, S, R>, last: LogId, number: u32) {
-        if self.room.others().is_empty() || self.raft_snapshot().is_none() {
+        if self.room.others().is_empty() && self.changes.added_as.is_none()
+            || self.raft_snapshot().is_none()
+        {
             let error = format_args!("part {number} is missing or damaged");
             return self.refuse_snapshot(cx, last, &error);
         }
@@ -70,7 +72,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
         match (self.saved_state(), self.raft_snapshot()) {
             (Some((manifest, up_to)), Some(last)) if up_to >= wanted && up_to == last.index => {
                 self.on_part_read(cx.now);
-                cx.send(to, Message::Part(PartMessage::Offer(last, manifest)));
+                match self.raft.members(up_to) {
+                    Some(list) => Self::tell(cx, to, &Control::Offer(last, manifest, list.clone())),
+                    None => cx.send(to, Message::Part(PartMessage::Offer(last, manifest))),
+                }
             }
             // The other server asks again.
             _ => self.save(cx),
@@ -78,20 +83,21 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Fetches a snapshot in place of the damaged one.
-    pub(super) fn on_offer(
+    pub(in crate::rsm::server) fn on_offer(
         &mut self,
         cx: &mut Cx<'_, S, R>,
         from: NodeId,
         last: LogId,
         manifest: Manifest,
+        list: Option<Members>,
     ) {
         if self.parts.lost_at.is_some()
             && self.raft_snapshot().is_some_and(|damaged| last.index >= damaged.index)
             && self.parts.work.is_none()
-            && self.room.others().contains(&from)
+            && self.may_be_server(from)
             && manifest.parts > 0
         {
-            self.fetch(cx, from, last, manifest);
+            self.fetch(cx, from, last, manifest, list);
         }
     }
 

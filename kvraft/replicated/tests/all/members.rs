@@ -1,0 +1,36 @@
+//! A program changes its servers.
+
+use crate::cluster::{Cluster, LONG, get};
+use crate::flags::{Flags, Op};
+use replicated::{Admin, Replica};
+
+#[test]
+fn a_server_is_replaced_and_its_successor_is_saved() {
+    let (old, new, restored) = (Cluster::new(1), Cluster::new(1), Cluster::new(1));
+    let first = old.builder(1).password("secret").start(Flags::default()).unwrap();
+    get(first.call(Op::Count));
+    let admin = Admin::new(&old.peers).timeout(LONG);
+    assert!(admin.remove(1).unwrap_err().to_string().contains("needs a password"));
+    let admin = admin.password("secret");
+    assert_eq!(admin.add(&new.peers[0], new.path(2), Some(1)), Ok(2));
+    assert_eq!(
+        admin.members().unwrap().iter().map(|it| it.is_voter).collect::<Vec<_>>(),
+        [true, false]
+    );
+    let moved = Replica::builder(2, &restored.peers).data(new.path(2)).start(Flags::default());
+    assert!(moved.unwrap_err().to_string().contains("belongs to server 2"));
+
+    let second = new.start(2);
+    let why = get(first.wait_for_status(|it| it.ended.clone())).unwrap_err();
+    assert!(why.to_string().contains("has been removed"), "{why}");
+    get(second.wait_for_status(|it| (it.members[0].id == 2).then_some(())));
+    assert_eq!(get(second.call(Op::Count)), 2);
+    drop(second);
+
+    assert_eq!(
+        replicated::backup_folders(new.path(0), &[new.path(2), old.path(1)], Flags::default()),
+        Ok(true)
+    );
+    replicated::restore(new.path(0), restored.path(1), Flags::default()).unwrap();
+    assert_eq!(get(restored.start(1).call(Op::Count)), 3);
+}

@@ -1,0 +1,91 @@
+//! `kvraft add`, `remove` and `lead` change the servers of a cluster while it serves.
+
+use crate::client::DEFAULT_SERVERS;
+use crate::output::{print_line, warn};
+use kvraft_server::access::Access;
+use kvraft_server::serve::words;
+use replicated::Admin;
+use std::path::PathBuf;
+use std::sync::Mutex;
+use std::time::Duration;
+
+#[derive(clap::Args)]
+struct Cluster {
+    /// Addresses of some servers of the cluster. One that runs is enough
+    #[arg(long = "cluster", value_name = "HOST:PORT,…", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
+    servers: Vec<String>,
+    /// Give up if the change isn't possible within this time
+    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = labrpc::parse_time_option)]
+    wait: Duration,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(clap::Args)]
+pub struct Add {
+    /// The address of the new server, for clients
+    #[arg(value_name = "HOST:PORT")]
+    address: String,
+    /// A new or empty folder for its data
+    folder: PathBuf,
+    /// Remove this server, alive or dead, when the new one has caught up. A server at the same address is replaced in any case
+    #[arg(long, value_name = "N")]
+    replaces: Option<usize>,
+    #[command(flatten)]
+    cluster: Cluster,
+}
+
+#[derive(clap::Args)]
+pub struct Chosen {
+    /// The number of the server, as 'kvraft status' shows it
+    #[arg(value_name = "N")]
+    number: usize,
+    #[command(flatten)]
+    cluster: Cluster,
+}
+
+impl Cluster {
+    fn admin(&self) -> Result<Admin, String> {
+        let shown = Mutex::new(String::new());
+        let mut admin = Admin::new(words(&self.servers)).timeout(self.wait).on_wait(move |why| {
+            if shown.lock().is_ok_and(|mut it| std::mem::replace(&mut *it, why.into()) != why) {
+                warn(&format!("waits: {why}"));
+            }
+        });
+        if let Some(folder) = &self.access.certificates {
+            admin = admin.certificates(folder);
+        }
+        Ok(self.access.password()?.into_iter().fold(admin, Admin::password))
+    }
+}
+
+pub fn add(Add { address, folder, replaces, cluster }: &Add) -> Result<(), String> {
+    let number = cluster
+        .admin()?
+        .add(address, folder, *replaces)
+        .map_err(|why| format!("can't add {address}: {why}"))?;
+    let folder = folder.display();
+    print_line!(
+        "{folder} is the folder of server {number} at {address}.\n\
+         Start it with 'kvraft serve --data {folder}' and your other options. No server needs --id and --peers any more.\n\
+         It takes its place by itself: 'kvraft status --wait 10m {address}' ends then."
+    )
+}
+
+pub fn remove(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
+    cluster
+        .admin()?
+        .remove(*number)
+        .map_err(|why| format!("can't remove server {number}: {why}"))?;
+    print_line!(
+        "Server {number} is removed. Stop it and disable its service, and only then delete its folder."
+    )
+}
+
+pub fn lead(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
+    cluster
+        .admin()?
+        .lead(*number)
+        .map_err(|why| format!("can't let server {number} lead: {why}"))?;
+    print_line!("Server {number} leads.")
+}

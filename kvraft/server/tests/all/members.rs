@@ -1,0 +1,160 @@
+//! Real servers come and go.
+
+use crate::machine::{KillOnDrop, Machine, fails, program, stop, succeeds, wait_for};
+use std::fs::{self, File};
+use std::process::{Child, Stdio};
+
+/// Starts a server that knows all from its folder.
+fn serve(machine: &Machine, number: u16, more: &[&str]) -> Child {
+    let log = File::create(machine.path(number) + "/log").unwrap();
+    let mut command = program();
+    command.args(["serve", "--stop-with-input", "--data", &machine.path(number)]).args(more);
+    command.stdin(Stdio::piped()).stderr(log).spawn().unwrap()
+}
+
+fn cluster(machine: &Machine) -> String {
+    format!("--wait 2m --cluster {}", [1, 2, 3, 4, 5].map(|it| machine.address(it)).join(","))
+}
+
+fn add(machine: &Machine, number: u16, more: &str) -> String {
+    format!("add {} {} {}{more}", machine.address(number), machine.path(number), cluster(machine))
+}
+
+fn settle(machine: &Machine, number: u16) {
+    succeeds(&format!("status --wait 2m {}", machine.address(number)), "");
+}
+
+fn expect_answer(machine: &Machine, number: u16, command: &str, expected: &str) {
+    assert!(wait_for(60, || machine.client(number).ask(command) == expected), "{command}");
+}
+
+#[test]
+fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
+    let machine = Machine::new();
+    let [first, second, third] = [1, 2, 3].map(|id| machine.start(id, &[]));
+    expect_answer(&machine, 3, "SET a 1", "OK");
+    drop(KillOnDrop(third));
+    fails(&add(&machine, 4, " --replaces 9"), "no voter 9, but only 1, 2, 3");
+    for _ in 0..2 {
+        succeeds(&add(&machine, 4, " --replaces 3"), "folder of server 4");
+    }
+    let fourth = serve(&machine, 4, &[]);
+    settle(&machine, 4);
+
+    succeeds(&format!("lead 1 {}", cluster(&machine)), "Server 1 leads");
+    succeeds(&add(&machine, 5, " --replaces 1"), "folder of server 5");
+    let fifth = serve(&machine, 5, &[]);
+    settle(&machine, 5);
+    for (number, server) in [(1, first), (3, machine.start(3, &[]))] {
+        assert!(wait_for(60, || machine.log(number).contains("has been removed")));
+        assert!(machine.client(number).ask("GET a").contains("has been removed"));
+        stop(server);
+    }
+
+    stop(second);
+    fs::remove_dir_all(machine.path(2)).unwrap();
+    machine.expect_failure(2, machine.start(2, &[]), "prepare it with 'kvraft add'");
+    succeeds(&add(&machine, 2, ""), "folder of server 6");
+    let sixth = machine.start(2, &[]);
+    settle(&machine, 2);
+    [fourth, fifth, sixth].into_iter().for_each(stop);
+    let rest = [2, 4].map(|number| serve(&machine, number, &[]));
+    expect_answer(&machine, 2, "GET a", "1");
+    rest.into_iter().for_each(stop);
+}
+
+#[test]
+fn one_server_grows_to_three_and_back() {
+    let machine = Machine::new();
+    let first = machine.start_alone(1, &[]);
+    expect_answer(&machine, 1, "SET a 1", "OK");
+    let [second, third] = [2, 3].map(|number| {
+        succeeds(&add(&machine, number, ""), "");
+        serve(&machine, number, &[])
+    });
+    settle(&machine, 2);
+    settle(&machine, 3);
+    stop(first);
+    // Its disk isn't mounted. The timeout gives the others time to greet it on a slow machine.
+    fs::remove_dir_all(machine.path(1)).unwrap();
+    machine.expect_failure(1, machine.start_alone(1, &["--election-timeout", "1m"]), "put it back");
+    for number in [1, 1, 2] {
+        succeeds(&format!("remove {number} {}", cluster(&machine)), "is removed");
+    }
+    stop(second);
+    fails(&format!("remove 3 {}", cluster(&machine)), "the last voter");
+    expect_answer(&machine, 3, "GET a", "1");
+    stop(third);
+}
+
+#[test]
+fn a_replacement_uses_the_certificate_of_its_predecessor() {
+    let machine = Machine::new();
+    let folder = machine.path("certificates");
+    succeeds(&format!("certificates --peers {} --out {folder}", machine.address(1)), "");
+    let tls = ["--certificates", &folder];
+    let settle = |number| {
+        succeeds(
+            &format!("status --wait 2m {} --certificates {folder}", machine.address(number)),
+            "leader",
+        );
+    };
+    let first = machine.start_alone(1, &tls);
+    settle(1);
+    fails(&add(&machine, 2, ""), "add --certificates");
+    succeeds(&add(&machine, 2, &format!(" --replaces 1 --certificates {folder}")), "");
+    let second = serve(&machine, 2, &tls);
+    assert!(wait_for(120, || machine.log(1).contains("has been removed")));
+    stop(first);
+    settle(2);
+    stop(second);
+}
+
+#[test]
+fn a_group_with_a_dead_machine_takes_another_group_and_keeps_its_addresses() {
+    let machine = Machine::new();
+    let [first, second, third] = [1, 2, 3].map(|id| machine.start(id, &[]));
+    let other = machine.start_alone(4, &[]);
+    expect_answer(&machine, 3, "SET a 1", "OK");
+    stop(third);
+    settle(&machine, 1);
+    settle(&machine, 4);
+    succeeds(&format!("join {} --store {}", machine.address(4), machine.peers()), "");
+    fails(&add(&machine, 5, " --replaces 3"), "a group keeps its addresses");
+    fails(&format!("remove 3 {}", cluster(&machine)), "a group keeps its addresses");
+    fs::remove_dir_all(machine.path(3)).unwrap();
+    succeeds(&add(&machine, 3, ""), "folder of server 4");
+    let third = serve(&machine, 3, &[]);
+    succeeds(&format!("lead 4 {}", cluster(&machine)), "");
+    settle(&machine, 4);
+    succeeds(&format!("leave 1 --store {}", machine.peers()), "");
+    [first, second, third].into_iter().for_each(stop);
+    expect_answer(&machine, 4, "GET a", "1");
+    stop(other);
+    fails(
+        &format!("backup {} --folder {}", machine.path("file"), machine.path(4)),
+        "is of a group",
+    );
+}
+
+#[test]
+fn the_folders_of_survivors_become_a_backup() {
+    let machine = Machine::new();
+    let [first, second, third] = [1, 2, 3].map(|id| machine.start(id, &["--log-limit", "65536"]));
+    for key in 0..50 {
+        expect_answer(&machine, 3, &format!("SET {key} {}", "x".repeat(9000)), "OK");
+    }
+    stop(third);
+    expect_answer(&machine, 1, "SET last 1 EX 1000", "OK");
+    let backup =
+        |file, folder| format!("backup {} --folder {}", machine.path(file), machine.path(folder));
+    fails(&backup("old", 1), "another");
+    drop([first, second].map(KillOnDrop));
+    succeeds(&backup("old", 3), "may be missing");
+    succeeds(&format!("{} {}", backup("whole", 2), machine.path(3)), "are a majority");
+    succeeds(&format!("restore {} {}", machine.path("whole"), machine.path(4)), "restored");
+    let new = machine.start_alone(4, &[]);
+    expect_answer(&machine, 4, "DBSIZE", "51");
+    expect_answer(&machine, 4, "PERSIST last", "1");
+    stop(new);
+}

@@ -1,0 +1,99 @@
+//! What a cluster needs when its list of servers changes.
+//!
+//! Servers go on introducing themselves with the first list, which names the cluster. Each connects to the members of its latest list,
+//! and back to all servers that greet it. So one that was down learns of new members, and a removed one of its removal.
+
+use super::{Cluster, Hello, Membership};
+use crate::lookup::are_same_servers;
+use std::fs;
+
+/// The servers of a cluster, as the process knows them. Numbers count from 0.
+#[derive(Clone, Debug, Default)]
+pub struct Roster {
+    /// The latest list, with the addresses for servers.
+    pub members: Vec<(u16, String)>,
+    /// The servers in the latest committed list.
+    pub committed: Vec<u16>,
+    /// The highest number that this list has given.
+    pub highest: Option<u16>,
+}
+
+/// What a server whose log has had a list tells another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum News {
+    HasList,
+    /// A committed list has removed the receiver.
+    Removed,
+    /// The receiver was added, and its folder lacks what it had acknowledged.
+    OldCopy,
+}
+
+impl Cluster {
+    pub(super) fn news_for(&self, to: u16) -> Option<News> {
+        if Some(to) <= self.roster.highest && !self.roster.committed.contains(&to) {
+            Some(News::Removed)
+        } else if self.old_copies.contains(&to) {
+            Some(News::OldCopy)
+        } else {
+            self.standing.has_list.then_some(News::HasList)
+        }
+    }
+
+    /// Keeps programs without lists from this folder. Call this before the first list is synced.
+    pub fn mark_listed(&mut self) -> Result<(), String> {
+        if std::mem::replace(&mut self.standing.has_list, true) {
+            Ok(())
+        } else {
+            self.save(self.membership)
+        }
+    }
+
+    /// Handles the news of a server of this cluster. Returns an error if this one must end.
+    pub fn on_news(&mut self, hello: &Hello) -> Result<(), String> {
+        match hello.news {
+            Some(_) if self.membership == Membership::None => return Err(self.needs_add()),
+            _ if hello.membership.id() != self.id() => return Ok(()),
+            Some(News::Removed) if !self.standing.is_removed => self.standing.is_removed = true,
+            Some(News::OldCopy) => self.standing.is_old_copy = true,
+            _ => return Ok(()),
+        }
+        self.standing.has_list = true;
+        self.save(self.membership).and_then(|()| self.check_no_copy())
+    }
+
+    pub(super) fn check_no_copy(&self) -> Result<(), String> {
+        if self.standing.is_old_copy {
+            return Err(format!(
+                "{} is an old copy, which lacks what this server had acknowledged. Delete it, and replace the server with 'kvraft add'",
+                self.folder().display()
+            ));
+        }
+        Ok(())
+    }
+
+    /// Ends a new cluster of one server, which has no entries yet, if an earlier one at its address has grown:
+    ///
+    /// 1. The only founder starts while its disk isn't mounted, and founds another cluster.
+    /// 2. It answers a write. The disk returns, and the write is lost.
+    pub fn check_no_earlier(&self, hello: &Hello) -> Result<(), String> {
+        if self.servers.len() == 1
+            && are_same_servers(&hello.servers, &self.servers)
+            && !self.standing.has_list
+            && hello.news.is_some()
+            && hello.membership.id() != self.id()
+        {
+            // If the file stays, the next start ends here again.
+            let _ = fs::remove_file(&self.file);
+            return Err(self.needs_add());
+        }
+        Ok(())
+    }
+
+    fn needs_add(&self) -> String {
+        format!(
+            "the cluster exists already and has changed its servers, but the folder of this server is new. If its disk isn't \
+             mounted or the folder was moved, put it back at {}. Otherwise, empty it, and prepare it with 'kvraft add'",
+            self.folder().display()
+        )
+    }
+}

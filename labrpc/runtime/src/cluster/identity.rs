@@ -1,0 +1,119 @@
+//! The file `cluster`.
+
+use super::{FILE, Membership};
+use crate::encodings::LISTED;
+use crate::journal::replace_file;
+use std::path::Path;
+use std::{fs, io};
+
+/// What a folder says of its server. Addresses are those for other servers.
+#[derive(Clone, Debug)]
+pub struct Identity {
+    /// The server's number, from 0.
+    pub me: u16,
+    /// The servers with which the cluster has begun.
+    pub founders: Vec<String>,
+    /// What has happened to the server since.
+    pub standing: Standing,
+    pub(super) membership: Membership,
+    pub(super) folders: Vec<u32>,
+}
+
+/// What changes of the list of servers mean for a folder.
+#[derive(Clone, Debug, Default)]
+pub struct Standing {
+    /// Whether the log has ever had a list.
+    pub has_list: bool,
+    /// The address of a server that was added.
+    pub address: Option<String>,
+    /// Whether a committed list lacks the server.
+    pub is_removed: bool,
+    /// Whether the folder of an added server lacks what that had acknowledged.
+    pub is_old_copy: bool,
+}
+
+impl Identity {
+    /// Describes a server that a committed list has added to a cluster.
+    pub fn added(cluster: u64, founders: Vec<String>, me: u16, address: String) -> Self {
+        let standing = Standing { has_list: true, address: Some(address), ..Standing::default() };
+        Self {
+            me,
+            folders: vec![0; founders.len()],
+            founders,
+            standing,
+            membership: Membership::Complete(cluster),
+        }
+    }
+
+    /// Returns `None` if the folder belongs to no cluster, or can't be read. [`Node::new`](crate::Node::new) says why.
+    pub fn read(folder: &Path) -> Option<Self> {
+        Self::parse(&fs::read_to_string(folder.join(FILE)).ok()?).ok()
+    }
+
+    /// Writes the file durably. The journal must exist.
+    pub fn write(&self, folder: &Path) -> io::Result<()> {
+        replace_file(&folder.join(FILE), &self.text())
+    }
+
+    /// Returns the id of the cluster.
+    pub fn cluster(&self) -> u64 {
+        self.membership.id().expect("only a server that has joined saves its state")
+    }
+
+    /// Returns the server's own address.
+    pub fn address(&self) -> &str {
+        self.standing.address.as_ref().unwrap_or_else(|| &self.founders[usize::from(self.me)])
+    }
+
+    pub(super) fn text(&self) -> String {
+        let Standing { has_list, address, is_removed, is_old_copy } = &self.standing;
+        let text_if = |is_set: &bool, text| if *is_set { text } else { "" };
+        format!(
+            "cluster {:016x}\nserver {}{}\nservers {}\ncomplete {}\nfolders {}\n{}{}{}",
+            self.cluster(),
+            self.me + 1,
+            text_if(has_list, LISTED),
+            self.founders.join(" "),
+            matches!(self.membership, Membership::Complete(_)),
+            self.folders.iter().map(u32::to_string).collect::<Vec<_>>().join(" "),
+            address.as_ref().map(|it| format!("address {it}\n")).unwrap_or_default(),
+            text_if(is_removed, "removed true\n"),
+            text_if(is_old_copy, "old-copy true\n"),
+        )
+    }
+
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let field = |name: &str| {
+            let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+            line.ok_or_else(|| format!("the file is damaged: it has no line '{name} …'"))
+        };
+        let id = u64::from_str_radix(field("cluster")?, 16)
+            .map_err(|_| "the file is damaged: the cluster's id is not a number")?;
+        let number = field("server")?;
+        let founders: Vec<_> = field("servers")?.split(' ').map(String::from).collect();
+        let standing = Standing {
+            has_list: number.ends_with(LISTED),
+            address: field("address").ok().map(String::from),
+            is_removed: field("removed").is_ok(),
+            is_old_copy: field("old-copy").is_ok(),
+        };
+        let me =
+            number.trim_end_matches(LISTED).parse::<u16>().ok().and_then(|it| it.checked_sub(1));
+        let me = me.filter(|it| (usize::from(*it) < founders.len()) == standing.address.is_none());
+        let me = me.ok_or_else(|| format!("the file is damaged: there is no server {number}"))?;
+        let membership = if field("complete")? == "true" {
+            Membership::Complete(id)
+        } else {
+            Membership::Joined(id)
+        };
+        // The line is missing if an earlier version wrote the file.
+        let folders = field("folders").map_or_else(
+            |_| Ok(vec![0; founders.len()]),
+            |it| it.split(' ').map(str::parse).collect(),
+        );
+        let folders = folders.ok().filter(|it| it.len() == founders.len());
+        let folders = folders
+            .ok_or("the file is damaged: the line 'folders …' needs a number for each server")?;
+        Ok(Self { me, founders, standing, membership, folders })
+    }
+}

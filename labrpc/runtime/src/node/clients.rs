@@ -1,0 +1,48 @@
+//! How a node accepts clients.
+
+use super::servers::LOG;
+use super::{Running, token};
+use crate::clients::{Frontend, Place};
+use crate::stream::Stream;
+use crate::tls::Certificates;
+use labrpc::{Context, Process, Wire};
+use log::warn;
+use std::io::Write;
+
+impl<P, F, B> Running<P, F, B>
+where
+    P: Process<Message: Wire>,
+    F: Frontend<P>,
+    B: FnOnce(&mut Context<'_, P::Message>) -> P,
+{
+    pub(super) fn accept_clients(&mut self) {
+        let now = self.state.clock.now();
+        while let Some(mut socket) = self.client_listeners.accept(now) {
+            let certificates = &self.options.certificates;
+            let Some(place) = self.clients.make_room(&mut self.frontend, now) else {
+                if certificates.is_none() {
+                    // The client may have gone already.
+                    let _ = socket.write(self.frontend.too_many_clients());
+                }
+                continue;
+            };
+            let (address, client) = (socket.peer_addr(), self.clients.next_number());
+            let token = token(2, client);
+            let tls = certificates.as_ref().map(Certificates::accept_client).transpose();
+            let stream =
+                tls.and_then(|tls| Stream::register(socket, tls, self.poll.registry(), token));
+            match (stream.map(|stream| self.clients.add(stream, now, place)), address) {
+                (Ok(client), Ok(address)) => self.frontend.open_from(client, address),
+                // It has gone already.
+                (Ok(client), Err(_)) => self.frontend.open(client),
+                (Err(error), _) => {
+                    warn!(target: LOG, "can't serve a client: {error}");
+                    continue;
+                }
+            }
+            if place == Place::Surplus {
+                self.frontend.set_surplus(client);
+            }
+        }
+    }
+}
