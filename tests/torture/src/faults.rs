@@ -235,7 +235,17 @@ impl Faults<'_> {
         // Each power cut tests only one of many moments, so there must be more of them.
         let cuts_power = self.possible.contains(&Fault::PowerCut) && self.rng.chance(1, 3);
         let Some(&drawn) = self.rng.pick(&self.possible) else { return Ok(()) };
-        let fault = if cuts_power { Fault::PowerCut } else { drawn };
+        let replaces = self.servers.replaces
+            && self.repairs.len() > 2
+            && self.rng.chance(1, 2)
+            && !self.servers.awaits_rejoin();
+        let fault = if replaces {
+            Fault::LostFolder
+        } else if cuts_power {
+            Fault::PowerCut
+        } else {
+            drawn
+        };
         let victims = self.draw_victims(fault, round);
         // Only one server can lose its folder at a time, and it must have come back before the next one does.
         if victims.is_empty()

@@ -117,6 +117,9 @@ struct Settings {
     /// Don't let disks fail, or lose power
     #[arg(long)]
     no_disks: bool,
+    /// Let servers lose their folders in every round, and replace them as 'kvraft add' does. That needs a --recovery of 30s or more
+    #[arg(long, conflicts_with = "update_from")]
+    replace: bool,
     /// Only these kinds of faults, such as full-disks,kills
     #[arg(long, value_name = "FAULT,…", value_delimiter = ',', value_parser = Fault::parse)]
     only: Vec<Fault>,

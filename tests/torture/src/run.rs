@@ -140,6 +140,7 @@ fn draw_setup(settings: &Settings, seed: u64) -> Setup {
         log_limit: (64 << 10) << rng.below(7).min(rng.below(7)),
         part_bytes: *rng.pick(&[1 << 10, 32 << 10, 256 << 10]).expect("there are sizes"),
         uses_tls: rng.chance(1, 3),
+        replaces: settings.replace,
         uses_disks: disks == Some(Ok(())),
         uses_proxy: rng.chance(2, 3),
         earlier: settings.update_from.clone(),

@@ -2,6 +2,7 @@
 
 mod ports;
 mod recordings;
+mod replacements;
 mod updates;
 
 use crate::connection::Address;
@@ -28,6 +29,7 @@ const STOP_LIMIT: Duration = Duration::from_secs(30);
 pub const QUESTION_LIMIT: Duration = Duration::from_millis(200);
 
 /// How the servers run.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Setup {
     pub groups: u16,
     /// How many servers each group has.
@@ -37,6 +39,8 @@ pub struct Setup {
     /// The size of the parts of these snapshots.
     pub part_bytes: u64,
     pub uses_tls: bool,
+    /// Whether a server without its folder is replaced, and doesn't rejoin.
+    pub replaces: bool,
     /// Whether each has a disk that can fail.
     pub uses_disks: bool,
     /// Whether they are connected through a proxy that can cut links.
@@ -74,6 +78,8 @@ pub struct Servers {
     processes: Vec<Server>,
     /// The last server that has lost its folder, until it has come back.
     lost: Option<usize>,
+    pub replaces: bool,
+    addition: Option<replacements::Addition>,
     /// The disks of the servers. Without any, their data is in ordinary folders.
     disks: Vec<Disk>,
     /// While this is set, each start draws one of two programs.
@@ -117,6 +123,8 @@ impl Servers {
             part_bytes,
             processes: (0..count).map(|_| Server::default()).collect(),
             lost: None,
+            replaces: setup.replaces,
+            addition: None,
             disks,
             earlier: setup.earlier.clone().map(|program| (program, Rng::new(first.into()))),
             network,
@@ -148,6 +156,9 @@ impl Servers {
 
     /// Starts a server that is down.
     pub fn start(&mut self, server: usize) -> Result<(), String> {
+        if self.addition.as_ref().is_some_and(|it| it.0 == server) {
+            return Ok(());
+        }
         let earlier = self.earlier.as_mut();
         let earlier = earlier.and_then(|(it, rng)| rng.chance(1, 2).then(|| it.clone()));
         self.start_program(server, earlier)
@@ -325,12 +336,17 @@ impl Servers {
             Ok(())
         };
         clear().map_err(|error| format!("can't clear {}: {error}", data.display()))?;
+        if self.replaces {
+            self.begin_addition(server);
+            return Ok(());
+        }
         prepare_to_rejoin(&data)
     }
 
     /// Returns whether a server has lost its folder and isn't known to have come back.
     pub fn awaits_rejoin(&mut self) -> bool {
-        self.lost = self.lost.filter(|&server| self.figure(server, "rejoining") != Some(0));
+        let figure = if self.replaces { "learner" } else { "rejoining" };
+        self.lost = self.lost.filter(|&server| self.figure(server, figure) != Some(0));
         self.lost.is_some()
     }
 
@@ -390,6 +406,7 @@ impl Servers {
     /// Checks that no server has ended by itself, except for those whose disk has died. These must
     /// say so, and can be started again.
     pub fn check(&mut self) -> Result<(), String> {
+        self.continue_addition()?;
         for server in 0..self.processes.len() {
             let state = self.state(server);
             let process = self.processes[server].process.as_mut().filter(|_| state != State::Down);
@@ -412,10 +429,12 @@ impl Servers {
         self.processes[server].may_end && status.code() == Some(1) && has_reason
     }
 
-    /// Returns the leader, if a server that runs knows it.
+    /// Returns the leader, if it runs.
     pub fn leader(&self) -> Option<usize> {
         let mut running = (0..self.processes.len()).filter(|&it| self.state(it) == State::Running);
-        running.find_map(|it| self.figure(it, "leader_id")?.checked_sub(1))
+        running.find(|&it| {
+            self.figure(it, "leader_id").is_some_and(|id| self.figure(it, "server_id") == Some(id))
+        })
     }
 
     /// Asks a server for a figure about its Raft.
