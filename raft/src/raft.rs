@@ -326,7 +326,7 @@ impl Consensus for Raft {
     const SHOWS_SNAPSHOTS: bool = true;
 
     fn boot(cx: &mut Cx<'_>, peers: &[NodeId], config: Config) -> Self {
-        let is_added = peers.is_empty();
+        let is_added = peers.is_empty() && config.pre_vote && config.check_quorum;
         assert!(is_added || peers.contains(&cx.me), "{} is not in the cluster {peers:?}", cx.me);
         assert!((1..=1024).contains(&config.max_entries), "max_entries out of range: {config:?}");
         assert!((1..=64).contains(&config.max_in_flight), "max_in_flight out of range: {config:?}");

@@ -1,5 +1,7 @@
 //! Where the servers are, and where this one listens.
 
+use crate::members::Member;
+use kvraft::rsm::is_same_address;
 use runtime::{Lookup, plain_host};
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -77,9 +79,23 @@ pub fn client_name(name: &str) -> String {
 }
 
 /// Refuses the address of a new server if the others could never use it.
-pub(crate) fn check_newcomer(address: &str, has_certificates: bool) -> Result<(), String> {
+pub(crate) fn check_newcomer(
+    address: &str,
+    members: &[Member],
+    has_certificates: bool,
+) -> Result<(), String> {
     if address.parse().is_ok_and(|it: SocketAddr| it.ip().is_unspecified()) {
         return Err("name the address at which the others reach the new server".into());
+    }
+    let others = || members.iter().filter(|it| !is_same_address(&it.address, address));
+    let texts: Vec<_> = others().flat_map(|it| [it.address.clone(), address.into()]).collect();
+    let pairs = Host::find("the new server", &texts)?;
+    if let Some((Member { id, address, .. }, _)) =
+        others().zip(pairs.chunks(2)).find(|it| check_distinct(it.1).is_err())
+    {
+        return Err(format!(
+            "server {id} needs the same port. To replace it, write its address as {address}"
+        ));
     }
     // With certificates, the name may be found only once its server runs.
     if has_certificates {

@@ -49,10 +49,22 @@ struct Description {
     /// The id of the cluster, and its first servers.
     name: (u64, Vec<String>),
     members: Vec<Member>,
+    text: String,
+}
+
+impl Description {
+    /// Returns the number in the line that begins with these words.
+    fn number(&self, words: &str) -> Option<usize> {
+        self.text.lines().find_map(|it| it.strip_prefix(words)?.strip_prefix(' ')?.parse().ok())
+    }
+
+    fn has_removed(&self, id: usize) -> bool {
+        Some(id) <= self.number("highest") && self.members.iter().all(|it| it.id != id)
+    }
 }
 
 impl Admin {
-    /// Names some servers of the cluster. One that runs is enough.
+    /// Names some servers of the cluster. One member that runs is enough.
     pub fn new(servers: impl IntoIterator<Item: ToString>) -> Self {
         let servers = servers.into_iter().map(|it| it.to_string().trim().into()).collect();
         Self {
@@ -110,7 +122,7 @@ impl Admin {
         let mut id = 0;
         let fill = |folder: &Path| {
             let cluster = self.describe()?;
-            check_newcomer(address, self.certificates.is_some())?;
+            check_newcomer(address, &cluster.members, self.certificates.is_some())?;
             let mut journal = Journal::open(folder, JOURNAL).map_err(|error| error.to_string())?;
             journal.sync().map_err(|error| error.to_string())?;
             let arguments: Vec<_> =
@@ -127,19 +139,23 @@ impl Admin {
     /// Returns the number of a folder's server, unless that is known to be of no use. The cluster may be down, and wait for it.
     fn check_prepared(&self, own: &Identity, replaces: Option<usize>) -> Result<usize, String> {
         let (id, cluster) = (usize::from(own.me) + 1, self.describe().ok());
-        let is_gone = |it: &Description| {
-            it.members.iter().all(|it| it.id != id) && it.members.iter().any(|it| it.id > id)
+        let is_replaced = |old| {
+            cluster.as_ref().is_some_and(|it| it.number(&format!("replaces {id}")) == Some(old))
         };
         if cluster.as_ref().is_some_and(|it| it.name.0 != own.cluster()) {
             Err("belongs to another cluster: name an empty folder".into())
         } else if own.standing.is_removed
             || own.standing.is_old_copy
             || replaces == Some(id)
-            || cluster.as_ref().is_some_and(is_gone)
+            || cluster.as_ref().is_some_and(|it| it.has_removed(id))
         {
             Err(format!(
                 "is the old folder of server {id} at {}: name an empty one",
                 client_name(own.address())
+            ))
+        } else if let Some(old) = replaces.filter(|it| !is_replaced(*it)) {
+            Err(format!(
+                "is the folder of server {id}, but the cluster doesn't confirm that it replaces server {old}. If it has never run, empty the folder, and repeat this. Otherwise remove server {old}"
             ))
         } else {
             Ok(id)
@@ -185,7 +201,8 @@ impl Admin {
             .and_then(|it| u64::from_str_radix(it, 16).ok())
             .ok_or("it doesn't name its cluster")?;
         let members = text.lines().filter_map(Member::parse).collect();
-        Ok((client, Description { name: (id, words.map(String::from).collect()), members }))
+        let name = (id, words.map(String::from).collect());
+        Ok((client, Description { name, members, text }))
     }
 
     /// Repeats a wish until it is done. Returns the number of its server.

@@ -299,10 +299,16 @@ impl<S: Service> NodeView<'_, S> {
         let obstacle = |it: &Member| {
             Some(format!("{}={}", it.id, server.obstacle(NodeId::new(it.id as u16 - 1))?))
         };
+        let learners = members
+            .iter()
+            .filter(|it| !it.is_voter)
+            .map(|it| it.address.clone())
+            .reduce(|all, it| all + "," + &it);
         let waits = members.iter().filter_map(obstacle).reduce(|all, it| all + ";" + &it);
         let lines = [
-            ("learner", is_learner.then(|| "1".into())),
+            ("learner", (is_learner || all.is_some()).then(|| u8::from(is_learner).to_string())),
             ("members", all),
+            ("learners", learners),
             ("changes_wait", waits),
         ];
         lines.into_iter().filter_map(|(name, text)| Some(figure(name, Text, text?, "")))

@@ -63,7 +63,16 @@ pub fn describe<S: Service>(server: &Server<S>, figures: &Figures) -> String {
     {
         let _ = writeln!(text, "{} {id} {address}", if is_voter { "voter" } else { "learner" });
     }
-    text
+    for member in server.server().members().iter().flat_map(|it| &it.servers) {
+        if let Some(old) = Newcomer::of(member).and_then(|it| it.replaces) {
+            let _ = writeln!(text, "replaces {} {}", member.id.index() + 1, old.index() + 1);
+        }
+    }
+    let highest = server
+        .server()
+        .committed_members()
+        .map_or(figures.servers.len(), |it| it.highest.index() + 1);
+    format!("{text}highest {highest}\n")
 }
 
 /// Reads the arguments of `MEMBERS`, and returns the wish with its token.

@@ -81,9 +81,11 @@ impl Options {
         };
         let address = client_name(own.address());
         let founder = self.peers.iter().position(|it| is_same_address(it, &address));
-        let listen = match founder {
-            Some(founder) => find(&self.peers, founder)?.listen,
-            None => find(&[&[address], &self.peers[..]].concat(), 0)?.listen,
+        let alone = [address];
+        let Addresses { listen, .. } = match founder {
+            Some(founder) => find(&self.peers, founder)?,
+            // The first servers show whether other machines take part, but this one may have the port of one that is gone.
+            None => find(&[&alone, &self.peers[..]].concat(), 0).or_else(|_| find(&alone, 0))?,
         };
         // The runtime looks up the host names.
         let servers = own

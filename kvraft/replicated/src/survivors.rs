@@ -33,7 +33,7 @@ pub fn save_survivors<S: Service>(
     let is_whole = |it: &Survivor<_>| Consensus::view(&it.raft).is_some_and(raft::View::may_vote);
     let whole: Vec<_> = all
         .iter()
-        .filter(|it| is_whole(&it.2) && !it.1.standing.is_old_copy)
+        .filter(|it| is_whole(&it.2) && !all.iter().any(|other| it.1.is_outdated(&other.1)))
         .map(|it| NodeId::new(it.1.me))
         .collect();
     let last = |it: &Survivor<_>| Consensus::status(&it.raft).last;

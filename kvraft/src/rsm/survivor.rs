@@ -21,7 +21,8 @@ impl<D: Persister> Survivor<D> {
     pub fn new(me: NodeId, mut disk: D) -> Self {
         let (mut rng, mut outbox, mut notes) = (Rng::new(0), Vec::new(), Notes::off());
         let cx = &mut Context::new(me, Instant::ZERO, &mut rng, &mut disk, &mut outbox, &mut notes);
-        Self { raft: Raft::boot(cx, &[], raft::Config::default()), disk }
+        let config = raft::Config { pre_vote: true, check_quorum: true, ..raft::Config::default() };
+        Self { raft: Raft::boot(cx, &[], config), disk }
     }
 
     /// Returns the state after the whole log, because the disk doesn't say what is committed. `service` must be in its initial state.

@@ -80,10 +80,8 @@ impl Incoming {
                 me + 1
             ));
         }
-        // Nothing can sign a certificate for a new number, so any of a trusted authority will do.
-        if !is_added {
-            self.stream.check_server(hello.from)?;
-        }
+        // Nothing can sign a certificate for a new number, so that of any server will do.
+        self.stream.check_server((!is_added).then_some(hello.from))?;
         self.hello = Some(hello.clone());
         self.frames.is_trusted = true;
         Ok(hello)

@@ -83,7 +83,7 @@ pub(crate) fn to_any_server(folder: &Path) -> Result<Connection, String> {
     Err(needs_feature(folder))
 }
 
-pub(crate) fn check_server(connection: &Connection, _server: u16) -> Result<(), String> {
+pub(crate) fn check_server(connection: &Connection, _server: Option<u16>) -> Result<(), String> {
     match connection.0 {}
 }
 

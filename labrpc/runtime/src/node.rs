@@ -278,7 +278,7 @@ where
             self.refuse_old_copy();
             // Only now, because introductions may have arrived during the last sync.
             incoming::drop_unidentified(&mut self.incoming, self.state.clock.now());
-            let roster = self.new_roster()?;
+            let roster = self.new_roster();
             if !self.finish_batch()? {
                 return Ok(());
             }

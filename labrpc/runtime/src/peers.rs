@@ -185,7 +185,11 @@ impl Peers {
     }
 
     fn add(&mut self, number: u16, name: &str) {
-        let (name, address) = match self.founders.get(usize::from(number)) {
+        let founder = self
+            .founders
+            .get(usize::from(number))
+            .or_else(|| self.founders.iter().find(|it| it.0 == name));
+        let (name, address) = match founder {
             Some((name, address)) => (name.as_str(), *address),
             None => (
                 name,

@@ -106,7 +106,7 @@ impl Stream {
     }
 
     /// Checks that the other side is this server. Without TLS, nothing can be checked.
-    pub fn check_server(&self, server: u16) -> Result<(), String> {
+    pub fn check_server(&self, server: Option<u16>) -> Result<(), String> {
         self.tls.as_ref().map_or(Ok(()), |tls| check_server(tls, server))
     }
 

@@ -3,7 +3,8 @@
 //! Each cluster has an *authority* of its own, which signs a certificate for each server. Every
 //! certificate has two names: its server's ([`server_name`]), and one that is the same in all
 //! certificates ([`ANY_SERVER`]). So a server knows which other server it speaks with, in both directions, and a
-//! client that trusts the authority knows that it has reached some server of the cluster.
+//! client that trusts the authority knows that it has reached some server of the cluster. Servers that were added later
+//! need only the common name.
 
 pub(crate) use rustls::Connection;
 
@@ -55,7 +56,7 @@ impl Certificates {
         let authority = read_authority(folder)?;
         let [certificate, key] = file_names(server).map(|name| folder.join(name));
         let chain = read_certificates(&certificate)?;
-        check_name(&chain[0], server)
+        check_name(&chain[0], Some(server))
             .map_err(|why| format!("can't use {}: {why}", certificate.display()))?;
         let key = PrivateKeyDer::from_pem_file(&key)
             .map_err(|error| format!("can't read the key {}: {error}", key.display()))?;
@@ -210,18 +211,24 @@ fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String
     Ok(certificates)
 }
 
-fn check_name(certificate: &CertificateDer<'_>, server: u16) -> Result<(), String> {
+fn check_name(certificate: &CertificateDer<'_>, server: Option<u16>) -> Result<(), String> {
     ParsedCertificate::try_from(certificate)
-        .and_then(|certificate| verify_server_name(&certificate, &name(server)))
+        .and_then(|certificate| {
+            verify_server_name(&certificate, &server.map_or_else(any_name, name))
+        })
         .map_err(|error| explain(&error))
 }
 
 /// Checks that the other side has shown the certificate of this server.
-pub(crate) fn check_server(connection: &Connection, server: u16) -> Result<(), String> {
+pub(crate) fn check_server(connection: &Connection, server: Option<u16>) -> Result<(), String> {
     let certificate = connection.peer_certificates().and_then(<[_]>::first);
     let certificate = certificate.ok_or("it has shown no certificate")?;
-    check_name(certificate, server)
-        .map_err(|why| format!("it says that it is server {}, but {why}", server + 1))
+    check_name(certificate, server).map_err(|why| {
+        format!(
+            "it says that it is {}, but {why}",
+            server.map_or_else(|| "a new server".into(), |it| format!("server {}", it + 1))
+        )
+    })
 }
 
 /// Explains an error to the people who run the servers.

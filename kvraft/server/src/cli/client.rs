@@ -123,7 +123,7 @@ pub fn role(info: &Info) -> &'static str {
     match info.get("leader_id") {
         _ if info.get("stopped").is_some_and(|it| it == "1") => "stopped",
         _ if info.get("rejoining").is_some_and(|it| it == "1") => "rejoins",
-        _ if info.contains_key("learner") => "learner",
+        _ if number(info, "learner") == Some(1) => "learner",
         Some(leader) if leader == "0" => "?",
         leader if leader == info.get("server_id") => "leader",
         _ => "follower",

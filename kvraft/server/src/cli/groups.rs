@@ -1,7 +1,7 @@
 //! `kvraft join`, `leave`, `move` and `balance`: change which groups a store has, and where its slots are.
 
 use crate::admin::{self, Admin, finish, show_servers, wait_for_rest, wished_slots};
-use crate::client::{DEFAULT_SERVERS, Servers, has_groups, number};
+use crate::client::{DEFAULT_SERVERS, Info, Servers, has_groups, number};
 use crate::output::{print_line, warn};
 use crate::readiness::{wait_for_former_groups, wait_until_heard, wait_until_served};
 use kvraft::slots::{SLOTS, Slot};
@@ -180,8 +180,26 @@ pub fn join(Join { servers, force, change }: &Join) -> Result<(), String> {
     let new = addresses(servers)?;
     let (mut admin, before) = change.store.connect()?;
     check_commands(&before.servers, &change.store.access, *force)?;
+    check_settled([&before.servers[..], &new].concat(), &change.store.access)?;
     let (plan, id) = finish(admin.join(&before.servers, &new))?;
     report(&mut admin, &before, &plan, change, |last| last.group(id).is_some())
+}
+
+/// Refuses a cluster whose addresses are about to change. The plan would keep the old ones.
+fn check_settled(servers: Vec<String>, access: &Access) -> Result<(), String> {
+    let is_changing = |it: &Info| {
+        !has_groups(it) && (it.contains_key("learners") || it.contains_key("changes_wait"))
+    };
+    match Servers::new(servers, access.clone())
+        .states()?
+        .iter()
+        .find(|it| it.1.as_ref().is_ok_and(is_changing))
+    {
+        Some((server, _)) => Err(format!(
+            "the cluster of {server} changes its servers. Start the new one or remove it: see 'kvraft status {server}'"
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Warns if a second group would refuse what clients have sent lately. There is no way back to one cluster.

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 #[derive(clap::Args)]
 struct Cluster {
-    /// Addresses of some servers of the cluster. One that runs is enough
+    /// Addresses of some servers of the cluster. One member that runs is enough
     #[arg(long = "cluster", value_name = "HOST:PORT,…", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
     servers: Vec<String>,
     /// Give up if the change isn't possible within this time

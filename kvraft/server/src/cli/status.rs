@@ -66,6 +66,7 @@ struct Cluster {
     missing: Vec<Missing>,
     /// What its leader says of a list of servers that has changed.
     notes: Vec<String>,
+    learners: Vec<String>,
 }
 
 /// The last entry that the leader of each group had when it was asked before.
@@ -86,9 +87,16 @@ impl Status {
         let states = servers.states()?;
         let has_changed = infos(&states).any(members::has_changed);
         let leader = (self.is_check() || has_changed).then(|| leader(servers, &states)).flatten();
+        let learners = leader
+            .as_ref()
+            .and_then(|it| it.get("learners"))
+            .into_iter()
+            .flat_map(|it| it.split(','))
+            .map(String::from)
+            .collect();
         let notes = leader.as_ref().map(members::notes).unwrap_or_default();
         if !self.is_check() {
-            return Ok(Cluster { group, states, missing: Vec::new(), notes });
+            return Ok(Cluster { group, states, missing: Vec::new(), notes, learners });
         }
         // While clients write, no server has all entries at any moment. So each must have those that the leader had when the
         // servers were asked before. Its commit index isn't enough: after an election, it is too low.
@@ -98,7 +106,7 @@ impl Status {
         if self.wait.is_some() {
             members::add_unsettled(&mut missing, &states, leader.as_ref());
         }
-        Ok(Cluster { group, states, missing, notes })
+        Ok(Cluster { group, states, missing, notes, learners })
     }
 
     /// Asks the named servers. If their store has groups, asks the servers of all groups too, and returns these instead.
@@ -195,13 +203,10 @@ struct Store {
 
 impl Cluster {
     fn has_majority(&self) -> bool {
-        let is_learner = |server: &String| {
-            self.states
-                .iter()
-                .any(|it| it.0 == *server && it.1.as_ref().is_ok_and(|it| role(it) == "learner"))
-        };
-        let voters = self.states.iter().filter(|it| !is_learner(&it.0)).count();
-        2 * self.missing.iter().filter(|it| !is_learner(&it.0)).count() < voters
+        let is_voter = |server: &String| !self.learners.contains(server);
+        let voters = self.states.iter().filter(|it| is_voter(&it.0)).count();
+        self.missing.is_empty() && !self.states.is_empty()
+            || 2 * self.missing.iter().filter(|it| is_voter(&it.0)).count() < voters
     }
 
     fn up(&self) -> impl Iterator<Item = &String> {
@@ -330,7 +335,7 @@ fn missing(states: &[State], leader: Option<&Info>, last: Option<u64>) -> Vec<Mi
                 "stopped" => "it has stopped: see its log",
                 _ if leader.is_some_and(|leader| is_outdated(info, leader)) => OUTDATED,
                 _ if number(info, "taken_for_group") > Some(0) => TAKEN_FOR_GROUP,
-                "learner" => return None,
+                "learner" if number(info, "loading") == Some(1) => "it is new, and has no data yet",
                 "rejoins" => "it can't vote yet",
                 "?" => "it knows no leader",
                 _ if number(info, "term") != last_term => "it follows an earlier leader",

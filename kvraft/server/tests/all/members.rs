@@ -1,6 +1,7 @@
 //! Real servers come and go.
 
 use crate::machine::{KillOnDrop, Machine, fails, program, stop, succeeds, wait_for};
+use crate::program::replay;
 use std::fs::{self, File};
 use std::process::{Child, Stdio};
 
@@ -8,7 +9,9 @@ use std::process::{Child, Stdio};
 fn serve(machine: &Machine, number: u16, more: &[&str]) -> Child {
     let log = File::create(machine.path(number) + "/log").unwrap();
     let mut command = program();
-    command.args(["serve", "--stop-with-input", "--data", &machine.path(number)]).args(more);
+    command
+        .args(["serve", "--stop-with-input", "--record", "--data", &machine.path(number)])
+        .args(more);
     command.stdin(Stdio::piped()).stderr(log).spawn().unwrap()
 }
 
@@ -38,6 +41,11 @@ fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
     for _ in 0..2 {
         succeeds(&add(&machine, 4, " --replaces 3"), "folder of server 4");
     }
+    fails(&add(&machine, 4, " --replaces 2"), "doesn't confirm that it replaces server 2");
+    fails(
+        &format!("add 127.0.0.1:0{} {} {}", machine.port(3), machine.path(5), cluster(&machine)),
+        "write its address as",
+    );
     let fourth = serve(&machine, 4, &[]);
     settle(&machine, 4);
 
@@ -61,6 +69,9 @@ fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
     let rest = [2, 4].map(|number| serve(&machine, number, &[]));
     expect_answer(&machine, 2, "GET a", "1");
     rest.into_iter().for_each(stop);
+    for number in [4, 5] {
+        assert_eq!(replay((machine.path(number) + "/recording-1").as_ref()).1, None);
+    }
 }
 
 #[test]
@@ -83,6 +94,16 @@ fn one_server_grows_to_three_and_back() {
     }
     stop(second);
     fails(&format!("remove 3 {}", cluster(&machine)), "the last voter");
+    succeeds(&add(&machine, 4, ""), "");
+    let other = machine.start_alone(5, &[]);
+    settle(&machine, 5);
+    fails(
+        &format!("join {} --store {}", machine.address(5), machine.address(3)),
+        "changes its servers",
+    );
+    stop(other);
+    succeeds(&format!("remove 4 {}", cluster(&machine)), "");
+    fails(&add(&machine, 4, ""), "the old folder of server 4");
     expect_answer(&machine, 3, "GET a", "1");
     stop(third);
 }

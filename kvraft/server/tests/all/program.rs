@@ -316,7 +316,7 @@ fn keys_are_secret_and_never_overwritten() {
 }
 
 /// Repeats a recorded life of a server. Returns the disk, and the first difference.
-fn replay(recording: &Path) -> (Disk, Option<Difference>) {
+pub fn replay(recording: &Path) -> (Disk, Option<Difference>) {
     let bytes = fs::read(recording).unwrap();
     let recording = Recording::read(&bytes).unwrap();
     assert_eq!(recording.start.program, kvraft::recorded::program());

@@ -35,7 +35,7 @@ impl Cluster {
         } else if self.old_copies.contains(&to) {
             Some(News::OldCopy)
         } else {
-            self.standing.has_list.then_some(News::HasList)
+            (self.standing.has_list || !self.roster.members.is_empty()).then_some(News::HasList)
         }
     }
 
@@ -44,7 +44,7 @@ impl Cluster {
         if std::mem::replace(&mut self.standing.has_list, true) {
             Ok(())
         } else {
-            self.save(self.membership)
+            self.save(self.membership).inspect_err(|_| self.standing.has_list = false)
         }
     }
 

@@ -60,6 +60,12 @@ impl Identity {
         self.membership.id().expect("only a server that has joined saves its state")
     }
 
+    /// Returns whether this folder lacks what its server has acknowledged, as far as it and another one know.
+    pub fn is_outdated(&self, other: &Self) -> bool {
+        let me = usize::from(self.me);
+        self.standing.is_old_copy || self.folders.get(me) < other.folders.get(me)
+    }
+
     /// Returns the server's own address.
     pub fn address(&self) -> &str {
         self.standing.address.as_ref().unwrap_or_else(|| &self.founders[usize::from(self.me)])

@@ -143,12 +143,15 @@ where
     }
 
     /// Returns the list of servers if it has changed. Call this before the sync.
-    pub(super) fn new_roster(&mut self) -> Result<Option<Roster>, Error> {
+    pub(super) fn new_roster(&mut self) -> Option<Roster> {
         let roster = self.process.as_ref().and_then(|it| self.frontend.new_roster(it));
-        if roster.is_some() {
-            self.cluster.mark_listed()?;
+        // A full disk must not stop its own replacement. An earlier program then fails at the list itself.
+        if roster.is_some()
+            && let Err(why) = self.cluster.mark_listed()
+        {
+            warn!(target: LOG, "{why}");
         }
-        Ok(roster)
+        roster
     }
 
     /// Call this after the sync, because a single voter commits a removal before it.

@@ -4,7 +4,7 @@ use super::Missing;
 use crate::client::{Info, State, role};
 
 pub fn has_changed(info: &Info) -> bool {
-    info.contains_key("members") || info.contains_key("learner")
+    info.contains_key("learner")
 }
 
 /// Returns the numbers of the new servers that haven't taken their places, each with the reason.

@@ -67,7 +67,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             Wish::Remove(id) | Wish::Lead(id) if list.get(id).is_none() => {
                 return Verdict::Refused(no_voter(&list, id));
             }
-            Wish::Remove(id) if list.is_voter(id) && self.service.fixed_addresses().is_some() => {
+            Wish::Remove(id) if list.get(id).is_some_and(|it| self.is_fixed(it)) => {
                 return Verdict::Refused(FIXED.into());
             }
             Wish::Remove(id) if id == cx.me && self.room.others().is_empty() => {
@@ -154,6 +154,12 @@ impl<S: Service, R: Consensus> Server<S, R> {
         Ok(Verdict::Waits(self.change(cx, list, &change)))
     }
 
+    fn is_fixed(&self, member: &Member) -> bool {
+        member.is_voter
+            && self.service.fixed_addresses().is_some()
+            && Newcomer::of(member).is_none_or(|it| self.may_use(&it.address))
+    }
+
     fn may_use(&self, address: &str) -> bool {
         self.service
             .fixed_addresses()
@@ -170,7 +176,16 @@ impl<S: Service, R: Consensus> Server<S, R> {
     ) -> Option<String> {
         let (id, old) = (member.id, note.replaces.filter(|it| list.is_voter(*it)));
         if member.is_voter {
-            let old = old?;
+            let Some(old) = old else {
+                let is_done = |it: &Members| {
+                    it.is_voter(id) && note.replaces.is_none_or(|old| it.has_removed(old))
+                };
+                return (!self.committed_members().is_some_and(is_done))
+                    .then(|| UNCOMMITTED.into());
+            };
+            if !self.may_use(&note.address) {
+                return Some(FIXED.into());
+            }
             let unfit = self.fit_report(cx, id).err().filter(|_| id != cx.me);
             return Some(unfit.unwrap_or_else(|| self.remove(cx, list, old)));
         }
