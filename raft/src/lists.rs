@@ -78,7 +78,7 @@ impl Lists {
 
     #[inline]
     pub fn votes(&self, slot: usize) -> bool {
-        self.standing(slot) == Standing::Voter
+        self.without_vote == 0 || self.standing(slot) == Standing::Voter
     }
 }
 
@@ -112,9 +112,15 @@ impl Node {
     #[inline]
     pub fn on_record(&mut self, index: Index, record: &[u8]) {
         if crate::encodings::has_list(record) {
-            self.lists.all.push((index, split_list(record).expect("the entry is valid").0));
-            self.use_latest_list();
+            self.add_list(index, record);
         }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn add_list(&mut self, index: Index, record: &[u8]) {
+        self.lists.all.push((index, split_list(record).expect("the entry is valid").0));
+        self.use_latest_list();
     }
 
     /// Forgets the lists of the entries from this one on.
@@ -158,6 +164,7 @@ impl Node {
     }
 
     /// Notes that a follower has the entries up to this one.
+    #[inline]
     pub fn note_pace(&mut self, slot: usize, matched: Index, now: Instant) {
         // A new leader's commit index is too low.
         if slot >= self.timers.paces.len() || !self.has_committed_in_term() {

@@ -28,13 +28,14 @@
 //!
 //! Large entries and snapshots can be on their way for seconds. Meanwhile, heartbeats tell the follower
 //! that the leader is alive. The leader waits longer for the reply, and sends no further entries while
-//! more than [`IN_FLIGHT_LIMIT`] bytes of them are on their way.
+//! more than `IN_FLIGHT_LIMIT` bytes of them are on their way.
 //!
 //! If a leader has no entries to send, it sends a heartbeat every `Config::heartbeat`: an append
 //! without entries at `matchIndex`, which also carries the commit index. The reply to a heartbeat
 //! tells the leader nothing new and triggers no further message.
 
 mod changes;
+mod progress;
 
 use crate::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Entries, Message};
 use crate::node::{Cx, Node, Timers};
@@ -43,12 +44,8 @@ use crate::storage;
 use crate::types::{COMMAND_LIMIT, Config, Index, LogId, ReadId, Term};
 use crate::validation::InvalidMessage;
 use changes::last_for;
+use progress::{Append, Progress, ProgressState, total_bytes};
 use serde::{Deserialize, Serialize};
-use std::collections::VecDeque;
-
-/// The leader sends a follower no further entries while more than this many bytes await a reply.
-/// The driver can drop messages if too many wait for a slow link.
-const IN_FLIGHT_LIMIT: usize = 4 << 20;
 
 /// How much memory a leader keeps for the next proposal.
 const KEPT_BYTES: usize = 64 << 10;
@@ -62,67 +59,6 @@ pub(crate) struct Leader {
     /// A buffer for the entry that is proposed. It is empty between steps.
     #[serde(skip)]
     record: Vec<u8>,
-}
-
-/// What a leader knows about a follower.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-struct Progress {
-    /// `matchIndex`: the logs are known to agree up to this index.
-    match_index: Index,
-    state: ProgressState,
-}
-
-/// How a leader brings a follower up to date. The [module documentation](self) explains the states.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-enum ProgressState {
-    /// The leader has asked whether the logs agree at `prev`, which is `nextIndex` − 1.
-    Probing {
-        prev: Index,
-    },
-    /// `in_flight` has the appends that await a reply, oldest first. `resent` is set if they repeat
-    /// earlier ones.
-    Streaming {
-        in_flight: VecDeque<Append>,
-        resent: bool,
-    },
-    Installing,
-    /// The server isn't in the list, and gets nothing.
-    Outside,
-}
-
-/// An `AppendEntries` request with entries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-struct Append {
-    /// The index of its last entry.
-    last: Index,
-    /// The size of its entries.
-    bytes: usize,
-}
-
-fn total_bytes(appends: &VecDeque<Append>) -> usize {
-    appends.iter().map(|append| append.bytes).sum()
-}
-
-impl Progress {
-    /// Returns whether the leader streams to this follower and no append with entries awaits a
-    /// reply.
-    fn is_idle(&self) -> bool {
-        matches!(&self.state, ProgressState::Streaming { in_flight, .. } if in_flight.is_empty())
-    }
-
-    /// Returns whether there are entries that can be sent to this follower now.
-    fn has_unsent(&self, node: &Node, slot: usize) -> bool {
-        let ProgressState::Streaming { in_flight, .. } = &self.state else { return false };
-        let last_sent = in_flight.back().map_or(self.match_index, |append| append.last);
-        last_sent < last_for(node, slot)
-            && in_flight.len() < node.config.max_in_flight
-            && total_bytes(in_flight) <= IN_FLIGHT_LIMIT
-    }
-
-    fn start_streaming(&mut self, match_index: Index) {
-        self.match_index = self.match_index.max(match_index);
-        self.state = ProgressState::Streaming { in_flight: VecDeque::new(), resent: false };
-    }
 }
 
 impl Leader {

@@ -28,7 +28,7 @@
 //! `commitIndex` and `lastApplied` are not written. After a restart the service first gets the
 //! snapshot, if there is one. Later entries follow when a leader says that they are committed.
 
-use crate::encodings::{split_list, write_list};
+use crate::encodings::{has_list, split_list, write_list};
 use crate::log::Log;
 use crate::members::Members;
 use crate::types::{Config, Index, LogId, Term};
@@ -97,15 +97,16 @@ pub struct Entry<'a> {
 impl<'a> Entry<'a> {
     #[inline]
     pub(crate) fn decode(record: &'a [u8]) -> Option<Self> {
-        let (term, command) = labgob::decode_number(record).or_else(|| after_list(record))?;
+        let rest = if has_list(record) { after_list(record) } else { record };
+        let (term, command) = labgob::decode_number(rest)?;
         Some(Self { term: Term::new(term), command, record })
     }
 }
 
 #[cold]
 #[inline(never)]
-fn after_list(record: &[u8]) -> Option<(u64, &[u8])> {
-    labgob::decode_number(split_list(record)?.1)
+fn after_list(record: &[u8]) -> &[u8] {
+    split_list(record).map_or(&[], |it| it.1)
 }
 
 /// Shows at most 32 bytes of the command.
