@@ -22,8 +22,8 @@ const PAUSE: Duration = Duration::from_millis(40);
 /// After this many questions, the next server is asked: this one may be cut off.
 const QUESTIONS: usize = 25;
 
-const NO_LEADER: &str = "no leader answers. Either its program is too old, or no majority is up. If that is gone for good, \
-    make a backup from the folders that are left";
+const NO_LEADER: &str = "no leader answers: no majority is up, or the leader's program is too old. If the majority is gone for \
+    good, use 'kvraft backup --folder'";
 
 /// Adds and removes the servers of a running cluster. It does what `kvraft add`, `remove` and `lead` do.
 ///
@@ -187,7 +187,7 @@ impl Admin {
                 Err(why) => errors.push(format!("{server}: {why}")),
             }
         }
-        Err(format!("name a server of the cluster that runs. {}", errors.join("; ")))
+        Err(format!("none of the named servers can be used. {}", errors.join("; ")))
     }
 
     fn connect(&self, server: &str) -> Result<(Client, Description), String> {

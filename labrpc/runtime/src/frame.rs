@@ -191,7 +191,7 @@ impl FrameReader {
         if !self.has_begun {
             let Some(preamble) = self.input.first_chunk::<8>() else { return Ok(None) };
             if preamble[..6] != PREAMBLE[..6] {
-                return Err("the other side is not a server of this kind".into());
+                return Err("the other side is not a server of this kind, or only one side has certificates".into());
             }
             if preamble != PREAMBLE {
                 let version = |preamble: &[u8; 8]| u16::from_be_bytes([preamble[6], preamble[7]]);

@@ -240,7 +240,7 @@ pub(crate) fn explain(error: &Error) -> String {
         }
         Error::InvalidCertificate(Invalid::UnknownIssuer | Invalid::BadSignature) => {
             "the certificate is signed by another authority: the servers of a cluster need certificates \
-             that were made together, and each group needs the authorities of all groups in its authority.crt"
+             that were made together, or an authority.crt with all their authorities, and each group needs the authorities of all groups in its authority.crt"
                 .into()
         }
         Error::InvalidCertificate(

@@ -37,7 +37,7 @@ pub struct Add {
 
 #[derive(clap::Args)]
 pub struct Chosen {
-    /// The number of the server, as 'kvraft status' shows it
+    /// The number of the server: its place in the first --peers, or what 'kvraft add' has printed
     #[arg(value_name = "N")]
     number: usize,
     #[command(flatten)]
@@ -65,10 +65,16 @@ pub fn add(Add { address, folder, replaces, cluster }: &Add) -> Result<(), Strin
         .add(address, folder, *replaces)
         .map_err(|why| format!("can't add {address}: {why}"))?;
     let folder = folder.display();
+    let Access { certificates, password_file } = &cluster.access;
+    let options = [("certificates", certificates), ("password-file", password_file)];
+    let access: String = options
+        .iter()
+        .filter_map(|(name, path)| Some(format!(" --{name} {}", path.as_ref()?.display())))
+        .collect();
     print_line!(
         "{folder} is the folder of server {number} at {address}.\n\
-         Start it with 'kvraft serve --data {folder}' and your other options. No server needs --id and --peers any more.\n\
-         It takes its place by itself: 'kvraft status --wait 10m {address}' ends then."
+         Start it with 'kvraft serve --data {folder}{access}' and your other options. No server needs --id and --peers any more.\n\
+         It takes its place by itself: 'kvraft status --wait 10m {address}{access}' ends then."
     )
 }
 

@@ -203,7 +203,9 @@ struct Store {
 
 impl Cluster {
     fn has_majority(&self) -> bool {
-        let is_voter = |server: &String| !self.learners.contains(server);
+        let is_voter = |server: &String| {
+            !self.learners.contains(server) && self.states.iter().any(|it| it.0 == *server)
+        };
         let voters = self.states.iter().filter(|it| is_voter(&it.0)).count();
         self.missing.is_empty() && !self.states.is_empty()
             || 2 * self.missing.iter().filter(|it| is_voter(&it.0)).count() < voters

@@ -46,6 +46,7 @@ fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
         &format!("add 127.0.0.1:0{} {} {}", machine.port(3), machine.path(5), cluster(&machine)),
         "write its address as",
     );
+    fails(&format!("status --wait 1s {}", machine.address(1)), "not all servers are up");
     let fourth = serve(&machine, 4, &[]);
     settle(&machine, 4);
 

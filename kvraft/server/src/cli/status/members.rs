@@ -26,7 +26,7 @@ pub fn notes(leader: &Info) -> Vec<String> {
         .collect()
 }
 
-/// Counts the servers as missing that haven't taken their places.
+/// Counts the servers as missing that haven't taken their places, also if the user hasn't named them.
 pub fn add_unsettled(missing: &mut Vec<Missing>, states: &[State], leader: Option<&Info>) {
     for (server, info) in states.iter().filter_map(|(server, it)| Some((server, it.as_ref().ok()?)))
     {
@@ -40,5 +40,11 @@ pub fn add_unsettled(missing: &mut Vec<Missing>, states: &[State], leader: Optio
             missing.retain(|it| it.0 != *server);
             missing.push((server.clone(), why.into()));
         }
+    }
+    let is_named = |id: &str| {
+        super::infos(states).any(|info| info.get("server_id").is_some_and(|it| it == id))
+    };
+    for (id, why) in leader.into_iter().flat_map(obstacles).filter(|it| !is_named(it.0)) {
+        missing.push((format!("the new server {id}"), why.into()));
     }
 }

@@ -145,7 +145,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
         if let Some(id) = there.filter(|it| *it == cx.me || self.room.is_heard(*it, cx.now)) {
             return Ok(Verdict::Waits(format!(
-                "server {} still runs at {address}: stop it, or choose another address",
+                "server {} has just answered at {address}. If it still runs, stop it, or choose another address",
                 number(id)
             )));
         }
@@ -274,7 +274,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         {
             let missing = numbers(self.room.others().iter().copied().filter(|it| !is_up(*it)));
             return Err(format!(
-                "too few voters would be up. First start, replace or remove those that are down or behind: {missing}"
+                "too few voters would be up. First start, replace or remove those that are down or behind: server {missing}"
             ));
         }
         if list.is_majority(&has_room) && !next.is_majority(&has_room) {
@@ -299,7 +299,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if self.members().is_none() && !self.are_enough(cx.now, has_lists) {
             let silent = numbers(self.room.others().iter().copied().filter(|it| !has_lists(*it)));
             return format!(
-                "some servers haven't confirmed that their program can change the list. If they run, update them: {silent}"
+                "no answer from server {silent}. If it is down, this takes a few seconds. If it runs, update its program"
             );
         }
         let is_of_voter = matches!(*change, Change::Promote(_))
