@@ -94,7 +94,10 @@ mod tests {
         let (outcome, calls) = catch_panic_with_calls(|| Ok(boot_alone()));
         assert_eq!(outcome.unwrap_err().property, PANIC);
         let [call] = &calls[..] else { panic!("{calls:?}") };
-        assert!(call.starts_with("raft/src/raft.rs:") && call.ends_with(": boot"), "{call}");
+        assert!(
+            call.starts_with("raft/src/raft/interface.rs:") && call.ends_with(": boot"),
+            "{call}"
+        );
         assert_eq!(catch_panic_with_calls(|| Ok(boot_alone())).1, calls);
     }
 
