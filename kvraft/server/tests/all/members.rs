@@ -150,7 +150,11 @@ fn a_group_with_a_dead_machine_takes_another_group_and_keeps_its_addresses() {
     succeeds(&format!("lead 4 {}", cluster(&machine)), "");
     settle(&machine, 4);
     succeeds(&format!("leave 1 --store {}", machine.peers()), "");
-    [first, second, third].into_iter().for_each(stop);
+    stop(third);
+    fs::remove_dir_all(machine.path(3)).unwrap();
+    fails(&add(&machine, 5, ""), "a group keeps its addresses");
+    succeeds(&add(&machine, 3, ""), "folder of server 5");
+    [first, second].into_iter().for_each(stop);
     expect_answer(&machine, 4, "GET a", "1");
     stop(other);
     fails(

@@ -138,9 +138,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 number(id)
             ));
         }
-        if !self.may_use(address)
-            || self.service.fixed_addresses().is_some() && note.replaces != voter_there
-        {
+        // A group that has left, or was restored, has no addresses in its plan. It keeps those of its servers.
+        let moves =
+            |fixed: &[String]| note.replaces != voter_there || fixed.is_empty() && there.is_none();
+        if !self.may_use(address) || self.service.fixed_addresses().is_some_and(moves) {
             return Err(FIXED.into());
         }
         if let Some(id) = there.filter(|it| *it == cx.me || self.room.is_heard(*it, cx.now)) {
@@ -163,7 +164,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     fn may_use(&self, address: &str) -> bool {
         self.service
             .fixed_addresses()
-            .is_none_or(|all| all.iter().any(|it| is_same_address(it, address)))
+            .is_none_or(|all| all.is_empty() || all.iter().any(|it| is_same_address(it, address)))
     }
 
     /// Takes the next step for a server that was added. Returns what it waits for, unless it has taken its place.
