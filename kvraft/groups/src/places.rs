@@ -32,6 +32,10 @@ impl Places {
             None => self.founders.iter().find(|it| it.0 == member.id).cloned(),
         };
         self.servers = list.servers.iter().filter(|it| it.is_voter).filter_map(place).collect();
+        // A replacement at the same address keeps the place, also in a group that joins later.
+        let first_place =
+            |address: &str| self.founders.iter().position(|it| is_same_address(&it.1, address));
+        self.servers.sort_by_key(|it| first_place(&it.1).unwrap_or(usize::MAX));
         let planned = own.and_then(|it| it.plan().group(it.me())).map_or(&[][..], |it| &it.servers);
         if self
             .servers
