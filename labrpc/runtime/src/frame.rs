@@ -99,6 +99,11 @@ impl Messages {
         });
     }
 
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.short.is_empty() && self.long.is_empty()
+    }
+
     fn long_bytes(&self) -> usize {
         self.long.iter().map(|(message, _)| message.len() - HEADER).sum::<usize>() - self.sent
     }

@@ -49,14 +49,8 @@ impl Incoming {
         Ok(true)
     }
 
-    /// Checks the introduction of another server, and returns it.
-    pub fn on_hello(
-        &mut self,
-        content: &[u8],
-        me: u16,
-        servers: &[String],
-    ) -> Result<Hello, String> {
-        let hello = Hello::decode(content)?;
+    /// Checks the introduction of another server, and keeps it.
+    pub fn on_hello(&mut self, hello: &Hello, me: u16, servers: &[String]) -> Result<(), String> {
         if !are_same_servers(&hello.servers, servers) {
             return Err(format!(
                 "server {} was started with the servers {}, and server {} with {}",
@@ -64,6 +58,13 @@ impl Incoming {
                 hello.servers.join(" "),
                 me + 1,
                 servers.join(" ")
+            ));
+        }
+        if hello.to < me && usize::from(me) >= servers.len() {
+            return Err(format!(
+                "server {} is gone, and server {} has its address",
+                hello.to + 1,
+                me + 1
             ));
         }
         let is_added = hello.address.is_some()
@@ -84,7 +85,7 @@ impl Incoming {
         self.stream.check_server((!is_added).then_some(hello.from))?;
         self.hello = Some(hello.clone());
         self.frames.is_trusted = true;
-        Ok(hello)
+        Ok(())
     }
 
     /// Tells the other side why its connection is closed.

@@ -131,7 +131,7 @@ impl Node {
     /// Returns whether the folder has neither entries nor a snapshot.
     #[doc(hidden)]
     pub fn is_empty(&self) -> bool {
-        self.journal.log().is_empty() && self.journal.snapshot().is_empty()
+        is_empty(&self.journal)
     }
 
     /// Returns a handle that stops the node.
@@ -277,7 +277,9 @@ where
             self.take_steps()?;
             self.refuse_old_copy();
             // Only now, because introductions may have arrived during the last sync.
-            incoming::drop_unidentified(&mut self.incoming, self.state.clock.now());
+            if incoming::next_expiry(&self.incoming).is_some() {
+                incoming::drop_unidentified(&mut self.incoming, self.state.clock.now());
+            }
             let roster = self.new_roster();
             if !self.finish_batch()? {
                 return Ok(());
@@ -423,11 +425,12 @@ where
         self.peers.release();
         self.lost.extend(self.peers.flush(clock.now()));
         self.clients.write(&mut self.frontend, clock.now());
-        self.state.recording.flush_later(clock.now());
+        let now = clock.now();
+        self.state.recording.flush_later(now);
         if let Some(process) = &self.process {
             self.state.continue_recording(&self.frontend, process);
         }
-        self.status.last_sent = Some(clock.now());
+        self.status.last_sent = Some(now);
         self.status.connected_servers = self.peers.connected();
         self.status.clients = self.clients.len();
         self.status.longest_step = self.state.longest;
@@ -436,9 +439,9 @@ where
 
     /// Logs when the disk becomes full, and checks once a second whether it has room again.
     fn watch_room(&mut self) -> Result<(), Error> {
-        let now = self.state.clock.now();
-        if !self.status.has_room && now >= self.next_room_check {
-            self.next_room_check = now + Duration::from_secs(1);
+        let clock = self.state.clock;
+        if !self.status.has_room && clock.now() >= self.next_room_check {
+            self.next_room_check = clock.now() + Duration::from_secs(1);
             self.state.journal.check_room().map_err(|error| format!("the disk failed: {error}"))?;
         }
         let has_room = self.state.journal.has_room();
@@ -467,4 +470,8 @@ where
 
 fn token(kind: usize, number: usize) -> Token {
     Token(CONNECTIONS + 3 * number + kind)
+}
+
+fn is_empty(journal: &Journal) -> bool {
+    journal.log().is_empty() && journal.snapshot().is_empty()
 }

@@ -211,6 +211,10 @@ impl Peers {
 
     /// Forgets the servers that aren't members, once they have no connection in either direction.
     pub fn drop_strangers(&mut self, is_greeting: impl Fn(usize) -> bool) {
+        // This server is a member, and has connections only for the others.
+        if self.outgoing.len() < self.members.len() {
+            return;
+        }
         for number in self.others() {
             if matches!(self.outgoing[&number].state, State::Waiting(_))
                 && !self.is_member(number)
@@ -398,7 +402,9 @@ impl Peers {
     /// Releases the messages that waited for the sync.
     pub fn release(&mut self) {
         for peer in self.outgoing.values_mut() {
-            if let State::Open { ready, held, .. } = &mut peer.state {
+            if let State::Open { ready, held, .. } = &mut peer.state
+                && !held.is_empty()
+            {
                 held.move_to(ready);
             }
         }
@@ -413,6 +419,9 @@ impl Peers {
             else {
                 continue;
             };
+            if ready.is_empty() && stream.is_flushed() {
+                continue;
+            }
             ready.expire(now);
             let mut result = stream.flush();
             // Heartbeats can't overtake what the stream has, so it gets more only when it is empty.

@@ -19,8 +19,8 @@ use rustls::{
     RootCertStore, ServerConfig, ServerConnection, SupportedProtocolVersion, WantsVerifier,
 };
 use std::io::{self, Read, Write};
-use std::path::Path;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// The file with the certificate of the authority.
 pub(crate) const AUTHORITY: &str = "authority.crt";
@@ -41,9 +41,39 @@ pub(crate) fn file_names(number: u16) -> [String; 2] {
 /// What a server needs to show who it is, and to check the others.
 #[derive(Clone, Debug)]
 pub struct Certificates {
+    folder: PathBuf,
+    chain: Vec<CertificateDer<'static>>,
+    key: Arc<PrivateKeyDer<'static>>,
+    trust: Arc<Mutex<Trust>>,
+    from_clients: Arc<ServerConfig>,
+}
+
+/// The settings that depend on the authorities.
+#[derive(Clone, Debug)]
+struct Trust {
+    authority: Arc<RootCertStore>,
     to_servers: Arc<ClientConfig>,
     from_servers: Arc<ServerConfig>,
-    from_clients: Arc<ServerConfig>,
+}
+
+impl Trust {
+    fn new(
+        authority: Arc<RootCertStore>,
+        chain: &[CertificateDer<'static>],
+        key: &PrivateKeyDer<'_>,
+    ) -> Result<Self, Error> {
+        let mut to_servers = client_config()
+            .with_root_certificates(Arc::clone(&authority))
+            .with_client_auth_cert(chain.to_vec(), key.clone_key())?;
+        to_servers.resumption = Resumption::disabled();
+        let verifier =
+            WebPkiClientVerifier::builder_with_provider(Arc::clone(&authority), provider());
+        let mut from_servers = server_config(&[&TLS13])
+            .with_client_cert_verifier(verifier.build().expect("there is an authority"))
+            .with_single_cert(chain.to_vec(), key.clone_key())?;
+        from_servers.send_tls13_tickets = 0;
+        Ok(Self { authority, to_servers: to_servers.into(), from_servers: from_servers.into() })
+    }
 }
 
 impl Certificates {
@@ -61,39 +91,46 @@ impl Certificates {
         let key = PrivateKeyDer::from_pem_file(&key)
             .map_err(|error| format!("can't read the key {}: {error}", key.display()))?;
         let invalid = |error| format!("can't use {}: {}", certificate.display(), explain(&error));
-        let to_servers = client_config()
-            .with_root_certificates(Arc::clone(&authority))
-            .with_client_auth_cert(chain.clone(), key.clone_key());
-        let mut to_servers = to_servers.map_err(invalid)?;
-        to_servers.resumption = Resumption::disabled();
-        let verifier = WebPkiClientVerifier::builder_with_provider(authority, provider()).build();
-        let verifier = verifier.map_err(|error| format!("can't use {AUTHORITY}: {error}"))?;
-        let from_servers = server_config(&[&TLS13])
-            .with_client_cert_verifier(verifier)
-            .with_single_cert(chain.clone(), key.clone_key());
-        let mut from_servers = from_servers.map_err(invalid)?;
-        from_servers.send_tls13_tickets = 0;
+        let trust = Trust::new(authority, &chain, &key).map_err(invalid)?;
         // Windows has no TLS 1.3 before Windows 11 and Server 2022.
         let from_clients = server_config(&[&TLS12, &TLS13]);
-        let from_clients = from_clients.with_no_client_auth().with_single_cert(chain, key);
+        let from_clients =
+            from_clients.with_no_client_auth().with_single_cert(chain.clone(), key.clone_key());
         Ok(Self {
-            to_servers: Arc::new(to_servers),
-            from_servers: Arc::new(from_servers),
+            folder: folder.into(),
+            chain,
+            key: key.into(),
+            trust: Arc::new(trust.into()),
             from_clients: Arc::new(from_clients.map_err(invalid)?),
         })
+    }
+
+    /// Reads the authorities again, because a new server may have its own. The earlier ones count until a restart: running servers
+    /// still show their earlier certificates.
+    fn trust(&self) -> Trust {
+        let mut trust = self.trust.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut roots = read_authority(&self.folder).map(|it| it.roots.clone()).unwrap_or_default();
+        roots.retain(|it| !trust.authority.roots.contains(it));
+        if !roots.is_empty() {
+            roots.extend_from_slice(&trust.authority.roots);
+            if let Ok(new) = Trust::new(RootCertStore { roots }.into(), &self.chain, &self.key) {
+                *trust = new;
+            }
+        }
+        trust.clone()
     }
 
     /// Begins a connection to a server. It fails if another server answers. `None` stands for any.
     pub(crate) fn connect(&self, server: Option<u16>) -> io::Result<Connection> {
         let connection =
-            ClientConnection::new(Arc::clone(&self.to_servers), server.map_or_else(any_name, name));
+            ClientConnection::new(self.trust().to_servers, server.map_or_else(any_name, name));
         connection.map(Connection::from).map_err(io::Error::other)
     }
 
     /// Begins a connection that a server has opened. It fails if the other side shows no valid
     /// certificate.
     pub(crate) fn accept_server(&self) -> io::Result<Connection> {
-        let connection = ServerConnection::new(Arc::clone(&self.from_servers));
+        let connection = ServerConnection::new(self.trust().from_servers);
         connection.map(Connection::from).map_err(io::Error::other)
     }
 
@@ -274,6 +311,17 @@ mod tests {
             client.process_new_packets()?;
         }
         Ok(())
+    }
+
+    #[test]
+    fn a_running_server_adds_authorities_and_drops_none() {
+        let [own, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        for folder in [&own, &other] {
+            crate::create_certificates(folder.path(), &[Vec::new()]).unwrap();
+        }
+        let certificates = Certificates::load(own.path(), 0).unwrap();
+        std::fs::copy(other.path().join(AUTHORITY), own.path().join(AUTHORITY)).unwrap();
+        assert_eq!([(); 2].map(|()| certificates.trust().authority.len()), [2, 2]);
     }
 
     #[test]

@@ -75,7 +75,7 @@ impl Cluster {
     ///
     /// 1. The only founder starts while its disk isn't mounted, and founds another cluster.
     /// 2. It answers a write. The disk returns, and the write is lost.
-    pub fn check_no_earlier(&self, hello: &Hello) -> Result<(), String> {
+    pub fn check_not_founded_again(&self, hello: &Hello) -> Result<(), String> {
         if self.servers.len() == 1
             && are_same_servers(&hello.servers, &self.servers)
             && !self.standing.has_list

@@ -1,6 +1,6 @@
 //! How a node accepts other servers, and handles what they send.
 
-use super::{Running, token};
+use super::{Running, is_empty, token};
 use crate::clients::{Frontend, Phase};
 use crate::cluster::{Hello, Roster};
 use crate::frame::Kind;
@@ -9,7 +9,7 @@ use crate::options::Error;
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use labrpc::recording::{Input, Slice};
-use labrpc::{Context, NodeId, Persister, Process, Wire};
+use labrpc::{Context, NodeId, Process, Wire};
 use log::warn;
 use std::io::ErrorKind;
 
@@ -79,11 +79,17 @@ where
                         .step(&mut self.peers, input, |cx| process.on_message(cx, from, message));
                 }
                 (Ok(Some((Kind::Hello, content))), _) => {
-                    let content = content.to_vec();
-                    match self.check_hello(number, &content) {
-                        Ok(hello) => self.on_hello(number, &hello)?,
-                        Err(why) => return self.check_no_earlier(&content).map(|()| Some(why)),
+                    let hello = match Hello::decode(content) {
+                        Ok(hello) => hello,
+                        Err(why) => return Ok(Some(why)),
+                    };
+                    if let Err(why) = self.check_hello(number, &hello) {
+                        if is_empty(&self.state.journal) {
+                            self.cluster.check_not_founded_again(&hello)?;
+                        }
+                        return Ok(Some(why));
                     }
+                    self.on_hello(number, &hello)?;
                 }
                 (Ok(Some((kind, _))), _) => {
                     return Ok(Some(format!("an unexpected frame: {kind:?}")));
@@ -93,15 +99,14 @@ where
         }
     }
 
-    /// Returns the introduction on a connection, or why it is refused.
-    fn check_hello(&mut self, number: usize, content: &[u8]) -> Result<Hello, String> {
-        let hello =
-            self.incoming[number].on_hello(content, self.options.me, &self.options.names)?;
+    /// Returns why the introduction on a connection is refused.
+    fn check_hello(&mut self, number: usize, hello: &Hello) -> Result<(), String> {
+        self.incoming[number].on_hello(hello, self.options.me, &self.options.names)?;
         // Data of a broken connection can arrive late. The process counts on their order.
         if incoming::has_newer(&self.incoming, hello.from, self.incoming[number].since) {
             return Err(format!("server {} has a newer connection", hello.from + 1));
         }
-        self.cluster.check(&hello).map(|()| hello)
+        self.cluster.check(hello)
     }
 
     fn on_hello(&mut self, number: usize, hello: &Hello) -> Result<(), Error> {
@@ -123,16 +128,6 @@ where
             self.maybe_boot()?;
         }
         Ok(())
-    }
-
-    fn check_no_earlier(&self, hello: &[u8]) -> Result<(), Error> {
-        let journal = &self.state.journal;
-        match &Hello::decode(hello) {
-            Ok(hello) if journal.log().is_empty() && journal.snapshot().is_empty() => {
-                Ok(self.cluster.check_no_earlier(hello)?)
-            }
-            _ => Ok(()),
-        }
     }
 
     pub(super) fn tell_of_removal(&mut self) {
