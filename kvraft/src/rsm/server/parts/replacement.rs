@@ -37,9 +37,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Handles a missing or damaged part of the snapshot up to `last`.
     pub(super) fn on_lost_part(&mut self, cx: &mut Cx<'_, S, R>, last: LogId, number: u32) {
-        if self.room.others().is_empty() && self.changes.added_as.is_none()
-            || self.raft_snapshot().is_none()
-        {
+        // A new server knows no others until it has a list.
+        let knows_all = self.changes.added_as.is_none() || self.members().is_some();
+        if knows_all && self.room.others().is_empty() || self.raft_snapshot().is_none() {
             let error = format_args!("part {number} is missing or damaged");
             return self.refuse_snapshot(cx, last, &error);
         }
