@@ -98,6 +98,10 @@ impl<T: Transport> Admin<T> {
     async fn ask(&mut self, server: &str, to: Option<Name>, ask: Ask) -> Result<Reply, String> {
         let request = Request { id: self.rng.next_u64(), to, ask };
         let reply = self.transport.ask(server, request).await;
+        self.accept(server, reply)
+    }
+
+    fn accept(&mut self, server: &str, reply: Result<Reply, NoReply>) -> Result<Reply, String> {
         let reply = reply.map_err(|why| format!("{server}: {}", String::from(why)))?;
         if reply.answer.is_from_stranger() {
             return Err(format!("{server}: it belongs to another cluster, or has no data yet"));
@@ -199,42 +203,6 @@ impl<T: Transport> Admin<T> {
         self.call(&group.servers, Some((plan.store, group.id)), adopt).await.map(drop)
     }
 
-    /// Checks that each server of two clusters reaches each server of the other one. A minority of the `old` one may be dead, so that
-    /// it can move to other machines.
-    async fn check_links(&mut self, old: &[String], new: &[String]) -> Result<(), String> {
-        let mut dead = Vec::new();
-        for (sources, targets) in [(old, new), (new, old)] {
-            for (from, to) in
-                sources.iter().flat_map(|from| targets.iter().map(move |to| (from, to)))
-            {
-                if dead.contains(&from) || dead.contains(&to) {
-                    continue;
-                }
-                match self.ask(from, None, Ask::Reach(to.clone())).await.map(|it| it.answer) {
-                    Ok(Answer::Reached(Err(why))) => {
-                        return Err(format!("{from} can't reach {to}: {why}"));
-                    }
-                    Ok(Answer::Reached(Ok(()))) => {}
-                    Ok(_) => return Err(format!("{from} can't say whether it reaches {to}")),
-                    Err(_)
-                        if old.contains(from)
-                            && 2 * (dead.len() + 1) < old.len()
-                            && self.is_silent(from).await =>
-                    {
-                        dead.push(from);
-                    }
-                    Err(why) => return Err(why),
-                }
-            }
-        }
-        Ok(())
-    }
-
-    async fn is_silent(&mut self, server: &str) -> bool {
-        let request = Request { id: self.rng.next_u64(), to: None, ask: Ask::Survey };
-        matches!(self.transport.ask(server, request).await, Err(NoReply::Silence(_)))
-    }
-
     /// Adds the cluster of the servers `new` to the store of the servers `store`, and gives it its share of the slots. Returns
     /// the plan, and the name of the group. A group of this store gets its addresses back, for example after a restore.
     /// If it is leaving, it stays.
@@ -312,6 +280,11 @@ impl<T: Transport> Admin<T> {
         {
             done += kvraft::store::group::KEYS_AT_ONCE as u64;
             self.transport.show_progress("sorts the keys by slot", done, first.keys.max(done));
+        }
+        // Sorting many keys takes long enough for a replacement.
+        if done > 0 {
+            self.check_addresses(&first.servers).await?;
+            self.check_addresses(new).await?;
         }
         let plan = Plan::new(GroupId::new(self.rng.next_u64()), first.servers.clone());
         self.check_first_share(&plan, new).await?;

@@ -52,3 +52,21 @@ impl Places {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use raft::Change;
+
+    #[test]
+    fn a_replacement_keeps_the_place_of_its_address() {
+        let [old, other, new] = [0, 1, 2].map(NodeId::new);
+        let note = labgob::encode(&("a:1", Some(old), 0_u64)).into();
+        let changes = [Change::AddLearner { note }, Change::Promote(new), Change::Remove(old)];
+        let list =
+            changes.iter().try_fold(Members::first(&[old, other]), |list, it| list.after(it));
+        let mut places = Places::new(vec![(old, "a:1".into()), (other, "b:1".into())]);
+        places.follow(&list.unwrap(), None);
+        assert_eq!(places.servers, [(new, "a:1".into()), (other, "b:1".into())]);
+    }
+}

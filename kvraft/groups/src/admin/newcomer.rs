@@ -1,7 +1,60 @@
 //! Checks that a cluster may join a store.
 
-use crate::Survey;
+use super::{Admin, NoReply, Transport};
+use crate::{Answer, Ask, Request, Survey};
 use kvraft::store::group::{Group, GroupId, Membership, Plan, Standing};
+
+impl<T: Transport> Admin<T> {
+    /// Checks that each server of two clusters reaches each server of the other one. A minority of the `old` one may be dead, so that
+    /// it can move to other machines.
+    pub(super) async fn check_links(
+        &mut self,
+        old: &[String],
+        new: &[String],
+    ) -> Result<(), String> {
+        let mut dead = Vec::new();
+        for (sources, targets) in [(old, new), (new, old)] {
+            for (from, to) in
+                sources.iter().flat_map(|from| targets.iter().map(move |to| (from, to)))
+            {
+                if dead.contains(&from) || dead.contains(&to) {
+                    continue;
+                }
+                let request =
+                    Request { id: self.rng.next_u64(), to: None, ask: Ask::Reach(to.clone()) };
+                let reply = self.transport.ask(from, request).await;
+                let is_silent = matches!(reply, Err(NoReply::Silence(_)));
+                match self.accept(from, reply).map(|it| it.answer) {
+                    Ok(Answer::Reached(Err(why))) => {
+                        return Err(format!("{from} can't reach {to}: {why}"));
+                    }
+                    Ok(Answer::Reached(Ok(()))) => {}
+                    Ok(_) => return Err(format!("{from} can't say whether it reaches {to}")),
+                    Err(_)
+                        if old.contains(from) && 2 * (dead.len() + 1) < old.len() && is_silent =>
+                    {
+                        dead.push(from);
+                    }
+                    Err(why) => return Err(why),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a cluster still has these servers. A plan keeps its addresses for good.
+    pub(super) async fn check_addresses(&mut self, servers: &[String]) -> Result<(), String> {
+        let now = self.survey(servers, None).await?.servers;
+        if now == servers {
+            return Ok(());
+        }
+        Err(format!(
+            "the servers {} have changed to {} meanwhile: repeat this command",
+            servers.join(","),
+            now.join(",")
+        ))
+    }
+}
 
 /// Checks that a cluster can join a store. Returns its name if it has one there already.
 pub(super) fn check_newcomer(new: &Survey, plan: Option<&Plan>) -> Result<Option<GroupId>, String> {
@@ -56,5 +109,36 @@ pub(super) fn check_no_copy(group: &Survey, plan: &Plan) -> Result<(), String> {
             ))
         }
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Reply;
+    use kvraft::store::Response;
+    use std::task::{Context, Poll, Waker};
+
+    /// The answers in reverse order.
+    impl Transport for Vec<Answer> {
+        async fn ask(&mut self, _: &str, request: Request) -> Result<Reply, NoReply> {
+            Ok(Reply { id: request.id, writes: 0, leader: Some(0), answer: self.pop().unwrap() })
+        }
+    }
+
+    #[test]
+    fn a_cluster_that_changes_while_it_sorts_its_keys_founds_no_store() {
+        let [before, after] = [["a", "b"], ["a", "c"]].map(|it| Survey {
+            servers: it.map(String::from).into(),
+            membership: None,
+            keys: 0,
+            bytes: 0,
+            bytes_to_give: 0,
+        });
+        let [partial, complete] = [0, 1].map(|it| Answer::Done(Response::Integer(it)));
+        let mut admin = Admin::new(vec![Answer::Survey(after.into()), complete, partial], 0);
+        let result =
+            std::pin::pin!(admin.found(&before, &[])).poll(&mut Context::from_waker(Waker::noop()));
+        assert!(matches!(result, Poll::Ready(Err(why)) if why.contains("a,b have changed to a,c")));
     }
 }
