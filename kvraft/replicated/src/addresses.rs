@@ -3,6 +3,7 @@
 use crate::members::Member;
 use kvraft::rsm::is_same_address;
 use runtime::{Lookup, plain_host};
+use std::fmt::Display;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::time::Duration;
@@ -63,11 +64,14 @@ impl Addresses {
 }
 
 /// Returns the host and port for other servers that belong to those for clients.
-pub(crate) fn server_name(address: &str) -> Result<String, String> {
+pub fn server_name(address: &str) -> Result<String, String> {
     let (host, port) = host_and_port(address)?;
+    Ok(format!("{host}:{}", server_port(port, &address)?))
+}
+
+fn server_port(port: u16, address: &dyn Display) -> Result<u16, String> {
     let port = port.checked_add(SERVER_PORT_OFFSET).filter(|_| port > 0);
-    port.map(|port| format!("{host}:{port}"))
-        .ok_or_else(|| format!("{address} needs a port from 1 to 55535"))
+    port.ok_or_else(|| format!("{address} needs a port from 1 to 55535"))
 }
 
 /// Returns the host and port for clients that belong to those for other servers.
@@ -296,8 +300,7 @@ fn check_loopback(addresses: &[SocketAddr], has_certificates: bool) -> Result<()
 
 /// Returns the address for other servers that belongs to one for clients.
 pub(crate) fn server_address(mut address: SocketAddr) -> Result<SocketAddr, String> {
-    let port = address.port().checked_add(SERVER_PORT_OFFSET).filter(|_| address.port() > 0);
-    address.set_port(port.ok_or_else(|| format!("{address} needs a port from 1 to 55535"))?);
+    address.set_port(server_port(address.port(), &address)?);
     Ok(address)
 }
 

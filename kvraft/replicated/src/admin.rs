@@ -38,6 +38,7 @@ const NO_LEADER: &str = "no leader answers: no majority is up, or the leader's p
 #[must_use]
 pub struct Admin {
     servers: Vec<String>,
+    cluster: Option<u64>,
     certificates: Option<PathBuf>,
     password: Option<String>,
     timeout: Duration,
@@ -69,11 +70,18 @@ impl Admin {
         let servers = servers.into_iter().map(|it| it.to_string().trim().into()).collect();
         Self {
             servers,
+            cluster: None,
             certificates: None,
             password: None,
             timeout: Duration::from_secs(15),
             on_wait: Box::new(|_| {}),
         }
+    }
+
+    /// Refuses the servers of all clusters but the one with this id.
+    #[doc(hidden)]
+    pub fn only_cluster(self, id: u64) -> Self {
+        Self { cluster: Some(id), ..self }
     }
 
     /// Uses TLS. The folder needs only `authority.crt`.
@@ -125,6 +133,8 @@ impl Admin {
             check_newcomer(address, &cluster.members, self.certificates.is_some())?;
             let mut journal = Journal::open(folder, JOURNAL).map_err(|error| error.to_string())?;
             journal.sync().map_err(|error| error.to_string())?;
+            // The server may be started as soon as the folder has its number.
+            drop(journal);
             let arguments: Vec<_> =
                 [address.into()].into_iter().chain(replaces.map(|it| it.to_string())).collect();
             id = self.pursue(&cluster, "ADD", &arguments)?;
@@ -200,6 +210,9 @@ impl Admin {
             .next()
             .and_then(|it| u64::from_str_radix(it, 16).ok())
             .ok_or("it doesn't name its cluster")?;
+        if self.cluster.is_some_and(|it| it != id) {
+            return Err("it runs another cluster, with other folders".into());
+        }
         let members = text.lines().filter_map(Member::parse).collect();
         let name = (id, words.map(String::from).collect());
         Ok((client, Description { name, members, text }))

@@ -3,6 +3,8 @@
 //! It begins with a header. The parts of the saved state follow, each after its length (8 bytes, little-endian). A length
 //! of zero ends the parts. The last 4 bytes are the CRC-32 of everything before.
 
+pub use crate::survivors::backup_folders;
+
 use crc32fast::Hasher;
 use kvraft::rsm::{Restore, Service, level_of_state};
 use labrpc::Persister;

@@ -19,7 +19,7 @@ pub const LIMIT: Duration = Duration::from_secs(2);
 /// How much longer to wait for a server that says nothing. It looks at the time twice a second.
 const MARGIN: Duration = Duration::from_secs(1);
 
-pub(crate) const REMOVED: &str = "this server has been removed from its cluster";
+pub const REMOVED: &str = "this server has been removed from its cluster";
 
 type Question = oneshot::Sender<Health>;
 

@@ -89,7 +89,7 @@ pub use replica::{
 
 #[doc(hidden)]
 pub use {
-    addresses::{client_name, host_and_port},
+    addresses::{client_name, host_and_port, server_name},
     figures::Figures,
     frontend::GatewayFrontend,
     monitoring::Published,
@@ -97,5 +97,5 @@ pub use {
     prepared::Prepared,
     protocol::{CallError, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage},
     running::{Answer, Running},
-    survivors::save_survivors,
+    survivors::LatestFolder,
 };

@@ -6,11 +6,11 @@ use super::machine::Machine;
 use super::operator::Operator;
 use super::service::MachineService;
 use crate::addresses::MAKE_CERTIFICATES;
-use crate::backup::{cannot_restore, create_backup, fill, prepare_journal_to_rejoin};
+use crate::backup::{cannot_restore, fill, prepare_journal_to_rejoin};
 use crate::calls::TIMEOUT;
 use crate::options::Options;
 use crate::prepared::{Prepared, mark_for_machine};
-use crate::survivors::save_survivors;
+use crate::survivors::{LatestFolder, save_cluster};
 use runtime::{Identity, JournalOptions, fill_new_folder};
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
@@ -188,7 +188,8 @@ pub fn backup_folders<M: Machine>(
     initial: M,
 ) -> Result<bool, ServerError> {
     let service = MachineService::new(initial).map_err(ServerError)?;
-    create_backup(backup.as_ref(), |file| save_survivors(file, folders, service, true))
+    LatestFolder::of_each_cluster(folders, true)
+        .and_then(|mut clusters| save_cluster(backup.as_ref(), &mut clusters, service))
         .map_err(ServerError)
 }
 

@@ -1,6 +1,8 @@
 //! `kvraft backup` saves the state of a cluster to a file, and `kvraft restore` starts a new
 //! cluster from that file. `kvraft rejoin` prepares a folder for a server that has lost its own.
 
+mod folders;
+
 use crate::admin;
 use crate::client::{Answer, Client, Info, Servers, has_groups, number, role};
 use crate::output::{Progress, print_line, warn};
@@ -9,7 +11,7 @@ use kvraft::store::Store;
 use kvraft_server::access::Access;
 use kvraft_server::serve::prepare_to_rejoin;
 use kvraft_server::{BackupWriter, GroupsWriter, groups_in_backup, restore_group};
-use replicated::{backup::create_backup, save_survivors};
+use replicated::backup::create_backup;
 use runtime::fill_new_folder;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Seek, SeekFrom};
@@ -33,7 +35,7 @@ const STEPS_DOWN: Duration = Duration::from_secs(2);
 pub struct Backup {
     /// The file to write. It must not exist
     file: PathBuf,
-    /// Read the folders of stopped servers instead, as when a majority is gone for good. Name all that are left
+    /// Read the folders of stopped servers instead, as when a majority is gone for good. Name all that are left, of all groups
     #[arg(long, value_name = "FOLDER", num_args = 1.., conflicts_with = "named")]
     folder: Vec<PathBuf>,
     #[command(flatten)]
@@ -67,7 +69,7 @@ pub fn backup(Backup { file, folder, servers }: &Backup) -> Result<(), String> {
         let mut progress = Progress::default();
         progress.show("reads the folders, and applies the latest log");
         let is_whole = create_backup(file, |file| {
-            save_survivors(file, folder, Store::large(usize::MAX), false)
+            folders::save(file, folder).map_err(|error| error.to_string())
         })?;
         drop(progress);
         warn(if is_whole {
@@ -257,7 +259,8 @@ fn write(file: &mut File, client: &mut Client, info: &Info) -> io::Result<bool> 
 }
 
 pub fn restore(Restore { file, folders, group }: &Restore) -> Result<(), String> {
-    let all = groups_in_backup(file)?;
+    let mut all = groups_in_backup(file)?;
+    all.sort_unstable();
     if all.is_empty() && group.is_none_or(|group| group == 1) {
         for folder in folders {
             kvraft_server::restore(file, folder, Store::default())?;

@@ -6,6 +6,7 @@ use kvraft_server::access::Access;
 use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
 use kvraft_server::serve::words;
 use replicated::client::{CLOSED, Client as Connection};
+use replicated::health::REMOVED;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, ErrorKind, Write};
 use std::path::Path;
@@ -226,6 +227,7 @@ impl Client {
 /// Describes an error. Those of the kinds `Other` and `InvalidData` come from this file and from TLS, never from the network.
 fn describe(error: &io::Error) -> NoReply {
     match error.kind() {
+        ErrorKind::Other if error.to_string().contains(REMOVED) => NoReply::Refusal(REMOVED.into()),
         ErrorKind::Other | ErrorKind::InvalidData => {
             NoReply::Refusal(format!("no answer: {error}"))
         }

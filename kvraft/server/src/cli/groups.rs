@@ -180,7 +180,9 @@ pub fn join(Join { servers, force, change }: &Join) -> Result<(), String> {
     let new = addresses(servers)?;
     let (mut admin, before) = change.store.connect()?;
     check_commands(&before.servers, &change.store.access, *force)?;
-    check_settled([&before.servers[..], &new].concat(), &change.store.access)?;
+    // Only a leader knows of a replacement that is half done.
+    let all_new = finish(admin.survey(&new, None))?.servers;
+    check_settled([&before.servers[..], &all_new].concat(), &change.store.access)?;
     let (plan, id) = finish(admin.join(&before.servers, &new))?;
     report(&mut admin, &before, &plan, change, |last| last.group(id).is_some())
 }

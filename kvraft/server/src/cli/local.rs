@@ -1,9 +1,12 @@
 //! `kvraft` without a command: runs a cluster on this machine, or several as the groups of a store, with one process per server.
 
+pub mod folders;
+
 use crate::admin::{self, Admin, finish};
 use crate::client::{Client, Info, number, role};
 use crate::groups::print_plan;
 use crate::output::{print_line, warn};
+use folders::{DEFAULT_DATA, changed_list, is_free};
 use kvraft::store::group::{Membership, Plan};
 use kvraft_server::access::Access;
 use kvraft_server::serve::{Record, on_stop};
@@ -34,7 +37,7 @@ pub struct Local {
     #[arg(long, default_value_t = 7001, value_parser = clap::value_parser!(u16).range(1..=55526))]
     port: u16,
     /// Folder for the data of all servers
-    #[arg(long, value_name = "FOLDER", default_value = "kvraft-data")]
+    #[arg(long, value_name = "FOLDER", default_value = DEFAULT_DATA)]
     data: PathBuf,
     #[command(flatten)]
     record: Record,
@@ -47,6 +50,8 @@ struct Server {
     /// The addresses of its own group. Empty if its folder knows better.
     peers: Vec<String>,
     folder: PathBuf,
+    /// The number in its folder once the cluster runs. A new server can get the folder of a removed one.
+    id: Option<u16>,
     process: Child,
     /// Whether the user knows that this server has stopped.
     has_failed: bool,
@@ -77,7 +82,15 @@ pub fn run(arguments: &Local) -> Result<(), String> {
         let peers =
             if changed.is_some() { Vec::new() } else { groups[(number - 1) / group_size].to_vec() };
         let process = start(number, &peers, &folder, arguments.record)?;
-        servers.push(Server { number, address, peers, folder, process, has_failed: false });
+        servers.push(Server {
+            number,
+            address,
+            peers,
+            folder,
+            id: None,
+            process,
+            has_failed: false,
+        });
     }
     // The servers read the password from the same environment variable.
     let password = Access::default().password()?;
@@ -92,12 +105,8 @@ pub fn run(arguments: &Local) -> Result<(), String> {
         Ok(plan) => drop(plan.as_ref().map(print_plan)),
         Err(why) => return stop_all(servers).and(Err(why)),
     }
-    for Server { number, address, process, folder, .. } in
-        servers.iter().filter(|_| groups.len() == 1)
-    {
-        let role = if Some(*number) == leader { "  leader" } else { "" };
-        let number = Identity::read(folder).map_or(*number, |it| usize::from(it.me) + 1);
-        let _ = print_line!("server {number}  {address}  pid {}{role}", process.id());
+    for server in servers.iter().filter(|_| groups.len() == 1) {
+        print_server(server, if Some(server.number) == leader { "  leader" } else { "" });
     }
     // The servers go on if their output can't be printed, for example because the terminal is closed.
     let _ = print_line!(
@@ -105,30 +114,51 @@ pub fn run(arguments: &Local) -> Result<(), String> {
         arguments.data.display(),
         servers[0].address.rsplit(':').next().unwrap_or_default()
     );
-    while stop.recv_timeout(Duration::from_millis(500)).is_err() {
-        for server in &mut servers {
-            restart_if_killed(server, arguments.record)?;
-        }
-    }
+    supervise(arguments, &mut servers, &stop)?;
     stop_all(servers)
 }
 
-/// Returns the numbers of the folders whose servers aren't removed, with their addresses, if the cluster's list has changed.
-fn changed_list(data: &Path) -> Option<Vec<(usize, String)>> {
-    let read = |it: fs::DirEntry| {
-        Some((it.file_name().to_str()?.parse().ok()?, Identity::read(&it.path())?))
-    };
-    let mut all: Vec<(usize, _)> = fs::read_dir(data).ok()?.flatten().filter_map(read).collect();
-    all.sort_by_key(|it| it.0);
-    let cluster = all.first()?.1.cluster();
-    all.retain(|it| it.1.cluster() == cluster && !it.1.standing.is_removed);
-    let is_replaced =
-        |old: &Identity| all.iter().any(|it| it.1.address() == old.address() && it.1.me > old.me);
-    let places = all
-        .iter()
-        .filter(|it| !is_replaced(&it.1))
-        .map(|(number, it)| (*number, replicated::client_name(it.address())));
-    all.iter().any(|it| it.1.standing.has_list).then(|| places.collect())
+/// Restarts the servers that were killed, and starts those that were added, until the user stops the cluster.
+fn supervise(
+    arguments: &Local,
+    servers: &mut Vec<Server>,
+    stop: &mpsc::Receiver<()>,
+) -> Result<(), String> {
+    let id_in = |folder: &Path| Identity::read(folder).map(|it| it.me);
+    for server in servers.iter_mut() {
+        server.id = id_in(&server.folder);
+    }
+    while stop.recv_timeout(Duration::from_millis(500)).is_err() {
+        for server in servers.iter_mut() {
+            restart_if_killed(server, arguments.record)?;
+        }
+        for (number, address) in changed_list(&arguments.data).into_iter().flatten() {
+            let folder = arguments.data.join(number.to_string());
+            let id = id_in(&folder);
+            let is_known = servers.iter().any(|it| (it.number, it.id) == (number, id));
+            // The user may have started it.
+            if !is_known && is_free(&address) {
+                let process = start(number, &[], &folder, arguments.record)?;
+                let server = Server {
+                    number,
+                    address,
+                    peers: Vec::new(),
+                    folder,
+                    id,
+                    process,
+                    has_failed: false,
+                };
+                print_server(&server, "  new");
+                servers.push(server);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn print_server(Server { number, address, process, folder, .. }: &Server, role: &str) {
+    let number = Identity::read(folder).map_or(*number, |it| usize::from(it.me) + 1);
+    let _ = print_line!("server {number}  {address}  pid {}{role}", process.id());
 }
 
 /// Lets the groups join the first one, unless they have done so before. Returns the plan, if the store has groups.

@@ -1,6 +1,7 @@
 //! `kvraft add`, `remove` and `lead` change the servers of a cluster while it serves.
 
 use crate::client::DEFAULT_SERVERS;
+use crate::local::folders::{DEFAULT_DATA, next_place};
 use crate::output::{print_line, warn};
 use kvraft_server::access::Access;
 use kvraft_server::serve::words;
@@ -22,12 +23,16 @@ struct Cluster {
 }
 
 #[derive(clap::Args)]
+#[command(mut_arg("servers", |it| it.requires("address")))]
 pub struct Add {
-    /// The address of the new server, for clients
-    #[arg(value_name = "HOST:PORT")]
-    address: String,
+    /// The address of the new server, for clients. Without it, the cluster that 'kvraft' runs on this machine gets a server
+    #[arg(value_name = "HOST:PORT", requires = "folder")]
+    address: Option<String>,
     /// A new or empty folder for its data
-    folder: PathBuf,
+    folder: Option<PathBuf>,
+    /// The data of the cluster on this machine
+    #[arg(long, value_name = "FOLDER", default_value = DEFAULT_DATA, conflicts_with = "address")]
+    data: PathBuf,
     /// Remove this server, alive or dead, when the new one has caught up. A server at the same address is replaced in any case
     #[arg(long, value_name = "N")]
     replaces: Option<usize>,
@@ -46,8 +51,12 @@ pub struct Chosen {
 
 impl Cluster {
     fn admin(&self) -> Result<Admin, String> {
+        self.configure(Admin::new(words(&self.servers)))
+    }
+
+    fn configure(&self, admin: Admin) -> Result<Admin, String> {
         let shown = Mutex::new(String::new());
-        let mut admin = Admin::new(words(&self.servers)).timeout(self.wait).on_wait(move |why| {
+        let mut admin = admin.timeout(self.wait).on_wait(move |why| {
             if shown.lock().is_ok_and(|mut it| std::mem::replace(&mut *it, why.into()) != why) {
                 warn(&format!("waits: {why}"));
             }
@@ -59,10 +68,15 @@ impl Cluster {
     }
 }
 
-pub fn add(Add { address, folder, replaces, cluster }: &Add) -> Result<(), String> {
+pub fn add(Add { address, folder, data, replaces, cluster }: &Add) -> Result<(), String> {
+    let is_local = address.is_none();
+    let (admin, address, folder) = match address.clone().zip(folder.clone()) {
+        Some((address, folder)) => (Admin::new(words(&cluster.servers)), address, folder),
+        None => next_place(data)?,
+    };
     let number = cluster
-        .admin()?
-        .add(address, folder, *replaces)
+        .configure(admin)?
+        .add(&address, &folder, *replaces)
         .map_err(|why| format!("can't add {address}: {why}"))?;
     let folder = folder.display();
     let Access { certificates, password_file } = &cluster.access;
@@ -71,10 +85,16 @@ pub fn add(Add { address, folder, replaces, cluster }: &Add) -> Result<(), Strin
         .iter()
         .filter_map(|(name, path)| Some(format!(" --{name} {}", path.as_ref()?.display())))
         .collect();
+    print_line!("{folder} is the folder of server {number} at {address}.")?;
+    if is_local {
+        print_line!("The running 'kvraft' starts it.")?;
+    } else {
+        print_line!(
+            "Start it with 'kvraft serve --data {folder}{access}' and your other options, unless 'kvraft' without a command runs the folders beside it. No server needs --id and --peers any more."
+        )?;
+    }
     print_line!(
-        "{folder} is the folder of server {number} at {address}.\n\
-         Start it with 'kvraft serve --data {folder}{access}' and your other options. No server needs --id and --peers any more.\n\
-         It takes its place by itself: 'kvraft status --wait 10m {address}{access}' ends then."
+        "It takes its place by itself: 'kvraft status --wait 10m {address}{access}' ends then."
     )
 }
 

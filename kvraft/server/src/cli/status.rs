@@ -11,6 +11,7 @@ use crate::output::{print_line, warn};
 use groups::Groups;
 use kvraft::store::group::Group;
 use kvraft_groups::admin::Overview;
+use replicated::health::REMOVED;
 use serde::Serialize;
 use slots::LargeSlot;
 use std::collections::BTreeMap;
@@ -84,7 +85,7 @@ impl Status {
         group: Option<u32>,
         lasts: &mut LastEntries,
     ) -> Result<Cluster, String> {
-        let states = servers.states()?;
+        let mut states = servers.states()?;
         let has_changed = infos(&states).any(members::has_changed);
         let leader = (self.is_check() || has_changed).then(|| leader(servers, &states)).flatten();
         let learners = leader
@@ -96,6 +97,8 @@ impl Status {
             .collect();
         let notes = leader.as_ref().map(members::notes).unwrap_or_default();
         if !self.is_check() {
+            let unnamed = members::unnamed(&states, leader.as_ref());
+            states.extend(Servers::new(unnamed, servers.access.clone()).states()?);
             return Ok(Cluster { group, states, missing: Vec::new(), notes, learners });
         }
         // While clients write, no server has all entries at any moment. So each must have those that the leader had when the
@@ -299,20 +302,32 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
             });
         }
         let all = infos(states).find_map(|info| number(info, "servers")).unwrap_or(0);
-        if arguments.is_check() && all > states.len() as u64 {
+        // After a change, people wait for the new server alone.
+        let awaits_change = arguments.wait.is_some()
+            && states.len() == 1
+            && infos(states).any(members::has_changed);
+        if arguments.is_check() && !awaits_change && all > states.len() as u64 {
             warn(&format!(
                 "kvraft: only {} of {all} servers checked: name the others too",
                 states.len()
             ));
         }
     }
-    if matches!(&clusters[..], [Cluster { group: None, states, .. }] if infos(states).next().is_none())
-    {
-        return Err("no server has shown its state. Start a cluster with 'kvraft', or name its \
-                    servers, as in 'kvraft status 127.0.0.1:8001'"
-            .into());
+    if let [Cluster { group: None, states, .. }] = &clusters[..] {
+        check_answered(states)?;
     }
     Ok(status.into())
+}
+
+fn check_answered(states: &[State]) -> Result<(), &'static str> {
+    if infos(states).next().is_some() {
+        Ok(())
+    } else if states.iter().any(|it| it.1.as_ref().is_err_and(|why| why == REMOVED)) {
+        Err("no server has shown its state. Name one that hasn't been removed")
+    } else {
+        Err("no server has shown its state. Start a cluster with 'kvraft', or name its \
+             servers, as in 'kvraft status 127.0.0.1:8001'")
+    }
 }
 
 #[derive(Serialize)]

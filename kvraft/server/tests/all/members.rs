@@ -3,7 +3,7 @@
 use crate::machine::{KillOnDrop, Machine, fails, program, stop, succeeds, wait_for};
 use crate::program::replay;
 use std::fs::{self, File};
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 
 /// Starts a server that knows all from its folder.
 fn serve(machine: &Machine, number: u16, more: &[&str]) -> Child {
@@ -25,6 +25,11 @@ fn add(machine: &Machine, number: u16, more: &str) -> String {
 
 fn settle(machine: &Machine, number: u16) {
     succeeds(&format!("status --wait 2m {}", machine.address(number)), "");
+}
+
+fn figure(machine: &Machine, number: u16, name: &str) -> String {
+    let info = machine.client(number).ask("INFO");
+    info.lines().find_map(|it| it.strip_prefix(name)?.strip_prefix(':')).unwrap().into()
 }
 
 fn expect_answer(machine: &Machine, number: u16, command: &str, expected: &str) {
@@ -57,8 +62,13 @@ fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
     for (number, server) in [(1, first), (3, machine.start(3, &[]))] {
         assert!(wait_for(60, || machine.log(number).contains("has been removed")));
         assert!(machine.client(number).ask("GET a").contains("has been removed"));
+        fails(&format!("status {}", machine.address(number)), "hasn't been removed");
         stop(server);
     }
+    succeeds(
+        &format!("status {}", machine.address(2)),
+        &format!("\n5       {}", machine.address(5)),
+    );
 
     stop(second);
     fs::remove_dir_all(machine.path(2)).unwrap();
@@ -106,11 +116,25 @@ fn one_server_grows_to_three_and_back() {
     succeeds(&format!("remove 4 {}", cluster(&machine)), "");
     fails(&add(&machine, 4, ""), "the old folder of server 4");
     expect_answer(&machine, 3, "GET a", "1");
+
+    // No other server could give it a snapshot.
+    succeeds(&format!("backup {} {}", machine.path("file"), machine.address(3)), "");
     stop(third);
+    for file in fs::read_dir(machine.path(3)).unwrap().flatten() {
+        if file.file_name().to_string_lossy().starts_with("parts-") {
+            fs::remove_file(file.path()).unwrap();
+        }
+    }
+    let _third = KillOnDrop(serve(&machine, 3, &[]));
+    assert!(
+        wait_for(60, || machine.log(3).contains("part 0 is missing or damaged")),
+        "{}",
+        machine.log(3)
+    );
 }
 
 #[test]
-fn a_replacement_uses_the_certificate_of_its_predecessor() {
+fn a_replacement_uses_the_certificate_of_its_predecessor_or_of_a_new_authority() {
     let machine = Machine::new();
     let folder = machine.path("certificates");
     succeeds(&format!("certificates --peers {} --out {folder}", machine.address(1)), "");
@@ -129,7 +153,18 @@ fn a_replacement_uses_the_certificate_of_its_predecessor() {
     assert!(wait_for(120, || machine.log(1).contains("has been removed")));
     stop(first);
     settle(2);
-    stop(second);
+
+    let new = machine.path("new");
+    succeeds(&format!("certificates --peers {} --out {new}", machine.address(3)), "");
+    let files = [&folder, &new].map(|it| format!("{it}/authority.crt"));
+    let both = files.each_ref().map(|it| fs::read(it).unwrap()).concat();
+    for file in files {
+        fs::write(file, &both).unwrap();
+    }
+    succeeds(&add(&machine, 3, &format!(" --replaces 2 --certificates {new}")), "");
+    let third = serve(&machine, 3, &["--certificates", &new]);
+    assert!(wait_for(120, || machine.log(2).contains("has been removed")));
+    [second, third].into_iter().for_each(stop);
 }
 
 #[test]
@@ -157,10 +192,6 @@ fn a_group_with_a_dead_machine_takes_another_group_and_keeps_its_addresses() {
     [first, second].into_iter().for_each(stop);
     expect_answer(&machine, 4, "GET a", "1");
     stop(other);
-    fails(
-        &format!("backup {} --folder {}", machine.path("file"), machine.path(4)),
-        "is of a group",
-    );
 }
 
 #[test]
@@ -176,11 +207,96 @@ fn the_folders_of_survivors_become_a_backup() {
         |file, folder| format!("backup {} --folder {}", machine.path(file), machine.path(folder));
     fails(&backup("old", 1), "another");
     drop([first, second].map(KillOnDrop));
-    succeeds(&backup("old", 3), "may be missing");
+    succeeds(&format!("{} {}/", backup("old", 3), machine.path(3)), "may be missing");
     succeeds(&format!("{} {}", backup("whole", 2), machine.path(3)), "are a majority");
     succeeds(&format!("restore {} {}", machine.path("whole"), machine.path(4)), "restored");
     let new = machine.start_alone(4, &[]);
     expect_answer(&machine, 4, "DBSIZE", "51");
     expect_answer(&machine, 4, "PERSIST last", "1");
     stop(new);
+}
+
+#[test]
+fn the_folders_of_groups_become_a_backup_only_if_they_agree_on_the_slots() {
+    let machine = Machine::new();
+    machine.two_groups().into_iter().for_each(stop);
+    let copy = Command::new("cp").args(["-r", &machine.path(2), &machine.path("lags")]).status();
+    assert!(copy.unwrap().success());
+    let servers = [1, 2].map(|number| machine.start_group(number, &[]));
+    settle(&machine, 1);
+    succeeds(&format!("move 16000-16383 --to 1 --store {} --wait", machine.address(1)), "");
+    servers.into_iter().for_each(stop);
+    let backup = |folders: &[&str]| {
+        let folders: Vec<_> = folders.iter().map(|it| machine.path(it)).collect();
+        format!("backup {} --folder {}", machine.path("file"), folders.join(" "))
+    };
+    fails(&backup(&["2"]), "no folder is of group 1");
+    fails(&backup(&["1", "lags"]), "lacks a move");
+    succeeds(&backup(&["2", "."]), "are a majority");
+    let restore =
+        format!("restore {} {} {}", machine.path("file"), machine.path(3), machine.path(4));
+    succeeds(&restore, "3: group 1 restored");
+    let servers = [3, 4].map(|number| machine.start_group(number, &[]));
+    succeeds(&machine.join(4, 3), "");
+    expect_answer(&machine, 3, "GET foo", "2");
+    expect_answer(&machine, 4, "GET bar", "1");
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn the_cluster_on_this_machine_gets_a_server() {
+    let machine = Machine::new();
+    let (data, port) = (machine.path("data"), machine.port(1).to_string());
+    fails(&format!("add --data {data}"), "has no cluster");
+    fails(&format!("add {}", cluster(&machine)), "<HOST:PORT>");
+    let earlier = crate::machine::start(
+        (machine.path("earlier") + "/1").as_ref(),
+        "true",
+        1,
+        &machine.address(1),
+        &[],
+    );
+    settle(&machine, 1);
+    stop(earlier);
+    let arguments = ["--servers", "1", "--port", &port, "--data", &data];
+    let _cluster = KillOnDrop(program().args(arguments).stdout(Stdio::null()).spawn().unwrap());
+    expect_answer(&machine, 1, "SET a 1", "OK");
+    fails(&format!("add --data {}", machine.path("earlier")), "it runs another cluster");
+    succeeds(&format!("add --data {data} --wait 2m"), &machine.address(2));
+    settle(&machine, 2);
+    let pid = figure(&machine, 2, "process_id");
+    succeeds(&format!("remove 2 {}", cluster(&machine)), "");
+    let signal = |name| {
+        Command::new("sh")
+            .args(["-c", &format!("kill -{name} {pid}")])
+            .output()
+            .unwrap()
+            .status
+            .success()
+    };
+    assert!(signal("TERM") && wait_for(60, || !signal("0")));
+    fs::remove_dir_all(format!("{data}/2")).unwrap();
+    succeeds(&format!("add --data {data} --replaces 1 --wait 2m"), "/2 is the folder of server 3");
+    settle(&machine, 2);
+    expect_answer(&machine, 2, "GET a", "1");
+}
+
+#[test]
+fn a_leader_that_is_stopped_hands_over() {
+    let machine = Machine::new();
+    let start =
+        |id| machine.start_after("true", id, &[1, 2].map(|it| machine.address(it)).join(","), &[]);
+    let second = start(2);
+    // One of two servers can't win an election by itself, so its term rises only with a hand-over. A slow machine may miss one.
+    let term = || figure(&machine, 2, "term");
+    let hands_over = |_| {
+        let first = start(1);
+        settle(&machine, 1);
+        succeeds(&format!("lead 1 {}", cluster(&machine)), "");
+        let before = term();
+        stop(first);
+        term() != before
+    };
+    assert!((0..20).any(hands_over));
+    stop(second);
 }

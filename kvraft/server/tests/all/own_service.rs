@@ -118,6 +118,22 @@ fn only_a_snapshot_that_loads_replaces_the_log() {
 }
 
 #[test]
+fn the_folder_of_a_service_becomes_a_backup() {
+    let [old, new] = [1, 1].map(Cluster::new);
+    let server = old.start(1);
+    count(&server);
+    server.call(Op::Add(String::new())).unwrap();
+    drop(server);
+    let (file, folders) = (old.0.path().join("file"), [&old, &new].map(|it| it.0.path().join("1")));
+    assert_eq!(kvraft_server::backup_folders(&file, &folders[..1], Texts::default()), Ok(true));
+    kvraft_server::restore(&file, &folders[1], Texts::default()).unwrap();
+    assert_eq!(count(&new.start(1)), 1);
+    let mixed =
+        kvraft_server::backup_folders(&new.0.path().join("file"), &folders, Texts::default());
+    assert!(mixed.unwrap_err().contains("different clusters"));
+}
+
+#[test]
 fn calls_end_in_the_queue_and_a_taken_port_fails_the_start() {
     let cluster = Cluster::new(2);
     let taken = std::net::TcpListener::bind(&cluster.1[0]).unwrap();

@@ -1,7 +1,8 @@
 //! What `kvraft status` says of a list of servers that has changed.
 
-use super::Missing;
+use super::{Missing, infos};
 use crate::client::{Info, State, role};
+use std::collections::BTreeSet;
 
 pub fn has_changed(info: &Info) -> bool {
     info.contains_key("learner")
@@ -9,11 +10,34 @@ pub fn has_changed(info: &Info) -> bool {
 
 /// Returns the numbers of the new servers that haven't taken their places, each with the reason.
 fn obstacles(leader: &Info) -> impl Iterator<Item = (&str, &str)> {
-    leader
-        .get("changes_wait")
+    pairs(leader, "changes_wait", ';')
+}
+
+/// Reads a field that has a text for each number of a server.
+fn pairs<'a>(
+    info: &'a Info,
+    field: &str,
+    separator: char,
+) -> impl Iterator<Item = (&'a str, &'a str)> {
+    info.get(field)
         .into_iter()
-        .flat_map(|it| it.split(';'))
+        .flat_map(move |it| it.split(separator))
         .filter_map(|it| it.split_once('='))
+}
+
+fn has_answered(states: &[State], id: &str) -> bool {
+    infos(states).any(|info| info.get("server_id").is_some_and(|it| it == id))
+}
+
+/// Returns the addresses of the members that haven't been asked.
+pub fn unnamed(states: &[State], leader: Option<&Info>) -> Vec<String> {
+    let known = leader.into_iter().chain(infos(states)).find(|it| it.contains_key("members"));
+    let members = known.into_iter().flat_map(|it| pairs(it, "members", ','));
+    let is_named =
+        |id, address| has_answered(states, id) || states.iter().any(|it| it.0 == address);
+    let others = members.filter(|it| !is_named(it.0, it.1));
+    // A replacement can have the address of its predecessor.
+    others.map(|it| it.1.into()).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Returns lines for people.
@@ -41,10 +65,8 @@ pub fn add_unsettled(missing: &mut Vec<Missing>, states: &[State], leader: Optio
             missing.push((server.clone(), why.into()));
         }
     }
-    let is_named = |id: &str| {
-        super::infos(states).any(|info| info.get("server_id").is_some_and(|it| it == id))
-    };
-    for (id, why) in leader.into_iter().flat_map(obstacles).filter(|it| !is_named(it.0)) {
+    for (id, why) in leader.into_iter().flat_map(obstacles).filter(|it| !has_answered(states, it.0))
+    {
         missing.push((format!("the new server {id}"), why.into()));
     }
 }

@@ -1,5 +1,6 @@
 //! The servers in `kvraft status`.
 
+use super::members::has_changed;
 use crate::client::{Info, State, number, role};
 use crate::output::print_line;
 use serde::Serialize;
@@ -29,6 +30,9 @@ pub struct Row<'a> {
 /// The figures of a server. Those that `INFO` has too keep their names.
 #[derive(Serialize)]
 struct Figures<'a> {
+    /// Until the list changes, the numbers are the places in `--peers`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    server_id: Option<u64>,
     role: &'static str,
     term: u64,
     commit_index: u64,
@@ -46,6 +50,7 @@ impl<'a> Figures<'a> {
         let field = |key: &str| number(info, key).unwrap_or_default();
         let applied_index = field("applied_index");
         Self {
+            server_id: number(info, "server_id").filter(|_| has_changed(info)),
             role: role(info),
             term: field("term"),
             commit_index: field("commit_index"),
@@ -60,17 +65,20 @@ impl<'a> Figures<'a> {
 
 pub fn print(rows: &[Row<'_>]) -> Result<(), String> {
     let group = if rows.iter().any(|it| it.group.is_some()) { "group  " } else { "" };
+    let id = |row: &Row<'_>| Some(row.figures.as_ref()?.server_id?.to_string());
+    let title = if rows.iter().any(|it| id(it).is_some()) { "number  " } else { "" };
     print_line!(
-        "{group}server                 role       term    committed      applied      lag       data        log  version"
+        "{group}{title}server                 role       term    committed      applied      lag       data        log  version"
     )?;
-    for Row { group, server, error, figures } in rows {
+    for row @ Row { group, server, error, figures } in rows {
         let group = group.map(|number| format!("{number:<7}")).unwrap_or_default();
+        let id = format!("{:1$}", id(row).unwrap_or_default(), title.len());
         let Some(it) = figures else {
-            print_line!("{group}{server:<22} {}", error.map_or("", String::as_str))?;
+            print_line!("{group}{id}{server:<22} {}", error.map_or("", String::as_str))?;
             continue;
         };
         print_line!(
-            "{group}{server:<22} {:<8} {:>6} {:>12} {:>12} {:>8} {:>8.1} M {:>8.1} M  {}",
+            "{group}{id}{server:<22} {:<8} {:>6} {:>12} {:>12} {:>8} {:>8.1} M {:>8.1} M  {}",
             it.role,
             it.term,
             it.commit_index,
