@@ -62,6 +62,12 @@ pub(crate) struct Pace {
     goal_at: Option<Instant>,
 }
 
+impl Pace {
+    pub fn current(now: Instant) -> Self {
+        Self { current_at: Some(now), ..Self::default() }
+    }
+}
+
 impl Lists {
     pub fn latest(&self) -> Option<&Members> {
         self.all.last().map(|it| &it.1)

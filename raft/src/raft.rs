@@ -9,6 +9,7 @@ mod interface;
 
 use crate::election::{Candidate, PreCandidate};
 use crate::encodings::take_list;
+use crate::lists::Pace;
 use crate::message::Message;
 use crate::node::{Cx, Node};
 use crate::rejoin::Rejoining;
@@ -16,7 +17,7 @@ use crate::replication::Leader;
 use crate::storage::Forgotten;
 use crate::types::{NotLeader, Term};
 use crate::validation::InvalidMessage;
-use labrpc::{Kind, NodeId, Wire};
+use labrpc::{Instant, Kind, NodeId, Wire};
 use serde::{Deserialize, Serialize};
 
 /// Stands for a server that this one doesn't know yet. Its requests need no slot.
@@ -62,6 +63,12 @@ impl Raft {
     #[doc(hidden)]
     pub fn live_leader(&self) -> Option<NodeId> {
         self.node.leader.filter(|it| *it == self.node.me || !self.node.leader_lost)
+    }
+
+    /// Lets this leader take all followers for up to date. A search without clocks then makes each change that a leader may make.
+    #[doc(hidden)]
+    pub fn assume_all_keep_up(&mut self, now: Instant) {
+        self.node.timers.paces = vec![Pace::current(now); self.node.peers.len()];
     }
 
     // ---- the transitions of figure 4 ---------------------------------------------------------

@@ -320,6 +320,16 @@ fn a_dead_voter_goes_first() {
 }
 
 #[test]
+fn a_new_leader_takes_no_silent_server_for_alive() {
+    let mut cluster = with_learner();
+    stand(&mut cluster, 1);
+    for _ in 0..2 {
+        cluster.run(&[0, 1], 200);
+        assert_eq!(cluster.change(1, &Change::Remove(id(0))), Err(ChangeError::NoMajority));
+    }
+}
+
+#[test]
 fn a_new_leader_commits_an_entry_first_and_a_learner_gets_only_committed_ones() {
     let mut cluster = with_learner();
     stand(&mut cluster, 1);

@@ -18,7 +18,8 @@
 //! assert_eq!(report.progress.states, 2_326);
 //! ```
 //!
-//! `docs/EXHAUSTIVE.md` describes the program `exhaustive` and its results. The module [`groups`] explores shards that move.
+//! `docs/EXHAUSTIVE.md` describes the program `exhaustive` and its results. The module [`groups`] explores shards that move,
+//! and `members.rs` servers that come and go.
 //!
 //! | | job | file |
 //! |---|---|---|
@@ -90,6 +91,8 @@
 mod counterexample;
 pub mod groups;
 mod interner;
+#[doc(hidden)]
+pub mod members;
 mod network;
 mod properties;
 mod search;

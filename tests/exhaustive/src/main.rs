@@ -1,9 +1,12 @@
 //! Explores every order of events in a small Raft cluster.
 
-use clap::{Parser, Subcommand, value_parser};
+use clap::error::ErrorKind;
+use clap::{CommandFactory, Parser, Subcommand, value_parser};
 use exhaustive::{
     Bounds, MAX_STATES, MOST_COMMANDS, MOST_SERVERS, Progress, Report, Verdict, explore, groups,
+    members,
 };
+use harness::Outcome;
 use raft::Raft;
 use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
@@ -63,6 +66,8 @@ struct Arguments {
 enum Command {
     /// Explore a model of groups that hand slots to each other while a client writes
     Groups(groups::Bounds),
+    /// Explore a Raft cluster whose leaders add, promote and remove servers
+    Members(members::Bounds),
 }
 
 const EXIT_STATUS: &str = "\
@@ -90,11 +95,18 @@ fn main() -> ExitCode {
 fn run(arguments: &Arguments) -> io::Result<u8> {
     let (mut out, began) = (io::stdout(), Stopwatch::now());
     let max_states = usize::try_from(arguments.states).unwrap_or(usize::MAX);
-    let status = if let Some(Command::Groups(bounds)) = arguments.command {
-        let (verdict, progress) = groups::explore(bounds, max_states, &mut show_progress);
-        print(&verdict, progress, "", &mut out)?
-    } else {
-        explore_raft(arguments, max_states, &mut out)?
+    let status = match &arguments.command {
+        Some(Command::Groups(bounds)) => {
+            let (verdict, progress) = groups::explore(*bounds, max_states, &mut show_progress);
+            print(&verdict, progress, "", &mut out)?
+        }
+        Some(Command::Members(bounds)) => {
+            if let Err(why) = bounds.check() {
+                Arguments::command().error(ErrorKind::ValueValidation, why).exit();
+            }
+            print_report(members::explore(bounds, max_states, &mut show_progress), &mut out)?
+        }
+        None => explore_raft(arguments, max_states, &mut out)?,
     };
     writeln!(out, "{:.2} s", began.elapsed().as_secs_f64())?;
     Ok(status)
@@ -121,7 +133,11 @@ fn explore_raft(arguments: &Arguments, max_states: usize, out: &mut impl Write) 
         covering: !arguments.no_covering,
     };
     writeln!(out, "{bounds}")?;
-    match explore::<Raft>(bounds, max_states, &mut show_progress) {
+    print_report(explore::<Raft>(bounds, max_states, &mut show_progress), out)
+}
+
+fn print_report(report: Outcome<Report>, out: &mut impl Write) -> io::Result<u8> {
+    match report {
         Ok(Report { verdict, progress, server_states, server_steps }) => {
             let more =
                 format!("{server_states} states and {server_steps} steps of a single server\n");

@@ -3,7 +3,7 @@
 use super::server::Server;
 use harness::{Outcome, ensure};
 use labrpc::{NodeId, Persister};
-use raft::{Consensus, Index};
+use raft::{Consensus, Index, LogId, Members};
 
 /// The part of a server's state on which the properties depend. The properties are checked when this
 /// part changes.
@@ -24,6 +24,8 @@ pub struct Observation {
     has_view: bool,
     /// The commands that the server's service has applied.
     pub applied: Vec<u8>,
+    /// The last entry, and the latest list, if the servers have changed.
+    pub listed: Option<(LogId, Members)>,
 }
 
 /// How many more events of each kind may happen; `None` for any number.
@@ -34,6 +36,8 @@ pub struct Budget {
     pub crashes: u8,
     pub snapshots: u8,
     pub lost_disks: u8,
+    pub commands: u8,
+    pub changes: u8,
 }
 
 /// The past events on which properties depend, and the number of events that may still happen.
@@ -44,7 +48,7 @@ pub struct History {
     /// For each index from 1, the command that servers have applied there, and the lowest term in which
     /// a server had applied it.
     applied: Vec<(u8, u64)>,
-    /// The number of commands proposed.
+    /// The number of commands proposed, with those of changes.
     pub proposed: u8,
     /// The number of events that may still happen.
     pub left: Budget,
@@ -59,6 +63,8 @@ impl Budget {
             && self.crashes >= other.crashes
             && self.snapshots >= other.snapshots
             && self.lost_disks >= other.lost_disks
+            && self.commands >= other.commands
+            && self.changes >= other.changes
     }
 }
 
@@ -75,6 +81,7 @@ impl Observation {
             log: Vec::new(),
             has_view: view.is_some(),
             applied: server.applied.clone(),
+            listed: server.raft.members(status.last.index).map(|it| (status.last, it.clone())),
         };
         if let Some(view) = view {
             let disk = &server.disk as &dyn Persister;
@@ -146,6 +153,9 @@ impl History {
         self.state_machine_safety(after)?;
         for other in others.clone() {
             log_matching(after, other)?;
+        }
+        if after.listed != before.listed {
+            some_server_can_win(&others.clone().chain([after]).collect::<Vec<_>>())?;
         }
         for leader in others.chain([after]).filter(|it| it.is_leader && it.has_view) {
             self.leader_completeness(leader)?;
@@ -252,5 +262,26 @@ fn log_matching(a: &Observation, b: &Observation) -> Outcome {
         b.me,
         b.log_text()
     );
+    Ok(())
+}
+
+/// If a majority of each server's list runs, one of these servers can win an election.
+fn some_server_can_win(servers: &[&Observation]) -> Outcome {
+    let listed = || servers.iter().filter_map(|it| Some((it.me, it.listed.as_ref()?)));
+    for set in 0..1 << servers.len() {
+        let runs = |id: NodeId| set >> id.index() & 1 == 1 && listed().any(|it| it.0 == id);
+        let can_win = |(me, (last, list)): (NodeId, &(LogId, Members))| {
+            let votes = |id| runs(id) && listed().any(|it| it.0 == id && it.1.0 <= *last);
+            runs(me) && list.is_voter(me) && list.is_majority(&votes)
+        };
+        ensure!(
+            listed().any(can_win)
+                || listed().any(|it| !it.1.1.is_majority(&runs))
+                || listed().count() == 0,
+            "some server can win",
+            "{:?} are a majority of each list, but none of them gets enough votes",
+            listed().map(|it| it.0).filter(|it| runs(*it)).collect::<Vec<_>>()
+        );
+    }
     Ok(())
 }

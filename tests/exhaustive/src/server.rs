@@ -6,6 +6,7 @@
 
 use super::Explorable;
 use super::interner::Interner;
+use super::members::Edit;
 use super::network::Envelope;
 use super::properties::Observation;
 use harness::panics::catch_panic;
@@ -38,6 +39,8 @@ pub enum Event {
     Timeout,
     /// A client proposes this command.
     Propose(u8),
+    /// The leader changes the list, in an entry with this command.
+    Change(u8, Edit),
     /// The service takes a snapshot of all that it has applied.
     Snapshot,
     /// The server crashes between two steps and restarts.
@@ -106,6 +109,10 @@ impl<C: Explorable> Server<C> {
                 Event::Propose(command) => {
                     // The log shows whether the proposal was accepted.
                     let _ = raft.propose(&mut cx, &[command]);
+                }
+                Event::Change(command, edit) => {
+                    let version = raft.members(raft.status().last.index).map_or(0, |it| it.version);
+                    let _ = raft.change(&mut cx, version, &edit.into(), &[command]);
                 }
                 Event::Snapshot => {
                     let upto = Index::new(self.applied.len() as u64);

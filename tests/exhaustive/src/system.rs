@@ -1,6 +1,7 @@
 //! The whole system: its states, the events that can happen in each, and their results.
 
 use super::interner::{Interner, Memo};
+use super::members::Edit;
 use super::network::{Envelope, Flight, Network};
 use super::properties::{Budget, History, Observation};
 use super::server::{Event, Server, Step};
@@ -61,7 +62,10 @@ impl Interrupted {
 /// The system to explore, with everything that is known about it so far.
 pub struct System<C: Consensus> {
     bounds: Bounds,
+    /// The first servers.
     peers: Vec<NodeId>,
+    /// The changes that leaders may make.
+    edits: Vec<Edit>,
     servers: Interner<Server<C>>,
     /// For each server, the number of its observation.
     observation_of: Vec<u32>,
@@ -86,9 +90,24 @@ pub struct System<C: Consensus> {
 impl<C: Explorable> System<C> {
     /// Creates a system of new servers.
     pub fn new(bounds: Bounds) -> Outcome<Self> {
+        let peers: Vec<_> = (0..bounds.servers.into()).map(NodeId::new).collect();
+        let boot = |me: &NodeId| Server::boot(*me, &peers, Disk::default(), &mut Notes::off());
+        let steps = peers.iter().map(boot).collect::<Outcome<_>>()?;
+        Self::after(steps, peers, bounds, (0, Vec::new()))
+    }
+
+    /// Creates a system whose servers have made these steps, and have committed all commands so far. Leaders may make a
+    /// number of `changes`, each one of the `edits`.
+    pub fn after(
+        steps: Vec<Step<C>>,
+        peers: Vec<NodeId>,
+        bounds: Bounds,
+        (changes, edits): (u8, Vec<Edit>),
+    ) -> Outcome<Self> {
         let mut system = Self {
             bounds,
-            peers: (0..bounds.servers.into()).map(NodeId::new).collect(),
+            peers,
+            edits,
             servers: Interner::default(),
             observation_of: Vec::new(),
             observations: Interner::default(),
@@ -102,15 +121,16 @@ impl<C: Explorable> System<C> {
             saturated: Memo::default(),
             first: State { servers: [0; MOST_SERVERS], network: 0, history: 0 },
         };
-        let Bounds { elections, heartbeats, crashes, snapshots, lost_disk, .. } = bounds;
+        let Bounds { elections, heartbeats, crashes, snapshots, lost_disk, commands, .. } = bounds;
         let lost_disks = lost_disk.into();
-        let budget = Budget { elections, heartbeats, crashes, snapshots, lost_disks };
+        let budget =
+            Budget { elections, heartbeats, crashes, snapshots, lost_disks, commands, changes };
         let mut history = History::new(bounds.terms, budget);
+        history.proposed = steps[0].server.applied.len() as u8;
         let mut first = system.first;
         first.network = system.networks.add(Network::default()).0;
-        for (slot, me) in system.peers.clone().into_iter().enumerate() {
-            let boot = Server::boot(me, &system.peers, Disk::default(), &mut Notes::off())?;
-            let result = system.intern_step(boot);
+        for (slot, step) in steps.into_iter().enumerate() {
+            let result = system.intern_step(step);
             first.servers[slot] = result.server;
             first.network = system.send(first.network, result.sent);
             let observation = system.observation(result.server);
@@ -167,12 +187,16 @@ impl<C: Explorable> System<C> {
         } else {
             left.elections != Some(0) && it.term < self.bounds.terms.into()
         };
-        let may_propose = it.is_leader && proposed < self.bounds.commands;
+        let may_propose = it.is_leader && left.commands > 0;
         let may_snapshot = left.snapshots > 0 && it.applied.len() as u64 > it.covered;
         let mut events = Vec::new();
         events.extend(may_time_out.then_some(Event::Timeout));
         events.extend(self.arriving(state.network, slot));
         events.extend(may_propose.then(|| Event::Propose(b'a' + proposed)));
+        if let Some((_, list)) = it.listed.as_ref().filter(|_| it.is_leader && left.changes > 0) {
+            let edits = self.edits.iter().filter(|it| it.fits(list, self.bounds.servers));
+            events.extend(edits.map(|edit| Event::Change(b'a' + proposed, *edit)));
+        }
         events.extend(may_snapshot.then_some(Event::Snapshot));
         events.extend((left.crashes > 0).then_some(Event::Crash));
         events.extend((left.lost_disks > 0).then_some(Event::LoseDisk));
@@ -227,7 +251,10 @@ impl<C: Explorable> System<C> {
             }
             Event::Timeout => left.elections = left.elections.map(|it| it - 1),
             Event::Message(_) => {}
-            Event::Propose(_) => proposed += 1,
+            Event::Propose(_) => (proposed, left.commands) = (proposed + 1, left.commands - 1),
+            // The leader has refused it.
+            Event::Change(..) if result.server == before => return Ok(*state),
+            Event::Change(..) => (proposed, left.changes) = (proposed + 1, left.changes - 1),
             Event::Snapshot => left.snapshots -= 1,
             Event::Crash => left.crashes -= 1,
             Event::LoseDisk => left.lost_disks -= 1,
@@ -240,7 +267,7 @@ impl<C: Explorable> System<C> {
         }
         let mut history = known.clone();
         (history.proposed, history.left) = (proposed, left);
-        let servers = next.servers[..self.peers.len()].iter().enumerate();
+        let servers = next.servers[..self.bounds.servers.into()].iter().enumerate();
         let others = servers.filter(|&(other, _)| other != slot);
         let others = others.map(|(_, &it)| self.observation(it));
         history.check(self.observation(before), self.observation(result.server), others)?;
@@ -404,6 +431,7 @@ impl<C: Explorable> System<C> {
             Event::Timeout if server.raft.status().is_leader => "heartbeat timeout".to_string(),
             Event::Timeout => "election timeout".to_string(),
             Event::Propose(command) => format!("gets command {}", char::from(command)),
+            Event::Change(command, edit) => format!("{edit}, as command {}", char::from(command)),
             Event::Snapshot => "takes a snapshot".to_string(),
             Event::Crash => "crashes and restarts".to_string(),
             Event::LoseDisk => "loses its disk, and restarts with a new one".to_string(),

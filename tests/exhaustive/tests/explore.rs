@@ -311,24 +311,22 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Plants a bug in a copy of the workspace, runs `exhaustive` there, and returns its output. The bug
-/// must replace a single line.
-fn explore_planted_bug(id: &str, arguments: &str) -> String {
+/// Plants a bug in the copy of the workspace with this name, runs `exhaustive` there, and returns its output.
+fn explore_planted_bug(name: &str, id: &str, arguments: &str) -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("planted-bugs");
-    let tree = folder.join(id);
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("planted-bugs").join(name);
+    let tree = folder.join("tree");
     // A copy from an earlier run may have files that the sources no longer have.
     let _ = fs::remove_dir_all(&tree);
     copy(&root, &tree);
-    let bug = root.join(format!("tests/mutants/bugs/raft/{id}.patch"));
-    let bug = fs::read_to_string(bug).expect("the bug can be read");
-    let line = |start| bug.lines().find_map(|line| line.strip_prefix(start)).expect("a patch");
-    let (file, old, new) = (tree.join(line("--- a/")), line("-  "), line("+  "));
-    let source = fs::read_to_string(&file).expect("the source can be read");
-    assert!(source.contains(old), "{id} doesn't fit the sources");
-    fs::write(&file, source.replace(old, new)).expect("the source can be written");
+    let mut git = Command::new("git");
+    git.args(["apply", &format!("tests/mutants/bugs/raft/{id}.patch")]).current_dir(&tree);
+    // This hides the repository that contains the copy.
+    assert!(git.env("GIT_CEILING_DIRECTORIES", &folder).status().expect("git runs").success());
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["run", "--release", "--offline", "--package", "exhaustive", "--target-dir"]);
+    // The packages in which the search spends its time keep their own levels.
+    cargo.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
     cargo.arg(folder.join("target")).arg("--").args(arguments.split(' '));
     let output = cargo.current_dir(&tree).output().expect("cargo runs");
     assert_eq!(output.status.code(), Some(1), "{output:?}");
@@ -338,19 +336,54 @@ fn explore_planted_bug(id: &str, arguments: &str) -> String {
 #[test]
 #[ignore = "builds the workspace and searches for a minute; run it with --release -- --ignored"]
 fn planted_bugs_are_found_in_the_sources() {
-    let out = explore_planted_bug("forgotten_vote", "--terms 1 --commands 0 --crashes 1");
+    let out = explore_planted_bug("fixed", "forgotten_vote", "--terms 1 --commands 0 --crashes 1");
     assert!(out.contains("election safety: "), "{out}");
     assert!(out.contains("crashes and restarts"), "{out}");
 
     let arguments = "--terms 4 --elections 4 --commands 2 --heartbeats 0 --in-flight 1";
-    let out = explore_planted_bug("figure_8", arguments);
+    let out = explore_planted_bug("fixed", "figure_8", arguments);
     assert!(out.contains("leader completeness: "), "{out}");
     assert!(out.contains("without entry 1 (a), which was applied in term 3"), "{out}");
 }
 
-// ---- groups ------------------------------------------------------------------------------------
-
 const GUIDE: &str = include_str!("../../../docs/EXHAUSTIVE.md");
+
+// ---- members -----------------------------------------------------------------------------------
+
+/// Returns the cells of the guide's table with this head.
+fn table(head: &str) -> Vec<Vec<&'static str>> {
+    let rows =
+        GUIDE.split_once(head).expect(head).1.lines().skip(2).take_while(|it| !it.is_empty());
+    rows.map(|row| row.split('|').skip(1).map(|it| it.trim_matches([' ', '`'])).collect()).collect()
+}
+
+fn check_states_of_members(rows: usize) {
+    for row in table("| `exhaustive members` | states |").iter().take(rows) {
+        let (status, out, _) = run(&format!("members {}", row[0]));
+        let states = format!("{} states", row[1].replace(',', ""));
+        assert!(status == Some(0) && out.starts_with(&states), "{row:?}: {out}");
+    }
+}
+
+#[test]
+fn with_all_rules_members_change_safely() {
+    check_states_of_members(2);
+    for options in ["--voters 5", "--only add", "--only promote-0", "--only remove-3", "--only x"] {
+        assert_eq!(run(&format!("members {options}")).0, Some(2), "{options}");
+    }
+}
+
+#[test]
+#[ignore = "builds the workspace for each rule; run it with --release -- --ignored"]
+fn the_rules_for_members_are_needed_as_the_guide_says() {
+    check_states_of_members(usize::MAX);
+    for row in table("| rule | planted bug | `exhaustive members` |") {
+        let out = explore_planted_bug("members", row[1], &format!("members {}", row[2]));
+        assert!(out.contains(&format!("\n{}: ", row[3])), "{row:?}\n{out}");
+    }
+}
+
+// ---- groups ------------------------------------------------------------------------------------
 
 #[test]
 fn with_all_rules_groups_do_each_write_once() {
