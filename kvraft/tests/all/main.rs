@@ -22,7 +22,6 @@ mod hostile;
 mod kv;
 mod levels;
 mod mass_expiry;
-mod members;
 mod once;
 mod panics;
 mod parts;

@@ -3,6 +3,8 @@
 //! The clients send random commands all the time. A script only injects faults, and looks at how many
 //! commands were done.
 
+mod changes;
+pub(crate) mod list_monitor;
 mod refusals;
 
 pub use crate::group_cluster::clients::Clients;
@@ -17,7 +19,7 @@ use crate::run::{Options, Testbed};
 use crate::scenario::Scenario;
 use crate::script::Script;
 use crate::simulation::{ClusterMonitor, EventCounts, Simulation};
-use kvraft::rsm::{self, NoAnswer};
+use kvraft::rsm::NoAnswer;
 use kvraft::store::Command;
 use labrpc::{Disk, NodeId, Process, Trace, World};
 use std::cell::{Ref, RefMut};
@@ -87,18 +89,21 @@ impl GatewayCluster {
         };
         cluster.shared.borrow_mut().clients = clients;
         let mut this = Self(cluster);
-        this.add_monitor();
-        this.0.boot_group(None, if workload.is_varied { MIN_RESULTS } else { rsm::MIN_RESULTS });
+        this.add_monitor(this.0.servers(0));
+        if workload.is_varied {
+            this.0.min_results = MIN_RESULTS;
+        }
+        this.0.boot_group(None);
         this
     }
 
-    fn add_monitor(&mut self) {
+    fn add_monitor(&mut self, servers: Vec<NodeId>) {
         let seed = self.0.simulation.world().seed();
-        let monitor = ClusterMonitor::new(self.0.servers(0), self.0.has_monitors, seed);
+        let monitor = ClusterMonitor::new(servers, self.0.has_monitors, seed);
         self.0.simulation.monitor(monitor);
     }
 
-    /// Lets a server run a program of this [level](rsm::Service::level) from its next start on, or of a higher one if its
+    /// Lets a server run a program of this [level](kvraft::rsm::Service::level) from its next start on, or of a higher one if its
     /// disk needs that.
     pub fn set_level(&self, server: NodeId, level: u16) {
         self.0.levels[server.index()].set(level);
@@ -124,7 +129,7 @@ impl GatewayLab {
             self.world(|world| world.replace_disk(server, disk.clone()));
         }
         self.cluster_mut().0.simulation.drop_monitors();
-        self.cluster_mut().add_monitor();
+        self.cluster_mut().add_monitor(servers.clone());
         for server in servers {
             self.world(|world| world.restart(server).expect("it has a new disk"));
         }

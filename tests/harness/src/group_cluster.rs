@@ -16,6 +16,7 @@ pub use clients::Workload;
 pub use lab::{GroupLab, Order};
 
 use crate::Outcome;
+use crate::gateway_cluster::list_monitor::ListMonitor;
 use crate::kv_cluster::Setup;
 use crate::node::{AnyMessage, Node};
 use crate::raft_cluster::show_config;
@@ -23,7 +24,7 @@ use crate::run::{Options, Testbed};
 use crate::scenario::Scenario;
 use crate::simulation::{ClusterMonitor, EventCounts, Simulation, StepObserver};
 use clients::Clients;
-use kvraft::rsm::{self, Config, NoAnswer, Reads, Seq, SessionId};
+use kvraft::rsm::{self, Config, NoAnswer, Reads, Seq, SessionId, Verdict, Wish};
 use kvraft::store::{Command, Response};
 use kvraft_groups::{Condition, Reply, Request};
 use labgob::Bytes;
@@ -96,6 +97,8 @@ pub(crate) enum ScriptCall {
     Command(Command, Option<(SessionId, Seq)>),
     Request(Request),
     Condition,
+    /// The number is its token.
+    Wish(u64, Wish),
 }
 
 /// What the servers, the script and the monitors all see.
@@ -113,6 +116,12 @@ pub(crate) struct Shared {
     condition: Option<Condition>,
     /// The replies to the script in each server's latest step. They are lost if it ends in a crash.
     unsynced: Vec<(NodeId, Reply)>,
+    /// Only a cluster whose servers may change has it.
+    pub lists: Option<ListMonitor>,
+    /// By the tokens of their wishes.
+    pub verdicts: LiteMap<u64, Verdict>,
+    /// A server that gets no messages about the list.
+    pub ignorant: Option<NodeId>,
 }
 
 impl Shared {
@@ -121,6 +130,11 @@ impl Shared {
         self.last_call += 1;
         self.script_calls.push((server, self.last_call, call));
         self.last_call
+    }
+
+    /// Takes back a call that hasn't begun.
+    pub fn cancel(&mut self, call: u64) {
+        self.script_calls.retain(|it| it.1 != call);
     }
 
     fn server_at(&self, address: &str) -> Option<NodeId> {
@@ -139,6 +153,8 @@ pub struct GroupCluster {
     pub(crate) shared: Rc<RefCell<Shared>>,
     /// The level of the program with which each server starts next.
     pub(crate) levels: Vec<Rc<Cell<u16>>>,
+    /// Servers don't remember results that are longer than this.
+    pub(crate) min_results: usize,
     /// How many histories were too hard to check.
     undecided: Cell<u64>,
 }
@@ -158,6 +174,7 @@ impl GroupCluster {
             has_monitors: setup.monitors,
             shared,
             levels: Vec::new(),
+            min_results: rsm::MIN_RESULTS,
             undecided: Cell::new(0),
         }
     }
@@ -192,12 +209,12 @@ impl GroupCluster {
         }
         let monitor = ClusterMonitor::new(self.servers(group), self.has_monitors, seed);
         self.simulation.monitor(monitor.named(format!("group {group}")));
-        self.boot_group(replaces, rsm::MIN_RESULTS);
+        self.boot_group(replaces);
         group
     }
 
-    /// Starts the servers of the next group. They don't remember results that are longer than `min_results`.
-    pub(crate) fn boot_group(&mut self, replaces: Option<usize>, min_results: usize) {
+    /// Starts the servers of the next group.
+    pub(crate) fn boot_group(&mut self, replaces: Option<usize>) {
         let group = self.groups();
         let ids = self.servers(group);
         let addresses = match replaces {
@@ -207,19 +224,30 @@ impl GroupCluster {
         self.shared.borrow_mut().servers.extend(addresses.iter().map(|it| (group, it.clone())));
         let servers: Vec<_> = ids.into_iter().zip(addresses).collect();
         for _ in &servers {
-            let boot = Boot {
-                servers: servers.clone(),
-                settings: self.settings.clone(),
-                keys: if group == 0 { self.settings.first_keys() } else { Vec::new() },
-                min_results,
-                level: Rc::new(Cell::new(u16::MAX)),
-                shared: Rc::clone(&self.shared),
-            };
-            self.levels.push(Rc::clone(&boot.level));
-            self.simulation.act(|world| {
-                world.add(move |cx| Node::server(cx, |cx| ServerWithClients::boot(cx, &boot)))
-            });
+            self.boot_server(group, servers.clone());
         }
+    }
+
+    /// Adds a machine without a disk, for a server that the first group may add.
+    pub(crate) fn add_spare_machine(&mut self) {
+        self.shared.borrow_mut().servers.push((0, String::new()));
+        let id = self.boot_server(0, Vec::new());
+        self.simulation.act(|world| world.lose_disk(id));
+    }
+
+    fn boot_server(&mut self, group: usize, servers: Vec<(NodeId, String)>) -> NodeId {
+        let boot = Boot {
+            servers,
+            settings: self.settings.clone(),
+            keys: if group == 0 { self.settings.first_keys() } else { Vec::new() },
+            min_results: self.min_results,
+            level: Rc::new(Cell::new(u16::MAX)),
+            shared: Rc::clone(&self.shared),
+        };
+        self.levels.push(Rc::clone(&boot.level));
+        self.simulation.act(|world| {
+            world.add(move |cx| Node::server(cx, |cx| ServerWithClients::boot(cx, &boot)))
+        })
     }
 }
 
@@ -246,6 +274,9 @@ impl StepObserver for Observer {
             shared.replies.insert(reply.id, reply);
         }
         shared.clients.after_step(world.now())?;
+        if let Some(lists) = &mut shared.lists {
+            lists.after_step(world, id)?;
+        }
         let Some(replica) = world.node(id).and_then(Node::store_replica) else { return Ok(()) };
         shared.slots.after_step(shared.servers[id.index()].0, replica)
     }
@@ -284,6 +315,7 @@ impl Testbed for GroupCluster {
         let own = [("history not decided", self.undecided.get())];
         counts.extend(own.into_iter().filter(|(_, times)| *times > 0));
         counts.extend(self.shared.borrow().slots.events.clone());
+        counts.extend(self.shared.borrow().lists.iter().flat_map(|it| it.events.clone()));
         counts
     }
 

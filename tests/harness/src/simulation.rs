@@ -9,6 +9,7 @@ mod rsm_replica;
 pub mod state_history;
 mod view;
 
+pub(crate) use cluster_monitor::has_entry;
 pub use cluster_monitor::{ClusterMonitor, SLACK};
 pub use recording_raft::RecordingRaft;
 pub use replica::{ApplyRecord, ApplyRecords, Replica};

@@ -22,6 +22,8 @@ mod json;
 mod kv;
 mod kvsrv;
 mod master;
+#[cfg(feature = "reference")]
+mod members;
 mod patterns;
 mod phases;
 mod raft;
@@ -38,7 +40,7 @@ pub use kvsrv::Topic;
 pub use subject::{AnyCase, CaseRunner, Subject};
 
 #[cfg(not(feature = "reference"))]
-use {without_server as groups, without_server as server};
+use {without_server as groups, without_server as members, without_server as server};
 
 use crate::suites::Scenario;
 use harness::kv_cluster::KvImpl;

@@ -4,7 +4,7 @@ use super::clients::{Call, Clients, ServerInfo};
 use super::{ScriptCall, Settings, Shared};
 use crate::node::{AnyStoreReplica, LabServer};
 use crate::simulation::{RecordingRaft, Replica};
-use kvraft::rsm::{self, Gateway, NoAnswer, Once, OnceOp, Server, Service};
+use kvraft::rsm::{self, Gateway, NoAnswer, Once, OnceOp, PartMessage, Server, Service, Verdict};
 use kvraft::store::{Command, Store};
 use kvraft_groups::{Member, Reply, Request};
 use labgob::Bytes;
@@ -27,6 +27,9 @@ const IDLE: Duration = Duration::from_millis(50);
 
 /// How long a client waits after a command without an answer.
 const AFTER_FAILURE: Duration = Duration::from_secs(1);
+
+/// The set of the parts that are messages about the list: see `kvraft/src/encodings.rs`.
+const ABOUT_LIST: u64 = u64::MAX - 1;
 
 /// A message within a group, or between two groups.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -58,7 +61,7 @@ enum Waiter {
 
 /// What a server starts with.
 pub struct Boot {
-    /// The servers of its group, with their addresses.
+    /// The servers of its group, with their addresses. A server that is added later knows none.
     pub servers: Vec<(NodeId, String)>,
     pub settings: Settings,
     /// The keys with which its store begins.
@@ -97,7 +100,7 @@ impl ServerWithClients {
             let server = Server::boot(cx, &ids, store, settings.config.clone());
             Gateway::new(cx, server)
         });
-        let parcel_bytes = settings.parcel_bytes * (1 + 2 * (cx.me.index() % ids.len() % 3));
+        let parcel_bytes = settings.parcel_bytes * (1 + 2 * (cx.me.index() % ids.len().max(1) % 3));
         let member =
             Member::new(servers.clone(), cx.rng.next_u64()).with_parcel_bytes(parcel_bytes);
         let pauses = (0..settings.workload.clients).map(|_| (cx.now, gateway.open(), None));
@@ -146,6 +149,15 @@ impl ServerWithClients {
                 ScriptCall::Request(request) => {
                     self.member.on_request(&mut self.gateway, cx, SCRIPT, request);
                 }
+                ScriptCall::Wish(token, wish) => match self.gateway.verdict(token).cloned() {
+                    Some(last @ (Verdict::Done(_) | Verdict::Refused(_))) => {
+                        _ = shared.verdicts.insert(token, last);
+                    }
+                    waits => {
+                        shared.verdicts.extend(waits.map(|it| (token, it)));
+                        self.gateway.wish(cx, token, wish);
+                    }
+                },
                 ScriptCall::Condition => shared.condition = Some(self.member.condition(cx.now)),
             }
         }
@@ -156,6 +168,7 @@ impl ServerWithClients {
         let group = shared.servers[cx.me.index()].0;
         self.are_active =
             shared.clients.are_active() && (group == 0 || shared.slots.group(group).is_some());
+        self.are_active |= self.is_left_alone();
         while self.are_active
             && let Some(due) = self.pauses.iter().position(|(at, ..)| *at <= cx.now)
         {
@@ -177,6 +190,11 @@ impl ServerWithClients {
                 self.leave(cx, &shared.clients);
             }
         }
+    }
+
+    /// Returns whether all other servers were removed. Without heartbeats, this one must poll for new commands of the script.
+    fn is_left_alone(&self) -> bool {
+        self.gateway.server().members().is_some_and(|it| it.servers.len() == 1)
     }
 
     /// Lets a client leave while it waits for an answer. Another one takes over its session at once.
@@ -227,6 +245,8 @@ impl Process for ServerWithClients {
 
     fn on_message(&mut self, cx: &mut Context<'_, Message>, from: NodeId, message: Message) {
         self.step(cx, |Self { gateway, member, .. }, cx, shared| match message {
+            Message::Own(rsm::Message::Part(PartMessage::Part { set: ABOUT_LIST, .. }))
+                if shared.ignorant == Some(cx.me) => {}
             Message::Own(message) => gateway.on_message(cx, from, message),
             Message::Request(request) => member.on_request(gateway, cx, from.index(), request),
             Message::Reply(reply) => {

@@ -26,7 +26,12 @@ impl AnyStoreReplica for StoreReplica {
 impl Node {
     /// Returns the replica of this workspace's store, unless it loads a snapshot.
     pub(crate) fn store_replica(&self) -> Option<&StoreReplica> {
+        self.any_store_replica().filter(|replica| !replica.is_loading())
+    }
+
+    /// Returns the replica of this workspace's store, which may have no state.
+    pub(crate) fn any_store_replica(&self) -> Option<&StoreReplica> {
         let replica: &dyn Any = self.as_server()?.store_replica()?;
-        replica.downcast_ref::<StoreReplica>().filter(|replica| !replica.is_loading())
+        replica.downcast_ref()
     }
 }

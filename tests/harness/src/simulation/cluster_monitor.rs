@@ -315,7 +315,7 @@ fn check_requests(id: NodeId, replica: &dyn Replica) -> Outcome {
 
 /// Returns whether a server has an entry in its log or snapshot. Returns true if that is unknown, or if the server may
 /// have had the entry on a lost disk.
-fn has_entry(world: &World<Node>, id: NodeId, entry: LogId) -> bool {
+pub(crate) fn has_entry(world: &World<Node>, id: NodeId, entry: LogId) -> bool {
     let replica = world.node(id).and_then(Node::replica);
     let view = replica.and_then(Replica::view).filter(|view| view.may_vote());
     let Some(view) = view else { return true };

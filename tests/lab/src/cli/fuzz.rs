@@ -32,7 +32,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// What to test: raft, kv, shardmaster, shardkv, server, groups, once, versions, lock, rsm, replicas or moves; all if
+    /// What to test: raft, kv, shardmaster, shardkv, server, groups, members, once, versions, lock, rsm, replicas or moves; all if
     /// omitted
     #[arg(value_name = "SYSTEM")]
     systems: Vec<String>,

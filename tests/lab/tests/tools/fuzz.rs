@@ -120,7 +120,7 @@ fn determinism_runs_scenarios_and_fuzz_cases() {
     let (scenarios, all) = (run(&["2a"]), run(&["2a", "fuzz"]));
     assert!(scenarios.contains("\n6 runs: the same both times\n"), "{scenarios}");
     assert!(!scenarios.contains("fuzz"), "{scenarios}");
-    assert!(all.contains("\n30 runs: the same both times\n"), "{all}");
+    assert!(all.contains("\n32 runs: the same both times\n"), "{all}");
     assert_eq!(last(&scenarios), last(&all), "the last line is about the scenarios alone");
     let fuzz = run(&["fuzz", "--jobs", "1"]);
     for system in System::ALL {

@@ -160,6 +160,18 @@ pub(super) const SERVER: &[Event] = events! {
     200: "session forgotten" "a repeated write of a session that was dropped is refused";
 };
 
+pub(super) const MEMBERS: &[Event] = events! {
+    200: "changed the servers" "a leader appends a list";
+    200: "promoted a learner" "a list with another voter is committed";
+    200: "removed a voter" "a list with one voter less is committed";
+    200: "dropped a list" "a later leader overwrites a change";
+    200: "hands over" "a leader lets another server lead";
+    200: "fetches snapshot" "a server gets a snapshot in parts from another one";
+    200: "lost part" "a server's snapshot is damaged, so it asks another one for its state";
+    OPTIONAL: "lost the majority" "a voter is removed just after another has died, so only safety is checked";
+    OPTIONAL: "history not decided" "the check of a pair of keys takes too long, and ends without a result";
+};
+
 pub(super) const GROUPS: &[Event] = events! {
     200: "slots have arrived" "a group has confirmed the last parcel of some slots";
     200: "waits for more parcels" "a group has a part of a slot";

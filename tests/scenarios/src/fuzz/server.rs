@@ -15,10 +15,16 @@ use kvraft::rsm::Reads;
 use labrpc::{CrashPoint, Fault, FaultKind, Network, NodeId, Plan, Rng, SimTime};
 use std::time::Duration;
 
-/// Draws the settings of a case.
+/// Draws a case.
 pub(super) fn draw(seed: u64) -> FuzzCase {
     let rng = &mut Rng::stream(seed, [3, 4, 0]); // The systems of the labs have 0 to 3.
-    let mut case = FuzzCase {
+    let mut case = draw_settings(seed, rng);
+    draw_faults(&mut case, rng);
+    case
+}
+
+pub(super) fn draw_settings(seed: u64, rng: &mut Rng) -> FuzzCase {
+    FuzzCase {
         servers: pick(rng, &[1, 3, 3, 3, 3, 5]),
         clients: rng.between(1..4) as usize,
         keys: 2 * rng.between(1..6) as usize,
@@ -35,7 +41,10 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
         reads: Reads::Index,
         fault_phase_ms: any_scale(rng, 1_000..8_000),
         ..FuzzCase::without_faults(Subject::Server.system(), seed, rng)
-    };
+    }
+}
+
+pub(super) fn draw_faults(case: &mut FuzzCase, rng: &mut Rng) {
     let (servers, minority) = (case.servers_of(0), (case.servers - 1) / 2);
     let mut faults = Vec::new();
     let mut kinds = some_of(rng, &FaultKind::ALL);
@@ -46,16 +55,15 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
     faults.extend(draw_crash_notice(rng));
     if minority > 0 && rng.chance(1, 2) {
         // The server needs all others to take part again, so there are no lasting faults.
-        faults.extend(draw_losses(&case, rng, 0));
+        faults.extend(draw_losses(case, rng, 0));
     } else {
         case.lasting_faults = case.draw_lasting_faults(rng, 0, minority);
     }
-    if has_updates(&case) {
-        faults.extend(draw_updates(&case, rng));
+    if has_updates(case) {
+        faults.extend(draw_updates(case, rng));
     }
     case.faults = Plan::new(faults);
     case.remove_duplicates(); // Servers use connections, which deliver no message twice.
-    case
 }
 
 /// Returns whether clients use keys that expire. The seed decides, because a new field would break programs that build a case.
@@ -100,6 +108,11 @@ pub(super) fn draw_losses(case: &FuzzCase, rng: &mut Rng, cluster: usize) -> Vec
 
 /// Runs a case.
 pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
+    let cluster = |options: &Options| cluster(case, options);
+    run_case(Subject::Server, case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
+}
+
+pub(super) fn cluster(case: &FuzzCase, options: &Options) -> GatewayCluster {
     let mut setup = super::kv::setup(case, options);
     setup.config.shares_room = true;
     let workload = Workload {
@@ -111,9 +124,7 @@ pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
         keys_expire: keys_expire(case),
         max_drift_ppm: max_drift_ppm(&case.faults),
     };
-    let cluster =
-        |options: &Options| GatewayCluster::new(&setup, workload, case.seed, options.trace.clone());
-    run_case(Subject::Server, case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
+    GatewayCluster::new(&setup, workload, case.seed, options.trace.clone())
 }
 
 /// Returns how fast the fastest clock is.
@@ -126,51 +137,71 @@ pub(super) fn max_drift_ppm(faults: &Plan) -> u32 {
 }
 
 async fn script(lab: GatewayLab, case: FuzzCase) -> Outcome {
-    if has_updates(&case) {
-        case.servers_of(0).into_iter().for_each(|node| restart(&lab, &case, node));
-    }
+    start_programs(&lab, &case);
     for (at, fault) in &case.faults.0 {
         lab.sleep(at.since(lab.now())).await;
-        match *fault {
-            Fault::Restart { node } => restart(&lab, &case, node),
-            Fault::LoseDisk { node } => lose_disk(&lab, &case, node),
-            Fault::FillDisk { node } => {
-                let part_bytes = lab.below(4_000) as usize;
-                lab.world(|world| world.fill_disk(node, part_bytes));
-            }
-            _ => lab.world(|world| fault.apply(world)),
-        }
+        inject(&lab, &case, fault);
     }
     lab.sleep((SimTime::ZERO + case.fault_phase()).since(lab.now())).await;
     let healthy = recover(&lab, &case).remove(0);
     if healthy.is_empty() {
         return Ok(());
     }
-    if has_updates(&case) {
-        for &server in &healthy {
-            lab.sleep_ms(lab.below(1_000)).await;
-            lab.cluster().set_level(server, u16::MAX);
-            lab.world(|world| world.restart(server).expect("its disk isn't lost"));
-        }
+    update_programs(&lab, &case, &healthy).await;
+    check_recovery(&lab, &case, &healthy).await?;
+    leader_stays(&lab, &case).await
+}
+
+/// Gives the servers their first programs, if the case has updates.
+pub(super) fn start_programs(lab: &GatewayLab, case: &FuzzCase) {
+    if has_updates(case) {
+        case.servers_of(0).into_iter().for_each(|node| restart(lab, case, node));
     }
+}
+
+/// Restarts some servers with the present program, if the case has updates.
+pub(super) async fn update_programs(lab: &GatewayLab, case: &FuzzCase, servers: &[NodeId]) {
+    for &server in servers.iter().filter(|_| has_updates(case)) {
+        lab.sleep_ms(lab.below(1_000)).await;
+        lab.cluster().set_level(server, u16::MAX);
+        lab.world(|world| world.restart(server).expect("its disk isn't lost"));
+    }
+}
+
+pub(super) fn inject(lab: &GatewayLab, case: &FuzzCase, fault: &Fault) {
+    match *fault {
+        Fault::Restart { node } => restart(lab, case, node),
+        Fault::LoseDisk { node } => lose_disk(lab, case, node),
+        Fault::FillDisk { node } => {
+            let part_bytes = lab.below(4_000) as usize;
+            lab.world(|world| world.fill_disk(node, part_bytes));
+        }
+        _ => lab.world(|world| fault.apply(world)),
+    }
+}
+
+/// Checks that these servers answer their clients, and reach the same state.
+pub(super) async fn check_recovery(
+    lab: &GatewayLab,
+    case: &FuzzCase,
+    healthy: &[NodeId],
+) -> Outcome {
     lab.cluster().clients_mut().write_last();
-    wait_until(&lab, &case, "not all servers answered the writes of their clients", || {
+    wait_until(lab, case, "not all servers answered the writes of their clients", || {
         let (cluster, clients) = (lab.cluster(), case.clients);
         healthy.iter().all(|server| cluster.clients().last_writes(*server) >= clients)
     })
     .await?;
     lab.cluster().clients_mut().stop();
-    wait_until(&lab, &case, "not all clients got an answer", || {
-        lab.cluster().clients().are_answered(&healthy)
+    wait_until(lab, case, "not all clients got an answer", || {
+        lab.cluster().clients().are_answered(healthy)
     })
     .await?;
-    wait_until(&lab, &case, "not all expired keys are gone", || {
+    wait_until(lab, case, "not all expired keys are gone", || {
         healthy.iter().all(|server| lab.cluster().clients().expiring(*server) == 0)
     })
     .await?;
-    wait_until(&lab, &case, "the servers didn't reach the same state", || agree(&lab, &healthy))
-        .await?;
-    leader_stays(&lab, &case).await
+    wait_until(lab, case, "the servers didn't reach the same state", || agree(lab, healthy)).await
 }
 
 /// Restarts a server, perhaps with a program of another level.

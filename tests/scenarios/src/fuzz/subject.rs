@@ -2,7 +2,7 @@
 
 use super::json::InvalidCase;
 use super::shrink::{self, Shrunk};
-use super::{FuzzCase, System, Topic, events, groups, server};
+use super::{FuzzCase, System, Topic, events, groups, members, server};
 use crate::catalogue::Catalogue;
 use crate::suites::Scenario;
 use harness::Failure;
@@ -30,20 +30,22 @@ pub enum Subject {
     Groups,
     /// A lab of the course since 2024 or 2025.
     Kvsrv(Topic),
+    /// The real server, while servers are added, replaced and removed.
+    Members,
 }
 
 impl Subject {
     /// Everything that can be fuzzed.
     pub fn all() -> impl Iterator<Item = Self> {
         let labs = System::ALL.into_iter().map(Self::Lab);
-        labs.chain([Self::Server, Self::Groups]).chain(Topic::all().map(Self::Kvsrv))
+        labs.chain([Self::Server, Self::Groups, Self::Members]).chain(Topic::all().map(Self::Kvsrv))
     }
 
     /// Returns everything that a catalogue can fuzz.
     pub fn of(catalogue: &Catalogue) -> Vec<Self> {
         let is_there = |subject: &Self| match *subject {
             Self::Lab(system) => catalogue.fuzz_target(system).is_some(),
-            Self::Server | Self::Groups => catalogue.is_reference(),
+            Self::Server | Self::Groups | Self::Members => catalogue.is_reference(),
             Self::Kvsrv(topic) => catalogue.solution(topic).is_some(),
         };
         Self::all().filter(is_there).collect()
@@ -63,6 +65,7 @@ impl Subject {
             Self::Lab(System::ShardKv) => "fuzz/shardkv",
             Self::Server => "fuzz/server",
             Self::Groups => "fuzz/groups",
+            Self::Members => "fuzz/members",
             Self::Kvsrv(topic) => topic.path(),
         }
     }
@@ -77,7 +80,7 @@ impl Subject {
         match self {
             Self::Lab(system) => system,
             // Its only nodes are the servers.
-            Self::Server => System::Raft,
+            Self::Server | Self::Members => System::Raft,
             // The first group has the place of the shard master.
             Self::Groups => System::ShardKv,
             Self::Kvsrv(topic) => topic.system(),
@@ -90,6 +93,7 @@ impl Subject {
             Self::Lab(system) => events::of(system).collect(),
             Self::Server => events::SERVER.to_vec(),
             Self::Groups => events::GROUPS.to_vec(),
+            Self::Members => events::MEMBERS.to_vec(),
             Self::Kvsrv(topic) => topic.events().to_vec(),
         }
     }
@@ -138,7 +142,7 @@ pub struct AnyCase {
     pub subject: Subject,
     /// The settings of the run. For [`Subject::Server`], `clients` is the number of clients of each server, `operations`
     /// that of all commands, and `system` has no meaning. The same holds for [`Subject::Groups`], where `groups` doesn't count the
-    /// first group, and `keys` is the number of keys that the store begins with.
+    /// first group, and `keys` is the number of keys that the store begins with. For [`Subject::Members`], `servers` counts addresses.
     pub settings: FuzzCase,
 }
 
@@ -155,6 +159,7 @@ impl AnyCase {
             Subject::Lab(system) => FuzzCase::draw(system, seed),
             Subject::Server => server::draw(seed),
             Subject::Groups => groups::draw(seed),
+            Subject::Members => members::draw(seed),
             Subject::Kvsrv(topic) => topic.draw(seed),
         };
         Self { subject, settings }
@@ -193,6 +198,9 @@ impl AnyCase {
         if let Subject::Kvsrv(topic) = subject {
             topic.check(&settings).map_err(InvalidCase)?;
         }
+        if subject == Subject::Members && !settings.lasting_faults.is_empty() {
+            return Err(InvalidCase("members has no `lasting_faults`: use `lose-disk`".into()));
+        }
         Ok(Self { subject, settings })
     }
 
@@ -211,6 +219,7 @@ impl AnyCase {
             _ if !catalogue.is_reference() => None,
             Subject::Server => Some(Arc::new(move |options| server::run(&case, options))),
             Subject::Groups => Some(Arc::new(move |options| groups::run(&case, options))),
+            Subject::Members => Some(Arc::new(move |options| members::run(&case, options))),
         }
     }
 

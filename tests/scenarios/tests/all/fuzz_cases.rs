@@ -50,6 +50,14 @@ fn cases_with_groups_are_deterministic_and_pass() {
 }
 
 #[test]
+fn cases_that_change_the_servers_are_deterministic_and_pass() {
+    let catalogue = Catalogue::reference();
+    let promotions =
+        |seed| run_twice(&catalogue, Subject::Members, seed).get("promoted a learner").copied();
+    assert!((0..40).filter_map(promotions).sum::<u64>() > 40);
+}
+
+#[test]
 fn cases_of_the_later_labs_are_deterministic_and_pass() {
     let catalogue = Catalogue::reference();
     for subject in Topic::all().map(Subject::Kvsrv) {

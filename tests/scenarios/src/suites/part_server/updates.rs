@@ -24,7 +24,7 @@ fn disk_levels(lab: &GatewayLab) -> Vec<u16> {
 }
 
 /// A new kind of write. It changes nothing, and is possible when the store is full.
-fn new_write() -> Command {
+pub fn new_write() -> Command {
     let (key, expires) = ("new".into(), Expires::Never);
     Command::Expire { key, expires, only_if: None, stamp: Stamp::default() }
 }

@@ -1,0 +1,318 @@
+//! Servers that come and go.
+
+use super::{discard_entries, leader_first, lose_disk, may_vote, recover_servers};
+use harness::gateway_cluster::{GatewayLab, Workload};
+use harness::{Outcome, ensure, fail};
+use kvraft::rsm::{Verdict, Wish};
+use labrpc::{CrashPoint, Network, NodeId};
+use raft::Term;
+use std::time::Duration;
+
+/// How long a change may take that is possible, in milliseconds.
+const LIMIT_MS: u64 = 20_000;
+
+/// How long a change is tried that must not happen.
+const TRIAL_MS: u64 = 1_500;
+
+/// The property that a change violates if the cluster could not serve after it.
+const SAFE: &str = "safe change";
+
+/// Returns the leader, and the two other servers.
+async fn begin(lab: &GatewayLab) -> [NodeId; 3] {
+    lab.allow_changes(6);
+    // A hundred commands are enough for some snapshots, and keep the runs short.
+    send_commands(lab, 100);
+    lab.sleep_ms(2_000).await;
+    leader_first(lab).await
+}
+
+fn send_commands(lab: &GatewayLab, more: usize) {
+    let commands = lab.cluster().clients().calls().saturating_add(more);
+    lab.cluster().clients_mut().set_workload(Workload { commands, ..Workload::default() });
+}
+
+/// Ends the faults, stops the servers that don't vote, and checks that the others serve.
+async fn end(lab: &GatewayLab) -> Outcome {
+    let voters = voters(lab);
+    for server in lab.world(|world| world.ids()).filter(|it| !voters.contains(it)) {
+        lab.world(|world| world.lose_disk(server));
+    }
+    send_commands(lab, usize::MAX);
+    recover_servers(lab, &voters).await
+}
+
+pub(crate) fn voters(lab: &GatewayLab) -> Vec<NodeId> {
+    lab.list().servers.iter().filter(|it| it.is_voter).map(|it| it.id).collect()
+}
+
+fn addition(lab: &GatewayLab, replaces: Option<NodeId>) -> Wish {
+    Wish::Add { address: lab.below(u64::MAX).to_string(), replaces, founder: None }
+}
+
+async fn expect_done(lab: &GatewayLab, at: NodeId, wish: Wish) -> Outcome<NodeId> {
+    match lab.wish(at, &wish, LIMIT_MS).await {
+        Some(Verdict::Done(id)) => Ok(id),
+        other => fail!("progress", "{wish:?} isn't done after {LIMIT_MS} ms: {other:?}"),
+    }
+}
+
+/// Checks that a leader doesn't begin a change, and gives this reason.
+async fn expect_wait(lab: &GatewayLab, leader: NodeId, wish: Wish, reason: &str) -> Outcome {
+    let before = lab.list_of(leader);
+    let verdict = lab.wish(leader, &wish, TRIAL_MS).await;
+    ensure!(
+        lab.list_of(leader) == before
+            && matches!(&verdict, Some(Verdict::Waits(why)) if why.contains(reason)),
+        SAFE,
+        "{wish:?} must wait with `{reason}`, but its verdict is {verdict:?}"
+    );
+    Ok(())
+}
+
+/// Checks that a learner isn't promoted, for this reason.
+async fn expect_learner(lab: &GatewayLab, new: NodeId, reason: &str) -> Outcome {
+    let has_reason = || lab.obstacle(new).is_some_and(|why| why.contains(reason));
+    lab.poll(50, LIMIT_MS, has_reason).await;
+    lab.sleep_ms(TRIAL_MS).await;
+    ensure!(
+        !lab.list().is_voter(new) && has_reason(),
+        SAFE,
+        "{new} must wait with `{reason}`, but the voters are {:?}, and it waits with {:?}",
+        voters(lab),
+        lab.obstacle(new)
+    );
+    Ok(())
+}
+
+async fn expect_voter(lab: &GatewayLab, new: NodeId, replaces: Option<NodeId>) -> Outcome {
+    let has_place =
+        || lab.list().is_voter(new) && replaces.is_none_or(|it| lab.list().has_removed(it));
+    ensure!(
+        lab.poll(20, LIMIT_MS, has_place).await,
+        "progress",
+        "{new} hasn't taken its place after {LIMIT_MS} ms: {:?}",
+        lab.obstacle(new)
+    );
+    Ok(())
+}
+
+/// Adds a server, and waits until it has taken its place.
+async fn add(lab: &GatewayLab, at: NodeId, replaces: Option<NodeId>) -> Outcome<NodeId> {
+    let new = expect_done(lab, at, addition(lab, replaces)).await?;
+    lab.start_new(new)?;
+    expect_voter(lab, new, replaces).await.map(|()| new)
+}
+
+fn restart(lab: &GatewayLab, server: NodeId) {
+    lab.world(|world| world.restart(server).expect("it has a disk"));
+}
+
+fn crash(lab: &GatewayLab, server: NodeId) {
+    lab.world(|world| world.crash(server, CrashPoint::Now));
+}
+
+pub async fn replacements_server(lab: GatewayLab) -> Outcome {
+    for old in begin(&lab).await {
+        send_commands(&lab, 60);
+        add(&lab, old, Some(old)).await?;
+        voters(&lab).into_iter().chain([old]).for_each(|it| restart(&lab, it));
+    }
+    end(&lab).await
+}
+
+pub async fn one_to_five_server(lab: GatewayLab) -> Outcome {
+    let [first, second, single] = begin(&lab).await;
+    for old in [first, second] {
+        expect_done(&lab, single, Wish::Remove(old)).await?;
+        crash(&lab, old);
+    }
+    // A single voter commits before its sync. Its learner has a full disk, and so stays one.
+    let new = expect_done(&lab, single, addition(&lab, None)).await?;
+    lab.start_new(new)?;
+    lab.world(|world| world.set_disk_full(new, true));
+    lab.world(|world| world.set_sync_time(single, Duration::from_millis(5)));
+    for _ in 0..4 {
+        lab.sleep_ms(1_500).await;
+        send_commands(&lab, 20);
+        let leaves_early =
+            || lab.status(new).map(|it| it.last) == lab.status(single).map(|it| it.last);
+        lab.poll(1, 500, || lab.simulation().world().is_syncing(single) && leaves_early()).await;
+        restart(&lab, single);
+    }
+    lab.world(|world| world.set_disk_full(new, false));
+    expect_voter(&lab, new, None).await?;
+    for _ in 0..3 {
+        add(&lab, new, None).await?;
+    }
+    end(&lab).await
+}
+
+pub async fn dead_voter_server(lab: GatewayLab) -> Outcome {
+    let [old, leader, dead] = begin(&lab).await;
+    let fourth = expect_done(&lab, old, addition(&lab, None)).await?;
+    crash(&lab, dead);
+    expect_done(&lab, leader, Wish::Lead(leader)).await?;
+    expect_wait(&lab, leader, Wish::Remove(old), "too few voters").await?;
+    // Two of four servers are silent, but one of them doesn't count.
+    lab.sleep_ms(4_000).await;
+    let writes = lab.cluster().clients().writes();
+    send_commands(&lab, 150);
+    ensure!(
+        lab.poll(50, LIMIT_MS, || lab.cluster().clients().writes() > writes).await,
+        "progress",
+        "no write is done while the voter {dead} and the learner {fourth} are down"
+    );
+    lab.start_new(fourth)?;
+    expect_learner(&lab, fourth, "too few voters").await?;
+    expect_done(&lab, leader, Wish::Remove(fourth)).await?;
+    add(&lab, leader, Some(dead)).await?;
+    end(&lab).await
+}
+
+pub async fn unfit_learner_server(lab: GatewayLab) -> Outcome {
+    let [leader, follower, third] = begin(&lab).await;
+    let new = expect_done(&lab, leader, addition(&lab, Some(leader))).await?;
+    lab.set_link(new, follower, false);
+    lab.start_new(new)?;
+    expect_learner(&lab, new, "gets no answer from").await?;
+    lab.world(|world| world.set_disk_full(new, true));
+    lab.set_link(new, follower, true);
+    expect_learner(&lab, new, "full disk").await?;
+    // Its log keeps up, but the disk has no space for a state.
+    lab.world(|world| world.poke(new, |_, cx| cx.disk.keep_parts(&[])));
+    lab.world(|world| world.fill_disk(new, 0));
+    restart(&lab, new);
+    lab.sleep_ms(300).await;
+    lab.world(|world| world.set_disk_full(new, false));
+    let has_state = || lab.simulation().world().node(new).is_some_and(|it| it.state().is_some());
+    lab.poll(1, LIMIT_MS, || has_state() || lab.list().is_voter(new)).await;
+    ensure!(has_state(), SAFE, "{new} has no state, and the voters are {:?}", voters(&lab));
+    expect_voter(&lab, new, Some(leader)).await?;
+    expect_done(&lab, new, Wish::Lead(new)).await?;
+    lab.world(|world| world.set_disk_full(follower, true));
+    lab.sleep_ms(1_000).await;
+    expect_wait(&lab, new, Wish::Remove(third), "room on their disks").await?;
+    end(&lab).await
+}
+
+pub async fn cut_off_change_server(lab: GatewayLab) -> Outcome {
+    let [old, second, third] = begin(&lab).await;
+    let learner = expect_done(&lab, old, addition(&lab, None)).await?;
+    lab.set_link(learner, third, false);
+    lab.start_new(learner)?;
+    expect_learner(&lab, learner, "gets no answer from").await?;
+    lab.world(|world| world.partition(&[vec![old, learner], vec![second, third]]));
+    let before = lab.status(old).map(|it| it.last);
+    let mut wishes = [addition(&lab, None), Wish::Remove(third)];
+    lab.rng(|rng| rng.shuffle(&mut wishes));
+    for wish in wishes {
+        let verdict = lab.wish(old, &wish, 160).await;
+        ensure!(
+            !matches!(verdict, Some(Verdict::Done(_))),
+            SAFE,
+            "{wish:?} is done without a majority"
+        );
+    }
+    ensure!(lab.list_of(old) != Some(lab.list()), "progress", "{old} has begun no change");
+    lab.sleep_ms(2_000).await;
+    ensure!(
+        lab.status(old).is_some_and(|it| !it.is_leader),
+        SAFE,
+        "the learner {learner} keeps {old} in office"
+    );
+    let last = lab.status(learner).map(|it| it.last);
+    ensure!(last <= before, SAFE, "the learner {learner} has {last:?}, which isn't committed");
+    // The next leader overwrites the change.
+    lab.end_faults(Network::reliable());
+    expect_voter(&lab, learner, None).await?;
+    add(&lab, second, None).await?;
+    end(&lab).await
+}
+
+pub async fn missed_changes_server(lab: GatewayLab) -> Outcome {
+    let [leader, second, behind] = begin(&lab).await;
+    let fourth = add(&lab, leader, None).await?;
+    add(&lab, leader, None).await?;
+    if lab.chance(3, 4) {
+        lab.world(|world| world.poke(behind, |_, cx| cx.disk.keep_parts(&[])));
+    }
+    crash(&lab, behind);
+    send_commands(&lab, usize::MAX);
+    discard_entries(&lab, behind, leader).await?;
+    for old in [leader, second] {
+        let new = add(&lab, fourth, Some(old)).await?;
+        expect_done(&lab, new, Wish::Lead(new)).await?;
+        send_commands(&lab, 40);
+    }
+    // The removed servers still have their earlier snapshots.
+    restart(&lab, behind);
+    ensure!(
+        lab.poll(50, LIMIT_MS, || lab.list_of(behind) == Some(lab.list())).await,
+        "progress",
+        "{behind} lacks the latest list after {LIMIT_MS} ms"
+    );
+    end(&lab).await
+}
+
+pub async fn late_rejoin_server(lab: GatewayLab) -> Outcome {
+    let [leader, _, lost] = begin(&lab).await;
+    add(&lab, leader, None).await?;
+    lose_disk(&lab, lost);
+    lab.sleep_ms(3_000).await;
+    ensure!(
+        lab.status(lost).is_some_and(|it| it.term == Term::default())
+            && !lab.simulation().world().node(lost).is_some_and(may_vote),
+        "no term twice",
+        "{lost} takes part again, but has asked only the first servers for their terms"
+    );
+    add(&lab, leader, Some(lost)).await?;
+    end(&lab).await
+}
+
+pub async fn outdated_voter_server(lab: GatewayLab) -> Outcome {
+    let old = NodeId::new(0);
+    lab.cluster().set_level(old, 0);
+    restart(&lab, old);
+    begin(&lab).await;
+    let [leader, other] = [1, 2].map(NodeId::new);
+    expect_done(&lab, leader, Wish::Lead(leader)).await?;
+    lab.set_ignorant(Some(old));
+    lab.sleep_ms(1_100).await;
+    expect_wait(&lab, leader, addition(&lab, None), "update its program").await?;
+    // It knows lists now, but is down when the log gets its first entry of a later level.
+    lab.set_ignorant(None);
+    crash(&lab, old);
+    lab.sleep_ms(5_000).await;
+    super::insist(&lab, leader, super::updates::new_write()).await;
+    restart(&lab, old);
+    expect_wait(&lab, leader, Wish::Remove(other), "too few voters").await?;
+    let new = expect_done(&lab, leader, addition(&lab, Some(old))).await?;
+    lab.cluster().set_level(new, 0);
+    lab.start_new(new)?;
+    expect_learner(&lab, new, "needs a later version").await?;
+    lab.cluster().set_level(new, u16::MAX);
+    restart(&lab, new);
+    expect_voter(&lab, new, Some(old)).await?;
+    end(&lab).await
+}
+
+pub async fn hand_overs_server(lab: GatewayLab) -> Outcome {
+    let servers = begin(&lab).await;
+    send_commands(&lab, usize::MAX);
+    let term = |server| lab.status(server).map(|it| it.term);
+    for next in servers.into_iter().cycle().skip(1).take(6) {
+        // With a slow disk, it has the last entry only if the leader stops proposing.
+        lab.world(|world| world.set_sync_time(next, Duration::from_millis(5)));
+        let (began, before) = (lab.now(), term(next));
+        expect_done(&lab, next, Wish::Lead(next)).await?;
+        let time = lab.now().since(began);
+        ensure!(
+            term(next) == before.map(Term::next) && time < Duration::from_secs(1),
+            "hand-over",
+            "{next} leads only after {time:?}, and the term went from {before:?} to {:?}",
+            term(next)
+        );
+        lab.world(|world| world.set_sync_time(next, Duration::ZERO));
+    }
+    end(&lab).await
+}
