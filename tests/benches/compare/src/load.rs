@@ -1,11 +1,12 @@
 //! Two kinds of load: as fast as the answers come, or at fixed times.
 
 use crate::client::{Client, Operation};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::error::Error;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 use tokio::task::{JoinSet, spawn_local};
+use tokio::time::{sleep, timeout};
 
 /// The keys are 0 to this. [`fill`] writes all of them.
 const KEYS: u64 = 10_000;
@@ -15,6 +16,9 @@ const INTERVAL: Duration = Duration::from_millis(5);
 
 /// How long an outage is watched after the leader was killed.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(6);
+
+/// During a change, a client repeats a put after this time. etcd drops some, and says so only after 7 s.
+const PUT_LIMIT: Duration = Duration::from_secs(1);
 
 /// What each client of a closed loop does, again and again.
 #[derive(Clone, Copy)]
@@ -95,6 +99,38 @@ pub async fn closed_loop(
     let total = start.elapsed();
     sorted.sort_unstable();
     Ok(Latencies { sorted, total })
+}
+
+/// Returns the longest time that one of 16 clients needs for a put, from half a second before an event to half a second after it.
+pub async fn longest_wait(
+    port: u16,
+    is_grpc: bool,
+    event: impl Future<Output = Result<(), Box<dyn Error>>>,
+) -> Result<Duration, Box<dyn Error>> {
+    let (is_over, mut tasks) = (Rc::new(Cell::new(false)), JoinSet::new());
+    for key in 0..16 {
+        let (mut client, is_over) = (Client::connect(port, is_grpc).await?, Rc::clone(&is_over));
+        tasks.spawn_local(async move {
+            let mut longest = Duration::ZERO;
+            while !is_over.get() {
+                let sent = Instant::now();
+                while !matches!(
+                    timeout(PUT_LIMIT, client.call(Operation::Put, &[key])).await,
+                    Ok(Ok(()))
+                ) {
+                    client = Client::connect(port, is_grpc).await?;
+                }
+                longest = longest.max(sent.elapsed());
+            }
+            Ok::<_, Box<dyn Error>>(longest)
+        });
+    }
+    sleep(Duration::from_millis(500)).await;
+    event.await?;
+    sleep(Duration::from_millis(500)).await;
+    is_over.set(true);
+    let waits = timeout(OUTAGE_LIMIT, tasks.join_all()).await?;
+    waits.into_iter().try_fold(Duration::ZERO, |longest, wait| Ok(longest.max(wait?)))
 }
 
 /// Sends puts to the given servers at fixed times, whether or not earlier ones are answered. Calls

@@ -1,5 +1,6 @@
 //! Compares kvraft with etcd and Redis on this machine. `tests/benches/compare/run` starts it.
 
+mod changes;
 mod client;
 mod load;
 mod servers;
@@ -16,8 +17,9 @@ use tokio::signal::unix::{SignalKind, signal};
 const HELP: &str = "\
 Compares kvraft with etcd and Redis on this machine, and prints Markdown tables.
 
-  --seconds N    how long to measure each row (default 8)
+  --seconds N    how long to measure each row (default 8); 0 leaves the rows out
   --kills N      how often to kill the leader (default 7)
+  --changes N    how often to move, replace and stop it (default 0); needs etcdctl beside etcd
   --kvraft PATH  the programs, if they are elsewhere; without etcd or redis-server, the
   --etcd PATH    comparison goes on with the others
   --redis PATH";
@@ -28,6 +30,7 @@ const GRACE: Duration = Duration::from_secs(30);
 struct Options {
     time: Duration,
     kills: usize,
+    changes: u16,
     programs: Vec<(Kind, PathBuf)>,
 }
 
@@ -72,7 +75,7 @@ async fn main() -> ExitCode {
 
 /// Returns `None` if the user asks for help.
 fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Option<Options>, String> {
-    let (mut seconds, mut kills) = (8, 7);
+    let (mut seconds, mut kills, mut changes) = (8, 7, 0);
     let mut programs = [
         (Kind::Kvraft, PathBuf::from("kvraft")),
         (Kind::Etcd, PathBuf::from("etcd")),
@@ -87,6 +90,7 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Option<Options>,
         match name.as_str() {
             "--seconds" => seconds = number()?,
             "--kills" => kills = number()?,
+            "--changes" => changes = number()?,
             "--kvraft" => programs[0].1 = value.into(),
             "--etcd" => programs[1].1 = value.into(),
             "--redis" => programs[2].1 = value.into(),
@@ -94,14 +98,14 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Option<Options>,
         }
     }
     let time = Duration::from_secs(seconds.into());
-    Ok(Some(Options { time, kills: kills.into(), programs: programs.into() }))
+    Ok(Some(Options { time, kills: kills.into(), changes, programs: programs.into() }))
 }
 
 /// Measures all servers in turn, and prints the results. Returns whether none has failed. A program
 /// that isn't installed is no failure, except for kvraft.
 async fn compare(options: &Options) -> bool {
     let (mut rows, mut outages, mut versions) = (Vec::new(), Vec::new(), Vec::new());
-    let mut is_complete = true;
+    let (mut waits, mut is_complete) = (Vec::new(), true);
     for (kind, program) in &options.programs {
         let (name, program) = (kind.name(), find(program));
         let Some((program, version)) = program else {
@@ -114,9 +118,14 @@ async fn compare(options: &Options) -> bool {
         };
         versions.push(version);
         let result = async {
-            measure_loads(*kind, &program, options.time, &mut rows).await?;
+            if !options.time.is_zero() {
+                measure_loads(*kind, &program, options.time, &mut rows).await?;
+            }
             if *kind != Kind::Redis && options.kills > 0 {
-                outages.push((name, measure_outages(*kind, &program, options.kills).await?));
+                outages.push((name.into(), measure_outages(*kind, &program, options.kills).await?));
+            }
+            if *kind != Kind::Redis && options.changes > 0 {
+                waits.extend(measure_changes(*kind, &program, options.changes).await?);
             }
             Ok::<_, Box<dyn Error>>(())
         };
@@ -126,7 +135,8 @@ async fn compare(options: &Options) -> bool {
         }
     }
     print_rows(rows);
-    print_outages(&outages);
+    print_times("without service after `kill -9` of the leader", outages);
+    print_times("longest wait of 16 writing clients", waits);
     println!("\nVersions: {}.", versions.join("; "));
     is_complete
 }
@@ -175,7 +185,7 @@ async fn measure_loads(
     Ok(())
 }
 
-/// Returns how long there was no service after each of several kills, shortest first.
+/// Returns how long there was no service after each of several kills.
 async fn measure_outages(
     kind: Kind,
     program: &Path,
@@ -191,8 +201,22 @@ async fn measure_outages(
         eprintln!("{}: {} ms without service", kind.name(), outage.as_millis());
         outages.push(outage);
     }
-    outages.sort_unstable();
     Ok(outages)
+}
+
+/// Returns the longest waits in several runs, for each event.
+async fn measure_changes(
+    kind: Kind,
+    program: &Path,
+    runs: u16,
+) -> Result<[(String, Vec<Duration>); 4], Box<dyn Error>> {
+    let mut rows = changes::EVENTS.map(|event| (format!("{}, {event}", kind.name()), Vec::new()));
+    for _ in 0..runs {
+        let waits = changes::measure(kind, program).await?;
+        eprintln!("{}: longest waits {waits:.0?}", kind.name());
+        rows.iter_mut().zip(waits).for_each(|(row, wait)| row.1.push(wait));
+    }
+    Ok(rows)
 }
 
 impl Row {
@@ -216,6 +240,9 @@ impl Row {
 }
 
 fn print_rows(mut rows: Vec<Row>) {
+    if rows.is_empty() {
+        return;
+    }
     rows.sort_by_key(|row| (row.load.operation, row.load.pipelined, row.load.clients));
     println!("| operation | clients | server | per second | p50, ms | p99, ms | CPU, µs |");
     println!("|---|---|---|---|---|---|---|");
@@ -224,11 +251,13 @@ fn print_rows(mut rows: Vec<Row>) {
     }
 }
 
-fn print_outages(outages: &[(&str, Vec<Duration>)]) {
-    println!("\n| without service after `kill -9` of the leader | median | longest |");
-    println!("|---|---|---|");
-    for (server, outages) in outages {
-        let (median, longest) = (outages[outages.len() / 2], outages[outages.len() - 1]);
-        println!("| {server} | {} ms | {} ms |", median.as_millis(), longest.as_millis());
+fn print_times(title: &str, rows: Vec<(String, Vec<Duration>)>) {
+    if !rows.is_empty() {
+        println!("\n| {title} | median | longest |\n|---|---|---|");
+    }
+    for (name, mut times) in rows {
+        times.sort_unstable();
+        let (median, longest) = (times[times.len() / 2], times[times.len() - 1]);
+        println!("| {name} | {} ms | {} ms |", median.as_millis(), longest.as_millis());
     }
 }

@@ -30,8 +30,9 @@ impl Kind {
 
     /// Returns the arguments of a server that keeps its data in the current folder.
     fn arguments(self, number: usize, ports: &[u16]) -> Vec<String> {
-        let port = ports[number];
+        let (port, is_added) = (ports[number], number >= 3);
         let text = match self {
+            Self::Kvraft if is_added => "serve --data .".into(),
             Self::Kvraft => {
                 let peers = Vec::from_iter(ports.iter().map(|port| format!("127.0.0.1:{port}")));
                 format!("serve --id {} --peers {} --data .", number + 1, peers.join(","))
@@ -46,8 +47,9 @@ impl Kind {
                     "--name {number} --data-dir data --log-level error \
                      --listen-client-urls {client} --advertise-client-urls {client} \
                      --listen-peer-urls {peer} --initial-advertise-peer-urls {peer} \
-                     --initial-cluster {}",
-                    members.join(",")
+                     --initial-cluster {} --initial-cluster-state {}",
+                    members.join(","),
+                    if is_added { "existing" } else { "new" }
                 )
             }
             // The empty argument after `--save` turns snapshots off.
@@ -70,14 +72,14 @@ impl Kind {
 }
 
 /// The port for other servers is this much higher than the port for clients.
-const PEER: u16 = 10_000;
+pub const PEER: u16 = 10_000;
 
 /// The servers of one kind. They are killed and their data is deleted when this is dropped.
 pub struct Cluster {
     kind: Kind,
     processes: Vec<Child>,
     pub ports: Vec<u16>,
-    folder: PathBuf,
+    pub folder: PathBuf,
 }
 
 impl Cluster {
@@ -86,24 +88,38 @@ impl Cluster {
         let folder = std::env::current_dir()?.join(format!("compare-{}", std::process::id()));
         let ports = free_ports(if kind == Kind::Redis { 1 } else { 3 })?;
         let mut cluster = Self { kind, processes: Vec::new(), ports, folder };
-        for number in 0..cluster.ports.len() {
-            let folder = cluster.folder.join(number.to_string());
-            fs::create_dir_all(&folder)?;
-            let log = File::create(cluster.folder.join(format!("{number}.log")))?;
-            let mut command = Command::new(program);
-            command.args(kind.arguments(number, &cluster.ports)).current_dir(folder);
-            command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-            // SAFETY: between `fork` and `exec`, this makes one system call and allocates nothing.
-            unsafe {
-                command.pre_exec(|| {
-                    // The servers end with this program, even if it is killed.
-                    libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
-                    Ok(())
-                });
-            }
-            cluster.processes.push(command.spawn()?);
+        for _ in 0..cluster.ports.len() {
+            cluster.start_next(program)?;
         }
         Ok(cluster)
+    }
+
+    /// Chooses the port of one more server. Returns its number and that port.
+    pub fn add_port(&mut self) -> Result<(usize, u16), Box<dyn Error>> {
+        let port = free_ports(1)?[0];
+        self.ports.push(port);
+        Ok((self.ports.len() - 1, port))
+    }
+
+    /// Starts the next server that has a port.
+    pub fn start_next(&mut self, program: &Path) -> Result<(), Box<dyn Error>> {
+        let number = self.processes.len();
+        let folder = self.folder.join(number.to_string());
+        fs::create_dir_all(&folder)?;
+        let log = File::create(self.folder.join(format!("{number}.log")))?;
+        let mut command = Command::new(program);
+        command.args(self.kind.arguments(number, &self.ports)).current_dir(folder);
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        // SAFETY: between `fork` and `exec`, this makes one system call and allocates nothing.
+        unsafe {
+            command.pre_exec(|| {
+                // The servers end with this program, even if it is killed.
+                libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
+                Ok(())
+            });
+        }
+        self.processes.push(command.spawn()?);
+        Ok(())
     }
 
     /// Waits until there is a leader, and returns its number.
@@ -135,6 +151,12 @@ impl Cluster {
         });
         // Linux counts in hundredths of a second here.
         Duration::from_millis(10 * ticks.flatten().sum::<u64>())
+    }
+
+    /// Tells a server to stop.
+    pub fn stop(&self, number: usize) {
+        // SAFETY: the call takes no pointers. The id is still that of the child, which hasn't been waited for.
+        unsafe { libc::kill(self.processes[number].id() as i32, libc::SIGTERM) };
     }
 
     /// Kills a server as `kill -9` does.
