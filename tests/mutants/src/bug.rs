@@ -4,6 +4,7 @@
 use crate::AnyError;
 use crate::run::Subject;
 use scenarios::catalogue::nearest;
+use scenarios::fuzz;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -37,6 +38,8 @@ pub struct Bug {
     pub only_reads: bool,
     /// Whether the bug is in code that only a store with groups runs.
     pub only_groups: bool,
+    /// The only system whose random cases reach the bug, if its file names one.
+    pub fuzz: Option<fuzz::Subject>,
 }
 
 /// A `#[test]` that is known to catch a bug.
@@ -44,7 +47,7 @@ pub struct Bug {
 pub struct DirectedTest {
     /// The package that contains the test.
     pub package: String,
-    /// The test program, such as `all` for `raft/tests/all/main.rs`.
+    /// The test program, such as `all` for `raft/tests/all/main.rs`, or `lib` for unit tests.
     pub target: String,
     /// The function with its modules, such as `scripts::figure_7_a`.
     pub name: String,
@@ -138,6 +141,12 @@ impl Bug {
         let mut required = |key| values.remove(key).ok_or(format!("`{key}` is missing"));
         let (title, breaks, _source) =
             (required("title")?, required("breaks")?, required("source")?);
+        let system = |name| {
+            fuzz::Subject::all()
+                .find(|it| it.name() == name)
+                .ok_or(format!("no system is called `{name}`"))
+        };
+        let fuzz = values.remove("fuzz").map(system).transpose()?;
         let list = |text: Option<String>| -> Vec<String> {
             text.iter().flat_map(|text| text.split(',')).map(|it| it.trim().to_string()).collect()
         };
@@ -184,6 +193,7 @@ impl Bug {
             tests,
             equivalent,
             go,
+            fuzz,
             only_reads: files == ["raft/src/read.rs"],
             only_groups: !files.is_empty() && files.iter().all(is_for_groups),
         })
@@ -237,8 +247,14 @@ mod tests {
                 check(catalogue.find(name).is_some(), format!("there is no scenario `{name}`"));
             }
             for test in &bug.tests {
-                let places = ["", "tests"].map(|it| workspace().join(it).join(&test.package));
-                let programs = places.map(|it| it.join("tests").join(&test.target));
+                let places = ["", "tests"]
+                    .map(|it| workspace().join(it).join(test.package.replace('-', "/")));
+                let program = if test.target == "lib" {
+                    "src".into()
+                } else {
+                    format!("tests/{}", test.target)
+                };
+                let programs = places.map(|it| it.join(&program));
                 let read = |path: PathBuf| sources(&path.with_extension("rs")) + &sources(&path);
                 let text = programs.map(read).concat();
                 let function = test.name.rsplit("::").next().unwrap();

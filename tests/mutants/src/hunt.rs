@@ -210,8 +210,8 @@ impl Hunt {
         let server = (lowest(bug) <= 1).then_some(fuzz::Subject::Server);
         let groups = reaches_groups(bug).then_some(fuzz::Subject::Groups);
         let mut subjects: Vec<_> = labs.chain(server).chain(groups).map(Subject::Fuzz).collect();
-        if bug.only_groups {
-            subjects = vec![Subject::Fuzz(fuzz::Subject::Groups)];
+        if let Some(only) = bug.fuzz.or(bug.only_groups.then_some(fuzz::Subject::Groups)) {
+            subjects = vec![Subject::Fuzz(only)];
         }
         if is_in_kvsrv(bug) {
             subjects.extend(fuzz::Topic::all().map(|it| Subject::Fuzz(fuzz::Subject::Kvsrv(it))));

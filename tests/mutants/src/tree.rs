@@ -88,7 +88,9 @@ impl Tree {
 
     /// Returns whether a test passes.
     pub fn passes(&self, test: &DirectedTest, limits: Limits) -> Result<bool, AnyError> {
-        let words = ["test", "--package", &test.package, "--test", &test.target];
+        let target =
+            if test.target == "lib" { "--lib".into() } else { format!("--test={}", test.target) };
+        let words = ["test", "--package", &test.package, &target];
         let output = self.cargo(&words).arg("--no-run").output()?;
         if !output.status.success() {
             return Err(String::from_utf8_lossy(&output.stderr).into());
