@@ -30,7 +30,7 @@ pub struct Add {
     address: Option<String>,
     /// A new or empty folder for its data
     folder: Option<PathBuf>,
-    /// The data of the cluster on this machine
+    /// The data of the cluster on this machine. It names the servers, in place of --cluster
     #[arg(long, value_name = "FOLDER", default_value = DEFAULT_DATA, conflicts_with = "address")]
     data: PathBuf,
     /// Remove this server, alive or dead, when the new one has caught up. A server at the same address is replaced in any case
@@ -90,11 +90,12 @@ pub fn add(Add { address, folder, data, replaces, cluster }: &Add) -> Result<(),
         print_line!("The running 'kvraft' starts it.")?;
     } else {
         print_line!(
-            "Start it with 'kvraft serve --data {folder}{access}' and your other options, unless 'kvraft' without a command runs the folders beside it. No server needs --id and --peers any more."
+            "Start it with 'kvraft serve --data {folder}{access}' and your other options. (A cluster that 'kvraft' runs on one machine starts it for you.)\n\
+             No server needs --id and --peers any more."
         )?;
     }
     print_line!(
-        "It takes its place by itself: 'kvraft status --wait 10m {address}{access}' ends then."
+        "It votes as soon as it has caught up: 'kvraft status --wait 10m {address}{access}' ends then."
     )
 }
 

@@ -52,6 +52,10 @@ fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
         "write its address as",
     );
     fails(&format!("status --wait 1s {}", machine.address(1)), "not all servers are up");
+    succeeds(
+        &format!("status {}", machine.address(1)),
+        &format!("\n3       {}", machine.address(3)),
+    );
     let fourth = serve(&machine, 4, &[]);
     settle(&machine, 4);
 

@@ -1,7 +1,7 @@
 //! What `kvraft status` says of a list of servers that has changed.
 
 use super::{Missing, infos};
-use crate::client::{Info, State, role};
+use crate::client::{Info, State, number, role};
 use std::collections::BTreeSet;
 
 pub fn has_changed(info: &Info) -> bool {
@@ -27,6 +27,15 @@ fn pairs<'a>(
 
 fn has_answered(states: &[State], id: &str) -> bool {
     infos(states).any(|info| info.get("server_id").is_some_and(|it| it == id))
+}
+
+/// Returns the number of a server that was asked, if the list has changed. The others know that of a dead one.
+pub fn id_of((server, info): &State, states: &[State]) -> Option<u64> {
+    if let Ok(info) = info {
+        return number(info, "server_id").filter(|_| has_changed(info));
+    }
+    let latest = infos(states).max_by_key(|it| number(it, "commit_index"))?;
+    pairs(latest, "members", ',').find(|it| it.1 == server)?.0.parse().ok()
 }
 
 /// Returns the addresses of the members that haven't been asked.

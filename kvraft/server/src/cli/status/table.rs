@@ -1,6 +1,6 @@
 //! The servers in `kvraft status`.
 
-use super::members::has_changed;
+use super::members::id_of;
 use crate::client::{Info, State, number, role};
 use crate::output::print_line;
 use serde::Serialize;
@@ -9,9 +9,9 @@ use serde::Serialize;
 pub fn rows(group: Option<u32>, states: &[State]) -> impl Iterator<Item = Row<'_>> {
     let commits = states.iter().filter_map(|(_, info)| number(info.as_ref().ok()?, "commit_index"));
     let commit = commits.max().unwrap_or_default();
-    states.iter().map(move |(server, info)| {
+    states.iter().map(move |state @ (server, info)| {
         let figures = info.as_ref().ok().map(|info| Figures::new(info, commit));
-        Row { group, server, error: info.as_ref().err(), figures }
+        Row { group, server_id: id_of(state, states), server, error: info.as_ref().err(), figures }
     })
 }
 
@@ -20,6 +20,9 @@ pub fn rows(group: Option<u32>, states: &[State]) -> impl Iterator<Item = Row<'_
 pub struct Row<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     group: Option<u32>,
+    /// Until the list changes, the numbers are the places in `--peers`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    server_id: Option<u64>,
     server: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<&'a String>,
@@ -30,9 +33,6 @@ pub struct Row<'a> {
 /// The figures of a server. Those that `INFO` has too keep their names.
 #[derive(Serialize)]
 struct Figures<'a> {
-    /// Until the list changes, the numbers are the places in `--peers`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    server_id: Option<u64>,
     role: &'static str,
     term: u64,
     commit_index: u64,
@@ -50,7 +50,6 @@ impl<'a> Figures<'a> {
         let field = |key: &str| number(info, key).unwrap_or_default();
         let applied_index = field("applied_index");
         Self {
-            server_id: number(info, "server_id").filter(|_| has_changed(info)),
             role: role(info),
             term: field("term"),
             commit_index: field("commit_index"),
@@ -65,14 +64,14 @@ impl<'a> Figures<'a> {
 
 pub fn print(rows: &[Row<'_>]) -> Result<(), String> {
     let group = if rows.iter().any(|it| it.group.is_some()) { "group  " } else { "" };
-    let id = |row: &Row<'_>| Some(row.figures.as_ref()?.server_id?.to_string());
-    let title = if rows.iter().any(|it| id(it).is_some()) { "number  " } else { "" };
+    let title = if rows.iter().any(|it| it.server_id.is_some()) { "number  " } else { "" };
     print_line!(
         "{group}{title}server                 role       term    committed      applied      lag       data        log  version"
     )?;
-    for row @ Row { group, server, error, figures } in rows {
+    for Row { group, server_id, server, error, figures } in rows {
         let group = group.map(|number| format!("{number:<7}")).unwrap_or_default();
-        let id = format!("{:1$}", id(row).unwrap_or_default(), title.len());
+        let id =
+            format!("{:1$}", server_id.map(|it| it.to_string()).unwrap_or_default(), title.len());
         let Some(it) = figures else {
             print_line!("{group}{id}{server:<22} {}", error.map_or("", String::as_str))?;
             continue;
