@@ -83,7 +83,9 @@ impl ListMonitor {
         }
         if status.is_leader {
             if before.is_none_or(|(_, it)| !it.is_leader) {
-                self.check_election(id, status.term, latest)?;
+                // A single voter can win and change the list before one sync.
+                let earlier = lists.iter().rfind(|it| id_at(it.0).term < status.term);
+                self.check_election(id, status.term, &earlier.unwrap_or(&lists[0]).1)?;
             }
             check_leader(id, status, open, &id_at)?;
         }

@@ -168,7 +168,7 @@ pub(super) const MEMBERS: &[Event] = events! {
     200: "hands over" "a leader lets another server lead";
     200: "fetches snapshot" "a server gets a snapshot in parts from another one";
     200: "lost part" "a server's snapshot is damaged, so it asks another one for its state";
-    OPTIONAL: "lost the majority" "a voter is removed just after another has died, so only safety is checked";
+    OPTIONAL: "lost the majority" "the voters change just after a server has died, so only safety is checked";
     OPTIONAL: "history not decided" "the check of a pair of keys takes too long, and ends without a result";
 };
 

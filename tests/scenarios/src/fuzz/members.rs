@@ -173,11 +173,11 @@ impl Operator {
         lists.all(|list| list.is_majority(&|id| id != server))
     }
 
-    /// Returns a member that has no disk, or can't get its vote back.
-    fn dead_member(&self) -> Option<NodeId> {
+    /// Returns the members that have no disk, or can't get their votes back.
+    fn dead_members(&self) -> Vec<NodeId> {
         let simulation = self.lab.simulation();
         let is_dead = |it: &NodeId| !simulation.world().node(*it).is_some_and(may_vote);
-        self.lab.list().servers.iter().map(|it| it.id).find(is_dead)
+        self.lab.list().servers.iter().map(|it| it.id).filter(is_dead).collect()
     }
 
     /// Ends the faults, and removes the dead. All other changes must end by themselves.
@@ -190,14 +190,14 @@ impl Operator {
         lab.sleep(case.network.late_delay.end).await;
         let end = lab.now() + case.recovery_limit();
         while !self.is_settled() {
-            let (list, dead) = (lab.list(), self.dead_member());
+            let (list, dead) = (lab.list(), self.dead_members());
             // A leader takes a server for alive until a second after its last reply, which the network may have held back.
-            if dead.is_some_and(|it| !self.can_do_without(it)) {
+            if dead.iter().any(|it| !self.can_do_without(*it)) {
                 lab.count("lost the majority");
                 return Ok(());
             }
             let (at, mut verdict) = (lab.rng(|rng| pick(rng, &list.servers).id), None);
-            if let Some(dead) = dead {
+            if let Some(&dead) = dead.first() {
                 verdict = lab.wish(at, &Wish::Remove(dead), 400).await;
             }
             ensure!(
@@ -226,6 +226,6 @@ impl Operator {
                 && old.is_none_or(|it| list.has_removed(it))
                 && self.lab.list_of(member.id).map_or(0, |it| it.version) == list.version
         };
-        self.dead_member().is_none() && list.servers.iter().all(has_place)
+        self.dead_members().is_empty() && list.servers.iter().all(has_place)
     }
 }

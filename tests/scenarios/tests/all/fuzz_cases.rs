@@ -54,7 +54,7 @@ fn cases_that_change_the_servers_are_deterministic_and_pass() {
     let catalogue = Catalogue::reference();
     let promotions =
         |seed| run_twice(&catalogue, Subject::Members, seed).get("promoted a learner").copied();
-    assert!((0..40).filter_map(promotions).sum::<u64>() > 40);
+    assert!((0..100).filter_map(promotions).sum::<u64>() > 100);
 }
 
 #[test]

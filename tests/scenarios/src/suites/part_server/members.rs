@@ -130,7 +130,7 @@ pub async fn one_to_five_server(lab: GatewayLab) -> Outcome {
     let new = expect_done(&lab, single, addition(&lab, None)).await?;
     lab.start_new(new)?;
     lab.world(|world| world.set_disk_full(new, true));
-    lab.world(|world| world.set_sync_time(single, Duration::from_millis(5)));
+    lab.world(|world| world.set_sync_time(single, Duration::from_millis(30)));
     for _ in 0..4 {
         lab.sleep_ms(1_500).await;
         send_commands(&lab, 20);
@@ -139,7 +139,7 @@ pub async fn one_to_five_server(lab: GatewayLab) -> Outcome {
         lab.poll(1, 500, || lab.simulation().world().is_syncing(single) && leaves_early()).await;
         restart(&lab, single);
     }
-    lab.world(|world| world.set_disk_full(new, false));
+    lab.end_faults(Network::reliable());
     expect_voter(&lab, new, None).await?;
     for _ in 0..3 {
         add(&lab, new, None).await?;
