@@ -17,7 +17,7 @@ const INTERVAL: Duration = Duration::from_millis(5);
 /// How long an outage is watched after the leader was killed.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(6);
 
-/// During a change, a client repeats a put after this time. etcd drops some, and says so only after 7 s.
+/// During a change, a client repeats a put after this time. etcd leaves some unanswered while its leader changes.
 const PUT_LIMIT: Duration = Duration::from_secs(1);
 
 /// What each client of a closed loop does, again and again.
