@@ -65,7 +65,7 @@ impl Raft {
         self.node.leader.filter(|it| *it == self.node.me || !self.node.leader_lost)
     }
 
-    /// Lets this leader take all followers for up to date. A search without clocks then makes each change that a leader may make.
+    /// Marks all followers as keeping up. The exhaustive search needs this, because it has no clock.
     #[doc(hidden)]
     pub fn assume_all_keep_up(&mut self, now: Instant) {
         self.node.timers.paces = vec![Pace::current(now); self.node.peers.len()];

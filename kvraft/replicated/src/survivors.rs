@@ -124,16 +124,18 @@ pub fn backup_folders<S: Service>(
     folders: &[impl AsRef<Path>],
     service: S,
 ) -> Result<bool, String> {
-    save_cluster(file, &mut LatestFolder::of_each_cluster(folders, false)?, service)
+    save_cluster(file, folders, service, false)
 }
 
 /// Makes the backup of a cluster that is on its own. Returns whether its folders are a majority.
 pub(crate) fn save_cluster<S: Service>(
     file: &Path,
-    clusters: &mut [LatestFolder],
+    folders: &[impl AsRef<Path>],
     service: S,
+    is_machine: bool,
 ) -> Result<bool, String> {
-    create_backup(file, |file| match clusters {
+    let mut clusters = LatestFolder::of_each_cluster(folders, is_machine)?;
+    create_backup(file, |file| match &mut clusters[..] {
         [] => Err("name a folder".into()),
         [latest] => {
             let state = latest.state(service)?;

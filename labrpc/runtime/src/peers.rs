@@ -211,7 +211,7 @@ impl Peers {
 
     /// Forgets the servers that aren't members, once they have no connection in either direction.
     pub fn drop_strangers(&mut self, is_greeting: impl Fn(usize) -> bool) {
-        // This server is a member, and has connections only for the others.
+        // Each other member has an entry, so none of these few is a stranger's.
         if self.outgoing.len() < self.members.len() {
             return;
         }

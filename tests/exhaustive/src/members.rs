@@ -168,7 +168,7 @@ fn prepare(bounds: &Bounds, founders: &[NodeId]) -> Outcome<Vec<Step<Clockless>>
         [Edit::Promote(founders[0])].into_iter().chain((0..bounds.learners).map(|_| Edit::Add));
     let changes = (b'b'..).zip(edits).map(|(command, edit)| Event::Change(command, edit));
     let events = [Event::Timeout, Event::Propose(b'a')].into_iter().chain(changes);
-    // The last heartbeat tells all of the last commit.
+    // The last heartbeat carries the commit index to all servers.
     for event in events.chain([Event::Timeout]) {
         let mut queue = VecDeque::from([(founders[0], event)]);
         while let Some((from, event)) = queue.pop_front() {

@@ -10,7 +10,7 @@ use crate::backup::{cannot_restore, fill, prepare_journal_to_rejoin};
 use crate::calls::TIMEOUT;
 use crate::options::Options;
 use crate::prepared::{Prepared, mark_for_machine};
-use crate::survivors::{LatestFolder, save_cluster};
+use crate::survivors::save_cluster;
 use runtime::{Identity, JournalOptions, fill_new_folder};
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
@@ -188,9 +188,7 @@ pub fn backup_folders<M: Machine>(
     initial: M,
 ) -> Result<bool, ServerError> {
     let service = MachineService::new(initial).map_err(ServerError)?;
-    LatestFolder::of_each_cluster(folders, true)
-        .and_then(|mut clusters| save_cluster(backup.as_ref(), &mut clusters, service))
-        .map_err(ServerError)
+    save_cluster(backup.as_ref(), folders, service, true).map_err(ServerError)
 }
 
 /// Prepares an empty folder for a server that has lost its own, as `kvraft rejoin` does. Then start the server while all

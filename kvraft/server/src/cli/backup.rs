@@ -35,7 +35,7 @@ const STEPS_DOWN: Duration = Duration::from_secs(2);
 pub struct Backup {
     /// The file to write. It must not exist
     file: PathBuf,
-    /// Read the folders of stopped servers instead, as when a majority is gone for good. Name all that are left, of all groups, or one such as kvraft-data that has them
+    /// Read the folders of stopped servers instead, as when a majority is gone for good. Name the remaining folders of all groups, or their parent, such as kvraft-data
     #[arg(long, value_name = "FOLDER", num_args = 1.., conflicts_with = "named")]
     folder: Vec<PathBuf>,
     #[command(flatten)]

@@ -105,6 +105,9 @@ pub fn run(arguments: &Local) -> Result<(), String> {
         Ok(plan) => drop(plan.as_ref().map(print_plan)),
         Err(why) => return stop_all(servers).and(Err(why)),
     }
+    for server in &mut servers {
+        server.id = id_in(&server.folder);
+    }
     for server in servers.iter().filter(|_| groups.len() == 1) {
         print_server(server, if Some(server.number) == leader { "  leader" } else { "" });
     }
@@ -124,10 +127,6 @@ fn supervise(
     servers: &mut Vec<Server>,
     stop: &mpsc::Receiver<()>,
 ) -> Result<(), String> {
-    let id_in = |folder: &Path| Identity::read(folder).map(|it| it.me);
-    for server in servers.iter_mut() {
-        server.id = id_in(&server.folder);
-    }
     while stop.recv_timeout(Duration::from_millis(500)).is_err() {
         for server in servers.iter_mut() {
             restart_if_killed(server, arguments.record)?;
@@ -156,8 +155,12 @@ fn supervise(
     Ok(())
 }
 
-fn print_server(Server { number, address, process, folder, .. }: &Server, role: &str) {
-    let number = Identity::read(folder).map_or(*number, |it| usize::from(it.me) + 1);
+fn id_in(folder: &Path) -> Option<u16> {
+    Identity::read(folder).map(|it| it.me)
+}
+
+fn print_server(Server { number, address, process, id, .. }: &Server, role: &str) {
+    let number = id.map_or(*number, |id| usize::from(id) + 1);
     let _ = print_line!("server {number}  {address}  pid {}{role}", process.id());
 }
 

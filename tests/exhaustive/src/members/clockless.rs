@@ -1,9 +1,9 @@
 //! A Raft that can change its servers, and whose steps don't depend on the time.
 //!
-//! Three rules read the clock. Each only keeps a server from a step, so the search leaves them out, and tries more than can happen:
+//! Three rules read the clock. The search leaves them out:
 //!
 //! - Every pre-vote is granted. So a server can stand at any time, as it does in a hand-over.
-//! - A leader never steps down for lack of replies. A crash has that effect.
+//! - A leader never steps down for lack of replies. With `--crashes`, a restart has that effect.
 //! - All followers count as keeping up.
 
 use labrpc::{Context, Instant, NodeId, Persister};

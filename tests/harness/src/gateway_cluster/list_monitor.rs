@@ -24,7 +24,7 @@ pub struct ListMonitor {
     votes: LiteMap<(Term, NodeId), NodeId>,
     /// Each server's latest list.
     latest: LiteMap<NodeId, Members>,
-    /// The latest entry that each server has ever had. It also says something of one that is down.
+    /// The latest entry that each server has ever had. The monitor can't see the log of a server that is down.
     reached: LiteMap<NodeId, LogId>,
     pub events: EventCounts,
 }

@@ -210,7 +210,7 @@ impl Operator {
             lab.sleep_ms(50).await;
         }
         let voters = voters(lab);
-        // Removed servers that go on running must do no harm.
+        // Half of the removed servers go on running, and must do no harm.
         for server in running.into_iter().filter(|it| !voters.contains(it) && lab.chance(1, 2)) {
             lab.world(|world| world.lose_disk(server));
         }

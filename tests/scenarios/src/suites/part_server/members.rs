@@ -1,6 +1,6 @@
 //! Servers that come and go.
 
-use super::{discard_entries, leader_first, lose_disk, may_vote, recover_servers};
+use super::{discard_entries, leader_first, lose_disk, may_vote, recover};
 use harness::gateway_cluster::{GatewayLab, Workload};
 use harness::{Outcome, ensure, fail};
 use kvraft::rsm::{Verdict, Wish};
@@ -8,10 +8,10 @@ use labrpc::{CrashPoint, Network, NodeId};
 use raft::Term;
 use std::time::Duration;
 
-/// How long a change may take that is possible, in milliseconds.
+/// The time limit of a change, in milliseconds.
 const LIMIT_MS: u64 = 20_000;
 
-/// How long a change is tried that must not happen.
+/// How long a script tries a forbidden change.
 const TRIAL_MS: u64 = 1_500;
 
 /// The property that a change violates if the cluster could not serve after it.
@@ -38,7 +38,7 @@ async fn end(lab: &GatewayLab) -> Outcome {
         lab.world(|world| world.lose_disk(server));
     }
     send_commands(lab, usize::MAX);
-    recover_servers(lab, &voters).await
+    recover(lab).await
 }
 
 pub(crate) fn voters(lab: &GatewayLab) -> Vec<NodeId> {
@@ -134,9 +134,9 @@ pub async fn one_to_five_server(lab: GatewayLab) -> Outcome {
     for _ in 0..4 {
         lab.sleep_ms(1_500).await;
         send_commands(&lab, 20);
-        let leaves_early =
+        let has_arrived =
             || lab.status(new).map(|it| it.last) == lab.status(single).map(|it| it.last);
-        lab.poll(1, 500, || lab.simulation().world().is_syncing(single) && leaves_early()).await;
+        lab.poll(1, 500, || lab.simulation().world().is_syncing(single) && has_arrived()).await;
         restart(&lab, single);
     }
     lab.end_faults(Network::reliable());
@@ -296,22 +296,30 @@ pub async fn outdated_voter_server(lab: GatewayLab) -> Outcome {
     end(&lab).await
 }
 
+async fn expect_hand_over(lab: &GatewayLab, next: NodeId, limit: Duration) -> Outcome {
+    let term = || lab.status(next).map(|it| it.term);
+    let (began, before) = (lab.now(), term());
+    expect_done(lab, next, Wish::Lead(next)).await?;
+    let time = lab.now().since(began);
+    ensure!(
+        term() == before.map(Term::next) && time <= limit,
+        "hand-over",
+        "{next} leads only after {time:?}, and the term went from {before:?} to {:?}",
+        term()
+    );
+    Ok(())
+}
+
 pub async fn hand_overs_server(lab: GatewayLab) -> Outcome {
-    let servers = begin(&lab).await;
+    let turns = begin(&lab).await.into_iter().cycle().skip(1).take(6);
+    for next in turns.clone() {
+        expect_hand_over(&lab, next, Duration::from_millis(200)).await?;
+    }
     send_commands(&lab, usize::MAX);
-    let term = |server| lab.status(server).map(|it| it.term);
-    for next in servers.into_iter().cycle().skip(1).take(6) {
+    for next in turns {
         // With a slow disk, it has the last entry only if the leader stops proposing.
         lab.world(|world| world.set_sync_time(next, Duration::from_millis(5)));
-        let (began, before) = (lab.now(), term(next));
-        expect_done(&lab, next, Wish::Lead(next)).await?;
-        let time = lab.now().since(began);
-        ensure!(
-            term(next) == before.map(Term::next) && time < Duration::from_secs(1),
-            "hand-over",
-            "{next} leads only after {time:?}, and the term went from {before:?} to {:?}",
-            term(next)
-        );
+        expect_hand_over(&lab, next, Duration::from_millis(999)).await?;
         lab.world(|world| world.set_sync_time(next, Duration::ZERO));
     }
     end(&lab).await
