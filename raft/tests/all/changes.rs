@@ -350,3 +350,24 @@ fn a_lost_disk_cannot_rejoin_a_changed_cluster() {
     cluster.run(&[0, 1, 2, 3], 3_000);
     assert_eq!(cluster.servers[2].raft.status().term, Term::default());
 }
+
+#[test]
+fn a_learner_applies_nothing_that_a_single_voter_can_lose() {
+    let mut cluster = Cluster::new(1, 0);
+    cluster.run(&[0], 2_000);
+    cluster.change(0, &Change::AddLearner { note: "".into() }).unwrap();
+    cluster.after_step(0);
+    cluster.run(&[0, 1], 500);
+    let Server { raft, driver, .. } = &mut cluster.servers[0];
+    let (disk, durable) = (driver.disk.clone(), raft.status().last.index);
+    raft.propose(&mut driver.cx(), b"").unwrap();
+    while driver.sent.is_empty() {
+        driver.now = driver.now.max(raft.next_wakeup().unwrap());
+        raft.on_wakeup(&mut driver.cx());
+    }
+    cluster.restart(0, Some(disk));
+    let append = cluster.in_flight.pop_front().unwrap();
+    cluster.deliver(append);
+    let learner = &cluster.servers[1];
+    assert_eq!((learner.raft.status().last.index, learner.applied), (durable.next(), durable));
+}
