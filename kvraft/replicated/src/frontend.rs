@@ -168,7 +168,7 @@ impl<C, D> GatewayFrontend<C, D> {
         if self.health.is_removed {
             // Most client libraries try another server only when their connection breaks.
             if session.is_none() && connection.output().is_empty() {
-                connection.output().extend(format!("-ERR {REMOVED}\r\n").bytes());
+                connection.tell(REMOVED);
             }
             return self.with_output.push(client);
         }

@@ -106,6 +106,10 @@ pub trait Protocol<S: Service> {
         self.refuse();
     }
 
+    /// Writes an error that says why the server closes the connection. By default, the client learns nothing.
+    #[doc(hidden)]
+    fn tell(&mut self, _why: &str) {}
+
     /// Returns the bytes for the client. The caller removes those that it has sent.
     fn output(&mut self) -> &mut Vec<u8>;
 

@@ -38,7 +38,7 @@ pub struct Serve {
     /// Addresses of all servers, this one included, in the same order everywhere.
     ///
     /// These are the addresses for clients. The servers reach each other on ports that are higher
-    /// by 10000. Only the first start of a cluster needs them.
+    /// by 10000. Only the first start needs them, also that after 'rejoin' or 'restore'.
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', num_args = 1..)]
     peers: Vec<String>,
     /// Folder for this server's data
@@ -167,9 +167,14 @@ impl Serve {
     fn place(&self) -> Result<(u16, Vec<String>), String> {
         let mut peers = words(&self.peers);
         let Some(own) = Identity::read(&self.data) else {
-            let id = self.id.as_ref().filter(|_| !peers.is_empty()).ok_or_else(|| format!(
-                "{} is no folder of a server, or can't be read. A new cluster needs --id and --peers. For a cluster that exists, mount the \
-                 disk, or prepare the folder with 'kvraft add'", self.data.display()))?;
+            let Some(id) = self.id.as_ref().filter(|_| !peers.is_empty()) else {
+                Identity::check(&self.data)?;
+                return Err(format!(
+                    "{} names no server. The first start needs --id and --peers, also that after 'kvraft rejoin' or 'kvraft \
+                     restore'. For a cluster that exists, mount the disk, or prepare the folder with 'kvraft add'",
+                    self.data.display()
+                ));
+            };
             return Ok((position(id, &peers)?, peers));
         };
         if peers.is_empty() {

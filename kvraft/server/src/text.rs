@@ -203,6 +203,11 @@ impl<S: Service> Protocol<S> for TextProtocol<S> {
         self.answer(&format!("error: {}", CallError::BadOperation));
     }
 
+    fn tell(&mut self, why: &str) {
+        let is_redis = self.redis.is_some();
+        self.answer(&if is_redis { format!("-ERR {why}\r") } else { format!("error: {why}") });
+    }
+
     fn output(&mut self) -> &mut Vec<u8> {
         &mut self.output
     }

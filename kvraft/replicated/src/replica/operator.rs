@@ -74,6 +74,10 @@ impl<S: Service> Protocol<S> for Operator {
         unreachable!("no operation is ever under way")
     }
 
+    fn tell(&mut self, why: &str) {
+        Protocol::<S>::output(self).extend(format!("-ERR {why}\r\n").bytes());
+    }
+
     fn output(&mut self) -> &mut Vec<u8> {
         &mut self.writer.output
     }

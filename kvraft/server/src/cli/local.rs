@@ -34,7 +34,7 @@ pub struct Local {
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     servers: u16,
     /// Port of the first server; the others follow
-    #[arg(long, default_value_t = 7001, value_parser = clap::value_parser!(u16).range(1..=55526))]
+    #[arg(long, default_value_t = folders::DEFAULT_PORT, value_parser = clap::value_parser!(u16).range(1..=55526))]
     port: u16,
     /// Folder for the data of all servers
     #[arg(long, value_name = "FOLDER", default_value = DEFAULT_DATA)]
@@ -63,8 +63,9 @@ pub fn run(arguments: &Local) -> Result<(), String> {
         .map_err(|error| format!("can't handle signals: {error}"))?;
     let ports = arguments.port..arguments.port + arguments.servers * arguments.groups;
     let addresses: Vec<String> = ports.map(|port| format!("127.0.0.1:{port}")).collect();
-    let changed = changed_list(&arguments.data).filter(|_| arguments.groups == 1);
-    let places = changed.clone().unwrap_or_else(|| (1..).zip(addresses.clone()).collect());
+    let changed = folders::list_to_start(arguments)?;
+    let places = changed.clone().unwrap_or_else(|| (1..).zip(addresses).collect());
+    let addresses: Vec<String> = places.iter().map(|it| it.1.clone()).collect();
     let group_size = places.len() / usize::from(arguments.groups);
     // If another cluster used these ports, its servers would be taken for those started here.
     for (_, address) in &places {
@@ -75,7 +76,7 @@ pub fn run(arguments: &Local) -> Result<(), String> {
             )
         })?;
     }
-    let groups: Vec<_> = addresses.chunks(arguments.servers.into()).collect();
+    let groups: Vec<_> = addresses.chunks(group_size).collect();
     let mut servers = Vec::new();
     for (number, address) in places {
         let folder = arguments.data.join(number.to_string());
@@ -127,11 +128,16 @@ fn supervise(
     servers: &mut Vec<Server>,
     stop: &mpsc::Receiver<()>,
 ) -> Result<(), String> {
+    let cluster_of = |server: &Server| Some(Identity::read(&server.folder)?.cluster());
+    let mut clusters: Vec<u64> = servers.iter().filter_map(cluster_of).collect();
+    clusters.dedup();
     while stop.recv_timeout(Duration::from_millis(500)).is_err() {
         for server in servers.iter_mut() {
             restart_if_killed(server, arguments.record)?;
         }
-        for (number, address) in changed_list(&arguments.data).into_iter().flatten() {
+        let all = folders::numbered(&arguments.data);
+        for (number, address) in clusters.iter().filter_map(|it| changed_list(&all, *it)).flatten()
+        {
             let folder = arguments.data.join(number.to_string());
             let id = id_in(&folder);
             let is_known = servers.iter().any(|it| (it.number, it.id) == (number, id));

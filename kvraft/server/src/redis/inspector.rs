@@ -69,6 +69,10 @@ impl<S: Service> Protocol<S> for Inspector {
         unreachable!("no operation is ever under way")
     }
 
+    fn tell(&mut self, why: &str) {
+        Protocol::<S>::output(self).extend(format!("-ERR {why}\r\n").bytes());
+    }
+
     fn output(&mut self) -> &mut Vec<u8> {
         self.0.output()
     }

@@ -108,3 +108,14 @@ fn a_client_can_move_to_another_thread() {
     fn check<T: Send + Sync + std::panic::UnwindSafe>(_: &T) {}
     check(&connect());
 }
+
+#[test]
+fn a_removed_server_answers_in_the_protocol_of_its_client() {
+    for (request, answer) in [("delete a\n", "error: why\n"), ("*1\r\n$4\r\nINFO", "-ERR why\r\n")]
+    {
+        let mut client = connect();
+        client.receive(request.as_bytes());
+        client.tell("why");
+        assert_eq!(output(&mut client), answer);
+    }
+}

@@ -51,7 +51,7 @@ impl Cluster {
     /// Handles the news of a server of this cluster. Returns an error if this one must end.
     pub fn on_news(&mut self, hello: &Hello) -> Result<(), String> {
         match hello.news {
-            Some(_) if self.membership == Membership::None => return Err(self.needs_add()),
+            Some(_) if self.membership == Membership::None => return Err(self.needs_add(hello)),
             _ if hello.membership.id() != self.id() => return Ok(()),
             Some(News::Removed) if !self.standing.is_removed => self.standing.is_removed = true,
             Some(News::OldCopy) => self.standing.is_old_copy = true,
@@ -84,12 +84,19 @@ impl Cluster {
         {
             // If the file stays, the next start ends here again.
             let _ = fs::remove_file(&self.file);
-            return Err(self.needs_add());
+            return Err(self.needs_add(hello));
         }
         Ok(())
     }
 
-    fn needs_add(&self) -> String {
+    fn needs_add(&self, hello: &Hello) -> String {
+        if self.restored.is_some() {
+            return format!(
+                "server {} of an earlier cluster at these addresses still runs, perhaps after it was removed. Stop it, and \
+                 start this server again",
+                u32::from(hello.from) + 1
+            );
+        }
         format!(
             "the cluster exists already and has changed its servers, but the folder of this server is new. If its disk isn't \
              mounted or the folder was moved, put it back at {}. Otherwise, empty it, and prepare it with 'kvraft add'",

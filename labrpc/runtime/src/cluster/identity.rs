@@ -50,6 +50,18 @@ impl Identity {
         Self::parse(&fs::read_to_string(folder.join(FILE)).ok()?).ok()
     }
 
+    /// Returns an error if the folder has the file, but [`read`](Self::read) fails.
+    pub fn check(folder: &Path) -> Result<(), String> {
+        super::check_ready(folder)?;
+        let file = folder.join(FILE);
+        let result = match fs::read_to_string(&file) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(error) => Err(error.to_string()),
+            Ok(text) => Self::parse(&text).map(drop),
+        };
+        result.map_err(|why| format!("can't read {}: {why}", file.display()))
+    }
+
     /// Writes the file durably. The journal must exist.
     pub fn write(&self, folder: &Path) -> io::Result<()> {
         replace_file(&folder.join(FILE), &self.text())

@@ -1,5 +1,6 @@
 //! The numbered folders in which the cluster on this machine keeps its servers.
 
+use super::Local;
 use replicated::{Admin, client_name, host_and_port, server_name};
 use runtime::Identity;
 use std::fs;
@@ -7,6 +8,7 @@ use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 pub const DEFAULT_DATA: &str = "kvraft-data";
+pub const DEFAULT_PORT: u16 = 7001;
 
 /// Returns the folders of servers, in the order of their numbers.
 pub fn numbered(data: &Path) -> Vec<(usize, Identity)> {
@@ -20,15 +22,43 @@ pub fn numbered(data: &Path) -> Vec<(usize, Identity)> {
 }
 
 /// Returns the numbers of the folders whose servers aren't removed, with their addresses, if the cluster's list has changed.
-pub fn changed_list(data: &Path) -> Option<Vec<(usize, String)>> {
-    let mut all = numbered(data);
-    let cluster = all.first()?.1.cluster();
-    all.retain(|it| it.1.cluster() == cluster && !it.1.standing.is_removed);
+pub fn changed_list(all: &[(usize, Identity)], cluster: u64) -> Option<Vec<(usize, String)>> {
+    let all = || all.iter().filter(|it| it.1.cluster() == cluster && !it.1.standing.is_removed);
     let is_replaced =
-        |old: &Identity| all.iter().any(|it| it.1.address() == old.address() && it.1.me > old.me);
+        |old: &Identity| all().any(|it| it.1.address() == old.address() && it.1.me > old.me);
     let places =
-        all.iter().filter(|it| !is_replaced(&it.1)).map(|it| (it.0, client_name(it.1.address())));
-    all.iter().any(|it| it.1.standing.has_list).then(|| places.collect())
+        all().filter(|it| !is_replaced(&it.1)).map(|it| (it.0, client_name(it.1.address())));
+    all().any(|it| it.1.standing.has_list).then(|| places.collect())
+}
+
+/// Returns the [changed list](changed_list) if that decides which servers start. Fails if the options or other folders contradict it.
+pub fn list_to_start(arguments: &Local) -> Result<Option<Vec<(usize, String)>>, String> {
+    let Local { data, groups, servers, port, .. } = arguments;
+    let all = numbered(data);
+    let Some((_, first)) = all.first() else { return Ok(None) };
+    let Some(list) = changed_list(&all, first.cluster()) else { return Ok(None) };
+    let refuse = |why: &str| {
+        Err(format!("the cluster in {} has changed its servers, {why}", data.display()))
+    };
+    if *groups > 1 {
+        let has_grown = list.iter().any(|it| it.0 > usize::from(*servers));
+        return if has_grown { refuse("so --groups needs another --data") } else { Ok(None) };
+    }
+    if *port != DEFAULT_PORT && !client_name(&first.founders[0]).ends_with(&format!(":{port}")) {
+        return refuse("which keep their ports. Leave out --port, or choose another --data");
+    }
+    let mut folders = (1..=first.founders.len()).map(|number| data.join(number.to_string()));
+    let is_prepared = |it: &PathBuf| {
+        Identity::read(it).is_none()
+            && fs::read_dir(it).is_ok_and(|mut files| files.next().is_some())
+    };
+    match folders.find(is_prepared) {
+        Some(folder) => refuse(&format!(
+            "and {} doesn't belong to it. Restore a backup into a new --data, and replace a server with 'kvraft add'",
+            folder.display()
+        )),
+        None => Ok(Some(list)),
+    }
 }
 
 /// Returns whether a server could listen at an address, for clients and for other servers.
@@ -55,4 +85,29 @@ pub fn next_place(data: &Path) -> Result<(Admin, String, PathBuf), String> {
         address,
         data.join(number.saturating_add(1).to_string()),
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kvraft_server::serve::Record;
+
+    #[test]
+    fn a_changed_cluster_refuses_what_contradicts_it() {
+        let data = tempfile::tempdir().unwrap();
+        let [restored, added] = ["1", "4"].map(|it| data.path().join(it));
+        fs::create_dir(&added).unwrap();
+        let founders = (1..4).map(|it| format!("127.0.0.1:1700{it}")).collect();
+        Identity::added(1, founders, 3, "127.0.0.1:17004".into()).write(&added).unwrap();
+        let start = |groups, port| {
+            let (data, record) = (data.path().into(), Record { record: None });
+            list_to_start(&Local { groups, servers: 3, port, data, record })
+        };
+        assert_eq!(start(1, 7001), Ok(Some(vec![(4, "127.0.0.1:7004".into())])));
+        assert!(start(2, 7001).unwrap_err().contains("--groups"));
+        assert!(start(1, 8001).unwrap_err().contains("--port"));
+        fs::create_dir(&restored).unwrap();
+        fs::write(restored.join("restored"), "").unwrap();
+        assert!(start(1, 7001).unwrap_err().contains("doesn't belong"));
+    }
 }

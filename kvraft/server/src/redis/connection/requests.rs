@@ -368,6 +368,10 @@ impl Protocol<Store> for Connection {
         self.batch.once
     }
 
+    fn tell(&mut self, why: &str) {
+        self.writer.error(&format!("ERR {why}"));
+    }
+
     fn output(&mut self) -> &mut Vec<u8> {
         &mut self.writer.output
     }
