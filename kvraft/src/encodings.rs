@@ -9,6 +9,10 @@
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`Control`] | a part of the set `u64::MAX - 1` |
 //! | a [`Wish`] among the recorded calls of a gateway | the variant after the last of `GatewayCall` |
+//! | [`RoundResults`] among them | the variant after that |
+//! | a part or a state with collections; memory with an urgent commit | [`NO_NUMBER`] comes first |
+//! | `Response::WRONG_TYPE` | an empty page of keys that isn't the last one |
+//! | `Response::NEEDS_SCRIPT` | `Response::Stored`, which neither a `Call` nor a `When` gets otherwise |
 //! | [`SessionId::OWN`] | client 0, since `u64::MAX` |
 //! | `NoAnswer::UNDECODABLE` | `Superseded`, which the latest operation of a session never is |
 //! | `Response::UNANSWERED` | `Failure::Nested` |
@@ -18,7 +22,11 @@
 //! | `Receipt` | `Response::Stored` or `Response::Value` |
 //! | `Walked` | `Response::All` with two responses |
 
-use crate::rsm::{ClientId, Control, NoAnswer, Notice, PartMessage, PeerMessage, SessionId, Wish};
+use crate::rsm::{
+    ClientId, Control, NoAnswer, Notice, PartMessage, PeerMessage, RoundResults, SessionId, Wish,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 /// The set of the parts that contain a [`Notice`]. Earlier versions ignore parts that they haven't asked for.
 const NOTICES: u64 = u64::MAX;
@@ -30,6 +38,22 @@ const FROM_LEADER: u32 = 1;
 const CONTROLS: u64 = u64::MAX - 1;
 
 const WISH_CALL: u8 = 6;
+const ROUND_CALL: u8 = 7;
+
+/// No encoded length and no number of more than eight bits begins with this byte.
+pub(crate) const NO_NUMBER: u8 = 255;
+
+impl<O: Serialize + DeserializeOwned, T: Serialize + DeserializeOwned> RoundResults<O, T> {
+    pub(crate) fn write_call(&self, calls: &mut Vec<u8>) {
+        calls.push(ROUND_CALL);
+        labgob::encode_into(self, calls);
+    }
+
+    /// Returns the first call and the rest, if it ends a round.
+    pub(crate) fn read_call(calls: &[u8]) -> Option<(Self, &[u8])> {
+        labgob::decode_prefix(calls.strip_prefix(&[ROUND_CALL])?).ok()
+    }
+}
 
 impl Wish {
     #[inline]
@@ -96,6 +120,13 @@ mod store {
     impl Response {
         /// The response to a command that no group has answered. It may have been done, or may still be done.
         pub(crate) const UNANSWERED: Self = Self::Failed(Failure::Nested);
+
+        /// The response to a command for strings whose key has a hash, a list or another collection. Nothing has changed.
+        pub const WRONG_TYPE: Self = Self::Keys { keys: Vec::new(), is_last: false };
+
+        /// The response to a call or a transaction that hasn't run, because the leader lacks the text of a script.
+        #[doc(hidden)]
+        pub const NEEDS_SCRIPT: Self = Self::Stored;
     }
 
     impl GroupOp {

@@ -217,6 +217,7 @@ pub use session::{Lookup, Sessions};
 pub use time::{ClusterClock, Stamp};
 #[doc(hidden)]
 pub use {
+    server::{Round, RoundResults},
     survivor::Survivor,
     wish::{Newcomer, Verdict, Wish, is_same_address},
 };

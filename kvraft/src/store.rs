@@ -24,14 +24,20 @@
 //! can change meanwhile: the store keeps each old value until its part has been made
 //! (`values/frozen.rs`).
 
+#[doc(hidden)]
+pub mod calls;
 mod command;
 pub mod group;
 mod properties;
 mod response;
+mod rows;
 mod values;
 
+use crate::encodings::NO_NUMBER;
 use crate::rsm::{Outcome, Service, Sessions, Stamp};
+use calls::Driver;
 use group::{GroupOp, Stage, UNANSWERED};
+use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use values::{Head, Room};
@@ -76,7 +82,8 @@ pub const OVERHEAD: usize = 64;
 
 /// The state of one replica of the store.
 ///
-/// [`save`](Service::save) encodes all of it. `labgob::encode` leaves out when keys expire, which are watched, and the [groups](group).
+/// [`save`](Service::save) encodes all of it. `labgob::encode` leaves out when keys expire, which are watched,
+/// collections, and the [groups](group).
 ///
 /// ```
 /// use kvraft::rsm::{Outcome, Service};
@@ -99,6 +106,8 @@ pub struct Store {
     max_data: Option<usize>,
     #[serde(skip)]
     stage: Stage,
+    #[serde(skip)]
+    driver: Driver,
 }
 
 impl Store {
@@ -155,6 +164,9 @@ impl Service for Store {
         if !self.takes_unrouted(command) {
             return Outcome::Refused(UNANSWERED);
         }
+        if let Command::Done { effects, .. } = command {
+            self.driver.on_effects(effects);
+        }
         let sessions = (!command.is_read()).then_some(&self.sessions);
         Outcome::Done(self.values.apply_within(command, &mut Room::new(sessions)))
     }
@@ -205,7 +217,17 @@ impl Service for Store {
     }
 
     fn level(&self) -> u16 {
-        group::LEVEL
+        calls::LEVEL
+    }
+
+    #[inline]
+    fn runs_at_leader(command: &Command) -> bool {
+        command.has_call()
+    }
+
+    #[inline]
+    fn on_entry(&mut self, index: raft::Index) {
+        self.driver.entry = index;
     }
 
     fn fixed_addresses(&self) -> Option<&[String]> {
@@ -225,6 +247,10 @@ impl Service for Store {
     }
 
     fn refuses(&self, command: &Command) -> Option<Response> {
+        if matches!(command, Command::Done { .. }) || !self.driver.is_present && command.has_call()
+        {
+            return Some(UNANSWERED);
+        }
         let size = self.values.size();
         if let Command::Group { op, .. } = command {
             if let Some(refusal) = self.group_refusal(op) {
@@ -242,6 +268,12 @@ impl Service for Store {
     }
 
     fn save(&self) -> Vec<u8> {
+        if self.values.collections() > 0 {
+            let mut copy = self.clone();
+            let parts =
+                std::iter::successors(Some(copy.first_part()), |_| copy.next_part(MAX_PAGE));
+            return labgob::encode(&(NO_NUMBER, parts.map(Bytes::from).collect::<Vec<_>>()));
+        }
         let mut state = labgob::encode(self);
         state.append(&mut self.values.save_rest());
         self.save_stage(&mut state);
@@ -249,11 +281,21 @@ impl Service for Store {
     }
 
     fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
-        let ((map, sessions), rest) = labgob::decode_prefix(state)?;
-        let values = self.values.with_map(map).map_err(labgob::Error::Invalid)?;
-        let mut loaded = Self { values, sessions, max_data: self.max_data, stage: Stage::Alone };
-        let stage = decode_stage(loaded.values.load_rest(rest)?)?;
-        loaded.set_stage(stage);
+        let (max_data, driver) = (self.max_data, self.driver.clone());
+        let mut loaded =
+            Self { values: self.values.emptied(), max_data, driver, ..Self::default() };
+        if let [NO_NUMBER, parts @ ..] = state {
+            for (number, part) in labgob::decode::<Vec<Bytes>>(parts)?.iter().enumerate() {
+                loaded.load_part(part, number == 0)?;
+            }
+        } else {
+            let ((map, sessions), rest) = labgob::decode_prefix(state)?;
+            loaded.sessions = sessions;
+            loaded.values = self.values.with_map(map).map_err(labgob::Error::Invalid)?;
+            let stage = decode_stage(loaded.values.load_rest(rest)?)?;
+            loaded.set_stage(stage);
+        }
+        loaded.driver.on_gap();
         *self = loaded;
         Ok(())
     }
@@ -298,6 +340,7 @@ impl Service for Store {
         let stage = decode_stage(stage)?;
         self.sessions = sessions;
         self.values.begin_to_load(head);
+        self.driver.on_gap();
         self.set_stage(stage);
         Ok(())
     }

@@ -7,6 +7,8 @@ use runtime::{Output, Reserve};
 
 pub type Cx<'a, S> = Context<'a, ServerMessage<S>>;
 
+pub type Work<'a, S> = runtime::Work<'a, ServerMessage<S>>;
+
 /// A line of `INFO`, such as the Raft term of the server.
 pub struct Figure {
     pub(crate) name: &'static str,
@@ -85,6 +87,23 @@ pub trait Dispatch<S: Service> {
     fn figures(&self, _server: &Server<S>) -> Vec<Figure> {
         Vec::new()
     }
+
+    /// Returns its figures for the section `Clients`.
+    fn client_figures(&self, _server: &Server<S>) -> Vec<Figure> {
+        Vec::new()
+    }
+
+    /// See [`runtime::Frontend::work`].
+    fn work(&mut self, _server: &Server<S>, _work: Work<'_, S>) -> bool {
+        false
+    }
+
+    /// Appends the [numbers](crate::Protocol::set_number) of the clients that have something to do, although they have got
+    /// neither input nor a result.
+    fn take_woken(&mut self, _clients: &mut Vec<usize>) {}
+
+    /// Learns that the server won't serve its clients much longer.
+    fn stop(&mut self) {}
 
     // ---- links: connections from other clusters, which it takes over from their protocol ------
 

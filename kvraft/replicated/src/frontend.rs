@@ -1,7 +1,7 @@
 //! Connects the clients of a server with its gateway, whatever protocol they speak.
 
 use crate::calls::{Callable, OnCalled, is_decodable};
-use crate::dispatch::{Cx, Direct, Dispatch};
+use crate::dispatch::{Cx, Direct, Dispatch, Work};
 use crate::farewell::Farewell;
 use crate::figures::Figures;
 use crate::health::{Questions, REMOVED};
@@ -256,6 +256,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
         loop {
             self.dispatch.advance(server, cx);
             self.take_results(server, cx.now, on_called);
+            self.dispatch.take_woken(&mut self.touched);
             if self.touched.is_empty() {
                 break;
             }
@@ -312,7 +313,8 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
         if client >= self.clients.len() {
             self.clients.resize_with(client + 1, || None);
         }
-        let connection = (self.connect)();
+        let mut connection = (self.connect)();
+        connection.set_number(client);
         self.clients[client] = Some(Client { connection, session: None, started: None });
     }
 
@@ -330,6 +332,16 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
         } else {
             self.dispatch.receive(client, bytes);
         }
+    }
+
+    fn end_input(&mut self, client: usize) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.end_input();
+        }
+    }
+
+    fn work(&mut self, server: &Server<S>, work: Work<'_, S>) -> bool {
+        self.dispatch.work(server, work)
     }
 
     fn wants_input(&self, client: usize) -> bool {
@@ -403,6 +415,9 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
     }
 
     fn on_phase(&mut self, phase: Phase) {
+        if matches!(phase, Phase::Removed | Phase::Stopping) {
+            self.dispatch.stop();
+        }
         match phase {
             Phase::Booted(cluster) => self.figures.cluster = cluster,
             Phase::Removed => {

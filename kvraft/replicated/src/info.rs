@@ -255,7 +255,9 @@ impl<S: Service> NodeView<'_, S> {
     }
 
     fn about_clients(&self) -> Vec<Figure> {
-        vec![figure("connected_clients", Gauge, self.status.clients, "Connections from clients.")]
+        let connected =
+            figure("connected_clients", Gauge, self.status.clients, "Connections from clients.");
+        [connected].into_iter().chain(self.dispatch.client_figures(self.server)).collect()
     }
 
     #[rustfmt::skip]

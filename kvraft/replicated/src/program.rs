@@ -1,7 +1,7 @@
 //! Joins the clients of a server with the program in which it runs.
 
 use crate::calls::Callable;
-use crate::dispatch::Cx;
+use crate::dispatch::{Cx, Work};
 use crate::health::REMOVED;
 use crate::protocol::Server;
 use kvraft::rsm::Service;
@@ -97,6 +97,14 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
 
     fn receive(&mut self, client: usize, bytes: &[u8]) {
         self.clients.receive(client, bytes);
+    }
+
+    fn end_input(&mut self, client: usize) {
+        self.clients.end_input(client);
+    }
+
+    fn work(&mut self, server: &Server<S>, work: Work<'_, S>) -> bool {
+        self.clients.work(server, work)
     }
 
     fn wants_input(&self, client: usize) -> bool {

@@ -69,6 +69,14 @@ pub trait Protocol<S: Service> {
         let _ = address;
     }
 
+    /// Learns the number by which the runtime knows the connection.
+    #[doc(hidden)]
+    fn set_number(&mut self, _number: usize) {}
+
+    /// Learns that the client will send nothing more.
+    #[doc(hidden)]
+    fn end_input(&mut self) {}
+
     /// Takes bytes from the client.
     fn receive(&mut self, bytes: &[u8]);
 

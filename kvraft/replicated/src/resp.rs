@@ -1,5 +1,6 @@
 //! The Redis protocol, RESP: reads the commands that clients send, and writes the answers.
 
+pub mod glob;
 mod inline;
 mod parser;
 mod writer;
@@ -8,6 +9,8 @@ pub use parser::{Arguments, Copied, OVERHEAD, Parsed, Parser, ProtocolError, par
 pub use writer::Writer;
 
 pub const SYNTAX_ERROR: &str = "ERR syntax error";
+
+pub const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
 
 pub const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
 

@@ -61,7 +61,7 @@ impl Running<Store> {
     /// As [`start`](Running::start).
     pub fn start_store(arguments: &Serve) -> Result<Self, String> {
         let mut prepared = arguments.prepare::<Store, Connection>()?;
-        let (protocol, store) = arguments.store(&mut prepared)?;
+        let (protocol, store) = arguments.store(&mut prepared, false)?;
         replicated::Running::start(prepared, store, protocol).map(Self)
     }
 }

@@ -11,6 +11,7 @@ pub use signals::on_stop;
 use crate::access::Access;
 use crate::groups::member::Groups;
 use crate::redis::connection::{Connection, MAX_ALL_INPUT, Shared};
+use crate::redis::types::Types;
 use kvraft::rsm::Service;
 use kvraft::store::Store;
 use logger::time_of_day;
@@ -238,6 +239,7 @@ impl Serve {
     pub(crate) fn store(
         &self,
         prepared: &mut Prepared,
+        owns_process: bool,
     ) -> Result<(impl FnOnce() -> (Connect, Groups) + Send + use<>, Store), String> {
         let random = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
         let (password, max_input) = (self.access.password()?, self.max_input);
@@ -248,10 +250,11 @@ impl Serve {
             let shared = Shared::new(password, random);
             shared.set_time_of_day(time_of_day);
             shared.limit_input(max_input);
+            shared.types.use_real_time(owns_process);
             let groups = Groups::new(shared.clone(), links, servers);
             (Box::new(move || Connection::new(&shared)) as Connect, groups)
         };
-        Ok((protocol, Store::large(self.max_data)))
+        Ok((protocol, Types::store(self.max_data)))
     }
 }
 
@@ -264,7 +267,7 @@ type Connect = Box<dyn FnMut() -> Connection>;
 /// As [`run_service`].
 pub fn run(arguments: &Serve) -> Result<(), String> {
     let mut prepared = prepare_process::<Store, Connection>(arguments)?;
-    let (protocol, store) = arguments.store(&mut prepared)?;
+    let (protocol, store) = arguments.store(&mut prepared, true)?;
     prepared.run(store, protocol()).inspect(|()| log::info!("stopped"))
 }
 

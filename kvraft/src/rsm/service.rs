@@ -233,6 +233,13 @@ pub trait Service: Clone + Debug {
         None
     }
 
+    /// Returns whether the leader's driver runs an operation, and logs another one in its place. It needs a level above 0, and
+    /// [`Reads::Index`](super::Reads::Index). Without such a driver, the service must [refuse](Service::refuses) it.
+    #[doc(hidden)]
+    fn runs_at_leader(_op: &Self::Op) -> bool {
+        false
+    }
+
     /// Returns the addresses that the servers must keep, because other clusters know only these.
     #[doc(hidden)]
     fn fixed_addresses(&self) -> Option<&[String]> {

@@ -1,8 +1,10 @@
 //! The commands to the store. `properties.rs` describes each one, and `values/apply.rs` does it.
 
+use super::Response;
+use super::calls::{Call, Effect};
 use super::group::op::GroupOp;
 #[cfg(doc)]
-use super::{Failure, MAX_COMMAND, MAX_PAGE, Response};
+use super::{Failure, MAX_COMMAND, MAX_PAGE};
 use crate::rsm::Stamp;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
@@ -192,6 +194,12 @@ pub enum Command {
         /// The time.
         stamp: Stamp,
     },
+    /// A request for the leader, perhaps in an `All` or a `When`. It is never logged.
+    #[doc(hidden)]
+    Call(Call),
+    /// What the leader logs in place of a request with calls. It is never a request.
+    #[doc(hidden)]
+    Done { effects: Vec<Effect>, reply: Response, stamp: Stamp },
 }
 
 /// A condition of [`Command::Set`].

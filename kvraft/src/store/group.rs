@@ -89,6 +89,11 @@ impl Store {
                 let sessions = (!command.is_read()).then_some(&*sessions);
                 membership.serve(values, route, command, &mut Room::new(sessions))
             }
+            (GroupOp::Index | GroupOp::Found(_), _) if values.collections() > 0 => {
+                Err(Refusal::because(
+                    "it has hashes, lists, sets or streams, and a store with groups can have only strings",
+                ))
+            }
             (GroupOp::Index, Stage::Alone | Stage::Indexing(_)) => {
                 let after = if let Stage::Indexing(after) = stage { Some(&*after) } else { None };
                 *stage = values.index_some(after).map_or(Stage::Indexed, Stage::Indexing);

@@ -4,6 +4,7 @@
 
 #[cfg(doc)]
 use super::MAX_COMMAND;
+use super::calls::{self, Call};
 use super::group::op::{self as group, GroupOp};
 use super::values::KEYS_AT_ONCE;
 use super::{Command, Existing, Failure, MAX_DELETION, MAX_VALUE, OVERHEAD, Response};
@@ -11,6 +12,9 @@ use crate::rsm::Stamp;
 use crate::slots::{Slot, slot_of};
 use labgob::Bytes;
 use std::slice;
+
+/// What an effect costs, in bytes that could be applied in the same time.
+const EFFECT_COST: usize = 256;
 
 /// The properties of a command, without those of the commands in it.
 struct Properties<'a> {
@@ -99,6 +103,7 @@ impl<'a> Scope<'a> {
 
 impl Command {
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
+    #[allow(clippy::too_many_lines, reason = "it has an arm for each command")]
     fn properties(&self) -> Properties<'_> {
         use Effect::{Frees, Reads, Stores};
         use Scope::{AllKeys, Commands, Group, Key, NoKey};
@@ -166,6 +171,26 @@ impl Command {
                 let extra_bytes = if is_long { KEYS_AT_ONCE * OVERHEAD } else { 0 };
                 Properties { extra_bytes, ..new(Group(op), effect, group::LEVEL, 0) }
             }
+            Self::Call(Call { mode, .. }) => {
+                new(NoKey, if mode.is_read() { Reads } else { Stores }, calls::LEVEL, 0)
+            }
+            Self::Done { effects, stamp, .. } => {
+                let extra_bytes = effects.len() * EFFECT_COST;
+                Properties { extra_bytes, ..at(stamp, new(NoKey, Stores, calls::LEVEL, 0)) }
+            }
+        }
+    }
+
+    /// Returns whether the command is a [`Call`], or contains one.
+    #[doc(hidden)]
+    #[inline]
+    pub fn has_call(&self) -> bool {
+        match self {
+            Self::Call(_) => true,
+            Self::All(commands) | Self::When { then: commands, .. } => {
+                commands.iter().any(Self::has_call)
+            }
+            _ => false,
         }
     }
 
@@ -176,6 +201,7 @@ impl Command {
             Self::Tick(stamp)
             | Self::SetFor { stamp, .. }
             | Self::Expire { stamp, .. }
+            | Self::Done { stamp, .. }
             | Self::TimeLeft { stamp, .. } => (Some(stamp), &mut []),
             Self::All(commands) => (None, commands),
             Self::When { then, stamp, .. } => (Some(stamp), then),
@@ -323,6 +349,8 @@ impl Command {
         let failed = Response::Failed(failure);
         let is_long = || failure == Failure::NoRoom && labgob::encoded_len(self) > MAX_DELETION;
         match self.scope() {
+            // The leader decides when it knows the effects.
+            _ if self.has_call() => None,
             Scope::Group(GroupOp::Ready { .. }) => Some(failed),
             // A parcel is never refused: no group would serve its slots.
             Scope::Group(op) => op.command()?.fails_without_room(failure),

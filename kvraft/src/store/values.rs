@@ -3,37 +3,49 @@
 mod apply;
 mod blocks;
 mod deadlines;
+mod draft;
 mod draw;
 mod frozen;
 mod index;
 mod numbers;
 mod room;
+mod single;
+mod value;
 mod versions;
 
+use super::calls::{Call, Mode};
 use super::properties::Scope;
+use super::rows::Garbage;
 use super::{
     Command, Expires, Failure, MAX_KEY, MAX_PAGE, MAX_STATE, MAX_VALUE, OVERHEAD, Response,
 };
-use crate::rsm::Stamp;
+use crate::rsm::{ClusterClock, Stamp};
 use blocks::{Blocks, NEVER};
 use deadlines::Deadlines;
 use frozen::Frozen;
 use index::Index;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize, Serializer};
+use single::Table;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::Duration;
+use std::{fmt, mem};
+use value::Edit;
 use versions::Versions;
 
+pub use draft::Draft;
 pub(super) use frozen::Head;
 pub use index::{KEYS_AT_ONCE, SlotSize};
 pub(super) use room::Room;
+pub use value::{Collection, Value};
 
 /// How many runs of expired keys one page steps over. Each can take three [blocks](Blocks).
 const MAX_GAPS: usize = 16;
+
+/// A tick frees rows of at least this size.
+const ROWS_FREED_BY_TICK: usize = 4 << 20;
 
 /// Keys and their values, within the [limits](super#limits) of a store. A sharded store has
 /// separate [`Values`] for each shard.
@@ -66,17 +78,16 @@ pub struct Values {
     /// Values that were replaced all at once. To free a million takes a tenth of a second, so each command
     /// frees a few.
     replaced: Vec<Replaced>,
-    /// How many more ticks it takes to free the keys of a [`Command::Clear`]. Unlike `replaced`, it is the same on all replicas.
+    garbage: Garbage,
+    /// How many values in `map` are collections.
+    collections: usize,
+    /// How many more ticks it takes to free the keys of a [`Command::Clear`], and removed rows. Unlike `replaced` and
+    /// `garbage`, it is the same on all replicas.
     missing_ticks: usize,
     index: Option<Box<Index>>,
 }
 
 type Replaced = (BTreeMap<Bytes, Value>, Deadlines);
-
-/// A value that can grow in place. Its encoding is that of [`Bytes`].
-#[derive(Clone, PartialEq, Eq, Deserialize)]
-#[serde(from = "Bytes")]
-pub(super) struct Value(Vec<u8>);
 
 impl Values {
     pub(super) fn with_max_size(max_size: usize) -> Self {
@@ -90,18 +101,32 @@ impl Values {
             max_size,
             frozen: None,
             replaced: Vec::new(),
+            garbage: Garbage::default(),
+            collections: 0,
             missing_ticks: 0,
             index: None,
         }
     }
 
+    /// Returns no keys, under the same limit as `self` has.
+    pub(super) fn emptied(&self) -> Self {
+        Self::with_max_size(self.max_size)
+    }
+
+    /// Returns how many keys have hashes, lists or other collections, also if they have just expired.
+    #[doc(hidden)]
+    pub fn collections(&self) -> usize {
+        self.collections
+    }
+
     /// Returns these keys and values, under the same limit as `self` has. Fails if they exceed a limit.
     pub(super) fn with_map(&self, map: BTreeMap<Bytes, Value>) -> Result<Self, String> {
-        let mut values = Self::with_max_size(self.max_size);
+        let mut values = self.emptied();
         for (key, value) in &map {
-            resize(&mut values.size, values.max_size, key, None, value.0.len())
+            resize(&mut values.size, values.max_size, key, None, value.size())
                 .map_err(|failure| format!("the store exceeds a limit at {key:?}: {failure:?}"))?;
         }
+        values.collections = map.values().filter(|it| it.is_collection()).count();
         Ok(Self { blocks: Blocks::of(&map, &values.deadlines), map, ..values })
     }
 
@@ -121,6 +146,9 @@ impl Values {
     fn sees_deadline(&self, command: &Command, deadlines: &RangeInclusive<u64>) -> bool {
         let is_meant =
             |key: &Bytes| self.deadlines.get(key).is_some_and(|it| deadlines.contains(&it));
+        if let Command::Call(Call { words, mode, .. }) = command {
+            return *mode == Mode::ReadAnyKey || words.iter().any(is_meant);
+        }
         let scope = command.scope();
         matches!(scope, Scope::AllKeys(_)) && command.is_read()
             || scope.keys().any(is_meant)
@@ -129,8 +157,8 @@ impl Values {
 
     /// Removes everything.
     fn clear(&mut self) {
-        let old = (std::mem::take(&mut self.map), self.deadlines.take());
-        (self.size, self.blocks) = Default::default();
+        let old = (mem::take(&mut self.map), self.deadlines.take());
+        (self.size, self.collections, self.blocks) = Default::default();
         self.versions.clear();
         self.index.as_deref_mut().map(Index::clear);
         match &mut self.frozen {
@@ -142,11 +170,13 @@ impl Values {
     /// Frees some of the replaced values, if there are any.
     #[inline]
     fn free_replaced(&mut self, count: usize) {
+        self.garbage.free(count);
         for _ in 0..count {
             let Some((map, deadlines)) = self.replaced.last_mut() else { return };
             deadlines.free_some();
-            if map.pop_first().is_none() {
-                self.replaced.pop();
+            match map.pop_first() {
+                Some((_, value)) => value.discard(&mut self.garbage),
+                None => drop(self.replaced.pop()),
             }
         }
     }
@@ -165,10 +195,9 @@ impl Values {
         self.size
     }
 
-    /// Returns the value of a key.
+    /// Returns the value of a key, unless that is a hash, a list or another collection.
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        let value = self.map.get(key).map(|value| value.0.as_slice());
-        value.filter(|_| !self.deadlines.is_expired(key))
+        self.value(key)?.string()
     }
 
     /// Iterates over the keys in the order of their bytes.
@@ -188,7 +217,7 @@ impl Values {
         let may_pause = may_pause && self.deadlines.expired() > KEYS_AT_ONCE;
         let (mut gaps, mut is_in_gap) = (0, true);
         keys.find(|key| {
-            let was_in_gap = std::mem::replace(&mut is_in_gap, self.deadlines.is_expired(key));
+            let was_in_gap = mem::replace(&mut is_in_gap, self.deadlines.is_expired(key));
             gaps += usize::from(is_in_gap && !was_in_gap);
             if is_in_gap { may_pause && gaps > MAX_GAPS } else { !take(key) }
         })
@@ -233,45 +262,12 @@ impl Values {
         }
     }
 
-    /// Changes a key, and returns the new length of its value. Fails, and changes nothing, if that would exceed a limit.
-    ///
-    /// Commands change single keys only through this function. It keeps size, frozen values, versions, deadlines, blocks
-    /// and index in step with them.
-    fn change(&mut self, key: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure> {
-        let entry = self.map.entry(key.clone());
-        let before = if let Entry::Occupied(it) = &entry { Some(it.get().0.len()) } else { None };
-        let after = match edit {
-            Edit::Put(value) => Some(value.len()),
-            Edit::Write { offset, part } => {
-                Some(before.unwrap_or(0).max(offset.saturating_add(part.len())))
-            }
-            Edit::Keep => before,
-            Edit::Delete => None,
-        };
-        match (edit, after) {
-            (Edit::Keep, _) => {}
-            (_, Some(length)) => resize(&mut self.size, self.max_size, key, before, length)?,
-            (_, None) => self.size -= before.map_or(0, |length| size_of(key, length)),
+    /// Sets the deadline of a key that has just been changed.
+    fn set_deadline(&mut self, key: &Bytes, deadline: Option<u64>) {
+        if let Some(value) = self.map.get(key) {
+            let (length, old) = (Some(value.size()), self.deadlines.set(key, deadline));
+            self.update_tables(key, [length; 2], [old, deadline]);
         }
-        let frozen = self.frozen.as_mut().filter(|frozen| frozen.needs(key));
-        let old = edit.apply(entry, frozen.is_some());
-        if let Some(frozen) = frozen {
-            frozen.keep(key, old.map(|old| (old, self.deadlines.get(key))));
-        }
-        if before.is_none() && after.is_none() {
-            return Ok(0);
-        }
-        self.versions.remove(key);
-        let (mut old, mut new) = (None, None);
-        if expires != Expires::Keep {
-            new = self.deadlines.changed(key, expires);
-            old = self.deadlines.set(key, new);
-        }
-        self.update_tables(key, [before, after], [old, new]);
-        if new.is_some() && self.deadlines.is_expired(key) {
-            self.remove(key);
-        }
-        Ok(after.unwrap_or(0))
     }
 
     /// Tells blocks and index the old and the new length of a value, and its deadlines if these differ.
@@ -289,55 +285,76 @@ impl Values {
             (Some(index), None) => index.remove(key, change, &self.deadlines),
         }
     }
+}
 
-    /// Deletes a key. Returns whether it was there.
+impl Table for Values {
+    #[inline]
+    fn value(&self, key: &[u8]) -> Option<&Value> {
+        self.map.get(key).filter(|_| !self.deadlines.is_expired(key))
+    }
+
+    fn deadline(&self, key: &[u8]) -> Option<u64> {
+        self.deadlines.get(key)
+    }
+
+    fn clock(&self) -> &ClusterClock {
+        &self.deadlines.clock
+    }
+
+    /// Commands change single keys only through this function. It keeps size, frozen values, versions, deadlines, blocks
+    /// and index in step with them.
+    fn change(&mut self, key: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure> {
+        let mut entry = self.map.entry(key.clone());
+        let old = if let Entry::Occupied(it) = &mut entry { Some(it.get_mut()) } else { None };
+        let before = old.as_deref().map(Value::size);
+        let others = self.size - before.map_or(0, |length| size_of(key, length));
+        if edit
+            .check(key, old.as_deref())?
+            .is_some_and(|it| others + size_of(key, it) > self.max_size)
+        {
+            return Err(Failure::Full);
+        }
+        let mut old = old.map(|it| mem::replace(it, Value::String(Vec::new())));
+        let had_rows = old.as_ref().is_some_and(Value::is_collection);
+        if let Some(frozen) = self.frozen.as_mut().filter(|frozen| frozen.needs(key)) {
+            let kept = if edit.needs_old() { old.clone() } else { old.take() };
+            frozen.keep(key, kept.map(|it| (it, self.deadlines.get(key))));
+        }
+        if let Some(old) = old.take_if(|_| !edit.needs_old()) {
+            old.discard(&mut self.garbage);
+        }
+        let new = edit.apply(old, &mut self.garbage);
+        let after = new.as_ref().map(Value::size);
+        self.size = others + after.map_or(0, |length| size_of(key, length));
+        self.collections += usize::from(new.as_ref().is_some_and(Value::is_collection));
+        if had_rows {
+            self.collections -= 1;
+            let freed = before.unwrap_or(0).saturating_sub(after.unwrap_or(0));
+            self.missing_ticks = self.missing_ticks.saturating_add(freed / ROWS_FREED_BY_TICK);
+        }
+        match (entry, new) {
+            (Entry::Occupied(it), Some(new)) => *it.into_mut() = new,
+            (Entry::Occupied(it), None) => drop(it.remove()),
+            (Entry::Vacant(it), Some(new)) => drop(it.insert(new)),
+            (Entry::Vacant(_), None) => return Ok(0),
+        }
+        self.versions.remove(key);
+        let (mut old, mut new) = (None, None);
+        if expires != Expires::Keep || after.is_none() {
+            new = after.and_then(|_| self.deadlines.changed(key, expires));
+            old = self.deadlines.set(key, new);
+        }
+        self.update_tables(key, [before, after], [old, new]);
+        if new.is_some() && self.deadlines.is_expired(key) {
+            self.remove(key);
+        }
+        Ok(after.unwrap_or(0))
+    }
+
     fn remove(&mut self, key: &Bytes) -> bool {
         let keys = self.map.len();
         self.change(key, Edit::Delete, Expires::Never).expect("a deletion exceeds no limit");
         self.map.len() < keys
-    }
-}
-
-/// What happens to the value of a key.
-#[derive(Clone, Copy)]
-enum Edit<'a> {
-    Put(&'a [u8]),
-    /// Replaces a part of the value. Zeros fill a gap before the part.
-    Write {
-        offset: usize,
-        part: &'a [u8],
-    },
-    /// The value stays, and only the deadline changes.
-    Keep,
-    Delete,
-}
-
-impl Edit<'_> {
-    /// Changes a value, and returns the old one. Copies that only if `needs_old` is set.
-    fn apply(self, entry: Entry<'_, Bytes, Value>, needs_old: bool) -> Option<Value> {
-        match (self, entry) {
-            (Self::Put(value), Entry::Occupied(mut it)) => Some(it.insert(Value(value.to_vec()))),
-            (Self::Delete, Entry::Occupied(it)) => Some(it.remove()),
-            (Self::Keep, Entry::Occupied(it)) => needs_old.then(|| it.get().clone()),
-            (Self::Write { offset, part }, Entry::Occupied(it)) => {
-                let old = needs_old.then(|| it.get().clone());
-                let Value(value) = it.into_mut();
-                value.resize(value.len().max(offset), 0);
-                let (inside, beyond) = part.split_at(part.len().min(value.len() - offset));
-                value[offset..offset + inside.len()].copy_from_slice(inside);
-                value.extend_from_slice(beyond);
-                old
-            }
-            (Self::Put(value), Entry::Vacant(it)) => {
-                it.insert(Value(value.to_vec()));
-                None
-            }
-            (Self::Write { offset, part }, Entry::Vacant(it)) => {
-                it.insert(Value([&vec![0; offset][..], part].concat()));
-                None
-            }
-            (Self::Keep | Self::Delete, Entry::Vacant(_)) => None,
-        }
     }
 }
 
@@ -388,10 +405,7 @@ impl Eq for Values {}
 
 impl fmt::Debug for Values {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // `Bytes` shows text as text, and only the beginning of a long value.
-        f.debug_map()
-            .entries(self.map.iter().map(|(key, Value(it))| (key, Bytes::from(&it[..]))))
-            .finish()
+        self.map.fmt(f)
     }
 }
 
@@ -406,17 +420,5 @@ impl TryFrom<BTreeMap<Bytes, Value>> for Values {
 
     fn try_from(map: BTreeMap<Bytes, Value>) -> Result<Self, String> {
         Self::default().with_map(map)
-    }
-}
-
-impl Serialize for Value {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(&self.0)
-    }
-}
-
-impl From<Bytes> for Value {
-    fn from(bytes: Bytes) -> Self {
-        Self(bytes.to_vec())
     }
 }

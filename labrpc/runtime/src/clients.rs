@@ -2,7 +2,7 @@
 
 mod frontend;
 
-pub use frontend::{Frontend, Output, Phase, Reserve};
+pub use frontend::{Frontend, Output, Phase, Reserve, Work};
 
 use crate::stream::Stream;
 use labrpc::{Instant, Process};
@@ -292,6 +292,7 @@ impl Clients {
                 Ok(None) => {}
                 Ok(Some(0)) => {
                     connection.state = State::InputEnded;
+                    frontend.end_input(client);
                     self.touched.push(client);
                 }
                 Ok(Some(length)) => {

@@ -31,6 +31,9 @@ use std::time::Duration;
 /// If the timer is due again and again, the node calls it for this long, and then reads messages.
 const TIMER_LIMIT: Duration = Duration::from_millis(2);
 
+/// After work of this length, the node reads messages before it calls the timer. A leader would take the others for dead.
+const LONG_WORK: Duration = Duration::from_millis(20);
+
 /// How long a node that was told to stop waits for answers to its clients.
 const STOP_LIMIT: Duration = Duration::from_secs(4);
 
@@ -371,13 +374,22 @@ where
         };
         self.wakeup_before_boot = None;
         let (state, peers) = (&mut self.state, &mut self.peers);
-        let mut timer_limit = None;
+        let (mut timer_limit, mut has_worked) = (None, false);
         loop {
             let (frontend, status) = (&mut self.frontend, &self.status);
             state.step(peers, None, |cx| frontend.advance(process, cx, status));
             state.record_calls(frontend);
             if state.loopback.is_empty() {
                 let now = state.clock.now();
+                if !has_worked
+                    && state.work(now, peers, &mut self.lost, |it| frontend.work(process, it))
+                {
+                    has_worked = true;
+                    if state.clock.now() >= now + LONG_WORK {
+                        timer_limit = Some(now);
+                    }
+                    continue;
+                }
                 let is_due = process.next_wakeup().is_some_and(|at| at <= now);
                 if !is_due || now >= *timer_limit.get_or_insert(now + TIMER_LIMIT) {
                     return Ok(());
@@ -412,7 +424,7 @@ where
     fn finish_batch(&mut self) -> Result<bool, Error> {
         let clock = self.state.clock;
         if self.state.journal.is_dirty() {
-            self.lost = self.peers.flush(clock.now());
+            self.lost.extend(self.peers.flush(clock.now()));
             // Before the sync, so that the recording has every step whose writes are durable.
             self.state.recording.flush();
             let start = clock.now();

@@ -90,6 +90,19 @@ pub struct Copied {
 }
 
 impl Copied {
+    pub fn of(words: &[labgob::Bytes]) -> Self {
+        let (bytes, mut end) = (words.concat(), 0);
+        let next = |word: &labgob::Bytes| {
+            end += word.len();
+            end - word.len()..end
+        };
+        Self {
+            ranges: words.iter().map(next).collect(),
+            size: bytes.len() + words.len() * OVERHEAD,
+            bytes,
+        }
+    }
+
     pub fn arguments(&self) -> Arguments<'_> {
         Arguments { bytes: &self.bytes, ranges: &self.ranges, size: self.size }
     }

@@ -3,6 +3,7 @@
 use super::link::{Frames, MAX_FRAME, MAX_OVERHEAD, write_frame};
 use super::outgoing::{News, Outgoing, Sockets};
 use crate::redis::shared::Shared;
+use crate::redis::types::Driver;
 use kvraft::handover::Phase;
 use kvraft::rsm::{Finished, Seq, SessionId};
 use kvraft::store::{Command, Response, Store, group};
@@ -10,7 +11,7 @@ use kvraft_groups::{Answer, Ask, Condition, Member, Request, membership};
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, Index};
 use replicated::dispatch::Kind::{Counter, Gauge};
-use replicated::dispatch::{Cx, Dispatch, Figure, figure};
+use replicated::dispatch::{Cx, Dispatch, Figure, Work, figure};
 use replicated::health::{Health, SERVES};
 use runtime::{Output, Reserve};
 use std::collections::BTreeMap;
@@ -41,6 +42,8 @@ const TAKEN_FOR_GROUP: &str = "this cluster knows no groups, but the servers of 
 /// Takes the commands of a server's clients to the groups that have their keys.
 pub struct Groups {
     member: Member,
+    /// Runs collections and scripts, while the cluster is on its own.
+    driver: Driver,
     shared: Rc<Shared>,
     outgoing: Outgoing,
     /// Links that others have opened. Unlike the number of a connection, their number is never used again, so a late reply can't
@@ -107,6 +110,8 @@ fn has_short_response(command: &Command) -> bool {
         | Command::Expire { .. }
         | Command::TimeLeft { .. }
         | Command::Clear
+        | Command::Call(_)
+        | Command::Done { .. }
         | Command::Watch { .. } => false,
     }
 }
@@ -114,11 +119,13 @@ fn has_short_response(command: &Command) -> bool {
 impl Groups {
     /// Creates the state for a server that has just started. `servers` are the addresses of its cluster.
     pub fn new(shared: Rc<Shared>, links: impl Sockets + 'static, servers: Vec<String>) -> Self {
+        let driver = Driver::new(&shared, servers.len());
         let servers = (0..).map(NodeId::new).zip(servers).collect();
         Self {
             member: Member::new(servers, shared.new_client().get()).with_reliable_links(),
             outgoing: Outgoing::new(Box::new(links), shared.password.as_deref()),
             shared,
+            driver,
             incoming: BTreeMap::new(),
             by_client: BTreeMap::new(),
             last_link: 0,
@@ -221,6 +228,7 @@ impl Dispatch<Store> for Groups {
 
     fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
         self.now = cx.now;
+        self.driver.finish_round(server, cx);
         self.look_at(server);
         self.read_links(server, cx);
         self.outgoing.read(cx.now, |news| match news {
@@ -233,6 +241,7 @@ impl Dispatch<Store> for Groups {
             }
         });
         self.member.advance(server, cx);
+        self.driver.advance(server, cx, &mut self.member);
         while let Some((address, request)) = self.member.next_request() {
             self.outgoing.add(cx.now, address, &request);
         }
@@ -247,11 +256,13 @@ impl Dispatch<Store> for Groups {
     }
 
     fn next_finished(&mut self, _: &mut Server) -> Option<Finished<Response>> {
-        self.member.next_finished()
+        self.member.next_finished().or_else(|| self.driver.next_finished())
     }
 
     fn next_wakeup(&self) -> Option<Instant> {
-        self.member.next_wakeup().into_iter().chain(self.outgoing.next_wakeup(self.now)).min()
+        let others =
+            self.outgoing.next_wakeup(self.now).into_iter().chain(self.driver.next_wakeup());
+        others.chain(self.member.next_wakeup()).min()
     }
 
     fn is_ready(&self, server: &Server) -> bool {
@@ -314,6 +325,22 @@ impl Dispatch<Store> for Groups {
         figures
     }
 
+    fn client_figures(&self, server: &Server) -> Vec<Figure> {
+        self.driver.figures(server)
+    }
+
+    fn work(&mut self, server: &Server, work: Work<'_, Store>) -> bool {
+        self.driver.work(server, work)
+    }
+
+    fn take_woken(&mut self, clients: &mut Vec<usize>) {
+        self.driver.take_woken(clients);
+    }
+
+    fn stop(&mut self) {
+        self.driver.stop();
+    }
+
     fn takes_links(&self) -> bool {
         true
     }
@@ -350,11 +377,12 @@ impl Dispatch<Store> for Groups {
     }
 
     fn is_idle(&self) -> bool {
-        self.member.is_idle()
+        self.member.is_idle() && self.driver.is_idle()
     }
 
     fn next_output(&mut self) -> Option<Output<'_>> {
         self.outgoing.flush();
+        self.driver.on_output();
         while let Some(number) = self.with_output.pop() {
             if self.incoming.contains_key(&number) {
                 let Incoming { client, output, is_closing, is_held_back, .. } =

@@ -7,7 +7,7 @@ use crate::redis::shared::Shared;
 use kvraft::store::{Command, Failure, MAX_COMMAND, MAX_SESSIONS, MAX_VALUE, OVERHEAD, Response};
 use labgob::Bytes;
 use replicated::NodeInfo;
-use replicated::resp::{Copied, NOT_AN_INTEGER, Writer};
+use replicated::resp::{Copied, NOT_AN_INTEGER, Parsed, Parser, WRONG_TYPE, Writer};
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -95,6 +95,14 @@ pub(crate) enum Answer {
     Watch(Vec<Bytes>),
     /// The answer is what a script of a lock library returns.
     Script(Reply),
+    /// The leader has written the answer. It may ask for this text of a script first.
+    Call(Option<Bytes>),
+    /// The answer is the number of this server's subscribers, unless the leader has written an error.
+    Published(usize),
+    /// The answer is a page of keys that the leader has chosen. The client has sent this cursor.
+    KeysOfType(u64),
+    /// An answer that is the same in both protocols.
+    Written(Vec<u8>),
     /// The answer is an empty page, which is the last page.
     NoKeys,
     /// The answer is an error, because the arguments are invalid.
@@ -111,7 +119,7 @@ pub(crate) enum Needs {
     Nothing,
     /// The store must do them at one moment, so with groups, their keys must be in one slot.
     OneMoment,
-    /// The order of the keys must stay the same until the response.
+    /// The store must not get groups before the response. That changes the order of the keys, and groups run no calls.
     SameOrder,
 }
 
@@ -129,13 +137,19 @@ impl Answer {
             Self::First => (2, Needs::Nothing),
             Self::Watch(keys) => (keys.len(), Needs::Nothing),
             Self::Array(count) | Self::Sum(count) => (*count, Needs::Nothing),
-            Self::Keys(..) | Self::AllKeys(..) => (1, Needs::SameOrder),
+            Self::Keys(..)
+            | Self::AllKeys(..)
+            | Self::KeysOfType(_)
+            | Self::Call(_)
+            | Self::Published(_) => (1, Needs::SameOrder),
             Self::IsDone => (1, Needs::OneMoment),
             Self::AllStored(count) => (*count, Needs::OneMoment),
             Self::Script(reply) => (reply.responses, Needs::OneMoment),
-            Self::NoKeys | Self::Refused(_) | Self::Queued(_) | Self::Known(_) => {
-                (0, Needs::Nothing)
-            }
+            Self::NoKeys
+            | Self::Written(_)
+            | Self::Refused(_)
+            | Self::Queued(_)
+            | Self::Known(_) => (0, Needs::Nothing),
         }
     }
 
@@ -191,6 +205,32 @@ impl Answer {
         }
     }
 
+    fn explain(&self, failure: Failure, responses: &[Response]) -> String {
+        let mut text = match self {
+            Self::Float if failure == Failure::NotAnInteger => NOT_A_FLOAT.into(),
+            Self::Float if failure == Failure::Overflow => INFINITE.into(),
+            _ => describe(failure),
+        };
+        if let Self::AllStored(count) = self {
+            let stored = responses.iter().filter(|it| **it == Response::Stored).count();
+            let _ = write!(text, ". {stored} of {count} values are set");
+        } else if matches!(self, Self::Sum(_)) && responses.contains(&Response::Integer(1)) {
+            text.push_str(". The keys of other groups are deleted");
+        } else if matches!((self, responses), (Self::First, [_, Response::Integer(1)])) {
+            // The store does the second command of `GETEX` even if the value doesn't fit into the response.
+            text.push_str(". The key has its new time limit");
+        }
+        text
+    }
+
+    /// Writes the response to a call.
+    pub fn write_reply(response: &Response, writer: &mut Writer) {
+        match response {
+            Response::Value(Some(reply)) => writer.output.extend_from_slice(reply),
+            other => write_response(other, writer),
+        }
+    }
+
     /// Writes the answer. `steps` counts the steps for matching the keys of a transaction.
     pub fn write(
         &self,
@@ -200,21 +240,7 @@ impl Answer {
         steps: &mut usize,
     ) {
         if let Some(failure) = responses.iter().find_map(failure_of) {
-            let mut text = match self {
-                Self::Float if failure == Failure::NotAnInteger => NOT_A_FLOAT.into(),
-                Self::Float if failure == Failure::Overflow => INFINITE.into(),
-                _ => describe(failure),
-            };
-            if let Self::AllStored(count) = self {
-                let stored = responses.iter().filter(|it| **it == Response::Stored).count();
-                let _ = write!(text, ". {stored} of {count} values are set");
-            } else if matches!(self, Self::Sum(_)) && responses.contains(&Response::Integer(1)) {
-                text.push_str(". The keys of other groups are deleted");
-            } else if matches!((self, responses), (Self::First, [_, Response::Integer(1)])) {
-                // The store does the second command of `GETEX` even if the value doesn't fit into the response.
-                text.push_str(". The key has its new time limit");
-            }
-            return writer.error(&text);
+            return writer.error(&self.explain(failure, responses));
         }
         match (self, responses) {
             (Self::Known(known), _) => {
@@ -222,6 +248,16 @@ impl Answer {
                 writer.is_resp3 = known.is_resp3;
             }
             (Self::Refused(error), _) => writer.error(error),
+            (Self::Written(answer), _) => writer.output.extend_from_slice(answer),
+            (Self::Published(count), [Response::Value(Some(it))]) if it.starts_with(b":") => {
+                writer.count(*count)
+            }
+            (Self::KeysOfType(from), [Response::Value(Some(it))]) if it.starts_with(b"*") => {
+                write_chosen_keys(*from, it, writer, shared);
+            }
+            (Self::Call(_) | Self::Published(_) | Self::KeysOfType(_), [it]) => {
+                Self::write_reply(it, writer)
+            }
             (Self::Response | Self::Float | Self::Cleared { .. }, [response])
             | (Self::First, [response, _]) => {
                 write_response(response, writer);
@@ -233,7 +269,11 @@ impl Answer {
             (Self::Array(count), _) if responses.len() == *count => {
                 writer.array(*count);
                 for response in responses {
-                    write_response(response, writer);
+                    if *response == Response::WRONG_TYPE {
+                        writer.null();
+                    } else {
+                        write_response(response, writer);
+                    }
                 }
             }
             (Self::Sum(count), _) if responses.len() == *count => {
@@ -255,6 +295,7 @@ impl Answer {
             (Self::Range(range), [Response::Value(value)]) => {
                 writer.bulk(part_of(value.as_deref().unwrap_or_default(), *range));
             }
+            (Self::Range(_), [other]) => write_response(other, writer),
             (Self::IsDone, [response @ (Response::All(_) | Response::Value(None))]) => {
                 writer.integer((Condition::of(response) != Condition::NotMet).into());
             }
@@ -280,6 +321,7 @@ fn write_response(response: &Response, writer: &mut Writer) {
         Response::Value(None) => writer.null(),
         Response::Integer(number) => writer.integer(*number),
         Response::Failed(failure) => writer.error(&describe(*failure)),
+        _ if *response == Response::WRONG_TYPE => writer.error(WRONG_TYPE),
         Response::Keys { .. } | Response::All(_) => writer.error(UNEXPECTED),
     }
 }
@@ -331,6 +373,19 @@ fn write_page(
     writer.array(2);
     writer.bulk(cursor.to_string().as_bytes());
     writer.bulks(&matching);
+}
+
+/// Writes the cursor that follows `from`, and the keys in the leader's reply to `scan-type`.
+fn write_chosen_keys(from: u64, reply: &[u8], writer: &mut Writer, shared: &Shared) {
+    let mut parser = Parser::default();
+    parser.receive(reply);
+    let Ok(Parsed::Command(words)) = parser.peek(true, MAX_COMMAND) else {
+        return writer.error(UNEXPECTED);
+    };
+    let last = words.get(1).filter(|_| words[0] == *b"more").map(Bytes::from);
+    writer.array(2);
+    writer.bulk(shared.cursors.borrow_mut().advance(from, last.as_ref()).to_string().as_bytes());
+    writer.bulks(&words.from(2).collect::<Vec<_>>());
 }
 
 /// Returns a time for `TTL` and its relatives. Negative ones say that there is none.

@@ -8,6 +8,7 @@
 //!   has nothing of other groups.
 //! - Reads that don't fit into the response are sent again.
 //! - A full store refuses a round as a whole. What needs no room is sent again, and so is what comes after a deletion.
+//! - The leader may answer only the first items of a round with calls. The others are sent again.
 
 mod exchange;
 mod item;
@@ -61,6 +62,8 @@ pub(crate) struct Batch {
     has_groups: bool,
     /// Whether an item may keep others out of its round. Plain reads don't.
     may_split: bool,
+    /// Whether an item has a call.
+    pub has_call: bool,
     /// Whether the first round has begun. The batch takes no more then.
     pub has_begun: bool,
     sent: Option<Sent>,
@@ -129,7 +132,8 @@ impl Batch {
     ) {
         (self.size, self.input) = (self.size + size, self.input + input);
         self.changes_connection |= has_queued;
-        if versions.is_empty() {
+        let has_call = commands.iter().any(Command::has_call);
+        if versions.is_empty() && !has_call {
             let is_alone = commands.iter().any(Command::is_for_all_keys);
             let company = if is_alone { Company::None } else { Company::Any };
             self.commands.append(&mut commands);
@@ -137,8 +141,9 @@ impl Batch {
         } else {
             let (expected, stamp) = (Vec::new(), Stamp::default());
             self.commands.push(Command::When { expected, versions, then: commands, stamp });
-            // In an `All`, it couldn't contain another `When`.
-            self.push(Answers::Conditional(answers), is_write, Company::None, shared);
+            // In the log, a `When` in an `All` couldn't contain another one.
+            let company = if has_call { Company::Any } else { Company::None };
+            self.push(Answers::Conditional(answers), is_write, company, shared);
         }
         let item = self.items.last_mut().expect("it is there");
         item.dated = dated;
@@ -167,9 +172,19 @@ impl Batch {
         shared: &Shared,
     ) -> &mut Item {
         let places = self.items.last().map_or(0, |last| last.places.end)..self.commands.len();
-        self.may_split |= is_write || company == Company::None;
+        let has_call = self.commands.get(places.start).is_some_and(Command::has_call);
+        self.has_call |= has_call;
+        self.may_split |= is_write || has_call || company == Company::None;
         self.has_groups = shared.has_groups();
-        self.items.push(Item::new(answers, places, is_write, company));
+        self.items.push(Item {
+            answers,
+            places,
+            is_write,
+            has_call,
+            company,
+            error: None,
+            dated: Vec::new(),
+        });
         self.items.last_mut().expect("it is there")
     }
 

@@ -2,14 +2,16 @@
 
 mod about;
 mod login;
+mod mail;
 mod requests;
-mod table;
+pub(crate) mod table;
 
 pub use crate::redis::shared::{MAX_ALL_INPUT, Shared};
 #[doc(inline)]
 pub use replicated::{NodeInfo, REDIS_VERSION};
 
 use crate::redis::batch::Batch;
+use crate::redis::mailbox::Address;
 use crate::redis::transaction::Transaction;
 use crate::redis::watched::Watched;
 use replicated::resp::{Parser, Writer};
@@ -63,7 +65,14 @@ pub struct Connection {
     /// Whether the server has too many clients, and has accepted this one only in case it is another group.
     is_surplus: bool,
     id: usize,
-    shared: Rc<Shared>,
+    /// The number by which the runtime knows the connection.
+    number: usize,
+    pub(crate) shared: Rc<Shared>,
+    /// `None` until the client waits or subscribes.
+    mailbox: Option<Address>,
+    has_input_ended: bool,
+    /// Whether the client may have created a collection, even if this server doesn't know of one yet.
+    pub(crate) has_written_call: bool,
     /// How much this client adds to the input of all clients.
     input: usize,
 }
@@ -83,6 +92,10 @@ impl Connection {
             is_surplus: false,
             id: shared.add_client(),
             shared: Rc::clone(shared),
+            number: 0,
+            mailbox: None,
+            has_input_ended: false,
+            has_written_call: false,
             input: 0,
         }
     }
@@ -90,7 +103,7 @@ impl Connection {
     /// Tells the other clients how much memory the input of this one takes.
     fn count_input(&mut self) {
         let waiting = self.batch.input + self.transaction.as_ref().map_or(0, |it| it.input);
-        let input = self.parser.memory() + waiting + self.watched.size;
+        let input = self.parser.memory() + waiting + self.watched.size + self.awaited_mail();
         self.shared.count_input(self.input, input);
         self.input = input;
     }
@@ -99,6 +112,10 @@ impl Connection {
     pub(crate) fn swap_buffers(&mut self, input: &mut Parser, output: &mut Vec<u8>) {
         mem::swap(&mut self.parser, input);
         mem::swap(&mut self.writer.output, output);
+    }
+
+    pub(crate) fn is_in_transaction(&self) -> bool {
+        self.transaction.is_some()
     }
 
     fn accepts_commands(&self) -> bool {
@@ -137,6 +154,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
+        self.close_mailbox();
         self.shared.count_input(self.input, 0);
         self.shared.clients.borrow_mut().remove(&self.id);
     }

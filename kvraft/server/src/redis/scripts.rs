@@ -1,6 +1,7 @@
 //! The Lua scripts with which client libraries take, extend and release locks.
 //!
-//! The server has no Lua. It recognises these scripts by their hashes, and does each as one operation of the store.
+//! The server recognises these scripts by their hashes, and does each as one operation of the store. So they need no Lua, and also
+//! work with groups.
 //! The texts belong to the authors of the libraries, so they are not here.
 //!
 //! Redis names a script by the SHA-1 hash of its text. `EVALSHA` sends only this name. If the server doesn't know it,
@@ -10,8 +11,8 @@
 //! As in Redis, a wrong argument is an error only if the script uses it: a client that has lost its lock learns that, whatever
 //! time it has sent.
 //!
-//! To add a script, take the hash from the error that refuses it: that of its [words], which also stands for versions
-//! with other comments or white space. The hash of the text comes from `sha1sum`.
+//! A script has two hashes in the table: that of its text, and that of its [words], which also stands for versions with other
+//! comments or white space. The table gets no more scripts.
 
 mod table;
 
@@ -120,7 +121,7 @@ impl Scripts {
 
 fn unknown(script: &str) -> String {
     format!(
-        "ERR unknown script {script}: this store has no Lua, and runs only the scripts of some lock \
+        "ERR unknown script {script}: a store with groups, or without the feature 'types', has no Lua, and runs only the scripts of some lock \
          libraries. docs/CLIENTS.md lists them, and shows a lock and a rate limit without scripts"
     )
 }

@@ -2,6 +2,7 @@
 
 use crate::redis::cursors::Cursors;
 use crate::redis::scripts::Scripts;
+use crate::redis::types::Types;
 use kvraft::rsm::ClientId;
 use kvraft::slots::slot_of;
 use kvraft::store::{Command, MAX_COMMAND};
@@ -40,6 +41,7 @@ pub struct Shared {
     pub(crate) password: Option<String>,
     pub(crate) cursors: RefCell<Cursors>,
     pub(crate) scripts: RefCell<Scripts>,
+    pub(crate) types: Types,
     last_id: Cell<usize>,
     /// The last id that `new_client` returned.
     last_client: Cell<u64>,
@@ -63,6 +65,7 @@ impl Shared {
             cursors,
             clients: RefCell::default(),
             scripts: RefCell::default(),
+            types: Types::default(),
             last_id: Cell::new(0),
             last_client: Cell::new(random),
             input: Cell::new(0),

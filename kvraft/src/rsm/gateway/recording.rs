@@ -1,7 +1,7 @@
 //! What a recording needs from a gateway: its calls, and its memory.
 
 use super::{Cx, Gateway};
-use crate::rsm::{Config, Once, OnceOp, Service, Wish};
+use crate::rsm::{Config, Once, OnceOp, RoundResults, Service, Wish};
 use raft::Consensus;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -70,6 +70,11 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         while !calls.is_empty() {
             if let Some(((token, wish), rest)) = Wish::read_call(calls) {
                 self.wish(cx, token, wish);
+                calls = rest;
+                continue;
+            }
+            if let Some((results, rest)) = RoundResults::read_call(calls) {
+                self.finish_round(cx, results);
                 calls = rest;
                 continue;
             }

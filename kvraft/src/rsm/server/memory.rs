@@ -2,6 +2,7 @@
 
 use super::parts::Joiner;
 use super::{Changes, Command, Cx, Levels, Server, Ticks};
+use crate::encodings::NO_NUMBER;
 use crate::rsm::checks::TrialLoad;
 use crate::rsm::mark::Mark;
 use crate::rsm::{Config, Service};
@@ -41,14 +42,22 @@ impl<T> DerefMut for Skipped<T> {
 impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns whether the server can be recreated from its memory and its disk. False if the disk may lack
     /// some of the service's state: without [`Config::part_bytes`], and while parts are saved, loaded or
-    /// fetched.
+    /// fetched. Also false while requests wait for a round.
     pub(in crate::rsm) fn can_resume(&self) -> bool {
-        self.config.part_bytes.is_some() && self.parts.is_idle() && !self.has_stopped()
+        self.config.part_bytes.is_some()
+            && self.parts.is_idle()
+            && self.rounds.is_idle()
+            && !self.has_stopped()
     }
 
     /// Returns what `Serialize` leaves out; empty until the servers have used or asked for a level or a change. Earlier versions had
     /// nothing like it.
     pub(in crate::rsm) fn rest_of_memory(&self) -> Vec<u8> {
+        let urgent = self.rounds.urgent.map(|index| labgob::encode(&(NO_NUMBER, index)));
+        [urgent.unwrap_or_default(), self.levels_and_changes()].concat()
+    }
+
+    fn levels_and_changes(&self) -> Vec<u8> {
         let raft = self.raft.rest_of_memory();
         if self.changes != Changes::default() || !raft.is_empty() {
             return [labgob::encode(&(&self.levels, &self.ticks, &self.changes)), raft].concat();
@@ -60,6 +69,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     fn remember(&mut self, mut rest: &[u8]) -> Result<(), labgob::Error> {
+        if let [NO_NUMBER, urgent @ ..] = rest {
+            let (index, after) = labgob::decode_prefix(urgent)?;
+            (self.rounds.urgent, rest) = (Some(index), after);
+        }
         if !rest.is_empty() {
             ((self.levels, self.ticks), rest) = labgob::decode_prefix::<(Levels, Ticks)>(rest)?;
         }

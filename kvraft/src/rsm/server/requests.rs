@@ -1,5 +1,6 @@
 //! Takes the requests of clients, and replies to them.
 
+use super::rounds::Kept;
 use super::{Cx, Server};
 use crate::rsm::checks::check_value;
 use crate::rsm::mark::Mark;
@@ -41,10 +42,24 @@ impl<S: Service, R: Consensus> Server<S, R> {
         node: NodeId,
         request: Request<S::Op>,
     ) {
+        if self.take_request(cx, node, request) {
+            self.after_raft(cx);
+        }
+    }
+
+    /// Answers a request or starts its operation. Returns whether Raft may have taken a step.
+    #[inline]
+    pub(super) fn take_request(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        node: NodeId,
+        request: Request<S::Op>,
+    ) -> bool {
         let Request { client, seq, .. } = request;
         if self.parts.is_loading() || self.room.makes_way() {
             let answer = Answer::NotLeader { leader: self.raft.leader() };
-            return send_reply::<S, R>(cx, node, client, seq, answer);
+            send_reply::<S, R>(cx, node, client, seq, answer);
+            return false;
         }
         // Any server that has applied the operation may reply, because committed entries are final.
         if let Some(sessions) = self.service.sessions(&request.op) {
@@ -53,34 +68,39 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 Lookup::Done(reply) => {
                     let answer = Answer::Done(reply.clone());
                     cx.note("repeats stored reply", format_args!("{client:?} {seq:?}"));
-                    return send_reply::<S, R>(cx, node, client, seq, answer);
+                    send_reply::<S, R>(cx, node, client, seq, answer);
+                    return false;
                 }
                 Lookup::Superseded => {
-                    return cx.note("stale request", format_args!("{client:?} {seq:?}"));
+                    cx.note("stale request", format_args!("{client:?} {seq:?}"));
+                    return false;
                 }
             }
         }
         if self.waiting.merge_retry(client, seq, node) {
-            return cx.note("already in progress", format_args!("{client:?} {seq:?}"));
+            cx.note("already in progress", format_args!("{client:?} {seq:?}"));
+            return false;
         }
         if self.leading_term.is_some()
             && let Some(reply) = self.reason_to_refuse(cx, &request.op)
         {
             if let Some(result) = self.service.known_result(&request.op) {
                 cx.note("repeats known result", format_args!("{client:?} {seq:?}"));
-                return send_reply::<S, R>(cx, node, client, seq, Answer::Done(result));
+                send_reply::<S, R>(cx, node, client, seq, Answer::Done(result));
+                return false;
             }
             cx.note("refused before proposing", format_args!("{client:?} {seq:?}: {reply:?}"));
-            return send_reply::<S, R>(cx, node, client, seq, Answer::Refused(reply));
+            send_reply::<S, R>(cx, node, client, seq, Answer::Refused(reply));
+            return false;
         }
         if let Err(NotLeader { leader }) = self.start_operation(cx, node, request) {
             send_reply::<S, R>(cx, node, client, seq, Answer::NotLeader { leader });
         }
-        self.after_raft(cx);
+        true
     }
 
     fn reason_to_refuse(&self, cx: &Cx<'_, S, R>, op: &S::Op) -> Option<S::Reply> {
-        let is_full = !S::is_read(op) && !self.has_room(cx);
+        let is_full = !S::is_read(op) && !self.has_room(cx.now, &*cx.disk);
         is_full
             .then(|| self.service.without_room(op))
             .flatten()
@@ -102,6 +122,18 @@ impl<S: Service, R: Consensus> Server<S, R> {
         {
             let read = Some(request.op);
             self.waiting.add(WaitsFor::Read(id?), WaitingClient { node, client, seq, read });
+            return Ok(());
+        }
+        if self.leading_term.is_some() && S::runs_at_leader(&request.op) && !S::is_read(&request.op)
+        {
+            if self.hands_over(cx.now) || !self.may_propose(cx, S::needs(&request.op)) {
+                return Err(NotLeader { leader: None });
+            }
+            self.rounds.add_write(Kept { node, request, since: cx.now });
+            return Ok(());
+        }
+        if self.rounds.has_barrier() {
+            self.rounds.hold(Kept { node, request, since: cx.now });
             return Ok(());
         }
         self.tick_before_operation(cx);
@@ -220,12 +252,18 @@ impl<S: Service, R: Consensus> Server<S, R> {
             let (_, mut waiting) =
                 self.confirmed_reads.pop_front().expect("the queue is not empty");
             let mut op = waiting.read.take().expect("only reads are confirmed");
+            let (WaitingClient { node, client, seq, .. }, since) = (waiting, cx.now);
+            let kept = |op| Kept { node, request: Request { client, seq, op }, since };
             if self.sees_expired(&op, cx.now) {
-                self.read_after_tick(cx, op, waiting);
+                self.read_after_tick(cx, kept(op));
                 has_proposed = true;
                 continue;
             }
             if S::needs(&op) > 0 {
+                if S::runs_at_leader(&op) {
+                    self.keep_read(cx, Some(self.applied), kept(op));
+                    continue;
+                }
                 self.stamp(cx.now, &mut op);
             }
             let answer = match self.read(cx, &op) {
@@ -236,7 +274,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             if !self.confirmed_reads.is_empty() {
                 bytes += labgob::encoded_len(&answer);
             }
-            send_reply::<S, R>(cx, waiting.node, waiting.client, waiting.seq, answer);
+            send_reply::<S, R>(cx, node, client, seq, answer);
         }
         has_proposed
     }

@@ -11,6 +11,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
         &self.service
     }
 
+    pub(in crate::rsm) fn service_mut(&mut self) -> &mut S {
+        &mut self.service
+    }
+
     /// Returns whether the service has another state than after the entry [`applied`](Server::applied): while
     /// the server loads a snapshot [in parts](crate::rsm::Config::part_bytes), and for a moment after a
     /// snapshot of another server has replaced a damaged one.

@@ -4,13 +4,12 @@
 //! leader proposes a *tick* before the next operation, and before a read that would still see it. It also does so without clients:
 //! memory must be freed, and after a change of leaders, time goes on from the last tick.
 
-use super::requests::send_reply;
+use super::rounds::Kept;
 use super::{CommandRef, Cx, Server};
-use crate::rsm::waiting::{WaitingClient, WaitsFor};
-use crate::rsm::{Answer, Request, Service, Stamp};
+use crate::rsm::{Request, Service, Stamp};
 use labrpc::Instant;
 use labrpc::times;
-use raft::{Consensus, Index, NotLeader};
+use raft::{Consensus, Index};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -66,15 +65,26 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
     }
 
-    fn tick(&mut self, cx: &mut Cx<'_, S, R>) {
-        let Some(mut op) = S::tick() else { return };
+    /// Proposes a tick if rounds have held one back.
+    pub(super) fn tick_if_overdue(&mut self, cx: &mut Cx<'_, S, R>) {
+        let left = self.present_stamp(cx.now).and_then(|stamp| self.service.time_left(stamp));
+        if left == Some(Duration::ZERO) {
+            self.tick(cx);
+        }
+    }
+
+    /// Returns the index of the tick, if it could be proposed.
+    fn tick(&mut self, cx: &mut Cx<'_, S, R>) -> Option<Index> {
+        let mut op = S::tick()?;
         self.stamp(cx.now, &mut op);
         self.ticks.told_at = Some(cx.now);
-        match self.propose(cx, &CommandRef::Internal(&op)) {
-            Ok(id) => self.expect_ticks(id.index),
+        let index = self.propose(cx, &CommandRef::Internal(&op)).ok().map(|id| id.index);
+        match index {
+            Some(index) => self.expect_ticks(index),
             // The disk may be full.
-            Err(_) => self.ticks.next_at = Some(cx.now + RETRY_PAUSE),
+            None => self.ticks.next_at = Some(cx.now + RETRY_PAUSE),
         }
+        index
     }
 
     /// Proposes a tick if it is due.
@@ -87,6 +97,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Sets the timer for the next tick. Call this after each step.
     pub(super) fn plan_tick(&mut self, now: Instant) {
+        if self.rounds.has_barrier() {
+            self.ticks.next_at = None;
+            return;
+        }
         if self.applied < self.ticks.last && self.leading_term.is_some() {
             // The next step comes when that entry is committed.
             return;
@@ -107,20 +121,17 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Proposes a tick, and after it a read that would have seen something that has expired.
-    pub(super) fn read_after_tick(
-        &mut self,
-        cx: &mut Cx<'_, S, R>,
-        op: S::Op,
-        waiting: WaitingClient<S::Op>,
-    ) {
-        let WaitingClient { node, client, seq, .. } = waiting;
+    pub(super) fn read_after_tick(&mut self, cx: &mut Cx<'_, S, R>, read: Kept<S::Op>) {
+        if self.rounds.has_barrier() {
+            return self.rounds.hold(read);
+        }
+        let Request { client, seq, op } = &read.request;
         cx.note("reads after a tick", format_args!("{client:?} {seq:?}"));
-        self.tick(cx);
-        match self.propose(cx, &CommandRef::Client(&Request { client, seq, op })) {
-            Ok(id) => self.waiting.add(WaitsFor::Entry(id), waiting),
-            Err(NotLeader { leader }) => {
-                send_reply::<S, R>(cx, node, client, seq, Answer::NotLeader { leader });
-            }
+        let tick = self.tick(cx);
+        if S::runs_at_leader(op) {
+            self.keep_read(cx, tick, read);
+        } else {
+            self.propose_kept(cx, &read);
         }
     }
 

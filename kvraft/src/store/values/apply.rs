@@ -1,13 +1,10 @@
 //! What each command does to the values.
 
 use super::room::SHORT_RESPONSE;
-use super::{Edit, Room, Values, integer, numbers, size_of};
-use crate::rsm::Stamp;
+use super::{Edit, ROWS_FREED_BY_TICK, Room, Table, Values, integer, size_of};
+use crate::store::calls::Effect;
 use crate::store::properties::Scope;
-use crate::store::{
-    Command, Existing, Expires, Failure, MAX_COMMAND, MAX_KEY, OVERHEAD, OldDeadline, Response,
-};
-use labgob::Bytes;
+use crate::store::{Command, Expires, Failure, MAX_COMMAND, MAX_KEY, OVERHEAD, Response};
 
 /// How many expired or replaced values a [`Command::Tick`] frees. Other writes free two.
 const FREED_BY_TICK: usize = 1_000;
@@ -39,7 +36,6 @@ impl Values {
 
     /// Does a command. `depth` is the number of commands that contain it.
     #[deny(clippy::wildcard_enum_match_arm, clippy::match_wildcard_for_single_variants)]
-    #[allow(clippy::too_many_lines, reason = "it has an arm for each command")]
     fn run(
         &mut self,
         command: &Command,
@@ -55,48 +51,19 @@ impl Values {
             self.remove(key);
         }
         Ok(match command {
-            Command::Get { key } => Response::Value(self.read(key, room)?),
-            Command::Put { key, value } => {
-                self.change(key, Edit::Put(value), Expires::Never)?;
-                Response::Stored
-            }
-            Command::Append { key, value } => {
-                let offset = self.map.get(key).map_or(0, |value| value.0.len());
-                integer(self.change(key, Edit::Write { offset, part: value }, Expires::Keep)?)
-            }
-            Command::Set { key, value, only_if, returns_old } => {
-                self.set(key, value, *only_if, *returns_old, Expires::Never, room)?
-            }
-            Command::SetFor { key, value, only_if, returns_old, expires, .. } => {
-                self.set(key, value, *only_if, *returns_old, *expires, room)?
-            }
-            Command::Delete { key } => integer(usize::from(self.remove(key))),
-            Command::Add { key, amount } => {
-                let number =
-                    self.get(key).map_or(Some(0), numbers::parse).ok_or(Failure::NotAnInteger)?;
-                let sum = number.checked_add(*amount).ok_or(Failure::Overflow)?;
-                self.change(key, Edit::Put(sum.to_string().as_bytes()), Expires::Keep)?;
-                Response::Integer(sum)
-            }
-            Command::AddFloat { key, amount } => {
-                let sum = numbers::add_floats(self.get(key).unwrap_or(b"0"), amount)?;
-                room.take(sum.len())?;
-                self.change(key, Edit::Put(sum.as_bytes()), Expires::Keep)?;
-                Response::Value(Some(sum.as_str().into()))
-            }
-            Command::Write { key, value, .. } if value.is_empty() => {
-                integer(self.get(key).map_or(0, <[u8]>::len))
-            }
-            Command::Write { key, offset, value } => {
-                let edit = Edit::Write { offset: *offset as usize, part: value };
-                integer(self.change(key, edit, Expires::Keep)?)
-            }
-            Command::Exists { key } => integer(usize::from(self.get(key).is_some())),
-            Command::Length { key } => integer(self.get(key).map_or(0, <[u8]>::len)),
-            Command::Expire { key, expires, only_if, .. } => {
-                integer(usize::from(self.expire(key, *expires, *only_if)?))
-            }
-            Command::TimeLeft { key, stamp } => self.time_left(key, *stamp),
+            Command::Get { .. }
+            | Command::Put { .. }
+            | Command::Append { .. }
+            | Command::Set { .. }
+            | Command::SetFor { .. }
+            | Command::Delete { .. }
+            | Command::Add { .. }
+            | Command::AddFloat { .. }
+            | Command::Write { .. }
+            | Command::Exists { .. }
+            | Command::Length { .. }
+            | Command::Expire { .. }
+            | Command::TimeLeft { .. } => return self.run_single(command, room),
             Command::Watch { key } if key.len() > MAX_KEY => return Err(Failure::TooLarge),
             Command::Watch { key } => Response::Integer(self.versions.watch(key)),
             Command::Count => integer(self.len()),
@@ -107,21 +74,26 @@ impl Values {
                 Response::Stored
             }
             Command::Clear => {
-                self.missing_ticks =
-                    self.missing_ticks.saturating_add(self.map.len() / FREED_BY_TICK);
-                self.clear();
-                self.free_replaced(FREED_BY_TICK);
+                self.delete_all();
                 Response::Stored
+            }
+            Command::Done { effects, reply, .. } if depth == 0 => {
+                effects.iter().try_for_each(|it| self.apply_effect(it))?;
+                reply.clone()
             }
             Command::All(all) if depth == 0 => {
                 self.run_all(command.size(), all, true, room, depth)?
             }
             Command::When { expected, versions, then, .. } if depth < 2 => {
                 let is_met = versions.iter().all(|(key, version)| self.has_version(key, *version))
-                    && expected.iter().all(|(key, value)| self.get(key) == value.as_deref());
+                    && self.has_values(expected);
                 self.run_all(command.size(), then, is_met, room, depth)?
             }
-            Command::All(_) | Command::When { .. } | Command::Group { .. } => {
+            Command::All(_)
+            | Command::When { .. }
+            | Command::Group { .. }
+            | Command::Call(_)
+            | Command::Done { .. } => {
                 return Err(Failure::Nested);
             }
         })
@@ -152,67 +124,31 @@ impl Values {
         self.versions.get(key) == Some(version) && !self.deadlines.is_expired(key)
     }
 
-    /// Does a [`Command::SetFor`].
-    fn set(
-        &mut self,
-        key: &Bytes,
-        value: &[u8],
-        only_if: Option<Existing>,
-        returns_old: bool,
-        expires: Expires,
-        room: &mut Room<'_>,
-    ) -> Result<Response, Failure> {
-        let old = if returns_old { self.read(key, room)? } else { None };
-        let is_met =
-            only_if.is_none_or(|it| (it == Existing::Present) == self.map.contains_key(key));
-        if is_met {
-            self.change(key, Edit::Put(value), expires)?;
-        }
-        Ok(if is_met && !returns_old { Response::Stored } else { Response::Value(old) })
+    fn delete_all(&mut self) {
+        let rows = if self.collections > 0 { self.size / ROWS_FREED_BY_TICK } else { 0 };
+        self.missing_ticks =
+            self.missing_ticks.saturating_add(self.map.len() / FREED_BY_TICK + rows);
+        self.clear();
+        self.free_replaced(FREED_BY_TICK);
     }
 
-    /// Does a [`Command::Expire`]. Returns whether it has changed anything.
-    fn expire(
-        &mut self,
-        key: &Bytes,
-        expires: Expires,
-        only_if: Option<OldDeadline>,
-    ) -> Result<bool, Failure> {
-        if !self.map.contains_key(key) {
-            return Ok(false);
+    /// Fails only for an effect that no draft has made.
+    fn apply_effect(&mut self, effect: &Effect) -> Result<(), Failure> {
+        if let Some(key) = effect.key().filter(|key| self.deadlines.is_expired(key)) {
+            self.remove(key);
         }
-        let (old, new) = (self.deadlines.get(key), self.deadlines.changed(key, expires));
-        // A key without a deadline expires later than all others.
-        let [old_time, new_time] = [old, new].map(|deadline| (deadline.is_none(), deadline));
-        let is_met = match only_if {
-            None => true,
-            Some(OldDeadline::Missing) => old.is_none(),
-            Some(OldDeadline::Present) => old.is_some(),
-            Some(OldDeadline::Sooner) => old_time < new_time,
-            Some(OldDeadline::Later) => old.is_some() && old_time > new_time,
-            Some(OldDeadline::MissingOrLater) => old_time > new_time,
-        };
-        let has_changed = is_met && (old != new || matches!(expires, Expires::In(_)));
-        if has_changed {
-            self.change(key, Edit::Keep, expires)?;
+        match (effect, effect.key().zip(Edit::of(effect))) {
+            (_, Some((key, (edit, expires)))) => _ = self.change(key, edit, expires)?,
+            (Effect::Copy { from, key, .. }, _) => {
+                let Some(value) = self.value(from).cloned() else { return Ok(()) };
+                let deadline = self.deadlines.get(from);
+                self.change(key, Edit::Copy(&value), Expires::Never)?;
+                self.set_deadline(key, deadline);
+            }
+            (Effect::Clear, _) => self.delete_all(),
+            _ => {}
         }
-        Ok(has_changed)
-    }
-
-    fn time_left(&self, key: &[u8], now: Stamp) -> Response {
-        Response::Integer(match self.get(key) {
-            None => -2,
-            Some(_) => self
-                .deadlines
-                .left(key, now)
-                .map_or(-1, |left| i64::try_from(left.as_millis()).unwrap_or(i64::MAX)),
-        })
-    }
-
-    fn read(&self, key: &[u8], room: &mut Room<'_>) -> Result<Option<Bytes>, Failure> {
-        let Some(value) = self.get(key) else { return Ok(None) };
-        room.take(value.len())?;
-        Ok(Some(value.into()))
+        Ok(())
     }
 
     fn scan(

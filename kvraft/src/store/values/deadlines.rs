@@ -66,14 +66,12 @@ impl Deadlines {
 
     /// Returns the deadline of a key after a change. `None` means that it never expires.
     pub fn changed(&self, key: &[u8], expires: Expires) -> Option<u64> {
-        match expires {
-            Expires::In(Duration::ZERO) => Some(self.now()),
-            // Rounded up, so that no key expires too early.
-            Expires::In(after) => Some(rounded_up(self.clock.now().saturating_add(after))),
-            Expires::Later(after) => self.get(key).map(|old| old.saturating_add(rounded_up(after))),
-            Expires::Keep => self.get(key),
-            Expires::Never => None,
-        }
+        changed_deadline(&self.clock, || self.get(key), expires)
+    }
+
+    /// Returns how many more keys will have expired at this time.
+    pub fn expiring_by(&self, time: u64) -> usize {
+        self.ahead.range(..=time).map(|(_, keys)| keys).sum()
     }
 
     /// Sets or removes the deadline of a key, and returns the old one.
@@ -121,8 +119,7 @@ impl Deadlines {
 
     /// Returns how long a key remains at the time of a stamp. Returns `None` if it never expires.
     pub fn left(&self, key: &[u8], now: Stamp) -> Option<Duration> {
-        let deadline = Duration::from_millis(self.get(key)?);
-        Some(deadline.saturating_sub(self.clock.at(now)))
+        Some(time_left(&self.clock, self.get(key)?, now))
     }
 
     /// Returns the deadlines that the clock hasn't reached but a stamp has. Returns `None` if no key has such a
@@ -152,7 +149,28 @@ impl Deadlines {
     }
 }
 
-fn rounded_down(time: Duration) -> u64 {
+/// Returns a deadline after a change. `None` means that the key never expires.
+#[inline]
+pub fn changed_deadline(
+    clock: &ClusterClock,
+    old: impl FnOnce() -> Option<u64>,
+    expires: Expires,
+) -> Option<u64> {
+    match expires {
+        Expires::In(Duration::ZERO) => Some(rounded_down(clock.now())),
+        // Rounded up, so that no key expires too early.
+        Expires::In(after) => Some(rounded_up(clock.now().saturating_add(after))),
+        Expires::Later(after) => old().map(|old| old.saturating_add(rounded_up(after))),
+        Expires::Keep => old(),
+        Expires::Never => None,
+    }
+}
+
+pub fn time_left(clock: &ClusterClock, deadline: u64, now: Stamp) -> Duration {
+    Duration::from_millis(deadline).saturating_sub(clock.at(now))
+}
+
+pub fn rounded_down(time: Duration) -> u64 {
     time.as_millis().try_into().unwrap_or(u64::MAX)
 }
 

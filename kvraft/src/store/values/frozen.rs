@@ -8,8 +8,12 @@
 //! log, also those that have loaded a snapshot. So they agree on the size of the store, and refuse the same
 //! writes.
 
-use super::{Blocks, OVERHEAD, Replaced, Value, Values, Versions, resize};
+use super::{
+    Blocks, Collection, Edit, OVERHEAD, Replaced, Value, Values, Versions, resize, size_of,
+};
+use crate::encodings::NO_NUMBER;
 use crate::rsm::ClusterClock;
+use crate::store::rows::ROW_OVERHEAD;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -32,6 +36,50 @@ pub(super) struct Frozen {
     old: BTreeMap<Bytes, Option<(Value, Option<u64>)>>,
     /// All other old values, if the store has been cleared.
     pub cleared: Option<Replaced>,
+    /// The collection of `last`, if the parts so far lack some of its rows.
+    begun: Option<Cursor>,
+}
+
+/// Some rows of a collection, in a part.
+#[derive(Serialize, Deserialize)]
+struct Piece {
+    key: Bytes,
+    kind: u8,
+    /// The number of rows in earlier parts.
+    offset: usize,
+    deadline: Option<u64>,
+    rows: Vec<Bytes>,
+}
+
+/// A collection that is being saved. It is a copy, because a pop would shift the rows between two parts.
+#[derive(Clone)]
+struct Cursor {
+    key: Bytes,
+    collection: Collection,
+    offset: usize,
+    deadline: Option<u64>,
+}
+
+impl Cursor {
+    /// Returns at least one row, and more until `bytes` has reached `min_bytes`.
+    fn next_piece(&mut self, bytes: &mut usize, min_bytes: usize) -> Piece {
+        let (mut rows, offset) = (Vec::new(), self.offset);
+        for row in self.collection.rows.range(offset..usize::MAX) {
+            rows.push(row.into());
+            *bytes += row.len() + ROW_OVERHEAD;
+            if *bytes >= min_bytes {
+                break;
+            }
+        }
+        self.offset += rows.len();
+        Piece {
+            key: self.key.clone(),
+            kind: self.collection.kind,
+            offset,
+            deadline: self.deadline,
+            rows,
+        }
+    }
 }
 
 impl Frozen {
@@ -57,8 +105,10 @@ impl Values {
 
     /// Stops saving.
     fn thaw(&mut self) {
-        let cleared = self.frozen.take().and_then(|frozen| frozen.cleared);
+        let Some(Frozen { old, cleared, begun, .. }) = self.frozen.take() else { return };
         self.replaced.extend(cleared);
+        self.garbage.add(begun.map(|it| it.collection.rows).unwrap_or_default());
+        old.into_values().flatten().for_each(|(value, _)| value.discard(&mut self.garbage));
     }
 
     /// Returns the head, or `None` if it has nothing to say. The state then has the encoding of level 0.
@@ -116,7 +166,7 @@ impl Values {
     /// Returns some of the frozen values, encoded for [`load_part`](Self::load_part). A part ends after
     /// `min_bytes`, and new keys count too. Returns `None` after the last part.
     pub fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
-        let Frozen { last, old, cleared } = self.frozen.as_mut()?;
+        let Frozen { last, old, cleared, begun } = self.frozen.as_mut()?;
         let (map, deadlines) = cleared
             .as_ref()
             .map_or((&self.map, &self.deadlines), |(map, deadlines)| (map, deadlines));
@@ -124,8 +174,14 @@ impl Values {
         let mut present = map.range::<Bytes, _>((start, Bound::Unbounded)).peekable();
         let mut changed = old.iter().peekable();
         let (mut part, mut part_deadlines, mut bytes) = (Vec::new(), Vec::new(), 0);
-        let mut end = None;
+        let (mut pieces, mut end) = (Vec::new(), begun.as_ref().and(last.as_ref()));
         while bytes < min_bytes.max(1) {
+            if let Some(cursor) = begun {
+                pieces.push(cursor.next_piece(&mut bytes, min_bytes));
+                let saved = begun.take_if(|it| it.offset == it.collection.rows.len());
+                self.garbage.add(saved.map(|it| it.collection.rows).unwrap_or_default());
+                continue;
+            }
             let is_changed = match (present.peek(), changed.peek()) {
                 (None, None) => break,
                 (present, Some((changed, _))) => present.is_none_or(|(key, _)| key >= changed),
@@ -143,8 +199,15 @@ impl Values {
             // Keys without an old value count too. Otherwise one call might go through a million of
             // them.
             bytes += key.len() + OVERHEAD;
-            if let Some((value, deadline)) = value {
-                bytes += value.0.len();
+            if let Some((Value::Collection(it), deadline)) = value {
+                *begun = Some(Cursor {
+                    key: key.clone(),
+                    collection: (**it).clone(),
+                    offset: 0,
+                    deadline,
+                });
+            } else if let Some((value, deadline)) = value {
+                bytes += value.size();
                 part.push((key, value));
                 part_deadlines.push(deadline);
             }
@@ -153,13 +216,18 @@ impl Values {
             self.thaw();
             return None;
         };
-        let mut part = labgob::encode(&part);
+        let mut part = if pieces.is_empty() {
+            labgob::encode(&part)
+        } else {
+            labgob::encode(&(NO_NUMBER, &pieces, &part))
+        };
         if part_deadlines.iter().any(Option::is_some) {
             labgob::encode_into(&part_deadlines, &mut part);
         }
         *old = old.split_off(&end);
         old.remove(&end);
         *last = Some(end);
+        self.garbage.free(pieces.len());
         Some(part)
     }
 
@@ -167,7 +235,12 @@ impl Values {
     ///
     /// # Errors
     /// If the bytes are not a part, or the values exceed a limit. Some of them may have been added.
-    pub fn load_part(&mut self, part: &[u8]) -> Result<(), labgob::Error> {
+    pub fn load_part(&mut self, mut part: &[u8]) -> Result<(), labgob::Error> {
+        if let [NO_NUMBER, rest @ ..] = part {
+            let pieces: Vec<Piece>;
+            (pieces, part) = labgob::decode_prefix(rest)?;
+            pieces.into_iter().try_for_each(|it| self.load_piece(it))?;
+        }
         let (values, rest) = labgob::decode_prefix::<Vec<(Bytes, Value)>>(part)?;
         let mut deadlines = vec![None; values.len()];
         if !rest.is_empty() {
@@ -175,16 +248,46 @@ impl Values {
             check_number(&deadlines, values.len())?;
         }
         for ((key, value), deadline) in values.into_iter().zip(deadlines) {
-            let old = self.map.get(&key).map(|old| old.0.len());
-            resize(&mut self.size, self.max_size, &key, old, value.0.len()).map_err(|failure| {
+            let old = self.map.get(&key).map(Value::size);
+            resize(&mut self.size, self.max_size, &key, old, value.size()).map_err(|failure| {
                 labgob::Error::Invalid(format!("the store exceeds a limit at {key:?}: {failure:?}"))
             })?;
             self.free_replaced(2);
-            let lengths = [old, Some(value.0.len())];
+            let lengths = [old, Some(value.size())];
             let deadlines = [self.deadlines.set(&key, deadline), deadline];
-            self.map.insert(key.clone(), value);
+            let old = self.map.insert(key.clone(), value);
+            self.collections -= usize::from(old.is_some_and(|it| it.is_collection()));
             self.update_tables(&key, lengths, deadlines);
         }
+        Ok(())
+    }
+
+    /// Adds rows. Unlike a change, this keeps the version of their key.
+    fn load_piece(
+        &mut self,
+        Piece { key, kind, offset, deadline, rows }: Piece,
+    ) -> Result<(), labgob::Error> {
+        let loaded = match self.map.get(&key) {
+            None => Some(0),
+            Some(Value::Collection(it)) => Some(it.rows.len()),
+            Some(Value::String(_)) => None,
+        };
+        let edit = Edit::Splice { kind, at: offset, remove: 0, rows: &rows };
+        if loaded != Some(offset) || rows.is_empty() || edit.check(&key, None).is_err() {
+            return Err(labgob::Error::Invalid(format!(
+                "the rows of {key:?} don't go on at {offset}"
+            )));
+        }
+        self.free_replaced(2);
+        let old = self.map.remove(&key);
+        let before = old.as_ref().map(Value::size);
+        let value = edit.apply(old, &mut self.garbage).expect("it has rows");
+        self.size += size_of(&key, value.size()) - before.map_or(0, |it| size_of(&key, it));
+        self.collections += usize::from(offset == 0);
+        let (lengths, old_deadline) =
+            ([before, Some(value.size())], self.deadlines.set(&key, deadline));
+        self.map.insert(key.clone(), value);
+        self.update_tables(&key, lengths, [old_deadline, deadline]);
         Ok(())
     }
 }

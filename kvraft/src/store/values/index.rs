@@ -3,7 +3,7 @@
 //! To sort a million keys into it takes longer than an election. So entries in the log add a few each, before the slots are
 //! created.
 
-use super::{Blocks, Deadlines, NEVER, Values, integer, size_of};
+use super::{Blocks, Deadlines, NEVER, Table, Values, integer, size_of};
 use crate::rsm::Stamp;
 use crate::slots::{SLOTS, Slot, slot_of};
 use crate::store::{Response, Walk};
@@ -90,7 +90,7 @@ impl Values {
     pub(in crate::store) fn begin_index(&mut self) {
         let index = self.index.get_or_insert_default();
         for (key, value) in &self.map {
-            index.set(key, value.0.len(), [None; 2], &self.deadlines);
+            index.set(key, value.size(), [None; 2], &self.deadlines);
         }
     }
 
@@ -101,7 +101,7 @@ impl Values {
         let mut rest = self.map.range::<Bytes, _>((start, Bound::Unbounded));
         let some = rest.by_ref().take(KEYS_AT_ONCE);
         let last = some
-            .inspect(|(key, value)| index.set(key, value.0.len(), [None; 2], &self.deadlines))
+            .inspect(|(key, value)| index.set(key, value.size(), [None; 2], &self.deadlines))
             .last();
         rest.next().and(last).map(|(key, _)| key.clone())
     }
@@ -154,8 +154,9 @@ impl Values {
         let next = self.take_keys(self.keys_in(slots, after), true, |key| {
             let has_room = size < bytes.max(1);
             if has_room {
-                let (value, left) = (&self.map[key].0, self.deadlines.left(key, Stamp::default()));
-                entries.push((key.clone(), value.as_slice().into(), left));
+                let value = self.map[key].string().unwrap_or_default();
+                let left = self.deadlines.left(key, Stamp::default());
+                entries.push((key.clone(), value.into(), left));
                 size += size_of(key, value.len());
             }
             has_room

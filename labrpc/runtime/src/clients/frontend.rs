@@ -1,7 +1,7 @@
 //! What a node needs from the protocol of its clients.
 
 use crate::options::Status;
-use labrpc::{Context, Instant, Process};
+use labrpc::{Context, Instant, NodeId, Persister, Process};
 use std::net::SocketAddr;
 
 /// Speaks with the clients of a node: turns what they send into calls of the process, and the
@@ -41,6 +41,17 @@ pub trait Frontend<P: Process> {
     /// Passes requests to the process and takes its results. The runtime calls this after the
     /// process has handled messages or its timer, and after clients have sent something.
     fn advance(&mut self, process: &mut P, cx: &mut Context<'_, P::Message>, status: &Status);
+
+    /// Does work that only reads the process, and may take seconds. Returns whether there was any. If so,
+    /// [`advance`](Frontend::advance) follows before the process takes another step.
+    #[doc(hidden)]
+    fn work(&mut self, _process: &P, _work: Work<'_, P::Message>) -> bool {
+        false
+    }
+
+    /// A client will send nothing more. It may have gone.
+    #[doc(hidden)]
+    fn end_input(&mut self, _client: usize) {}
 
     /// Returns when to call [`advance`](Frontend::advance) even if nothing happens. By default, there is no such time.
     fn next_wakeup(&self) -> Option<Instant> {
@@ -115,6 +126,15 @@ pub trait Frontend<P: Process> {
     /// Learns what has happened to the node.
     #[doc(hidden)]
     fn on_phase(&mut self, _phase: Phase) {}
+}
+
+/// What a frontend gets for its [work](Frontend::work).
+#[doc(hidden)]
+pub struct Work<'a, M> {
+    pub now: Instant,
+    pub disk: &'a dyn Persister,
+    /// Sends a message at once, so it must depend on no write.
+    pub send: &'a mut dyn FnMut(NodeId, M),
 }
 
 /// Something to send to a client.

@@ -135,7 +135,7 @@ impl Node {
         let (first, mut loopback) = (group[0].index(), VecDeque::new());
         let server = step(cx, first, &mut loopback, |cx| {
             let ids: Vec<NodeId> = (0..group.len() as u16).map(NodeId::new).collect();
-            let store = Store::large(limits.max_data.unwrap_or(1 << 30));
+            let store = Store::with_rounds(limits.max_data.unwrap_or(1 << 30));
             let once = match limits.sessions {
                 Some(sessions) => Once::with_min_sessions(store, sessions),
                 None => Once::new(store),

@@ -1,7 +1,7 @@
 //! Sends the rounds of a batch to the store, and takes their responses.
 
 use super::Batch;
-use super::item::{Answers, Item};
+use super::item::{Answers, Item, for_each_call};
 use super::round::{self, Facts, Lengths, Round};
 use crate::redis::answer::failure_of;
 use crate::redis::meaning::is_unanswered;
@@ -12,7 +12,7 @@ use kvraft::store::{Access, Command, Failure, Response};
 use labgob::Bytes;
 use replicated::NodeInfo;
 use std::collections::BTreeSet;
-use std::mem;
+use std::{mem, slice};
 
 /// What the store is doing.
 pub(super) enum Sent {
@@ -33,7 +33,7 @@ impl Batch {
     }
 
     /// Begins the next round, and returns what to ask the store. The first unanswered item must need it.
-    pub fn begin_round(&mut self, node: &dyn NodeInfo, shared: &Shared) -> Command {
+    pub fn begin_round(&mut self, node: &dyn NodeInfo, shared: &Shared, is_resp3: bool) -> Command {
         let (first, level) = (self.answered, node.level());
         let (mut end, is_first) = (self.items.len(), !mem::replace(&mut self.has_begun, true));
         if self.may_split && first + 1 < end {
@@ -58,7 +58,14 @@ impl Batch {
                 item.catch_up(&mut self.commands, shared);
             }
         }
-        let (command, count) = self.command(end, node, shared);
+        if self.once.is_some() {
+            // A request for the text would use up the number.
+            self.items[first].add_scripts(&mut self.commands);
+        }
+        let (mut command, count) = self.command(end, node, shared);
+        if self.has_call && is_resp3 {
+            for_each_call(slice::from_mut(&mut command), &mut |call| call.is_resp3 = true);
+        }
         if let Some(lengths) = &mut self.lengths {
             round::grow(lengths, &command);
         }
@@ -118,11 +125,20 @@ impl Batch {
     }
 
     /// Takes the result of the round under way.
-    pub fn finish_round(&mut self, result: Result<Response, NoAnswer>, shared: &Shared) {
-        let (end, count, needs_update) = match self.sent.take().expect("no command is under way") {
-            Sent::Lengths(keys) => return self.take_lengths(keys, result, shared),
-            Sent::Items { end, count, needs_update } => (end, count, needs_update),
-        };
+    pub fn finish_round(&mut self, mut result: Result<Response, NoAnswer>, shared: &Shared) {
+        let (mut end, mut count, needs_update) =
+            match self.sent.take().expect("no command is under way") {
+                Sent::Lengths(keys) => return self.take_lengths(keys, result, shared),
+                Sent::Items { end, count, needs_update } => (end, count, needs_update),
+            };
+        if self.has_call
+            && let Ok(response) = &mut result
+        {
+            (end, count) = self.shorten(end, count, response);
+            if count == 0 {
+                return;
+            }
+        }
         let places = self.items[self.answered].places.start..self.items[end - 1].places.end;
         let is_whole = count == places.len();
         let is_plain = |it: &Response| !matches!(it, Response::Failed(_) | Response::All(_));
@@ -158,6 +174,36 @@ impl Batch {
         {
             (self.commands[places.start], self.is_open[places.start]) = (next, true);
         }
+    }
+
+    /// Returns the end of the items that the leader has run, and the number of their commands. The response becomes that to such a
+    /// round.
+    fn shorten(&mut self, end: usize, sent: usize, response: &mut Response) -> (usize, usize) {
+        let responses = match &*response {
+            one if sent == 1 => slice::from_ref(one),
+            Response::All(all) if !all.is_empty() => all,
+            _ => return (end, sent),
+        };
+        let (mut next, mut count) = (self.answered, 0);
+        while next < end && count < responses.len() {
+            let item = &self.items[next];
+            if self.is_pending(item) {
+                if item.has_call
+                    && responses[count] == Response::NEEDS_SCRIPT
+                    && item.add_scripts(&mut self.commands)
+                {
+                    break;
+                }
+                count += self.open(item).count();
+            }
+            next += 1;
+        }
+        match response {
+            Response::All(all) if sent > 1 && count == 1 => *response = all.swap_remove(0),
+            Response::All(all) if sent > 1 => all.truncate(count),
+            _ => {}
+        }
+        (next, count)
     }
 
     /// A command whose value can't be measured fails at once, and so do all if a cluster on its own doesn't answer. Otherwise

@@ -10,10 +10,12 @@ use crate::redis::shared::Shared;
 use crate::redis::transaction::Dated;
 use crate::redis::watched::Watched;
 use kvraft::rsm::NoAnswer;
+use kvraft::store::calls::Call;
 use kvraft::store::{Command, Expires, Response};
 use replicated::resp::Writer;
+use std::collections::BTreeSet;
 use std::ops::Range;
-use std::slice;
+use std::{mem, slice};
 
 /// A command or a transaction of a client.
 pub(super) struct Item {
@@ -21,6 +23,8 @@ pub(super) struct Item {
     /// The places of its commands for the store, and of their responses.
     pub places: Range<usize>,
     pub is_write: bool,
+    /// Whether the leader runs it. Then it has a single command for the store.
+    pub has_call: bool,
     pub company: Company,
     /// What the client gets in place of the answers.
     pub error: Option<&'static str>,
@@ -37,10 +41,6 @@ pub(super) enum Answers {
 }
 
 impl Item {
-    pub fn new(answers: Answers, places: Range<usize>, is_write: bool, company: Company) -> Self {
-        Self { answers, places, is_write, company, error: None, dated: Vec::new() }
-    }
-
     fn all_answers(&self) -> &[Answer] {
         match &self.answers {
             Answers::One(answer) => slice::from_ref(answer),
@@ -88,6 +88,28 @@ impl Item {
         }
     }
 
+    /// Replaces the hashes of scripts with their texts, once for each script. Returns whether there were any.
+    pub fn add_scripts(&self, commands: &mut [Command]) -> bool {
+        let mut texts = self
+            .all_answers()
+            .iter()
+            .filter_map(|it| if let Answer::Call(text) = it { text.as_ref() } else { None });
+        let mut added = BTreeSet::new();
+        for_each_call(
+            &mut commands[self.places.clone()],
+            &mut |Call { words, mode, has_script, .. }| {
+                if mem::take(has_script)
+                    && let Some(text) = texts.next()
+                    && added.insert(words[1].clone())
+                {
+                    (words[0], words[1]) =
+                        (if mode.is_read() { "eval_ro" } else { "eval" }.into(), text.clone());
+                }
+            },
+        );
+        !added.is_empty()
+    }
+
     /// Notes that there is no response. `needs_update` tells whether a server may not know the commands.
     pub fn give_up(&mut self, why: NoAnswer, needs_update: bool, shared: &Shared) {
         let own = if let Answers::One(answer) = &self.answers { answer.unanswered() } else { None };
@@ -122,6 +144,10 @@ impl Item {
         match &self.answers {
             Answers::One(answer) => answer.write(responses, writer, shared, &mut 0),
             Answers::Transaction(answers) => write_array(answers, responses, writer, shared),
+            // It has exceeded a limit.
+            Answers::Conditional(_) if matches!(responses, [Response::Value(Some(_))]) => {
+                Answer::write_reply(&responses[0], writer)
+            }
             Answers::Conditional(answers) => match Condition::of(&responses[0]) {
                 Condition::Met(responses) => write_array(answers, responses, writer, shared),
                 Condition::NotMet => writer.null_array(),
@@ -140,5 +166,15 @@ fn write_array(answers: &[Answer], responses: &[Response], writer: &mut Writer, 
             if count == 0 { &[] } else { responses.get(used..used + count).unwrap_or(responses) };
         answer.write(own, writer, shared, &mut steps);
         used += count;
+    }
+}
+
+pub(crate) fn for_each_call(commands: &mut [Command], change: &mut impl FnMut(&mut Call)) {
+    for command in commands {
+        match command {
+            Command::Call(call) => change(call),
+            Command::All(inner) | Command::When { then: inner, .. } => for_each_call(inner, change),
+            _ => {}
+        }
     }
 }

@@ -15,6 +15,9 @@ use std::collections::BTreeMap;
 /// 2. To repeat the read would return 1. To repeat the round would add to `a` twice.
 const MAX_RETURNED: usize = 16 << 10;
 
+/// How many items a round with calls has, at most. The leader may leave most of them undone, and they are sent again.
+const MAX_WITH_CALLS: usize = 128;
+
 /// What a returned value takes beside its bytes.
 const VALUE_OVERHEAD: usize = 3;
 
@@ -49,6 +52,8 @@ pub(super) struct Round<'a> {
     size: usize,
     is_closed: bool,
     has_write: bool,
+    has_call: bool,
+    has_watch: bool,
     /// Whether an item writes, but needs no room.
     has_freeing: bool,
     /// Whether there are items that the cluster understands, and others.
@@ -67,7 +72,12 @@ impl<'a> Round<'a> {
     pub fn add(&mut self, item: &Item, commands: &'a [Command], facts: Facts<'_>) -> bool {
         let mut fits = !self.is_closed && item.company != Company::None;
         self.is_closed = item.company == Company::None;
+        // The leader can keep a long reply out of the log only by ending the round before that read.
+        fits &= !(self.has_call && item.is_write && !self.has_write);
         self.has_write |= item.is_write;
+        self.has_call |= item.has_call;
+        self.has_watch |= matches!(commands, [Command::Watch { .. }, ..]);
+        fits &= !self.has_call || !self.has_watch && self.items < MAX_WITH_CALLS;
         // A write must not wait for the update of a server because of its neighbour, and a read must not raise the level.
         self.levels[usize::from(commands.iter().any(|it| it.level() > facts.level))] = true;
         fits &= !self.has_write || self.levels != [true; 2];

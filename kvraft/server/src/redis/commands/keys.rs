@@ -34,33 +34,50 @@ pub fn get_all(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> B
     for_each_key(arguments, to, |key| Command::Get { key }).map(Answer::Array)
 }
 
-pub fn scan(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
-    let cursor = str::from_utf8(&arguments[1]).ok().and_then(|text| text.parse().ok());
-    let cursor: u64 = cursor.ok_or("ERR invalid cursor")?;
-    let (mut pattern, mut limit, mut is_string) = (None, 10, true);
-    let mut options = arguments.from(2);
-    while let Some(option) = options.next() {
-        let argument = options.next().ok_or(SYNTAX_ERROR)?;
-        match option.to_ascii_uppercase().as_slice() {
-            b"MATCH" => pattern = Some(Pattern::new(argument).ok_or_else(too_long_pattern)?),
-            b"COUNT" => limit = parse_integer(argument).ok_or(NOT_AN_INTEGER)?,
-            b"TYPE" => is_string = argument.eq_ignore_ascii_case(b"string"),
-            _ => return Err(SYNTAX_ERROR.into()),
+/// The arguments of `SCAN`.
+pub struct Scan<'a> {
+    pub cursor: u64,
+    pub after: Option<Bytes>,
+    pub limit: u32,
+    pub pattern: Option<&'a [u8]>,
+    pub kind: Option<&'a [u8]>,
+}
+
+impl<'a> Scan<'a> {
+    pub fn parse(arguments: Arguments<'a>, shared: &Shared) -> Result<Self, String> {
+        let cursor = str::from_utf8(&arguments[1]).ok().and_then(|text| text.parse().ok());
+        let cursor: u64 = cursor.ok_or("ERR invalid cursor")?;
+        let (mut pattern, mut limit, mut kind) = (None, 10, None);
+        let mut options = arguments.from(2);
+        while let Some(option) = options.next() {
+            let argument = options.next().ok_or(SYNTAX_ERROR)?;
+            match option.to_ascii_uppercase().as_slice() {
+                b"MATCH" => pattern = Some(argument),
+                b"COUNT" => limit = parse_integer(argument).ok_or(NOT_AN_INTEGER)?,
+                b"TYPE" => kind = Some(argument),
+                _ => return Err(SYNTAX_ERROR.into()),
+            }
         }
+        if limit < 1 {
+            return Err(SYNTAX_ERROR.into());
+        }
+        let after = match cursor {
+            0 => None,
+            _ => Some(shared.cursors.borrow().get(cursor).cloned().ok_or_else(|| {
+                format!("ERR cursor {cursor} is unknown to this server. Start again with SCAN 0")
+            })?),
+        };
+        Ok(Self { cursor, after, limit: limit.try_into().unwrap_or(u32::MAX), pattern, kind })
     }
-    if limit < 1 {
-        return Err(SYNTAX_ERROR.into());
-    }
-    let after = match cursor {
-        0 => None,
-        _ => Some(shared.cursors.borrow().get(cursor).cloned().ok_or_else(|| {
-            format!("ERR cursor {cursor} is unknown to this server. Start again with SCAN 0")
-        })?),
-    };
-    if !is_string {
+}
+
+pub fn scan(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
+    let Scan { cursor, after, limit, pattern, kind } = Scan::parse(arguments, shared)?;
+    let pattern = pattern.map(|it| Pattern::new(it).ok_or_else(too_long_pattern)).transpose()?;
+    if kind.is_some_and(|it| !it.eq_ignore_ascii_case(b"string")) {
         return Ok(Answer::NoKeys); // The store has only strings.
     }
-    to.push(Command::Scan { after, limit: limit.try_into().unwrap_or(u32::MAX) });
+    to.push(Command::Scan { after, limit });
     Ok(Answer::Keys(cursor, pattern.map(Box::new)))
 }
 

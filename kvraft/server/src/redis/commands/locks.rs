@@ -13,15 +13,16 @@ pub fn by_text(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>)
     script.run(arguments, count, shared, to).map(Answer::Script)
 }
 
-pub fn by_hash(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
-    const UNKNOWN: &str = "NOSCRIPT No matching script. Please use EVAL.";
-    const HASH_LENGTH: usize = 40;
+const UNKNOWN: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
-    // Redis checks the arguments in this order.
-    if arguments[1].len() != HASH_LENGTH {
-        return Err(UNKNOWN.into());
-    }
-    let count = key_count(arguments)?;
+/// Checks the arguments of `EVALSHA` in the order of Redis, and returns the number of keys.
+pub fn check_hash(arguments: Arguments<'_>) -> Result<usize, &'static str> {
+    const HASH_LENGTH: usize = 40;
+    if arguments[1].len() == HASH_LENGTH { key_count(arguments) } else { Err(UNKNOWN) }
+}
+
+pub fn by_hash(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
+    let count = check_hash(arguments)?;
     let script = shared.scripts.borrow().find(&arguments[1]).ok_or(UNKNOWN)?;
     script.run(arguments, count, shared, to).map(Answer::Script)
 }

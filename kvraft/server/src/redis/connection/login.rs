@@ -62,6 +62,7 @@ impl Connection {
         if let Some(version) = version {
             self.writer.is_resp3 = version == 3;
         }
+        self.take_mail();
         self.greet();
     }
 

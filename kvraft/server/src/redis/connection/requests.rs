@@ -41,6 +41,9 @@ impl Connection {
             let max_command = self.shared.max_command();
             let (is_behind, written) = (!self.batch.is_empty(), self.writer.output.len());
             let is_handled = match parser.peek(self.is_authenticated, max_command) {
+                next if self.mailbox.as_ref().is_some_and(|it| it.borrow().holds_back(&next)) => {
+                    return;
+                }
                 Ok(Parsed::Incomplete) => return,
                 Ok(Parsed::Command(arguments)) => self.handle(arguments, node),
                 Ok(Parsed::TooLarge(..=MAX_COMMAND)) => self.refuse_command(CROWDED),
@@ -66,7 +69,7 @@ impl Connection {
 
     /// Handles a command. Returns `false` if the command must wait until the batch is answered.
     fn handle(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) -> bool {
-        let entry = match Entry::find(arguments) {
+        let entry = match self.find(arguments, node) {
             Ok(entry) if !self.is_surplus || entry.begins_links => entry,
             _ if self.is_surplus => return self.refuse_and_close(TOO_MANY_CLIENTS),
             Err(error) if is_web_request(&arguments[0]) => return self.refuse_and_close(&error),
@@ -76,6 +79,7 @@ impl Connection {
             Ok(_) if entry.needs_login && !self.is_authenticated => {
                 return self.refuse_entry(entry, NO_LOGIN);
             }
+            Ok(_) if self.answer_subscriber(entry.name, arguments) => return true,
             Ok(action) => action,
             Err(error) => return self.refuse_entry(entry, &error),
         };
@@ -127,6 +131,10 @@ impl Connection {
         node: &dyn NodeInfo,
     ) -> bool {
         match action {
+            Action::Ask(_) if entry.block.is_some() && !self.batch.is_empty() => false,
+            Action::Ask(_) if entry.block.is_some() && self.maybe_block(entry, arguments, None) => {
+                true
+            }
             Action::Ask(ask) => {
                 let extra = (ask.extra)(arguments);
                 let is_added = self.batch.takes(extra.size(arguments));
@@ -240,14 +248,14 @@ impl Connection {
         self.writer.bulk(session.to_string().as_bytes());
     }
 
-    pub(super) fn run_once(&mut self, arguments: Arguments<'_>) {
-        if let Err(error) = self.add_once(arguments) {
+    pub(super) fn run_once(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
+        if let Err(error) = self.add_once(arguments, node) {
             self.refuse_command(&error);
         }
     }
 
     /// Adds a write that the client may have sent before, on another connection.
-    fn add_once(&mut self, arguments: Arguments<'_>) -> Result<(), String> {
+    fn add_once(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) -> Result<(), String> {
         if self.transaction.is_some() {
             return Err("ERR ONCE is not possible in a transaction".into());
         }
@@ -257,17 +265,21 @@ impl Connection {
         let number = parse_integer(&arguments[2]).and_then(|number| number.try_into().ok());
         let number = number.ok_or("ERR invalid command number: expected 0, 1, 2, ...")?;
         let arguments = arguments.skip(3);
-        let entry = Entry::find(arguments)?;
+        let entry = self.find(arguments, node)?;
         let Action::Ask(ask @ Ask { is_write: true, .. }) = entry.action(arguments)? else {
             return Err(format!("ERR ONCE is only for writes: send {} without it", entry.name));
         };
-        self.batch.once = Some((session, Seq::new(number)));
-        self.batch.add(ask, arguments, (ask.extra)(arguments), &self.shared);
+        let once = Some((session, Seq::new(number)));
+        if !self.maybe_block(entry, arguments, once) {
+            self.batch.once = once;
+            self.batch.add(ask, arguments, (ask.extra)(arguments), &self.shared);
+        }
         Ok(())
     }
 
     /// Returns the connection to the state in which it began.
     pub(super) fn reset(&mut self) {
+        self.close_mailbox();
         self.transaction = None;
         self.watched = Watched::default();
         self.shared.change_client(self.id, |client| client.name.clear());
@@ -314,6 +326,15 @@ impl Protocol<Store> for Connection {
         self.shared.change_client(self.id, |client| client.address = Some(address));
     }
 
+    fn set_number(&mut self, number: usize) {
+        self.number = number;
+    }
+
+    fn end_input(&mut self) {
+        self.has_input_ended = true;
+        self.stop_waiting();
+    }
+
     fn receive(&mut self, bytes: &[u8]) {
         if !self.is_closing {
             self.parser.receive(bytes);
@@ -323,12 +344,14 @@ impl Protocol<Store> for Connection {
 
     fn wants_input(&self) -> bool {
         let is_crowded = self.shared.max_command() < MAX_COMMAND;
-        let has_enough =
-            self.batch.is_waiting() && (is_crowded || self.parser.unread() >= MAX_INPUT);
+        let has_enough = self.batch.is_waiting() && is_crowded
+            || self.parser.unread() >= MAX_INPUT
+                && (self.batch.is_waiting() || self.awaited_mail() > 0);
         !has_enough && self.accepts_commands()
     }
 
     fn next_command(&mut self, node: &dyn NodeInfo) -> Option<Command> {
+        self.take_mail();
         while !self.batch.is_waiting() && self.accepts_commands() {
             if !self.batch.has_begun {
                 // The parser is moved out meanwhile, because the arguments of a command borrow its bytes.
@@ -342,7 +365,7 @@ impl Protocol<Store> for Connection {
             }
             self.write_answers();
             if !self.batch.is_empty() {
-                return Some(self.batch.begin_round(node, &self.shared));
+                return Some(self.batch.begin_round(node, &self.shared, self.writer.is_resp3));
             }
         }
         None

@@ -5,13 +5,15 @@ use crate::redis::commands::arguments::{Extra, wrong_arity};
 use crate::redis::commands::expiry::{self, EX, EXAT, PX, PXAT};
 use crate::redis::commands::{Ask, Build, Company, keys, locks, strings};
 use InMulti::{Aborts, AtOnce, Ends, Queued, Refused};
+use kvraft::rsm::{Seq, SessionId};
 use replicated::resp::{Arguments, Writer};
 use replicated::{NodeInfo, inspector};
 use std::fmt::Write;
 use std::iter;
 
 /// A command that clients can send.
-pub(super) struct Entry {
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub(crate) struct Entry {
     pub name: &'static str,
     /// The number of arguments, including the name. If it is negative, its absolute value is the minimum.
     arity: i64,
@@ -29,20 +31,27 @@ pub(super) struct Entry {
     pub may_run_early: bool,
     /// Whether other groups send it when they connect.
     pub begins_links: bool,
+    /// Whether `types` may have another entry for it.
+    has_successor: bool,
+    /// Lets the client wait, outside of a transaction. Returns false if the command doesn't block with these arguments.
+    pub block: Option<fn(&mut Connection, Arguments<'_>, Once) -> bool>,
 }
+
+/// The session and the number of a command that was sent with `ONCE`.
+pub(crate) type Once = Option<(SessionId, Seq)>;
 
 /// The index of the first key, the index of the last key (negative: counted from the end), and the
 /// distance between two keys.
 type Keys = (i64, i64, i64);
 
-const NO_KEY: Keys = (0, 0, 0);
+pub const NO_KEY: Keys = (0, 0, 0);
 const ONE_KEY: Keys = (1, 1, 1);
 const ALL_KEYS: Keys = (1, -1, 1);
 const PAIRS: Keys = (1, -1, 2);
 
 /// What to do with a command.
 #[derive(Clone, Copy)]
-pub(super) enum Action {
+pub(crate) enum Action {
     /// Ask the store.
     Ask(Ask),
     /// Answer the command without the store.
@@ -53,7 +62,7 @@ type Run = fn(&mut Connection, Arguments<'_>, &dyn NodeInfo);
 
 /// What happens to a command after `MULTI`.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum InMulti {
+pub(crate) enum InMulti {
     /// It waits for `EXEC`.
     Queued,
     /// It runs at once.
@@ -66,7 +75,7 @@ pub(super) enum InMulti {
     Aborts,
 }
 
-const fn ask(build: Build, is_write: bool) -> Action {
+pub const fn ask(build: Build, is_write: bool) -> Action {
     Action::Ask(Ask { build, is_write, company: Company::Any, extra: |_| Extra::default() })
 }
 
@@ -78,14 +87,14 @@ const fn write(build: Build) -> Action {
     ask(build, true)
 }
 
-const fn run(run: Run) -> Action {
+pub const fn run(run: Run) -> Action {
     Action::Run(run)
 }
 
 /// The action of a command whose arity demands a subcommand.
-const SUBCOMMAND: Action = run(|_, _, _| unreachable!("there is a subcommand"));
+pub const SUBCOMMAND: Action = run(|_, _, _| unreachable!("there is a subcommand"));
 
-const fn entry(
+pub const fn entry(
     name: &'static str,
     arity: i64,
     keys: Keys,
@@ -105,6 +114,8 @@ const fn entry(
         needs_login: true,
         may_run_early: false,
         begins_links: false,
+        has_successor: false,
+        block: None,
     }
 }
 
@@ -126,10 +137,10 @@ const COMMANDS: &[Entry] = &[
     entry("decrby", 3, ONE_KEY, "string", "Subtracts a number from the value of a key", write(strings::decrement)),
     entry("getset", 3, ONE_KEY, "string", "Sets the value of a key, and returns the old one", write(strings::replace)),
     // If its value doesn't fit into the answer to a transaction, the store still deletes it.
-    entry("getdel", 2, ONE_KEY, "string", "Deletes a key, and returns its value", write(strings::take)).company(Company::NoOtherValues).in_multi(Aborts),
+    entry("getdel", 2, ONE_KEY, "string", "Deletes a key, and returns its value", write(strings::take)).company(Company::NoOtherValues).in_multi(Aborts).has_successor(),
     entry("strlen", 2, ONE_KEY, "string", "Returns the length of the value of a key", read(strings::length)),
     entry("touch", -2, ALL_KEYS, "generic", "Like EXISTS", read(keys::exists)),
-    entry("type", 2, ONE_KEY, "generic", "Returns string, or none if the key has no value", read(keys::kind)),
+    entry("type", 2, ONE_KEY, "generic", "Returns the type of a value, or none", read(keys::kind)).has_successor(),
     entry("expire", -3, ONE_KEY, "generic", "Lets a key expire after some seconds: EXPIRE key seconds [NX | XX | GT | LT]", write(|a, s, to| expiry::expire(a, s, to, EX))),
     entry("pexpire", -3, ONE_KEY, "generic", "Like EXPIRE, in milliseconds", write(|a, s, to| expiry::expire(a, s, to, PX))),
     entry("expireat", -3, ONE_KEY, "generic", "Like EXPIRE, with a time in seconds since 1970", write(|a, s, to| expiry::expire(a, s, to, EXAT))).extra(expiry::repeated_key),
@@ -139,33 +150,33 @@ const COMMANDS: &[Entry] = &[
     entry("expiretime", 2, ONE_KEY, "generic", "Returns when a key expires, in seconds since 1970: -1 if never, -2 if it has no value", read(|a, s, to| expiry::time_left(a, s, to, EXAT))).extra(expiry::time_of_day),
     entry("pexpiretime", 2, ONE_KEY, "generic", "Like EXPIRETIME, in milliseconds", read(|a, s, to| expiry::time_left(a, s, to, PXAT))).extra(expiry::time_of_day),
     entry("persist", 2, ONE_KEY, "generic", "Lets a key never expire. Returns 1 if it would have expired", write(expiry::persist)),
-    entry("getex", -2, ONE_KEY, "string", "Returns the value of a key, and decides when it expires: GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]", write(expiry::get_and_expire)).extra(expiry::time_of_day_if_asked),
+    entry("getex", -2, ONE_KEY, "string", "Returns the value of a key, and decides when it expires: GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]", write(expiry::get_and_expire)).extra(expiry::time_of_day_if_asked).has_successor(),
     entry("setex", 4, ONE_KEY, "string", "Sets a value that expires: SETEX key seconds value", write(|a, s, to| strings::set_for(a, s, to, EX))),
     entry("psetex", 4, ONE_KEY, "string", "Like SETEX, in milliseconds", write(|a, s, to| strings::set_for(a, s, to, PX))),
     entry("msetnx", -3, PAIRS, "string", "Sets the values of several keys if none of them has one. Returns 1 or 0", write(strings::set_all_new)).extra(strings::repeated_keys),
     entry("getrange", 4, ONE_KEY, "string", "Returns a part of a value: GETRANGE key start end", read(strings::get_range)),
     entry("setrange", 4, ONE_KEY, "string", "Replaces a part of a value, and returns its length: SETRANGE key offset value", write(strings::set_range)).extra(strings::gap),
     entry("incrbyfloat", 3, ONE_KEY, "string", "Adds a number with a fraction to the value of a key", write(strings::add_float)),
-    entry("keys", 2, NO_KEY, "generic", "Returns all keys that match a pattern. SCAN is better for many keys", read(keys::list)).company(Company::None).in_multi(Aborts),
-    entry("randomkey", 1, NO_KEY, "generic", "Returns a random key", read(keys::random)).company(Company::None).in_multi(Aborts),
+    entry("keys", 2, NO_KEY, "generic", "Returns all keys that match a pattern. SCAN is better for many keys", read(keys::list)).company(Company::None).in_multi(Aborts).has_successor(),
+    entry("randomkey", 1, NO_KEY, "generic", "Returns a random key", read(keys::random)).company(Company::None).in_multi(Aborts).has_successor(),
     entry("flushdb", -1, NO_KEY, "server", "Deletes all keys: FLUSHDB [ASYNC | SYNC]", write(keys::clear)),
     entry("flushall", -1, NO_KEY, "server", "Like FLUSHDB", write(keys::clear)),
     entry("dbsize", 1, NO_KEY, "server", "Returns the number of keys", read(keys::count)),
-    entry("scan", -2, NO_KEY, "generic", "Returns some of the keys, and where to go on: SCAN cursor [MATCH pattern] [COUNT number] [TYPE string]", read(keys::scan)).company(Company::None),
+    entry("scan", -2, NO_KEY, "generic", "Returns some of the keys, and where to go on: SCAN cursor [MATCH pattern] [COUNT number] [TYPE type]", read(keys::scan)).company(Company::None).has_successor(),
     entry("multi", 1, NO_KEY, "transactions", "Begins a transaction: the commands up to EXEC are done together", run(|c, _, _| c.multi())).in_multi(AtOnce).early(),
     entry("exec", 1, NO_KEY, "transactions", "Does the commands of a transaction at one moment", run(|c, _, node| c.exec(node))).in_multi(Ends).early(),
     entry("discard", 1, NO_KEY, "transactions", "Drops the commands of a transaction", run(|c, _, _| c.discard())).in_multi(AtOnce).early(),
     entry("watch", -2, ALL_KEYS, "transactions", "Lets the next EXEC do nothing if one of the keys has changed by then", write(keys::watch)).in_multi(Refused),
     entry("unwatch", 1, NO_KEY, "transactions", "Forgets the keys of WATCH", run(|c, _, _| c.unwatch())).early(),
-    entry("evalsha", -3, NO_KEY, "scripting", "Runs the script of a lock library: EVALSHA hash count key [key ...] argument [argument ...]", write(locks::by_hash)).extra(locks::repeated_token),
-    entry("eval", -3, NO_KEY, "scripting", "Like EVALSHA, with the text of the script", write(locks::by_text)).extra(locks::repeated_token),
+    entry("evalsha", -3, NO_KEY, "scripting", "Runs a script: EVALSHA hash count key [key ...] argument [argument ...]", write(locks::by_hash)).extra(locks::repeated_token).has_successor(),
+    entry("eval", -3, NO_KEY, "scripting", "Like EVALSHA, with the text of the script", write(locks::by_text)).extra(locks::repeated_token).has_successor(),
     entry("script", -2, NO_KEY, "scripting", "Tells the server which scripts the client will run: SCRIPT LOAD text | EXISTS hash ... | FLUSH", SUBCOMMAND).with(&[
         ("load", 3, |c, a, _| c.shared.scripts.borrow_mut().load(&a[2], &mut c.writer)),
         ("exists", -3, |c, a, _| c.shared.scripts.borrow().exists(a.skip(2), &mut c.writer)),
         ("flush", -2, |c, _, _| c.shared.scripts.borrow_mut().flush(&mut c.writer)),
-    ]).early(),
+    ]).early().has_successor(),
     entry("session", 1, NO_KEY, "transactions", "Returns the name of a new session for ONCE", run(|c, _, node| c.open_session(node))),
-    entry("once", -4, NO_KEY, "transactions", "Does a write once, however often it is sent: ONCE session number command [argument ...]", run(|c, a, _| c.run_once(a))).in_multi(AtOnce),
+    entry("once", -4, NO_KEY, "transactions", "Does a write once, however often it is sent: ONCE session number command [argument ...]", run(Connection::run_once)).in_multi(AtOnce),
     entry("ping", -1, NO_KEY, "connection", "Returns PONG, or its argument", run(|c, a, _| c.ping(a))).early(),
     entry("echo", 2, NO_KEY, "connection", "Returns its argument", run(|c, a, _| c.writer.bulk(&a[1]))).early(),
     entry("select", 2, NO_KEY, "connection", "Selects a database. There is only number 0", run(|c, a, _| c.select(a))).early(),
@@ -181,11 +192,11 @@ const COMMANDS: &[Entry] = &[
         ("no-evict", 3, |c, a, _| c.ignore_switch(&a[2])),
         ("no-touch", 3, |c, a, _| c.ignore_switch(&a[2])),
     ]).early(),
-    entry("command", -1, NO_KEY, "server", "Describes the commands: COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...]]", run(|c, _, _| describe_all(&mut c.writer))).with(&[
-        ("count", 2, |c, _, _| count(&mut c.writer)),
-        ("list", 2, |c, _, _| list(&mut c.writer)),
-        ("info", -2, |c, a, _| describe_some(a, &mut c.writer)),
-        ("docs", -2, |c, a, _| document(a, &mut c.writer)),
+    entry("command", -1, NO_KEY, "server", "Describes the commands: COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...]]", run(|c, _, _| describe_all(c))).with(&[
+        ("count", 2, |c, _, _| c.writer.count(c.entries().count())),
+        ("list", 2, |c, _, _| list(c)),
+        ("info", -2, |c, a, _| describe_some(c, a)),
+        ("docs", -2, |c, a, _| document(c, a)),
     ]).early(),
     entry("config", -2, NO_KEY, "server", "Returns settings: CONFIG GET pattern ...", SUBCOMMAND).with(&[("get", -3, |c, a, _| c.config(a))]).early(),
     entry("bgsave", -1, NO_KEY, "server", "Saves the state of this server, for a backup: BGSAVE [SCHEDULE]", run(|c, a, node| inspector::save(a, node, &mut c.writer))),
@@ -200,11 +211,11 @@ const COMMANDS: &[Entry] = &[
 ];
 
 impl Entry {
-    const fn with(self, subcommands: &'static [(&'static str, i64, Run)]) -> Self {
+    pub const fn with(self, subcommands: &'static [(&'static str, i64, Run)]) -> Self {
         Self { subcommands, ..self }
     }
 
-    const fn in_multi(self, in_multi: InMulti) -> Self {
+    pub const fn in_multi(self, in_multi: InMulti) -> Self {
         Self { in_multi, ..self }
     }
 
@@ -217,7 +228,7 @@ impl Entry {
         Self { action: Action::Ask(Ask { extra, ..ask }), ..self }
     }
 
-    const fn company(self, company: Company) -> Self {
+    pub const fn company(self, company: Company) -> Self {
         let Action::Ask(ask) = self.action else { panic!("the command asks no store") };
         Self { action: Action::Ask(Ask { company, ..ask }), ..self }
     }
@@ -226,17 +237,16 @@ impl Entry {
         Self { may_run_early: true, ..self }
     }
 
+    const fn has_successor(self) -> Self {
+        Self { has_successor: true, ..self }
+    }
+
     const fn for_links(self) -> Self {
         Self { begins_links: true, ..self }
     }
 
-    fn named(name: &[u8]) -> Option<&'static Self> {
+    pub fn named(name: &[u8]) -> Option<&'static Self> {
         COMMANDS.iter().find(|entry| entry.is_named(name))
-    }
-
-    /// Returns the entry of a command, or the text of an error.
-    pub fn find(arguments: Arguments<'_>) -> Result<&'static Self, String> {
-        Self::named(&arguments[0]).ok_or_else(|| unknown_command(arguments))
     }
 
     /// Returns what to do. Returns the text of an error if the subcommand is unknown, or if the number of arguments is wrong.
@@ -297,6 +307,40 @@ impl Entry {
     }
 }
 
+impl Connection {
+    /// Returns the entry of a command, or the text of an error.
+    #[inline]
+    pub(super) fn find(
+        &mut self,
+        arguments: Arguments<'_>,
+        node: &dyn NodeInfo,
+    ) -> Result<&'static Entry, String> {
+        let old = Entry::named(&arguments[0]);
+        if let Some(old) =
+            old.filter(|it| !it.has_successor || self.shared.has_groups() || !self.is_authenticated)
+        {
+            return Ok(old);
+        }
+        let Some(new) = self.shared.types.find(self, arguments, node.level()) else {
+            return old.ok_or_else(|| unknown_command(arguments));
+        };
+        if self.shared.has_groups() {
+            return Err(format!(
+                "ERR unknown command '{}' in a store with groups, which has only strings and the scripts of lock libraries. Use a \
+                 cluster without groups",
+                new.name
+            ));
+        }
+        self.has_written_call |= matches!(new.action, Action::Ask(Ask { is_write: true, .. }));
+        Ok(new)
+    }
+
+    fn entries(&self) -> impl Iterator<Item = &'static Entry> + use<> {
+        let more = if self.shared.has_groups() { &[] } else { self.shared.types.entries() };
+        COMMANDS.iter().chain(more.iter().filter(|it| Entry::named(it.name.as_bytes()).is_none()))
+    }
+}
+
 /// Returns the error of Redis for an unknown command, with 128 bytes of its arguments.
 fn unknown_command(arguments: Arguments<'_>) -> String {
     let shown = |bytes: &[u8], length| {
@@ -312,47 +356,39 @@ fn unknown_command(arguments: Arguments<'_>) -> String {
 }
 
 /// Answers `COMMAND`.
-fn describe_all(writer: &mut Writer) {
-    writer.array(COMMANDS.len());
-    for entry in COMMANDS {
-        entry.describe(writer);
-    }
+fn describe_all(client: &mut Connection) {
+    client.writer.array(client.entries().count());
+    client.entries().for_each(|entry| entry.describe(&mut client.writer));
 }
 
 /// Answers `COMMAND INFO`.
-fn describe_some(arguments: Arguments<'_>, writer: &mut Writer) {
+fn describe_some(client: &mut Connection, arguments: Arguments<'_>) {
     if arguments.len() == 2 {
-        return describe_all(writer);
+        return describe_all(client);
     }
+    let (all, writer) = (client.entries().collect::<Vec<_>>(), &mut client.writer);
     writer.array(arguments.len() - 2);
     for name in arguments.from(2) {
-        match Entry::named(name) {
+        match all.iter().find(|entry| entry.is_named(name)) {
             Some(entry) => entry.describe(writer),
             None => writer.null(),
         }
     }
 }
 
-/// Answers `COMMAND COUNT`.
-fn count(writer: &mut Writer) {
-    writer.count(COMMANDS.len());
-}
-
 /// Answers `COMMAND LIST`.
-fn list(writer: &mut Writer) {
-    let names: Vec<String> = COMMANDS.iter().flat_map(Entry::names).collect();
-    writer.array(names.len());
-    for name in names {
-        writer.bulk(name.as_bytes());
-    }
+fn list(client: &mut Connection) {
+    client.writer.bulks(&client.entries().flat_map(Entry::names).collect::<Vec<_>>());
 }
 
 /// Answers `COMMAND DOCS`.
-fn document(arguments: Arguments<'_>, writer: &mut Writer) {
+fn document(client: &mut Connection, arguments: Arguments<'_>) {
     let is_wanted =
         |entry: &&Entry| arguments.len() == 2 || arguments.from(2).any(|name| entry.is_named(name));
-    writer.map(COMMANDS.iter().filter(is_wanted).count());
-    for entry in COMMANDS.iter().filter(is_wanted) {
+    let (wanted, writer) =
+        (client.entries().filter(is_wanted).collect::<Vec<_>>(), &mut client.writer);
+    writer.map(wanted.len());
+    for entry in wanted {
         writer.bulk(entry.name.as_bytes());
         writer.map(2);
         for text in ["summary", entry.summary, "group", entry.group] {

@@ -10,7 +10,7 @@
 /// | `\*` | the byte after the backslash |
 ///
 /// ```
-/// use kvraft_server::glob::Pattern;
+/// # use replicated::resp::glob::Pattern;
 /// let pattern = Pattern::new(b"user:[0-9]*").unwrap();
 /// assert!(pattern.matches(b"user:42"));
 /// assert!(!pattern.matches(b"user:x"));
@@ -34,28 +34,32 @@ impl Pattern {
 
     /// Returns whether the whole text matches.
     pub fn matches(&self, text: &[u8]) -> bool {
-        let (mut pattern, mut text) = (self.0.as_slice(), text);
-        // The pattern after the latest star, and the text that it is compared with. If they don't
-        // match, the star takes one more byte of the text. Earlier stars needn't take more, because
-        // the latest star can take the same bytes.
-        let mut after_star = None;
-        loop {
-            if let [b'*', rest @ ..] = pattern {
-                pattern = rest;
-                after_star = Some((pattern, text));
-                continue;
-            }
-            let Some((&byte, text_rest)) = text.split_first() else {
-                return pattern.is_empty();
-            };
-            if let Some(pattern_rest) = match_byte(pattern, byte) {
-                (pattern, text) = (pattern_rest, text_rest);
-                continue;
-            }
-            let Some((start, compared)) = &mut after_star else { return false };
-            *compared = &compared[1..];
-            (pattern, text) = (*start, *compared);
+        matches(&self.0, text)
+    }
+}
+
+/// Returns whether the whole text matches a pattern of any length.
+pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
+    // The pattern after the latest star, and the text that it is compared with. If they don't
+    // match, the star takes one more byte of the text. Earlier stars needn't take more, because
+    // the latest star can take the same bytes.
+    let mut after_star = None;
+    loop {
+        if let [b'*', rest @ ..] = pattern {
+            pattern = rest;
+            after_star = Some((pattern, text));
+            continue;
         }
+        let Some((&byte, text_rest)) = text.split_first() else {
+            return pattern.is_empty();
+        };
+        if let Some(pattern_rest) = match_byte(pattern, byte) {
+            (pattern, text) = (pattern_rest, text_rest);
+            continue;
+        }
+        let Some((start, compared)) = &mut after_star else { return false };
+        *compared = &compared[1..];
+        (pattern, text) = (*start, *compared);
     }
 }
 

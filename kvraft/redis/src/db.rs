@@ -1,0 +1,322 @@
+//! The data as a command sees it, and the limits on what it does.
+
+use crate::lua::Scripts;
+use crate::reply::{Done, Error, Limit, Out, ensure};
+use crate::table::Entry;
+use crate::words::wrong_arity;
+use kvraft::store::calls::{Call, Draft, Effect, Message, Rows, Value};
+use kvraft::store::{Command, MAX_COMMAND, MAX_VALUE, Response};
+use labgob::Bytes;
+use labrpc::Rng;
+use replicated::resp::{WRONG_TYPE, Writer};
+use std::cell::Cell;
+use std::ops::Range;
+use std::time::Duration;
+
+pub(crate) const MAX_CHANGES: usize = 100_000;
+pub(crate) const MAX_EFFECTS: usize = 32 << 20;
+
+/// After how many bytes of work the clock is read. Each step counts [`STEP`] more.
+const WORK_PER_LOOK: usize = 64 << 10;
+const STEP: usize = 256;
+
+/// In the kind of a hash or a set, this bit says that the rows aren't sorted.
+pub(crate) const UNSORTED: u8 = 0x80;
+
+/// What commands need from their server.
+pub trait Host {
+    /// Reads a clock that never goes back. Long commands call this often, so a leader can send heartbeats here.
+    fn clock(&self) -> Duration;
+
+    /// Returns the time since 1970.
+    fn time_of_day(&self) -> Duration;
+
+    /// Returns new random numbers.
+    fn rng(&self) -> Rng;
+
+    /// Returns how many of this server's clients would get a message.
+    fn subscribers(&self, message: &Message) -> usize;
+
+    /// Does a command that the server knows by itself, with [`Db::run`].
+    fn call(&self, db: &mut Db<'_>, words: &[Bytes], writer: &mut Writer) -> Done;
+}
+
+/// The types of collections, with their stored kinds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Type {
+    List = 1,
+    Hash = 2,
+    Set = 3,
+    SortedSet = 4,
+    Stream = 5,
+}
+
+impl Type {
+    pub fn of(value: &Value) -> Option<Self> {
+        let Value::Collection(collection) = value else { return None };
+        let all = [Self::List, Self::Hash, Self::Set, Self::SortedSet, Self::Stream];
+        all.into_iter().find(|it| *it as u8 == collection.kind & !UNSORTED)
+    }
+}
+
+/// What a command, a script or a transaction has done so far.
+#[derive(Default)]
+pub(crate) struct Spent {
+    pub deadline: Duration,
+    work: Cell<usize>,
+    changes: usize,
+    pub effect_bytes: usize,
+    pub reply_bytes: usize,
+    /// Whether it has taken something out, as a worker does.
+    pub has_consumed: bool,
+    /// Whether only the limits of the store apply, because the commands could also have gone there directly.
+    pub is_exempt: bool,
+}
+
+/// A draft of the store, for the commands of a round.
+pub struct Db<'a> {
+    pub(crate) draft: Draft<'a>,
+    pub(crate) host: &'a dyn Host,
+    /// `None` while a script runs.
+    pub(crate) scripts: Option<&'a mut Scripts>,
+    pub(crate) spent: Spent,
+    pub(crate) may_write: bool,
+    /// The time of day, which stands still during a round.
+    pub(crate) now: Duration,
+    out: Out,
+}
+
+impl<'a> Db<'a> {
+    pub(crate) fn new(
+        draft: Draft<'a>,
+        host: &'a dyn Host,
+        scripts: Option<&'a mut Scripts>,
+    ) -> Self {
+        let (spent, out) = Default::default();
+        Self { draft, host, scripts, spent, may_write: true, now: host.time_of_day(), out }
+    }
+
+    /// Begins to count for the limits.
+    pub(crate) fn begin(&mut self, deadline: Duration) {
+        self.spent = Spent { deadline, ..Spent::default() };
+    }
+
+    /// Does a command of the store.
+    pub fn run(&mut self, command: &Command) -> Result<Response, Limit> {
+        let response = match command {
+            Command::When { expected, versions, .. } if !self.draft.is_met(expected, versions) => {
+                Response::Value(None)
+            }
+            Command::All(commands) | Command::When { then: commands, .. } => {
+                Response::All(commands.iter().map(|it| self.run(it)).collect::<Result<_, _>>()?)
+            }
+            Command::Call(Call { words, is_resp3, .. }) => {
+                let mut out = std::mem::take(&mut self.out);
+                out.0.output.clear();
+                out.0.is_resp3 = *is_resp3;
+                self.call(words.first().and_then(|it| Entry::find_any(it)), words, &mut out)?;
+                self.out = out;
+                Response::Value(Some(self.out.0.output.as_slice().into()))
+            }
+            command => {
+                let (effects, size) = (self.draft.effects().len(), self.draft.size());
+                let response = self.draft.run(command);
+                if self.draft.effects().len() > effects {
+                    self.count_effect(size)?;
+                }
+                response
+            }
+        };
+        let bytes = match &response {
+            Response::Value(Some(value)) => value.len(),
+            Response::Keys { .. } => labgob::encoded_len(&response),
+            _ => 0,
+        };
+        self.spent.reply_bytes += bytes;
+        self.work(bytes)?;
+        if self.spent.reply_bytes > MAX_COMMAND { Err(Limit::REPLY) } else { Ok(response) }
+    }
+
+    /// Does a command of Redis, and writes its reply or its error. The host does those without an entry.
+    pub(crate) fn call(
+        &mut self,
+        entry: Option<&Entry>,
+        words: &[Bytes],
+        out: &mut Out,
+    ) -> Result<(), Limit> {
+        for word in words {
+            self.work(word.len())?;
+            if word.len() > MAX_VALUE {
+                return Err(Limit::KEY_OR_VALUE);
+            }
+        }
+        let (start, reply_bytes) =
+            (out.0.output.len(), std::mem::take(&mut self.spent.reply_bytes));
+        let result = match entry {
+            Some(entry) if !entry.takes(words.len()) => Err(wrong_arity(&words[0])),
+            Some(entry) => (entry.run)(self, words, out),
+            None => self.host.call(self, words, &mut out.0),
+        };
+        self.spent.reply_bytes = reply_bytes;
+        match result {
+            Ok(()) => {}
+            Err(Error::Limit(limit)) => return Err(limit),
+            Err(Error::Text(text)) => {
+                out.0.output.truncate(start);
+                out.0.error(&text);
+            }
+        }
+        self.work(out.0.output.len() - start)
+    }
+
+    /// Checks that the running script may call a command.
+    pub fn check_for_script(
+        &self,
+        has_right_arity: bool,
+        is_allowed: bool,
+        is_write: bool,
+    ) -> Done {
+        ensure(has_right_arity, "ERR Wrong number of args calling Redis command from script")?;
+        ensure(is_allowed, "ERR This Redis command is not allowed from script")?;
+        ensure(
+            self.may_write || !is_write,
+            "ERR Write commands are not allowed from read-only scripts.",
+        )
+    }
+
+    /// Counts a step that handles this many bytes. Each loop over rows must call this, or write to the reply.
+    pub fn work(&self, bytes: usize) -> Result<(), Limit> {
+        let work = self.spent.work.get() + bytes + STEP;
+        self.spent.work.set(if work < WORK_PER_LOOK { work } else { 0 });
+        if work < WORK_PER_LOOK || self.has_time() { Ok(()) } else { Err(Limit::TIME) }
+    }
+
+    pub(crate) fn has_time(&self) -> bool {
+        self.host.clock() < self.spent.deadline || self.spent.is_exempt
+    }
+
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.now.as_millis() as i64
+    }
+
+    pub(crate) fn type_of(&self, key: &[u8]) -> Option<Type> {
+        Type::of(self.draft.get(key)?)
+    }
+
+    /// Returns the rows of a key, and whether they are sorted. A missing key has none.
+    pub(crate) fn collection(&self, key: &[u8], of: Type) -> Done<(&Rows, bool)> {
+        match self.draft.get(key) {
+            None => Ok((Rows::EMPTY, false)),
+            Some(Value::Collection(it)) if it.kind & !UNSORTED == of as u8 => {
+                Ok((&it.rows, it.kind == of as u8))
+            }
+            Some(_) => Err(WRONG_TYPE.into()),
+        }
+    }
+
+    pub(crate) fn rows(&self, key: &[u8], of: Type) -> Done<&Rows> {
+        Ok(self.collection(key, of)?.0)
+    }
+
+    /// Returns the first of some keys that has a value.
+    pub(crate) fn first_filled<'k>(&self, keys: &'k [Bytes], of: Type) -> Done<Option<&'k Bytes>> {
+        let key = keys.iter().find(|key| self.draft.get(key).is_some());
+        key.map(|key| self.rows(key, of).map(|_| key)).transpose()
+    }
+
+    pub(crate) fn string(&self, key: &[u8]) -> Done<Option<&[u8]>> {
+        Ok(self.draft.get(key).map(|it| it.string().ok_or(WRONG_TYPE)).transpose()?)
+    }
+
+    pub(crate) fn add(&mut self, effect: Effect) -> Done {
+        let size = self.draft.size();
+        self.draft.add(effect).map_err(|_| Limit::KEY_OR_VALUE)?;
+        Ok(self.count_effect(size)?)
+    }
+
+    /// Replaces some rows of a key with others.
+    pub(crate) fn splice(
+        &mut self,
+        key: &Bytes,
+        kind: u8,
+        old: Range<usize>,
+        rows: Vec<Bytes>,
+    ) -> Done {
+        if old.is_empty() && rows.is_empty() {
+            return Ok(());
+        }
+        self.add(Effect::Splice { key: key.clone(), kind, at: old.start, remove: old.len(), rows })
+    }
+
+    pub(crate) fn delete(&mut self, key: &Bytes) -> Done {
+        if self.draft.get(key).is_some() {
+            self.add(Effect::Delete { key: key.clone() })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Counts the latest effect, before which the data had this size.
+    fn count_effect(&mut self, size: usize) -> Result<(), Limit> {
+        let effect = self.draft.effects().last().expect("there is an effect");
+        let (changes, bytes) = match effect {
+            Effect::Splice { rows, .. } => (rows.len().max(1), effect.size()),
+            Effect::Write { .. } => (1, effect.size().max(self.draft.size().saturating_sub(size))),
+            _ => (1, effect.size()),
+        };
+        self.spent.has_consumed |= matches!(effect, Effect::Splice { rows, .. } if rows.is_empty());
+        self.spent.changes += changes;
+        self.spent.effect_bytes += bytes;
+        match &self.spent {
+            spent if spent.changes > MAX_CHANGES && !spent.is_exempt => Err(Limit::CHANGES),
+            spent if spent.effect_bytes > MAX_EFFECTS => Err(Limit::EFFECTS),
+            // The draft may have copied a long string.
+            _ => self.work(if matches!(effect, Effect::Write { .. }) {
+                WORK_PER_LOOK
+            } else {
+                bytes
+            }),
+        }
+    }
+}
+
+/// Fails if these elements are too many for one command to store. Call this before copying them.
+pub(crate) fn check_storable<'a>(elements: impl ExactSizeIterator<Item = &'a [u8]>) -> Done {
+    ensure(elements.len() <= MAX_CHANGES, Limit::CHANGES)?;
+    ensure(elements.map(<[u8]>::len).sum::<usize>() <= MAX_EFFECTS, Limit::EFFECTS)
+}
+
+/// Returns the place of the sorted row that begins with these bytes, or where it belongs.
+pub(crate) fn find_sorted(rows: &Rows, prefix: &[u8]) -> Result<usize, usize> {
+    let at = rows.partition_point(|row| row < prefix);
+    if rows.get(at).is_some_and(|row| row.starts_with(prefix)) { Ok(at) } else { Err(at) }
+}
+
+/// Returns the place of a row that was found, or an empty range where it belongs.
+pub(crate) fn slot(found: Result<usize, usize>) -> Range<usize> {
+    let (Ok(at) | Err(at)) = found;
+    at..at + usize::from(found.is_ok())
+}
+
+/// Iterates forwards or backwards.
+pub(crate) fn directed<I>(mut items: I, is_reverse: bool) -> impl ExactSizeIterator<Item = I::Item>
+where
+    I: DoubleEndedIterator + ExactSizeIterator,
+{
+    (0..items.len()).map(move |_| {
+        if is_reverse { items.next_back() } else { items.next() }.expect("it has this length")
+    })
+}
+
+/// Returns `count` of some places, after `skip` of them. Counts from the end if `is_reverse` is set.
+pub(crate) fn part_of(
+    all: Range<usize>,
+    skip: usize,
+    count: usize,
+    is_reverse: bool,
+) -> Range<usize> {
+    let skip = skip.min(all.len());
+    let count = count.min(all.len() - skip);
+    let start = if is_reverse { all.end - skip - count } else { all.start + skip };
+    start..start + count
+}

@@ -1,0 +1,125 @@
+//! Ends a script that needs too much time, memory or stack.
+
+use std::{
+    any::Any,
+    cell::{Cell, RefCell},
+    panic::{self, AssertUnwindSafe},
+};
+
+use mlua::Function;
+
+use super::{
+    Stop,
+    call::{Call, Outcome},
+};
+
+/// The most bytes that a script adds to Lua's heap. Buffers in Rust get as much again.
+pub(super) const MAX_MEMORY: usize = 64 << 20;
+/// The most bytes of the thread's stack. It has 2 MiB, of which the caller needs some.
+const MAX_STACK: usize = 1280 << 10;
+/// Instructions between two calls of the hook. One comparison of huge strings can take 200 ms.
+pub(super) const HOOK_INTERVAL: u32 = 16;
+/// The work between two readings of the clock. Handling one byte is one unit.
+const SLICE: usize = 4096;
+/// The work of passing one value between Lua and Rust.
+pub(super) const VALUE: usize = 32;
+
+/// What the running script has used.
+#[derive(Default)]
+pub(super) struct Limits {
+    /// Calls `Commands::call` if its argument is true, and `Commands::has_time` otherwise.
+    pub store: RefCell<Option<Function>>,
+    pub stop: Cell<Option<Stop>>,
+    pub panic: Cell<Option<Box<dyn Any + Send>>>,
+    /// Bytes in the buffers of Rust functions that wait for a callback.
+    pub held: Cell<usize>,
+    /// Bytes in Rust that only Lua's collector frees, although it doesn't count them.
+    pub hidden: Cell<usize>,
+    pub max_heap: Cell<usize>,
+    collect_at: Cell<usize>,
+    stack_base: Cell<usize>,
+    work: Cell<usize>,
+}
+
+impl Limits {
+    /// Begins a run. The `heap` bytes that are in use already don't count.
+    pub fn begin(&self, store: Function, heap: usize) {
+        self.store.replace(Some(store));
+        self.max_heap.set(heap + MAX_MEMORY);
+        self.collect_at.set(heap + MAX_MEMORY / 2);
+        self.stack_base.set(stack_address());
+    }
+}
+
+fn stack_address() -> usize {
+    let local = 0_u8;
+    (&raw const local).addr()
+}
+
+impl Call<'_> {
+    /// Runs `work` unless the script must end. Keeps a panic for later, so that Lua can't catch it.
+    pub fn guard<T>(&self, work: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
+        let limits = &self.state.limits;
+        if let Some(stop) = limits.stop.get() {
+            return Err(stop.into());
+        }
+        panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|payload| {
+            limits.panic.set(Some(payload));
+            Err(Stop::Told.into())
+        })
+    }
+
+    /// Counts work, and fails if the script must end. Every loop and recursion must call this.
+    #[inline]
+    pub fn spend(&self, work: usize) -> Outcome {
+        let total = self.state.limits.work.get() + work;
+        self.state.limits.work.set(total);
+        if total < SLICE { Ok(()) } else { self.check() }
+    }
+
+    /// Counts work of unknown size, which only the size of the heap bounds.
+    pub fn step(&self) -> Outcome {
+        self.spend(SLICE / 6 + self.lua.used_memory() / 2048)
+    }
+
+    fn check(&self) -> Outcome {
+        let limits = &self.state.limits;
+        limits.work.set(0);
+        // Lua 5.1 doesn't collect garbage when an allocation fails.
+        if self.lua.used_memory() + limits.hidden.get() > limits.collect_at.get() {
+            self.lua.gc_collect()?;
+            limits.hidden.set(0);
+            let heap = self.lua.used_memory();
+            limits.collect_at.set(heap.midpoint(limits.max_heap.get()).max(heap + MAX_MEMORY / 8));
+        }
+        if self.lua.used_memory() > limits.max_heap.get()
+            || stack_address().abs_diff(limits.stack_base.get()) > MAX_STACK
+        {
+            return Err(Stop::Memory.into());
+        }
+        self.ask_store(false)
+    }
+
+    /// Lets the store do the prepared command, or check the time.
+    pub fn ask_store(&self, is_command: bool) -> Outcome {
+        match &*self.state.limits.store.borrow() {
+            Some(store) if store.call(is_command)? => Ok(()),
+            _ => Err(Stop::Told.into()),
+        }
+    }
+
+    /// Fails unless a buffer may have this many bytes.
+    pub fn allow(&self, bytes: usize) -> Outcome {
+        if bytes.saturating_add(self.state.limits.held.get()) > MAX_MEMORY {
+            return Err(Stop::Memory.into());
+        }
+        Ok(())
+    }
+
+    /// Extends a buffer within the limits.
+    pub fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> Outcome {
+        self.allow(buffer.len() + bytes.len())?;
+        buffer.extend_from_slice(bytes);
+        self.spend(bytes.len() + 4)
+    }
+}

@@ -1,0 +1,174 @@
+//! The library `redis`.
+
+use labgob::Bytes;
+use mlua::{Table, Value};
+use sha1_smol::Sha1;
+
+use super::{
+    Commands,
+    call::{Call, Outcome, throw, until_nul},
+    limits::VALUE,
+    numbers,
+    resp::{self, error_table, tagged},
+};
+
+const WRONG_ARGUMENTS: &[u8] = b"ERR wrong number or type of arguments";
+
+const CONSTANTS: [(&str, i32); 10] = [
+    ("LOG_DEBUG", 0),
+    ("LOG_VERBOSE", 1),
+    ("LOG_NOTICE", 2),
+    ("LOG_WARNING", 3),
+    ("REPL_NONE", 0),
+    ("REPL_AOF", 1),
+    ("REPL_SLAVE", 2),
+    ("REPL_REPLICA", 2),
+    ("REPL_ALL", 3),
+    ("REDIS_VERSION_NUM", 0x07_02_00),
+];
+
+/// A script's command and its reply. All commands of a run share the buffers.
+#[derive(Default)]
+pub(super) struct Exchange {
+    words: Vec<Bytes>,
+    reply: Vec<u8>,
+    /// The script's choice with `redis.setresp`, which is independent of its client's.
+    pub is_resp3: bool,
+}
+
+impl Exchange {
+    pub fn run(&mut self, commands: &mut dyn Commands) -> bool {
+        self.reply.clear();
+        let may_continue = commands.call(&self.words, self.is_resp3, &mut self.reply);
+        self.words.clear();
+        may_continue
+    }
+}
+
+pub(super) fn library(call: &Call) -> mlua::Result<Table> {
+    let library = call.lua.create_table_from(CONSTANTS)?;
+    library.set("REDIS_VERSION", "7.2.0")?;
+    call.define(&library, "call", |call| command(call, throw))?;
+    call.define(&library, "pcall", |call| command(call, Ok))?;
+    call.define(&library, "error_reply", |call| {
+        let [Value::String(text)] = call.arguments else {
+            return error_table(call, WRONG_ARGUMENTS);
+        };
+        let text = text.as_bytes();
+        error_table(call, until_nul(text.strip_prefix(b"-").unwrap_or(&text)))
+    })?;
+    call.define(&library, "status_reply", |call| match call.arguments {
+        [text @ Value::String(_)] => tagged(call, "ok", text.clone()),
+        _ => error_table(call, WRONG_ARGUMENTS),
+    })?;
+    call.define(&library, "sha1hex", sha1hex)?;
+    call.define(&library, "log", log)?;
+    call.define(&library, "setresp", |call| {
+        let version @ (2 | 3) = only_number(call, "setresp")? else {
+            return refuse(call, "RESP version must be 2 or 3.");
+        };
+        call.state.exchange.borrow_mut().is_resp3 = version == 3;
+        Ok(())
+    })?;
+    // Replicas must not differ, so every write is replicated whatever the script asks for.
+    call.define(&library, "set_repl", |call| match only_number(call, "set_repl")? {
+        0..=3 => Ok(()),
+        _ => refuse(
+            call,
+            "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
+        ),
+    })?;
+    call.define(&library, "replicate_commands", |_| Ok(Value::Boolean(true)))?;
+    // The store has no permissions for single commands.
+    call.define(&library, "acl_check_cmd", |call| match invalid_command(call) {
+        Some(problem) => throw(error_table(call, problem)?),
+        None => Ok(Value::Boolean(true)),
+    })?;
+    // Redis answers the same outside its debugger.
+    call.define(&library, "breakpoint", |_| Ok(Value::Boolean(false)))?;
+    call.define(&library, "debug", |_| Ok(()))?;
+    Ok(library)
+}
+
+fn refuse<T>(call: &Call, problem: &str) -> Outcome<T> {
+    throw(error_table(call, format!("ERR {problem}").as_bytes())?)
+}
+
+fn only_number(call: &Call, name: &str) -> Outcome<i64> {
+    match call.arguments {
+        [value] => Ok(call.to_number(value)?.map_or(0, numbers::truncate)),
+        _ => refuse(call, &format!("redis.{name}() requires one argument.")),
+    }
+}
+
+fn invalid_command(call: &Call) -> Option<&'static [u8]> {
+    let is_word =
+        |value| matches!(value, &(Value::String(_) | Value::Integer(_) | Value::Number(_)));
+    if call.arguments.is_empty() {
+        Some(b"ERR Please specify at least one argument for this redis lib call")
+    } else if call.arguments.iter().all(is_word) {
+        None
+    } else {
+        Some(b"ERR Lua redis lib command arguments must be strings or integers")
+    }
+}
+
+fn command(call: &Call, on_error: fn(Value) -> Outcome<Value>) -> Outcome<Value> {
+    if let Some(problem) = invalid_command(call) {
+        return on_error(error_table(call, problem)?);
+    }
+    let mut exchange = call.state.exchange.borrow_mut();
+    exchange.words.clear();
+    let mut bytes = 0;
+    for argument in call.arguments {
+        let word = match argument {
+            Value::String(text) => Bytes::from(&*text.as_bytes()),
+            other => match numbers::of(other) {
+                None | Some(0.0) => "0".into(),
+                Some(number) => numbers::exact(number).as_str().into(),
+            },
+        };
+        bytes += word.len();
+        call.allow(bytes)?;
+        call.spend(VALUE + word.len())?;
+        exchange.words.push(word);
+    }
+    drop(exchange);
+    call.ask_store(true)?;
+    let reply = &call.state.exchange.borrow().reply;
+    let value = resp::read(call, &mut &reply[..])?;
+    if reply.starts_with(b"-") { on_error(value) } else { Ok(value) }
+}
+
+fn sha1hex(call: &Call) -> Outcome<Value> {
+    let [value] = call.arguments else { return refuse(call, "wrong number of arguments") };
+    let mut hash = Sha1::new();
+    for chunk in call.to_bytes(value)?.as_deref().unwrap_or_default().chunks(1 << 16) {
+        call.spend(chunk.len())?;
+        hash.update(chunk);
+    }
+    call.string(hash.digest().to_string().as_bytes())
+}
+
+fn log(call: &Call) -> Outcome {
+    const MAX_LINE: usize = 1024;
+    if call.arguments.len() < 2 {
+        return refuse(call, "redis.log() requires two arguments or more.");
+    }
+    let level = match call.to_number(call.value(1))?.map(numbers::truncate) {
+        Some(0) => log::Level::Trace,
+        Some(1) => log::Level::Debug,
+        Some(2) => log::Level::Info,
+        Some(3) => log::Level::Warn,
+        Some(_) => return refuse(call, "Invalid debug level."),
+        None => return refuse(call, "First argument must be a number (log level)."),
+    };
+    let mut line = Vec::new();
+    for value in &call.arguments[1..] {
+        if let Some(text) = call.to_bytes(value)? {
+            line.extend(b" ".iter().chain(&*text).take(MAX_LINE - line.len()));
+        }
+    }
+    log::log!(level, "script:{}", line.escape_ascii());
+    Ok(())
+}

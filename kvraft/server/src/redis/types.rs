@@ -1,0 +1,66 @@
+//! Connects a server with the collections and scripts of `kvraft-redis`.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `entries` | turns the commands of clients into calls for the leader |
+//! | `driver` | runs the leader's rounds, and advances the hub |
+//! | `hub` | keeps the server's waiters and subscribers up to date with the log |
+//! | `waiters`, `subscribers`, `surveys` | blocking commands, pub/sub, and the command `PUBSUB` |
+//! | `errands` | the operations that these start, and the clients that they wake |
+//! | `host`, `watchdog` | what commands need from the server, and the end of one that never returns |
+
+mod driver;
+mod entries;
+mod errands;
+mod host;
+mod hub;
+mod subscribers;
+mod surveys;
+mod waiters;
+mod watchdog;
+
+pub(crate) use driver::Driver;
+
+use super::mailbox::Address;
+use hub::Hub;
+use kvraft::store::calls::{Call, Mode};
+use kvraft::store::{Command, Store};
+use kvraft_redis::Engine;
+use labgob::Bytes;
+use std::cell::{Cell, OnceCell, RefCell};
+use watchdog::Watchdog;
+
+/// What the connections of a server share with its [`Driver`].
+#[derive(Default)]
+pub(crate) struct Types {
+    /// Without a driver, connections know only strings.
+    has_driver: Cell<bool>,
+    engine: RefCell<Engine>,
+    hub: RefCell<Hub>,
+    clock: host::Clock,
+    watchdog: OnceCell<Watchdog>,
+}
+
+impl Types {
+    /// Returns the initial state for a server with a driver.
+    pub fn store(max_data: usize) -> Store {
+        Store::with_rounds(max_data)
+    }
+
+    /// Times commands by the system's clock. If the server owns its process, a command that never returns ends that.
+    pub fn use_real_time(&self, owns_process: bool) {
+        self.clock.make_real();
+        if owns_process {
+            self.watchdog.get_or_init(Watchdog::start);
+        }
+    }
+
+    /// Ends the subscriptions and the waiting of a client.
+    pub fn leave(&self, client: &Address) {
+        self.hub.borrow_mut().leave(client);
+    }
+}
+
+fn call(words: Vec<Bytes>, mode: Mode) -> Command {
+    Command::Call(Call { words, mode, is_resp3: false, has_script: false })
+}

@@ -1,0 +1,320 @@
+//! The contents of a collection, in a counted B-tree whose copies share their nodes.
+//!
+//! The shape of a tree depends on how a replica has got its rows. So no response may depend on it.
+
+mod leaf;
+
+use labgob::Bytes;
+use leaf::{Leaf, MAX_LEAF};
+use std::ops::Range;
+use std::sync::Arc;
+use std::{fmt, mem};
+
+/// Each row counts as this many bytes more than its length.
+pub const ROW_OVERHEAD: usize = 32;
+
+const MAX_CHILDREN: usize = 32;
+
+/// A sequence of byte strings. To find, insert or cut out rows takes logarithmic time, and a copy constant time.
+#[derive(Clone, Default)]
+#[doc(hidden)]
+pub struct Rows {
+    len: usize,
+    size: usize,
+    node: Node,
+}
+
+/// All leaves have the same depth, and only the root can be empty.
+#[derive(Clone, Default)]
+enum Node {
+    #[default]
+    Empty,
+    Leaf(Leaf),
+    Branch(Arc<Vec<Rows>>),
+}
+
+/// Subtrees that were cut out. To free ten million rows at once would take longer than a step may.
+#[derive(Clone, Default)]
+pub(super) struct Garbage(Vec<Arc<Vec<Rows>>>);
+
+impl Garbage {
+    pub fn add(&mut self, rows: Rows) {
+        if let Node::Branch(children) = rows.node {
+            self.0.push(children);
+        }
+    }
+
+    /// Frees this many branches, with their leaves.
+    #[inline]
+    pub fn free(&mut self, branches: usize) {
+        for _ in 0..branches {
+            let Some(children) = self.0.pop() else { return };
+            for child in Arc::into_inner(children).unwrap_or_default() {
+                self.add(child);
+            }
+        }
+    }
+}
+
+#[doc(hidden)]
+impl Rows {
+    pub const EMPTY: &Self = &Self { len: 0, size: 0, node: Node::Empty };
+
+    #[inline]
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+
+    /// Returns the length of all rows, with [`ROW_OVERHEAD`] for each.
+    #[inline]
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
+    #[inline]
+    pub fn get(&self, at: usize) -> Option<&[u8]> {
+        self.leaf_with(at).map(|(leaf, start)| leaf.get(at - start))
+    }
+
+    /// Iterates over those of these places that have rows.
+    #[inline]
+    pub fn range(&self, places: Range<usize>) -> Iter<'_> {
+        Iter { rows: self, places: places.start..places.end.min(self.len), leaf: None }
+    }
+
+    #[inline]
+    pub fn iter(&self) -> Iter<'_> {
+        self.range(0..self.len)
+    }
+
+    /// Returns the number of rows that pass a test. They must come before all others.
+    pub fn partition_point(&self, is_before: impl Fn(&[u8]) -> bool) -> usize {
+        let (mut tree, mut before) = (self, 0);
+        loop {
+            match &tree.node {
+                Node::Empty => return 0,
+                Node::Leaf(leaf) => return before + leaf.partition_point(is_before),
+                Node::Branch(children) => {
+                    let at = children[1..].partition_point(|it| it.get(0).is_some_and(&is_before));
+                    before += children[..at].iter().map(Self::len).sum::<usize>();
+                    tree = &children[at];
+                }
+            }
+        }
+    }
+
+    /// Returns the leaf with a row, and the place of the leaf's first row.
+    #[inline]
+    fn leaf_with(&self, at: usize) -> Option<(&Leaf, usize)> {
+        let (mut tree, mut inside) = (self, at);
+        loop {
+            match &tree.node {
+                Node::Branch(children) => tree = &children[child_with(children, &mut inside)],
+                Node::Leaf(leaf) if inside < tree.len => return Some((leaf, at - inside)),
+                _ => return None,
+            }
+        }
+    }
+
+    /// Replaces some rows with others. Places beyond the end mean the end.
+    pub(super) fn splice(
+        &mut self,
+        at: usize,
+        remove: usize,
+        new: &[Bytes],
+        garbage: &mut Garbage,
+    ) {
+        let at = at.min(self.len);
+        let mut level = self.splice_below(at, remove.min(self.len - at), new, garbage);
+        while !level.is_empty() {
+            level.insert(0, mem::take(self));
+            level = self.adopt(level);
+        }
+        while let Node::Branch(children) = &self.node
+            && children.len() < 2
+        {
+            *self = children.first().cloned().unwrap_or_default();
+        }
+    }
+
+    /// Returns the siblings that must follow this node, if it has become too large.
+    fn splice_below(
+        &mut self,
+        mut at: usize,
+        remove: usize,
+        new: &[Bytes],
+        garbage: &mut Garbage,
+    ) -> Vec<Self> {
+        let children = match &mut self.node {
+            Node::Branch(children) => Arc::make_mut(children),
+            Node::Empty => return self.replace(Leaf::pack(new.iter().map(|it| &**it))),
+            Node::Leaf(leaf) => {
+                if let Some(changed) = leaf.splice(at..at + remove, new) {
+                    *self = changed.into();
+                    return Vec::new();
+                }
+                let leaves = leaf.split(at..at + remove, new);
+                return self.replace(leaves);
+            }
+        };
+        let first = child_with(children, &mut at);
+        let own = remove.min(children[first].len - at);
+        let mut rest = remove - own;
+        while rest > 0 {
+            if children[first + 1].len > rest {
+                children[first + 1].splice_below(0, mem::take(&mut rest), &[], garbage);
+            } else {
+                rest -= children[first + 1].len;
+                garbage.add(children.remove(first + 1));
+            }
+        }
+        let siblings = children[first].splice_below(at, own, new, garbage);
+        let may_merge = remove > new.len() || !siblings.is_empty();
+        let end = first + 1 + siblings.len();
+        if may_merge {
+            children.splice(first + 1..first + 1, siblings);
+            merge_with_previous(children, end);
+            merge_with_previous(children, first);
+            children.retain(|it| it.len > 0);
+        }
+        if children.len() > MAX_CHILDREN {
+            let children = mem::take(children);
+            return self.adopt(children);
+        }
+        (self.len, self.size) = sums(children);
+        Vec::new()
+    }
+
+    /// Becomes the first of these nodes, and returns the others.
+    fn replace(&mut self, nodes: impl IntoIterator<Item: Into<Self>>) -> Vec<Self> {
+        let mut nodes = nodes.into_iter().map(Into::into);
+        *self = nodes.next().unwrap_or_default();
+        nodes.collect()
+    }
+
+    /// Becomes the parent of the first of these nodes, and returns parents for the others.
+    fn adopt(&mut self, children: Vec<Self>) -> Vec<Self> {
+        let parents = (1..=children.len().div_ceil(MAX_CHILDREN)).rev();
+        let mut rest = children.into_iter();
+        self.replace(parents.map(|left| {
+            let share = rest.len() / left;
+            branch(rest.by_ref().take(share).collect())
+        }))
+    }
+}
+
+fn sums(children: &[Rows]) -> (usize, usize) {
+    let (mut len, mut size) = (0, 0);
+    for child in children {
+        (len, size) = (len + child.len, size + child.size);
+    }
+    (len, size)
+}
+
+fn branch(children: Vec<Rows>) -> Rows {
+    let (len, size) = sums(&children);
+    Rows { len, size, node: Node::Branch(children.into()) }
+}
+
+/// Returns the child with a row, or the last one. `at` becomes the place in that child.
+#[inline]
+fn child_with(children: &[Rows], at: &mut usize) -> usize {
+    let mut number = 0;
+    while *at >= children[number].len && number + 1 < children.len() {
+        *at -= children[number].len;
+        number += 1;
+    }
+    number
+}
+
+/// Merges two neighbours if the result has room to grow.
+fn merge_with_previous(children: &mut Vec<Rows>, at: usize) {
+    let Some([.., left, right]) = children.get(..=at) else { return };
+    children[at - 1] = match (&left.node, &right.node) {
+        (Node::Leaf(a), Node::Leaf(b)) if a.memory() + b.memory() <= MAX_LEAF * 3 / 4 => {
+            Leaf::of(&left.iter().chain(right).collect::<Vec<_>>()).into()
+        }
+        (Node::Branch(a), Node::Branch(b)) if a.len() + b.len() <= MAX_CHILDREN * 3 / 4 => {
+            branch([&a[..], b].concat())
+        }
+        _ => return,
+    };
+    children.remove(at);
+}
+
+impl From<Leaf> for Rows {
+    fn from(leaf: Leaf) -> Self {
+        let len = leaf.len();
+        Self { len, size: leaf.contents().len() + len * ROW_OVERHEAD, node: Node::Leaf(leaf) }
+    }
+}
+
+impl PartialEq for Rows {
+    fn eq(&self, other: &Self) -> bool {
+        self.iter().eq(other)
+    }
+}
+
+impl Eq for Rows {}
+
+impl fmt::Debug for Rows {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter().map(Bytes::from)).finish()
+    }
+}
+
+impl<'a> IntoIterator for &'a Rows {
+    type Item = &'a [u8];
+    type IntoIter = Iter<'a>;
+
+    fn into_iter(self) -> Iter<'a> {
+        self.iter()
+    }
+}
+
+/// An iterator over rows.
+#[derive(Clone)]
+#[doc(hidden)]
+pub struct Iter<'a> {
+    rows: &'a Rows,
+    places: Range<usize>,
+    /// The leaf of the latest row, and the place of its first one.
+    leaf: Option<(&'a Leaf, usize)>,
+}
+
+impl<'a> Iter<'a> {
+    #[inline]
+    fn get(&mut self, at: usize) -> Option<&'a [u8]> {
+        if self.leaf.is_none_or(|(leaf, start)| at.wrapping_sub(start) >= leaf.len()) {
+            self.leaf = self.rows.leaf_with(at);
+        }
+        self.leaf.map(|(leaf, start)| leaf.get(at - start))
+    }
+}
+
+impl<'a> Iterator for Iter<'a> {
+    type Item = &'a [u8];
+
+    #[inline]
+    fn next(&mut self) -> Option<&'a [u8]> {
+        self.places.next().and_then(|at| self.get(at))
+    }
+
+    fn size_hint(&self) -> (usize, Option<usize>) {
+        self.places.size_hint()
+    }
+}
+
+impl DoubleEndedIterator for Iter<'_> {
+    #[inline]
+    fn next_back(&mut self) -> Option<Self::Item> {
+        self.places.next_back().and_then(|at| self.get(at))
+    }
+}
+
+impl ExactSizeIterator for Iter<'_> {}

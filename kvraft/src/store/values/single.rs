@@ -1,0 +1,146 @@
+//! What the commands for a single key do, in the store and in a draft.
+
+use super::deadlines::{changed_deadline, time_left};
+use super::{Edit, Room, Value, integer, numbers};
+use crate::rsm::{ClusterClock, Stamp};
+use crate::store::{Command, Existing, Expires, Failure, OldDeadline, Response};
+use labgob::Bytes;
+
+/// Keys with values and deadlines.
+pub(super) trait Table {
+    /// Returns the value of a key that hasn't expired.
+    fn value(&self, key: &[u8]) -> Option<&Value>;
+
+    fn deadline(&self, key: &[u8]) -> Option<u64>;
+
+    fn clock(&self) -> &ClusterClock;
+
+    /// Changes a key, and returns the new length of its value. Fails, and changes nothing, if that would exceed a limit.
+    fn change(&mut self, key: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure>;
+
+    /// Deletes a key. Returns whether it was there.
+    fn remove(&mut self, key: &Bytes) -> bool;
+
+    /// Does a command for a single key, other than `Watch`.
+    #[inline]
+    fn run_single(&mut self, command: &Command, room: &mut Room<'_>) -> Result<Response, Failure> {
+        /// Evaluates to the string of a key, if it has a value. Ends the command if that is a collection.
+        macro_rules! string {
+            ($key:expr) => {
+                match self.value($key) {
+                    None => None,
+                    Some(Value::String(bytes)) => Some(bytes.as_slice()),
+                    Some(Value::Collection(_)) => return Ok(Response::WRONG_TYPE),
+                }
+            };
+        }
+        Ok(match command {
+            Command::Get { key } => Response::Value(read(string!(key), room)?),
+            Command::Put { key, value } => {
+                self.change(key, Edit::Put(value), Expires::Never)?;
+                Response::Stored
+            }
+            Command::Append { key, value } => {
+                let offset = string!(key).map_or(0, <[u8]>::len);
+                integer(self.change(key, Edit::Write { offset, part: value }, Expires::Keep)?)
+            }
+            Command::Set { key, value, only_if, returns_old }
+            | Command::SetFor { key, value, only_if, returns_old, .. } => {
+                let expires = if let Command::SetFor { expires, .. } = command {
+                    *expires
+                } else {
+                    Expires::Never
+                };
+                let old = if *returns_old { read(string!(key), room)? } else { None };
+                let is_met =
+                    only_if.is_none_or(|it| (it == Existing::Present) == self.value(key).is_some());
+                if is_met {
+                    self.change(key, Edit::Put(value), expires)?;
+                }
+                if is_met && !returns_old { Response::Stored } else { Response::Value(old) }
+            }
+            Command::Delete { key } => integer(usize::from(self.remove(key))),
+            Command::Add { key, amount } => {
+                let number =
+                    string!(key).map_or(Some(0), numbers::parse).ok_or(Failure::NotAnInteger)?;
+                let sum = number.checked_add(*amount).ok_or(Failure::Overflow)?;
+                self.change(key, Edit::Put(sum.to_string().as_bytes()), Expires::Keep)?;
+                Response::Integer(sum)
+            }
+            Command::AddFloat { key, amount } => {
+                let sum = numbers::add_floats(string!(key).unwrap_or(b"0"), amount)?;
+                room.take(sum.len())?;
+                self.change(key, Edit::Put(sum.as_bytes()), Expires::Keep)?;
+                Response::Value(Some(sum.as_str().into()))
+            }
+            Command::Write { key, offset, value } => {
+                let length = string!(key).map_or(0, <[u8]>::len);
+                let edit = Edit::Write { offset: *offset as usize, part: value };
+                integer(if value.is_empty() {
+                    length
+                } else {
+                    self.change(key, edit, Expires::Keep)?
+                })
+            }
+            Command::Exists { key } => integer(usize::from(self.value(key).is_some())),
+            Command::Length { key } => integer(string!(key).map_or(0, <[u8]>::len)),
+            Command::Expire { key, expires, only_if, .. } => {
+                integer(usize::from(self.expire(key, *expires, *only_if)?))
+            }
+            Command::TimeLeft { key, stamp } => self.time_left(key, *stamp),
+            _ => return Err(Failure::Nested),
+        })
+    }
+
+    /// Returns whether keys have the values that a [`Command::When`] expects.
+    fn has_values(&self, expected: &[(Bytes, Option<Bytes>)]) -> bool {
+        expected
+            .iter()
+            .all(|(key, value)| self.value(key).map(Value::string) == value.as_deref().map(Some))
+    }
+
+    /// Does a [`Command::Expire`]. Returns whether it has changed anything.
+    fn expire(
+        &mut self,
+        key: &Bytes,
+        expires: Expires,
+        only_if: Option<OldDeadline>,
+    ) -> Result<bool, Failure> {
+        if self.value(key).is_none() {
+            return Ok(false);
+        }
+        let old = self.deadline(key);
+        let new = changed_deadline(self.clock(), || old, expires);
+        // A key without a deadline expires later than all others.
+        let [old_time, new_time] = [old, new].map(|deadline| (deadline.is_none(), deadline));
+        let is_met = match only_if {
+            None => true,
+            Some(OldDeadline::Missing) => old.is_none(),
+            Some(OldDeadline::Present) => old.is_some(),
+            Some(OldDeadline::Sooner) => old_time < new_time,
+            Some(OldDeadline::Later) => old.is_some() && old_time > new_time,
+            Some(OldDeadline::MissingOrLater) => old_time > new_time,
+        };
+        let has_changed = is_met && (old != new || matches!(expires, Expires::In(_)));
+        if has_changed {
+            self.change(key, Edit::Keep, expires)?;
+        }
+        Ok(has_changed)
+    }
+
+    fn time_left(&self, key: &[u8], now: Stamp) -> Response {
+        Response::Integer(match (self.value(key), self.deadline(key)) {
+            (None, _) => -2,
+            (_, None) => -1,
+            (_, Some(deadline)) => {
+                time_left(self.clock(), deadline, now).as_millis().try_into().unwrap_or(i64::MAX)
+            }
+        })
+    }
+}
+
+fn read(value: Option<&[u8]>, room: &mut Room<'_>) -> Result<Option<Bytes>, Failure> {
+    let Some(value) = value else { return Ok(None) };
+    room.take(value.len())?;
+    Ok(Some(value.into()))
+}
