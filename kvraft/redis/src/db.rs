@@ -3,7 +3,6 @@
 use crate::lua::Scripts;
 use crate::reply::{Done, Error, Limit, Out, ensure};
 use crate::table::Entry;
-use crate::words::wrong_arity;
 use kvraft::store::calls::{Call, Draft, Effect, Message, Rows, Value};
 use kvraft::store::{Command, MAX_COMMAND, MAX_VALUE, Response};
 use labgob::Bytes;
@@ -153,8 +152,10 @@ impl<'a> Db<'a> {
         let (start, reply_bytes) =
             (out.0.output.len(), std::mem::take(&mut self.spent.reply_bytes));
         let result = match entry {
-            Some(entry) if !entry.takes(words.len()) => Err(wrong_arity(&words[0])),
-            Some(entry) => (entry.run)(self, words, out),
+            Some(entry) => match entry.mistake(words.get(1).map(|it| &**it), words.len()) {
+                Some(error) => Err(error.into()),
+                None => (entry.run)(self, words, out),
+            },
             None => self.host.call(self, words, &mut out.0),
         };
         self.spent.reply_bytes = reply_bytes;
@@ -169,14 +170,15 @@ impl<'a> Db<'a> {
         self.work(out.0.output.len() - start)
     }
 
-    /// Checks that the running script may call a command.
+    /// Checks that the running script may call a command. `fits_arity` is `None` for an unknown one.
     pub fn check_for_script(
         &self,
-        has_right_arity: bool,
+        fits_arity: Option<bool>,
         is_allowed: bool,
         is_write: bool,
     ) -> Done {
-        ensure(has_right_arity, "ERR Wrong number of args calling Redis command from script")?;
+        let fits_arity = fits_arity.ok_or("ERR Unknown Redis command called from script")?;
+        ensure(fits_arity, "ERR Wrong number of args calling Redis command from script")?;
         ensure(is_allowed, "ERR This Redis command is not allowed from script")?;
         ensure(
             self.may_write || !is_write,

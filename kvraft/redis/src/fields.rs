@@ -168,7 +168,7 @@ pub fn scan<'a>(db: &'a Db<'_>, words: &[Bytes], out: &mut Out, of: Type) -> Don
         match (&*option, options.value()?) {
             (b"match", value) => filter = Some(pattern(value)?),
             (b"count", value) => {
-                count = Some(integer(value)?).filter(|it| *it > 0).ok_or(SYNTAX_ERROR)?
+                count = Some(integer(value)?).filter(|it| *it > 0).ok_or(SYNTAX_ERROR)?;
             }
             _ => return Err(SYNTAX_ERROR.into()),
         }

@@ -48,7 +48,7 @@ fn get_many(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 fn set(db: &mut Db<'_>, words: &[Bytes]) -> Done<usize> {
-    let (pairs, []) = words[2..].as_chunks() else { return Err(wrong_arity(&words[0])) };
+    let (pairs, []) = words[2..].as_chunks() else { return Err(wrong_arity(&words[0]).into()) };
     fields::put(db, &words[1], Hash, pairs.iter().map(|[name, value]| (&**name, &**value)))
 }
 

@@ -25,8 +25,8 @@ pub(crate) const COMMANDS: &[Entry] = &[
     read("time", 1, "", |d, _, o| o.array(2).each([d.now.as_secs().to_string(), d.now.subsec_micros().to_string()])).no_keys(),
     // The server has these too, in forms that know only strings, or take several steps.
     read("type", 2, "key", |d, w, o| o.status(type_name(d, &w[1]))),
-    write("getdel", 2, "key", only_for_strings),
-    write("getex", -2, "key [option]", only_for_strings),
+    write("getdel", 2, "key", by_host),
+    write("getex", -2, "key [option]", by_host),
     read("keys", 2, "pattern", matching_keys).any_key(),
     read("randomkey", 1, "", |d, _, o| o.maybe(d.draft.random_key(&mut d.host.rng()), Out::bulk)).any_key(),
 ];
@@ -56,8 +56,7 @@ fn type_name(db: &Db<'_>, key: &[u8]) -> &'static str {
     }
 }
 
-fn only_for_strings(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
-    db.string(&words[1])?;
+fn by_host(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     db.host.call(db, words, &mut out.0)
 }
 

@@ -84,7 +84,7 @@ fn take(db: &mut Db<'_>, key: &Bytes, out: &mut Out, is_right: bool, count: Opti
 
 fn pop(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, is_right: bool) -> Done {
     if words.len() > 3 {
-        return Err(wrong_arity(&words[0]));
+        return Err(wrong_arity(&words[0]).into());
     }
     take(db, &words[1], out, is_right, pop_count(words.get(2))?)
 }
@@ -209,7 +209,7 @@ fn position(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     while let Some(name) = options.name() {
         match (&*name, options.value()?) {
             (b"rank", value) => {
-                rank = Some(symmetric(value)?).filter(|it| *it != 0).ok_or(ZERO_RANK)?
+                rank = Some(symmetric(value)?).filter(|it| *it != 0).ok_or(ZERO_RANK)?;
             }
             (b"count", value) => count = Some(at_least(value, 0, "ERR COUNT can't be negative")?),
             (b"maxlen", value) => max_len = at_least(value, 0, "ERR MAXLEN can't be negative")?,

@@ -72,7 +72,7 @@ impl Commands for ForScript<'_, '_> {
         let entry = Entry::find(&words[0]);
         let check = |it: &Entry| {
             self.db.check_for_script(
-                it.takes(words.len()),
+                it.takes(words.get(1).map(|it| &**it), words.len()),
                 it.group != "scripting",
                 !it.mode.is_read(),
             )

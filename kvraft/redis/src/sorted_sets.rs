@@ -286,7 +286,7 @@ fn scores(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 
 fn rank(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, is_reverse: bool) -> Done {
     if words.len() > 4 {
-        return Err(wrong_arity(&words[0]));
+        return Err(wrong_arity(&words[0]).into());
     }
     let (has_score, set) = (has_flag(&words[3..], "withscore")?, Scores::of(db, &words[1])?);
     let Some(score) = set.score(&words[2]) else {

@@ -32,34 +32,20 @@ pub const COMMANDS: &[Entry] = &[
     read("xrevrange", -4, "key end start [COUNT count]", |d, w, o| range(d, w, o, true)),
     read("xread", -4, "[COUNT count] [BLOCK milliseconds] STREAMS key ... id ...", reading::read).no_keys().waits(reading::wait),
     write("xreadgroup", -7, "GROUP group consumer [COUNT count] [BLOCK milliseconds] [NOACK] STREAMS key ... id ...", reading::read).no_keys().waits(reading::wait),
-    write("xgroup", -2, "CREATE | SETID | DESTROY | CREATECONSUMER | DELCONSUMER key group ...", groups::manage).keys(2, 2),
+    write("xgroup", -2, "CREATE | SETID | DESTROY | CREATECONSUMER | DELCONSUMER key group ...", groups::manage).keys(2, 2)
+        .with(&[("create", -5), ("setid", -5), ("destroy", 4), ("createconsumer", 5), ("delconsumer", 5), ("help", 2)]),
     write("xack", -4, "key group id ...", groups::acknowledge),
     write("xclaim", -6, "key group consumer min-idle id ... [IDLE ms] [TIME ms] [RETRYCOUNT count] [FORCE] [JUSTID] [LASTID id]", groups::claim),
     write("xautoclaim", -6, "key group consumer min-idle start [COUNT count] [JUSTID]", groups::claim_idle),
     read("xpending", -3, "key group [[IDLE min-idle] start end count [consumer]]", info::pending),
-    read("xinfo", -2, "STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group", info::describe).keys(2, 2),
+    read("xinfo", -2, "STREAM key [FULL [COUNT count]] | GROUPS key | CONSUMERS key group", info::describe).keys(2, 2)
+        .with(&[("stream", -3), ("groups", 3), ("consumers", 4), ("help", 2)]),
 ];
 
-/// Returns the subcommand, if it is one of these and has a number of words in its range.
-fn subcommand(words: &[Bytes], known: &[(&'static str, usize, usize)]) -> Done<&'static str> {
-    let unknown = || help(words, "unknown subcommand");
-    let &(name, min, max) = known.iter().find(|it| is(&words[1], it.0)).ok_or_else(unknown)?;
-    if (min..=max).contains(&words.len()) {
-        Ok(name)
-    } else {
-        Err(wrong_arity(&[&*words[0], &words[1]].join(&b'|')))
-    }
-}
-
 fn bad_subcommand(words: &[Bytes]) -> Error {
-    help(words, "unknown subcommand or wrong number of arguments for")
-}
-
-fn help(words: &[Bytes], what: &str) -> Error {
+    let (name, subcommand) = (shown(&words[0]).to_ascii_uppercase(), shown(&words[1]));
     format!(
-        "ERR {what} '{}'. Try {} HELP.",
-        shown(&words[1]),
-        shown(&words[0]).to_ascii_uppercase()
+        "ERR unknown subcommand or wrong number of arguments for '{subcommand}'. Try {name} HELP."
     )
     .into()
 }
@@ -88,9 +74,7 @@ impl Trim {
     /// Reads all options, or those before the id of `XADD`.
     fn parse(options: &mut Options<'_>, is_add: bool) -> Done<Self> {
         let mut trim = Self::default();
-        let natural = |word, error| {
-            Done::Ok(usize::try_from(integer(word)?).map_err(|_| Error::from(error))?)
-        };
+        let natural = |word, error| usize::try_from(integer(word)?).map_err(|_| Error::from(error));
         while let [name, rest @ ..] = options.0 {
             let mut rest = Options(rest);
             match (&*lower(name), rest.0) {
@@ -112,7 +96,7 @@ impl Trim {
                 }
                 (b"limit", [_, ..]) => {
                     trim.limit =
-                        Some(natural(rest.value()?, "ERR The LIMIT argument must be >= 0.")?)
+                        Some(natural(rest.value()?, "ERR The LIMIT argument must be >= 0.")?);
                 }
                 (b"nomkstream", _) if is_add => trim.needs_stream = true,
                 _ => {
@@ -221,7 +205,7 @@ fn set_id(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     while let Some(name) = options.name() {
         match (&*name, options.value()?) {
             (b"entriesadded", value) => {
-                ensure(*added.insert(integer(value)?) >= 0, "ERR entries_added must be positive")?
+                ensure(*added.insert(integer(value)?) >= 0, "ERR entries_added must be positive")?;
             }
             (b"maxdeletedid", value) => {
                 max_deleted = Id::parse(value)?;

@@ -3,7 +3,7 @@
 use crate::db::Db;
 use crate::reply::{Done, Out};
 use crate::waiting::Wait;
-use crate::words::lower;
+use crate::words::{is, lower, shown, wrong_arity};
 use crate::{bits, hashes, keys, lists, scripts, sets, sort, sorted_sets, streams};
 use kvraft::store::calls::Mode;
 use labgob::Bytes;
@@ -31,6 +31,8 @@ pub struct Entry {
     pub mode: Mode,
     pub(crate) run: Run,
     waits: Option<Waits>,
+    /// Each with its arity.
+    subcommands: &'static [(&'static str, i64)],
 }
 
 /// The group of the commands that only servers send.
@@ -73,6 +75,7 @@ pub(crate) const fn read(name: &'static str, arity: i64, usage: &'static str, ru
         mode: Mode::Read,
         run,
         waits: None,
+        subcommands: &[],
     }
 }
 
@@ -100,6 +103,10 @@ impl Entry {
         Self { waits: Some(waits), ..self }
     }
 
+    pub(crate) const fn with(self, subcommands: &'static [(&'static str, i64)]) -> Self {
+        Self { subcommands, ..self }
+    }
+
     /// Iterates over the commands of clients.
     pub fn all() -> impl Iterator<Item = &'static Self> {
         ALL.iter().map(|it| &it.1).filter(|it| it.group != INTERNAL)
@@ -115,8 +122,32 @@ impl Entry {
         Some(&ALL[at].1).filter(|it| it.name.len() == name.len())
     }
 
-    pub(crate) fn takes(&self, words: usize) -> bool {
-        words as i64 == self.arity || self.arity < 0 && words as i64 >= -self.arity
+    /// Returns whether the second word decides what the command does.
+    pub fn has_subcommands(&self) -> bool {
+        !self.subcommands.is_empty()
+    }
+
+    /// Returns whether the command takes this many words, or `None` if the second one is an unknown subcommand.
+    pub(crate) fn takes(&self, second: Option<&[u8]>, words: usize) -> Option<bool> {
+        let arity = match second.filter(|_| self.has_subcommands()) {
+            Some(name) => self.subcommands.iter().find(|it| is(name, it.0))?.1,
+            None => self.arity,
+        };
+        Some(words as i64 == arity || arity < 0 && words as i64 >= -arity)
+    }
+
+    /// Returns the error for an unknown subcommand, or for a wrong number of words.
+    pub fn mistake(&self, second: Option<&[u8]>, words: usize) -> Option<String> {
+        Some(match (self.takes(second, words), second.filter(|_| self.has_subcommands())) {
+            (Some(true), _) => return None,
+            (_, None) => wrong_arity(self.name.as_bytes()),
+            (Some(false), Some(name)) => wrong_arity(&[self.name.as_bytes(), name].join(&b'|')),
+            (None, Some(name)) => format!(
+                "ERR unknown subcommand '{}'. Try {} HELP.",
+                shown(name),
+                self.name.to_ascii_uppercase()
+            ),
+        })
     }
 
     /// Returns whether some forms of the command block.
@@ -126,6 +157,6 @@ impl Entry {
 
     /// Returns what the command waits for. `None` if it doesn't block, or if its arguments are invalid.
     pub fn wait(&self, words: &[Bytes]) -> Option<Wait> {
-        self.waits.filter(|_| self.takes(words.len()))?(words)
+        self.waits.filter(|_| self.takes(None, words.len()) == Some(true))?(words)
     }
 }

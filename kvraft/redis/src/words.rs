@@ -1,6 +1,6 @@
 //! Reads the arguments of commands, with the errors of Redis.
 
-use crate::reply::{Done, Error, ensure};
+use crate::reply::{Done, ensure};
 use labgob::Bytes;
 pub use replicated::resp::SYNTAX_ERROR;
 use replicated::resp::glob::Pattern;
@@ -29,12 +29,11 @@ pub fn is(word: &[u8], name: &str) -> bool {
 
 /// Returns the beginning of a word, for an error.
 pub fn shown(word: &[u8]) -> Cow<'_, str> {
-    String::from_utf8_lossy(&word[..word.len().min(128)])
+    String::from_utf8_lossy(&word[..word.iter().take(128).take_while(|it| **it != 0).count()])
 }
 
-pub fn wrong_arity(name: &[u8]) -> Error {
+pub fn wrong_arity(name: &[u8]) -> String {
     format!("ERR wrong number of arguments for '{}' command", shown(name).to_ascii_lowercase())
-        .into()
 }
 
 /// Returns whether a word is the second of two names. It must be one of them.
@@ -131,8 +130,9 @@ pub fn all_if_zero(limit: usize) -> usize {
     if limit == 0 { usize::MAX } else { limit }
 }
 
-/// Parses a number where Redis also takes spaces before it, and an empty word.
+/// Parses a number where Redis also takes spaces before it, an empty word, and anything after a zero byte.
 pub fn lenient_float(word: &[u8]) -> Option<f64> {
+    let word = word.split(|it| *it == 0).next()?;
     let text = if word.is_empty() { "0" } else { str::from_utf8(word.trim_ascii_start()).ok()? };
     text.parse().ok().filter(|it: &f64| !it.is_nan())
 }

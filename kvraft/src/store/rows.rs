@@ -175,9 +175,9 @@ impl Rows {
         }
         let siblings = children[first].splice_below(at, own, new, garbage);
         let may_merge = remove > new.len() || !siblings.is_empty();
-        let end = first + 1 + siblings.len();
+        let (next, end) = (first + 1, first + 1 + siblings.len());
         if may_merge {
-            children.splice(first + 1..first + 1, siblings);
+            children.splice(next..next, siblings);
             merge_with_previous(children, end);
             merge_with_previous(children, first);
             children.retain(|it| it.len > 0);

@@ -52,7 +52,7 @@ fn pack(call: &Call, value: &Value, depth: usize, out: &mut ByteBuf) -> Outcome 
             call.append(out.as_mut_vec(), &text)?;
         }
         Value::Table(ref table) if depth < MAX_PACK_DEPTH => {
-            pack_table(call, table, depth + 1, out)?
+            pack_table(call, table, depth + 1, out)?;
         }
         _ => _ = encode::write_nil(out),
     }

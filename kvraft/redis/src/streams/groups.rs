@@ -4,7 +4,7 @@ use super::id::Id;
 use super::layout::{
     CONSUMERS, Consumer, DELIVERIES, Delivery, GROUPS, Group, HEADER, Header, OWNED, Stream, path,
 };
-use super::{bad_subcommand, parse_ids, subcommand, write_help};
+use super::{bad_subcommand, parse_ids, write_help};
 use crate::db::{Db, MAX_CHANGES};
 use crate::reply::{Done, Out, ensure};
 use crate::words::{Options, SYNTAX_ERROR, at_least, integer, integer_or, lower, shown};
@@ -103,16 +103,7 @@ pub fn acknowledge(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 pub fn manage(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
-    const ANY: usize = usize::MAX;
-    let known = [
-        ("create", 5, ANY),
-        ("setid", 5, ANY),
-        ("destroy", 4, 4),
-        ("createconsumer", 5, 5),
-        ("delconsumer", 5, 5),
-        ("help", 2, 2),
-    ];
-    let action = subcommand(words, &known)?;
+    let action = &*shown(&words[1]).to_ascii_lowercase();
     let [_, _, key, group, ..] = words else { return write_help(words, out) };
     let (mut options, mut makes_stream, mut read) =
         (Options(words.get(5..).unwrap_or_default()), false, -1);
@@ -242,17 +233,17 @@ pub fn claim(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
                 claim.time_ms = now.saturating_sub(integer_or(
                     options.value()?,
                     "ERR Invalid IDLE option argument for XCLAIM",
-                )?)
+                )?);
             }
             (b"time", false) => {
                 claim.time_ms =
-                    integer_or(options.value()?, "ERR Invalid TIME option argument for XCLAIM")?
+                    integer_or(options.value()?, "ERR Invalid TIME option argument for XCLAIM")?;
             }
             (b"retrycount", false) => {
                 claim.count = integer_or(
                     options.value()?,
                     "ERR Invalid RETRYCOUNT option argument for XCLAIM",
-                )?
+                )?;
             }
             _ => return Err(format!("ERR Unrecognized XCLAIM option '{}'", shown(name)).into()),
         }

@@ -5,10 +5,10 @@ use super::id::Id;
 use super::layout::{
     CONSUMERS, Consumer, DELIVERIES, Delivery, GROUPS, Group, OWNED, Path, Stream, path,
 };
-use super::{BLOCK, bad_subcommand, subcommand, write_help};
+use super::{BLOCK, bad_subcommand, write_help};
 use crate::db::Db;
 use crate::reply::{Done, Out, ensure};
-use crate::words::{NO_SUCH_KEY, Options, SYNTAX_ERROR, all_if_zero, integer, is};
+use crate::words::{NO_SUCH_KEY, Options, SYNTAX_ERROR, all_if_zero, integer, is, shown};
 use labgob::Bytes;
 
 /// Returns the path of a group's deliveries, or of those of one consumer.
@@ -74,14 +74,10 @@ fn summary(db: &Db<'_>, stream: Stream<'_>, group: &[u8], out: &mut Out) -> Done
 }
 
 pub fn describe(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
-    let what = subcommand(
-        words,
-        &[("stream", 3, usize::MAX), ("groups", 3, 3), ("consumers", 4, 4), ("help", 2, 2)],
-    )?;
     let Some(key) = words.get(2) else { return write_help(words, out) };
     let mut report = Report { db, stream: Stream::of(db, key)?, out };
     ensure(report.stream.exists(), NO_SUCH_KEY)?;
-    match (what, &words[3..]) {
+    match (&*shown(&words[1]).to_ascii_lowercase(), &words[3..]) {
         ("groups", _) => report.groups(),
         ("consumers", [group]) if report.stream.group(group).is_none() => {
             Err(no_group_in_stream(key, group).into())
@@ -132,13 +128,9 @@ impl Report<'_, '_> {
 
     fn progress(&mut self, Group { last, read }: Group) -> Done {
         let Self { stream, out, .. } = self;
-        let added = stream.header().added;
-        let exact = read
-            .filter(|_| added > 0 && !stream.has_holes(last))
-            .or_else(|| stream.added_up_to(last));
         out.name("last-delivered-id").id(last)?;
         out.name("entries-read").maybe(read, Out::integer)?;
-        out.name("lag").maybe(exact.map(|read| added - read), Out::integer)
+        out.name("lag").maybe(stream.lag(Group { last, read }), Out::integer)
     }
 
     fn groups(&mut self) -> Done {

@@ -187,9 +187,20 @@ impl<'a> Stream<'a> {
         })
     }
 
-    /// Returns whether entries may have been deleted from this id on, other than at the front.
-    pub fn has_holes(self, from: Id) -> bool {
-        self.id_at(0).is_some_and(|first| first.max(from) <= self.header().max_deleted)
+    /// Returns whether the stream still has all entries from this id on.
+    pub fn is_whole_from(self, id: Id) -> bool {
+        self.id_at(0).is_some_and(|first| first <= id && self.header().max_deleted < id)
+    }
+
+    /// Returns how many entries a group hasn't got yet. Like Redis, it gives up where entries were deleted.
+    pub fn lag(self, Group { last, read }: Group) -> Option<i64> {
+        if self.len() == 0 {
+            return Some(0);
+        }
+        Some(
+            self.header().added
+                - read.filter(|_| self.is_whole_from(last)).or_else(|| self.added_up_to(last))?,
+        )
     }
 
     /// Returns how many entries were added up to an id, if the ends of the stream tell that.

@@ -170,8 +170,10 @@ fn read_new(
     begin(out, reader.key)?.entries(stream.0.range(places.clone()))?;
     let ids: Vec<Id> = places.filter_map(|at| stream.id_at(at)).collect();
     for &id in &ids {
-        let counted =
-            group.read.filter(|_| !stream.has_holes(id)).map(|read| read.saturating_add(1));
+        let counted = group
+            .read
+            .filter(|_| stream.is_whole_from(group.last))
+            .map(|read| read.saturating_add(1));
         (group.last, group.read) = (id, counted.or_else(|| stream.added_up_to(id)));
     }
     path(GROUPS, &[reader.group]).put(db, reader.key, &group)?;

@@ -250,13 +250,13 @@ impl Answer {
             (Self::Refused(error), _) => writer.error(error),
             (Self::Written(answer), _) => writer.output.extend_from_slice(answer),
             (Self::Published(count), [Response::Value(Some(it))]) if it.starts_with(b":") => {
-                writer.count(*count)
+                writer.count(*count);
             }
             (Self::KeysOfType(from), [Response::Value(Some(it))]) if it.starts_with(b"*") => {
                 write_chosen_keys(*from, it, writer, shared);
             }
             (Self::Call(_) | Self::Published(_) | Self::KeysOfType(_), [it]) => {
-                Self::write_reply(it, writer)
+                Self::write_reply(it, writer);
             }
             (Self::Response | Self::Float | Self::Cleared { .. }, [response])
             | (Self::First, [response, _]) => {

@@ -219,7 +219,7 @@ impl Batch {
             if let Ok(Response::All(responses)) = result { responses } else { Vec::new() };
         let length = |(key, response)| match response {
             Response::Integer(length) => Some((key, usize::try_from(length).ok()?)),
-            _ => None,
+            other => (other == Response::WRONG_TYPE).then_some((key, 0)),
         };
         let lengths: Lengths = keys.into_iter().zip(responses).filter_map(length).collect();
         for item in &mut self.items[self.answered..] {

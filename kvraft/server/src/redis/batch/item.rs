@@ -146,7 +146,7 @@ impl Item {
             Answers::Transaction(answers) => write_array(answers, responses, writer, shared),
             // It has exceeded a limit.
             Answers::Conditional(_) if matches!(responses, [Response::Value(Some(_))]) => {
-                Answer::write_reply(&responses[0], writer)
+                Answer::write_reply(&responses[0], writer);
             }
             Answers::Conditional(answers) => match Condition::of(&responses[0]) {
                 Condition::Met(responses) => write_array(answers, responses, writer, shared),

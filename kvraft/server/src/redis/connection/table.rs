@@ -35,6 +35,8 @@ pub(crate) struct Entry {
     has_successor: bool,
     /// Lets the client wait, outside of a transaction. Returns false if the command doesn't block with these arguments.
     pub block: Option<fn(&mut Connection, Arguments<'_>, Once) -> bool>,
+    /// Checks subcommands that the leader runs. Returns the text of an error.
+    pub check: Option<fn(Arguments<'_>) -> Option<String>>,
 }
 
 /// The session and the number of a command that was sent with `ONCE`.
@@ -116,6 +118,7 @@ pub const fn entry(
         begins_links: false,
         has_successor: false,
         block: None,
+        check: None,
     }
 }
 
@@ -251,6 +254,9 @@ impl Entry {
 
     /// Returns what to do. Returns the text of an error if the subcommand is unknown, or if the number of arguments is wrong.
     pub fn action(&self, arguments: Arguments<'_>) -> Result<Action, String> {
+        if let Some(error) = self.check.and_then(|check| check(arguments)) {
+            return Err(error);
+        }
         let fits = |arity: i64| {
             let expected = arity.unsigned_abs() as usize;
             arguments.len() == expected || arity < 0 && arguments.len() > expected

@@ -60,6 +60,8 @@ fn from_engine(known: &kvraft_redis::Entry) -> Entry {
         ask(build, !known.mode.is_read()),
     );
     entry.block = known.may_wait().then_some(block);
+    entry.check =
+        known.has_subcommands().then_some(|it| engine_entry(it).mistake(it.get(1), it.len()));
     entry
 }
 

@@ -2,9 +2,11 @@
 
 use super::entries::scan;
 use super::subscribers::Subscribers;
+use crate::redis::answer::Answer;
 use crate::redis::commands::Ask;
 use crate::redis::connection::table::{Action, Entry};
 use crate::redis::shared::Shared;
+use kvraft::store::Response;
 use kvraft::store::calls::Message;
 use kvraft_redis::{Db, Done};
 use labgob::Bytes;
@@ -66,8 +68,9 @@ impl kvraft_redis::Host for Host<'_> {
     }
 
     fn call(&self, db: &mut Db<'_>, words: &[Bytes], writer: &mut Writer) -> Done {
-        let entry = words.first().and_then(|name| Entry::named(name));
-        let entry = entry.ok_or("ERR Unknown Redis command called from script")?;
+        let Some(entry) = words.first().and_then(|name| Entry::named(name)) else {
+            return db.check_for_script(None, false, false);
+        };
         let copied = Copied::of(words);
         let arguments = copied.arguments();
         match (entry.name, entry.action(arguments), words) {
@@ -75,16 +78,21 @@ impl kvraft_redis::Host for Host<'_> {
             ("ping" | "echo", _, [_, text]) => writer.bulk(text),
             ("select", _, [_, number]) if **number == *b"0" => writer.status("OK"),
             (name, Ok(Action::Ask(Ask { build, is_write, .. })), _) => {
-                db.check_for_script(true, name != "watch", is_write)?;
+                db.check_for_script(Some(true), name != "watch", is_write)?;
                 let (build, mut commands) = (if name == "scan" { scan } else { build }, Vec::new());
                 let answer = build(arguments, self.shared, &mut commands)?;
-                let responses: Vec<_> =
-                    commands.iter().map(|it| db.run(it)).collect::<Result<_, _>>()?;
+                let mut responses = Vec::with_capacity(commands.len());
+                for command in &commands {
+                    // `GETDEL` and `GETEX` leave a collection alone.
+                    let skips =
+                        matches!(answer, Answer::First) && responses == [Response::WRONG_TYPE];
+                    responses.push(if skips { Response::WRONG_TYPE } else { db.run(command)? });
+                }
                 let mut steps = 0;
                 answer.write(&responses, writer, self.shared, &mut steps);
                 db.work(steps)?;
             }
-            (_, action, _) => db.check_for_script(action.is_ok(), false, false)?,
+            (_, action, _) => db.check_for_script(Some(action.is_ok()), false, false)?,
         }
         Ok(())
     }

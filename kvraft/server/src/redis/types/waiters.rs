@@ -241,7 +241,7 @@ impl Waiters {
                 self.remove(id);
             }
             Response::Value(Some(reply)) if is_null(reply) && is_last => {
-                self.answer(id, errands, Writer::null_array)
+                self.answer(id, errands, Writer::null_array);
             }
             Response::Value(Some(reply)) if is_null(reply) => {
                 waiter.state = State::CatchingUp;
