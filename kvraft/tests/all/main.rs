@@ -27,6 +27,7 @@ mod panics;
 mod parts;
 mod purse;
 mod restore;
+mod rows;
 mod script_runner;
 mod scripted_raft;
 mod scripted_server;

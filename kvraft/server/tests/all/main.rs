@@ -40,3 +40,5 @@ mod server;
 #[cfg(unix)]
 mod status;
 mod text;
+#[cfg(all(unix, feature = "types"))]
+mod types;

@@ -42,9 +42,10 @@ impl Connection {
         }
     }
 
+    /// As in Redis, a client gets the answer to its `PUBLISH` before its own message.
     #[inline]
     pub(super) fn take_mail(&mut self) {
-        if let Some(address) = &self.mailbox {
+        if let Some(address) = self.mailbox.as_ref().filter(|_| !self.batch.is_waiting()) {
             let mut mailbox = address.borrow_mut();
             self.writer.output.extend(mem::take(&mut mailbox.writer.output));
             mailbox.writer.is_resp3 = self.writer.is_resp3;

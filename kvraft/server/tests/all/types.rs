@@ -1,0 +1,203 @@
+//! Collections, scripts and messages on real servers. `kvraft/redis/tests` compares single commands with Redis, and `tests/redis`
+//! adds faults.
+
+use crate::groups::expect_soon;
+use crate::machine::{Client, Machine, converse, fails, start_new, stop, succeeds, wait_for};
+use std::fs;
+
+impl Client {
+    /// Sends lines such as `GET a => 1`. An answer with `…` stands for all that have its rest.
+    #[track_caller]
+    fn check(&mut self, lines: &str) {
+        for (command, expected) in lines.lines().map(|it| it.trim().split_once(" => ").unwrap()) {
+            let answer = self.ask(command);
+            let is_expected =
+                expected.strip_prefix('…').map_or(answer == expected, |it| answer.contains(it));
+            assert!(is_expected, "{command} => {answer:.200}");
+        }
+    }
+
+    fn info_line(&mut self, name: &str) -> String {
+        self.ask("INFO")
+            .lines()
+            .find_map(|it| it.strip_prefix(name)?.strip_prefix(':'))
+            .unwrap()
+            .into()
+    }
+}
+
+impl Machine {
+    /// Returns a new client that waits in a command.
+    fn blocked(&self, number: u16, command: &str) -> Client {
+        let [mut client, mut other] = [(); 2].map(|()| self.client(number));
+        let before = other.info_line("blocked_clients");
+        client.send(command);
+        assert!(wait_for(60, || other.info_line("blocked_clients") != before), "{command}");
+        client
+    }
+}
+
+#[test]
+fn waiters_and_subscribers_are_served_through_any_server() {
+    let machine = Machine::new();
+    let servers = [1, 2, 3].map(|id| machine.start(id, &[]));
+    expect_soon(machine.port(1), "HMSET h a 1", "OK");
+    for number in 1..=3 {
+        let mut other = machine.client(number % 3 + 1);
+        let [gone, mut first, mut second] =
+            ["BLPOP l 0", "BLPOP k l 0\r\nPING", "BLMOVE l m LEFT LEFT 0"]
+                .map(|it| machine.blocked(number, it));
+        drop(gone);
+        assert!(wait_for(60, || machine.client(number).info_line("blocked_clients") == "2"));
+        other.check("SET k 1 => OK\nDEL k => 1\nRPUSH l a b => 2");
+        assert_eq!([first.answer(), first.answer(), second.answer()], ["l a", "PONG", "b"]);
+        other.check(
+            "BRPOP l 0.01 => nil\nBRPOP h 0 => …WRONGTYPE\nXGROUP CREATE x g $ MKSTREAM => OK",
+        );
+        let group = "XREADGROUP GROUP g c BLOCK 0 STREAMS x >";
+        let readers =
+            ["XREAD BLOCK 0 STREAMS x $", group, group].map(|it| machine.blocked(number, it));
+        let [mut all, mut one, mut none] = readers;
+        other.check("XADD x 1 a b => 1-0");
+        assert_eq!([all.answer(), one.answer()], ["x 1-0 a b"; 2]);
+        other.check("DEL x => 1");
+        assert!(none.answer().starts_with("NOGROUP"));
+
+        first.check("SUBSCRIBE c => subscribe c 1\nPSUBSCRIBE c* => psubscribe c* 2\nPING 1 => pong 1\nGET a => …only (P|S)SUBSCRIBE");
+        first.check("PSUBSCRIBE __keyspace@0__:* => …no keyspace notifications");
+        assert!(wait_for(60, || other.ask("PUBSUB NUMSUB c d") == "c 1 d 0"));
+        second.check("PUBLISH c hi => 2\nSPUBLISH c no => 0");
+        assert_eq!([first.answer(), first.answer()], ["message c hi", "pmessage c* c hi"]);
+        first.check("UNSUBSCRIBE => unsubscribe c 1\nRESET => RESET\nPUBLISH c hi => 0");
+    }
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn a_subscriber_with_resp3_can_send_any_command() {
+    let (machine, _, server) = start_new(&[]);
+    let mut client = machine.client(1);
+    client.send("HELLO 3");
+    crate::answers::read(&mut client.0);
+    let socket = client.0.get_mut();
+    converse(
+        &mut *socket,
+        "SSUBSCRIBE c\r\nGET a\r\n",
+        ">3\r\n$10\r\nssubscribe\r\n$1\r\nc\r\n:1\r\n_\r\n",
+    );
+    converse(socket, "SPUBLISH c a\r\n", ":1\r\n>3\r\n$8\r\nsmessage\r\n$1\r\nc\r\n$1\r\na\r\n");
+    stop(server);
+}
+
+#[test]
+fn a_limit_names_itself_and_changes_nothing() {
+    let (machine, _, server) = start_new(&[]);
+    let mut client = machine.client(1);
+    client.check("RPUSH l a => 1");
+    for (script, limit) in [
+        ("while true do end", "2 seconds"),
+        ("for i = 1, 5 do redis.call('setrange', i, 8e6, 'a') end", "32 MiB"),
+        ("redis.call('setbit', 'a', 7e7, 1)", "8 MiB"),
+        ("redis.call('sadd', 's', 1) redis.call('srandmember', 's', -1e9)", "16 MiB"),
+        ("local s = 'a' while true do s = s .. s end", "64 MiB"),
+    ] {
+        client.check(&format!("MULTI => OK\nDEL l => QUEUED\nEVAL \"{script}\" 0 => QUEUED"));
+        // A slow machine runs out of time first.
+        let error = client.ask("EXEC");
+        assert!(error.contains(limit) || error.contains("2 seconds"), "{error}");
+        client.check("KEYS * => l");
+    }
+    for _ in 0..2 {
+        client.check(&format!("RPUSH l{0} => …001\nRPUSH l{0} => …001", " 1".repeat(30_000)));
+    }
+    client.check("SORT l BY nothing STORE m => …nothing was done\nLTRIM l 0 0 => OK\nKEYS * => l");
+    client.check("EVAL \"redis.call('del', 'l') error('mine')\" 0 => …mine\nDBSIZE => 0");
+    stop(server);
+}
+
+#[test]
+fn a_long_script_does_not_depose_the_leader() {
+    let machine = Machine::new();
+    let servers = [1, 2, 3].map(|id| machine.start(id, &[]));
+    expect_soon(machine.port(1), "HMSET h a 1", "OK");
+    let mut client = machine.client(1);
+    // On a slow machine, some attempts meet an election.
+    assert!((0..10).any(|_| {
+        let term = client.info_line("term");
+        client.ask("EVAL \"while true do end\" 0").contains("2 seconds")
+            && client.info_line("term") == term
+    }));
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn collections_survive_a_restart_and_a_backup_but_keep_out_groups() {
+    const CONTENTS: &str = "LLEN l => 40000\nHGETALL h => b 1 a 2\nZSCORE z a => 1.5\nXPENDING x g => 1 1-0 1-0 c 1\nEXPIRE l 9 NX => 0";
+    let (machine, _, server) = start_new(&[]);
+    let (file, mut client) = (machine.path("file"), machine.client(1));
+    client.check(&format!(
+        "RPUSH l{0} => 20000\nRPUSH l{0} => 40000\nEXPIRE l 5000 => 1",
+        " a".repeat(20_000)
+    ));
+    client.check(
+        "HSET h b 1 a 2 => 2\nZADD z 1.5 a => 1\nXADD x 1 a b => 1-0\nXGROUP CREATE x g 0 => OK",
+    );
+    client.check("XREADGROUP GROUP g c STREAMS x > => x 1-0 a b");
+    succeeds(&format!("backup {file} {}", machine.address(1)), "");
+    client.check("SADD s a => 1");
+    stop(server);
+    succeeds(&format!("restore {file} {}", machine.path(2)), "");
+    let servers = [1, 2, 3].map(|number| machine.start_group(number, &[]));
+    for (number, members) in [(1, "1"), (2, "0")] {
+        expect_soon(machine.port(number), "SCARD s", members);
+        machine.client(number).check(CONTENTS);
+    }
+    fails(&machine.join(3, 1), "a store with groups can have only strings");
+    machine.client(1).check("FLUSHALL => OK");
+    succeeds(&machine.join(3, 1), "");
+    machine.client(1).check(
+        "LPUSH l a => …in a store with groups\nSET a 1 => OK\nTYPE a => string\nGETDEL a => 1",
+    );
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn only_a_new_kind_of_write_marks_the_folder() {
+    let (machine, _, server) = start_new(&[]);
+    let (mut client, format) =
+        (machine.client(1), || fs::read_to_string(machine.path("1/format")).unwrap());
+    client.check("SET a 1 => OK\nTYPE a => string\nSCAN 0 TYPE string => 0 a\nGETDEL a => 1\nSCRIPT FLUSH => OK");
+    client.check(&format!(
+        "EVALSHA {} 0 => …NOSCRIPT\nLLEN l => 0\nBLPOP l 0.01 => nil",
+        "0".repeat(40)
+    ));
+    assert!(!format().contains("level"), "{}", format());
+    client.send("LPUSH l a\r\nGETDEL l\r\nTYPE l");
+    assert_eq!(
+        [(); 3].map(|()| client.answer().split(' ').next().unwrap().to_string()),
+        ["1", "WRONGTYPE", "list"]
+    );
+    assert!(format().contains("level 3"));
+    stop(server);
+}
+
+#[test]
+fn a_scan_returns_each_member_that_stays() {
+    let (machine, _, server) = start_new(&[]);
+    let (mut client, mut cursor, mut found) = (machine.client(1), "0".to_string(), Vec::new());
+    let members: Vec<_> = (1000..2000).map(|it| it.to_string()).collect();
+    client.check(&format!("SADD s {} => 1000", members.join(" ")));
+    while found.is_empty() || cursor != "0" {
+        let page = client.ask(&format!("SSCAN s {cursor} COUNT 40 MATCH 1*"));
+        let mut words = page.split_whitespace().map(String::from);
+        cursor = words.next().unwrap();
+        found.extend(words);
+        client.check(&format!("SADD s new{cursor} => 1\nSREM s {} => …", found.last().unwrap()));
+    }
+    found.sort();
+    assert_eq!(found, members);
+    let before: usize = client.ask("SCARD s").parse().unwrap();
+    let popped = client.ask("SPOP s 500");
+    client.check(&format!("SCARD s => {}\nSADD s {popped} => 500", before - 500));
+    stop(server);
+}
