@@ -8,6 +8,7 @@ use crate::redis::mailbox::{Address, Mailbox};
 use crate::redis::shared::Shared;
 use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
 use kvraft::store::{Command, Store};
+use labrpc::Instant;
 use replicated::dispatch::Cx;
 use replicated::resp::Writer;
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ pub enum Purpose {
 pub struct Errand {
     pub purpose: Purpose,
     pub repeats: u32,
+    pub began: Instant,
     op: OnceOp<Command>,
 }
 
@@ -60,7 +62,7 @@ impl Errands {
             let (session, seq) = once.unwrap_or((SessionId { client: *client, since }, *seq));
             let op = OnceOp { session, seq, op };
             server.start_once(cx, slot, op.clone());
-            self.under_way.insert(slot, Errand { purpose, repeats: 0, op });
+            self.under_way.insert(slot, Errand { purpose, repeats: 0, began: cx.now, op });
         }
     }
 

@@ -15,6 +15,7 @@ use super::waiters::Waiters;
 use crate::Server;
 use crate::redis::connection::table::Once;
 use crate::redis::mailbox::Address;
+use crate::redis::meaning::is_unanswered;
 use crate::redis::shared::Shared;
 use kvraft::rsm::{Finished, NoAnswer, Outcome};
 use kvraft::store::calls::{Call, MAX_NEWS, Message, Mode, News};
@@ -37,6 +38,9 @@ const MAX_CATCH_UPS: usize = 8;
 
 /// How often a pop without a client, or its undoing, is repeated. Each time takes about three seconds.
 const MAX_REPEATS: u32 = 100;
+
+/// A try that ends sooner without an answer was refused after its gateway had sent it twice.
+const REFUSAL_TIME: Duration = Duration::from_secs(3);
 
 /// How many bytes of messages are delivered before the server does something else. Each copy counts [`COPY_COST`] more.
 const DELIVERED_AT_ONCE: usize = 4 << 20;
@@ -112,12 +116,17 @@ impl Hub {
         let (slot, result) = finished;
         let may_repeat = result == Err(NoAnswer::NoMajority) && errand.repeats < MAX_REPEATS;
         let repeats = match (errand.purpose, result) {
+            // The store has got groups.
+            (Purpose::Try(id), Ok(outcome)) if is_unanswered(outcome.reply()) => {
+                self.waiters.on_no_answer(id, NoAnswer::NoMajority, false, &mut self.errands)
+            }
             (Purpose::Try(id), Ok(outcome)) => {
                 self.waiters.on_outcome(id, &outcome, cx.now, &mut self.errands);
                 false
             }
             (Purpose::Try(id), Err(why)) => {
-                self.waiters.on_no_answer(id, why, may_repeat, &mut self.errands)
+                may_repeat && cx.now < errand.began + REFUSAL_TIME && self.waiters.asks_again(id)
+                    || self.waiters.on_no_answer(id, why, may_repeat, &mut self.errands)
             }
             (Purpose::CatchUp(id), result) => {
                 self.catch_ups.iter_mut().find(|it| it.id == id).is_some_and(|it| {
@@ -180,6 +189,9 @@ impl Hub {
         // A replica that loads a snapshot has only some of its keys.
         if is_late || self.is_stopping || replica.is_loading() || !replica.has_state() {
             self.waiters.disconnect(&mut self.errands);
+        }
+        if self.waiters.has_gap {
+            self.waiters.collect_results(replica.service(), &mut self.errands);
         }
         let host = Host { shared, subscribers: &self.subscribers, on_time: &|_| () };
         self.waiters.advance(

@@ -11,9 +11,9 @@ use super::errands::{Errands, Purpose};
 use crate::redis::answer::{Answer, FORGOTTEN, NO_MAJORITY, SUPERSEDED, UNKNOWN_OUTCOME};
 use crate::redis::connection::table::Once;
 use crate::redis::mailbox::Address;
-use kvraft::rsm::{NoAnswer, Outcome};
+use kvraft::rsm::{self, NoAnswer, OnceOp, Outcome, Service};
 use kvraft::store::calls::{Call, Mode};
-use kvraft::store::{Command, Response, Values};
+use kvraft::store::{Command, Response, Store, Values};
 use kvraft_redis::{Forecast, Host, Wait, is_null};
 use labgob::Bytes;
 use labrpc::Instant;
@@ -37,6 +37,8 @@ struct Waiter {
     state: State,
     deadline: Option<Instant>,
     has_slept: bool,
+    /// Whether a copy of an earlier try may still take effect.
+    has_stray_copy: bool,
 }
 
 /// The waiters of a server, by ids that grow.
@@ -97,7 +99,16 @@ impl Waiters {
         let (client, state) = (Some(client), State::CatchingUp);
         self.all.insert(
             self.last_id,
-            Waiter { client, call, wait, once, state, deadline: None, has_slept: false },
+            Waiter {
+                client,
+                call,
+                wait,
+                once,
+                state,
+                deadline: None,
+                has_slept: false,
+                has_stray_copy: false,
+            },
         );
         self.new.push(self.last_id);
     }
@@ -168,6 +179,20 @@ impl Waiters {
         }
     }
 
+    /// Wakes those with `ONCE` for which another copy of the command has taken an element.
+    pub fn collect_results(&mut self, replica: &rsm::Once<Store>, errands: &mut Errands) {
+        for (&id, waiter) in self.all.iter_mut().filter(|it| it.1.state == State::Asleep) {
+            let Some((session, seq)) = waiter.once else { continue };
+            if replica
+                .known_result(&OnceOp { session, seq, op: call(Vec::new(), Mode::Try) })
+                .is_some()
+            {
+                waiter.deadline.map(|deadline| self.deadlines.remove(&(deadline, id)));
+                waiter.begin_try(id, errands);
+            }
+        }
+    }
+
     /// Begins a try for each element that no try under way will take.
     fn wake(&mut self, forecast: &mut Forecast<'_>, errands: &mut Errands) {
         let has_gap = mem::take(&mut self.has_gap);
@@ -232,6 +257,8 @@ impl Waiters {
             Some(_) => matches!(outcome, Outcome::Done(_)),
             None => waiter.deadline.is_some_and(|deadline| deadline <= now),
         };
+        // A subscriber in RESP3 can wait too, and may just have been disconnected.
+        waiter.client.take_if(|client| client.borrow().is_closed);
         match outcome.reply() {
             Response::Value(Some(reply)) if waiter.client.is_none() => {
                 // A client with `ONCE` gets the element when it repeats its command.
@@ -247,8 +274,18 @@ impl Waiters {
                 waiter.state = State::CatchingUp;
                 self.behind.push(id);
             }
+            _ if waiter.has_stray_copy && matches!(outcome, Outcome::Refused(_)) => {
+                self.answer(id, errands, |writer| writer.error(UNKNOWN_OUTCOME));
+            }
             response => self.answer(id, errands, |writer| Answer::write_reply(response, writer)),
         }
+    }
+
+    /// Returns whether to repeat a try whose refusal the gateway has hidden. With `ONCE`, each empty try is refused.
+    pub fn asks_again(&mut self, id: u64) -> bool {
+        let waiter = self.all.get_mut(&id).expect("a waiter stays during its try");
+        waiter.has_stray_copy = true;
+        waiter.once.is_some() && waiter.client.is_some()
     }
 
     /// Tells the client that a try has no result. Returns whether to repeat it, to put back what it may have taken.
