@@ -32,7 +32,8 @@ pub fn run_with_log(case: &Case, has_trace: bool) -> (Outcome, String) {
     let outcome = checked(case, if has_trace { Trace::all() } else { Trace::off() }, |run| {
         log.clone_from(&run.trace);
         for conversation in &run.history {
-            let _ = writeln!(log, "a connection to {}:", conversation.server);
+            let note = if conversation.is_closed { ", which closes it" } else { "" };
+            let _ = writeln!(log, "a connection to {}{note}:", conversation.server);
             for request in &conversation.requests {
                 let _ = writeln!(log, "  {request}");
             }
@@ -51,13 +52,13 @@ fn checked(case: &Case, trace: Trace, look: impl FnOnce(&Run)) -> Outcome {
             fingerprint.bytes(reply.to_string().as_bytes());
         }
         // A wrong answer can be the reason why there is no progress.
-        let result = oracle::check(case, &run.history, run.end);
+        let result = oracle::check(case, &run.history, run.settled, run.end);
         let result = result.and_then(|is_decided| run.result.map(|()| is_decided));
         Outcome {
             is_undecided: result == Ok(false),
             failure: result.err(),
             fingerprint: fingerprint.value(),
-            events: events::count(&run.history, &run.notes),
+            events: events::count(&run.history, &run.notes, case.has_types),
         }
     });
     outcome.unwrap_or_else(|failure| Outcome { failure: Some(failure), ..Outcome::default() })
@@ -72,6 +73,7 @@ pub struct Summary {
     pub failed: Vec<u64>,
     /// The seeds of those that are [undecided](Outcome::is_undecided).
     pub undecided: Vec<u64>,
+    has_types: bool,
     fingerprint: Fingerprint,
     events: Counts,
 }
@@ -79,13 +81,16 @@ pub struct Summary {
 impl Summary {
     /// Returns the answers and other events that never occurred.
     pub fn missing_events(&self) -> Vec<&'static str> {
-        events::all().filter(|event| !self.events.contains_key(event)).collect()
+        events::all(self.has_types)
+            .into_iter()
+            .filter(|event| !self.events.contains_key(event))
+            .collect()
     }
 }
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for event in events::all() {
+        for event in events::all(self.has_types) {
             let count = self.events.get(event).map_or("NEVER".into(), u64::to_string);
             writeln!(f, "{count:>10}  {event}")?;
         }
@@ -101,13 +106,14 @@ impl fmt::Display for Summary {
 /// Runs the cases of some seeds on `jobs` threads. `report` gets the outcomes in the order of the seeds, and can end the campaign.
 pub fn campaign(
     seeds: Range<u64>,
+    has_types: bool,
     jobs: usize,
     mut report: impl FnMut(u64, &Outcome) -> ControlFlow<()>,
 ) -> Summary {
-    let mut summary = Summary::default();
+    let mut summary = Summary { has_types, ..Summary::default() };
     let seed = |number| seeds.start + number as u64;
     let count = seeds.end.saturating_sub(seeds.start) as usize;
-    let work = |number| run(&draw(seed(number)));
+    let work = |number| run(&draw(seed(number), has_types));
     let _ = process::workers::in_order(jobs, count, work, |number, outcome: Outcome| {
         summary.cases += 1;
         summary.failed.extend(outcome.failure.as_ref().map(|_| seed(number)));

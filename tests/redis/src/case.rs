@@ -15,6 +15,9 @@ pub struct Case {
     pub(crate) failure: Vec<String>,
     /// Decides delays, and the random numbers of servers.
     pub(crate) seed: u64,
+    /// Whether clients use collections, Lua and pub/sub.
+    #[serde(default)]
+    pub(crate) has_types: bool,
     pub(crate) groups: u16,
     /// How many of them belong to the store at the start.
     pub(crate) joined: u16,
@@ -89,6 +92,8 @@ pub struct Pipeline {
 pub enum Ending {
     /// It closes its direction, and reads the answers.
     HalfClose,
+    /// It does so after this time, unless it has all answers.
+    HalfCloseAfterMs(u64),
     /// It leaves after this time, unless it has all answers.
     LeaveAfterMs(u64),
 }

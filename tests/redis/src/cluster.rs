@@ -3,6 +3,7 @@
 mod admin;
 mod client;
 mod server;
+mod types;
 mod wires;
 
 use crate::case::{Case, Pipeline};
@@ -24,6 +25,8 @@ const CATCHING_UP: Duration = Duration::from_millis(250);
 /// What a run has led to.
 pub struct Run {
     pub history: Vec<Conversation>,
+    /// When no client of a case with types was left, and nothing was under way.
+    pub settled: Option<SimTime>,
     pub end: SimTime,
     pub fingerprint: u64,
     /// The notes of the servers, and what has happened to connections.
@@ -42,6 +45,9 @@ struct Cluster<'a> {
     held: Vec<Packet>,
     clients: Vec<Client>,
     operator: Operator,
+    /// Whether no fault has any effect at present.
+    is_calm: bool,
+    settled: Option<SimTime>,
 }
 
 pub fn run(case: &Case, trace: Trace) -> Run {
@@ -55,14 +61,16 @@ pub fn run(case: &Case, trace: Trace) -> Run {
     }
     let lives = world.ids().map(|id| Some(world.life(id))).collect();
     let (wires, operator) = (Wires::new(case), Operator::new(case));
-    let (held, clients) = Default::default();
-    let mut cluster = Cluster { case, world, lives, wires, held, clients, operator };
+    let ((held, clients, settled), is_calm) = (Default::default(), case.is_quiet());
+    let mut cluster =
+        Cluster { case, world, lives, wires, held, clients, operator, is_calm, settled };
     let phases =
         || cluster.start().and_then(|()| cluster.suffer()).and_then(|()| cluster.recover());
     let result = Failure::of_panic(phases).flatten();
-    let Cluster { world, wires, clients, .. } = cluster;
+    let Cluster { world, wires, clients, settled, .. } = cluster;
     Run {
         history: clients.into_iter().flat_map(|client| client.history).collect(),
+        settled,
         end: world.now(),
         fingerprint: world.fingerprint(),
         notes: world.notes().chain(wires.notes).collect(),
@@ -123,6 +131,9 @@ impl Cluster<'_> {
         let (servers, keys) = (self.operator.servers(), crate::words::KEYS);
         let probe = ["DEL {a}- {b}- {c}-", "EXISTS {a}- {b}- {c}-"].map(String::from);
         self.insist(servers.len(), probe.into())?;
+        if self.case.has_types {
+            self.settle_types()?;
+        }
         let reads = keys.iter().flat_map(|key| [format!("GET {key}"), format!("PTTL {key}")]);
         self.insist(1, reads.chain(["KEYS *", "DBSIZE", "KEYS *"].map(String::from)).collect())?;
         self.check_count()?;
@@ -188,6 +199,9 @@ impl Cluster<'_> {
             self.operator.on_wakeup(now, &mut self.wires);
         }
         self.exchange()?;
+        if self.case.has_types && self.is_calm {
+            self.check_waiters()?;
+        }
         Ok(has_stepped || next.is_some_and(|next| next <= limit))
     }
 

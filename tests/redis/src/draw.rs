@@ -2,6 +2,7 @@
 
 mod commands;
 mod large;
+mod types;
 
 use crate::case::{Case, Change, Ending, Limits, Pipeline, Streams};
 use crate::words::{KEYS, words};
@@ -21,8 +22,8 @@ fn at(millis: u64) -> SimTime {
     SimTime::ZERO + Duration::from_millis(millis)
 }
 
-/// Returns the case for a seed.
-pub fn draw(seed: u64) -> Case {
+/// Returns the case for a seed: one with only strings, or one that also has collections, Lua and pub/sub.
+pub fn draw(seed: u64, has_types: bool) -> Case {
     let rng = &mut Rng::stream(seed, [3, 0, 0]);
     let groups = pick(rng, &[1, 1, 1, 2, 2, 2, 3]);
     let is_quiet = rng.chance(1, 5);
@@ -30,6 +31,7 @@ pub fn draw(seed: u64) -> Case {
     let mut case = Case {
         failure: Vec::new(),
         seed,
+        has_types,
         groups,
         joined: if is_quiet || rng.chance(2, 3) { groups } else { groups.max(2) - 1 },
         servers: pick(rng, &[1, 3, 3]),
@@ -50,6 +52,9 @@ pub fn draw(seed: u64) -> Case {
         changes: Vec::new(),
         clients: Vec::new(),
     };
+    if has_types {
+        return with_types(rng, case, is_quiet);
+    }
     if !is_quiet {
         case.streams.stalls = pick(rng, &[0, 0, 10, 40]);
         case.streams.breaks = pick(rng, &[0, 0, 20, 150]);
@@ -76,6 +81,32 @@ pub fn draw(seed: u64) -> Case {
         large::fill(rng, &mut case, seed / LARGE_EVERY);
     } else {
         case.clients = clients(rng, &case, if has_stragglers { 3 } else { 1 + seed % 4 });
+    }
+    case
+}
+
+fn with_types(rng: &mut Rng, mut case: Case, is_quiet: bool) -> Case {
+    (case.groups, case.joined, case.servers) = (1, 1, if rng.chance(1, 10) { 1 } else { 3 });
+    case.limits.max_data = case.limits.max_data.map(|it| it * 2);
+    case.limits.log_limit = case.limits.log_limit.map(|it| it / 4);
+    (case.limits.max_input, case.streams.cuts) = (None, case.streams.cuts.min(300));
+    if !is_quiet {
+        case.streams.stalls = pick(rng, &[0, 0, 0, 10]);
+        case.streams.breaks = pick(rng, &[0, 0, 20, 100]);
+        case.faults = faults(rng, &case);
+        if rng.chance(1, 16) {
+            case.groups = 2;
+            case.changes.push((rng.below(case.fault_phase_ms / 2), Change::Join(1)));
+        }
+    }
+    let bursts = bursts(rng, &case);
+    case.clients = types::clients(rng, &case, &bursts);
+    if !is_quiet && case.servers == 3 && rng.chance(1, 30) {
+        // This message exceeds the disk's reserve. The server then hears its leader, but takes no entries.
+        let (at_ms, commands) = (pick(rng, &bursts), vec!["PUBLISH long a^1100000".into()]);
+        case.faults.0.push((at(at_ms), Fault::FillDisk { node: NodeId::new(2) }));
+        case.faults = Plan::new(case.faults.0);
+        case.clients.push(vec![Pipeline { at_ms, commands, ..Pipeline::default() }]);
     }
     case
 }
@@ -167,8 +198,8 @@ fn changes(rng: &mut Rng, case: &Case) -> Vec<(u64, Change)> {
     times.into_iter().zip(changes).collect()
 }
 
-/// Returns the pipelines of all clients. They come in bursts, mostly around faults and changes.
-fn clients(rng: &mut Rng, case: &Case, count: u64) -> Vec<Vec<Pipeline>> {
+/// Returns when clients are busy: mostly around faults and changes.
+fn bursts(rng: &mut Rng, case: &Case) -> Vec<u64> {
     let faults = case.faults.0.iter().map(|(at, _)| at.as_nanos() / 1_000_000);
     let changes = case.changes.iter().flat_map(|(at, _)| [at + 30, at + 100]);
     let events: Vec<u64> = faults.chain(changes).collect();
@@ -179,6 +210,11 @@ fn clients(rng: &mut Rng, case: &Case, count: u64) -> Vec<Vec<Pipeline>> {
         })
         .collect();
     bursts.sort_unstable();
+    bursts
+}
+
+fn clients(rng: &mut Rng, case: &Case, count: u64) -> Vec<Vec<Pipeline>> {
+    let bursts = bursts(rng, case);
     let mut commands = Commands::new(rng, case);
     let client = |_| {
         let mut pipelines = Vec::new();

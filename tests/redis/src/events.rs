@@ -1,7 +1,7 @@
 //! Counts which answers and refusals occurred. Random cases that never reach one prove nothing about it.
 
 use crate::history::Conversation;
-use crate::model::{COMMANDS, SCRIPTS, Spec};
+use crate::model::{COMMANDS, SCRIPTS, Spec, TYPED, lua};
 use crate::reply::Reply;
 use crate::words::is;
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,23 +51,63 @@ const ERRORS: &[&str] = &[
 const NOTES: &[&str] =
     &["group is silent", "link breaks in a reply", "reads after a tick", "slot has moved"];
 
+/// The errors and notes that cases with types must reach.
+const WITH_TYPES: &[&str] = &[
+    "ERR nothing was done",
+    "ERR unknown command…without groups",
+    "NOGROUP",
+    "NOSCRIPT",
+    "OOM command not allowed: the disks",
+    "OOM command not allowed: the store",
+    "UNKNOWN outcome: no majority",
+    "UNKNOWN outcome: the servers remember",
+    "WRONGTYPE",
+    "heartbeat during a script",
+    "reads after a tick",
+];
+
+const MESSAGE: &str = "message";
+const DISMISSED: &str = "server closes a waiter or a subscriber";
 const EXEC_DONE: &str = "EXEC";
 const EXEC_PREVENTED: &str = "EXEC prevented by WATCH";
 const REPEATED: &str = "ONCE repeats an answer";
 const RESP3: &str = "null of RESP3";
 const UNANSWERED: &str = "connection ends before an answer";
 
-/// Iterates over all events: errors, commands that succeed, and some others.
-pub fn all() -> impl Iterator<Item = &'static str> {
+/// Returns all events: errors, commands that succeed, and some others.
+pub fn all(has_types: bool) -> Vec<&'static str> {
+    let others = [EXEC_DONE, EXEC_PREVENTED, REPEATED, RESP3, UNANSWERED];
+    if has_types {
+        let commands = TYPED
+            .iter()
+            .chain(lua::LUA.iter().map(|it| &it.0))
+            .map(|it| it.name)
+            .filter(|it| *it != lua::GREEDY);
+        return WITH_TYPES
+            .iter()
+            .copied()
+            .chain(commands)
+            .chain(others)
+            .chain([MESSAGE, DISMISSED])
+            .collect();
+    }
     let commands = COMMANDS.iter().chain(SCRIPTS.iter().map(|(spec, ..)| spec));
     let commands = commands.map(|spec| spec.name).filter(|name| !name.starts_with("EVAL"));
-    let others = [EXEC_DONE, EXEC_PREVENTED, REPEATED, RESP3, UNANSWERED];
-    ERRORS.iter().chain(NOTES).copied().chain(commands).chain(others)
+    ERRORS.iter().chain(NOTES).copied().chain(commands).chain(others).collect()
 }
 
-pub fn count(history: &[Conversation], notes: &[(&'static str, u64)]) -> Counts {
-    let mut counts: Counts = notes.iter().filter(|it| NOTES.contains(&it.0)).copied().collect();
+pub fn count(history: &[Conversation], notes: &[(&'static str, u64)], has_types: bool) -> Counts {
+    let errors = if has_types { WITH_TYPES } else { ERRORS };
+    let mut counts: Counts = notes.iter().copied().collect();
     let mut add = |event| *counts.entry(event).or_default() += 1;
+    history
+        .iter()
+        .filter(|it| {
+            it.is_closed
+                && !it.is_half_closed
+                && it.requests.iter().all(|it| it.reply().is_none_or(|it| !it.is_error("LOADING")))
+        })
+        .for_each(|_| add(DISMISSED));
     let mut answered_once = BTreeSet::new();
     for request in history.iter().flat_map(|it| &it.requests) {
         let (words, Some(answer)) = (&request.words, &request.answer) else {
@@ -79,8 +119,9 @@ pub fn count(history: &[Conversation], notes: &[(&'static str, u64)]) -> Counts 
             reply => std::slice::from_ref(reply),
         };
         for reply in replies.iter().filter(|reply| reply.is_error("")) {
-            ERRORS.iter().copied().filter(|error| reply.is_error(error)).for_each(&mut add);
+            errors.iter().copied().filter(|error| reply.is_error(error)).for_each(&mut add);
         }
+        answer.messages.iter().for_each(|_| add(MESSAGE));
         if answer.nulls.contains(&b'_') {
             add(RESP3);
         }

@@ -1,7 +1,8 @@
 //! What the clients of a run have seen.
 
 use crate::reply::{Nulls, Reply};
-use crate::words::{Words, show_all};
+use crate::words::{Words, is, show_all};
+use labgob::Bytes;
 use labrpc::{NodeId, SimTime};
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,6 +21,8 @@ pub struct Conversation {
     pub requests: Vec<Request>,
     /// Whether the server has closed the connection, although nothing broke.
     pub is_closed: bool,
+    /// Whether the client has closed its direction.
+    pub is_half_closed: bool,
 }
 
 pub struct Request {
@@ -32,11 +35,28 @@ pub struct Answer {
     pub reply: Reply,
     pub nulls: Nulls,
     pub at: SimTime,
+    /// The messages between this answer and the next one.
+    pub messages: Vec<(SimTime, Words)>,
 }
 
 impl Request {
     pub fn reply(&self) -> Option<&Reply> {
         self.answer.as_ref().map(|answer| &answer.reply)
+    }
+
+    pub fn without_once(&self) -> &[Bytes] {
+        &self.words[if is(&self.words[0], "ONCE") && self.words.len() > 3 { 3 } else { 0 }..]
+    }
+
+    /// Returns the timeout of a blocking command.
+    pub fn timeout(&self) -> Option<&Bytes> {
+        let words = self.without_once();
+        let is_pop = ["BLPOP", "BRPOP", "BZPOPMIN", "BLMOVE"].iter().any(|it| is(&words[0], it));
+        if is_pop { words.last() } else { words.iter().skip_while(|it| !is(it, "BLOCK")).nth(1) }
+    }
+
+    pub fn is_for_subscribers(&self) -> bool {
+        self.words[0].ends_with(b"SUBSCRIBE")
     }
 
     /// Returns a failure that is about this command.
@@ -49,7 +69,10 @@ impl fmt::Display for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {} -> ", self.sent, show_all(&self.words))?;
         match &self.answer {
-            Some(Answer { reply, at, .. }) => write!(f, "{reply} at {at}"),
+            Some(Answer { reply, at, messages, .. }) => {
+                write!(f, "{reply} at {at}")?;
+                messages.iter().try_for_each(|(at, it)| write!(f, "\n    {} at {at}", show_all(it)))
+            }
             None => f.write_str("no answer"),
         }
     }

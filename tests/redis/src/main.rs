@@ -22,6 +22,9 @@ struct Arguments {
     /// The first seed [default: 0]
     #[arg(long)]
     seed: Option<u64>,
+    /// Run cases with collections, Lua, blocking commands and pub/sub
+    #[arg(long)]
+    types: bool,
     /// How many threads to use [default: one for each core]
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
@@ -86,19 +89,20 @@ fn fuzz(arguments: &Arguments) -> Result<u8, String> {
         }
     };
     let mut result = Ok(());
-    let summary = campaign(first..first.saturating_add(count), jobs, |seed, outcome| {
-        if let Some(failure) = &outcome.failure {
-            progress("");
-            result = report(seed, failure.clone(), !arguments.no_shrink);
-            if result.is_err() || !arguments.keep_going {
-                return ControlFlow::Break(());
+    let summary =
+        campaign(first..first.saturating_add(count), arguments.types, jobs, |seed, outcome| {
+            if let Some(failure) = &outcome.failure {
+                progress("");
+                result = report(seed, failure.clone(), arguments);
+                if result.is_err() || !arguments.keep_going {
+                    return ControlFlow::Break(());
+                }
             }
-        }
-        if (seed - first).is_multiple_of(20) {
-            progress(&format!("{} of {count} cases", seed - first));
-        }
-        ControlFlow::Continue(())
-    });
+            if (seed - first).is_multiple_of(20) {
+                progress(&format!("{} of {count} cases", seed - first));
+            }
+            ControlFlow::Continue(())
+        });
     progress("");
     result?;
     println!("{summary}");
@@ -107,10 +111,10 @@ fn fuzz(arguments: &Arguments) -> Result<u8, String> {
 }
 
 /// Prints a failure, and writes its case to a file.
-fn report(seed: u64, mut failure: Failure, shrinks: bool) -> Result<(), String> {
+fn report(seed: u64, mut failure: Failure, arguments: &Arguments) -> Result<(), String> {
     println!("seed {seed}: {failure}");
-    let mut case = draw(seed);
-    if shrinks {
+    let mut case = draw(seed, arguments.types);
+    if !arguments.no_shrink {
         (case, failure) = shrink(case, failure);
         println!("after shrinking: {failure}");
     }

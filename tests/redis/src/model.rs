@@ -3,12 +3,16 @@
 //! Clients don't know when exactly a command was done, so they don't know exact deadlines either. Where that leaves several
 //! results, a command [chooses](Call::choose), and [`outcomes`] tries every choice.
 
+mod collections;
 mod expiry;
 mod keys;
+pub mod lua;
+pub mod messages;
 mod scripts;
 mod strings;
 mod table;
 
+pub use collections::{ORPHANED, TYPED};
 pub use keys::matches;
 pub use scripts::{RELEASE_TEXT, SCRIPTS};
 pub use table::{COMMANDS, Effect, Keys, Spec, Split};
@@ -27,8 +31,12 @@ pub const MAX_VALUE: usize = 8 << 20;
 const SURELY_RETURNED: usize = 11 << 20;
 
 const TOO_LARGE: &str = "ERR too large…16777216";
+const STRING: &str = "string";
 const SYNTAX: &str = "ERR syntax error";
 const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+
+/// The error of a step that can't happen in this state, even if its answer is unknown.
+const IMPOSSIBLE: &str = "impossible";
 
 /// An answer, or the [text](Reply::Error) of an error.
 type Done = Result<Reply, &'static str>;
@@ -41,10 +49,16 @@ pub struct State {
     entries: BTreeMap<Bytes, Entry>,
     /// The watched keys that haven't changed.
     unchanged: BTreeSet<Mark>,
+    /// The answers of [orphaned](ORPHANED) pops, until they are put back.
+    taken: BTreeMap<Bytes, Vec<Bytes>>,
+    /// The [messages] that each subscription will still get.
+    due: BTreeMap<[Bytes; 2], Vec<Bytes>>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
+    /// The answer to `TYPE`.
+    kind: &'static str,
     value: Bytes,
     deadline: Option<Deadline>,
 }
@@ -65,7 +79,7 @@ pub struct Step {
     pub spec: &'static Spec,
     pub words: Vec<Bytes>,
     pub reply: Reply,
-    /// Whether keys that the model doesn't see may have prevented it.
+    /// Whether keys that the model doesn't see may have prevented it, or the lack of its script.
     pub is_optional: bool,
 }
 
@@ -133,7 +147,7 @@ impl Call {
 
     fn step(&mut self, Step { spec, words, reply, is_optional }: &Step) -> bool {
         if *is_optional && self.choose() {
-            return true;
+            return !spec.name.starts_with('$') || reply.fits(&Reply::Error("NOSCRIPT".into()));
         }
         let expected = if spec.keys(words).any(|key| key.len() > MAX_KEY) {
             Err("ERR the key has")
@@ -142,7 +156,8 @@ impl Call {
         } else {
             (spec.run)(self, words)
         };
-        reply.fits(&expected.unwrap_or_else(|error| Reply::Error(error.into())))
+        expected != Err(IMPOSSIBLE)
+            && reply.fits(&expected.unwrap_or_else(|error| Reply::Error(error.into())))
     }
 
     /// Returns whether all these keys are unchanged.
@@ -163,8 +178,17 @@ impl Call {
         self.state.value(key)
     }
 
+    fn check_kind(&self, key: &[u8], kind: &str) -> Result<(), &'static str> {
+        if self.state.entries.get(key).is_none_or(|it| it.kind == kind) {
+            Ok(())
+        } else {
+            Err("WRONGTYPE")
+        }
+    }
+
     /// Returns a value for the answer, if that has room for it.
     fn read(&mut self, key: &[u8]) -> Result<Option<Bytes>, &'static str> {
+        self.check_kind(key, STRING)?;
         let value = self.get(key).cloned();
         if let Some(value) = &value {
             self.take_room(value.len())?;
@@ -178,6 +202,10 @@ impl Call {
     }
 
     fn put(&mut self, key: &Bytes, value: Bytes, expiry: Expiry) {
+        self.put_as(STRING, key, value, expiry);
+    }
+
+    fn put_as(&mut self, kind: &'static str, key: &Bytes, value: Bytes, expiry: Expiry) {
         let old = self.state.entries.remove(key);
         self.state.unchanged.retain(|(watched, _)| watched != key);
         let deadline = match expiry {
@@ -186,12 +214,13 @@ impl Call {
             Expiry::Never => None,
             Expiry::At(deadline) => Some(deadline),
         };
-        self.state.entries.insert(key.clone(), Entry { value, deadline });
+        self.state.entries.insert(key.clone(), Entry { kind, value, deadline });
     }
 
     /// Changes when a key expires. Returns whether it exists.
     fn expire(&mut self, key: &Bytes, expiry: Expiry) -> bool {
-        self.get(key).cloned().map(|value| self.put(key, value, expiry)).is_some()
+        let entry = self.state.entries.get(key).cloned();
+        entry.map(|it| self.put_as(it.kind, key, it.value, expiry)).is_some()
     }
 
     fn remove(&mut self, key: &Bytes) -> bool {
@@ -207,7 +236,7 @@ pub fn integer(word: &[u8]) -> Result<i64, &'static str> {
 
 impl fmt::Display for State {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let entries = self.entries.iter().map(|(key, Entry { value, deadline })| {
+        let entries = self.entries.iter().map(|(key, Entry { value, deadline, .. })| {
             let note = if deadline.is_some() { " (expires)" } else { "" };
             format!("{} = {}{note}", show(key), show(value))
         });

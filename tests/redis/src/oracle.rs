@@ -6,6 +6,7 @@
 //! | `refusals` | decides whether a refusal is allowed, and what it says about the command |
 //! | `pages` | turns the answers to `KEYS`, `SCAN` and `RANDOMKEY` into reads of single keys |
 //! | `once` | joins the copies of a write with `ONCE` |
+//! | `waiting` | finds the operations of subscriptions, and of blocking pops without an answer |
 //! | `slots` | splits operations by slot, for a store with groups |
 //! | `search` | looks for an order of the operations that explains their answers |
 
@@ -15,11 +16,11 @@ mod pages;
 mod refusals;
 mod search;
 mod slots;
+mod waiting;
 
 use crate::case::Case;
 use crate::history::{Conversation, Failure};
 use crate::model::{Action, Effect, MAX_KEY, Spec};
-use crate::words::is;
 use labgob::Bytes;
 use labrpc::SimTime;
 use std::collections::BTreeSet;
@@ -45,28 +46,36 @@ struct Facts<'a> {
     /// The keys that may ever have had a value.
     keys: BTreeSet<Bytes>,
     end: SimTime,
+    /// When the servers have put back all elements, at the latest.
+    settled: Option<SimTime>,
     /// Whether a command [is long](refusals::is_long).
     has_long_values: bool,
 }
 
 /// Checks a run that has ended at the time `end`. Returns whether the search has come to a result.
-pub fn check(case: &Case, history: &[Conversation], end: SimTime) -> Result<bool, Failure> {
+pub fn check(
+    case: &Case,
+    history: &[Conversation],
+    settled: Option<SimTime>,
+    end: SimTime,
+) -> Result<bool, Failure> {
     let (mut keys, mut has_long_values) = (BTreeSet::new(), false);
     for request in history.iter().flat_map(|it| &it.requests) {
-        let is_once = is(&request.words[0], "ONCE") && request.words.len() > 3;
-        let words = &request.words[if is_once { 3 } else { 0 }..];
+        let words = request.without_once();
         has_long_values |= refusals::is_long(words);
         if let Ok(spec @ Spec { effect: Effect::Stores, .. }) = Spec::find(words) {
             keys.extend(spec.keys(words).filter(|key| key.len() <= MAX_KEY).cloned());
         }
     }
-    let facts = Facts { case, keys, end, has_long_values };
+    let facts = Facts { case, keys, end, settled, has_long_values };
     let (mut ops, mut copies) = (Vec::new(), Vec::new());
     for (number, conversation) in history.iter().enumerate() {
         connection::read(&facts, number, conversation, &mut ops, &mut copies)?;
+        ops.extend(waiting::subscriptions(number, conversation)?);
     }
     ops.extend(once::join(copies)?);
-    let parts = if case.groups > 1 { slots::split(&facts, &ops) } else { vec![ops] };
+    let parts =
+        if case.groups > 1 && !case.has_types { slots::split(&facts, &ops) } else { vec![ops] };
     let mut is_decided = true;
     for part in parts {
         is_decided &= search::explain(&facts, &part)?;

@@ -4,7 +4,7 @@ use crate::words::show;
 use labgob::Bytes;
 use std::fmt;
 
-/// An answer in RESP2 or RESP3. The last two variants stand for several answers.
+/// An answer in RESP2 or RESP3. The last three variants stand for several answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     Status(String),
@@ -17,6 +17,7 @@ pub enum Reply {
     Array(Vec<Reply>),
     /// A number from the first to the second one.
     Between(i64, i64),
+    AnyBulk,
     Any,
 }
 
@@ -30,6 +31,18 @@ impl Reply {
 
     pub fn count(count: usize) -> Self {
         Self::Integer(count.try_into().expect("it counts what is in memory"))
+    }
+
+    pub fn bulks(words: Vec<Bytes>) -> Self {
+        Self::Array(words.into_iter().map(Self::Bulk).collect())
+    }
+
+    /// Returns the words of a message for a subscriber.
+    pub fn message(&self) -> Option<Vec<Bytes>> {
+        let Self::Array(all) = self else { return None };
+        let words =
+            all.iter().map(|it| if let Self::Bulk(it) = it { Some(it.clone()) } else { None });
+        words.collect::<Option<Vec<_>>>().filter(|it| it.len() > 2 && it[0].ends_with(b"message"))
     }
 
     /// Returns whether this is an error with this beginning, and with the end after `…`.
@@ -47,7 +60,7 @@ impl Reply {
             _ => None,
         };
         match (self, expected) {
-            (Self::Any, _) | (_, Self::Any) => true,
+            (Self::Any, _) | (_, Self::Any) | (Self::Bulk(_), Self::AnyBulk) => true,
             (_, Self::Error(pattern)) => self.is_error(pattern),
             (Self::Array(own), Self::Array(other)) => {
                 own.len() == other.len() && own.iter().zip(other).all(|(a, b)| a.fits(b))
@@ -72,6 +85,7 @@ impl Reply {
             (b'+', _) => Self::Status(text.into()),
             (b'-', _) => Self::Error(text.into()),
             (b':', _) => Self::Integer(text.parse().map_err(|_| invalid())?),
+            (b',', _) => Self::Bulk((*text).into()),
             (b'_', "") | (b'$' | b'*', "-1") => {
                 nulls.push(kind);
                 Self::Null
@@ -83,12 +97,13 @@ impl Reply {
                 *input = rest;
                 Self::Bulk(bytes.strip_suffix(b"\r\n").ok_or_else(invalid)?.into())
             }
-            (b'*' | b'%', _) => {
+            (b'*' | b'%' | b'>', _) => {
                 let count = length()? * if kind == b'%' { 2 } else { 1 };
                 let elements = (0..count).map(|_| Self::parse(input, nulls).transpose());
                 let elements: Option<Result<_, _>> = elements.collect();
                 let Some(elements) = elements else { return Ok(None) };
-                Self::Array(elements?)
+                // In RESP2, the answer to `XREAD` is an array of pairs.
+                Self::Array(if line == b"%1" { vec![Self::Array(elements?)] } else { elements? })
             }
             _ => return Err(invalid()),
         }))
@@ -120,7 +135,7 @@ impl fmt::Display for Reply {
                 write!(f, "[{}]", elements.join(", "))
             }
             Self::Between(least, most) => write!(f, "{least} to {most}"),
-            Self::Any => f.write_str("?"),
+            Self::AnyBulk | Self::Any => f.write_str("?"),
         }
     }
 }

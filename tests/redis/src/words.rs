@@ -74,3 +74,6 @@ pub fn encode(words: &[Bytes], is_inline: bool, to: &mut Vec<u8>) {
 
 /// The keys of most commands. They are in four slots.
 pub const KEYS: [&str; 7] = ["{a}0", "{b}0", "{a}1", "{b}1", "{c}0", "{a}2", "k%20%0d%0a%ff"];
+
+/// The keys of a case with types. They are in one slot, so that groups keep the order of all commands.
+pub const TYPED_KEYS: [&str; 7] = ["{a}q", "{a}r", "{a}0", "{a}z", "{a}x", "{a}h", "{a}s"];

@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 /// Planted bugs name this test.
 #[test]
 fn random_cases_pass_and_reach_every_answer() {
-    let summary = campaign(0..800, 1, |seed, outcome| match &outcome.failure {
+    let summary = campaign(0..800, false, 1, |seed, outcome| match &outcome.failure {
         Some(failure) => panic!("cargo run --release -p redis -- --seed {seed}\n{failure}"),
         None => ControlFlow::Continue(()),
     });
@@ -16,7 +16,8 @@ fn random_cases_pass_and_reach_every_answer() {
 
 #[test]
 fn the_number_of_jobs_changes_nothing() {
-    let [one, three] = [1, 3].map(|jobs| campaign(0..24, jobs, |_, _| ControlFlow::Continue(())));
+    let [one, three] =
+        [1, 3].map(|jobs| campaign(0..24, false, jobs, |_, _| ControlFlow::Continue(())));
     assert_eq!(one, three);
 }
 
@@ -49,7 +50,8 @@ fn a_failure_shrinks_and_its_file_replays() {
 fn a_file_has_the_whole_case() {
     let failure = redis::Failure { property: "answer", facts: String::new() };
     for seed in 0..100 {
-        assert_eq!(Case::from_json(&draw(seed).to_json(&failure)), Ok(draw(seed)));
+        let case = draw(seed, seed % 2 == 0);
+        assert_eq!(Case::from_json(&case.to_json(&failure)), Ok(case));
     }
 }
 

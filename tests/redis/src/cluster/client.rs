@@ -3,6 +3,7 @@
 use super::wires::{Content, Host, Packet, Stream, Wires};
 use crate::case::{Ending, Pipeline};
 use crate::history::{Answer, Conversation, Failure, Request};
+use crate::model::lua;
 use crate::reply::Reply;
 use crate::words::{encode, is, words};
 use labgob::Bytes;
@@ -21,6 +22,8 @@ pub struct Client {
     /// Whether it repeats a pipeline until no error says that a later attempt may work.
     pub insists: bool,
     pub wake_at: Option<SimTime>,
+    /// Since when its server has an element for the command in which it waits.
+    pub beside_element_since: Option<SimTime>,
     server: usize,
     connections: u64,
     line: Option<Line>,
@@ -50,6 +53,7 @@ impl Client {
             pipelines,
             insists,
             wake_at,
+            beside_element_since: None,
             server,
             connections,
             line,
@@ -60,8 +64,28 @@ impl Client {
         client
     }
 
+    /// Returns whether it has all answers, or waits without a timeout.
     pub fn is_done(&self) -> bool {
         self.pipelines.is_empty()
+            || self.unanswered().and_then(|it| it.1.timeout()).is_some_and(|it| is(it, "0"))
+    }
+
+    /// Returns its server, and the first command that this hasn't answered.
+    pub fn unanswered(&self) -> Option<(NodeId, &Request)> {
+        let line = self.line.as_ref().filter(|it| it.is_busy)?;
+        Some((line.stream.server, self.history.last()?.requests.get(line.answered)?))
+    }
+
+    pub fn leave(&mut self, now: SimTime, wires: &mut Wires) {
+        self.disconnect(now, wires);
+        (self.pipelines, self.wake_at) = Default::default();
+    }
+
+    fn half_close(&mut self, now: SimTime, wires: &mut Wires) {
+        if let (Some(line), Some(conversation)) = (&self.line, self.history.last_mut()) {
+            conversation.is_half_closed = true;
+            wires.send(now, line.stream.request(Content::End));
+        }
     }
 
     fn plan(&mut self, earliest: SimTime) {
@@ -72,6 +96,9 @@ impl Client {
     pub fn on_wakeup(&mut self, now: SimTime, servers: &[NodeId], wires: &mut Wires) {
         self.wake_at = None;
         if self.line.as_ref().is_some_and(|line| line.is_busy) {
+            if let Some(Ending::HalfCloseAfterMs(_)) = self.pipelines[0].ending {
+                return self.half_close(now, wires);
+            }
             self.disconnect(now, wires);
             return self.finish(now);
         }
@@ -108,7 +135,7 @@ impl Client {
                 match &word[..] {
                     b"$session" => word.clone_from(&self.session),
                     b"$cursor" => word.clone_from(&line.cursor),
-                    _ => {}
+                    name => *word = lua::expand(name).unwrap_or_else(|| word.clone()),
                 }
             }
             encode(&words, pipeline.is_inline, &mut bytes);
@@ -117,8 +144,10 @@ impl Client {
         line.is_busy = true;
         wires.send(now, line.stream.request(Content::Data(bytes)));
         match pipeline.ending {
-            Some(Ending::HalfClose) => wires.send(now, line.stream.request(Content::End)),
-            Some(Ending::LeaveAfterMs(ms)) => self.wake_at = Some(now + Duration::from_millis(ms)),
+            Some(Ending::HalfClose) => self.half_close(now, wires),
+            Some(Ending::LeaveAfterMs(ms) | Ending::HalfCloseAfterMs(ms)) => {
+                self.wake_at = Some(now + Duration::from_millis(ms));
+            }
             None => {}
         }
     }
@@ -150,7 +179,12 @@ impl Client {
             Content::Open => {
                 line.is_accepted = true;
                 let (server, requests) = (line.stream.server, Vec::new());
-                self.history.push(Conversation { server, requests, is_closed: false });
+                self.history.push(Conversation {
+                    server,
+                    requests,
+                    is_closed: false,
+                    is_half_closed: false,
+                });
                 self.send(now, wires);
             }
             Content::Data(bytes) => {
@@ -183,6 +217,13 @@ impl Client {
             let (mut rest, mut nulls) = (&line.input[used..], Vec::new());
             let Some(reply) = Reply::parse(&mut rest, &mut nulls)? else { break };
             used = line.input.len() - rest.len();
+            if let Some(message) = reply.message()
+                && let [.., Request { answer: Some(last), .. }] =
+                    &mut conversation.requests[..line.answered]
+            {
+                last.messages.push((now, message));
+                continue;
+            }
             let request = conversation.requests.get_mut(line.answered);
             let request = request.ok_or_else(|| format!("{reply} answers no command"))?;
             match &reply {
@@ -196,14 +237,14 @@ impl Client {
                 }
                 _ => {}
             }
-            request.answer = Some(Answer { reply, nulls, at: now });
+            request.answer = Some(Answer { reply, nulls, at: now, messages: Vec::new() });
             line.answered += 1;
         }
         line.input.drain(..used);
         // After a half close, the server must also close its direction.
         if line.is_busy
             && line.answered == conversation.requests.len()
-            && self.pipelines[0].ending != Some(Ending::HalfClose)
+            && !conversation.is_half_closed
         {
             line.is_busy = false;
             self.finish(now);

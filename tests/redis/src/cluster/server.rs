@@ -9,7 +9,7 @@ use kvraft_server::metrics::Published;
 use kvraft_server::{Connection, Figures, GatewayFrontend, Groups, Server, ServerMessage};
 use kvraft_server::{Shared, Sockets};
 use labrpc::{Context, Instant, NodeId, Process};
-use runtime::{Frontend, Output, Status};
+use runtime::{Frontend, Output, Status, Work};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -106,6 +106,18 @@ fn step<T>(
     result
 }
 
+/// Lets a leader run a round, which takes no simulated time. Returns whether there was one.
+fn work(cx: &mut Cx<'_>, frontend: &mut dyn Frontend<Server>, server: &Server) -> bool {
+    let mut heartbeats = BTreeMap::new();
+    let send = &mut |to, message| drop(heartbeats.insert(to, message));
+    let has_worked = frontend.work(server, Work { now: cx.now, disk: &*cx.disk, send });
+    for (to, message) in heartbeats {
+        cx.note("heartbeat during a script", format_args!("to {to}"));
+        cx.send(to, message);
+    }
+    has_worked
+}
+
 /// Returns the settings of `kvraft serve`.
 fn config(me: usize, limits: Limits) -> rsm::Config {
     let options = replicated::Options {
@@ -178,6 +190,15 @@ impl Node {
         self.server.leader().is_some()
     }
 
+    pub fn store(&self) -> &Store {
+        self.server.server().service().service()
+    }
+
+    /// Returns the last entry that the store has, unless it is loading a snapshot.
+    pub fn applied(&self) -> Option<raft::Index> {
+        (!self.server.server().is_loading()).then(|| self.server.server().applied())
+    }
+
     /// Returns what the server has sent. Call this only when its writes are durable.
     pub fn take_packets(&self) -> Vec<Packet> {
         std::mem::take(&mut self.links.0.borrow_mut().packets)
@@ -233,10 +254,15 @@ impl Node {
         let touched = self.read();
         let Self { first, server, frontend, status, loopback, .. } = self;
         status.has_room = cx.disk.has_room();
-        let mut wakeups = 0;
+        let (mut wakeups, mut has_worked) = (0, false);
         loop {
             step(cx, *first, loopback, |cx| frontend.advance(server, cx, status));
             if loopback.is_empty() {
+                if !has_worked && step(cx, *first, loopback, |cx| work(cx, &mut **frontend, server))
+                {
+                    has_worked = true;
+                    continue;
+                }
                 wakeups += 1;
                 if wakeups > MAX_WAKEUPS || server.next_wakeup().is_none_or(|at| at > cx.now) {
                     break;
@@ -270,6 +296,7 @@ impl Node {
                 touched.insert(number);
             } else if client.input == Input::Ending {
                 client.input = Input::Ended;
+                self.frontend.end_input(number);
                 touched.insert(number);
             }
         }

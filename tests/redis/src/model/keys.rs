@@ -16,7 +16,7 @@ pub fn exists(call: &mut Call, words: &[Bytes]) -> Done {
 }
 
 pub fn kind(call: &Call, key: &[u8]) -> Reply {
-    Reply::Status(call.get(key).map_or("none", |_| "string").into())
+    Reply::Status(call.state.entries.get(key).map_or("none", |it| it.kind).into())
 }
 
 /// Unlike in Redis, also watched keys without a value may count as changed.

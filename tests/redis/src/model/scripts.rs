@@ -47,9 +47,11 @@ pub fn find(words: &[Bytes]) -> Option<&'static Spec> {
     Some(spec)
 }
 
-pub fn unknown(_: &mut Call, words: &[Bytes]) -> Done {
+pub fn unknown(call: &mut Call, words: &[Bytes]) -> Done {
     Err(match count(words) {
         None => "ERR",
+        // A store without groups has Lua.
+        Some(_) if is(&words[1], "return 1") && call.choose() => return Ok(true.into()),
         Some(_) if is(&words[0], "EVAL") => "ERR unknown script",
         Some(_) => "NOSCRIPT",
     })

@@ -1,7 +1,7 @@
 //! Commands on strings.
 
 use super::expiry::{Expiry, Unit};
-use super::{Call, Done, MAX_VALUE, SYNTAX, TOO_LARGE, integer};
+use super::{Call, Done, MAX_VALUE, STRING, SYNTAX, TOO_LARGE, integer};
 use crate::reply::Reply;
 use crate::words::is;
 use labgob::Bytes;
@@ -78,6 +78,7 @@ pub fn set_all_new(call: &mut Call, words: &[Bytes]) -> Done {
 }
 
 pub fn append(call: &mut Call, words: &[Bytes]) -> Done {
+    call.check_kind(&words[1], STRING)?;
     let old = call.get(&words[1]).cloned().unwrap_or_default();
     let length = old.len() + words[2].len();
     if length > MAX_VALUE {

@@ -1,7 +1,7 @@
 //! The commands that the model knows.
 
 use super::expiry::{self, EX, EXAT, PX, PXAT};
-use super::{Call, Done, integer, keys, scripts, strings};
+use super::{Call, Done, TYPED, integer, keys, lua, scripts, strings};
 use crate::reply::Reply;
 use crate::words::is;
 use Effect::{Frees, Reads, Stores};
@@ -33,7 +33,11 @@ pub enum Effect {
 pub enum Keys {
     None,
     First,
+    Two,
     Each,
+    BeforeLast,
+    /// One word, of which the last has the number 1.
+    FromEnd(usize),
     Pairs,
     /// The third word has their number.
     Counted,
@@ -105,6 +109,7 @@ pub static COMMANDS: &[Spec] = &[
     spec("RANDOMKEY", 1, Reads, PAGES).with(Keys::All, Split::Same),
     spec("EVAL", -3, Reads, scripts::unknown).without_keys(),
     spec("EVALSHA", -3, Reads, scripts::unknown).without_keys(),
+    spec("EVAL_RO", -3, Reads, scripts::unknown).without_keys(),
     spec("PING", -1, Reads, ping).without_keys(),
     spec("ECHO", 2, Reads, ping).without_keys(),
     spec("SELECT", 2, Reads, select).without_keys(),
@@ -134,13 +139,14 @@ impl Spec {
 
     /// Returns the command or the script that some words name, or the error with which a server refuses them at once.
     pub fn find(words: &[Bytes]) -> Result<&'static Self, &'static str> {
-        let spec = COMMANDS.iter().find(|it| is(&words[0], it.name));
+        let spec = COMMANDS.iter().chain(TYPED).find(|it| is(&words[0], it.name));
         let spec = spec.ok_or("ERR unknown command")?;
         let least = spec.arity.unsigned_abs();
         if words.len() < least || spec.arity > 0 && words.len() > least {
             return Err("ERR wrong number of arguments");
         }
-        Ok(if spec.name.starts_with("EVAL") { scripts::find(words).unwrap_or(spec) } else { spec })
+        let script = || scripts::find(words).or_else(|| lua::find(&words[1]));
+        Ok(if spec.name.starts_with("EVAL") { script().unwrap_or(spec) } else { spec })
     }
 
     /// Iterates over the places of the keys among the words.
@@ -148,6 +154,9 @@ impl Spec {
         match self.keys {
             Keys::None | Keys::All => (0..0).step_by(1),
             Keys::First => (1..2).step_by(1),
+            Keys::Two => (1..3).step_by(1),
+            Keys::BeforeLast => (1..words.len() - 1).step_by(1),
+            Keys::FromEnd(back) => (words.len() - back..words.len()).step_by(back),
             Keys::Each => (1..words.len()).step_by(1),
             Keys::Pairs => (1..words.len()).step_by(2),
             Keys::Counted => (3..3 + scripts::count(words).unwrap_or(0)).step_by(1),

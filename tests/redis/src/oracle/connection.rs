@@ -3,9 +3,11 @@
 use super::once::Copy;
 use super::pages::Pages;
 use super::refusals::{self, Fate, MAX_COMMAND, WRONG, size};
-use super::{Facts, Op};
+use super::{Facts, Op, waiting};
 use crate::history::{Conversation, Failure, Request};
-use crate::model::{self, Action, Effect, Keys, MAX_KEY, Mark, Span, Spec, State, Step, integer};
+use crate::model::{
+    self, Action, Effect, Keys, MAX_KEY, Mark, Span, Spec, State, Step, integer, lua,
+};
 use crate::reply::Reply;
 use crate::words::{garbage, is};
 use labgob::Bytes;
@@ -14,10 +16,13 @@ use labrpc::SimTime;
 /// How many bytes of watched keys the servers remember at least.
 const MIN_WATCHED: usize = 1 << 20;
 
+const NOT_IN_MULTI: &str = "ERR …is not possible in a transaction";
+
 type Checked = Result<(), Failure>;
 
 struct Reader<'a, 'b> {
     facts: &'a Facts<'a>,
+    conversation: &'a Conversation,
     ops: &'b mut Vec<Op>,
     copies: &'b mut Vec<Copy<'a>>,
     /// The number of the connection, and that of the present command.
@@ -53,19 +58,37 @@ pub(super) fn read<'a>(
 ) -> Checked {
     let (is_resp3, transaction, watched, pages, is_closing) = Default::default();
     let place = (number, 0);
-    let mut reader =
-        Reader { facts, ops, copies, place, is_resp3, transaction, watched, pages, is_closing };
+    let mut reader = Reader {
+        facts,
+        conversation,
+        ops,
+        copies,
+        place,
+        is_resp3,
+        transaction,
+        watched,
+        pages,
+        is_closing,
+    };
     for request in &conversation.requests {
         match (reader.is_closing, request.answer.is_some()) {
             (true, false) => {}
             (true, true) => return Err(request.failure("one answer", "it follows the last answer")),
-            (false, false) if conversation.is_closed => {
+            (false, false)
+                if conversation.is_closed
+                    && !waiting::may_close(facts, conversation, reader.place.1) =>
+            {
                 return Err(request.failure("one answer", "the server has closed the connection"));
             }
             (false, _) => {
                 reader.place.1 += 1;
                 reader.read(request)?;
                 reader.check_nulls(request)?;
+                let waits = request.timeout().is_some() || request.is_for_subscribers();
+                reader.is_closing |= waits
+                    && conversation.is_closed
+                    && request.answer.is_none()
+                    && reader.transaction.is_none();
             }
         }
     }
@@ -105,6 +128,13 @@ impl<'a> Reader<'a, '_> {
             self.is_closing = true;
             return refusals::check_trouble(self.facts, request);
         }
+        if self.facts.case.groups > 1
+            && request.reply().is_some_and(|it| it.is_error("ERR unknown command…without groups"))
+        {
+            return self.refuse(request, "");
+        } else if request.is_for_subscribers() {
+            return Ok(());
+        }
         let (name, is_open) = (words[0].to_ascii_uppercase(), self.transaction.is_some());
         match (&name[..], &words[1..]) {
             (b"MULTI", []) if is_open => expect_error(request, "ERR MULTI calls can not be nested"),
@@ -129,11 +159,12 @@ impl<'a> Reader<'a, '_> {
             }
             (b"WATCH", [_, ..]) if is_open => expect_error(request, "ERR WATCH inside MULTI"),
             (b"WATCH", [_, ..]) => self.watch(request),
-            (b"GETDEL" | b"KEYS", [_]) | (b"RANDOMKEY", []) | (b"ONCE", [_, _, _, ..])
-                if is_open =>
+            (b"GETDEL" | b"KEYS", [_]) | (b"RANDOMKEY", [])
+                if is_open && request.reply().is_some_and(|it| it.is_error("")) =>
             {
-                self.refuse(request, "ERR …is not possible in a transaction")
+                self.refuse(request, NOT_IN_MULTI)
             }
+            (b"ONCE", [_, _, _, ..]) if is_open => self.refuse(request, NOT_IN_MULTI),
             (b"ONCE", [_, _, _, ..]) => self.once(request),
             (b"HELLO" | b"SESSION" | b"SCAN", _) if is_open => {
                 Err(request.failure("model", "the model doesn't know this in a transaction"))
@@ -176,7 +207,12 @@ impl<'a> Reader<'a, '_> {
             (false, true) => b'*',
             (false, false) => b'$',
         };
-        if answer.nulls.iter().all(|null| *null == expected) {
+        // A call with `ONCE` repeats its first answer byte for byte.
+        let is_typed = |null| {
+            self.facts.case.has_types
+                && (null == b'*' && !self.is_resp3 || is(&request.words[0], "ONCE"))
+        };
+        if answer.nulls.iter().all(|null| *null == expected || is_typed(*null)) {
             return Ok(());
         }
         Err(request.failure(WRONG, &format!("a null must begin with {}", char::from(expected))))
@@ -186,10 +222,23 @@ impl<'a> Reader<'a, '_> {
         let is_known = matches!(fate, Fate::Answered(_));
         let answered = request.answer.as_ref().filter(|_| is_known).map(|answer| answer.at);
         let (place, sent) = (Some(self.place), request.sent);
-        Op { place, is_in_session: true, began: sent, sent, answered, action }
+        Op {
+            place,
+            is_in_session: request.timeout().is_none(),
+            began: sent,
+            sent,
+            answered,
+            action,
+        }
     }
 
     fn command(&mut self, request: &Request, mut step: Step) -> Checked {
+        if step.spec.name.starts_with('$') && is(&step.words[0], "EVALSHA") {
+            let mut earlier =
+                self.conversation.requests[..self.place.1].iter().flat_map(|it| &it.words);
+            step.is_optional =
+                !earlier.any(|it| Some(it) == lua::expand(step.spec.name.as_bytes()).as_ref());
+        }
         if let Some(transaction) = &mut self.transaction {
             transaction.steps.push(step);
             return expect(request, &Reply::Status("QUEUED".into()));
@@ -200,6 +249,15 @@ impl<'a> Reader<'a, '_> {
         let fate = refusals::fate(self.facts, request, &[], std::slice::from_ref(&step), false)?;
         match fate {
             Fate::Answered(reply) => step.reply = reply.clone(),
+            Fate::Unknown if step.spec.keys == Keys::BeforeLast => {
+                self.ops.extend(waiting::orphan(
+                    self.facts,
+                    self.conversation,
+                    request,
+                    self.place,
+                ));
+                return Ok(());
+            }
             Fate::Unknown if step.spec.effect != Effect::Reads => {}
             Fate::Unknown | Fate::Refused => return Ok(()),
         }

@@ -4,6 +4,7 @@ use super::Op;
 use super::refusals::{Fate, STORE_FULL};
 use crate::history::{Failure, Request};
 use crate::model::integer;
+use crate::words::is;
 use std::collections::BTreeMap;
 
 const SUPERSEDED: &str = "ERR the session has already done a command with a higher number";
@@ -37,7 +38,10 @@ pub(super) fn join(mut copies: Vec<Copy<'_>>) -> Result<Vec<Op>, Failure> {
         };
         match (writes.get_mut(&(session, number)), reply) {
             (None, _) => drop(writes.insert((session, number), (op, reply))),
-            (Some((_, Some(first))), Some(reply)) if *first != reply => {
+            // Each server counts its own subscribers.
+            (Some((_, Some(first))), Some(reply))
+                if *first != reply && !is(&request.words[3], "PUBLISH") =>
+            {
                 return Err(request.failure("once", &format!("the first answer was {first}")));
             }
             (Some((_, Some(_))), _) => {}

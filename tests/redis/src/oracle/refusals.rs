@@ -2,7 +2,7 @@
 
 use super::Facts;
 use crate::history::{Failure, Request};
-use crate::model::{Effect, Keys, MAX_VALUE, Mark, Split, Step, integer};
+use crate::model::{Effect, Keys, MAX_VALUE, Mark, Split, Step, integer, lua};
 use crate::reply::Reply;
 use crate::words::is;
 use kvraft::slots::slot_of;
@@ -86,7 +86,8 @@ pub(super) fn check_trouble(facts: &Facts<'_>, request: &Request) -> Result<(), 
     // The first write of a level is repeated until all folders are marked. If the store is full by then, the gateway can't
     // tell that no earlier copy was done.
     let is_refused_copy = facts.case.limits.max_data.is_some()
-        && request.reply().is_some_and(|reply| reply.is_error("UNKNOWN…shows the versions"));
+        && (request.timeout().is_some()
+            || request.reply().is_some_and(|reply| reply.is_error("UNKNOWN…shows the versions")));
     allow(may_forget || is_refused_copy || !facts.case.is_quiet(), request, "there is no fault")
 }
 
@@ -112,6 +113,10 @@ pub(super) fn fate<'a>(
         allow(!steps.iter().zip(replies).any(is_done), request, "only a part is refused")?;
         let is_partial = reply.is_error("…The keys of other groups are deleted");
         return Ok(if is_partial && !is_one { Fate::Unknown } else { Fate::Refused });
+    }
+    if reply.is_error("ERR nothing was done:") {
+        allow(steps.iter().any(|it| it.spec.name == lua::GREEDY), request, "it exceeds no limit")?;
+        return Ok(Fate::Refused);
     }
     if reply.is_error("CROSSSLOT") {
         let is_allowed = facts.case.groups > 1 && crosses_slots(marks, steps.iter(), is_one);

@@ -36,7 +36,11 @@ impl Op {
     /// Returns whether it changes no state in which it has its answers.
     fn is_read(&self) -> bool {
         let Action::Commands(marks, steps) = &self.action else { return false };
-        let is_read = |it: &model::Step| it.spec.effect == Effect::Reads || it.reply.is_error("");
+        // A script in Lua keeps what it has written before an error.
+        let is_read = |it: &model::Step| {
+            it.spec.effect == Effect::Reads
+                || it.reply.is_error("") && !it.spec.name.starts_with('$')
+        };
         marks.is_empty() && steps.iter().all(is_read)
     }
 

@@ -1,0 +1,81 @@
+//! What a case with types demands beyond the answers.
+
+use super::{CATCHING_UP, Cluster};
+use crate::history::{Failure, Request};
+use crate::words::TYPED_KEYS;
+use kvraft::rsm::{Service, Stamp};
+use kvraft::store::calls::{Draft, Value};
+use labrpc::NodeId;
+use std::time::Duration;
+
+/// After this time without faults, late bytes have arrived, and lost requests have been repeated.
+const AFTERMATH: Duration = Duration::from_secs(2);
+
+/// How long a client may wait beside an element, if there are no faults.
+const MAX_SLEEP: Duration = Duration::from_millis(200);
+
+impl Cluster<'_> {
+    /// Ends the clients that wait for ever, reads all collections, and compares the replicas.
+    pub(super) fn settle_types(&mut self) -> Result<(), Failure> {
+        if !self.is_calm {
+            self.run_to(self.world.now() + AFTERMATH)?;
+            self.is_calm = true;
+        }
+        self.run_to(self.world.now() + CATCHING_UP)?;
+        for client in &mut self.clients {
+            client.leave(self.world.now(), &mut self.wires);
+        }
+        self.run_to(self.world.now() + CATCHING_UP)?;
+        self.settled = Some(self.world.now());
+        let reads = ["TYPE K", "LRANGE K 0 -1", "ZRANGE K 0 -1", "XREAD STREAMS K 0"];
+        self.insist(
+            1,
+            TYPED_KEYS.iter().flat_map(|key| reads.map(|it| it.replace('K', key))).collect(),
+        )?;
+        let group = self.case.group(0);
+        self.wait_for("replicas at the same entry", |it| {
+            let applied = |id: &NodeId| it.world.node(*id)?.applied();
+            group.iter().all(|id| applied(id).is_some() && applied(id) == applied(&group[0]))
+        })?;
+        let stores: Vec<_> =
+            group.iter().filter_map(|id| Some(self.world.node(*id)?.store())).collect();
+        let states: Vec<_> = stores
+            .iter()
+            .map(|it| (it.save(), it.values().size(), it.values().collections()))
+            .collect();
+        if states.iter().any(|it| *it != states[0]) {
+            return Err(Failure { property: "equal replicas", facts: format!("{stores:?}") });
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_waiters(&mut self) -> Result<(), Failure> {
+        let now = self.world.now();
+        for number in 0..self.case.clients.len().min(self.clients.len()) {
+            let client = &self.clients[number];
+            let waiting = client.unanswered().filter(|(id, it)| self.has_element(*id, it));
+            let since = waiting.map(|_| client.beside_element_since.unwrap_or(now));
+            if let Some((_, request)) =
+                waiting.filter(|_| since.is_some_and(|it| now > it + MAX_SLEEP))
+            {
+                return Err(request.failure("wake-up", "its server has an element for it"));
+            }
+            self.clients[number].beside_element_since = since;
+        }
+        Ok(())
+    }
+
+    fn has_element(&self, server: NodeId, request: &Request) -> bool {
+        let words = request.without_once();
+        let (kind, keys) = match &words[0][..] {
+            b"BLPOP" | b"BRPOP" => (1, &words[1..]),
+            b"BLMOVE" => (1, &words[1..2]),
+            b"BZPOPMIN" => (4, &words[1..]),
+            _ => return false,
+        };
+        let Some(node) = self.world.node(server) else { return false };
+        let values = Draft::for_reads(node.store().values(), Stamp::default());
+        keys.iter()
+            .any(|key| matches!(values.get(key), Some(Value::Collection(it)) if it.kind == kind))
+    }
+}

@@ -1,0 +1,119 @@
+//! Finds the operations of subscriptions, and of blocking pops whose clients get no element.
+
+use super::refusals::WRONG;
+use super::{Facts, Op};
+use crate::history::{Conversation, Failure, Request};
+use crate::model::{Action, ORPHANED, Spec, Step, messages};
+use crate::reply::Reply;
+use crate::words::Words;
+use labgob::Bytes;
+use labrpc::{Fault, SimTime};
+use std::collections::BTreeMap;
+
+fn op(
+    spec: &'static Spec,
+    words: Words,
+    place: Option<(usize, usize)>,
+    sent: SimTime,
+    answered: Option<SimTime>,
+) -> Op {
+    let action = Action::Commands(
+        Vec::new(),
+        vec![Step { spec, words, reply: Reply::Any, is_optional: false }],
+    );
+    Op { place, is_in_session: false, began: sent, sent, answered, action }
+}
+
+/// Returns whether a server may close a connection before it has answered the command at this place.
+pub(super) fn may_close(facts: &Facts<'_>, conversation: &Conversation, at: usize) -> bool {
+    let (earlier, rest) = conversation.requests.split_at(at);
+    let may_lag = !facts.case.is_quiet() || facts.case.limits.log_limit.is_some();
+    let waits = rest[0].timeout().is_some() || rest[0].is_for_subscribers();
+    waits && (may_lag || conversation.is_half_closed)
+        || may_lag && earlier.iter().any(Request::is_for_subscribers)
+        || earlier.last().is_some_and(|it| it.answer.is_none())
+}
+
+/// The pop may take an element, and put it back later. It must do so unless its connection or its server may have died.
+pub(super) fn orphan(
+    facts: &Facts<'_>,
+    conversation: &Conversation,
+    request: &Request,
+    place: (usize, usize),
+) -> impl Iterator<Item = Op> + use<> {
+    let mut words = request.words.clone();
+    words[request.words.len() - 1] = format!("{place:?}").as_str().into();
+    let has_died = facts.case.faults.0.iter().any(|(_, fault)| {
+        matches!(fault, Fault::Crash { node, .. } | Fault::LoseDisk { node } if *node == conversation.server)
+    });
+    let is_safe = (request.answer.is_some() || conversation.is_closed)
+        && !has_died
+        && facts.case.limits.sessions.is_none()
+        && facts.case.groups == 1;
+    let open = |spec| op(spec, words.clone(), Some(place), request.sent, None);
+    let settled = facts
+        .settled
+        .filter(|_| is_safe)
+        .map(|at| op(&ORPHANED[2], words.clone(), None, request.sent, Some(at)));
+    [open(&ORPHANED[0]), open(&ORPHANED[1])].into_iter().chain(settled)
+}
+
+/// Returns the beginning and the end of each subscription of a connection. A pattern must be the name of a channel.
+pub(super) fn subscriptions(
+    number: usize,
+    conversation: &Conversation,
+) -> Result<Vec<Op>, Failure> {
+    let (mut ops, mut open) =
+        (Vec::new(), BTreeMap::<(bool, Bytes), (usize, Words, SimTime)>::new());
+    let times = |at: usize| {
+        (conversation.requests[at].sent, conversation.requests[at].answer.as_ref().map(|it| it.at))
+    };
+    let mut add = |begin: usize, words: Words, end, (sent, answered)| {
+        ops.push(op(&messages::END, words[..3].to_vec(), end, sent, answered));
+        ops.push(op(
+            &messages::BEGIN,
+            words,
+            Some((number, begin + 1)),
+            times(begin).0,
+            times(begin).1,
+        ));
+    };
+    for (at, request) in conversation.requests.iter().enumerate() {
+        let Some(answer) = &request.answer else { break };
+        if request.is_for_subscribers()
+            && !answer.reply.is_error("ERR unknown command…without groups")
+        {
+            let (name, channel) =
+                (Bytes::from(request.words[0].to_ascii_lowercase()), &request.words[1]);
+            let key = (name[0] == b'p', channel.clone());
+            if !name.ends_with(b"unsubscribe") {
+                let words =
+                    vec![name.clone(), channel.clone(), format!("{number}.{at}").as_str().into()];
+                open.entry(key).or_insert((at, words, answer.at));
+            } else if let Some((begin, mut words, _)) = open.remove(&key) {
+                words.push(Bytes::default());
+                add(begin, words, Some((number, at + 1)), times(at));
+            }
+            let expected = Reply::Array(vec![
+                Reply::Bulk(name),
+                Reply::Bulk(channel.clone()),
+                Reply::count(open.len()),
+            ]);
+            if answer.reply != expected {
+                return Err(request.failure(WRONG, &format!("expected {expected}")));
+            }
+        }
+        for (time, message) in &answer.messages {
+            let subscription = open.get_mut(&(message.len() == 4, message[1].clone()));
+            let (_, words, last) = subscription.ok_or_else(|| {
+                request.failure(WRONG, "a message without a subscription follows")
+            })?;
+            words.extend(message.last().cloned());
+            *last = *time;
+        }
+    }
+    for (begin, words, last) in open.into_values() {
+        add(begin, words, None, (times(begin).0, Some(last)));
+    }
+    Ok(ops)
+}

@@ -1,0 +1,74 @@
+//! Collections, scripts, waiters and subscribers: random cases, and sequences that these rarely reach. Planted bugs name these tests.
+
+mod rounds;
+mod rows;
+mod waiting;
+
+use redis::{Case, campaign, run_with_log};
+use serde_json::{Value, json};
+use std::ops::ControlFlow;
+
+#[test]
+fn random_cases_pass_and_reach_every_event() {
+    let summary = campaign(0..500, true, 1, |seed, outcome| match &outcome.failure {
+        Some(failure) => panic!("cargo run --release -p redis -- --types --seed {seed}\n{failure}"),
+        None => ControlFlow::Continue(()),
+    });
+    assert_eq!(summary.missing_events(), [""; 0]);
+    assert!(summary.undecided.len() <= 4, "not decided: {:?}", summary.undecided);
+}
+
+/// A case with three servers, of which the first one leads.
+struct Play(Value);
+
+/// Begins a case with these faults.
+fn play(faults: &[&str]) -> Play {
+    Play(json!({
+        "seed": 1, "has_types": true, "groups": 1, "joined": 1, "servers": 3, "network": "reliable delay=0.1ms..1ms", "fault_phase_ms": 15_000,
+        "limits": {}, "streams": {"cuts": 0, "stalls": 0, "breaks": 0}, "faults": faults, "changes": [], "clients": [],
+    }))
+}
+
+impl Play {
+    fn with(mut self, name: &str, value: Value) -> Self {
+        self.0[name] = value;
+        self
+    }
+
+    /// Adds a client. `|` separates its pipelines, and `;` their commands.
+    fn at(self, at_ms: u64, server: usize, text: &str) -> Self {
+        self.ending(at_ms, server, text, &Value::Null)
+    }
+
+    /// Adds a client that waits only until the time `end`.
+    fn between(self, at_ms: u64, end: u64, server: usize, text: &str) -> Self {
+        self.ending(at_ms, server, text, &json!({"leave_after_ms": end - at_ms}))
+    }
+
+    fn ending(mut self, at_ms: u64, server: usize, text: &str, ending: &Value) -> Self {
+        let pipeline = |it: &str| json!({"at_ms": at_ms, "ending": ending, "commands": it.split(';').collect::<Vec<_>>()});
+        let mut client: Value = text.split_terminator('|').map(pipeline).collect();
+        client[0]["server"] = server.into();
+        self.0["clients"].as_array_mut().unwrap().push(client);
+        self
+    }
+
+    /// Checks that the log has these texts, and none of those that begin with `!`. Returns what the oracle has found.
+    fn shows(self, texts: &[&str]) -> Option<String> {
+        let (outcome, log) = run_with_log(&Case::from_json(&self.0.to_string()).unwrap(), false);
+        for text in texts {
+            assert!(
+                log.contains(text.trim_start_matches('!')) != text.starts_with('!'),
+                "expected {text}\n{log}"
+            );
+        }
+        outcome.failure.map(|failure| format!("{failure}\n{log}"))
+    }
+
+    /// Also checks all properties. The model must know the commands.
+    fn passes(self, texts: &[&str]) {
+        if let Some(failure) = self.shows(texts) {
+            panic!("{failure}");
+        }
+    }
+}
