@@ -87,6 +87,7 @@ pub fn level(package: &str) -> usize {
 fn package_folder(package: &str) -> Option<&'static str> {
     match package {
         "kvraft-server" | "replicated" => Some("kvraft/server"),
+        "kvraft-redis" => Some("kvraft/redis"),
         "runtime" => Some("labrpc/runtime"),
         _ => None,
     }
@@ -115,10 +116,14 @@ pub fn select(bugs: Vec<Bug>, patterns: &[String]) -> Result<Vec<Bug>, String> {
 }
 
 impl Bug {
-    /// Returns whether only the tests of its package can catch the bug, because the simulator doesn't
-    /// contain this code.
+    /// Returns whether only tests can catch the bug, because no scenario reaches this code.
     pub fn needs_tests(&self) -> bool {
-        package_folder(&self.package).is_some()
+        package_folder(&self.package).is_some() || self.is_for_named_tests()
+    }
+
+    /// Returns whether the bug's file expects only tests that it names with their packages. No others run then.
+    pub fn is_for_named_tests(&self) -> bool {
+        !self.tests.is_empty() && self.expects.iter().eq(self.tests.iter().map(|test| &test.name))
     }
 
     /// Returns the package whose tests look for the bug. Those of `kvraft-server` run the servers of `replicated`.
@@ -238,7 +243,7 @@ mod tests {
                         || text.contains(&format!("\n    {name}\n"))
                         || bug.tests.iter().any(|test| test.name == *expected)
                 } else {
-                    properties.contains(&format!("\"{expected}\""))
+                    properties.contains(&format!("\"{expected}\"")) || bug.is_for_named_tests()
                 };
                 check(is_there, format!("no property or test is called `{expected}`"));
             }

@@ -102,17 +102,25 @@ impl Finding {
 const MAX_NOTES: usize = 3;
 
 impl Hunt {
-    /// Plants a bug, tries to catch it, and removes it.
-    pub fn examine(&self, bug: &Bug, tree: &Tree) -> Result<Examined, AnyError> {
-        for test in bug.tests.iter().filter(|_| self.scenarios) {
-            if !tree.passes(test, self.limits())? {
+    /// Checks that the tests which the bugs name pass without them.
+    pub fn check_tests(&self, bugs: &[Bug], tree: &Tree) -> Result<(), AnyError> {
+        let mut passed = Vec::new();
+        for (bug, test) in bugs.iter().flat_map(|bug| bug.tests.iter().map(move |test| (bug, test)))
+        {
+            if self.scenarios && !passed.contains(&test) && !tree.passes(test, self.limits())? {
                 return Err(format!(
                     "the test {} already fails without the bug {}, so it can't detect the bug",
                     test.name, bug.id
                 )
                 .into());
             }
+            passed.push(test);
         }
+        Ok(())
+    }
+
+    /// Plants a bug, tries to catch it, and removes it.
+    pub fn examine(&self, bug: &Bug, tree: &Tree) -> Result<Examined, AnyError> {
         tree.plant(&bug.path)?;
         let examined = self.examine_planted(bug, tree);
         tree.restore(&bug.path)?;
@@ -184,6 +192,9 @@ impl Hunt {
                 let package_tests = self.package_tests.then(|| run(&[])).transpose()?;
                 return Ok(Examined { scenarios, package_tests, ..Examined::default() });
             }
+        }
+        if bug.is_for_named_tests() && !self.package_tests {
+            return Ok(Examined { scenarios: Some(Finding::default()), ..Examined::default() });
         }
         let mut tests = run(&bug.expects)?;
         if tests == PackageTests::Pass || self.package_tests {

@@ -11,7 +11,7 @@
 //! seed gives the same run in both builds. So if only the build with the bug fails, the bug is the
 //! cause.
 //!
-//! This program doesn't contain the packages `kvraft-server`, `replicated` and `runtime`. For a bug there, the tests of that
+//! This program doesn't contain the packages `kvraft-server`, `kvraft-redis`, `replicated` and `runtime`. For a bug there, the tests of that
 //! package run instead.
 
 mod bug;
@@ -117,7 +117,9 @@ fn mutants(arguments: &Arguments) -> Result<bool, AnyError> {
         fuzz_time: (arguments.only != Some(Only::Scenarios)).then_some(arguments.fuzz_time),
         package_tests: arguments.package_tests,
     };
-    let needs_tests = |bug: &&Bug| hunt.package_tests || hunt.scenarios && bug.needs_tests();
+    let needs_tests = |bug: &&Bug| {
+        hunt.package_tests || hunt.scenarios && bug.needs_tests() && !bug.is_for_named_tests()
+    };
     let packages: BTreeSet<&str> =
         bugs.iter().filter(needs_tests).map(Bug::tested_package).collect();
     for package in packages {
@@ -128,6 +130,7 @@ fn mutants(arguments: &Arguments) -> Result<bool, AnyError> {
             return Err(format!("the tests of {package} already fail without a bug: {why}").into());
         }
     }
+    hunt.check_tests(&bugs, &trees.lock().unwrap_or_else(PoisonError::into_inner)[0])?;
     let create = |path: &PathBuf| {
         File::create(path).map_err(|error| format!("cannot write {}: {error}", path.display()))
     };
