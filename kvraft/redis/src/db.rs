@@ -290,7 +290,7 @@ pub(crate) fn check_storable<'a>(elements: impl ExactSizeIterator<Item = &'a [u8
 
 /// Returns the place of the sorted row that begins with these bytes, or where it belongs.
 pub(crate) fn find_sorted(rows: &Rows, prefix: &[u8]) -> Result<usize, usize> {
-    let at = rows.partition_point(|row| row < prefix);
+    let at = rows.count_below(prefix);
     if rows.get(at).is_some_and(|row| row.starts_with(prefix)) { Ok(at) } else { Err(at) }
 }
 

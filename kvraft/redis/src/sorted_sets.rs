@@ -108,8 +108,8 @@ impl<'a> Scores<'a> {
             - self.len()
     }
 
-    fn rank(self, (member, score): Scored<'_>) -> usize {
-        self.count(|other| (other.1, other.0) < (score, member))
+    fn rank(self, member: Scored<'_>) -> usize {
+        self.0.rows.count_below(&row_by_score(member)) - self.len()
     }
 
     pub fn range(

@@ -13,7 +13,7 @@ use std::{fmt, mem};
 /// Each row counts as this many bytes more than its length.
 pub const ROW_OVERHEAD: usize = 32;
 
-const MAX_CHILDREN: usize = 32;
+const MAX_CHILDREN: usize = 16;
 
 /// A sequence of byte strings. To find, insert or cut out rows takes logarithmic time, and a copy constant time.
 #[derive(Clone, Default)]
@@ -21,6 +21,8 @@ const MAX_CHILDREN: usize = 32;
 pub struct Rows {
     len: usize,
     size: usize,
+    /// The [head] of the first row. With it, a search rarely looks into the subtrees that it passes.
+    head: u64,
     node: Node,
 }
 
@@ -58,7 +60,7 @@ impl Garbage {
 
 #[doc(hidden)]
 impl Rows {
-    pub const EMPTY: &Self = &Self { len: 0, size: 0, node: Node::Empty };
+    pub const EMPTY: &Self = &Self { len: 0, size: 0, head: 0, node: Node::Empty };
 
     #[inline]
     pub fn len(&self) -> usize {
@@ -94,13 +96,32 @@ impl Rows {
 
     /// Returns the number of rows that pass a test. They must come before all others.
     pub fn partition_point(&self, is_before: impl Fn(&[u8]) -> bool) -> usize {
+        self.search(is_before, |_| None)
+    }
+
+    /// Returns the number of rows that are less than this one. They must be sorted.
+    #[inline]
+    pub fn count_below(&self, row: &[u8]) -> usize {
+        let wanted = head(row);
+        let by_head = |head| (head != wanted).then_some(head < wanted);
+        self.search(|other| by_head(head(other)).unwrap_or_else(|| other < row), by_head)
+    }
+
+    /// `by_head` returns what `is_before` would, if the head of a row decides that.
+    fn search(
+        &self,
+        is_before: impl Fn(&[u8]) -> bool,
+        by_head: impl Fn(u64) -> Option<bool>,
+    ) -> usize {
+        let begins_before =
+            |it: &Self| by_head(it.head).unwrap_or_else(|| it.get(0).is_some_and(&is_before));
         let (mut tree, mut before) = (self, 0);
         loop {
             match &tree.node {
                 Node::Empty => return 0,
-                Node::Leaf(leaf) => return before + leaf.partition_point(is_before),
+                Node::Leaf(leaf) => return before + leaf.partition_point(&is_before),
                 Node::Branch(children) => {
-                    let at = children[1..].partition_point(|it| it.get(0).is_some_and(&is_before));
+                    let at = children[1..].partition_point(begins_before);
                     before += children[..at].iter().map(Self::len).sum::<usize>();
                     tree = &children[at];
                 }
@@ -186,7 +207,7 @@ impl Rows {
             let children = mem::take(children);
             return self.adopt(children);
         }
-        (self.len, self.size) = sums(children);
+        (self.len, self.size, self.head) = summary(children);
         Vec::new()
     }
 
@@ -208,17 +229,25 @@ impl Rows {
     }
 }
 
-fn sums(children: &[Rows]) -> (usize, usize) {
+/// Returns the first eight bytes of a row, as a number of the same order.
+#[inline]
+fn head(row: &[u8]) -> u64 {
+    let padded = || std::array::from_fn(|at| *row.get(at).unwrap_or(&0));
+    u64::from_be_bytes(row.first_chunk().copied().unwrap_or_else(padded))
+}
+
+/// Returns the length, the size and the head of a branch.
+fn summary(children: &[Rows]) -> (usize, usize, u64) {
     let (mut len, mut size) = (0, 0);
     for child in children {
         (len, size) = (len + child.len, size + child.size);
     }
-    (len, size)
+    (len, size, children.first().map_or(0, |it| it.head))
 }
 
 fn branch(children: Vec<Rows>) -> Rows {
-    let (len, size) = sums(&children);
-    Rows { len, size, node: Node::Branch(children.into()) }
+    let (len, size, head) = summary(&children);
+    Rows { len, size, head, node: Node::Branch(children.into()) }
 }
 
 /// Returns the child with a row, or the last one. `at` becomes the place in that child.
@@ -250,7 +279,12 @@ fn merge_with_previous(children: &mut Vec<Rows>, at: usize) {
 impl From<Leaf> for Rows {
     fn from(leaf: Leaf) -> Self {
         let len = leaf.len();
-        Self { len, size: leaf.contents().len() + len * ROW_OVERHEAD, node: Node::Leaf(leaf) }
+        Self {
+            len,
+            size: leaf.contents().len() + len * ROW_OVERHEAD,
+            head: head(leaf.get(0)),
+            node: Node::Leaf(leaf),
+        }
     }
 }
 

@@ -66,6 +66,7 @@ fn sorted_rows_are_found() {
     let rows = rows(&store);
     for number in (0..=400_000).step_by(5) {
         assert_eq!(rows.partition_point(|it| *it < row(number)[..]), number.div_ceil(2));
+        assert_eq!(rows.count_below(&row(number)), number.div_ceil(2));
     }
 }
 

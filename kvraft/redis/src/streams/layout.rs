@@ -113,7 +113,7 @@ impl<'a> Stream<'a> {
 
     /// Returns the number of entries. They are the first rows.
     pub fn len(self) -> usize {
-        self.0.partition_point(|row| row[0] == ENTRIES)
+        self.0.count_below(&[HEADER])
     }
 
     pub fn header(self) -> Header {
@@ -143,7 +143,7 @@ impl<'a> Stream<'a> {
     }
 
     fn span(self, Path(first): &Path, Path(last): &Path) -> Range<usize> {
-        let start = self.0.partition_point(|row| *row < **first);
+        let start = self.0.count_below(first);
         start..start.max(self.0.partition_point(|row| *row < **last || row.starts_with(last)))
     }
 

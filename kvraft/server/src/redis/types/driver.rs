@@ -176,7 +176,7 @@ impl Driver {
             figure("pubsub_patterns", Gauge, patterns.len(), "Patterns with subscribers at this server."),
             figure("collections", Gauge, server.server().service().service().values().collections(), "Keys with hashes, lists, sets, sorted sets or streams."),
             figure("rounds", Counter, self.rounds, "Times that this server has run commands for collections, or scripts, as the leader."),
-            figure("longest_round_seconds", Gauge, self.longest_round.as_secs_f64(), "The longest of these times. Other clients wait meanwhile."),
+            figure("round_longest_seconds", Gauge, self.longest_round.as_secs_f64(), "The longest of these times. Other clients wait meanwhile."),
         ]
     }
 }
