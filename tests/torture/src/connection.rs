@@ -19,6 +19,17 @@ pub enum Reply {
     Array(Vec<Reply>),
 }
 
+impl Reply {
+    /// Returns all values that aren't null, also those in nested arrays.
+    pub fn texts(&self) -> Vec<&str> {
+        match self {
+            Self::Value(Some(text)) => vec![text],
+            Self::Array(parts) => parts.iter().flat_map(Self::texts).collect(),
+            _ => Vec::new(),
+        }
+    }
+}
+
 /// How to reach a server.
 #[derive(Clone, Debug)]
 pub struct Address {
@@ -70,6 +81,11 @@ impl Connection {
         }
         self.0.get_mut().write_all(text.as_bytes())?;
         self.0.get_mut().flush()
+    }
+
+    /// Returns whether the limit passes before anything arrives. The connection stays usable.
+    pub fn stays_silent(&mut self) -> bool {
+        self.0.fill_buf().is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 
     /// Waits for the next answer.

@@ -19,6 +19,7 @@
 //! | `network` | links that are cut or slow |
 //! | `clients` | what clients do |
 //! | `locks` | locks with a time limit |
+//! | `queues` | job queues, and a subscriber |
 //! | `record` | what clients were answered |
 //! | `connection` | the Redis protocol, as a client speaks it |
 
@@ -39,6 +40,7 @@ mod groups;
 mod locks;
 mod moves;
 mod network;
+mod queues;
 mod record;
 mod run;
 mod servers;
@@ -59,6 +61,9 @@ use std::time::Duration;
 /// answers must be linearizable, and every write that was acknowledged must be there, whichever server
 /// is asked. At the end, the recordings of all servers are replayed. They must give the same disks, and
 /// show no violation of Raft's safety.
+///
+/// With one group, producers and workers also use lists and a stream as job queues. No job may be doubled
+/// or lost, except one for each BRPOP without an outcome. A subscriber must get messages in order, without gaps.
 ///
 /// With --groups, the store has several groups, and clients use the servers of all. The fault 'moves' runs
 /// 'kvraft move', 'balance', 'leave' and 'join' meanwhile. These commands may fail. 'group-kills' kills a whole
@@ -117,6 +122,9 @@ struct Settings {
     /// Don't let disks fail, or lose power
     #[arg(long)]
     no_disks: bool,
+    /// Use only strings: no job queues, scripts or messages
+    #[arg(long)]
+    no_queues: bool,
     /// Let servers lose their folders in every round, and replace them as 'kvraft add' does. That needs a --recovery of 30s or more
     #[arg(long, conflicts_with = "update_from")]
     replace: bool,

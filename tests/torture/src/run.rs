@@ -7,6 +7,7 @@ use crate::connection::Address;
 use crate::faults::{Counts, Fault, Faults};
 use crate::fixed_keys::FixedKeys;
 use crate::groups::{Groups, in_group};
+use crate::queues::{JobFigures, Queues};
 use crate::record::Figures;
 use crate::servers::{Servers, Setup, State};
 use crate::{disk, moves};
@@ -49,6 +50,8 @@ struct Run<'a> {
     rounds: u64,
     faults: Counts,
     answers: Figures,
+    /// `None` until a round has had queues.
+    jobs: Option<JobFigures>,
     longest_recovery: Duration,
 }
 
@@ -94,6 +97,7 @@ pub fn run(settings: &Settings) -> Result<(), String> {
         rounds: 0,
         faults: Counts::default(),
         answers: Figures::default(),
+        jobs: None,
         longest_recovery: Duration::ZERO,
     };
     let result = run.run().and_then(|()| run.check_moves()).and_then(|()| run.groups.replay());
@@ -209,8 +213,9 @@ impl Run<'_> {
         let Figures { answered, unknown, longest_gap } = self.answers;
         let store =
             self.store.map(|it| format!("; {}, {}", it.fixed_keys, it.admin)).unwrap_or_default();
+        let jobs = self.jobs.as_ref().map(|it| format!("; {it}")).unwrap_or_default();
         format!(
-            "round {}: {answered} operations, {unknown} more without outcome; {}{store}; at most {:.1} s without service, {:.1} s to recover",
+            "round {}: {answered} operations, {unknown} more without outcome{jobs}; {}{store}; at most {:.1} s without service, {:.1} s to recover",
             self.rounds,
             self.faults,
             longest_gap.as_secs_f64(),
@@ -228,6 +233,12 @@ impl Run<'_> {
                 admin.join(group, &mut self.groups, self.settings.recovery)?;
             }
         }
+        let has_queues =
+            !self.settings.no_queues && self.store.is_none() && !self.groups.is_mixed();
+        let queues = has_queues.then(|| Queues::new(round.number));
+        if let Some(queues) = &queues {
+            self.wait_for_answers(&round.servers[..1], "start", |server, _| queues.create(server))?;
+        }
         let updates = self.groups.is_mixed() && Instant::now() + self.settings.time / 2 > self.end;
         let result: Result<(), String> = thread::scope(|scope| {
             for id in 1..=self.settings.clients {
@@ -236,6 +247,9 @@ impl Run<'_> {
             }
             if let Some(store) = self.store {
                 scope.spawn(|| store.fixed_keys.watch(round));
+            }
+            if let Some(queues) = &queues {
+                queues.start(scope, round);
             }
             let result = self.inject_faults(scope, round, updates).and_then(|()| {
                 let recovery = self.wait_for_answers(&round.servers, "fault", write)?;
@@ -250,6 +264,11 @@ impl Run<'_> {
         self.answers.unknown += unknown;
         self.answers.longest_gap = self.answers.longest_gap.max(longest_gap);
         round.failure().map_or(result, Err)?;
+        if let Some(queues) = &queues {
+            self.wait_for_answers(&round.servers, "job", |server, _| queues.check(server))?;
+            self.wait_for_answers(&round.servers[..1], "job", |server, _| queues.delete(server))?;
+            queues.add_figures(self.jobs.get_or_insert_default());
+        }
         self.check_round(round)
     }
 

@@ -12,5 +12,6 @@ fn answers_are_right_while_servers_are_killed_and_paused() {
     let output = torture.output().unwrap();
     let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
     assert!(output.status.success(), "{stdout}{stderr}");
+    assert!(stdout.contains(" jobs accepted, "), "{stdout}");
     assert!(stdout.ends_with("\nno violation\n"), "{stdout}");
 }

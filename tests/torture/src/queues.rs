@@ -1,0 +1,147 @@
+//! Job queues: producers push jobs, workers take them, and a subscriber hears of some.
+
+mod ledger;
+mod subscriber;
+mod user;
+
+pub use ledger::JobFigures;
+
+use crate::clients::{LIMITS, Round, Trouble};
+use crate::connection::{Address, Connection, Reply};
+use crate::record::check_error;
+use labrpc::Rng;
+use ledger::Ledger;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread::Scope;
+use user::User;
+
+/// The consumer group of the stream.
+const GROUP: &str = "workers";
+
+/// Returns the jobs that wait, and those that workers hold. One script reads both, because late commands may still move jobs.
+const READ_JOBS: &str = "
+    if redis.call('TYPE', KEYS[1]).ok ~= 'stream' then
+        return {redis.call('LRANGE', KEYS[1], 0, -1), redis.call('LRANGE', KEYS[2], 0, -1)}
+    end
+    local group, waiting, held = redis.call('XINFO', 'GROUPS', KEYS[1])[1], {}, {}
+    for i, entry in ipairs(redis.call('XRANGE', KEYS[1], '(' .. group[8], '+')) do
+        waiting[i] = entry[2][2]
+    end
+    for i, pending in ipairs(redis.call('XPENDING', KEYS[1], group[2], '-', '+', 1000000)) do
+        held[i] = redis.call('XRANGE', KEYS[1], pending[1], pending[1])[1][2][2]
+    end
+    return {waiting, held}";
+
+/// How workers take the jobs of a queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// `XREADGROUP`, then `XACK`.
+    Stream,
+    /// `BLMOVE`, then `LREM`.
+    Move,
+    /// `BRPOP`.
+    Pop,
+    /// `BRPOP` with `ONCE`, which is repeated until it has an outcome.
+    PopOnce,
+}
+
+struct Queue {
+    kind: Kind,
+    key: String,
+    /// The list to which `BLMOVE` moves jobs.
+    held: String,
+    ledger: Mutex<Ledger>,
+}
+
+/// The queues of one round.
+pub struct Queues {
+    all: [Queue; 4],
+    /// The channel on which scripts publish 1, 2, 3 and so on. The key of this name has the last number.
+    channel: String,
+    /// How many messages the subscriber has got.
+    messages: AtomicU64,
+}
+
+impl Queue {
+    fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Queues {
+    pub fn new(round: u64) -> Self {
+        let all = [Kind::Stream, Kind::Move, Kind::Pop, Kind::PopOnce].map(|kind| Queue {
+            kind,
+            key: format!("{round}-{kind:?}"),
+            held: format!("{round}-{kind:?}-held"),
+            ledger: Mutex::default(),
+        });
+        Self { all, channel: format!("{round}-pushes"), messages: AtomicU64::new(0) }
+    }
+
+    /// Creates the stream through one server. Returns whether it has answered.
+    pub fn create(&self, server: &Address) -> Result<bool, Trouble> {
+        let command = ["XGROUP", "CREATE", &self.all[0].key, GROUP, "0", "MKSTREAM"];
+        match Connection::open(server, LIMITS.end)?.ask(&command)? {
+            Reply::Error(error) if error.starts_with("BUSYGROUP ") => Ok(true),
+            reply => answered(reply).map(|_| true),
+        }
+    }
+
+    /// Starts three producers, two workers for each queue, and the subscriber. They end with the round.
+    pub fn start<'scope>(&'scope self, scope: &'scope Scope<'scope, '_>, round: &'scope Round) {
+        let rng = |id| Rng::stream(round.seed, [6, round.number, id]);
+        scope.spawn(move || subscriber::run(self, round, rng(0)));
+        for id in 1..4 {
+            scope.spawn(move || User::new(round, rng(id)).run(|it| it.push(self)));
+        }
+        for (id, queue) in (4..).zip(self.all.iter().chain(&self.all)) {
+            scope.spawn(move || User::new(round, rng(id)).run(|it| it.work(queue)));
+        }
+    }
+
+    /// Checks the remaining jobs through one server, once all users have ended. Returns whether it has answered.
+    pub fn check(&self, server: &Address) -> Result<bool, Trouble> {
+        let mut connection = Connection::open(server, LIMITS.end)?;
+        for queue @ Queue { kind, key, held, .. } in &self.all {
+            let reply = answered(connection.ask(&["EVAL_RO", READ_JOBS, "2", key, held])?)?;
+            let (waiting, held) = match &reply {
+                Reply::Array(parts) if parts.len() == 2 => (parts[0].texts(), parts[1].texts()),
+                _ => return Err(format!("the jobs of {key} are {reply:?}").into()),
+            };
+            let may_lose = matches!(kind, Kind::Pop | Kind::PopOnce);
+            let result = queue.ledger().check(&waiting, &held, may_lose);
+            result.map_err(|why| format!("{key}: {why}"))?;
+        }
+        Ok(true)
+    }
+
+    /// Deletes all keys through one server. Returns whether it has answered.
+    pub fn delete(&self, server: &Address) -> Result<bool, Trouble> {
+        let mut command = vec!["DEL", &self.channel];
+        command.extend(self.all.iter().flat_map(|it| [&*it.key, &*it.held]));
+        answered(Connection::open(server, LIMITS.end)?.ask(&command)?).map(|_| true)
+    }
+
+    pub fn add_figures(&self, sum: &mut JobFigures) {
+        sum.messages += self.messages.load(Ordering::Relaxed);
+        for queue in &self.all {
+            queue.ledger().add_figures(sum);
+        }
+    }
+}
+
+/// Returns a reply unless it is an error. An error that faults can cause counts as a lost answer.
+fn answered(reply: Reply) -> Result<Reply, Trouble> {
+    let Reply::Error(error) = reply else { return Ok(reply) };
+    if !is_too_slow(&error) {
+        check_error(&error)?;
+    }
+    Err(Trouble::Lost)
+}
+
+/// Returns whether a command has run out of time, as it does when its leader is paused. It has changed nothing.
+fn is_too_slow(error: &str) -> bool {
+    error.contains("takes more than 2 seconds")
+}
