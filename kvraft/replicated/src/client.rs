@@ -28,8 +28,20 @@ impl Client {
         certificates: Option<&Path>,
         password: Option<&str>,
     ) -> io::Result<Self> {
+        Self::with_timeout(server, certificates, password, TIMEOUT)
+    }
+
+    /// Like [`connect`](Self::connect), with another limit for each read and write.
+    pub fn with_timeout(
+        server: &str,
+        certificates: Option<&Path>,
+        password: Option<&str>,
+        timeout: Duration,
+    ) -> io::Result<Self> {
         let socket = open(server)?;
-        socket.set_read_timeout(Some(TIMEOUT))?;
+        socket.set_nodelay(true)?;
+        socket.set_write_timeout(Some(timeout))?;
+        socket.set_read_timeout(Some(timeout))?;
         let socket: Box<dyn Socket> = match certificates {
             Some(folder) => {
                 Box::new(runtime::connect_client(folder, socket).map_err(io::Error::other)?)

@@ -108,6 +108,12 @@ pub type State = (String, Result<Info, String>);
 /// What a server answers to `INFO`.
 pub type Info = BTreeMap<String, String>;
 
+pub fn parse_info(text: &[u8]) -> Info {
+    let text = String::from_utf8_lossy(text);
+    let fields = text.lines().filter_map(|line| line.split_once(':'));
+    fields.map(|(key, value)| (key.to_string(), value.to_string())).collect()
+}
+
 /// Returns whether a server says that its store has groups.
 pub fn has_groups(info: &Info) -> bool {
     info.contains_key("plan_version")
@@ -156,9 +162,7 @@ impl Client {
 
     pub fn info(&mut self) -> Result<Info, String> {
         let text = self.command(&["INFO"]).map_err(|error| describe(&error))?.unwrap_or_default();
-        let text = String::from_utf8_lossy(&text);
-        let fields = text.lines().filter_map(|line| line.split_once(':'));
-        Ok(fields.map(|(key, value)| (key.to_string(), value.to_string())).collect())
+        Ok(parse_info(&text))
     }
 
     /// Checks that a client of this server can read in all slots. `DBSIZE` goes through all of them.

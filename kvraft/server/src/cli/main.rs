@@ -5,6 +5,8 @@ mod backup;
 mod certificates;
 mod client;
 mod groups;
+#[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "its servers are real")]
+mod import;
 #[expect(clippy::disallowed_types, reason = "this command looks for free ports")]
 mod local;
 mod members;
@@ -64,6 +66,12 @@ enum Command {
     Backup(backup::Backup),
     /// Prepare the folders of a new cluster from a backup
     Restore(backup::Restore),
+    /// Copy the keys of a running Redis into a cluster, with their types and time limits
+    ///
+    /// Redis is only read. Stop its clients first: the keys are copied one after the other. The options for TLS and the password are
+    /// those of the cluster.
+    #[command(after_help = import::EXIT_STATUS)]
+    Import(import::Import),
     /// Prepare a new folder for a server that has lost its own
     ///
     /// All other servers must have kept their folders, and the cluster needs three servers or more. Start the server
@@ -89,7 +97,8 @@ fn arguments() -> Result<Vec<OsString>, String> {
     match arguments.get(1).and_then(|command| command.to_str()) {
         Some("serve") => with_config_file(arguments),
         Some(
-            "status" | "backup" | "add" | "remove" | "lead" | "join" | "leave" | "move" | "balance",
+            "status" | "backup" | "add" | "remove" | "lead" | "join" | "leave" | "move" | "balance"
+            | "import",
         ) => Ok(Access::with_variables(arguments)),
         _ => Ok(arguments),
     }
@@ -104,6 +113,7 @@ fn run(Arguments { command, local }: Arguments) -> Result<ExitCode, String> {
             serve::run(&serve)
         }
         Some(Command::Status(status)) => return status::run(&status),
+        Some(Command::Import(import)) => return import::run(&import),
         Some(Command::Add(add)) => members::add(&add),
         Some(Command::Remove(server)) => members::remove(&server),
         Some(Command::Lead(server)) => members::lead(&server),

@@ -15,6 +15,8 @@ mod groups;
 mod guide;
 mod health;
 mod hostile;
+#[cfg(all(unix, feature = "types"))]
+mod import;
 mod info;
 #[cfg(unix)]
 mod machine;

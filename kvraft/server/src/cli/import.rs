@@ -1,0 +1,61 @@
+//! `kvraft import` copies the keys of a running Redis into a cluster.
+
+mod address;
+mod copy;
+mod report;
+mod source;
+mod streams;
+mod target;
+mod wire;
+
+use crate::client::DEFAULT_SERVERS;
+use crate::output::Progress;
+use address::Address;
+use copy::Copier;
+use kvraft_server::access::Access;
+use source::Source;
+use std::process::ExitCode;
+use std::time::Duration;
+use target::Target;
+
+pub const EXIT_STATUS: &str = "\
+Exit status:
+  0  everything is copied
+  1  the import has failed, and can be repeated
+  2  an option is wrong
+  3  something is left out, or the source was written to meanwhile";
+
+#[derive(clap::Args)]
+pub struct Import {
+    #[arg(
+        help = "The Redis to read: HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE. Its password can also be in the variable REDISCLI_AUTH"
+    )]
+    source: String,
+    /// Addresses of the servers that get the keys. With several, the import goes on if one fails
+    #[arg(long, alias = "store", value_name = "HOST:PORT,…", value_delimiter = ',', default_values = DEFAULT_SERVERS)]
+    cluster: Vec<String>,
+    /// Replace the keys that the cluster has already, instead of leaving them out
+    #[arg(long)]
+    replace: bool,
+    /// Give up if the cluster doesn't answer for this time
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = labrpc::parse_time_option)]
+    wait: Duration,
+    #[command(flatten)]
+    access: Access,
+}
+
+pub fn run(import: &Import) -> Result<ExitCode, String> {
+    let source = Source::connect(Address::parse(&import.source)?)?;
+    let mut copier =
+        Copier { source, target: Target::connect(import)?, progress: Progress::default() };
+    let result = copier.copy_all();
+    let Copier { mut source, target, progress } = copier;
+    drop(progress);
+    let mut report = target.close();
+    let result = result.and_then(|()| source.add_warnings(&mut report));
+    report.print()?;
+    result.map_err(|why| {
+        format!("{why}\nThe import is incomplete. Each copied key is whole, so you can repeat it.")
+    })?;
+    Ok(ExitCode::from(if report.is_complete() { 0 } else { 3 }))
+}

@@ -1,0 +1,116 @@
+//! Pipelines of commands with any bytes, and their nested replies.
+
+use crate::client::{Info, parse_info};
+use kvraft::store::MAX_VALUE;
+use replicated::client::{CLOSED, Client};
+use replicated::resp::Writer;
+use std::io::{self, BufRead, ErrorKind, Read, Write};
+
+/// No reply that the import asks for has more levels of arrays.
+const MAX_DEPTH: usize = 8;
+
+pub type Command = Vec<Vec<u8>>;
+
+/// Makes a [`Command`] from texts and bytes.
+macro_rules! command {
+    ($($word:expr),* $(,)?) => { vec![$(AsRef::<[u8]>::as_ref(&$word).to_vec()),*] };
+}
+pub(super) use command;
+
+#[derive(PartialEq)]
+pub enum Reply {
+    Null,
+    /// A status, a number or a value. A value that is too long for the store is cut, and stays too long.
+    Bytes(Vec<u8>),
+    Error(String),
+    Array(Vec<Reply>),
+}
+
+impl Reply {
+    pub fn bytes(&self) -> &[u8] {
+        if let Self::Bytes(bytes) = self { bytes } else { &[] }
+    }
+
+    /// Returns a number unless it is negative.
+    pub fn number(&self) -> Option<u64> {
+        str::from_utf8(self.bytes()).ok()?.parse().ok()
+    }
+
+    pub fn items(&self) -> &[Self] {
+        if let Self::Array(items) = self { items } else { &[] }
+    }
+
+    pub fn at(&self, index: usize) -> &Self {
+        self.items().get(index).unwrap_or(&Self::Null)
+    }
+
+    /// Returns the value after a name, in an array of names and values.
+    pub fn field(&self, name: &str) -> &Self {
+        let pair = self.items().chunks_exact(2).find(|it| it[0].bytes() == name.as_bytes());
+        pair.map_or(&Self::Null, |it| &it[1])
+    }
+
+    pub fn error(&self) -> Option<&str> {
+        if let Self::Error(error) = self { Some(error) } else { None }
+    }
+
+    pub fn info(&self) -> Info {
+        parse_info(self.bytes())
+    }
+}
+
+impl AsRef<[u8]> for Reply {
+    fn as_ref(&self) -> &[u8] {
+        self.bytes()
+    }
+}
+
+/// Returns how many bytes some words have.
+pub fn size(words: &[impl AsRef<[u8]>]) -> usize {
+    words.iter().map(|it| it.as_ref().len()).sum()
+}
+
+/// Sends commands together, and returns a reply for each.
+pub fn exchange(client: &mut Client, commands: &[Command]) -> io::Result<Vec<Reply>> {
+    let mut writer = Writer::default();
+    for command in commands {
+        writer.bulks(command);
+    }
+    let sent = client.socket.get_mut().write_all(&writer.output);
+    sent.and_then(|()| commands.iter().map(|_| read(&mut client.socket, 0)).collect()).map_err(
+        |error| {
+            if error.kind() == ErrorKind::WouldBlock { ErrorKind::TimedOut.into() } else { error }
+        },
+    )
+}
+
+fn read(from: &mut impl BufRead, depth: usize) -> io::Result<Reply> {
+    let invalid = || io::Error::other("it uses TLS, or doesn't speak the Redis protocol");
+    let closed = || io::Error::new(ErrorKind::UnexpectedEof, CLOSED);
+    let mut line = Vec::new();
+    from.take(MAX_VALUE as u64).read_until(b'\n', &mut line)?;
+    let (kind, rest) = line.split_first().ok_or_else(closed)?;
+    if !b"+:-$*".contains(kind) || depth > MAX_DEPTH {
+        return Err(invalid());
+    }
+    let text = String::from_utf8_lossy(rest.strip_suffix(b"\r\n").ok_or_else(closed)?);
+    let length = || text.parse::<u32>().map_err(|_| invalid());
+    Ok(match kind {
+        b'-' => Reply::Error(text.into()),
+        b'+' | b':' => Reply::Bytes(text.as_bytes().into()),
+        _ if text == "-1" => Reply::Null,
+        b'*' => {
+            Reply::Array((0..length()?).map(|_| read(from, depth + 1)).collect::<Result<_, _>>()?)
+        }
+        _ => {
+            let length = length()? as usize;
+            let mut bytes = vec![0; length.min(MAX_VALUE + 1)];
+            from.read_exact(&mut bytes)?;
+            if length > bytes.len() {
+                io::copy(&mut from.take((length - bytes.len()) as u64), &mut io::sink())?;
+            }
+            from.read_exact(&mut [0; 2])?;
+            Reply::Bytes(bytes)
+        }
+    })
+}

@@ -1,0 +1,161 @@
+//! `kvraft import`, from a real Redis, if `redis-server` is installed.
+
+use crate::groups::expect_soon;
+use crate::machine::{Client, KillOnDrop, Machine, program, wait_for};
+use std::io::Write;
+use std::process::{Child, Command, Stdio};
+
+/// The number whose port Redis has.
+const REDIS: u16 = 5;
+
+fn start_redis(more: &[&str]) -> Option<(Machine, KillOnDrop, Client)> {
+    let (machine, mut command) = (Machine::new(), Command::new("redis-server"));
+    command.args(["--bind", "127.0.0.1", "--save", "", "--port", &machine.port(REDIS).to_string()]);
+    let Ok(process) = command.args(more).current_dir(&machine.0).stdout(Stdio::null()).spawn()
+    else {
+        // The harness hides what `eprintln!` writes.
+        std::io::stderr().write_all(b"skipped: there is no redis-server\n").unwrap();
+        return None;
+    };
+    let (process, client) = (KillOnDrop(process), machine.client(REDIS));
+    Some((machine, process, client))
+}
+
+/// Runs commands with semicolons between them.
+fn fill(redis: &mut Client, commands: &str) {
+    for command in commands.split(';') {
+        let answer = redis.ask(command.trim());
+        assert!(!answer.starts_with("ERR"), "{command}: {answer}");
+    }
+}
+
+fn repeat(redis: &mut Client, count: u32, words: &str) {
+    fill(redis, &format!("EVAL \"for i = 1, {count} do redis.call({words}) end\" 0"));
+}
+
+fn import(source: &str, cluster: &str) -> Command {
+    let mut command = program();
+    command.args(["import", source, "--cluster", cluster, "--wait", "5m"]);
+    command.env_remove("REDISCLI_AUTH").stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
+fn expect(import: std::io::Result<Child>, status: i32, parts: &[&str]) {
+    let output = import.unwrap().wait_with_output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(status), "{text}");
+    assert!(parts.iter().all(|part| text.contains(part)), "{text}");
+}
+
+fn compare(redis: &mut Client, port: u16, reads: &str) {
+    for read in reads.split(';').map(str::trim) {
+        expect_soon(port, read, &redis.ask(read));
+    }
+}
+
+#[test]
+fn all_types_arrive_and_a_second_import_doubles_nothing() {
+    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    for words in [
+        "'RPUSH', 'l', i",
+        "'HSET', 'h', i, -i",
+        "'SADD', 's', i",
+        "'ZADD', 'z', i / 4, i",
+        "'XADD', 'x', i, 'f', i",
+        "'SET', i, i",
+    ] {
+        repeat(&mut redis, 1_100, words);
+    }
+    fill(
+        &mut redis,
+        r#"SET "\xff\r\n" "\x00" EX 90000; SET "" ""; EXPIRE l 90000; ZADD z -inf low; XDEL x 1100; XGROUP CREATE x g 0;
+        XREADGROUP GROUP g a COUNT 600 STREAMS x >; XACK x g 2; XCLAIM x g b 0 3 IDLE 90000000 RETRYCOUNT 7;
+        XGROUP CREATECONSUMER x g idle; XGROUP CREATE empty g $ MKSTREAM"#,
+    );
+    let mut import = import(&machine.address(REDIS), &machine.address(1));
+    let reads = r#"DBSIZE; MGET "\xff\r\n" "" 7; LRANGE l 0 -1; HLEN h; HMGET h 1 1100; SORT s; ZRANGE z 0 -1 WITHSCORES; TTL x;
+        XRANGE x - +; XINFO GROUPS x; XPENDING x g; XINFO GROUPS empty; XADD x 1100 f 1;
+        EVAL_RO "return redis.call('XPENDING', 'x', 'g', 'IDLE', 80000000, '-', '+', 1)[1][4]" 0;
+        EVAL_RO "return {redis.call('TTL', 'l') > 80000, redis.call('TTL', KEYS[1]) > 80000}" 1 "\xff\r\n""#;
+    expect(import.spawn(), 0, &["keys copied: 1108\n"]);
+    compare(&mut redis, machine.port(1), reads);
+    fill(&mut redis, "LPOP l; SET 7 new");
+    expect(import.spawn(), 3, &["keys copied: 0\n", "overwrites them): 1108\n"]);
+    expect_soon(machine.port(1), "GET 7", "7");
+    expect(import.arg("--replace").spawn(), 0, &["keys copied: 1108\n"]);
+    compare(&mut redis, machine.port(1), reads);
+}
+
+#[test]
+fn it_names_what_it_leaves_out() {
+    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    repeat(&mut redis, 3_000, "'RPUSH', 'list', string.rep('x', i == 3000 and 9e6 or 1)");
+    repeat(&mut redis, 1, "'SET', string.rep('k', 70000), 1");
+    fill(
+        &mut redis,
+        "SETRANGE long 9000000 x; XADD x 1 f 1; XGROUP CREATE x g 0; XREADGROUP GROUP g a STREAMS x >; XDEL x 1; SELECT 2; SET a 1",
+    );
+    let parts = ["\"list\"", "\"long\"", "kkk\"…", "\"x g 1-0\"", "database 2"];
+    expect(import(&machine.address(REDIS), &machine.address(1)).spawn(), 3, &parts);
+    expect_soon(machine.port(1), "KEYS *", "x");
+}
+
+#[test]
+fn a_user_that_can_only_read_copies_strings_into_groups() {
+    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let _servers = machine.two_groups().map(KillOnDrop);
+    let (source, cluster) = (machine.address(REDIS), machine.address(1));
+    expect(import(&cluster, &source).spawn(), 1, &["it is a kvraft server"]);
+    expect(import(&source, &source).spawn(), 1, &["isn't a kvraft server"]);
+    fill(
+        &mut redis,
+        "SELECT 1; MSET a 1 b 2; SADD s 1; ACL SETUSER me on >p@/ ~* +@read +info +select; CONFIG SET requirepass secret",
+    );
+    expect(import(&source, &cluster).spawn(), 1, &["REDISCLI_AUTH"]);
+    let mut first = import(&format!("{source}/0"), &cluster);
+    expect(first.env("REDISCLI_AUTH", "wrong").spawn(), 1, &["WRONGPASS"]);
+    expect(first.env("REDISCLI_AUTH", "secret").spawn(), 0, &["database 1"]);
+    let mut second = import(&format!("redis://me:p%40%2F@{source}/1"), &cluster);
+    expect(second.spawn(), 3, &["keys copied: 2\n", "only strings: 1\n  \"s\""]);
+    compare(&mut redis, machine.port(1), "MGET a b");
+}
+
+#[test]
+fn it_warns_of_a_redis_cluster_and_of_writes() {
+    let Some((machine, _redis, mut redis)) = start_redis(&["--cluster-enabled", "yes"]) else {
+        return;
+    };
+    fill(&mut redis, "CLUSTER ADDSLOTSRANGE 0 16383");
+    assert!(wait_for(300, || redis.ask("SET a 1") == "OK"));
+    let running = import(&machine.address(REDIS), &machine.address(1)).spawn();
+    assert!(wait_for(300, || redis.ask("CLIENT LIST").contains("cmd=info")));
+    fill(&mut redis, "SET a 2");
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    expect(running, 3, &["keys copied: 1\n", "Import each master", "was written to"]);
+}
+
+#[test]
+fn a_full_store_gets_no_part_of_a_key() {
+    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let _server = KillOnDrop(machine.start_alone(1, &["--max-data", "200000"]));
+    repeat(&mut redis, 20_000, "'RPUSH', 'l', i");
+    expect(import(&machine.address(REDIS), &machine.address(1)).spawn(), 1, &["--max-data"]);
+    expect_soon(machine.port(1), "DBSIZE", "0");
+}
+
+#[test]
+fn a_list_arrives_once_although_the_leader_is_killed() {
+    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let mut servers = [1, 2, 3].map(|id| KillOnDrop(machine.start(id, &[])));
+    repeat(&mut redis, 100_000, "'RPUSH', 'l', i");
+    let running = import(&machine.address(REDIS), &machine.peers()).spawn();
+    let mut client = machine.client(1);
+    assert!(wait_for(300, || client.ask("DBSIZE") == "1"));
+    let info = client.ask("INFO raft");
+    let leader = (1..=3).find(|id| info.contains(&format!("leader_id:{id}"))).unwrap_or(1_u16);
+    servers[usize::from(leader) - 1].0.kill().unwrap();
+    expect(running, 0, &["keys copied: 1\n"]);
+    compare(&mut redis, machine.port(leader % 3 + 1), "KEYS *; LLEN l; LINDEX l 77777");
+}
