@@ -68,7 +68,7 @@ pub(crate) struct Spent {
     pub reply_bytes: usize,
     /// Whether it has taken something out, as a worker does.
     pub has_consumed: bool,
-    /// Whether only the limits of the store apply, because the commands could also have gone there directly.
+    /// Whether its effects have no limit of their own: it could also have gone to the store directly, or it undoes a pop.
     pub is_exempt: bool,
 }
 
@@ -132,7 +132,7 @@ impl<'a> Db<'a> {
             _ => 0,
         };
         self.spent.reply_bytes += bytes;
-        self.work(bytes)?;
+        self.work(if command.is_for_all_keys() { WORK_PER_LOOK } else { bytes })?;
         if self.spent.reply_bytes > MAX_COMMAND { Err(Limit::REPLY) } else { Ok(response) }
     }
 
@@ -194,7 +194,7 @@ impl<'a> Db<'a> {
     }
 
     pub(crate) fn has_time(&self) -> bool {
-        self.host.clock() < self.spent.deadline || self.spent.is_exempt
+        self.host.clock() < self.spent.deadline
     }
 
     pub(crate) fn now_ms(&self) -> i64 {
@@ -250,6 +250,12 @@ impl<'a> Db<'a> {
         self.add(Effect::Splice { key: key.clone(), kind, at: old.start, remove: old.len(), rows })
     }
 
+    /// Removes rows as a worker does. A producer that trims a log must not use the room that a full store keeps for workers.
+    pub(crate) fn consume(&mut self, key: &Bytes, kind: u8, old: Range<usize>) -> Done {
+        self.spent.has_consumed |= !old.is_empty();
+        self.splice(key, kind, old, Vec::new())
+    }
+
     pub(crate) fn delete(&mut self, key: &Bytes) -> Done {
         if self.draft.get(key).is_some() {
             self.add(Effect::Delete { key: key.clone() })
@@ -266,11 +272,11 @@ impl<'a> Db<'a> {
             Effect::Write { .. } => (1, effect.size().max(self.draft.size().saturating_sub(size))),
             _ => (1, effect.size()),
         };
-        self.spent.has_consumed |= matches!(effect, Effect::Splice { rows, .. } if rows.is_empty());
         self.spent.changes += changes;
         self.spent.effect_bytes += bytes;
         match &self.spent {
-            spent if spent.changes > MAX_CHANGES && !spent.is_exempt => Err(Limit::CHANGES),
+            spent if spent.is_exempt => self.work(bytes),
+            spent if spent.changes > MAX_CHANGES => Err(Limit::CHANGES),
             spent if spent.effect_bytes > MAX_EFFECTS => Err(Limit::EFFECTS),
             // The draft may have copied a long string.
             _ => self.work(if matches!(effect, Effect::Write { .. }) {

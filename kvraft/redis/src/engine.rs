@@ -173,8 +173,10 @@ impl Runner<'_> {
     fn unit(&mut self, unit: &[Command], responses: &mut Vec<Response>) -> Result<(), Response> {
         let (effects, size, has_call) =
             (self.db.draft.effects().len(), self.db.draft.size(), unit[0].has_call());
-        self.db.begin(self.now + MAX_TIME);
-        self.db.spent.is_exempt = !has_call;
+        let is_exempt =
+            !has_call || matches!(unit, [Command::Call(Call { mode: Mode::PutBack, .. })]);
+        self.db.begin(self.now + if is_exempt { 3 * MAX_TIME } else { MAX_TIME });
+        self.db.spent.is_exempt = is_exempt;
         let run = || unit.iter().try_for_each(|it| self.db.run(it).map(|it| responses.push(it)));
         let error = |text: &str| {
             Err(if has_call {
@@ -218,7 +220,7 @@ impl Runner<'_> {
         // A copy of a collection can be far larger than its effect.
         let excess = match (before < self.max_data, spent.has_consumed) {
             (true, _) => MAX_EFFECTS,
-            (false, true) => self.max_data / 20,
+            (false, true) => MAX_EFFECTS + self.max_data / 20,
             (false, false) => 0,
         };
         if grows && draft.size() > self.max_data.saturating_add(excess) {

@@ -148,7 +148,7 @@ pub fn remove(db: &mut Db<'_>, key: &Bytes, of: Type, names: &[Bytes]) -> Done<u
         db.work(name.len())?;
         let old = slot(fields.find(&row(name, b"")));
         removed += old.len();
-        db.splice(key, fields.kind(), old, Vec::new())?;
+        db.consume(key, fields.kind(), old)?;
     }
     Ok(removed)
 }

@@ -79,7 +79,7 @@ fn take(db: &mut Db<'_>, key: &Bytes, out: &mut Out, is_right: bool, count: Opti
     }
     if count.is_some() { out.array(taken.len()) } else { out }
         .each(directed(rows.range(taken.clone()), is_right))?;
-    db.splice(key, KIND, taken, Vec::new())
+    db.consume(key, KIND, taken)
 }
 
 fn pop(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, is_right: bool) -> Done {
@@ -200,8 +200,7 @@ fn remove(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
         ensure(runs.len() <= MAX_CHANGES, Limit::CHANGES)?;
     }
     out.count(runs.iter().map(Range::len).sum())?;
-    directed(runs.into_iter(), count >= 0)
-        .try_for_each(|run| db.splice(&words[1], KIND, run, Vec::new()))
+    directed(runs.into_iter(), count >= 0).try_for_each(|run| db.consume(&words[1], KIND, run))
 }
 
 fn position(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {

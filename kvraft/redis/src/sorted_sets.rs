@@ -202,7 +202,7 @@ fn remove_ranks(db: &mut Db<'_>, key: &Bytes, ranks: Range<usize>) -> Done {
     let set = Scores::of(db, key)?;
     let len = set.len();
     if ranks.len() == len {
-        return db.splice(key, KIND, 0..2 * len, Vec::new());
+        return db.consume(key, KIND, 0..2 * len);
     }
     ensure(ranks.len() < MAX_CHANGES, Limit::CHANGES)?;
     let mut places = Vec::with_capacity(ranks.len());
@@ -211,7 +211,7 @@ fn remove_ranks(db: &mut Db<'_>, key: &Bytes, ranks: Range<usize>) -> Done {
         places.extend(set.0.find(&fields::row(member, b"")));
     }
     places.sort_unstable();
-    db.splice(key, KIND, len + ranks.start..len + ranks.end, Vec::new())?;
+    db.consume(key, KIND, len + ranks.start..len + ranks.end)?;
     let mut runs = places.chunk_by(|a, b| a + 1 == *b).rev();
     runs.try_for_each(|run| db.splice(key, KIND, run[0]..run[0] + run.len(), Vec::new()))
 }

@@ -6,7 +6,7 @@ mod info;
 mod layout;
 mod reading;
 
-pub use reading::fix_start;
+pub use reading::{fix_start, has_got_all};
 
 use crate::db::{Db, directed, part_of};
 use crate::reply::{Done, Error, Out, ensure};

@@ -21,6 +21,8 @@ pub struct Wait {
     pub keys: Vec<Bytes>,
     /// `None` if it waits for ever.
     pub timeout: Option<Duration>,
+    /// The consumer group in which it reads.
+    pub group: Option<Bytes>,
     pub(crate) of: Type,
     /// The command that undoes it.
     pub(crate) put_back: Option<&'static str>,
@@ -50,7 +52,13 @@ impl Wait {
         of: Type,
         put_back: Option<&'static str>,
     ) -> Option<Self> {
-        Some(Self { keys: keys.to_vec(), timeout: timeout(seconds).ok()?, of, put_back })
+        Some(Self {
+            keys: keys.to_vec(),
+            timeout: timeout(seconds).ok()?,
+            group: None,
+            of,
+            put_back,
+        })
     }
 
     /// Returns whether the command takes elements out of the store.
@@ -92,8 +100,11 @@ impl<'a> Forecast<'a> {
     }
 
     /// Returns whether a change of this key can end a wait. A reader in a group also learns that its stream is gone.
-    pub fn may_wake(&self, key: &[u8], wait: &Wait, is_write: bool) -> bool {
-        self.0.type_of(key) == Some(wait.of) || is_write && wait.of == Type::Stream
+    pub fn may_wake(&self, key: &[u8], wait: &Wait) -> bool {
+        match &wait.group {
+            Some(group) => !streams::has_got_all(&self.0, key, group),
+            None => self.0.type_of(key) == Some(wait.of),
+        }
     }
 
     /// Runs a command, and returns whether its reply isn't null.

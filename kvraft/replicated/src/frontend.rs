@@ -206,7 +206,7 @@ impl<C, D> GatewayFrontend<C, D> {
             *started = Some(cx.now);
             self.dispatch.start(server, cx, session, command, connection.once());
         }
-        if !connection.output().is_empty() || connection.is_closing() {
+        if !connection.output().is_empty() || connection.is_closing() || connection.is_yielding() {
             self.with_output.push(client);
         }
     }

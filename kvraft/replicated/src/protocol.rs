@@ -73,6 +73,12 @@ pub trait Protocol<S: Service> {
     #[doc(hidden)]
     fn set_number(&mut self, _number: usize) {}
 
+    /// Returns whether requests are left only because other clients must have their turn. It wants no input then.
+    #[doc(hidden)]
+    fn is_yielding(&self) -> bool {
+        false
+    }
+
     /// Learns that the client will send nothing more.
     #[doc(hidden)]
     fn end_input(&mut self) {}

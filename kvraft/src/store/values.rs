@@ -47,6 +47,9 @@ const MAX_GAPS: usize = 16;
 /// A tick frees rows of at least this size.
 const ROWS_FREED_BY_TICK: usize = 4 << 20;
 
+/// How many ticks can be due for rows. Each `RENAME` asks for some, although it frees nothing.
+const MAX_TICKS_FOR_ROWS: usize = 1_000;
+
 /// Keys and their values, within the [limits](super#limits) of a store. A sharded store has
 /// separate [`Values`] for each shard.
 ///
@@ -330,7 +333,9 @@ impl Table for Values {
         if had_rows {
             self.collections -= 1;
             let freed = before.unwrap_or(0).saturating_sub(after.unwrap_or(0));
-            self.missing_ticks = self.missing_ticks.saturating_add(freed / ROWS_FREED_BY_TICK);
+            self.missing_ticks += MAX_TICKS_FOR_ROWS
+                .saturating_sub(self.missing_ticks)
+                .min(freed / ROWS_FREED_BY_TICK);
         }
         match (entry, new) {
             (Entry::Occupied(it), Some(new)) => *it.into_mut() = new,

@@ -68,6 +68,7 @@ impl Node {
         let Options { me, servers, names, folder, journal, listen: address, .. } = &options;
         let has_list = Identity::read(folder).is_some_and(|it| it.standing.has_list);
         if usize::from(*me) >= servers.len() && !has_list {
+            Identity::check(folder)?;
             return Err(format!("there is no server {}", me + 1).into());
         }
         // With a fixed seed, a restarted node could use the same random ids again, and its writes

@@ -2,7 +2,8 @@
 
 use super::id::Id;
 use super::layout::{
-    CONSUMERS, Consumer, DELIVERIES, Delivery, GROUPS, Group, HEADER, Header, OWNED, Stream, path,
+    CONSUMERS, Consumer, DELIVERIES, Delivery, GROUPS, Group, HEADER, Header, OWNED, Portion,
+    Stream, path,
 };
 use super::{bad_subcommand, parse_ids, write_help};
 use crate::db::{Db, MAX_CHANGES};
@@ -275,11 +276,14 @@ pub fn claim_idle(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let deliveries = path(DELIVERIES, &[&words[2]]);
     let first_from =
         |db: &Db<'_>, id| Stream::of(db, &words[1]).ok()?.ids(&deliveries, id, Id::MAX).next();
-    let mut next = first_from(db, start);
+    let (mut next, mut portion) = (first_from(db, start), Portion::default());
     for _ in 0..10 * count {
         let Some(id) = next.filter(|_| claim.claimed.len() + claim.deleted.len() < count) else {
             break;
         };
+        if !portion.takes(Stream::of(db, &words[1])?.entry(id)) {
+            break;
+        }
         claim.take(db, id)?;
         next = id.plus(1).and_then(|id| first_from(db, id));
     }

@@ -12,6 +12,7 @@
 use super::id::Id;
 use crate::db::{Db, Type, find_sorted, slot};
 use crate::reply::{Done, Out};
+use kvraft::store::MAX_COMMAND;
 use kvraft::store::calls::Rows;
 use labgob::Bytes;
 use serde::de::DeserializeOwned;
@@ -94,7 +95,7 @@ impl Path {
     pub fn remove(&self, db: &mut Db<'_>, key: &Bytes) -> Done<usize> {
         db.work(self.0.len())?;
         let old = Stream::of(db, key)?.places(self);
-        db.splice(key, KIND, old.clone(), Vec::new()).map(|()| old.len())
+        db.consume(key, KIND, old.clone()).map(|()| old.len())
     }
 }
 
@@ -211,6 +212,22 @@ impl<'a> Stream<'a> {
         }
         let first = first.filter(|first| max_deleted < *first && id <= *first)?;
         Some(added - self.len() as i64 + i64::from(id == first))
+    }
+}
+
+/// Decides how many entries a reader gets. If their reply were too long, it would never get past them.
+#[derive(Default)]
+pub struct Portion(usize);
+
+impl Portion {
+    /// Returns whether another entry fits. The first one always does.
+    pub fn takes(&mut self, row: Option<&[u8]>) -> bool {
+        // In RESP, each word is longer by its frame, and an id counts as four.
+        const FRAME: usize = 12;
+        let words = |row: &[u8]| labgob::decode_prefix::<usize>(&row[17..]).map_or(0, |it| it.0);
+        let is_first = self.0 == 0;
+        self.0 += 4 * FRAME + row.map_or(0, |row| row.len() + FRAME * words(row));
+        is_first || self.0 < MAX_COMMAND - MAX_COMMAND / 8
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::groups::{Reader, no_group};
 use super::id::Id;
-use super::layout::{GROUPS, OWNED, Stream, path};
+use super::layout::{GROUPS, OWNED, Portion, Stream, path};
 use crate::db::{Db, MAX_CHANGES, Type, part_of};
 use crate::reply::{Done, Out, ensure};
 use crate::waiting::{Wait, timeout_ms};
@@ -90,8 +90,22 @@ impl<'a> Query<'a> {
 }
 
 pub fn wait(words: &[Bytes]) -> Option<Wait> {
-    let Query { keys, timeout, .. } = Query::parse(words).ok().filter(|it| it.blocks)?;
-    Some(Wait { keys: keys.to_vec(), timeout, of: Type::Stream, put_back: None })
+    let Query { keys, timeout, reader, .. } = Query::parse(words).ok().filter(|it| it.blocks)?;
+    Some(Wait {
+        keys: keys.to_vec(),
+        timeout,
+        group: reader.map(|it| it[0].clone()),
+        of: Type::Stream,
+        put_back: None,
+    })
+}
+
+/// Returns whether a group exists, and has got all entries.
+pub fn has_got_all(db: &Db<'_>, key: &[u8], group: &[u8]) -> bool {
+    let Ok(stream) = Stream::of(db, key) else { return false };
+    stream
+        .group(group)
+        .is_some_and(|it| Some(it.last) >= stream.id_at(stream.len().saturating_sub(1)))
 }
 
 /// Replaces each `$` of `XREAD` with the last id of its stream.
@@ -105,8 +119,10 @@ pub fn fix_start(db: &Db<'_>, words: &mut [Bytes]) {
     }
 }
 
-fn entries_after(stream: Stream<'_>, id: Id, count: usize) -> Range<usize> {
-    part_of(id.plus(1).map_or(0..0, |first| stream.entries(first, Id::MAX)), 0, count, false)
+fn entries_after(stream: Stream<'_>, id: Id, count: usize, portion: &mut Portion) -> Range<usize> {
+    let all = id.plus(1).map_or(0..0, |first| stream.entries(first, Id::MAX));
+    let taken = stream.0.range(all.clone()).take(count).take_while(|row| portion.takes(Some(row)));
+    part_of(all, 0, taken.count(), false)
 }
 
 /// Begins the part of the reply for one stream.
@@ -124,6 +140,7 @@ pub fn read(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
         .map(|(key, id)| query.start(db, key, id))
         .collect::<Done<_>>()?;
     let (mut body, mut streams) = (Out(Writer { output: Vec::new(), is_resp3: out.0.is_resp3 }), 0);
+    let portion = &mut Portion::default();
     for (key, start) in query.keys.iter().zip(starts) {
         let written = body.0.output.len();
         if let Some([group, consumer]) = query.reader {
@@ -132,12 +149,14 @@ pub fn read(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
                 query.count.min(MAX_DELIVERED.div_ceil(query.keys.len())),
             );
             match start {
-                Some(after) => read_again(db, reader, after, count, begin(&mut body, key)?)?,
-                None => read_new(db, reader, query.is_acknowledged, count, &mut body)?,
+                Some(after) => {
+                    read_again(db, reader, after, count, portion, begin(&mut body, key)?)?
+                }
+                None => read_new(db, reader, query.is_acknowledged, count, portion, &mut body)?,
             }
         } else {
             let stream = Stream::of(db, key)?;
-            let places = entries_after(stream, start.unwrap_or_default(), query.count);
+            let places = entries_after(stream, start.unwrap_or_default(), query.count, portion);
             if !places.is_empty() {
                 begin(&mut body, key)?.entries(stream.0.range(places))?;
             }
@@ -159,11 +178,12 @@ fn read_new(
     reader: Reader<'_>,
     is_acknowledged: bool,
     count: usize,
+    portion: &mut Portion,
     out: &mut Out,
 ) -> Done {
     let stream = Stream::of(db, reader.key)?;
     let mut group = reader.group(db)?;
-    let places = entries_after(stream, group.last, count);
+    let places = entries_after(stream, group.last, count, portion);
     if places.is_empty() {
         return reader.touch(db, false);
     }
@@ -184,13 +204,18 @@ fn read_new(
 }
 
 /// Writes the entries that a consumer has got, but hasn't acknowledged.
-fn read_again(db: &mut Db<'_>, reader: Reader<'_>, after: Id, count: usize, out: &mut Out) -> Done {
-    let owned = Stream::of(db, reader.key)?.ids(
-        &path(OWNED, &[reader.group, reader.consumer]),
-        after,
-        Id::MAX,
-    );
-    let ids: Vec<Id> = owned.filter(|id| *id > after).take(count).collect();
+fn read_again(
+    db: &mut Db<'_>,
+    reader: Reader<'_>,
+    after: Id,
+    count: usize,
+    portion: &mut Portion,
+    out: &mut Out,
+) -> Done {
+    let stream = Stream::of(db, reader.key)?;
+    let owned = stream.ids(&path(OWNED, &[reader.group, reader.consumer]), after, Id::MAX);
+    let owned = owned.filter(|id| *id > after).take(count);
+    let ids: Vec<Id> = owned.take_while(|id| portion.takes(stream.entry(*id))).collect();
     out.array(ids.len());
     for id in ids {
         let stream = Stream::of(db, reader.key)?;

@@ -46,6 +46,9 @@ pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
     let mut after_star = None;
     loop {
         if let [b'*', rest @ ..] = pattern {
+            if rest.is_empty() {
+                return true;
+            }
             pattern = rest;
             after_star = Some((pattern, text));
             continue;

@@ -71,6 +71,8 @@ pub struct Connection {
     /// `None` until the client waits or subscribes.
     mailbox: Option<Address>,
     has_input_ended: bool,
+    /// See [`Shared::must_yield`].
+    is_yielding: bool,
     /// Whether the client may have created a collection, even if this server doesn't know of one yet.
     pub(crate) has_written_call: bool,
     /// How much this client adds to the input of all clients.
@@ -95,6 +97,7 @@ impl Connection {
             number: 0,
             mailbox: None,
             has_input_ended: false,
+            is_yielding: false,
             has_written_call: false,
             input: 0,
         }
@@ -119,7 +122,7 @@ impl Connection {
     }
 
     fn accepts_commands(&self) -> bool {
-        !self.is_closing && self.writer.output.len() < MAX_OUTPUT
+        !self.is_closing && !self.is_yielding && self.writer.output.len() < MAX_OUTPUT
     }
 
     /// Refuses a command. Returns `false` if that must wait until the batch is answered.

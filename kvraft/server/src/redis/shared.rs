@@ -42,6 +42,8 @@ pub struct Shared {
     pub(crate) cursors: RefCell<Cursors>,
     pub(crate) scripts: RefCell<Scripts>,
     pub(crate) types: Types,
+    /// Whether the latest command took so long to read that its client must let others have their turn.
+    pub(crate) must_yield: Cell<bool>,
     last_id: Cell<usize>,
     /// The last id that `new_client` returned.
     last_client: Cell<u64>,
@@ -66,6 +68,7 @@ impl Shared {
             clients: RefCell::default(),
             scripts: RefCell::default(),
             types: Types::default(),
+            must_yield: Cell::new(false),
             last_id: Cell::new(0),
             last_client: Cell::new(random),
             input: Cell::new(0),

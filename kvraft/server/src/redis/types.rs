@@ -22,12 +22,14 @@ mod watchdog;
 pub(crate) use driver::Driver;
 
 use super::mailbox::Address;
+use super::shared::Shared;
 use hub::Hub;
 use kvraft::store::calls::{Call, Mode};
 use kvraft::store::{Command, Store};
 use kvraft_redis::Engine;
 use labgob::Bytes;
 use std::cell::{Cell, OnceCell, RefCell};
+use std::time::Duration;
 use watchdog::Watchdog;
 
 /// What the connections of a server share with its [`Driver`].
@@ -38,6 +40,8 @@ pub(crate) struct Types {
     engine: RefCell<Engine>,
     hub: RefCell<Hub>,
     clock: host::Clock,
+    /// How long [slow work](timed) has taken since the runtime last took the output.
+    spent: Cell<Duration>,
     watchdog: OnceCell<Watchdog>,
 }
 
@@ -63,4 +67,14 @@ impl Types {
 
 fn call(words: Vec<Bytes>, mode: Mode) -> Command {
     Command::Call(Call { words, mode, is_resp3: false, has_script: false })
+}
+
+/// Does work that can be slow, while a command is read. No heartbeats leave meanwhile, so a pipeline must not repeat it at once.
+fn timed<T>(shared: &Shared, work: impl FnOnce() -> T) -> T {
+    const LIMIT: Duration = Duration::from_millis(20);
+    let Types { clock, spent, .. } = &shared.types;
+    let (began, result) = (clock.now(), work());
+    spent.update(|it| it + clock.now().saturating_sub(began));
+    shared.must_yield.set(spent.get() > LIMIT);
+    result
 }

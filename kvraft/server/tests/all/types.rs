@@ -64,7 +64,9 @@ fn waiters_and_subscribers_are_served_through_any_server() {
         assert!(none.answer().starts_with("NOGROUP"));
 
         first.check("SUBSCRIBE c => subscribe c 1\nPSUBSCRIBE c* => psubscribe c* 2\nPING 1 => pong 1\nGET a => …only (P|S)SUBSCRIBE");
-        first.check("PSUBSCRIBE __keyspace@0__:* => …no keyspace notifications");
+        first.check(
+            "SUBSCRIBE __keyspace@0__:a => …no keyspace\nPSUBSCRIBE __key*__:* => …no keyspace",
+        );
         assert!(wait_for(60, || other.ask("PUBSUB NUMSUB c d") == "c 1 d 0"));
         second.check("PUBLISH c hi => 2\nSPUBLISH c no => 0");
         assert_eq!([first.answer(), first.answer()], ["message c hi", "pmessage c* c hi"]);
@@ -199,5 +201,55 @@ fn a_scan_returns_each_member_that_stays() {
     let before: usize = client.ask("SCARD s").parse().unwrap();
     let popped = client.ask("SPOP s 500");
     client.check(&format!("SCARD s => {}\nSADD s {popped} => 500", before - 500));
+    stop(server);
+}
+
+#[test]
+fn readers_get_through_a_long_backlog_in_a_full_store() {
+    let (machine, _, server) = start_new(&["--max-data", "1MB"]);
+    let mut client = machine.client(1);
+    client.check("XGROUP CREATE x g 0 MKSTREAM => OK\nRPUSH l a b => 2\nXADD log 1 a b => 1-0");
+    client.check("SETRANGE s 900000 a => 900001");
+    let fill = "EVAL \"local s = redis.call('get', 's') for i = 1, 20 do redis.call('xadd', 'x', i, 'a', s) end\" 0";
+    assert!((0..10).any(|_| client.ask(fill) == "nil"));
+    client.check("XADD log MAXLEN 1 2 a longer => …OOM\nLMOVE l m LEFT LEFT => a");
+    client.check(
+        "XREADGROUP GROUP g c STREAMS x > => …x 1-0\nXREADGROUP GROUP g c STREAMS x > => … 20-0",
+    );
+    client.check("XREAD STREAMS x 0 => …x 1-0\nXREADGROUP GROUP g c STREAMS x 0 => …x 1-0\nXAUTOCLAIM x g d 0 0 => … 1-0");
+    stop(server);
+}
+
+#[test]
+fn idle_readers_in_a_group_write_nothing() {
+    let (machine, _, server) = start_new(&[]);
+    let (mut client, keys) =
+        (machine.client(1), (0..30).map(|it| it.to_string()).collect::<Vec<_>>());
+    for key in &keys {
+        client.check(&format!("XGROUP CREATE {key} g 0 MKSTREAM => OK"));
+    }
+    let read =
+        format!("XREADGROUP GROUP g c BLOCK 0 STREAMS {}{}", keys.join(" "), " >".repeat(30));
+    let mut readers = [(); 100].map(|()| machine.client(1));
+    for reader in &mut readers {
+        reader.send(&read);
+    }
+    assert!(wait_for(120, || client.info_line("blocked_clients") == "100"));
+    let before = client.info_line("applied_index");
+    assert!(!wait_for(3, || client.info_line("applied_index") != before));
+    stop(server);
+}
+
+#[test]
+fn slow_scripts_are_compiled_in_several_turns_and_all_answered() {
+    let (machine, _, server) = start_new(&[]);
+    let mut client = machine.client(1);
+    let load = |end| format!("SCRIPT LOAD \"return {}{end}\"", "a or ".repeat(3_000));
+    client.send(&["1", "", "", "2", ""].map(load).join("\r\n"));
+    client.0.get_ref().shutdown(std::net::Shutdown::Write).unwrap();
+    assert_eq!(
+        [(); 5].map(|()| client.answer().starts_with("ERR")),
+        [false, true, true, false, true]
+    );
     stop(server);
 }

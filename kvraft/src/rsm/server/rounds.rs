@@ -220,6 +220,7 @@ impl<S: Service, R: Consensus> Server<Once<S>, R> {
             let Some((_, read)) = self.rounds.reads.pop_front() else { break };
             Self::answer_kept(cx, &read, Answer::Done(Ok(reply)));
         }
+        self.rounds.reads.retain(|it| cx.now <= it.1.since + MAX_WAIT);
         if self.may_run_writes() {
             let mut writes = mem::take(&mut self.rounds.writes);
             self.propose_results(cx, &mut writes, results.writes);

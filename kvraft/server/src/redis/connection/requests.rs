@@ -59,6 +59,7 @@ impl Connection {
                 return;
             }
             parser.consume();
+            self.is_yielding = self.shared.must_yield.take();
             if is_behind && self.writer.output.len() > written {
                 let output = self.writer.output.split_off(written);
                 self.batch.add_known(Writer { output, ..self.writer }, &self.shared);
@@ -330,6 +331,10 @@ impl Protocol<Store> for Connection {
         self.number = number;
     }
 
+    fn is_yielding(&self) -> bool {
+        self.is_yielding
+    }
+
     fn end_input(&mut self) {
         self.has_input_ended = true;
         self.stop_waiting();
@@ -344,14 +349,16 @@ impl Protocol<Store> for Connection {
 
     fn wants_input(&self) -> bool {
         let is_crowded = self.shared.max_command() < MAX_COMMAND;
-        let has_enough = self.batch.is_waiting() && is_crowded
-            || self.parser.unread() >= MAX_INPUT
-                && (self.batch.is_waiting() || self.awaited_mail() > 0);
+        // Only by reading on does the server notice that a waiting client has left.
+        let has_enough = self.batch.is_waiting()
+            && (is_crowded || self.parser.unread() >= MAX_INPUT)
+            || self.parser.unread() >= self.shared.max_command() && self.awaited_mail() > 0;
         !has_enough && self.accepts_commands()
     }
 
     fn next_command(&mut self, node: &dyn NodeInfo) -> Option<Command> {
         self.take_mail();
+        self.is_yielding = false;
         while !self.batch.is_waiting() && self.accepts_commands() {
             if !self.batch.has_begun {
                 // The parser is moved out meanwhile, because the arguments of a command borrow its bytes.

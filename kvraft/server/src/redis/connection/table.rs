@@ -337,7 +337,8 @@ impl Connection {
                 new.name
             ));
         }
-        self.has_written_call |= matches!(new.action, Action::Ask(Ask { is_write: true, .. }));
+        self.has_written_call |= self.is_authenticated
+            && matches!(new.action(arguments), Ok(Action::Ask(Ask { is_write: true, .. })));
         Ok(new)
     }
 

@@ -152,6 +152,7 @@ impl Driver {
     /// Notes that the runtime has taken the output of all clients.
     pub fn on_output(&mut self) {
         self.shared.types.hub.borrow_mut().delivered = 0;
+        self.shared.types.spent.take();
     }
 
     /// Lets no waiter take another element.

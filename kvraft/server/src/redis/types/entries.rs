@@ -1,6 +1,6 @@
 //! The entries that collections, scripts and messages add to the table of commands.
 
-use super::{Types, call};
+use super::{Types, call, timed};
 use crate::redis::answer::Answer;
 use crate::redis::commands::arguments::{Built, wrong_arity};
 use crate::redis::commands::keys::{self, Scan};
@@ -113,12 +113,14 @@ fn plain(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
 
 fn publish(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>, space: u8) -> Built {
     plain(arguments, shared, to)?;
-    Ok(Answer::Published(shared.types.hub.borrow().subscribers.count(space, &arguments[1])))
+    Ok(Answer::Published(timed(shared, || {
+        shared.types.hub.borrow().subscribers.count(space, &arguments[1])
+    })))
 }
 
 fn by_text(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
     key_count(arguments)?;
-    shared.types.engine.borrow_mut().learn(&arguments[1].into())?;
+    timed(shared, || shared.types.engine.borrow_mut().learn(&arguments[1].into()))?;
     plain(arguments, shared, to)
 }
 
@@ -142,7 +144,7 @@ fn script(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> B
     match (&*name.to_ascii_lowercase(), arguments.len()) {
         ("load", 3) => {
             let Ok((name, _)) = locks.learn(&arguments[2]) else {
-                engine.learn(&arguments[2].into())?;
+                timed(shared, || engine.learn(&arguments[2].into()))?;
                 return plain(arguments, shared, to);
             };
             writer.bulk(name.as_bytes());

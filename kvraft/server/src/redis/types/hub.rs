@@ -9,7 +9,7 @@
 use super::call;
 use super::errands::{Errands, Purpose};
 use super::host::Host;
-use super::subscribers::{Receiver, Subscribers, write_message};
+use super::subscribers::{AFTER_STAR, Receiver, Subscribers, write_message};
 use super::surveys::Surveys;
 use super::waiters::Waiters;
 use crate::Server;
@@ -136,7 +136,19 @@ impl Hub {
                     may_repeat
                 })
             }
-            (purpose, _) => may_repeat && purpose == Purpose::PutBack,
+            (Purpose::Tell, _) => false,
+            (Purpose::PutBack, Ok(Outcome::Done(Response::Value(Some(it)))))
+                if it.starts_with(b":") =>
+            {
+                false
+            }
+            (Purpose::PutBack, _) if may_repeat => true,
+            (Purpose::PutBack, result) => {
+                log::warn!(
+                    "what was popped for a client that has left may be lost, as it can't be put back: {result:?}"
+                );
+                false
+            }
         };
         if repeats {
             self.errands.repeat(server, cx, slot, errand);
@@ -262,7 +274,8 @@ impl Hub {
             if self.receivers.is_empty() {
                 self.surveys.on_message(message, &self.subscribers, &mut self.errands);
                 self.receivers.extend(self.subscribers.receivers(message));
-                self.delivered += self.subscribers.pattern_bytes * message.channel.len();
+                self.delivered +=
+                    self.subscribers.pattern_bytes * (1 + message.channel.len() / AFTER_STAR);
             }
             if let Some((client, pattern)) = self.receivers.pop_front() {
                 self.errands

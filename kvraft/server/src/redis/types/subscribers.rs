@@ -15,8 +15,14 @@ pub const PATTERNS: usize = 2;
 
 const MAX_SUBSCRIPTIONS: usize = 1_000_000;
 
-/// The length of all different patterns. Each message is compared with all of them.
+/// How much a byte after the first star counts. It may be compared with each byte of a channel.
+pub const AFTER_STAR: usize = 16;
+
+/// The [weight] of all different patterns. Each message is compared with all of them.
 const MAX_PATTERN_BYTES: usize = 256 << 10;
+
+/// How the channels of keyspace notifications begin, and the usual pattern for all of them.
+const NOTIFICATIONS: [&[u8]; 3] = [b"__keyspace", b"__keyevent", b"__key*"];
 
 const NO_NOTIFICATIONS: &str =
     "ERR this store sends no keyspace notifications: read the keys from time to time instead";
@@ -86,7 +92,7 @@ impl Subscribers {
                 if adds && mailbox.subscriptions[table].insert(name.clone()) {
                     let clients = self.tables[table].entry(name.clone()).or_default();
                     self.pattern_bytes +=
-                        if table == PATTERNS && clients.is_empty() { name.len() } else { 0 };
+                        if table == PATTERNS && clients.is_empty() { weight(&name) } else { 0 };
                     clients.insert(mailbox.number, client.clone());
                     self.count += 1;
                 } else if !adds && mailbox.subscriptions[table].remove(&name) {
@@ -100,28 +106,23 @@ impl Subscribers {
     fn refusal(&self, table: usize, names: &[Bytes]) -> Option<String> {
         let new_patterns =
             names.iter().filter(|it| table == PATTERNS && !self.tables[table].contains_key(*it));
-        Some(
-            if names
-                .iter()
-                .any(|it| it.starts_with(b"__keyspace@") || it.starts_with(b"__keyevent@"))
-            {
-                NO_NOTIFICATIONS.into()
-            } else if let Some(long) = names.iter().find(|it| it.len() > MAX_CHANNEL) {
-                format!("ERR the name has {} bytes, but the limit is {MAX_CHANNEL}", long.len())
-            } else if self.count + names.len() > MAX_SUBSCRIPTIONS {
-                format!(
-                    "ERR a server can have {MAX_SUBSCRIPTIONS} subscriptions: end some, or use another server"
-                )
-            } else if self.pattern_bytes + new_patterns.map(|it| it.len()).sum::<usize>()
-                > MAX_PATTERN_BYTES
-            {
-                format!(
-                    "ERR the patterns of a server's subscribers can have {MAX_PATTERN_BYTES} bytes: subscribe to channels instead"
-                )
-            } else {
-                return None;
-            },
-        )
+        Some(if names.iter().any(|it| NOTIFICATIONS.iter().any(|start| it.starts_with(start))) {
+            NO_NOTIFICATIONS.into()
+        } else if let Some(long) = names.iter().find(|it| it.len() > MAX_CHANNEL) {
+            format!("ERR the name has {} bytes, but the limit is {MAX_CHANNEL}", long.len())
+        } else if self.count + names.len() > MAX_SUBSCRIPTIONS {
+            format!(
+                "ERR a server can have {MAX_SUBSCRIPTIONS} subscriptions: end some, or use another server"
+            )
+        } else if self.pattern_bytes + new_patterns.map(|it| weight(it)).sum::<usize>()
+            > MAX_PATTERN_BYTES
+        {
+            format!(
+                "ERR the patterns of a server's subscribers can have {MAX_PATTERN_BYTES} bytes, where one after a star counts {AFTER_STAR}: subscribe to channels instead"
+            )
+        } else {
+            return None;
+        })
     }
 
     fn remove(&mut self, table: usize, name: &Bytes, number: usize) {
@@ -130,7 +131,7 @@ impl Subscribers {
         self.count -= 1;
         if clients.is_empty() {
             self.tables[table].remove(name);
-            self.pattern_bytes -= if table == PATTERNS { name.len() } else { 0 };
+            self.pattern_bytes -= if table == PATTERNS { weight(name) } else { 0 };
         }
     }
 
@@ -151,6 +152,11 @@ impl Subscribers {
             errands.disconnect(client);
         }
     }
+}
+
+fn weight(pattern: &[u8]) -> usize {
+    let before = pattern.iter().position(|it| *it == b'*').map_or(pattern.len(), |at| at + 1);
+    before + AFTER_STAR * (pattern.len() - before)
 }
 
 /// Begins something that the client hasn't asked for just now.

@@ -18,7 +18,7 @@ const QUESTIONS: u8 = 2;
 const ANSWERS: u8 = 3;
 
 /// Servers that haven't answered by then don't count.
-const PATIENCE: Duration = Duration::from_millis(500);
+const ANSWER_LIMIT: Duration = Duration::from_millis(500);
 
 /// How many answers a server has under way, at most. After a start, it finds old questions in its log.
 const MAX_ANSWERS: usize = 256;
@@ -128,7 +128,7 @@ impl Surveys {
             if is_over {
                 errands.answer(&survey.client, |writer| survey.write(writer));
             } else if survey.deadline.is_none() {
-                survey.deadline = Some(now + PATIENCE);
+                survey.deadline = Some(now + ANSWER_LIMIT);
                 tell(errands, QUESTIONS, id, labgob::encode(&survey.question));
             }
             !is_over

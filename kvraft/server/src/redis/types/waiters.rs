@@ -66,12 +66,8 @@ impl Waiter {
         errands.add(Purpose::Try(id), Command::Call(self.call.clone()), self.once);
     }
 
-    fn is_woken_by(&self, key: &[u8], forecast: &Forecast<'_>) -> bool {
-        forecast.may_wake(key, &self.wait, !self.call.mode.is_read())
-    }
-
     fn has_chance(&self, forecast: &Forecast<'_>) -> bool {
-        self.wait.keys.iter().any(|key| self.is_woken_by(key, forecast))
+        self.wait.keys.iter().any(|key| forecast.may_wake(key, &self.wait))
     }
 }
 
@@ -163,8 +159,9 @@ impl Waiters {
             for id in mem::take(&mut self.new) {
                 let Some(waiter) = self.all.get_mut(&id) else { continue };
                 waiter.deadline = waiter.wait.timeout.map(|it| now + it);
-                // With `ONCE`, an earlier copy may have a result.
+                // With `ONCE`, an earlier copy may have a result. A group notes that its consumer is alive.
                 if waiter.once.is_some()
+                    || waiter.wait.group.is_some()
                     || !waiter.call.mode.is_read() && waiter.has_chance(forecast)
                 {
                     waiter.begin_try(id, errands);
@@ -201,7 +198,7 @@ impl Waiters {
         for key in mem::take(&mut self.changed) {
             for &id in self.by_key.get(&key).into_iter().flatten() {
                 let waiter = self.all.get_mut(&id).expect("a waiter is in both tables");
-                if !waiter.is_woken_by(&key, forecast) {
+                if !forecast.may_wake(&key, &waiter.wait) {
                     if forecast.is_missing(&key) && !has_gap {
                         break;
                     }
@@ -251,8 +248,14 @@ impl Waiters {
         errands: &mut Errands,
     ) {
         let waiter = self.all.get_mut(&id).expect("a waiter stays during its try");
-        self.changed
-            .extend(waiter.wait.keys.iter().filter(|key| self.by_key.contains_key(*key)).cloned());
+        self.changed.extend(
+            waiter
+                .wait
+                .keys
+                .iter()
+                .filter(|key| !waiter.call.mode.is_read() && self.by_key.contains_key(*key))
+                .cloned(),
+        );
         let is_last = match waiter.once {
             Some(_) => matches!(outcome, Outcome::Done(_)),
             None => waiter.deadline.is_some_and(|deadline| deadline <= now),
