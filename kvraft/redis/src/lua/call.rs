@@ -20,8 +20,8 @@ use super::{
     redis::Exchange,
 };
 
-/// The most values that Lua lets a C function hold.
-pub(super) const MAX_VALUES: usize = 8000;
+/// The most results of a function. `mlua` can hold 8,000 values at a time, and needs some itself.
+pub(super) const MAX_VALUES: usize = 7900;
 
 pub(super) type Outcome<T = ()> = Result<T, Box<Fault>>;
 

@@ -97,7 +97,7 @@ fn unpack(call: &Call) -> Outcome<MultiValue> {
     let list = call.table(1)?;
     let (first, last) = (call.int_or(2, 1)?, call.int_or(3, length(list))?);
     let count = usize::try_from(last - first + 1).unwrap_or(0);
-    if count + call.arguments.len() >= MAX_VALUES {
+    if count > MAX_VALUES {
         return fail("too many results to unpack");
     }
     let mut values = MultiValue::with_capacity(count);

@@ -115,6 +115,7 @@ fn depth_is_limited() {
         ("cmsgpack.unpack(('\\145'):rep(1e5))", "stack overflow"),
         ("cmsgpack.unpack(('\\161a'):rep(1e5))", "stack overflow"),
         ("struct.unpack(('b'):rep(1e5), ('b'):rep(1e5))", "stack overflow"),
+        ("unpack({}, 1, 7901)", "too many results"),
         ("unpack({}, -2^31, 2^31 - 1)", "too many results"),
         ("local t = {} t.map = t return t", "stack limit"),
         ("local function f() f() end f()", "stack overflow"),
