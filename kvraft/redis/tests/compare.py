@@ -103,7 +103,9 @@ class Case:
         if kind < 4:
             return [(["eval", self.random.choice(self.SCRIPTS), "0"], [["eval"]])]
         if kind < 20 and "block" not in words:
-            script = self.random.choice(["return redis.call", "return redis.pcall", "redis.setresp(3) return redis.call"])
+            script = self.random.choice(
+                ["return redis.call", "return redis.pcall", "redis.setresp(3) return redis.call"]
+            )
             return [(["eval_ro" if kind < 6 else "eval", script + "(unpack(ARGV))", "0", *words], [words])]
         if kind < 25 or BLOCKING.match(words[0]) and (kind < 97 or "1.5" in words or "0.001" not in words):
             queued = [words, self.command()]
@@ -144,7 +146,9 @@ def without_times(reply):
         return (kind, b"time") if kind == b":" and len(value) == 13 else reply
     value = [without_times(it) for it in value]
     if kind == b"%" or {b"name", b"length"} & {it[1] for it in value[::2] if it[0] == b"$"}:
-        return kind, {key: it[1] == b"-1" if key in VARYING else it for (_, key), it in zip(value[::2], value[1::2], strict=True)}
+        return kind, {
+            key: it[1] == b"-1" if key in VARYING else it for (_, key), it in zip(value[::2], value[1::2], strict=True)
+        }
     return kind, value
 
 
@@ -199,13 +203,15 @@ def compare(clients, seed, counts):
         client.socket.sendall(b"".join(encode(words) for words, _ in steps))
     for words, meant in steps:
         ours, theirs = (client.reply(words, meant) for client in clients)
-        counts.update(commands=len(meant) * (meant != [["multi"]]), scripts="eval" in words[0], errors=theirs[0] == b"-")
+        counts.update(
+            commands=len(meant) * (meant != [["multi"]]), scripts="eval" in words[0], errors=theirs[0] == b"-"
+        )
         if ours != theirs and not has_failed:
             has_failed = True
             print(f"seed {seed}: {meant if words == ['exec'] else words!s:.400}")
             ours, theirs = str(ours), str(theirs)
             same = next((at for at, (a, b) in enumerate(zip(ours, theirs, strict=False)) if a != b), 0)
-            print(f"  kvraft: {ours[max(same - 100, 0):]:.250}\n  Redis:  {theirs[max(same - 100, 0):]:.250}")
+            print(f"  kvraft: {ours[max(same - 100, 0) :]:.250}\n  Redis:  {theirs[max(same - 100, 0) :]:.250}")
     return has_failed
 
 
@@ -218,7 +224,21 @@ def main():
     parser.add_argument("--port", type=int, default=12101, help="the first of four ports")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
-        redis = [given.redis, "--bind", "127.0.0.1", "--save", "", "--databases", "1", "--hz", "500", "--locale-collate", "C", "--dir", folder]
+        redis = [
+            given.redis,
+            "--bind",
+            "127.0.0.1",
+            "--save",
+            "",
+            "--databases",
+            "1",
+            "--hz",
+            "500",
+            "--locale-collate",
+            "C",
+            "--dir",
+            folder,
+        ]
         for program, port in [([given.kvraft, "--data", folder], given.port), (redis, given.port + 3)]:
             server = subprocess.Popen([*program, "--port", str(port)], stdout=subprocess.DEVNULL)
             stack.callback(stack.enter_context(server).terminate)

@@ -13,7 +13,8 @@ use super::{
     call::{Call, Outcome},
 };
 
-/// The most bytes that a script adds to Lua's heap. Buffers in Rust get as much again.
+/// The most bytes that a script adds to Lua's heap. Buffers in Rust get half as much,
+/// so no string is longer than that.
 pub(super) const MAX_MEMORY: usize = 64 << 20;
 /// The most bytes of the thread's stack. It has 2 MiB, of which the caller needs some.
 const MAX_STACK: usize = 1280 << 10;
@@ -35,6 +36,8 @@ pub(super) struct Limits {
     pub held: Cell<usize>,
     /// Bytes in Rust that only Lua's collector frees, although it doesn't count them.
     pub hidden: Cell<usize>,
+    /// Lines that it has written to the server's log.
+    pub logged: Cell<usize>,
     pub max_heap: Cell<usize>,
     collect_at: Cell<usize>,
     stack_base: Cell<usize>,
@@ -45,6 +48,7 @@ impl Limits {
     /// Begins a run. The `heap` bytes that are in use already don't count.
     pub fn begin(&self, store: Function, heap: usize) {
         self.store.replace(Some(store));
+        self.logged.set(0);
         self.max_heap.set(heap + MAX_MEMORY);
         self.collect_at.set(heap + MAX_MEMORY / 2);
         self.stack_base.set(stack_address());
@@ -110,7 +114,7 @@ impl Call<'_> {
 
     /// Fails unless a buffer may have this many bytes.
     pub fn allow(&self, bytes: usize) -> Outcome {
-        if bytes.saturating_add(self.state.limits.held.get()) > MAX_MEMORY {
+        if bytes.saturating_add(self.state.limits.held.get()) > MAX_MEMORY / 2 {
             return Err(Stop::Memory.into());
         }
         Ok(())

@@ -152,6 +152,7 @@ fn sha1hex(call: &Call) -> Outcome<Value> {
 
 fn log(call: &Call) -> Outcome {
     const MAX_LINE: usize = 1024;
+    const MAX_LINES: usize = 100;
     if call.arguments.len() < 2 {
         return refuse(call, "redis.log() requires two arguments or more.");
     }
@@ -169,6 +170,11 @@ fn log(call: &Call) -> Outcome {
             line.extend(b" ".iter().chain(&*text).take(MAX_LINE - line.len()));
         }
     }
-    log::log!(level, "script:{}", line.escape_ascii());
+    let logged = &call.state.limits.logged;
+    match logged.replace(logged.get() + usize::from(log::log_enabled!(level))) {
+        ..MAX_LINES => log::log!(level, "script:{}", line.escape_ascii()),
+        MAX_LINES => log::log!(level, "script: its lines after the first {MAX_LINES} are left out"),
+        _ => {}
+    }
     Ok(())
 }
