@@ -1,0 +1,46 @@
+// BullMQ's producer and worker for `run`, and its test of speed.
+const { appendFileSync } = require('fs');
+const { createInterface } = require('readline');
+const { setTimeout: sleep } = require('timers/promises');
+const { Queue, Worker } = require('bullmq');
+
+const connection = { host: '127.0.0.1', port: Number(process.env.PORT), retryStrategy: () => 500 };
+const log = (error) => console.error(error.message);
+
+function produce() {
+  const lines = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
+  const addAll = async () => {
+    const queue = new Queue('jobs', { connection }).on('error', log);
+    for await (const number of lines) {
+      while (!(await queue.add('job', { number }, { jobId: `job-${number}` }).catch(log))) await sleep(200);
+      appendFileSync('accepted', `${number}\n`);
+    }
+  };
+  return Promise.all(Array.from({ length: 6 }, addAll));
+}
+
+function work() {
+  const options = { connection, concurrency: 8, maxStalledCount: 100, lockDuration: 5000, stalledInterval: 2000, runRetryDelay: 1000 };
+  new Worker('jobs', async (job) => appendFileSync('done', `${job.data.number}\n`), options).on('error', log);
+}
+
+async function speed() {
+  const [jobs, concurrency] = [Number(process.argv[3]), 64];
+  const queue = new Queue('jobs', { connection });
+  await queue.waitUntilReady();
+  let [added, done] = [0, 0];
+  const start = performance.now();
+  await Promise.all(Array.from({ length: concurrency }, async () => {
+    while (added < jobs) await queue.add('job', { number: added++ });
+  }));
+  const middle = performance.now();
+  await new Promise((resolve, reject) => {
+    new Worker('jobs', async () => {}, { connection, concurrency }).on('error', reject).on('completed', () => ++done === jobs && resolve());
+  });
+  const end = performance.now();
+  const rate = (milliseconds) => Math.round((1000 * jobs) / milliseconds);
+  console.log(`jobs a second: ${rate(middle - start)} added, ${rate(end - middle)} done, ${rate(end - start)} added and done`);
+  process.exit(0);
+}
+
+({ produce, work, speed })[process.argv[2]]();
