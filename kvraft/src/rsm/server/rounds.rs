@@ -147,6 +147,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
     ) -> Option<Index> {
         let (node, Request { client, seq, .. }) = (kept.node, &kept.request);
         match self.propose(cx, &CommandRef::Client(&kept.request)) {
+            // While the request was kept, another client may have got its session. That one must get its reply.
+            Ok(id) if kept.since < cx.now && self.waiting.merge_retry(*client, *seq, node) => {
+                Some(id.index)
+            }
             Ok(id) => {
                 let waiting = WaitingClient { node, client: *client, seq: *seq, read: None };
                 self.waiting.add(WaitsFor::Entry(id), waiting);

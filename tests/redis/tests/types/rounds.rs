@@ -51,6 +51,12 @@ fn ids_of_a_stream_never_fall() {
 }
 
 #[test]
+fn the_write_of_a_client_that_has_left_delays_no_other() {
+    let play = one_round(&[]).between(410, 420, 0, "RPOP {a}q");
+    play.between(430, 600, 0, "EXISTS b").passes(&["EXISTS b -> 0"]);
+}
+
+#[test]
 fn an_empty_pop_is_logged() {
     let play = one_round(&["RPOP {a}q", "ONCE 0-a 1 RPOP {a}q"]);
     play.at(600, 1, "RPUSH {a}q b|ONCE 0-a 1 RPOP {a}q").passes(&[r#"{a}q 0 -1 -> ["b"]"#]);
