@@ -45,6 +45,8 @@ struct Facts<'a> {
     case: &'a Case,
     /// The keys that may ever have had a value.
     keys: BTreeSet<Bytes>,
+    /// The keys of `XREADGROUP`. Even an empty try changes them, because it notes its consumer.
+    consumed: BTreeSet<Bytes>,
     end: SimTime,
     /// When the servers have put back all elements, at the latest.
     settled: Option<SimTime>,
@@ -59,15 +61,16 @@ pub fn check(
     settled: Option<SimTime>,
     end: SimTime,
 ) -> Result<bool, Failure> {
-    let (mut keys, mut has_long_values) = (BTreeSet::new(), false);
+    let (mut keys, mut consumed, mut has_long_values) = (BTreeSet::new(), BTreeSet::new(), false);
     for request in history.iter().flat_map(|it| &it.requests) {
         let words = request.without_once();
         has_long_values |= refusals::is_long(words);
         if let Ok(spec @ Spec { effect: Effect::Stores, .. }) = Spec::find(words) {
+            consumed.extend(spec.keys(words).filter(|_| spec.name == "XREADGROUP").cloned());
             keys.extend(spec.keys(words).filter(|key| key.len() <= MAX_KEY).cloned());
         }
     }
-    let facts = Facts { case, keys, end, settled, has_long_values };
+    let facts = Facts { case, keys, consumed, end, settled, has_long_values };
     let (mut ops, mut copies) = (Vec::new(), Vec::new());
     for (number, conversation) in history.iter().enumerate() {
         connection::read(&facts, number, conversation, &mut ops, &mut copies)?;

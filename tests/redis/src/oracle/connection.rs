@@ -331,7 +331,9 @@ impl<'a> Reader<'a, '_> {
             Fate::Unknown => Action::Commands(marks, steps),
             Fate::Answered(Reply::Null) if !marks.is_empty() => {
                 // The keys of a slot that has moved count as changed.
-                if !self.facts.case.changes.is_empty() {
+                if !self.facts.case.changes.is_empty()
+                    || marks.iter().any(|it| self.facts.consumed.contains(&it.0))
+                {
                     return Ok(());
                 }
                 Action::Prevented(marks)

@@ -1,6 +1,7 @@
 //! Decides whether a refusal is allowed, and what it says about its command.
 
 use super::Facts;
+use crate::case::Limits;
 use crate::history::{Failure, Request};
 use crate::model::{Effect, Keys, MAX_VALUE, Mark, Split, Step, integer, lua};
 use crate::reply::Reply;
@@ -85,9 +86,14 @@ pub(super) fn check_trouble(facts: &Facts<'_>, request: &Request) -> Result<(), 
     let may_forget = facts.case.limits.sessions.is_some();
     // The first write of a level is repeated until all folders are marked. If the store is full by then, the gateway can't
     // tell that no earlier copy was done.
-    let is_refused_copy = facts.case.limits.max_data.is_some()
-        && (request.timeout().is_some()
-            || request.reply().is_some_and(|reply| reply.is_error("UNKNOWN…shows the versions")));
+    let Limits { max_data, log_limit, .. } = facts.case.limits;
+    let is_refused_copy = request.answer.as_ref().is_some_and(|it| {
+        if facts.case.has_types {
+            (max_data.is_some() || log_limit.is_some()) && !it.reply.is_error("LOADING")
+        } else {
+            max_data.is_some() && it.reply.is_error("UNKNOWN…shows the versions")
+        }
+    });
     allow(may_forget || is_refused_copy || !facts.case.is_quiet(), request, "there is no fault")
 }
 

@@ -69,7 +69,11 @@ fn a_pop_with_an_unknown_outcome_is_undone() {
 #[test]
 fn a_client_whose_input_has_ended_takes_nothing() {
     let play = ready(&[]).ending(300, 2, "BLPOP {a}q 0", &json!({"half_close_after_ms": 50}));
-    play.at(400, 0, "RPUSH {a}q a").passes(&[CLOSED, KEPT]);
+    play.at(400, 0, "RPUSH {a}q a").at(500, 0, "SESSION").passes(&[
+        CLOSED,
+        KEPT,
+        r#"SESSION -> "2-"#,
+    ]);
 }
 
 #[test]
