@@ -93,7 +93,8 @@ fn a_pop_with_once_waits_although_its_request_was_repeated() {
 #[test]
 fn a_pop_with_once_gets_what_its_copy_has_taken() {
     let pop = "ONCE 0-a 1 BLPOP {a}q 0";
-    lagging(600).at(200, 0, pop).at(220, 2, pop).at(350, 0, "RPUSH {a}q a").passes(&["!no answer"]);
+    let play = ready(&["300ms cut n0 -> n2", "400ms mend n0 -> n2"]);
+    play.at(200, 0, pop).at(220, 2, pop).at(350, 0, "RPUSH {a}q a").passes(&["!no answer"]);
 }
 
 #[test]
