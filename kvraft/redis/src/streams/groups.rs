@@ -50,7 +50,6 @@ impl<'a> Reader<'a> {
         let seen_ms = db.now_ms();
         let active_ms =
             if is_active { Some(seen_ms) } else { self.get(db)?.and_then(|it| it.active_ms) };
-        db.spent.has_consumed = true;
         path(CONSUMERS, &[self.group, self.consumer]).put(
             db,
             self.key,
@@ -92,6 +91,7 @@ impl<'a> Reader<'a> {
 /// Forgets that an entry was delivered. Returns 1 if it was, and 0 otherwise.
 fn forget(db: &mut Db<'_>, key: &Bytes, group: &[u8], id: Id) -> Done<usize> {
     if let Some(delivery) = Stream::of(db, key)?.delivery(group, id) {
+        db.spent.has_consumed = true;
         path(OWNED, &[group, &delivery.consumer]).with(id).remove(db, key)?;
     }
     path(DELIVERIES, &[group]).with(id).remove(db, key)
@@ -209,6 +209,7 @@ impl<'a> Claim<'a> {
     }
 
     fn finish(&self, db: &mut Db<'_>, out: &mut Out) -> Done {
+        db.spent.has_consumed |= !self.is_forced;
         self.reader.touch(db, !self.claimed.is_empty())?;
         if self.has_only_ids {
             return out.bulks(self.claimed.iter().map(Id::to_string));
@@ -276,7 +277,7 @@ pub fn claim_idle(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let deliveries = path(DELIVERIES, &[&words[2]]);
     let first_from =
         |db: &Db<'_>, id| Stream::of(db, &words[1]).ok()?.ids(&deliveries, id, Id::MAX).next();
-    let (mut next, mut portion) = (first_from(db, start), Portion::default());
+    let (mut next, mut portion) = (first_from(db, start), Portion::among(1));
     for _ in 0..10 * count {
         let Some(id) = next.filter(|_| claim.claimed.len() + claim.deleted.len() < count) else {
             break;

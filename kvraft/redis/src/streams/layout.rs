@@ -95,7 +95,7 @@ impl Path {
     pub fn remove(&self, db: &mut Db<'_>, key: &Bytes) -> Done<usize> {
         db.work(self.0.len())?;
         let old = Stream::of(db, key)?.places(self);
-        db.consume(key, KIND, old.clone()).map(|()| old.len())
+        db.splice(key, KIND, old.clone(), Vec::new()).map(|()| old.len())
     }
 }
 
@@ -216,18 +216,25 @@ impl<'a> Stream<'a> {
 }
 
 /// Decides how many entries a reader gets. If their reply were too long, it would never get past them.
-#[derive(Default)]
-pub struct Portion(usize);
+pub struct Portion {
+    size: usize,
+    limit: usize,
+}
 
 impl Portion {
+    /// Returns the portion of one of this many streams in a reply.
+    pub fn among(streams: usize) -> Self {
+        Self { size: 0, limit: (MAX_COMMAND - MAX_COMMAND / 8) / streams }
+    }
+
     /// Returns whether another entry fits. The first one always does.
     pub fn takes(&mut self, row: Option<&[u8]>) -> bool {
         // In RESP, each word is longer by its frame, and an id counts as four.
         const FRAME: usize = 12;
         let words = |row: &[u8]| labgob::decode_prefix::<usize>(&row[17..]).map_or(0, |it| it.0);
-        let is_first = self.0 == 0;
-        self.0 += 4 * FRAME + row.map_or(0, |row| row.len() + FRAME * words(row));
-        is_first || self.0 < MAX_COMMAND - MAX_COMMAND / 8
+        let is_first = self.size == 0;
+        self.size += 4 * FRAME + row.map_or(0, |row| row.len() + FRAME * words(row));
+        is_first || self.size < self.limit
     }
 }
 

@@ -140,17 +140,17 @@ pub fn read(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
         .map(|(key, id)| query.start(db, key, id))
         .collect::<Done<_>>()?;
     let (mut body, mut streams) = (Out(Writer { output: Vec::new(), is_resp3: out.0.is_resp3 }), 0);
-    let portion = &mut Portion::default();
     for (key, start) in query.keys.iter().zip(starts) {
-        let written = body.0.output.len();
+        let (written, portion) = (body.0.output.len(), &mut Portion::among(query.keys.len()));
         if let Some([group, consumer]) = query.reader {
             let (reader, count) = (
                 Reader { key, group, consumer },
                 query.count.min(MAX_DELIVERED.div_ceil(query.keys.len())),
             );
+            db.spent.has_consumed = true;
             match start {
                 Some(after) => {
-                    read_again(db, reader, after, count, portion, begin(&mut body, key)?)?
+                    read_again(db, reader, after, count, portion, begin(&mut body, key)?)?;
                 }
                 None => read_new(db, reader, query.is_acknowledged, count, portion, &mut body)?,
             }
@@ -166,10 +166,8 @@ pub fn read(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     if streams == 0 {
         return out.null_array();
     }
-    if out.0.is_resp3 { out.map(streams) } else { out.array(streams) }
-        .0
-        .output
-        .append(&mut body.0.output);
+    let out = if out.0.is_resp3 { out.map(streams) } else { out.array(streams) };
+    out.0.output.append(&mut body.0.output);
     Ok(())
 }
 

@@ -9,7 +9,7 @@ mod target;
 mod wire;
 
 use crate::client::DEFAULT_SERVERS;
-use crate::output::Progress;
+use crate::output::{Progress, warn};
 use address::Address;
 use copy::Copier;
 use kvraft_server::access::Access;
@@ -23,7 +23,7 @@ Exit status:
   0  everything is copied
   1  the import has failed, and can be repeated
   2  an option is wrong
-  3  something is left out, or the source was written to meanwhile";
+  3  something is left out, or there is a warning, as of writes to the source";
 
 #[derive(clap::Args)]
 pub struct Import {
@@ -45,7 +45,13 @@ pub struct Import {
 }
 
 pub fn run(import: &Import) -> Result<ExitCode, String> {
-    let source = Source::connect(Address::parse(&import.source)?)?;
+    // An error of clap would repeat the password.
+    let Ok(address) =
+        Address::parse(&import.source).inspect_err(|why| warn(&format!("kvraft: {why}")))
+    else {
+        return Ok(ExitCode::from(2));
+    };
+    let source = Source::connect(address)?;
     let mut copier =
         Copier { source, target: Target::connect(import)?, progress: Progress::default() };
     let result = copier.copy_all();

@@ -216,6 +216,7 @@ fn readers_get_through_a_long_backlog_in_a_full_store() {
     client.check(
         "XREADGROUP GROUP g c STREAMS x > => …x 1-0\nXREADGROUP GROUP g c STREAMS x > => … 20-0",
     );
+    client.check("XREAD STREAMS x log 0 0 => …log 1-0\nXGROUP CREATECONSUMER x g e => …OOM");
     client.check("XREAD STREAMS x 0 => …x 1-0\nXREADGROUP GROUP g c STREAMS x 0 => …x 1-0\nXAUTOCLAIM x g d 0 0 => … 1-0");
     stop(server);
 }

@@ -25,15 +25,17 @@ impl Address {
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
         // For `redis-cli` too, a single word is the password.
         let (user, password) = login.split_once(':').unwrap_or(("", login));
-        if rest.contains('?') {
-            return Err(format!("the source can't have options after '?': {FORMS}"));
+        if rest.contains('?') || login.contains("password=") {
+            return Err(format!("the source can't have options: {FORMS}"));
         }
         let (server, database) = rest.split_once('/').unwrap_or((rest, ""));
         let database = Some(database.trim_end_matches('/')).filter(|it| !it.is_empty());
         let with_port = server.rsplit_once(':').filter(|_| !server.ends_with(']'));
         let (host, port) = with_port.unwrap_or((server, "6379"));
         let invalid = |part| format!("the source has an invalid {part}: {FORMS}");
-        if host.bytes().all(|it| it.is_ascii_digit()) || host.ends_with(':') {
+        let signs: &[u8] = if host.starts_with('[') { b"[]:.%" } else { b".-_" };
+        let is_name = host.bytes().all(|it| it.is_ascii_alphanumeric() || signs.contains(&it));
+        if !is_name || host.bytes().all(|it| it.is_ascii_digit()) {
             return Err(invalid("host"));
         }
         Ok(Self {
@@ -74,9 +76,17 @@ mod tests {
             let (user, password) = (user.escape_ascii(), password.escape_ascii());
             assert_eq!(format!("{server} {user} {password} {database:?}"), expected);
         }
-        for text in
-            ["", "6379", "me:secret", "host/x", "host?db=1", "rediss://secret@host", "unix:///a"]
-        {
+        for text in [
+            "",
+            "6379",
+            "me:secret",
+            "host/x",
+            "host?db=1",
+            "rediss://secret@host",
+            "unix:///a",
+            "host,key=secret",
+            "host?password=a@secret",
+        ] {
             assert!(!Address::parse(text).unwrap_err().contains("secret"));
         }
     }

@@ -99,6 +99,14 @@ impl<'a> Target<'a> {
                     let is_refusal =
                         matches!(error.kind(), io::ErrorKind::Other | io::ErrorKind::InvalidData);
                     refusals = if is_refusal { refusals + 1 } else { 0 };
+                    let hangs =
+                        matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut);
+                    if hangs && self.client.is_some() && commands.iter().any(|it| it[0] == b"SET") {
+                        self.report.warnings.push(format!(
+                            "{} hung, and may still store some strings again. Restart it before clients write.",
+                            self.servers[0]
+                        ));
+                    }
                     error.to_string()
                 }
             };
