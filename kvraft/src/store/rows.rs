@@ -13,7 +13,7 @@ use std::{fmt, mem};
 /// Each row counts as this many bytes more than its length.
 pub const ROW_OVERHEAD: usize = 32;
 
-const MAX_CHILDREN: usize = 12;
+const MAX_CHILDREN: usize = 16;
 
 /// A sequence of byte strings. To find, insert or cut out rows takes logarithmic time, and a copy constant time.
 #[derive(Clone, Default)]
@@ -175,8 +175,8 @@ impl Rows {
             Node::Branch(children) => Arc::make_mut(children),
             Node::Empty => return self.replace(Leaf::pack(new.iter().map(|it| &**it))),
             Node::Leaf(leaf) => {
-                if leaf.splice(at..at + remove, new) {
-                    (self.len, self.size, self.head) = leaf_summary(leaf);
+                if let Some(changed) = leaf.splice(at..at + remove, new) {
+                    *self = changed.into();
                     return Vec::new();
                 }
                 let leaves = leaf.split(at..at + remove, new);
@@ -194,18 +194,15 @@ impl Rows {
                 garbage.add(children.remove(first + 1));
             }
         }
-        let before = children[first].size;
         let siblings = children[first].splice_below(at, own, new, garbage);
-        if siblings.is_empty() && own == remove && remove <= new.len() {
-            self.len += new.len() - remove;
-            (self.size, self.head) = (self.size + children[first].size - before, children[0].head);
-            return siblings;
-        }
+        let may_merge = remove > new.len() || !siblings.is_empty();
         let (next, end) = (first + 1, first + 1 + siblings.len());
-        children.splice(next..next, siblings);
-        merge_with_previous(children, end);
-        merge_with_previous(children, first);
-        children.retain(|it| it.len > 0);
+        if may_merge {
+            children.splice(next..next, siblings);
+            merge_with_previous(children, end);
+            merge_with_previous(children, first);
+            children.retain(|it| it.len > 0);
+        }
         if children.len() > MAX_CHILDREN {
             let children = mem::take(children);
             return self.adopt(children);
@@ -248,10 +245,6 @@ fn summary(children: &[Rows]) -> (usize, usize, u64) {
     (len, size, children.first().map_or(0, |it| it.head))
 }
 
-fn leaf_summary(leaf: &Leaf) -> (usize, usize, u64) {
-    (leaf.len(), leaf.contents().len() + leaf.len() * ROW_OVERHEAD, head(leaf.get(0)))
-}
-
 fn branch(children: Vec<Rows>) -> Rows {
     let (len, size, head) = summary(&children);
     Rows { len, size, head, node: Node::Branch(children.into()) }
@@ -285,8 +278,13 @@ fn merge_with_previous(children: &mut Vec<Rows>, at: usize) {
 
 impl From<Leaf> for Rows {
     fn from(leaf: Leaf) -> Self {
-        let (len, size, head) = leaf_summary(&leaf);
-        Self { len, size, head, node: Node::Leaf(leaf) }
+        let len = leaf.len();
+        Self {
+            len,
+            size: leaf.contents().len() + len * ROW_OVERHEAD,
+            head: head(leaf.get(0)),
+            node: Node::Leaf(leaf),
+        }
     }
 }
 

@@ -45,7 +45,7 @@ pub use value::{Collection, Value};
 const MAX_GAPS: usize = 16;
 
 /// A tick frees rows of at least this size.
-const ROWS_FREED_BY_TICK: usize = 2 << 20;
+const ROWS_FREED_BY_TICK: usize = 4 << 20;
 
 /// How many ticks can be due for rows. Each `RENAME` asks for some, although it frees nothing.
 const MAX_TICKS_FOR_ROWS: usize = 1_000;

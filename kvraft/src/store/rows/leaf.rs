@@ -4,19 +4,15 @@ use labgob::Bytes;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Only a leaf with a single row takes more bytes than this. With the counts of its `Arc`, it has a size that allocators keep.
-pub const MAX_LEAF: usize = 1024 - 16;
+/// Only a leaf with a single row takes more bytes than this. Each change copies its leaf.
+pub const MAX_LEAF: usize = 1 << 10;
 
 /// The length of an offset.
 const OFFSET: usize = 2;
 
 /// The offset of each row from the start of the leaf, and then the rows. There is at least one.
 #[derive(Clone)]
-pub struct Leaf {
-    bytes: Arc<[u8]>,
-    /// Where the last row ends. The rest is room to grow.
-    end: u32,
-}
+pub struct Leaf(Arc<[u8]>);
 
 impl Leaf {
     pub fn of(rows: &[&[u8]]) -> Self {
@@ -27,7 +23,7 @@ impl Leaf {
             set_offset(&mut bytes, at, start);
             bytes.extend_from_slice(row);
         }
-        Self { end: bytes.len() as u32, bytes: bytes.into() }
+        Self(bytes.into())
     }
 
     /// Returns leaves of about the same size with these rows.
@@ -50,13 +46,13 @@ impl Leaf {
 
     #[inline]
     fn offset(&self, at: usize) -> usize {
-        u16::from_le_bytes([self.bytes[OFFSET * at], self.bytes[OFFSET * at + 1]]).into()
+        u16::from_le_bytes([self.0[OFFSET * at], self.0[OFFSET * at + 1]]).into()
     }
 
     /// Returns where a row begins, or where the last one ends.
     #[inline]
     fn start(&self, at: usize) -> usize {
-        if at < self.len() { self.offset(at) } else { self.memory() }
+        if at < self.len() { self.offset(at) } else { self.0.len() }
     }
 
     #[inline]
@@ -64,18 +60,17 @@ impl Leaf {
         self.offset(0) / OFFSET
     }
 
-    #[inline]
     pub fn memory(&self) -> usize {
-        self.end as usize
+        self.0.len()
     }
 
     pub fn contents(&self) -> &[u8] {
-        &self.bytes[self.offset(0)..self.memory()]
+        &self.0[self.offset(0)..]
     }
 
     #[inline]
     pub fn get(&self, at: usize) -> &[u8] {
-        &self.bytes[self.offset(at)..self.start(at + 1)]
+        &self.0[self.offset(at)..self.start(at + 1)]
     }
 
     pub fn partition_point(&self, is_before: impl Fn(&[u8]) -> bool) -> usize {
@@ -87,14 +82,14 @@ impl Leaf {
         low
     }
 
-    /// Replaces some rows. Returns false, and changes nothing, if the leaf would be empty or too large.
-    pub fn splice(&mut self, old: Range<usize>, new: &[Bytes]) -> bool {
+    /// Returns a copy in which some rows are replaced, or `None` if it would be empty or too large.
+    pub fn splice(&self, old: Range<usize>, new: &[Bytes]) -> Option<Self> {
         let (before, after) =
-            (self.start(0)..self.start(old.start), self.start(old.end)..self.memory());
+            (self.start(0)..self.start(old.start), self.start(old.end)..self.0.len());
         let len = self.len() - old.len() + new.len();
         let added: usize = new.iter().map(|row| row.len()).sum();
         if len == 0 || OFFSET * len + before.len() + added + after.len() > MAX_LEAF {
-            return false;
+            return None;
         }
         let (mut bytes, mut end, mut count) = ([0; MAX_LEAF], OFFSET * len, 0);
         // `offsets` count from `base` bytes before the rows.
@@ -107,20 +102,12 @@ impl Leaf {
             bytes[end..end + rows.len()].copy_from_slice(rows);
             (end, count) = (end + rows.len(), count + offsets.len() / OFFSET);
         };
-        append(&self.bytes[..OFFSET * old.start], before.start, &self.bytes[before]);
+        append(&self.0[..OFFSET * old.start], before.start, &self.0[before]);
         for row in new {
             append(&[0; OFFSET], 0, row);
         }
-        append(&self.bytes[OFFSET * old.end..self.start(0)], after.start, &self.bytes[after]);
-        // A new allocation isn't in the processor's cache.
-        match Arc::get_mut(&mut self.bytes) {
-            Some(own) if (end..=end + end / 2).contains(&own.len()) => {
-                own[..end].copy_from_slice(&bytes[..end])
-            }
-            _ => self.bytes = bytes[..MAX_LEAF.min(end + end / 5)].into(),
-        }
-        self.end = end as u32;
-        true
+        append(&self.0[OFFSET * old.end..self.start(0)], after.start, &self.0[after]);
+        Some(Self(bytes[..end].into()))
     }
 
     /// Does what [`splice`](Self::splice) does, with any number of leaves. Rows at an end get new leaves, so that a list
