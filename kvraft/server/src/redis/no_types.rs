@@ -16,7 +16,7 @@ use replicated::resp::Arguments;
 use std::rc::Rc;
 
 #[derive(Default)]
-pub(crate) struct Types;
+pub(crate) struct Types(());
 
 impl Types {
     pub fn store(max_data: usize) -> Store {

@@ -177,7 +177,7 @@ fn confirm(
         None => writer.null(),
     }
     let [channels, shards, patterns] = subscriptions;
-    writer.count(if table == SHARD_CHANNELS.into() {
+    writer.count(if table == usize::from(SHARD_CHANNELS) {
         shards.len()
     } else {
         channels.len() + patterns.len()
