@@ -2,7 +2,7 @@
 const { appendFileSync } = require('fs');
 const { createInterface } = require('readline');
 const { setTimeout: sleep } = require('timers/promises');
-const { Queue, Worker } = require('bullmq');
+const { Queue, Worker: JobWorker } = require('bullmq');
 
 const connection = { host: '127.0.0.1', port: Number(process.env.PORT), retryStrategy: () => 500 };
 const log = (error) => console.error(error.message);
@@ -21,7 +21,7 @@ function produce() {
 
 function work() {
   const options = { connection, concurrency: 8, maxStalledCount: 100, lockDuration: 5000, stalledInterval: 2000, runRetryDelay: 1000 };
-  new Worker('jobs', async (job) => appendFileSync('done', `${job.data.number}\n`), options).on('error', log);
+  new JobWorker('jobs', async (job) => appendFileSync('done', `${job.data.number}\n`), options).on('error', log);
 }
 
 async function speed() {
@@ -35,7 +35,7 @@ async function speed() {
   }));
   const middle = performance.now();
   await new Promise((resolve, reject) => {
-    new Worker('jobs', async () => {}, { connection, concurrency }).on('error', reject).on('completed', () => ++done === jobs && resolve());
+    new JobWorker('jobs', async () => {}, { connection, concurrency }).on('error', reject).on('completed', () => ++done === jobs && resolve());
   });
   const end = performance.now();
   const rate = (milliseconds) => Math.round((1000 * jobs) / milliseconds);
