@@ -111,10 +111,10 @@ def use_redis_py(port, protocol):
     one.set(key, "token")
     expect(two.evalsha(two.script_load(script), 1, key, "token"), 1)
     try:
-        one.lpush(key, "x")
-        sys.exit("LPUSH was accepted")
+        one.pfadd(key, "x")
+        sys.exit("PFADD was accepted")
     except redis.ResponseError as error:
-        print(f"  LPUSH: {error}")
+        print(f"  PFADD: {error}")
 
 
 def send_large_pipelines(port, protocol):

@@ -228,6 +228,10 @@ impl<S: Service> Service for Watched<S> {
         self.service.fault()
     }
 
+    fn runs_at_leader(op: &S::Op) -> bool {
+        S::runs_at_leader(op)
+    }
+
     fn fixed_addresses(&self) -> Option<&[String]> {
         self.service.fixed_addresses()
     }
