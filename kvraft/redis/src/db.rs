@@ -301,7 +301,7 @@ pub(crate) fn find_sorted(rows: &Rows, prefix: &[u8]) -> Result<usize, usize> {
 }
 
 /// Returns the place of a row that was found, or an empty range where it belongs.
-pub(crate) fn slot(found: Result<usize, usize>) -> Range<usize> {
+pub(crate) fn row_range(found: Result<usize, usize>) -> Range<usize> {
     let (Ok(at) | Err(at)) = found;
     at..at + usize::from(found.is_ok())
 }

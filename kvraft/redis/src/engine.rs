@@ -64,7 +64,7 @@ impl Engine {
             self.runner(Draft::for_reads(store.values(), round.stamp), store, round, host);
         let read = |request: &&Command| {
             let (Ok(response) | Err(response)) = runner.request(request, false)?;
-            // Only a faulty sender calls a write a read.
+            // A read must change nothing, even if a faulty server has sent a write as a read.
             runner.db.draft.truncate(0);
             Some(response)
         };

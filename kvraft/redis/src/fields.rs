@@ -9,7 +9,7 @@
 //! The rows are sorted. So a checksum is a cursor that holds on every server, whatever changes. Small collections keep the order in which
 //! their names were added, because programs have come to rely on that in Redis.
 
-use crate::db::{Db, Type, UNSORTED, find_sorted, slot};
+use crate::db::{Db, Type, UNSORTED, find_sorted, row_range};
 use crate::reply::{Done, Limit, Out, ensure};
 use crate::words::{Options, SYNTAX_ERROR, has_flag, integer, pattern, symmetric};
 use kvraft::store::MAX_COMMAND;
@@ -128,12 +128,12 @@ pub fn put<'a>(
             found = Fields::of(db, key, of)?.find(&row);
         } else if !fields.is_sorted && found.is_err() && of == Type::Hash {
             let at = tail.iter().position(|it| name(it) == new).ok_or(tail.len());
-            tail.splice(slot(at), [row]);
+            tail.splice(row_range(at), [row]);
             continue;
         } else if let Some(at) = fields.place_among_integers(new) {
             found = Err(at);
         }
-        db.splice(key, kind, slot(found), vec![row])?;
+        db.splice(key, kind, row_range(found), vec![row])?;
     }
     let len = db.rows(key, of)?.len();
     let added = len + tail.len() - before;
@@ -146,7 +146,7 @@ pub fn remove(db: &mut Db<'_>, key: &Bytes, of: Type, names: &[Bytes]) -> Done<u
     for name in names {
         let fields = Fields::of(db, key, of)?;
         db.work(name.len())?;
-        let old = slot(fields.find(&row(name, b"")));
+        let old = row_range(fields.find(&row(name, b"")));
         removed += old.len();
         db.consume(key, fields.kind(), old)?;
     }

@@ -8,6 +8,7 @@ use crate::table::{Entry, read, write};
 use crate::words::{NOT_A_FLOAT, float, integer, integer_or, wrong_arity};
 use kvraft::store::calls::Draft;
 use labgob::Bytes;
+use replicated::resp::{INFINITE, OVERFLOW};
 use std::iter;
 
 #[rustfmt::skip]
@@ -55,7 +56,7 @@ fn set(db: &mut Db<'_>, words: &[Bytes]) -> Done<usize> {
 fn add(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let amount = integer(&words[3])?;
     let old = integer_or(get(db, words)?.unwrap_or(b"0"), "ERR hash value is not an integer")?;
-    let sum = old.checked_add(amount).ok_or("ERR increment or decrement would overflow")?;
+    let sum = old.checked_add(amount).ok_or(OVERFLOW)?;
     fields::put(db, &words[1], Hash, iter::once((&*words[2], sum.to_string().as_bytes())))?;
     out.integer(sum)
 }
@@ -64,8 +65,7 @@ fn add_float(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     ensure(float(&words[3]).ok_or(NOT_A_FLOAT)?.is_finite(), "ERR value is NaN or Infinity")?;
     let old = get(db, words)?.unwrap_or(b"0");
     float(old).ok_or("ERR hash value is not a float")?;
-    let sum = Draft::add_floats(old, &words[3])
-        .map_err(|_| "ERR increment would produce NaN or Infinity")?;
+    let sum = Draft::add_floats(old, &words[3]).map_err(|_| INFINITE)?;
     fields::put(db, &words[1], Hash, iter::once((&*words[2], sum.as_bytes())))?;
     out.bulk(sum)
 }

@@ -1,7 +1,7 @@
 //! Lists. Each element is a row.
 
 use crate::db::Type::List;
-use crate::db::{Db, MAX_CHANGES, directed, part_of, slot};
+use crate::db::{Db, MAX_CHANGES, directed, part_of, row_range};
 use crate::reply::{Done, Limit, Out, ensure};
 use crate::table::{Entry, read, write};
 use crate::waiting::{Wait, keys_and_timeout, timeout};
@@ -146,7 +146,7 @@ fn set(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let len = db.rows(&words[1], List)?.len();
     ensure(len > 0, NO_SUCH_KEY)?;
     let at = place(&words[2], len)?.ok_or("ERR index out of range")?;
-    db.splice(&words[1], KIND, slot(Ok(at)), words[3..].into())?;
+    db.splice(&words[1], KIND, row_range(Ok(at)), words[3..].into())?;
     out.ok()
 }
 
@@ -182,7 +182,7 @@ fn insert(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let Some(pivot) = search(db, (&words[1], &words[3]), false, len)?.next() else {
         return out.integer(if len == 0 { 0 } else { -1 });
     };
-    db.splice(&words[1], KIND, slot(Err(pivot? + usize::from(is_after))), words[4..].into())?;
+    db.splice(&words[1], KIND, row_range(Err(pivot? + usize::from(is_after))), words[4..].into())?;
     out.count(len + 1)
 }
 
@@ -195,7 +195,7 @@ fn remove(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
         match (runs.last_mut(), at?) {
             (Some(run), at) if run.end == at => run.end += 1,
             (Some(run), at) if run.start == at + 1 => run.start = at,
-            (_, at) => runs.push(slot(Ok(at))),
+            (_, at) => runs.push(row_range(Ok(at))),
         }
         ensure(runs.len() <= MAX_CHANGES, Limit::CHANGES)?;
     }

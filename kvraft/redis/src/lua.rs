@@ -23,6 +23,7 @@ use std::collections::BTreeMap;
 
 use labgob::Bytes;
 use mlua::RegistryKey;
+use replicated::resp::NO_SCRIPT;
 use sha1_smol::Sha1;
 
 use self::machine::{Machine, Request};
@@ -129,7 +130,7 @@ impl Scripts {
         let name = parse_name(name).unwrap_or([0; 40]);
         self.touch(&name);
         let Some(script) = self.by_name.get_mut(&name) else {
-            reply.extend_from_slice(b"-NOSCRIPT No matching script. Please use EVAL.\r\n");
+            reply.extend(format!("-{NO_SCRIPT}\r\n").bytes());
             return Ok(());
         };
         if script.is_read_only {

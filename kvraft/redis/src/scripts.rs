@@ -2,11 +2,11 @@
 
 use crate::db::Db;
 use crate::lua::{Commands, Scripts, Stop};
-use crate::reply::{Done, Error, Limit, Out, ensure};
+use crate::reply::{Done, Error, Limit, Out};
 use crate::table::{Entry, read, write};
-use crate::words::{SYNTAX_ERROR, integer, is};
+use crate::words::{SYNTAX_ERROR, is};
 use labgob::Bytes;
-use replicated::resp::Writer;
+use replicated::resp::{Writer, script_key_count};
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
@@ -40,11 +40,7 @@ fn script(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 fn eval(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, has_text: bool, may_write: bool) -> Done {
-    let count = integer(&words[2])?;
-    ensure(count >= 0, "ERR Number of keys can't be negative")?;
-    let both = words[3..].split_at_checked(count as usize);
-    let (keys, arguments) =
-        both.ok_or("ERR Number of keys can't be greater than number of args")?;
+    let (keys, arguments) = words[3..].split_at(script_key_count(&words[2], words.len() - 3)?);
     with_scripts(db, |db, scripts| {
         let name =
             if has_text { scripts.learn(&words[1])?.as_str().into() } else { words[1].clone() };

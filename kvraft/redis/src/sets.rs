@@ -8,6 +8,7 @@ use crate::table::{Entry, read, write};
 use crate::words::{Options, SYNTAX_ERROR, all_if_zero, at_least, is, pop_count};
 use Operation::{Difference, Intersection, Union};
 use labgob::Bytes;
+use replicated::resp::MISSING_KEYS;
 use replicated::resp::parse_integer;
 use std::collections::BTreeSet;
 
@@ -153,7 +154,7 @@ fn count_common(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
         1,
         "ERR numkeys should be greater than 0",
     )?);
-    let (keys, options) = both.ok_or("ERR Number of keys can't be greater than number of args")?;
+    let (keys, options) = both.ok_or(MISSING_KEYS)?;
     let limit = limit(Options(options))?;
     out.count(Intersection.members(db, sets(db, keys)?, limit)?.len())
 }

@@ -5,7 +5,7 @@ mod combining;
 mod ranges;
 
 use crate::db::Type::SortedSet;
-use crate::db::{Db, MAX_CHANGES, check_storable, directed, part_of, slot};
+use crate::db::{Db, MAX_CHANGES, check_storable, directed, part_of, row_range};
 use crate::fields::{self, Fields};
 use crate::reply::{Done, Limit, Out, ensure, format_double};
 use crate::sets::Operation::{Difference, Intersection, Union};
@@ -175,7 +175,7 @@ fn add(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, increments: bool) -> Don
         let set = Scores::of(db, key)?;
         let found = set.0.find(&fields::row(member, b""));
         let old = found.ok().map(|at| decode(set.0.at(at).1));
-        if if old.is_some() { nx } else { xx } {
+        if nx && old.is_some() || xx && old.is_none() {
             continue;
         }
         score += old.filter(|_| increments).unwrap_or(0.0);
@@ -190,9 +190,14 @@ fn add(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, increments: bool) -> Don
             let (from, to) = (old.map(place), place(score));
             db.splice(key, KIND, to..to, vec![row_by_score((member, score)).into()])?;
             if let Some(from) = from {
-                db.splice(key, KIND, slot(Ok(from + usize::from(to <= from))), Vec::new())?;
+                db.splice(key, KIND, row_range(Ok(from + usize::from(to <= from))), Vec::new())?;
             }
-            db.splice(key, KIND, slot(found), vec![fields::row(member, &encode(score)).into()])?;
+            db.splice(
+                key,
+                KIND,
+                row_range(found),
+                vec![fields::row(member, &encode(score)).into()],
+            )?;
         }
     }
     if increments { out.maybe(result, Out::double) } else { out.count(changed) }
@@ -222,7 +227,7 @@ fn remove(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
         db.work(0)?;
         let set = Scores::of(db, &words[1])?;
         if let Some(rank) = set.score(member).map(|score| set.rank((member, score))) {
-            remove_ranks(db, &words[1], slot(Ok(rank)))?;
+            remove_ranks(db, &words[1], row_range(Ok(rank)))?;
             removed += 1;
         }
     }

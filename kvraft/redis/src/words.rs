@@ -2,13 +2,12 @@
 
 use crate::reply::{Done, ensure};
 use labgob::Bytes;
-pub use replicated::resp::SYNTAX_ERROR;
 use replicated::resp::glob::Pattern;
+pub use replicated::resp::{NOT_A_FLOAT, SYNTAX_ERROR};
 use replicated::resp::{NOT_AN_INTEGER, parse_integer};
 use std::borrow::Cow;
 use std::ops::Range;
 
-pub const NOT_A_FLOAT: &str = "ERR value is not a valid float";
 pub const NO_SUCH_KEY: &str = "ERR no such key";
 
 /// The length of the longest name of a command or an option.

@@ -39,7 +39,7 @@ pub struct Serve {
     /// Addresses of all servers, this one included, in the same order everywhere.
     ///
     /// These are the addresses for clients. The servers reach each other on ports that are higher
-    /// by 10000. Only the first start needs them, also that after 'rejoin' or 'restore'.
+    /// by 10000. Only the first start needs them, and the first one after 'rejoin' or 'restore'.
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', num_args = 1..)]
     peers: Vec<String>,
     /// Folder for this server's data

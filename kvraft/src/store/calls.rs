@@ -12,7 +12,6 @@ use labgob::Bytes;
 use raft::Index;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::mem;
 
 /// The level of calls, effects and collections.
 pub const LEVEL: u16 = 3;
@@ -193,6 +192,6 @@ impl Store {
     #[inline]
     pub fn take_news(&mut self, wants_keys: bool) -> Option<Box<News>> {
         self.driver.wants_keys = wants_keys;
-        mem::take(&mut self.driver.news)
+        self.driver.news.take()
     }
 }

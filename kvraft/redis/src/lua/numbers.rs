@@ -5,6 +5,7 @@ use std::cmp::Ordering;
 use mlua::{Table, Value};
 
 use super::call::{Call, Outcome, bad_argument, fail};
+use crate::reply::format_double;
 
 /// Returns the value of a number. Lua 5.1 has only floats, but `mlua` shows whole ones as integers.
 pub(super) fn of(value: &Value) -> Option<f64> {
@@ -28,16 +29,11 @@ fn split_exponent(scientific: &str) -> Option<(&str, isize)> {
 
 /// Formats a number without loss, in the notation that Redis chooses.
 pub(super) fn exact(number: f64) -> String {
-    if number != 0.0 && number.fract() == 0.0 && number.abs() <= (1_u64 << 62) as f64 {
-        return truncate(number).to_string();
-    }
-    let scientific = format!("{number:e}");
-    let Some((mantissa, exponent)) = split_exponent(&scientific) else { return not_finite(number) };
-    let decimals = mantissa.bytes().filter(u8::is_ascii_digit).count().cast_signed() - 1 - exponent;
-    if (-7..7).contains(&decimals) || exponent.abs() < 4 {
-        number.to_string()
-    } else {
-        format!("{mantissa}e{exponent:+}")
+    match number {
+        // Unlike a score, this keeps the sign of zero.
+        0.0 => number.to_string(),
+        _ if number.is_finite() => format_double(number),
+        _ => not_finite(number),
     }
 }
 

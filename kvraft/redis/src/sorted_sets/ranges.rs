@@ -91,7 +91,7 @@ fn select<'a>(
     )?;
     let (set, mut ranks) = by.ranks(db, words, is_reverse)?;
     if by != By::Rank {
-        // Negative numbers become huge ones, which is what they mean.
+        // As in Redis, a negative offset skips all members, and a negative count takes all.
         ranks = part_of(ranks, offset as usize, count as usize, is_reverse);
     }
     Ok((set.range(ranks, is_reverse), has_scores))

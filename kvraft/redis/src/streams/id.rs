@@ -4,7 +4,7 @@ use crate::reply::{Done, Out};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-pub const INVALID: &str = "ERR Invalid stream ID specified as stream command argument";
+const INVALID: &str = "ERR Invalid stream ID specified as stream command argument";
 
 /// Milliseconds since 1970, and a number within the millisecond.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

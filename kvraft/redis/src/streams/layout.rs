@@ -10,7 +10,7 @@
 //! | 5, group, consumer, id | nothing: it finds the deliveries of a consumer |
 
 use super::id::Id;
-use crate::db::{Db, Type, find_sorted, slot};
+use crate::db::{Db, Type, find_sorted, row_range};
 use crate::reply::{Done, Out};
 use kvraft::store::MAX_COMMAND;
 use kvraft::store::calls::Rows;
@@ -87,7 +87,7 @@ impl Path {
     }
 
     pub fn put(self, db: &mut Db<'_>, key: &Bytes, value: &impl Serialize) -> Done {
-        let old = slot(find_sorted(Stream::of(db, key)?.0, &self.0));
+        let old = row_range(find_sorted(Stream::of(db, key)?.0, &self.0));
         db.splice(key, KIND, old, vec![self.row(value)])
     }
 

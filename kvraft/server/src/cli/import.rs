@@ -23,7 +23,7 @@ Exit status:
   0  everything is copied
   1  the import has failed, and can be repeated
   2  an option is wrong
-  3  something is left out, or there is a warning, as of writes to the source";
+  3  something is left out, or there is a warning, for example about writes to the source";
 
 #[derive(clap::Args)]
 pub struct Import {

@@ -7,7 +7,9 @@ use crate::redis::shared::Shared;
 use kvraft::store::{Command, Failure, MAX_COMMAND, MAX_SESSIONS, MAX_VALUE, OVERHEAD, Response};
 use labgob::Bytes;
 use replicated::NodeInfo;
-use replicated::resp::{Copied, NOT_AN_INTEGER, Parsed, Parser, WRONG_TYPE, Writer};
+use replicated::resp::{
+    Copied, INFINITE, NOT_A_FLOAT, NOT_AN_INTEGER, OVERFLOW, Parsed, Parser, WRONG_TYPE, Writer,
+};
 use std::fmt::Write;
 use std::time::Duration;
 
@@ -22,10 +24,6 @@ const TOO_MUCH_MATCHING: &str =
 pub(crate) const RANDOM_PAGE: u32 = 32;
 
 const TOO_MANY_KEYS: &str = "ERR too many keys match: use SCAN, which returns them in pages";
-
-pub(crate) const INFINITE: &str = "ERR increment would produce NaN or Infinity";
-
-const NOT_A_FLOAT: &str = "ERR value is not a valid float";
 
 // Client libraries (go-redis, redis-rs, redis-py) repeat a command on their own after errors such
 // as LOADING, TRYAGAIN, READONLY, CLUSTERDOWN, MASTERDOWN and NOREPLICAS. A write could then be
@@ -409,7 +407,7 @@ pub(crate) fn failure_of(response: &Response) -> Option<Failure> {
 pub(crate) fn describe(failure: Failure) -> String {
     match failure {
         Failure::NotAnInteger => NOT_AN_INTEGER.into(),
-        Failure::Overflow => "ERR increment or decrement would overflow".into(),
+        Failure::Overflow => OVERFLOW.into(),
         Failure::TooLarge => format!(
             "ERR too large: a value can have {MAX_VALUE} bytes, the answer to a write {MAX_SESSIONS}, and \
              that to a read {MAX_COMMAND}"

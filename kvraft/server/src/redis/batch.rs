@@ -63,7 +63,7 @@ pub(crate) struct Batch {
     /// Whether an item may keep others out of its round. Plain reads don't.
     may_split: bool,
     /// Whether an item has a call.
-    pub has_call: bool,
+    has_call: bool,
     /// Whether the first round has begun. The batch takes no more then.
     pub has_begun: bool,
     sent: Option<Sent>,

@@ -70,7 +70,7 @@ impl<S: Service> Protocol<S> for Inspector {
     }
 
     fn tell(&mut self, why: &str) {
-        Protocol::<S>::output(self).extend(format!("-ERR {why}\r\n").bytes());
+        self.0.tell(why);
     }
 
     fn output(&mut self) -> &mut Vec<u8> {

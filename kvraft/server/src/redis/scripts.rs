@@ -22,7 +22,7 @@ use super::shared::Shared;
 use kvraft::rsm::Stamp;
 use kvraft::store::{Command, Expires, OldDeadline, Response};
 use labgob::Bytes;
-use replicated::resp::{Arguments, NOT_AN_INTEGER, Writer, parse_integer};
+use replicated::resp::{Arguments, NOT_AN_INTEGER, Writer, parse_integer, script_key_count};
 use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -172,12 +172,7 @@ fn is_in_name(byte: u8) -> bool {
 
 /// Returns the number of keys in `EVAL` or `EVALSHA`, or the text of an error.
 pub(crate) fn key_count(arguments: Arguments<'_>) -> Result<usize, &'static str> {
-    let count = parse_integer(&arguments[2]).ok_or(NOT_AN_INTEGER)?;
-    let count = usize::try_from(count).map_err(|_| "ERR Number of keys can't be negative")?;
-    if count > arguments.len() - 3 {
-        return Err("ERR Number of keys can't be greater than number of args");
-    }
-    Ok(count)
+    script_key_count(&arguments[2], arguments.len() - 3)
 }
 
 impl Script {

@@ -51,7 +51,7 @@ impl Types {
         Store::with_rounds(max_data)
     }
 
-    /// Times commands by the system's clock. If the server owns its process, a command that never returns ends that.
+    /// Times commands by the system's clock. With `owns_process`, the process exits if a command hangs.
     pub fn use_real_time(&self, owns_process: bool) {
         self.clock.make_real();
         if owns_process {

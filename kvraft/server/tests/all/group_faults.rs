@@ -8,7 +8,7 @@ use std::fs;
 use std::io::BufRead;
 
 impl Client {
-    fn figure(&mut self, name: &str) -> u64 {
+    pub fn figure(&mut self, name: &str) -> u64 {
         let info = self.ask("INFO");
         let value = info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         value.unwrap_or_else(|| panic!("{name} isn't in {info}")).parse().unwrap()

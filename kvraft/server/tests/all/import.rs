@@ -153,8 +153,12 @@ fn a_list_arrives_once_although_the_leader_is_killed() {
     let running = import(&machine.address(REDIS), &machine.peers()).spawn();
     let mut client = machine.client(1);
     assert!(wait_for(300, || client.ask("DBSIZE") == "1"));
-    let info = client.ask("INFO raft");
-    let leader = (1..=3).find(|id| info.contains(&format!("leader_id:{id}"))).unwrap_or(1_u16);
+    let mut leader = 0;
+    assert!(wait_for(300, || {
+        let info = client.ask("INFO raft");
+        leader = (1..=3_u16).find(|id| info.contains(&format!("leader_id:{id}"))).unwrap_or(0);
+        leader > 0
+    }));
     servers[usize::from(leader) - 1].0.kill().unwrap();
     expect(running, 0, &["keys copied: 1\n"]);
     compare(&mut redis, machine.port(leader % 3 + 1), "KEYS *; LLEN l; LINDEX l 77777");

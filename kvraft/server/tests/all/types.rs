@@ -16,23 +16,15 @@ impl Client {
             assert!(is_expected, "{command} => {answer:.200}");
         }
     }
-
-    fn info_line(&mut self, name: &str) -> String {
-        self.ask("INFO")
-            .lines()
-            .find_map(|it| it.strip_prefix(name)?.strip_prefix(':'))
-            .unwrap()
-            .into()
-    }
 }
 
 impl Machine {
     /// Returns a new client that waits in a command.
     fn blocked(&self, number: u16, command: &str) -> Client {
         let [mut client, mut other] = [(); 2].map(|()| self.client(number));
-        let before = other.info_line("blocked_clients");
+        let before = other.figure("blocked_clients");
         client.send(command);
-        assert!(wait_for(60, || other.info_line("blocked_clients") != before), "{command}");
+        assert!(wait_for(60, || other.figure("blocked_clients") != before), "{command}");
         client
     }
 }
@@ -48,7 +40,7 @@ fn waiters_and_subscribers_are_served_through_any_server() {
             ["BLPOP l 0", "BLPOP k l 0\r\nPING", "BLMOVE l m LEFT LEFT 0"]
                 .map(|it| machine.blocked(number, it));
         drop(gone);
-        assert!(wait_for(60, || machine.client(number).info_line("blocked_clients") == "2"));
+        assert!(wait_for(60, || machine.client(number).figure("blocked_clients") == 2));
         other.check("SET k 1 => OK\nDEL k => 1\nRPUSH l a b => 2");
         assert_eq!([first.answer(), first.answer(), second.answer()], ["l a", "PONG", "b"]);
         other.check(
@@ -125,9 +117,9 @@ fn a_long_script_does_not_depose_the_leader() {
     let mut client = machine.client(1);
     // On a slow machine, some attempts meet an election.
     assert!((0..10).any(|_| {
-        let term = client.info_line("term");
+        let term = client.figure("term");
         client.ask("EVAL \"while true do end\" 0").contains("2 seconds")
-            && client.info_line("term") == term
+            && client.figure("term") == term
     }));
     servers.into_iter().for_each(stop);
 }
@@ -235,9 +227,9 @@ fn idle_readers_in_a_group_write_nothing() {
     for reader in &mut readers {
         reader.send(&read);
     }
-    assert!(wait_for(120, || client.info_line("blocked_clients") == "100"));
-    let before = client.info_line("applied_index");
-    assert!(!wait_for(3, || client.info_line("applied_index") != before));
+    assert!(wait_for(120, || client.figure("blocked_clients") == 100));
+    let before = client.figure("applied_index");
+    assert!(!wait_for(3, || client.figure("applied_index") != before));
     stop(server);
 }
 

@@ -19,8 +19,8 @@ impl Leaf {
         let mut bytes = Vec::with_capacity(rows.iter().map(|row| row.len() + OFFSET).sum());
         bytes.resize(OFFSET * rows.len(), 0);
         for (at, row) in rows.iter().enumerate() {
-            let start = bytes.len();
-            set_offset(&mut bytes, at, start);
+            let start = bytes.len() as u16;
+            bytes.as_chunks_mut().0[at] = start.to_le_bytes();
             bytes.extend_from_slice(row);
         }
         Self(bytes.into())
@@ -122,8 +122,4 @@ impl Leaf {
         let kept = |places: Range<usize>| places.map(|at| self.get(at));
         Self::pack(kept(0..old.start).chain(new).chain(kept(old.end..self.len())))
     }
-}
-
-fn set_offset(bytes: &mut [u8], at: usize, offset: usize) {
-    bytes.as_chunks_mut().0[at] = (offset as u16).to_le_bytes();
 }

@@ -70,7 +70,7 @@ impl Client {
             || self.unanswered().and_then(|it| it.1.timeout()).is_some_and(|it| is(it, "0"))
     }
 
-    /// Returns its server, and the first command that this hasn't answered.
+    /// Returns its server, and its first unanswered command.
     pub fn unanswered(&self) -> Option<(NodeId, &Request)> {
         let line = self.line.as_ref().filter(|it| it.is_busy)?;
         Some((line.stream.server, self.history.last()?.requests.get(line.answered)?))

@@ -9,16 +9,16 @@ use labrpc::NodeId;
 use std::time::Duration;
 
 /// After this time without faults, late bytes have arrived, and lost requests have been repeated.
-const AFTERMATH: Duration = Duration::from_secs(2);
+const SETTLING_TIME: Duration = Duration::from_secs(2);
 
-/// How long a client may wait beside an element, if there are no faults.
+/// How long a client may wait while its server has an element for it, if there are no faults.
 const MAX_SLEEP: Duration = Duration::from_millis(200);
 
 impl Cluster<'_> {
     /// Ends the clients that wait for ever, reads all collections, and compares the replicas.
     pub(super) fn settle_types(&mut self) -> Result<(), Failure> {
         if !self.is_calm {
-            self.run_to(self.world.now() + AFTERMATH)?;
+            self.run_to(self.world.now() + SETTLING_TIME)?;
             self.is_calm = true;
         }
         self.run_to(self.world.now() + CATCHING_UP)?;

@@ -71,11 +71,11 @@ impl Commands<'_> {
             for _ in 0..self.rng.below(3) {
                 let is_once = has_session && self.rng.chance(2, 3);
                 let commands = if is_once { vec![self.once()] } else { self.pipeline(length) };
-                let is_impatient = is_once || commands.iter().any(|it| waits(it));
-                let (at_ms, patience) = (burst + self.rng.below(10), pick(self.rng, &[4, 30]));
-                let ending = match self.rng.below(if is_impatient { 6 } else { 60 }) {
-                    0 => Some(Ending::HalfCloseAfterMs(self.rng.below(patience))),
-                    1 => Some(Ending::LeaveAfterMs(self.rng.below(patience))),
+                let often_leaves = is_once || commands.iter().any(|it| waits(it));
+                let (at_ms, max_wait_ms) = (burst + self.rng.below(10), pick(self.rng, &[4, 30]));
+                let ending = match self.rng.below(if often_leaves { 6 } else { 60 }) {
+                    0 => Some(Ending::HalfCloseAfterMs(self.rng.below(max_wait_ms))),
+                    1 => Some(Ending::LeaveAfterMs(self.rng.below(max_wait_ms))),
                     _ => None,
                 };
                 let server = Some(self.rng.below(3) as usize);

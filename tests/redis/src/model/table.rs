@@ -36,7 +36,7 @@ pub enum Keys {
     Two,
     Each,
     BeforeLast,
-    /// One word, of which the last has the number 1.
+    /// One key, counted from the end: 1 is the last word.
     FromEnd(usize),
     Pairs,
     /// The third word has their number.

@@ -128,7 +128,8 @@ impl<'a> Reader<'a, '_> {
             self.is_closing = true;
             return refusals::check_trouble(self.facts, request);
         }
-        if self.facts.case.groups > 1
+        if self.facts.case.has_types
+            && self.facts.case.groups > 1
             && request.reply().is_some_and(|it| it.is_error("ERR unknown command…without groups"))
         {
             return self.refuse(request, "");
@@ -160,7 +161,9 @@ impl<'a> Reader<'a, '_> {
             (b"WATCH", [_, ..]) if is_open => expect_error(request, "ERR WATCH inside MULTI"),
             (b"WATCH", [_, ..]) => self.watch(request),
             (b"GETDEL" | b"KEYS", [_]) | (b"RANDOMKEY", [])
-                if is_open && request.reply().is_some_and(|it| it.is_error("")) =>
+                if is_open
+                    && (self.facts.case.joined > 1
+                        || request.reply().is_some_and(|it| it.is_error(""))) =>
             {
                 self.refuse(request, NOT_IN_MULTI)
             }

@@ -87,14 +87,14 @@ pub(super) fn check_trouble(facts: &Facts<'_>, request: &Request) -> Result<(), 
     // The first write of a level is repeated until all folders are marked. If the store is full by then, the gateway can't
     // tell that no earlier copy was done.
     let Limits { max_data, log_limit, .. } = facts.case.limits;
-    let is_refused_copy = request.answer.as_ref().is_some_and(|it| {
+    let is_caused_by_limit = request.answer.as_ref().is_some_and(|it| {
         if facts.case.has_types {
             (max_data.is_some() || log_limit.is_some()) && !it.reply.is_error("LOADING")
         } else {
             max_data.is_some() && it.reply.is_error("UNKNOWN…shows the versions")
         }
     });
-    allow(may_forget || is_refused_copy || !facts.case.is_quiet(), request, "there is no fault")
+    allow(may_forget || is_caused_by_limit || !facts.case.is_quiet(), request, "there is no fault")
 }
 
 /// Returns what the answer says about some commands. `is_one` tells whether they are in a transaction, or have `ONCE`.

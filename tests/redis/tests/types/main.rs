@@ -19,17 +19,17 @@ fn random_cases_pass_and_reach_every_event() {
 }
 
 /// A case with three servers, of which the first one leads.
-struct Play(Value);
+struct CaseBuilder(Value);
 
 /// Begins a case with these faults.
-fn play(faults: &[&str]) -> Play {
-    Play(json!({
+fn case(faults: &[&str]) -> CaseBuilder {
+    CaseBuilder(json!({
         "seed": 1, "has_types": true, "groups": 1, "joined": 1, "servers": 3, "network": "reliable delay=0.1ms..1ms", "fault_phase_ms": 15_000,
         "limits": {}, "streams": {"cuts": 0, "stalls": 0, "breaks": 0}, "faults": faults, "changes": [], "clients": [],
     }))
 }
 
-impl Play {
+impl CaseBuilder {
     fn with(mut self, name: &str, value: Value) -> Self {
         self.0[name] = value;
         self

@@ -1,6 +1,6 @@
 //! Waiters and subscribers.
 
-use crate::{Play, play};
+use crate::{CaseBuilder, case};
 use serde_json::json;
 
 const POPPED: &str = r#"-> ["{a}q", "a"]"#;
@@ -8,12 +8,12 @@ const KEPT: &str = r#"{a}q 0 -1 -> ["a"]"#;
 const CLOSED: &str = "n2, which closes it";
 
 /// Begins a case in which the cluster has raised its level before the faults.
-fn ready(faults: &[&str]) -> Play {
-    play(faults).at(0, 2, "SADD s 1")
+fn ready(faults: &[&str]) -> CaseBuilder {
+    case(faults).at(0, 2, "SADD s 1")
 }
 
 /// The third server hears its leader, but takes no entries from 300 ms until `end`.
-fn lagging(end: u64) -> Play {
+fn lagging(end: u64) -> CaseBuilder {
     ready(&["300ms fill-disk n2", &format!("{end}ms free-disk n2")]).at(
         300,
         0,
@@ -23,8 +23,9 @@ fn lagging(end: u64) -> Play {
 
 #[test]
 fn followers_hear_of_a_push_at_once() {
-    let pop =
-        |play: Play, at| play.between(at, at + 50, 1, "BLPOP q 0").at(at + 30, 0, "RPUSH q a");
+    let pop = |case: CaseBuilder, at| {
+        case.between(at, at + 50, 1, "BLPOP q 0").at(at + 30, 0, "RPUSH q a")
+    };
     [300, 530, 760].into_iter().fold(ready(&[]), pop).passes(&["!no answer"]);
 }
 
@@ -37,18 +38,18 @@ fn a_waiter_catches_up_and_looks_again() {
 
 #[test]
 fn readers_of_a_stream_get_the_next_entry() {
-    let play = lagging(600).at(
+    let case = lagging(600).at(
         350,
         0,
         "XADD x * f a;XGROUP CREATE x g 0 MKSTREAM;XREADGROUP GROUP g c STREAMS x >",
     );
-    let play = play.between(400, 2_050, 2, "XREAD BLOCK 0 STREAMS x $").between(
+    let case = case.between(400, 2_050, 2, "XREAD BLOCK 0 STREAMS x $").between(
         400,
         2_050,
         2,
         "XREADGROUP GROUP g c BLOCK 0 STREAMS x >",
     );
-    play.at(2_000, 0, "XADD x * f b").passes(&["!no answer"]);
+    case.at(2_000, 0, "XADD x * f b").passes(&["!no answer"]);
 }
 
 #[test]
@@ -58,8 +59,8 @@ fn idle_workers_write_nothing() {
 
 #[test]
 fn a_pop_with_an_unknown_outcome_is_undone() {
-    let play = ready(&["400ms cut n0 -> n2", "5000ms mend n0 -> n2"]).at(300, 0, "RPUSH {a}q a");
-    play.at(410, 2, "BLPOP {a}q 0.1").at(500, 0, "EXISTS {a}q").passes(&[
+    let case = ready(&["400ms cut n0 -> n2", "5000ms mend n0 -> n2"]).at(300, 0, "RPUSH {a}q a");
+    case.at(410, 2, "BLPOP {a}q 0.1").at(500, 0, "EXISTS {a}q").passes(&[
         "-UNKNOWN",
         "EXISTS {a}q -> 0",
         KEPT,
@@ -68,8 +69,8 @@ fn a_pop_with_an_unknown_outcome_is_undone() {
 
 #[test]
 fn a_client_whose_input_has_ended_takes_nothing() {
-    let play = ready(&[]).ending(300, 2, "BLPOP {a}q 0", &json!({"half_close_after_ms": 50}));
-    play.at(400, 0, "RPUSH {a}q a").at(500, 0, "SESSION").passes(&[
+    let case = ready(&[]).ending(300, 2, "BLPOP {a}q 0", &json!({"half_close_after_ms": 50}));
+    case.at(400, 0, "RPUSH {a}q a").at(500, 0, "SESSION").passes(&[
         CLOSED,
         KEPT,
         r#"SESSION -> "2-"#,
@@ -78,47 +79,47 @@ fn a_client_whose_input_has_ended_takes_nothing() {
 
 #[test]
 fn a_full_store_takes_back_the_element_of_a_client_that_has_left() {
-    let play = ready(&["400ms clog n0 -> n2", "600ms unclog n0 -> n2"])
+    let case = ready(&["400ms clog n0 -> n2", "600ms unclog n0 -> n2"])
         .with("limits", json!({"max_data": 500}));
-    let play = play.at(300, 0, "RPUSH {a}q a").between(410, 450, 2, "BLPOP {a}q 0");
-    play.at(500, 0, "EXISTS {a}q|SET b 1^500").passes(&["EXISTS {a}q -> 0", KEPT]);
+    let case = case.at(300, 0, "RPUSH {a}q a").between(410, 450, 2, "BLPOP {a}q 0");
+    case.at(500, 0, "EXISTS {a}q|SET b 1^500").passes(&["EXISTS {a}q -> 0", KEPT]);
 }
 
 /// The first call of a cluster is sent again until all servers have the level.
 #[test]
 fn a_pop_with_once_waits_although_its_request_was_repeated() {
-    play(&[]).at(0, 0, "ONCE 0-a 1 BLPOP {a}q 0").at(500, 0, "RPUSH {a}q a").passes(&[POPPED]);
+    case(&[]).at(0, 0, "ONCE 0-a 1 BLPOP {a}q 0").at(500, 0, "RPUSH {a}q a").passes(&[POPPED]);
 }
 
 #[test]
 fn a_pop_with_once_gets_what_its_copy_has_taken() {
     let pop = "ONCE 0-a 1 BLPOP {a}q 0";
-    let play = ready(&["300ms cut n0 -> n2", "400ms mend n0 -> n2"]);
-    play.at(200, 0, pop).at(220, 2, pop).at(350, 0, "RPUSH {a}q a").passes(&["!no answer"]);
+    let case = ready(&["300ms cut n0 -> n2", "400ms mend n0 -> n2"]);
+    case.at(200, 0, pop).at(220, 2, pop).at(350, 0, "RPUSH {a}q a").passes(&["!no answer"]);
 }
 
 #[test]
 fn a_pop_meets_the_first_join() {
-    let play = lagging(3_000).with("groups", 2.into());
-    let play = play.with("changes", json!([[400, {"join": 1}]])).at(0, 0, "RPUSH {a}q a").at(
+    let case = lagging(3_000).with("groups", 2.into());
+    let case = case.with("changes", json!([[400, {"join": 1}]])).at(0, 0, "RPUSH {a}q a").at(
         350,
         0,
         "DEL {a}q s",
     );
-    play.at(2_500, 2, "BLPOP {a}q 1").passes(&["-UNKNOWN"]);
+    case.at(2_500, 2, "BLPOP {a}q 1").passes(&["-UNKNOWN"]);
 }
 
 #[test]
 fn a_new_subscriber_gets_no_old_message() {
-    let play = lagging(600).at(350, 0, "PUBLISH c old").at(400, 2, "SUBSCRIBE c");
-    play.at(2_000, 0, "PUBLISH c new").passes(&["message c new", "!message c old"]);
+    let case = lagging(600).at(350, 0, "PUBLISH c old").at(400, 2, "SUBSCRIBE c");
+    case.at(2_000, 0, "PUBLISH c new").passes(&["message c new", "!message c old"]);
 }
 
 #[test]
 fn a_snapshot_ends_subscriptions() {
-    let play = ready(&["300ms isolate n2", "5000ms rejoin n2"])
+    let case = ready(&["300ms isolate n2", "5000ms rejoin n2"])
         .with("limits", json!({"log_limit": 2_048}));
-    play.at(200, 2, "SUBSCRIBE c").at(4_000, 0, &"PUBLISH c a^300|".repeat(40)).passes(&[CLOSED]);
+    case.at(200, 2, "SUBSCRIBE c").at(4_000, 0, &"PUBLISH c a^300|".repeat(40)).passes(&[CLOSED]);
 }
 
 #[test]
@@ -130,14 +131,14 @@ fn a_server_that_takes_no_entries_closes_its_waiters_and_subscribers() {
 
 #[test]
 fn a_long_message_reaches_all_subscribers_in_several_steps() {
-    let mut play = ready(&[]).at(400, 0, "PUBLISH c a^1000000;PUBLISH c b");
+    let mut case = ready(&[]).at(400, 0, "PUBLISH c a^1000000;PUBLISH c b");
     for _ in 0..12 {
-        play = play.at(300, 1, "SUBSCRIBE c");
+        case = case.at(300, 1, "SUBSCRIBE c");
     }
-    play.passes(&["message c b", "!closes"]);
+    case.passes(&["message c b", "!closes"]);
 }
 
 #[test]
 fn notifications_are_refused() {
-    play(&[]).at(0, 0, "PSUBSCRIBE __keyspace@0__:*").shows(&["no keyspace notifications"]);
+    case(&[]).at(0, 0, "PSUBSCRIBE __keyspace@0__:*").shows(&["no keyspace notifications"]);
 }

@@ -176,8 +176,8 @@ impl Batch {
         }
     }
 
-    /// Returns the end of the items that the leader has run, and the number of their commands. The response becomes that to such a
-    /// round.
+    /// Returns the end of the items that the leader has run, and the number of their commands. Changes the response as if only
+    /// these had been sent.
     fn shorten(&mut self, end: usize, sent: usize, response: &mut Response) -> (usize, usize) {
         let responses = match &*response {
             one if sent == 1 => slice::from_ref(one),

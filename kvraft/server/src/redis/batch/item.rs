@@ -169,7 +169,7 @@ fn write_array(answers: &[Answer], responses: &[Response], writer: &mut Writer, 
     }
 }
 
-pub(crate) fn for_each_call(commands: &mut [Command], change: &mut impl FnMut(&mut Call)) {
+pub(super) fn for_each_call(commands: &mut [Command], change: &mut impl FnMut(&mut Call)) {
     for command in commands {
         match command {
             Command::Call(call) => change(call),

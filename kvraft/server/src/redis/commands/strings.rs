@@ -1,12 +1,12 @@
 //! Commands on the value of a key.
 
 use super::arguments::{Built, Extra, key, value, wrong_arity};
-use crate::redis::answer::{Answer, CROWDED, INFINITE};
+use crate::redis::answer::{Answer, CROWDED};
 use crate::redis::commands::expiry::{ExpiryOption, Times};
 use crate::redis::shared::Shared;
 use kvraft::rsm::Stamp;
 use kvraft::store::{Command, Existing, Expires, MAX_VALUE, OVERHEAD};
-use replicated::resp::{Arguments, NOT_AN_INTEGER, parse_integer};
+use replicated::resp::{Arguments, INFINITE, NOT_AN_INTEGER, parse_integer};
 
 pub fn set(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
     let (mut only_if, mut returns_old, mut expires) = (None, false, ExpiryOption::default());

@@ -349,7 +349,7 @@ impl Protocol<Store> for Connection {
 
     fn wants_input(&self) -> bool {
         let is_crowded = self.shared.max_command() < MAX_COMMAND;
-        // Only by reading on does the server notice that a waiting client has left.
+        // The server keeps reading from a waiting client, to notice when it leaves.
         let has_enough = self.batch.is_waiting()
             && (is_crowded || self.parser.unread() >= MAX_INPUT)
             || self.parser.unread() >= self.shared.max_command() && self.awaited_mail() > 0;

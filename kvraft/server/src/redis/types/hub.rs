@@ -64,7 +64,7 @@ pub struct Hub {
     pub subscribers: Subscribers,
     pub errands: Errands,
     surveys: Surveys,
-    /// Whether a client or a message has ever needed it. Others don't pay for it.
+    /// Whether a client or a message has ever needed the hub. Until then, the driver skips it.
     pub is_used: bool,
     pub is_stopping: bool,
     changes: Vec<Change>,

@@ -79,7 +79,7 @@ impl Subscribers {
         errands.mail(client, |mailbox| {
             mailbox.pending -= arguments.size();
             let mut names: Vec<Bytes> = arguments.from(1).map(Bytes::from).collect();
-            if let Some(error) = self.refusal(table, &names).filter(|_| adds) {
+            if adds && let Some(error) = self.refusal(table, &names) {
                 return mailbox.writer.error(&error);
             }
             if names.is_empty() {

@@ -140,7 +140,7 @@ impl Waiters {
         self.remove(id).inspect(|client| errands.answer(client, write));
     }
 
-    /// Lets those look at the replica that have a reason to. Earlier waiters come first.
+    /// Checks the waiters that are new, have caught up, have a changed key, or have timed out. Earlier waiters come first.
     pub fn advance(
         &mut self,
         now: Instant,
