@@ -6,6 +6,7 @@ mod report;
 mod source;
 mod streams;
 mod target;
+mod tls;
 mod wire;
 
 use crate::client::DEFAULT_SERVERS;
@@ -28,7 +29,7 @@ Exit status:
 #[derive(clap::Args)]
 pub struct Import {
     #[arg(
-        help = "The Redis to read: HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE. Its password can also be in the variable REDISCLI_AUTH"
+        help = "The Redis to read: HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE, with rediss:// for TLS. Its password can also be in the variable REDISCLI_AUTH, and SSL_CERT_FILE can name its authority"
     )]
     source: String,
     /// Addresses of the servers that get the keys. With several, the import goes on if one fails

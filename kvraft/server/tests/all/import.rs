@@ -123,6 +123,34 @@ fn a_user_that_can_only_read_copies_strings_into_groups() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "it needs a second loopback address")]
+fn a_source_with_tls_must_prove_its_name() {
+    let Some((machine, _redis, mut redis)) = start_redis(&["--bind", "127.0.0.1", "127.0.0.2"])
+    else {
+        return;
+    };
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    let ([own, other], port) = (["own", "other"].map(|it| machine.path(it)), machine.port(4));
+    for folder in [&own, &other] {
+        runtime::create_certificates(folder.as_ref(), &[vec!["127.0.0.1".into()]]).unwrap();
+    }
+    let files = format!("tls-cert-file {own}/server-1.crt tls-key-file {own}/server-1.key");
+    fill(&mut redis, &format!("SET a 1; CONFIG SET {files} tls-auth-clients no tls-port {port}"));
+    for (source, authority, status, text) in [
+        ("rediss://127.0.0.1", &other, 1, "unknown authority"),
+        ("rediss://127.0.0.1", &machine.path("missing"), 1, "missing/authority.crt"),
+        ("rediss://127.0.0.2", &own, 1, "not valid for name"),
+        ("redis://127.0.0.1", &own, 1, "write rediss://"),
+        ("rediss://127.0.0.1", &own, 0, "keys copied: 1\n"),
+    ] {
+        let mut import = import(&format!("{source}:{port}"), &machine.address(1));
+        import.env("SSL_CERT_FILE", format!("{authority}/authority.crt"));
+        expect(import.env_remove("SSL_CERT_DIR").spawn(), status, &[text]);
+    }
+    expect_soon(machine.port(1), "GET a", "1");
+}
+
+#[test]
 fn it_warns_of_a_redis_cluster_and_of_writes() {
     let Some((machine, _redis, mut redis)) = start_redis(&["--cluster-enabled", "yes"]) else {
         return;
@@ -150,15 +178,16 @@ fn a_list_arrives_once_although_the_leader_is_killed() {
     let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
     let mut servers = [1, 2, 3].map(|id| KillOnDrop(machine.start(id, &[])));
     repeat(&mut redis, 100_000, "'RPUSH', 'l', i");
-    let running = import(&machine.address(REDIS), &machine.peers()).spawn();
     let mut client = machine.client(1);
-    assert!(wait_for(300, || client.ask("DBSIZE") == "1"));
     let mut leader = 0;
     assert!(wait_for(300, || {
         let info = client.ask("INFO raft");
         leader = (1..=3_u16).find(|id| info.contains(&format!("leader_id:{id}"))).unwrap_or(0);
         leader > 0
     }));
+    let running = import(&machine.address(REDIS), &machine.peers()).spawn();
+    // Without pauses, so that the import isn't over.
+    assert!((0..1_000_000).any(|_| client.ask("DBSIZE") == "1"));
     servers[usize::from(leader) - 1].0.kill().unwrap();
     expect(running, 0, &["keys copied: 1\n"]);
     compare(&mut redis, machine.port(leader % 3 + 1), "KEYS *; LLEN l; LINDEX l 77777");

@@ -10,18 +10,17 @@ pub struct Address {
     pub user: Vec<u8>,
     pub password: Vec<u8>,
     pub database: Option<u32>,
+    pub has_tls: bool,
 }
 
 impl Address {
     pub fn parse(text: &str) -> Result<Self, String> {
         let (scheme, rest) = text.trim().split_once("://").unwrap_or(("redis", text.trim()));
-        match &*scheme.to_ascii_lowercase() {
-            "redis" | "valkey" => {}
-            "rediss" | "valkeys" => {
-                return Err("can't use TLS with the source: run a tunnel such as stunnel, and name its address".into());
-            }
+        let has_tls = match &*scheme.to_ascii_lowercase() {
+            "redis" | "valkey" => false,
+            "rediss" | "valkeys" => true,
             _ => return Err(format!("the source has an unknown scheme: {FORMS}")),
-        }
+        };
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
         // For `redis-cli` too, a single word is the password.
         let (user, password) = login.split_once(':').unwrap_or(("", login));
@@ -43,6 +42,7 @@ impl Address {
             user: unescape(user),
             password: unescape(password),
             database: database.map(str::parse).transpose().map_err(|_| invalid("database"))?,
+            has_tls,
         })
     }
 }
@@ -72,7 +72,7 @@ mod tests {
             ("REDIS://secret@[::1]:7/", "[::1]:7  secret None"),
             ("redis://m%65:a%40@:/?%@host:7/0", "host:7 me a@@:/?% Some(0)"),
         ] {
-            let Address { server, user, password, database } = Address::parse(text).unwrap();
+            let Address { server, user, password, database, .. } = Address::parse(text).unwrap();
             let (user, password) = (user.escape_ascii(), password.escape_ascii());
             assert_eq!(format!("{server} {user} {password} {database:?}"), expected);
         }
@@ -82,7 +82,7 @@ mod tests {
             "me:secret",
             "host/x",
             "host?db=1",
-            "rediss://secret@host",
+            "https://secret@host",
             "unix:///a",
             "host,key=secret",
             "host?password=a@secret",

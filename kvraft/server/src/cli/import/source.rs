@@ -2,6 +2,7 @@
 
 use super::address::Address;
 use super::report::Report;
+use super::tls::encrypt;
 use super::wire::{Command, Reply, command, exchange};
 use crate::client::{Info, number};
 use crate::output::warn;
@@ -14,14 +15,17 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 pub struct Source {
     address: Address,
     client: Client,
+    has_answered: bool,
     /// Its state before the import. Empty if the user may not ask for it.
     before: Info,
 }
 
 impl Source {
     pub fn connect(address: Address) -> Result<Self, String> {
-        let Address { server, user, password, database } = &address;
+        let Address { server, user, password, database, has_tls } = &address;
         let client = Client::with_timeout(server, None, None, TIMEOUT)
+            .map_err(|error| error.to_string())
+            .and_then(|client| if *has_tls { encrypt(client, server) } else { Ok(client) })
             .map_err(|error| format!("can't connect to the source {server}: {error}"))?;
         let variable = std::env::var_os("REDISCLI_AUTH").unwrap_or_default().into_encoded_bytes();
         let mut login =
@@ -29,7 +33,7 @@ impl Source {
         let has_password = !login[2].is_empty();
         login.retain(|word| !word.is_empty());
         let select = database.filter(|it| *it > 0).map(|it| command!["SELECT", it.to_string()]);
-        let mut source = Self { address, client, before: Info::new() };
+        let mut source = Self { address, client, has_answered: false, before: Info::new() };
         for command in has_password.then_some(login).into_iter().chain(select) {
             source.ask(command)?;
         }
@@ -45,7 +49,9 @@ impl Source {
 
     /// Returns the replies, which may be errors.
     pub fn pipeline(&mut self, commands: &[Command]) -> Result<Vec<Reply>, String> {
-        exchange(&mut self.client, commands).map_err(|error| self.failure(error))
+        let replies = exchange(&mut self.client, commands);
+        self.has_answered |= replies.is_ok();
+        replies.map_err(|error| self.failure(error))
     }
 
     pub fn ask(&mut self, command: Command) -> Result<Reply, String> {
@@ -60,6 +66,10 @@ impl Source {
             Some("MOVED" | "ASK") => {
                 ". Import each master of this Redis Cluster, while no slots move"
             }
+            _ if why.contains("CertificateRequired") => {
+                ". It demands a client certificate: connect through a tunnel such as stunnel"
+            }
+            _ if !self.has_answered && !self.address.has_tls => ". If it uses TLS, write rediss://",
             _ => "",
         };
         format!("the source {}: {why}{advice}", self.address.server)
