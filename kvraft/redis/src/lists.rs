@@ -164,12 +164,12 @@ fn trim(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 /// Iterates over the places of an element among the first or the last `max_len` ones.
-fn search<'a>(
-    db: &'a Db<'_>,
+fn search<'a, 'b>(
+    db: &'a Db<'b>,
     (key, element): (&[u8], &'a [u8]),
     is_reverse: bool,
     max_len: usize,
-) -> Done<impl Iterator<Item = Result<usize, Limit>> + use<'a>> {
+) -> Done<impl Iterator<Item = Result<usize, Limit>> + use<'a, 'b>> {
     let rows = directed(db.rows(key, List)?.iter().enumerate(), is_reverse).take(max_len);
     Ok(rows.filter_map(move |(at, row)| {
         db.work(element.len()).map(|()| (row == element).then_some(at)).transpose()

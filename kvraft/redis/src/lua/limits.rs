@@ -18,6 +18,8 @@ use super::{
 pub(super) const MAX_MEMORY: usize = 64 << 20;
 /// The most bytes of the thread's stack. It has 2 MiB, of which the caller needs some.
 const MAX_STACK: usize = 1280 << 10;
+/// A depth of calls that is far from Lua's limit of 200.
+const SHALLOW: usize = 50;
 /// Instructions between two calls of the hook. One comparison of huge strings can take 200 ms.
 pub(super) const HOOK_INTERVAL: u32 = 16;
 /// The work between two readings of the clock. Handling one byte is one unit.
@@ -102,6 +104,19 @@ impl Call<'_> {
             return Err(Stop::Memory.into());
         }
         self.ask_store(false)
+    }
+
+    /// Runs `build`, which creates many values, [counts](Self::spend) them, and runs no Lua code. The counting also checks the
+    /// heap. So this lifts the allocator's limit, under which `mlua` makes a protected call for each value.
+    pub fn in_bulk<T>(&self, build: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
+        // On a full stack, the collector's call of a finalizer raises an error, so the calls must be protected.
+        if self.lua.inspect_stack(SHALLOW, |_| ()).is_some() {
+            return build();
+        }
+        let limit = self.lua.set_memory_limit(0)?;
+        let result = build();
+        self.lua.set_memory_limit(limit)?;
+        result
     }
 
     /// Lets the store do the prepared command, or check the time.

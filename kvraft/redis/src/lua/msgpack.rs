@@ -98,7 +98,7 @@ fn unpack(call: &Call, limit: i64, offset: i64) -> Outcome<MultiValue> {
         if values.len() == MAX_VALUES {
             return too_many();
         }
-        values.push_back(reader.value(0)?);
+        values.push_back(call.in_bulk(|| reader.value(0))?);
     }
     if !wants_all {
         let left = reader.rest.len();

@@ -136,7 +136,7 @@ fn command(call: &Call, on_error: fn(Value) -> Outcome<Value>) -> Outcome<Value>
     drop(exchange);
     call.ask_store(true)?;
     let reply = &call.state.exchange.borrow().reply;
-    let value = resp::read(call, &mut &reply[..])?;
+    let value = call.in_bulk(|| resp::read(call, &mut &reply[..]))?;
     if reply.starts_with(b"-") { on_error(value) } else { Ok(value) }
 }
 

@@ -15,7 +15,7 @@ pub(super) fn decode(call: &Call, settings: Settings) -> Outcome<Value> {
     }
     let text = until_nul(&text);
     let mut decoder = Decoder { call, settings, text, at: 0, buffer: Vec::new() };
-    let value = decoder.value(0)?;
+    let value = call.in_bulk(|| decoder.value(0))?;
     if decoder.peek().is_some() { decoder.unexpected("the end") } else { Ok(value) }
 }
 

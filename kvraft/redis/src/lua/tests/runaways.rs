@@ -86,6 +86,7 @@ fn memory_is_limited() {
         cmsgpack.pack(copies(big('a')))
         struct.pack(('s'):rep(7000), unpack(copies(big('a'))))";
     assert_stops(Stop::Memory, 10_000, lines);
+    assert_stops(Stop::Memory, 1_000_000, "cmsgpack.unpack('\\221' .. big('\\144\\144'))");
     assert_stops(Stop::Reply, 10_000, "return copies(big('a'))");
 }
 
