@@ -6,8 +6,12 @@ use std::collections::VecDeque;
 /// it.
 const CHUNK_BYTES: usize = 1 << 20;
 
-/// How many unused chunks a trim frees at most. Each append frees one more.
-const FREE_AT_ONCE: usize = 8;
+/// How many unused chunks a trim frees at most: those of a server's usual log. Each append frees one more.
+const FREE_AT_ONCE: usize = 64;
+
+/// A trim leaves room for the offsets of this many records, or of a log that is this many times longer.
+const KEPT_OFFSETS: usize = 1 << 16;
+const KEPT_GROWTH: usize = 32;
 
 /// The records of a log, one after the other in a few large chunks. So an append rarely allocates
 /// memory, a clone doesn't allocate for each record, and no change of a long log moves more than a
@@ -140,6 +144,7 @@ impl Records {
         if below >= self.end() || self.starts.is_empty() {
             self.first = below.max(self.first);
             self.starts.clear();
+            self.starts.shrink_to(KEPT_OFFSETS);
             if self.full.is_empty() {
                 self.last.bytes.clear();
             } else {
@@ -150,6 +155,7 @@ impl Records {
         }
         let gone = below.saturating_sub(self.first);
         self.starts.drain(..gone as usize);
+        self.starts.shrink_to(KEPT_OFFSETS.max(KEPT_GROWTH * self.starts.len()));
         self.first += gone;
         let start = self.starts[0];
         self.free_chunks(FREE_AT_ONCE);

@@ -153,6 +153,13 @@ pub trait Consensus: Sized + Clone {
         let _ = cx;
     }
 
+    /// Removes the entries that [`Config::snapshot_tail`] has kept, unless this server leads and a follower may lack one. Does
+    /// nothing by default.
+    #[doc(hidden)]
+    fn drop_tail(&mut self, cx: &mut Context<'_, Self::Message>) {
+        let _ = cx;
+    }
+
     /// Returns the server's status; `GetState` in the labs.
     fn status(&self) -> Status;
 

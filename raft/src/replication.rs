@@ -205,6 +205,11 @@ impl Leader {
         }
     }
 
+    /// Returns whether a follower hasn't acknowledged this entry.
+    pub fn has_follower_before(&self, index: Index) -> bool {
+        self.followers.iter().any(|it| it.match_index < index)
+    }
+
     /// Sends an append without entries behind those that are on their way. It changes no timer.
     pub fn announce_commit(&self, node: &mut Node, cx: &mut Cx<'_>) {
         for (slot, follower) in self.followers.iter().enumerate() {

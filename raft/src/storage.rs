@@ -226,7 +226,12 @@ pub(crate) fn compact(disk: &mut dyn Persister, log: &mut Log, snapshot: LogId, 
         bytes <= config.snapshot_tail_bytes
     };
     let kept = (first..end).rev().take_while(fits).count() as u64;
-    log.compact(snapshot, Index::new(end - kept));
+    trim(disk, log, snapshot, Index::new(end - kept));
+}
+
+/// Removes the entries before `keep_from`, which a snapshot covers.
+pub(crate) fn trim(disk: &mut dyn Persister, log: &mut Log, snapshot: LogId, keep_from: Index) {
+    log.compact(snapshot, keep_from);
     let start = log.range().start.get();
     if disk.log().start < start {
         disk.trim(start);

@@ -204,6 +204,14 @@ impl Consensus for Raft {
         }
     }
 
+    fn drop_tail(&mut self, cx: &mut Cx<'_>) {
+        let last = self.node.log.last_included();
+        if !matches!(&self.role, Role::Leader(leader) if leader.has_follower_before(last.index)) {
+            storage::trim(cx.disk, &mut self.node.log, last, last.index.next());
+            self.check();
+        }
+    }
+
     fn status(&self) -> Status {
         Status {
             term: self.node.term(),

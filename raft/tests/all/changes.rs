@@ -224,6 +224,9 @@ impl Cluster {
             84..86 => return self.restart(at, None),
             86..90 if *applied > Index::BEFORE_FIRST => {
                 raft.snapshot(&mut driver.cx(), *applied, b"");
+                if kind == 86 {
+                    raft.drop_tail(&mut driver.cx());
+                }
             }
             _ => {
                 driver.now = driver.now.max(raft.next_wakeup().unwrap_or(driver.now));
@@ -370,4 +373,18 @@ fn a_learner_applies_nothing_that_a_single_voter_can_lose() {
     cluster.deliver(append);
     let learner = &cluster.servers[1];
     assert_eq!((learner.raft.status().last.index, learner.applied), (durable.next(), durable));
+}
+
+#[test]
+fn a_leader_keeps_the_tail_for_a_follower_that_lags() {
+    let has_tail = |it: &Cluster| it.config.snapshot_tail > 0;
+    let mut cluster = (0..99).map(|seed| Cluster::new(3, seed)).find(has_tail).unwrap();
+    for (up, is_dropped) in [(&[0, 1][..], false), (&[0, 1, 2], true)] {
+        cluster.run(up, 5_000);
+        let leader = cluster.servers.iter_mut().find(|it| it.raft.status().is_leader);
+        let Server { raft, driver, applied, .. } = leader.unwrap();
+        raft.snapshot(&mut driver.cx(), *applied, b"");
+        raft.drop_tail(&mut driver.cx());
+        assert_eq!(raft.entry(&driver.disk, *applied).is_none(), is_dropped);
+    }
 }

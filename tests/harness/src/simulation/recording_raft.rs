@@ -107,6 +107,10 @@ impl<R: Consensus> Consensus for RecordingRaft<R> {
         self.raft.announce_commit(cx);
     }
 
+    fn drop_tail(&mut self, cx: &mut Context<'_, R::Message>) {
+        self.raft.drop_tail(cx);
+    }
+
     fn members(&self, at: Index) -> Option<&raft::Members> {
         self.raft.members(at)
     }
