@@ -9,7 +9,7 @@
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`Control`] | a part of the set `u64::MAX - 1` |
 //! | a [`Wish`] among the recorded calls of a gateway | the variant after the last of `GatewayCall` |
-//! | [`RoundResults`] among them | the variant after that |
+//! | [`RoundResults`] and `Gateway::shorten_log` among them | the two variants after that |
 //! | a part or a state with collections; memory with an urgent commit | [`NO_NUMBER`] comes first |
 //! | `Response::WRONG_TYPE` | an empty page of keys that isn't the last one |
 //! | `Response::NEEDS_SCRIPT` | `Response::Stored`, which neither a `Call` nor a `When` gets otherwise |
@@ -39,6 +39,7 @@ const CONTROLS: u64 = u64::MAX - 1;
 
 const WISH_CALL: u8 = 6;
 const ROUND_CALL: u8 = 7;
+pub(crate) const SHORTEN_CALL: u8 = 8;
 
 /// No encoded length and no number of more than eight bits begins with this byte.
 pub(crate) const NO_NUMBER: u8 = 255;

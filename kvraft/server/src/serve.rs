@@ -250,9 +250,9 @@ impl Serve {
             let shared = Shared::new(password, random);
             shared.set_time_of_day(time_of_day);
             shared.limit_input(max_input);
-            shared.types.use_real_time(owns_process);
-            let groups = Groups::new(shared.clone(), links, servers);
-            (Box::new(move || Connection::new(&shared)) as Connect, groups)
+            let groups = Groups::new(shared, links, servers);
+            groups.driver.types.use_real_time(owns_process);
+            (Box::new(groups.connector()) as Connect, groups)
         };
         Ok((protocol, Types::store(self.max_data)))
     }

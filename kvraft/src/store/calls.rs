@@ -188,6 +188,12 @@ impl Store {
         Self { driver: Driver { is_present: true, ..Driver::default() }, ..Self::large(max_data) }
     }
 
+    /// Frees some removed rows, on which no response depends. Returns false if there were none. Each command frees a few, too.
+    #[inline]
+    pub fn free_garbage(&mut self) -> bool {
+        self.values.free_garbage()
+    }
+
     /// Returns what has happened since the last call, and decides whether the next news has keys.
     #[inline]
     pub fn take_news(&mut self, wants_keys: bool) -> Option<Box<News>> {

@@ -14,7 +14,7 @@ use labgob::Bytes;
 use std::slice;
 
 /// What an effect costs, in bytes that could be applied in the same time.
-const EFFECT_COST: usize = 256;
+const EFFECT_COST: usize = 1 << 10;
 
 /// The properties of a command, without those of the commands in it.
 struct Properties<'a> {

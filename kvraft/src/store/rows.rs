@@ -5,7 +5,7 @@
 mod leaf;
 
 use labgob::Bytes;
-use leaf::{Leaf, MAX_LEAF};
+use leaf::{Leaf, MAX_LEAF, OFFSET};
 use std::ops::Range;
 use std::sync::Arc;
 use std::{fmt, mem};
@@ -32,14 +32,21 @@ enum Node {
     #[default]
     Empty,
     Leaf(Leaf),
-    Branch(Arc<Vec<Rows>>),
+    Branch(Arc<[Rows]>),
+    /// Stands for a child of a branch in the store: see [`Rows::for_draft`].
+    Child(Arc<[Rows]>, u8),
 }
 
 /// Subtrees that were cut out. To free ten million rows at once would take longer than a step may.
 #[derive(Clone, Default)]
-pub(super) struct Garbage(Vec<Arc<Vec<Rows>>>);
+pub(super) struct Garbage(Vec<Arc<[Rows]>>);
 
 impl Garbage {
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub fn add(&mut self, rows: Rows) {
         if let Node::Branch(children) = rows.node {
             self.0.push(children);
@@ -50,9 +57,9 @@ impl Garbage {
     #[inline]
     pub fn free(&mut self, branches: usize) {
         for _ in 0..branches {
-            let Some(children) = self.0.pop() else { return };
-            for child in Arc::into_inner(children).unwrap_or_default() {
-                self.add(child);
+            let Some(mut children) = self.0.pop() else { return };
+            for child in Arc::get_mut(&mut children).unwrap_or_default() {
+                self.add(mem::take(child));
             }
         }
     }
@@ -117,8 +124,8 @@ impl Rows {
             |it: &Self| by_head(it.head).unwrap_or_else(|| it.get(0).is_some_and(&is_before));
         let (mut tree, mut before) = (self, 0);
         loop {
-            match &tree.node {
-                Node::Empty => return 0,
+            match tree.node() {
+                Node::Empty | Node::Child(..) => return 0,
                 Node::Leaf(leaf) => return before + leaf.partition_point(&is_before),
                 Node::Branch(children) => {
                     let at = children[1..].partition_point(begins_before);
@@ -129,12 +136,32 @@ impl Rows {
         }
     }
 
+    /// Returns the node that this one stands for, which is never a [`Node::Child`].
+    #[inline]
+    fn node(&self) -> &Node {
+        match &self.node {
+            Node::Child(siblings, at) => &siblings[usize::from(*at)].node,
+            node => node,
+        }
+    }
+
+    /// Returns a copy of the store's rows that is faster to change, but keeps all of them in memory. A plain copy of a branch would
+    /// count a reference in each child, and most of these aren't in the processor's cache.
+    #[inline]
+    pub(super) fn for_draft(&self) -> Self {
+        let Node::Branch(children) = self.node() else {
+            return Self { node: self.node().clone(), ..*self };
+        };
+        let child = |at| Self { node: Node::Child(children.clone(), at as u8), ..children[at] };
+        Self { node: Node::Branch((0..children.len()).map(child).collect()), ..*self }
+    }
+
     /// Returns the leaf with a row, and the place of the leaf's first row.
     #[inline]
     fn leaf_with(&self, at: usize) -> Option<(&Leaf, usize)> {
         let (mut tree, mut inside) = (self, at);
         loop {
-            match &tree.node {
+            match tree.node() {
                 Node::Branch(children) => tree = &children[child_with(children, &mut inside)],
                 Node::Leaf(leaf) if inside < tree.len => return Some((leaf, at - inside)),
                 _ => return None,
@@ -143,6 +170,8 @@ impl Rows {
     }
 
     /// Replaces some rows with others. Places beyond the end mean the end.
+    // This package is built with little optimisation. With `inline`, drafts get a faster copy.
+    #[inline]
     pub(super) fn splice(
         &mut self,
         at: usize,
@@ -156,7 +185,7 @@ impl Rows {
             level.insert(0, mem::take(self));
             level = self.adopt(level);
         }
-        while let Node::Branch(children) = &self.node
+        while let Node::Branch(children) = self.node()
             && children.len() < 2
         {
             *self = children.first().cloned().unwrap_or_default();
@@ -164,6 +193,7 @@ impl Rows {
     }
 
     /// Returns the siblings that must follow this node, if it has become too large.
+    #[inline]
     fn splice_below(
         &mut self,
         mut at: usize,
@@ -175,40 +205,45 @@ impl Rows {
             Node::Branch(children) => Arc::make_mut(children),
             Node::Empty => return self.replace(Leaf::pack(new.iter().map(|it| &**it))),
             Node::Leaf(leaf) => {
-                if let Some(changed) = leaf.splice(at..at + remove, new) {
-                    *self = changed.into();
+                if leaf.splice(at..at + remove, new) {
+                    (self.len, self.size, self.head) = leaf_summary(leaf);
                     return Vec::new();
                 }
                 let leaves = leaf.split(at..at + remove, new);
                 return self.replace(leaves);
             }
+            Node::Child(..) => {
+                *self = self.for_draft();
+                return self.splice_below(at, remove, new, garbage);
+            }
         };
         let first = child_with(children, &mut at);
-        let own = remove.min(children[first].len - at);
+        let (next, Self { len, size, .. }) = (first + 1, &children[first]);
+        let (own, others) = (remove.min(len - at), (self.len - len, self.size - size));
+        let siblings = children[first].splice_below(at, own, new, garbage);
+        let merges =
+            remove > new.len() && (can_merge(children, first) || can_merge(children, next));
+        let Self { len, size, .. } = children[first];
+        if own == remove && siblings.is_empty() && len > 0 && !merges {
+            (self.len, self.size, self.head) = (others.0 + len, others.1 + size, children[0].head);
+            return siblings;
+        }
+        let mut children: Vec<_> = children.iter_mut().map(mem::take).collect();
         let mut rest = remove - own;
         while rest > 0 {
-            if children[first + 1].len > rest {
-                children[first + 1].splice_below(0, mem::take(&mut rest), &[], garbage);
+            if children[next].len > rest {
+                children[next].splice_below(0, mem::take(&mut rest), &[], garbage);
             } else {
-                rest -= children[first + 1].len;
-                garbage.add(children.remove(first + 1));
+                rest -= children[next].len;
+                garbage.add(children.remove(next));
             }
         }
-        let siblings = children[first].splice_below(at, own, new, garbage);
-        let may_merge = remove > new.len() || !siblings.is_empty();
-        let (next, end) = (first + 1, first + 1 + siblings.len());
-        if may_merge {
-            children.splice(next..next, siblings);
-            merge_with_previous(children, end);
-            merge_with_previous(children, first);
-            children.retain(|it| it.len > 0);
-        }
-        if children.len() > MAX_CHILDREN {
-            let children = mem::take(children);
-            return self.adopt(children);
-        }
-        (self.len, self.size, self.head) = summary(children);
-        Vec::new()
+        let end = next + siblings.len();
+        children.splice(next..next, siblings);
+        merge_with_previous(&mut children, end);
+        merge_with_previous(&mut children, first);
+        children.retain(|it| it.len > 0);
+        self.adopt(children)
     }
 
     /// Becomes the first of these nodes, and returns the others.
@@ -236,18 +271,18 @@ fn head(row: &[u8]) -> u64 {
     u64::from_be_bytes(row.first_chunk().copied().unwrap_or_else(padded))
 }
 
-/// Returns the length, the size and the head of a branch.
-fn summary(children: &[Rows]) -> (usize, usize, u64) {
-    let (mut len, mut size) = (0, 0);
-    for child in children {
-        (len, size) = (len + child.len, size + child.size);
-    }
-    (len, size, children.first().map_or(0, |it| it.head))
+/// Returns the length, the size and the head of a leaf.
+#[inline]
+fn leaf_summary(leaf: &Leaf) -> (usize, usize, u64) {
+    (leaf.len(), leaf.contents().len() + leaf.len() * ROW_OVERHEAD, head(leaf.get(0)))
 }
 
 fn branch(children: Vec<Rows>) -> Rows {
-    let (len, size, head) = summary(&children);
-    Rows { len, size, head, node: Node::Branch(children.into()) }
+    let (mut len, mut size) = (0, 0);
+    for child in &children {
+        (len, size) = (len + child.len, size + child.size);
+    }
+    Rows { len, size, head: children[0].head, node: Node::Branch(children.into()) }
 }
 
 /// Returns the child with a row, or the last one. `at` becomes the place in that child.
@@ -261,30 +296,31 @@ fn child_with(children: &[Rows], at: &mut usize) -> usize {
     number
 }
 
-/// Merges two neighbours if the result has room to grow.
+/// Returns whether a child and the previous one fit into one node, with room to grow.
+fn can_merge(children: &[Rows], at: usize) -> bool {
+    let Some([.., left, right]) = children.get(..=at) else { return false };
+    let memory = |leaf: &Rows| leaf.size - leaf.len * (ROW_OVERHEAD - OFFSET);
+    match (left.node(), right.node()) {
+        (Node::Leaf(_), Node::Leaf(_)) => memory(left) + memory(right) <= MAX_LEAF * 3 / 4,
+        (Node::Branch(a), Node::Branch(b)) => a.len() + b.len() <= MAX_CHILDREN * 3 / 4,
+        _ => false,
+    }
+}
+
 fn merge_with_previous(children: &mut Vec<Rows>, at: usize) {
-    let Some([.., left, right]) = children.get(..=at) else { return };
-    children[at - 1] = match (&left.node, &right.node) {
-        (Node::Leaf(a), Node::Leaf(b)) if a.memory() + b.memory() <= MAX_LEAF * 3 / 4 => {
-            Leaf::of(&left.iter().chain(right).collect::<Vec<_>>()).into()
-        }
-        (Node::Branch(a), Node::Branch(b)) if a.len() + b.len() <= MAX_CHILDREN * 3 / 4 => {
-            branch([&a[..], b].concat())
-        }
-        _ => return,
-    };
-    children.remove(at);
+    if can_merge(children, at) {
+        let (right, left) = (children.remove(at), &mut children[at - 1]);
+        *left = match (left.node(), right.node()) {
+            (Node::Branch(a), Node::Branch(b)) => branch([&a[..], b].concat()),
+            _ => Leaf::of(&left.iter().chain(&right).collect::<Vec<_>>()).into(),
+        };
+    }
 }
 
 impl From<Leaf> for Rows {
     fn from(leaf: Leaf) -> Self {
-        let len = leaf.len();
-        Self {
-            len,
-            size: leaf.contents().len() + len * ROW_OVERHEAD,
-            head: head(leaf.get(0)),
-            node: Node::Leaf(leaf),
-        }
+        let (len, size, head) = leaf_summary(&leaf);
+        Self { len, size, head, node: Node::Leaf(leaf) }
     }
 }
 

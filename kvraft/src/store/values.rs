@@ -44,12 +44,6 @@ pub use value::{Collection, Value};
 /// How many runs of expired keys one page steps over. Each can take three [blocks](Blocks).
 const MAX_GAPS: usize = 16;
 
-/// A tick frees rows of at least this size.
-const ROWS_FREED_BY_TICK: usize = 4 << 20;
-
-/// How many ticks can be due for rows. Each `RENAME` asks for some, although it frees nothing.
-const MAX_TICKS_FOR_ROWS: usize = 1_000;
-
 /// Keys and their values, within the [limits](super#limits) of a store. A sharded store has
 /// separate [`Values`] for each shard.
 ///
@@ -84,8 +78,8 @@ pub struct Values {
     garbage: Garbage,
     /// How many values in `map` are collections.
     collections: usize,
-    /// How many more ticks it takes to free the keys of a [`Command::Clear`], and removed rows. Unlike `replaced` and
-    /// `garbage`, it is the same on all replicas.
+    /// How many more ticks it takes to free the keys of a [`Command::Clear`]. Unlike `replaced`, it
+    /// is the same on all replicas.
     missing_ticks: usize,
     index: Option<Box<Index>>,
 }
@@ -182,6 +176,17 @@ impl Values {
                 None => drop(self.replaced.pop()),
             }
         }
+    }
+
+    /// See [`Store::free_garbage`](super::Store::free_garbage).
+    #[inline]
+    pub(super) fn free_garbage(&mut self) -> bool {
+        const AT_ONCE: usize = 100;
+        let has_some = !self.garbage.is_empty() || !self.replaced.is_empty();
+        if has_some {
+            self.free_replaced(AT_ONCE);
+        }
+        has_some
     }
 
     /// Frees some of the expired keys, if there are any.
@@ -330,13 +335,7 @@ impl Table for Values {
         let after = new.as_ref().map(Value::size);
         self.size = others + after.map_or(0, |length| size_of(key, length));
         self.collections += usize::from(new.as_ref().is_some_and(Value::is_collection));
-        if had_rows {
-            self.collections -= 1;
-            let freed = before.unwrap_or(0).saturating_sub(after.unwrap_or(0));
-            self.missing_ticks += MAX_TICKS_FOR_ROWS
-                .saturating_sub(self.missing_ticks)
-                .min(freed / ROWS_FREED_BY_TICK);
-        }
+        self.collections -= usize::from(had_rows);
         match (entry, new) {
             (Entry::Occupied(it), Some(new)) => *it.into_mut() = new,
             (Entry::Occupied(it), None) => drop(it.remove()),

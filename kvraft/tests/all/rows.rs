@@ -22,7 +22,11 @@ fn splice(store: &mut Store, at: usize, remove: usize, rows: Vec<Bytes>) {
 }
 
 fn rows(store: &Store) -> Rows {
-    match Draft::for_reads(store.values(), Stamp::default()).get(b"a") {
+    rows_in(&Draft::for_reads(store.values(), Stamp::default()))
+}
+
+fn rows_in(draft: &Draft<'_>) -> Rows {
+    match draft.get(b"a") {
         Some(Value::Collection(it)) => it.rows.clone(),
         _ => Rows::default(),
     }
@@ -45,13 +49,21 @@ fn rows_change_as_a_vector_does_and_copies_stay() {
             (Rng::new(seed), Store::large(usize::MAX), Vec::<Bytes>::new());
         for _ in 0..20 {
             let (copy, expected) = (rows(&store), model.clone());
+            let mut draft = Draft::for_writes(store.values(), Stamp::default());
             for _ in 0..100 {
                 let at = [0, usize::MAX, rng.below(model.len() as u64 + 1) as usize]
                     [rng.below(3) as usize];
                 let (remove, new) = (amount(&mut rng, seed + 3), random_rows(&mut rng, seed + 2));
-                splice(&mut store, at, remove, new.clone());
+                let (key, rows) = ("a".into(), new.clone());
+                draft.add(Effect::Splice { key, kind: 1, at, remove, rows }).unwrap();
                 model.splice(at.min(model.len())..at.saturating_add(remove).min(model.len()), new);
             }
+            let (drafted, effects) = (rows_in(&draft), draft.into_effects());
+            done(&mut store, effects, Stamp::default());
+            assert!(
+                drafted == rows(&store) && drafted.size() == rows(&store).size(),
+                "seed {seed}"
+            );
             assert!(copy.iter().rev().eq(expected.iter().rev().map(|it| &**it)), "seed {seed}");
             assert!(rows(&store).iter().eq(model.iter().map(|it| &**it)), "seed {seed}");
             assert_eq!(rows(&store).size(), model.iter().map(|it| it.len() + ROW_OVERHEAD).sum());
@@ -165,12 +177,11 @@ fn a_large_collection_is_freed_in_many_steps() {
     ] {
         let mut store = Store::large(usize::MAX);
         splice(&mut store, 0, 0, vec![vec![0; 600].into(); 100_000]);
-        let freed_by = |store: &mut Store, command| {
-            -allocation_counter::measure(|| drop(store.apply(&command))).count_current
-        };
-        let mut freed = vec![freed_by(&mut store, removal)];
-        while store.time_left(stamp).is_some() {
-            freed.push(freed_by(&mut store, Command::Tick(stamp)));
+        let freed_by = |work: &mut dyn FnMut()| -allocation_counter::measure(work).count_current;
+        let mut freed = vec![freed_by(&mut || drop(store.apply(&removal)))];
+        let mut has_more = true;
+        while has_more {
+            freed.push(freed_by(&mut || has_more = store.free_garbage()));
         }
         assert!(
             freed.iter().all(|it| *it < 40_000) && freed.iter().sum::<i64>() > 100_000,

@@ -2,6 +2,7 @@
 
 use super::link::{Frames, MAX_FRAME, MAX_OVERHEAD, write_frame};
 use super::outgoing::{News, Outgoing, Sockets};
+use crate::redis::connection::Connection;
 use crate::redis::shared::Shared;
 use crate::redis::types::Driver;
 use kvraft::handover::Phase;
@@ -43,7 +44,7 @@ const TAKEN_FOR_GROUP: &str = "this cluster knows no groups, but the servers of 
 pub struct Groups {
     member: Member,
     /// Runs collections and scripts, while the cluster is on its own.
-    driver: Driver,
+    pub(crate) driver: Driver,
     shared: Rc<Shared>,
     outgoing: Outgoing,
     /// Links that others have opened. Unlike the number of a connection, their number is never used again, so a late reply can't
@@ -136,6 +137,12 @@ impl Groups {
             has_warned: false,
             now: Instant::ZERO,
         }
+    }
+
+    /// Returns a function that creates the state for a client of this server.
+    pub fn connector(&self) -> impl FnMut() -> Connection + use<> {
+        let (shared, types) = (self.shared.clone(), self.driver.types.clone());
+        move || Connection::with_types(&shared, types.clone())
     }
 
     /// Notes whether the store has groups. After a start, a server whose folder is marked for them learns that only from its log.

@@ -19,6 +19,7 @@ use crate::redis::commands::arguments::Extra;
 use crate::redis::commands::{Ask, Company};
 use crate::redis::shared::Shared;
 use crate::redis::transaction::{Dated, Transaction};
+use crate::redis::types::Types;
 use crate::redis::watched::Watched;
 use exchange::Sent;
 use item::{Answers, Item};
@@ -95,17 +96,25 @@ impl Batch {
     }
 
     /// Adds a command. If its arguments are invalid, its answer is an error.
-    pub fn add(&mut self, ask: Ask, arguments: Arguments<'_>, extra: Extra, shared: &Shared) {
+    pub fn add(
+        &mut self,
+        ask: Ask,
+        arguments: Arguments<'_>,
+        extra: Extra,
+        shared: &Shared,
+        types: &Types,
+    ) {
         let start = self.commands.len();
         self.input += arguments.size();
         self.size += extra.size(arguments);
-        let answer = (ask.build)(arguments, shared, &mut self.commands).and_then(|answer| {
-            if answer.needs().1 == Needs::OneMoment || self.once.is_some() {
-                shared.check_together(&[], &self.commands[start..])?;
-            }
-            self.input += extra.filled;
-            Ok(answer)
-        });
+        let answer =
+            ask.builder.build(arguments, shared, types, &mut self.commands).and_then(|answer| {
+                if answer.needs().1 == Needs::OneMoment || self.once.is_some() {
+                    shared.check_together(&[], &self.commands[start..])?;
+                }
+                self.input += extra.filled;
+                Ok(answer)
+            });
         let answer = answer.unwrap_or_else(|error| {
             self.commands.truncate(start);
             Answer::Refused(error)

@@ -7,6 +7,7 @@ pub(crate) mod locks;
 pub(crate) mod strings;
 
 use super::shared::Shared;
+use super::types::Types;
 use arguments::{Built, Extra};
 use kvraft::store::Command;
 use replicated::resp::Arguments;
@@ -14,10 +15,32 @@ use replicated::resp::Arguments;
 /// Appends what a client's command asks the store.
 pub(crate) type Build = fn(Arguments<'_>, &Shared, &mut Vec<Command>) -> Built;
 
+/// A [`Build`], which may also need the scripts or the subscribers of its server.
+#[derive(Clone, Copy)]
+pub(crate) enum Builder {
+    Plain(Build),
+    WithTypes(fn(Arguments<'_>, &Shared, &Types, &mut Vec<Command>) -> Built),
+}
+
+impl Builder {
+    pub fn build(
+        self,
+        arguments: Arguments<'_>,
+        shared: &Shared,
+        types: &Types,
+        to: &mut Vec<Command>,
+    ) -> Built {
+        match self {
+            Self::Plain(build) => build(arguments, shared, to),
+            Self::WithTypes(build) => build(arguments, shared, types, to),
+        }
+    }
+}
+
 /// A command for the store.
 #[derive(Clone, Copy)]
 pub(crate) struct Ask {
-    pub build: Build,
+    pub builder: Builder,
     pub is_write: bool,
     pub company: Company,
     pub extra: fn(Arguments<'_>) -> Extra,

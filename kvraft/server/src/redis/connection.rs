@@ -13,6 +13,7 @@ pub use replicated::{NodeInfo, REDIS_VERSION};
 use crate::redis::batch::Batch;
 use crate::redis::mailbox::Address;
 use crate::redis::transaction::Transaction;
+use crate::redis::types::Types;
 use crate::redis::watched::Watched;
 use replicated::resp::{Parser, Writer};
 use std::mem;
@@ -68,6 +69,7 @@ pub struct Connection {
     /// The number by which the runtime knows the connection.
     number: usize,
     pub(crate) shared: Rc<Shared>,
+    pub(crate) types: Rc<Types>,
     /// `None` until the client waits or subscribes.
     mailbox: Option<Address>,
     has_input_ended: bool,
@@ -82,6 +84,10 @@ pub struct Connection {
 impl Connection {
     /// Creates the state for a client that has just connected.
     pub fn new(shared: &Rc<Shared>) -> Self {
+        Self::with_types(shared, Rc::default())
+    }
+
+    pub(crate) fn with_types(shared: &Rc<Shared>, types: Rc<Types>) -> Self {
         Self {
             parser: Parser::default(),
             writer: Writer::default(),
@@ -94,6 +100,7 @@ impl Connection {
             is_surplus: false,
             id: shared.add_client(),
             shared: Rc::clone(shared),
+            types,
             number: 0,
             mailbox: None,
             has_input_ended: false,

@@ -36,11 +36,13 @@ impl Types {
     pub fn leave(&self, _: &Address) {}
 }
 
-pub(crate) struct Driver;
+pub(crate) struct Driver {
+    pub types: Rc<Types>,
+}
 
 impl Driver {
     pub fn new(_: &Rc<Shared>, _: usize) -> Self {
-        Self
+        Self { types: Rc::default() }
     }
 
     pub fn work(&mut self, _: &Server, _: Work<'_, Store>) -> bool {

@@ -2,7 +2,6 @@
 
 use crate::redis::cursors::Cursors;
 use crate::redis::scripts::Scripts;
-use crate::redis::types::Types;
 use kvraft::rsm::ClientId;
 use kvraft::slots::slot_of;
 use kvraft::store::{Command, MAX_COMMAND};
@@ -41,7 +40,6 @@ pub struct Shared {
     pub(crate) password: Option<String>,
     pub(crate) cursors: RefCell<Cursors>,
     pub(crate) scripts: RefCell<Scripts>,
-    pub(crate) types: Types,
     /// Whether the latest command took so long to read that its client must let others have their turn.
     pub(crate) must_yield: Cell<bool>,
     last_id: Cell<usize>,
@@ -67,7 +65,6 @@ impl Shared {
             cursors,
             clients: RefCell::default(),
             scripts: RefCell::default(),
-            types: Types::default(),
             must_yield: Cell::new(false),
             last_id: Cell::new(0),
             last_client: Cell::new(random),

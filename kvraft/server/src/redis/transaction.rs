@@ -4,6 +4,7 @@ use crate::redis::answer::Answer;
 use crate::redis::commands::Ask;
 use crate::redis::commands::arguments::Extra;
 use crate::redis::shared::Shared;
+use crate::redis::types::Types;
 use kvraft::store::Command;
 use replicated::resp::Arguments;
 use std::ops::Range;
@@ -35,9 +36,16 @@ pub(crate) struct Dated {
 
 impl Transaction {
     /// Adds a command for the store. If its arguments are invalid, its answer is an error.
-    pub fn add(&mut self, ask: Ask, arguments: Arguments<'_>, extra: Extra, shared: &Shared) {
+    pub fn add(
+        &mut self,
+        ask: Ask,
+        arguments: Arguments<'_>,
+        extra: Extra,
+        shared: &Shared,
+        types: &Types,
+    ) {
         let length = self.commands.len();
-        let answer = (ask.build)(arguments, shared, &mut self.commands);
+        let answer = ask.builder.build(arguments, shared, types, &mut self.commands);
         self.input += arguments.size() + answer.as_ref().map_or(0, |_| extra.filled);
         self.answers.push(answer.unwrap_or_else(|error| {
             self.commands.truncate(length);

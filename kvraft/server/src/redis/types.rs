@@ -7,6 +7,7 @@
 //! | `hub` | keeps the server's waiters and subscribers up to date with the log |
 //! | `waiters`, `subscribers`, `surveys` | blocking commands, pub/sub, and the command `PUBSUB` |
 //! | `errands` | the operations that these start, and the clients that they wake |
+//! | `memory` | frees removed rows, and the log after a burst of writes |
 //! | `host`, `watchdog` | what commands need from the server, and the end of one that never returns |
 
 mod driver;
@@ -14,6 +15,7 @@ mod entries;
 mod errands;
 mod host;
 mod hub;
+mod memory;
 mod subscribers;
 mod surveys;
 mod waiters;
@@ -32,11 +34,11 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::time::Duration;
 use watchdog::Watchdog;
 
-/// What the connections of a server share with its [`Driver`].
+/// What the connections of a server share with its [`Driver`]. Unlike [`Shared`], it can't move to another thread.
 #[derive(Default)]
 pub(crate) struct Types {
     /// Without a driver, connections know only strings.
-    has_driver: Cell<bool>,
+    has_driver: bool,
     engine: RefCell<Engine>,
     hub: RefCell<Hub>,
     clock: host::Clock,
@@ -70,9 +72,9 @@ fn call(words: Vec<Bytes>, mode: Mode) -> Command {
 }
 
 /// Does work that can be slow, while a command is read. No heartbeats leave meanwhile, so a pipeline must not repeat it at once.
-fn timed<T>(shared: &Shared, work: impl FnOnce() -> T) -> T {
+fn timed<T>(shared: &Shared, types: &Types, work: impl FnOnce() -> T) -> T {
     const LIMIT: Duration = Duration::from_millis(20);
-    let Types { clock, spent, .. } = &shared.types;
+    let Types { clock, spent, .. } = types;
     let (began, result) = (clock.now(), work());
     spent.update(|it| it + clock.now().saturating_sub(began));
     shared.must_yield.set(spent.get() > LIMIT);

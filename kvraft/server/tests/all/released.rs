@@ -257,3 +257,13 @@ fn command_lines_in_scripts() {
     const COMMANDS: &str = include_str!("../../../../tests/released/commands/kvraft.txt");
     commands::check(env!("CARGO_BIN_EXE_kvraft"), COMMANDS);
 }
+
+#[test]
+fn types_keep_their_traits_and_paths() {
+    fn is_send(_: impl Send + std::panic::UnwindSafe) {}
+    let _promise = Promise("a program can prepare what its server needs in another thread");
+    is_send(std::rc::Rc::into_inner(kvraft_server::Shared::new(None, 0)).unwrap());
+    let pattern = kvraft_server::glob::Pattern::new(b"a*").unwrap();
+    assert!(pattern.matches(b"ab"));
+    is_send(pattern);
+}

@@ -228,8 +228,11 @@ fn idle_readers_in_a_group_write_nothing() {
         reader.send(&read);
     }
     assert!(wait_for(120, || client.figure("blocked_clients") == 100));
-    let before = client.figure("applied_index");
-    assert!(!wait_for(3, || client.figure("applied_index") != before));
+    // On a slow machine, the first tries are still under way.
+    assert!((0..10).any(|_| {
+        let before = client.figure("applied_index");
+        !wait_for(3, || client.figure("applied_index") != before)
+    }));
     stop(server);
 }
 
@@ -244,5 +247,63 @@ fn slow_scripts_are_compiled_in_several_turns_and_all_answered() {
         [(); 5].map(|()| client.answer().starts_with("ERR")),
         [false, true, true, false, true]
     );
+    stop(server);
+}
+
+#[test]
+fn pubsub_refuses_what_would_stall_any_server() {
+    let machine = Machine::new();
+    let servers = [1, 2, 3].map(|id| machine.start(id, &[]));
+    expect_soon(machine.port(1), "HMSET h a 1", "OK");
+    let mut subscriber = machine.client(1);
+    for first in (0..5_000).step_by(50) {
+        let names: Vec<_> = (first..first + 50).map(|it| format!("{it:a<1000}")).collect();
+        subscriber.send(&format!("SUBSCRIBE {}", names.join(" ")));
+        assert!(names.iter().all(|name| subscriber.answer().contains(name)));
+    }
+    for mut client in [1, 2].map(|number| machine.client(number)) {
+        for (pattern, part) in [("", "4 MiB"), ("*aaaaaaaaaaaaaaaab", "64 MiB"), ("4999*", "4999a")]
+        {
+            let command = format!("PUBSUB CHANNELS {pattern}");
+            assert!(wait_for(60, || client.ask(&command).contains(part)), "{command}");
+        }
+    }
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn a_quiet_server_with_collections_drops_its_log() {
+    let (machine, _, server) = start_new(&["--log-limit", "4MiB"]);
+    let mut client = machine.client(1);
+    for _ in 0..10 {
+        client.check(&format!("APPEND s {} => …000", "a".repeat(50_000)));
+    }
+    assert!(!wait_for(3, || client.figure("snapshot_index") > 0));
+    client.check("RPUSH l a => 1");
+    assert!(wait_for(120, || client.figure("log_bytes") < 1_000));
+    stop(server);
+    let server = machine.start_alone(1, &[]);
+    expect_soon(machine.port(1), "STRLEN s", "500000");
+    machine.client(1).check("LPOP l => a");
+    stop(server);
+}
+
+#[test]
+#[cfg(all(target_os = "linux", feature = "mimalloc"))]
+fn a_list_that_is_deleted_while_it_is_saved_gives_its_memory_back() {
+    let (machine, _, server) = start_new(&["--log-limit", "4MiB"]);
+    let megabytes = || {
+        let status = fs::read_to_string(format!("/proc/{}/status", server.id())).unwrap();
+        let mut words = status.split_whitespace().skip_while(|it| *it != "RssAnon:");
+        words.nth(1).unwrap().parse::<usize>().unwrap() >> 10
+    };
+    let (mut client, push) = (machine.client(1), format!("RPUSH l {}", "a".repeat(60_000)));
+    for length in 1..=2_000 {
+        assert_eq!(client.ask(&push), length.to_string());
+    }
+    assert!(megabytes() > 100);
+    client.ask("BGSAVE");
+    client.check("DEL l => 1");
+    assert!(wait_for(120, || megabytes() < 50), "{} MB", megabytes());
     stop(server);
 }

@@ -1,6 +1,7 @@
 //! What a recording needs from a gateway: its calls, and its memory.
 
 use super::{Cx, Gateway};
+use crate::encodings::SHORTEN_CALL;
 use crate::rsm::{Config, Once, OnceOp, RoundResults, Service, Wish};
 use raft::Consensus;
 use serde::de::DeserializeOwned;
@@ -75,6 +76,11 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
             }
             if let Some((results, rest)) = RoundResults::read_call(calls) {
                 self.finish_round(cx, results);
+                calls = rest;
+                continue;
+            }
+            if let [SHORTEN_CALL, rest @ ..] = calls {
+                self.shorten_log(cx);
                 calls = rest;
                 continue;
             }

@@ -4,23 +4,34 @@ use labgob::Bytes;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Only a leaf with a single row takes more bytes than this. Each change copies its leaf.
-pub const MAX_LEAF: usize = 1 << 10;
+/// Only a leaf with a single row has more bytes of rows and offsets than this.
+pub const MAX_LEAF: usize = (1 << 10) - COUNTERS - OFFSET;
+
+/// What an `Arc` adds to its allocation.
+const COUNTERS: usize = 16;
 
 /// The length of an offset.
-const OFFSET: usize = 2;
+pub const OFFSET: usize = 2;
 
-/// The offset of each row from the start of the leaf, and then the rows. There is at least one.
+/// The number of spare bytes at the end, the offset of each row from the start of the leaf, and then the rows. There is at least one.
 #[derive(Clone)]
 pub struct Leaf(Arc<[u8]>);
 
+/// Rounds a length up, as allocators do: they have four sizes between two powers of two.
+#[inline]
+fn with_spare(length: usize) -> usize {
+    let block = length + COUNTERS;
+    block.next_multiple_of(block.next_power_of_two() / 8) - COUNTERS
+}
+
 impl Leaf {
     pub fn of(rows: &[&[u8]]) -> Self {
-        let mut bytes = Vec::with_capacity(rows.iter().map(|row| row.len() + OFFSET).sum());
-        bytes.resize(OFFSET * rows.len(), 0);
+        let length: usize = rows.iter().map(|row| row.len() + OFFSET).sum();
+        let mut bytes = Vec::with_capacity(OFFSET + length);
+        bytes.resize(OFFSET * (1 + rows.len()), 0);
         for (at, row) in rows.iter().enumerate() {
             let start = bytes.len() as u16;
-            bytes.as_chunks_mut().0[at] = start.to_le_bytes();
+            bytes.as_chunks_mut().0[1 + at] = start.to_le_bytes();
             bytes.extend_from_slice(row);
         }
         Self(bytes.into())
@@ -45,27 +56,34 @@ impl Leaf {
     }
 
     #[inline]
-    fn offset(&self, at: usize) -> usize {
+    fn number(&self, at: usize) -> usize {
         u16::from_le_bytes([self.0[OFFSET * at], self.0[OFFSET * at + 1]]).into()
+    }
+
+    #[inline]
+    fn offset(&self, at: usize) -> usize {
+        self.number(1 + at)
+    }
+
+    #[inline]
+    fn end(&self) -> usize {
+        self.0.len() - self.number(0)
     }
 
     /// Returns where a row begins, or where the last one ends.
     #[inline]
     fn start(&self, at: usize) -> usize {
-        if at < self.len() { self.offset(at) } else { self.0.len() }
+        if at < self.len() { self.offset(at) } else { self.end() }
     }
 
     #[inline]
     pub fn len(&self) -> usize {
-        self.offset(0) / OFFSET
+        self.offset(0) / OFFSET - 1
     }
 
-    pub fn memory(&self) -> usize {
-        self.0.len()
-    }
-
+    #[inline]
     pub fn contents(&self) -> &[u8] {
-        &self.0[self.offset(0)..]
+        &self.0[self.offset(0)..self.end()]
     }
 
     #[inline]
@@ -82,16 +100,17 @@ impl Leaf {
         low
     }
 
-    /// Returns a copy in which some rows are replaced, or `None` if it would be empty or too large.
-    pub fn splice(&self, old: Range<usize>, new: &[Bytes]) -> Option<Self> {
+    /// Replaces some rows. Returns false, and changes nothing, if the leaf would be empty or too large.
+    #[inline]
+    pub fn splice(&mut self, old: Range<usize>, new: &[Bytes]) -> bool {
         let (before, after) =
-            (self.start(0)..self.start(old.start), self.start(old.end)..self.0.len());
+            (self.start(0)..self.start(old.start), self.start(old.end)..self.end());
         let len = self.len() - old.len() + new.len();
         let added: usize = new.iter().map(|row| row.len()).sum();
         if len == 0 || OFFSET * len + before.len() + added + after.len() > MAX_LEAF {
-            return None;
+            return false;
         }
-        let (mut bytes, mut end, mut count) = ([0; MAX_LEAF], OFFSET * len, 0);
+        let (mut bytes, mut end, mut count) = ([0; OFFSET + MAX_LEAF], OFFSET * (1 + len), 1);
         // `offsets` count from `base` bytes before the rows.
         let mut append = |offsets: &[u8], base: usize, rows: &[u8]| {
             let shift = end.wrapping_sub(base) as u16;
@@ -102,12 +121,19 @@ impl Leaf {
             bytes[end..end + rows.len()].copy_from_slice(rows);
             (end, count) = (end + rows.len(), count + offsets.len() / OFFSET);
         };
-        append(&self.0[..OFFSET * old.start], before.start, &self.0[before]);
+        append(&self.0[OFFSET..OFFSET * (1 + old.start)], before.start, &self.0[before]);
         for row in new {
             append(&[0; OFFSET], 0, row);
         }
-        append(&self.0[OFFSET * old.end..self.start(0)], after.start, &self.0[after]);
-        Some(Self(bytes[..end].into()))
+        append(&self.0[OFFSET * (1 + old.end)..self.start(0)], after.start, &self.0[after]);
+        let bytes = &mut bytes[..with_spare(end)];
+        let spare = (bytes.len() - end) as u16;
+        bytes[..OFFSET].copy_from_slice(&spare.to_le_bytes());
+        match Arc::get_mut(&mut self.0) {
+            Some(own) if own.len() == bytes.len() => own.copy_from_slice(bytes),
+            _ => self.0 = bytes.into(),
+        }
+        true
     }
 
     /// Does what [`splice`](Self::splice) does, with any number of leaves. Rows at an end get new leaves, so that a list

@@ -1,7 +1,7 @@
 //! What each command does to the values.
 
 use super::room::SHORT_RESPONSE;
-use super::{Edit, ROWS_FREED_BY_TICK, Room, Table, Values, integer, size_of};
+use super::{Edit, Room, Table, Values, integer, size_of};
 use crate::store::calls::Effect;
 use crate::store::properties::Scope;
 use crate::store::{Command, Expires, Failure, MAX_COMMAND, MAX_KEY, OVERHEAD, Response};
@@ -125,9 +125,7 @@ impl Values {
     }
 
     fn delete_all(&mut self) {
-        let rows = if self.collections > 0 { self.size / ROWS_FREED_BY_TICK } else { 0 };
-        self.missing_ticks =
-            self.missing_ticks.saturating_add(self.map.len() / FREED_BY_TICK + rows);
+        self.missing_ticks = self.missing_ticks.saturating_add(self.map.len() / FREED_BY_TICK);
         self.clear();
         self.free_replaced(FREED_BY_TICK);
     }

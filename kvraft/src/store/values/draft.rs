@@ -1,7 +1,7 @@
 //! The values of a store as they will be after some effects.
 
 use super::deadlines::{changed_deadline, rounded_down};
-use super::{Edit, Room, Table, Value, Values, integer, numbers, size_of};
+use super::{Collection, Edit, Room, Table, Value, Values, integer, numbers, size_of};
 use crate::rsm::{ClusterClock, Stamp};
 use crate::store::calls::Effect;
 use crate::store::rows::Garbage;
@@ -9,6 +9,7 @@ use crate::store::{Command, Expires, Failure, MAX_PAGE, Response};
 use labgob::Bytes;
 use labrpc::Rng;
 use std::borrow::Cow;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::iter;
 use std::ops::Bound;
@@ -23,12 +24,17 @@ pub struct Draft<'a> {
     stamp: Stamp,
     /// The value and the deadline of each key that has changed; `None` if it is deleted.
     changed: BTreeMap<Bytes, Option<Held<'a>>>,
+    /// Recent searches in `base`. A command looks at its key several times, and the scripts of a queue share keys.
+    found: RefCell<[Option<Found<'a>>; RECENT_KEYS]>,
     is_cleared: bool,
     effects: Vec<Effect>,
     size: usize,
 }
 
 type Held<'a> = (Cow<'a, Value>, Option<u64>);
+type Found<'a> = (Vec<u8>, Option<&'a Value>);
+
+const RECENT_KEYS: usize = 16;
 
 #[doc(hidden)]
 impl<'a> Draft<'a> {
@@ -41,9 +47,19 @@ impl<'a> Draft<'a> {
 
     /// Creates a draft in which only the log has let keys expire.
     pub fn for_reads(base: &'a Values, stamp: Stamp) -> Self {
-        let (clock, (changed, effects)) = (base.deadlines.clock.clone(), Default::default());
+        let (clock, (changed, found, effects)) = (base.deadlines.clock.clone(), Default::default());
         let now = rounded_down(clock.now());
-        Self { base, clock, now, stamp, changed, is_cleared: false, effects, size: base.size }
+        Self {
+            base,
+            clock,
+            now,
+            stamp,
+            changed,
+            found,
+            is_cleared: false,
+            effects,
+            size: base.size,
+        }
     }
 
     #[inline]
@@ -83,9 +99,22 @@ impl<'a> Draft<'a> {
 
     #[inline]
     fn in_base(&self, key: &[u8]) -> Option<(&'a Value, Option<u64>)> {
-        let value = self.base.map.get(key).filter(|_| !self.is_cleared)?;
+        let value = self.search(key).filter(|_| !self.is_cleared)?;
         let deadline = self.base.deadlines.get(key);
         deadline.is_none_or(|it| it > self.now).then_some((value, deadline))
+    }
+
+    #[inline]
+    fn search(&self, key: &[u8]) -> Option<&'a Value> {
+        let mut found = self.found.borrow_mut();
+        let place = (key.len() + key.last().map_or(0, |it| usize::from(*it))) % RECENT_KEYS;
+        let (last, value) =
+            found[place].get_or_insert_with(|| (key.into(), self.base.map.get(key)));
+        if last != key {
+            key.clone_into(last);
+            *value = self.base.map.get(key);
+        }
+        *value
     }
 
     /// Adds an effect. Fails, and changes nothing, if a key or a string would be too long.
@@ -123,7 +152,12 @@ impl<'a> Draft<'a> {
         self.size -= size(held);
         let (mut value, deadline) = held.take().unzip();
         if !matches!(edit, Edit::Keep) {
-            let old = value.filter(|_| edit.needs_old()).map(Cow::into_owned);
+            let old = value.filter(|_| edit.needs_old()).map(|value| match value {
+                Cow::Borrowed(Value::Collection(it)) => {
+                    Value::Collection(Collection { rows: it.rows.for_draft(), ..**it }.into())
+                }
+                value => value.into_owned(),
+            });
             // The store still has all large subtrees.
             value = edit.apply(old, &mut Garbage::default()).map(Cow::Owned);
         }

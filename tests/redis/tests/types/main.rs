@@ -53,7 +53,7 @@ impl CaseBuilder {
         self
     }
 
-    /// Checks that the log has these texts, and none of those that begin with `!`. Returns what the oracle has found.
+    /// Checks that nothing panics, and that the log has these texts, and none of those that begin with `!`. Returns what the oracle has found.
     fn shows(self, texts: &[&str]) -> Option<String> {
         let (outcome, log) = run_with_log(&Case::from_json(&self.0.to_string()).unwrap(), false);
         for text in texts {
@@ -62,6 +62,7 @@ impl CaseBuilder {
                 "expected {text}\n{log}"
             );
         }
+        assert!(outcome.failure.as_ref().is_none_or(|it| it.property != "panic"), "{log}");
         outcome.failure.map(|failure| format!("{failure}\n{log}"))
     }
 

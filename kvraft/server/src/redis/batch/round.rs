@@ -2,7 +2,7 @@
 
 use super::item::Item;
 use crate::redis::commands::Company;
-use kvraft::store::{Access, Command, MAX_DELETION};
+use kvraft::store::{Access, Command, MAX_DELETION, OVERHEAD};
 use labgob::Bytes;
 use std::collections::BTreeMap;
 
@@ -15,8 +15,9 @@ use std::collections::BTreeMap;
 /// 2. To repeat the read would return 1. To repeat the round would add to `a` twice.
 const MAX_RETURNED: usize = 16 << 10;
 
-/// How many items a round with calls has, at most. The leader may leave most of them undone, and they are sent again.
+/// After this many items, or calls of this size, a round with calls takes no more. The leader may leave most of them undone, and they are sent again.
 const MAX_WITH_CALLS: usize = 128;
+const MAX_CALL_BYTES: usize = 1 << 20;
 
 /// What a returned value takes beside its bytes.
 const VALUE_OVERHEAD: usize = 3;
@@ -31,6 +32,16 @@ pub(super) fn grow(lengths: &mut Lengths, command: &Command) {
         (Some(length), Access::Adds(bytes)) => *length = bytes.saturating_add(*length),
         (None, _) | (_, Access::Returns) => {}
     });
+}
+
+/// Returns the size of the calls among some commands. Each word counts [`OVERHEAD`] more.
+fn call_bytes(commands: &[Command]) -> usize {
+    let bytes = |command: &Command| match command {
+        Command::Call(call) => call.words.iter().map(|it| it.len() + OVERHEAD).sum(),
+        Command::When { then, .. } => call_bytes(then),
+        _ => 0,
+    };
+    commands.iter().map(bytes).sum()
 }
 
 /// What is known when a round begins.
@@ -50,6 +61,7 @@ pub(super) struct Facts<'a> {
 pub(super) struct Round<'a> {
     items: usize,
     size: usize,
+    call_bytes: usize,
     is_closed: bool,
     has_write: bool,
     has_call: bool,
@@ -78,6 +90,8 @@ impl<'a> Round<'a> {
         self.has_call |= item.has_call;
         self.has_watch |= matches!(commands, [Command::Watch { .. }, ..]);
         fits &= !self.has_call || !self.has_watch && self.items < MAX_WITH_CALLS;
+        fits &= self.call_bytes < MAX_CALL_BYTES;
+        self.call_bytes += if item.has_call { call_bytes(commands) } else { 0 };
         // A write must not wait for the update of a server because of its neighbour, and a read must not raise the level.
         self.levels[usize::from(commands.iter().any(|it| it.level() > facts.level))] = true;
         fits &= !self.has_write || self.levels != [true; 2];

@@ -55,7 +55,7 @@ impl Connection {
 
     pub(super) fn close_mailbox(&mut self) {
         if let Some(address) = self.mailbox.take() {
-            self.shared.types.leave(&address);
+            self.types.leave(&address);
         }
     }
 

@@ -140,7 +140,7 @@ impl Connection {
                 let extra = (ask.extra)(arguments);
                 let is_added = self.batch.takes(extra.size(arguments));
                 if is_added {
-                    self.batch.add(ask, arguments, extra, &self.shared);
+                    self.batch.add(ask, arguments, extra, &self.shared, &self.types);
                 }
                 is_added
             }
@@ -165,7 +165,9 @@ impl Connection {
         let limit = self.shared.max_command();
         if transaction.size + extra.size(arguments) <= limit {
             match action {
-                Action::Ask(ask) => transaction.add(ask, arguments, extra, &self.shared),
+                Action::Ask(ask) => {
+                    transaction.add(ask, arguments, extra, &self.shared, &self.types);
+                }
                 Action::Run(_) => transaction.queue(arguments),
             }
             self.writer.status("QUEUED");
@@ -273,7 +275,7 @@ impl Connection {
         let once = Some((session, Seq::new(number)));
         if !self.maybe_block(entry, arguments, once) {
             self.batch.once = once;
-            self.batch.add(ask, arguments, (ask.extra)(arguments), &self.shared);
+            self.batch.add(ask, arguments, (ask.extra)(arguments), &self.shared, &self.types);
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use super::Connection;
 use crate::redis::commands::arguments::{Extra, wrong_arity};
 use crate::redis::commands::expiry::{self, EX, EXAT, PX, PXAT};
-use crate::redis::commands::{Ask, Build, Company, keys, locks, strings};
+use crate::redis::commands::{Ask, Build, Builder, Company, keys, locks, strings};
 use InMulti::{Aborts, AtOnce, Ends, Queued, Refused};
 use kvraft::rsm::{Seq, SessionId};
 use replicated::resp::{Arguments, Writer};
@@ -77,16 +77,16 @@ pub(crate) enum InMulti {
     Aborts,
 }
 
-pub const fn ask(build: Build, is_write: bool) -> Action {
-    Action::Ask(Ask { build, is_write, company: Company::Any, extra: |_| Extra::default() })
+pub const fn ask(builder: Builder, is_write: bool) -> Action {
+    Action::Ask(Ask { builder, is_write, company: Company::Any, extra: |_| Extra::default() })
 }
 
 const fn read(build: Build) -> Action {
-    ask(build, false)
+    ask(Builder::Plain(build), false)
 }
 
 const fn write(build: Build) -> Action {
-    ask(build, true)
+    ask(Builder::Plain(build), true)
 }
 
 pub const fn run(run: Run) -> Action {
@@ -327,7 +327,7 @@ impl Connection {
         {
             return Ok(old);
         }
-        let Some(new) = self.shared.types.find(self, arguments, node.level()) else {
+        let Some(new) = self.types.find(self, arguments, node.level()) else {
             return old.ok_or_else(|| unknown_command(arguments));
         };
         if self.shared.has_groups() {
@@ -343,7 +343,7 @@ impl Connection {
     }
 
     fn entries(&self) -> impl Iterator<Item = &'static Entry> + use<> {
-        let more = if self.shared.has_groups() { &[] } else { self.shared.types.entries() };
+        let more = if self.shared.has_groups() { &[] } else { self.types.entries() };
         COMMANDS.iter().chain(more.iter().filter(|it| Entry::named(it.name.as_bytes()).is_none()))
     }
 }

@@ -1,7 +1,9 @@
 //! Runs the rounds of a leader, and advances the hub of every server.
 
+use super::Types;
 use super::errands::Purpose;
 use super::host::Host;
+use super::memory::Reclaimer;
 use super::watchdog::Watchdog;
 use crate::redis::shared::Shared;
 use crate::{Server, ServerMessage};
@@ -10,7 +12,7 @@ use kvraft::store::group::UNANSWERED;
 use kvraft::store::{Command, Response, Store};
 use kvraft_groups::Member;
 use labrpc::{Instant, NodeId};
-use raft::{AppendEntries, Term};
+use raft::{AppendEntries, Index, Term};
 use replicated::dispatch::Kind::{Counter, Gauge};
 use replicated::dispatch::{Cx, Figure, Work, figure};
 use std::cell::{Cell, RefCell};
@@ -23,14 +25,19 @@ const HEARTBEAT: Duration = Duration::from_millis(25);
 
 pub(crate) struct Driver {
     shared: Rc<Shared>,
+    pub types: Rc<Types>,
     /// With how many servers the cluster has begun.
     founders: usize,
     results: Option<RoundResults<Command, Response>>,
     has_round: bool,
+    /// The last applied entry, and the last one whose replies the runtime has taken.
+    applied: Index,
+    answered: Index,
     /// Results that aren't those of the hub.
     finished: VecDeque<Finished<Response>>,
     rounds: u64,
     longest_round: Duration,
+    reclaimer: Reclaimer,
 }
 
 /// Returns the append of a leader with an empty log. The network may deliver that at any time, so it needs no step of Raft.
@@ -52,16 +59,19 @@ fn is_catch_up(request: &Command) -> bool {
 
 impl Driver {
     pub fn new(shared: &Rc<Shared>, founders: usize) -> Self {
-        shared.types.has_driver.set(true);
         let (results, has_round, finished, rounds, longest_round) = Default::default();
         Self {
             shared: shared.clone(),
+            types: Rc::new(Types { has_driver: true, ..Types::default() }),
             founders,
             results,
             has_round,
+            applied: Index::BEFORE_FIRST,
+            answered: Index::BEFORE_FIRST,
             finished,
             rounds,
             longest_round,
+            reclaimer: Reclaimer::default(),
         }
     }
 
@@ -74,9 +84,13 @@ impl Driver {
 
     /// Runs a round, if there is one.
     pub fn work(&mut self, server: &Server, work: Work<'_, Store>) -> bool {
-        let (replica, types) = (server.server(), &self.shared.types);
+        let (replica, types) = (server.server(), &self.types);
         let Some(round) = replica.round(work.now, work.disk) else { return false };
         let (store, applied) = (replica.service().service(), replica.applied());
+        // Otherwise the replies of the last round would wait for this one and its sync, and their clients would miss the next.
+        if !round.writes.is_empty() && self.answered < applied {
+            return false;
+        }
         if store.membership().is_some() {
             let (reads, writes) =
                 (vec![UNANSWERED; round.reads.len()], vec![Err(UNANSWERED); round.writes.len()]);
@@ -96,7 +110,12 @@ impl Driver {
             }
         };
         let (hub, mut engine) = (types.hub.borrow(), types.engine.borrow_mut());
-        let host = Host { shared: &self.shared, subscribers: &hub.subscribers, on_time: &on_time };
+        let host = Host {
+            shared: &self.shared,
+            clock: &types.clock,
+            subscribers: &hub.subscribers,
+            on_time: &on_time,
+        };
         types.watchdog.get().map(Watchdog::toggle);
         let (mut reads, writes) =
             (engine.read(store, &round, &host), engine.write(store, &round, &host));
@@ -119,8 +138,9 @@ impl Driver {
 
     /// Advances the hub. `member` has the results of the gateway.
     pub fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>, member: &mut Member) {
-        self.has_round = server.server().has_round();
-        let mut hub = self.shared.types.hub.borrow_mut();
+        self.reclaimer.advance(server, cx);
+        (self.has_round, self.applied) = (server.server().has_round(), server.server().applied());
+        let mut hub = self.types.hub.borrow_mut();
         if let Some(news) = server.unrecorded_service().take_news(!hub.waiters.is_empty()) {
             hub.on_news(*news);
         }
@@ -129,7 +149,7 @@ impl Driver {
                 self.finished.extend(hub.on_finished(server, cx, finished));
             }
             let servers = server.server().members().map_or(self.founders, |it| it.servers.len());
-            hub.advance(server, cx, &self.shared, servers);
+            hub.advance(server, cx, &self.shared, &self.types.clock, servers);
         }
     }
 
@@ -138,37 +158,39 @@ impl Driver {
     }
 
     pub fn take_woken(&mut self, clients: &mut Vec<usize>) {
-        clients.append(&mut self.shared.types.hub.borrow_mut().errands.woken);
+        clients.append(&mut self.types.hub.borrow_mut().errands.woken);
     }
 
     pub fn next_wakeup(&self) -> Option<Instant> {
         if self.has_round {
             Some(Instant::ZERO)
         } else {
-            self.shared.types.hub.borrow().next_wakeup()
+            let hub = self.types.hub.borrow().next_wakeup();
+            hub.into_iter().chain(self.reclaimer.next_wakeup()).min()
         }
     }
 
     /// Notes that the runtime has taken the output of all clients.
     pub fn on_output(&mut self) {
-        self.shared.types.hub.borrow_mut().delivered = 0;
-        self.shared.types.spent.take();
+        self.types.hub.borrow_mut().delivered = 0;
+        self.types.spent.take();
+        self.answered = self.applied;
     }
 
     /// Lets no waiter take another element.
     pub fn stop(&mut self) {
-        self.shared.types.hub.borrow_mut().is_stopping = true;
+        self.types.hub.borrow_mut().is_stopping = true;
     }
 
     /// Returns whether the server can end without losing an element.
     pub fn is_idle(&self) -> bool {
-        let hub = self.shared.types.hub.borrow();
+        let hub = self.types.hub.borrow();
         !hub.waiters.is_trying() && hub.errands.count(Purpose::PutBack) == 0
     }
 
     #[rustfmt::skip]
     pub fn figures(&self, server: &Server) -> Vec<Figure> {
-        let hub = self.shared.types.hub.borrow();
+        let hub = self.types.hub.borrow();
         let [channels, shards, patterns] = &hub.subscribers.tables;
         vec![
             figure("blocked_clients", Gauge, hub.waiters.blocked(), "Clients of this server that wait in a blocking command."),

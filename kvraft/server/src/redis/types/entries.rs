@@ -2,9 +2,10 @@
 
 use super::{Types, call, timed};
 use crate::redis::answer::Answer;
+use crate::redis::commands::Builder::{Plain, WithTypes};
 use crate::redis::commands::arguments::{Built, wrong_arity};
 use crate::redis::commands::keys::{self, Scan};
-use crate::redis::commands::{Build, Company, locks};
+use crate::redis::commands::{Company, locks};
 use crate::redis::connection::Connection;
 use crate::redis::connection::table::{Entry, InMulti, NO_KEY, Once, SUBCOMMAND, ask, entry, run};
 use crate::redis::mailbox::SUBSCRIBING;
@@ -31,7 +32,7 @@ static ENTRIES: LazyLock<Vec<Entry>> = LazyLock::new(|| {
     }
     all.extend([
         PUBSUB,
-        entry("scan", -2, NO_KEY, "", "", ask(scan, false)).company(Company::None),
+        entry("scan", -2, NO_KEY, "", "", ask(Plain(scan), false)).company(Company::None),
     ]);
     all.sort_by_key(|it| it.name);
     all
@@ -43,13 +44,13 @@ const PUBSUB: Entry = entry("pubsub", -2, NO_KEY, "pubsub", "CHANNELS [pattern] 
     .in_multi(InMulti::Aborts);
 
 fn from_engine(known: &kvraft_redis::Entry) -> Entry {
-    let build: Build = match known.name {
-        "eval" | "eval_ro" => by_text,
-        "evalsha" | "evalsha_ro" => by_hash,
-        "script" => script,
-        "publish" => |a, s, to| publish(a, s, to, CHANNELS),
-        "spublish" => |a, s, to| publish(a, s, to, SHARD_CHANNELS),
-        _ => plain,
+    let builder = match known.name {
+        "eval" | "eval_ro" => WithTypes(by_text),
+        "evalsha" | "evalsha_ro" => WithTypes(by_hash),
+        "script" => WithTypes(script),
+        "publish" => WithTypes(|a, s, t, to| publish(a, s, t, to, CHANNELS)),
+        "spublish" => WithTypes(|a, s, t, to| publish(a, s, t, to, SHARD_CHANNELS)),
+        _ => Plain(plain),
     };
     let mut entry = entry(
         known.name,
@@ -57,7 +58,7 @@ fn from_engine(known: &kvraft_redis::Entry) -> Entry {
         known.keys,
         known.group,
         known.usage,
-        ask(build, !known.mode.is_read()),
+        ask(builder, !known.mode.is_read()),
     );
     entry.block = known.may_wait().then_some(block);
     entry.check =
@@ -67,7 +68,7 @@ fn from_engine(known: &kvraft_redis::Entry) -> Entry {
 
 impl Types {
     pub fn entries(&self) -> &'static [Entry] {
-        if self.has_driver.get() { &ENTRIES } else { &[] }
+        if self.has_driver { &ENTRIES } else { &[] }
     }
 
     /// Returns the entry of a new command, or one that replaces that for strings. A cluster that uses nothing new gets no
@@ -78,8 +79,10 @@ impl Types {
         arguments: Arguments<'_>,
         level: u16,
     ) -> Option<&'static Entry> {
-        let (all, name) = (self.entries(), arguments[0].iter().map(u8::to_ascii_lowercase));
-        let entry = &all[all.binary_search_by(|it| it.name.bytes().cmp(name.clone())).ok()?];
+        let (all, name) = (self.entries(), &arguments[0]);
+        let letter = name.first().map(u8::to_ascii_lowercase);
+        let start = all.partition_point(|it| it.name.bytes().next() < letter);
+        let entry = all[start..].iter().find(|it| it.name.as_bytes().eq_ignore_ascii_case(name))?;
         let (is_used, first) =
             (level >= LEVEL || connection.has_written_call, arguments.get(1).unwrap_or_default());
         let locks = &connection.shared.scripts;
@@ -111,23 +114,33 @@ fn plain(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
     Ok(Answer::Call(None))
 }
 
-fn publish(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>, space: u8) -> Built {
+fn publish(
+    arguments: Arguments<'_>,
+    shared: &Shared,
+    types: &Types,
+    to: &mut Vec<Command>,
+    space: u8,
+) -> Built {
     plain(arguments, shared, to)?;
-    Ok(Answer::Published(timed(shared, || {
-        shared.types.hub.borrow().subscribers.count(space, &arguments[1])
+    Ok(Answer::Published(timed(shared, types, || {
+        types.hub.borrow().subscribers.count(space, &arguments[1])
     })))
 }
 
-fn by_text(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
+fn by_text(
+    arguments: Arguments<'_>,
+    shared: &Shared,
+    types: &Types,
+    to: &mut Vec<Command>,
+) -> Built {
     key_count(arguments)?;
-    timed(shared, || shared.types.engine.borrow_mut().learn(&arguments[1].into()))?;
+    timed(shared, types, || types.engine.borrow_mut().learn(&arguments[1].into()))?;
     plain(arguments, shared, to)
 }
 
-fn by_hash(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
+fn by_hash(arguments: Arguments<'_>, _: &Shared, types: &Types, to: &mut Vec<Command>) -> Built {
     locks::check_hash(arguments)?;
-    let (text, mode) =
-        (shared.types.engine.borrow().script(&arguments[1]), engine_entry(arguments).mode);
+    let (text, mode) = (types.engine.borrow().script(&arguments[1]), engine_entry(arguments).mode);
     to.push(Command::Call(Call {
         words: words(arguments),
         mode,
@@ -138,13 +151,18 @@ fn by_hash(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> 
 }
 
 /// `SCRIPT`. What it does with Lua also reaches the leader, for clients that go on at another server.
-fn script(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
-    let (mut locks, mut engine) = (shared.scripts.borrow_mut(), shared.types.engine.borrow_mut());
+fn script(
+    arguments: Arguments<'_>,
+    shared: &Shared,
+    types: &Types,
+    to: &mut Vec<Command>,
+) -> Built {
+    let (mut locks, mut engine) = (shared.scripts.borrow_mut(), types.engine.borrow_mut());
     let (name, mut writer) = (String::from_utf8_lossy(&arguments[1]), Writer::default());
     match (&*name.to_ascii_lowercase(), arguments.len()) {
         ("load", 3) => {
             let Ok((name, _)) = locks.learn(&arguments[2]) else {
-                timed(shared, || engine.learn(&arguments[2].into()))?;
+                timed(shared, types, || engine.learn(&arguments[2].into()))?;
                 return plain(arguments, shared, to);
             };
             writer.bulk(name.as_bytes());
@@ -194,16 +212,17 @@ fn block(connection: &mut Connection, arguments: Arguments<'_>, once: Once) -> b
     let client = connection.await_mail(arguments);
     let mode = if once.is_some() { Mode::Try } else { entry.mode };
     let call = Call { words, mode, is_resp3: client.borrow().writer.is_resp3, has_script: false };
-    connection.shared.types.hub.borrow_mut().wait(client, call, wait, once);
+    connection.types.hub.borrow_mut().wait(client, call, wait, once);
     true
 }
 
 fn change_subscriptions(connection: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
     let client = connection.await_mail(arguments);
-    connection.shared.types.hub.borrow_mut().change_subscriptions(client, arguments.copy());
+    connection.types.hub.borrow_mut().change_subscriptions(client, arguments.copy());
 }
 
 fn survey(connection: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
     let (client, id) = (connection.await_mail(arguments), connection.shared.rng().next_u64());
-    connection.shared.types.hub.borrow_mut().survey(client, id, words(arguments.skip(1)));
+    let Connection { shared, types, .. } = connection;
+    timed(shared, types, || types.hub.borrow_mut().survey(client, id, words(arguments.skip(1))));
 }

@@ -3,7 +3,7 @@
 use super::entries::scan;
 use super::subscribers::Subscribers;
 use crate::redis::answer::Answer;
-use crate::redis::commands::Ask;
+use crate::redis::commands::{Ask, Builder};
 use crate::redis::connection::table::{Action, Entry};
 use crate::redis::shared::Shared;
 use kvraft::store::Response;
@@ -43,6 +43,7 @@ impl Clock {
 
 pub struct Host<'a> {
     pub shared: &'a Shared,
+    pub clock: &'a Clock,
     pub subscribers: &'a Subscribers,
     /// Gets each reading of the clock.
     pub on_time: &'a dyn Fn(Duration),
@@ -50,7 +51,7 @@ pub struct Host<'a> {
 
 impl kvraft_redis::Host for Host<'_> {
     fn clock(&self) -> Duration {
-        let now = self.shared.types.clock.now();
+        let now = self.clock.now();
         (self.on_time)(now);
         now
     }
@@ -77,7 +78,7 @@ impl kvraft_redis::Host for Host<'_> {
             ("ping", _, [_]) => writer.status("PONG"),
             ("ping" | "echo", _, [_, text]) => writer.bulk(text),
             ("select", _, [_, number]) if **number == *b"0" => writer.status("OK"),
-            (name, Ok(Action::Ask(Ask { build, is_write, .. })), _) => {
+            (name, Ok(Action::Ask(Ask { builder: Builder::Plain(build), is_write, .. })), _) => {
                 db.check_for_script(Some(true), name != "watch", is_write)?;
                 let (build, mut commands) = (if name == "scan" { scan } else { build }, Vec::new());
                 let answer = build(arguments, self.shared, &mut commands)?;

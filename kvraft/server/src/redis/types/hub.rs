@@ -8,7 +8,7 @@
 
 use super::call;
 use super::errands::{Errands, Purpose};
-use super::host::Host;
+use super::host::{Clock, Host};
 use super::subscribers::{AFTER_STAR, Receiver, Subscribers, write_message};
 use super::surveys::Surveys;
 use super::waiters::Waiters;
@@ -187,6 +187,7 @@ impl Hub {
         server: &mut Server,
         cx: &mut Cx<'_, Store>,
         shared: &Shared,
+        clock: &Clock,
         servers: usize,
     ) {
         let replica = server.server();
@@ -205,7 +206,7 @@ impl Hub {
         if self.waiters.has_gap {
             self.waiters.collect_results(replica.service(), &mut self.errands);
         }
-        let host = Host { shared, subscribers: &self.subscribers, on_time: &|_| () };
+        let host = Host { shared, clock, subscribers: &self.subscribers, on_time: &|_| () };
         self.waiters.advance(
             cx.now,
             replica.service().service().values(),
@@ -272,7 +273,9 @@ impl Hub {
                 return false;
             }
             if self.receivers.is_empty() {
-                self.surveys.on_message(message, &self.subscribers, &mut self.errands);
+                if self.surveys.on_message(message, &self.subscribers, &mut self.errands) {
+                    self.delivered += DELIVERED_AT_ONCE;
+                }
                 self.receivers.extend(self.subscribers.receivers(message));
                 self.delivered +=
                     self.subscribers.pattern_bytes * (1 + message.channel.len() / AFTER_STAR);

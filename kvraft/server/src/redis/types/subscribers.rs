@@ -154,9 +154,13 @@ impl Subscribers {
     }
 }
 
+/// Returns how many bytes follow the first star.
+pub fn after_star(pattern: &[u8]) -> usize {
+    pattern.splitn(2, |it| *it == b'*').nth(1).map_or(0, <[u8]>::len)
+}
+
 fn weight(pattern: &[u8]) -> usize {
-    let before = pattern.iter().position(|it| *it == b'*').map_or(pattern.len(), |at| at + 1);
-    before + AFTER_STAR * (pattern.len() - before)
+    pattern.len() + (AFTER_STAR - 1) * after_star(pattern)
 }
 
 /// Begins something that the client hasn't asked for just now.

@@ -2,10 +2,9 @@
 
 use super::call;
 use super::errands::{Errands, Purpose};
-use super::subscribers::{PATTERNS, Subscribers};
+use super::subscribers::{PATTERNS, Subscribers, after_star};
 use crate::redis::mailbox::Address;
 use kvraft::store::calls::{Message, Mode};
-use kvraft_redis::MAX_CHANNEL;
 use labgob::Bytes;
 use labrpc::Instant;
 use replicated::resp::Writer;
@@ -23,6 +22,13 @@ const ANSWER_LIMIT: Duration = Duration::from_millis(500);
 /// How many answers a server has under way, at most. After a start, it finds old questions in its log.
 const MAX_ANSWERS: usize = 256;
 
+/// How many bytes a server compares for a question, and how many bytes of names it returns. Each name counts [`NAME_COST`] more.
+const MAX_COMPARED: usize = 64 << 20;
+const MAX_RETURNED: usize = 4 << 20;
+const NAME_COST: usize = 16;
+
+const TOO_MUCH: &str = "ERR a server would have to return more than 4 MiB of names, or compare more than 64 MiB. Use a narrower pattern with a single * at its end, or ask for fewer channels";
+
 /// The number of subscribers of each name.
 type Counts = BTreeMap<Bytes, usize>;
 
@@ -30,7 +36,8 @@ struct Survey {
     client: Address,
     /// The words after `PUBSUB`.
     question: Vec<Bytes>,
-    counts: Counts,
+    /// `None` if a server has reached a limit.
+    counts: Option<Counts>,
     answers: usize,
     /// `None` until the others are asked.
     deadline: Option<Instant>,
@@ -39,24 +46,25 @@ struct Survey {
 #[derive(Default)]
 pub struct Surveys(BTreeMap<Bytes, Survey>);
 
-fn own_counts(subscribers: &Subscribers, question: &[Bytes]) -> Counts {
-    let Some((kind, names)) = question.split_first() else { return Counts::new() };
+/// Returns `None` if the question exceeds a limit.
+fn own_counts(subscribers: &Subscribers, question: &[Bytes]) -> Option<Counts> {
+    let (kind, names) = question.split_first()?;
     let kind = kind.to_ascii_lowercase();
     let table = &subscribers.tables
         [if kind == b"numpat" { PATTERNS } else { kind.starts_with(b"shard").into() }];
+    let mut room = MAX_RETURNED;
+    let count = |(name, clients): (&Bytes, &BTreeMap<_, _>)| {
+        room = room.checked_sub(name.len() + NAME_COST)?;
+        Some((name.clone(), clients.len()))
+    };
     if kind.ends_with(b"numsub") {
-        return names
-            .iter()
-            .filter_map(|name| Some((name.clone(), table.get(name)?.len())))
-            .collect();
+        return names.iter().filter_map(|name| table.get_key_value(name)).map(count).collect();
     }
-    let is_wanted =
-        |name: &Bytes| names.first().is_none_or(|it| it.len() <= MAX_CHANNEL && matches(it, name));
-    table
-        .iter()
-        .filter(|it| is_wanted(it.0))
-        .map(|(name, clients)| (name.clone(), clients.len()))
-        .collect()
+    let pattern = names.first().map_or(&b"*"[..], |it| it);
+    let repeated = after_star(pattern);
+    let mut costs = table.keys().map(|name| pattern.len() + repeated * name.len() + NAME_COST);
+    costs.try_fold(MAX_COMPARED, usize::checked_sub)?;
+    table.iter().filter(|it| matches(pattern, it.0)).map(count).collect()
 }
 
 fn tell(errands: &mut Errands, space: u8, id: &Bytes, payload: Vec<u8>) {
@@ -66,15 +74,27 @@ fn tell(errands: &mut Errands, space: u8, id: &Bytes, payload: Vec<u8>) {
 }
 
 impl Survey {
+    fn add(&mut self, answer: Option<Counts>) {
+        self.answers += 1;
+        self.counts = self.counts.take().zip(answer).map(|(mut sums, counts)| {
+            for (name, count) in counts {
+                let sum = sums.entry(name).or_default();
+                *sum = sum.saturating_add(count);
+            }
+            sums
+        });
+    }
+
     fn write(&self, writer: &mut Writer) {
+        let Some(counts) = &self.counts else { return writer.error(TOO_MUCH) };
         match &*self.question[0].to_ascii_lowercase() {
-            b"numpat" => writer.count(self.counts.len()),
-            b"channels" | b"shardchannels" => writer.bulks(&self.counts.keys().collect::<Vec<_>>()),
+            b"numpat" => writer.count(counts.len()),
+            b"channels" | b"shardchannels" => writer.bulks(&counts.keys().collect::<Vec<_>>()),
             _ => {
                 writer.array(2 * (self.question.len() - 1));
                 for name in &self.question[1..] {
                     writer.bulk(name);
-                    writer.count(*self.counts.get(name).unwrap_or(&0));
+                    writer.count(*counts.get(name).unwrap_or(&0));
                 }
             }
         }
@@ -98,33 +118,32 @@ impl Surveys {
         );
     }
 
+    /// Returns whether it has searched the subscriptions, which can take long.
     pub fn on_message(
         &mut self,
         message: &Message,
         subscribers: &Subscribers,
         errands: &mut Errands,
-    ) {
+    ) -> bool {
         let Message { space, channel: id, payload } = message;
         match (*space, self.0.get_mut(id)) {
             (QUESTIONS, None) if errands.count(Purpose::Tell) < MAX_ANSWERS => {
                 let question: Vec<Bytes> = labgob::decode(payload).unwrap_or_default();
                 tell(errands, ANSWERS, id, labgob::encode(&own_counts(subscribers, &question)));
+                return !subscribers.is_empty();
             }
-            (ANSWERS, Some(survey)) => {
-                survey.answers += 1;
-                for (name, count) in labgob::decode::<Counts>(payload).unwrap_or_default() {
-                    let sum = survey.counts.entry(name).or_default();
-                    *sum = sum.saturating_add(count);
-                }
-            }
+            (ANSWERS, Some(survey)) => survey.add(labgob::decode(payload).unwrap_or_default()),
             _ => {}
         }
+        false
     }
 
     /// Asks the other servers, and answers the clients whose surveys are over.
     pub fn advance(&mut self, now: Instant, servers: usize, errands: &mut Errands) {
         self.0.retain(|id, survey| {
-            let is_over = survey.answers >= servers || survey.deadline.is_some_and(|it| it <= now);
+            let is_over = survey.counts.is_none()
+                || survey.answers >= servers
+                || survey.deadline.is_some_and(|it| it <= now);
             if is_over {
                 errands.answer(&survey.client, |writer| survey.write(writer));
             } else if survey.deadline.is_none() {
