@@ -103,7 +103,7 @@ impl Client {
 }
 
 /// Connects to the first address of a host that answers. `localhost` can be `::1` and `127.0.0.1`.
-fn open(server: &str) -> io::Result<TcpStream> {
+pub fn open(server: &str) -> io::Result<TcpStream> {
     let mut result = Err(ErrorKind::NotFound.into());
     for address in server.to_socket_addrs()? {
         result = TcpStream::connect_timeout(&address, TIMEOUT);

@@ -116,7 +116,7 @@ impl Call<'_> {
         let limit = self.lua.set_memory_limit(0)?;
         let result = build();
         self.lua.set_memory_limit(limit)?;
-        result
+        if self.lua.used_memory() > limit { Err(Stop::Memory.into()) } else { result }
     }
 
     /// Lets the store do the prepared command, or check the time.

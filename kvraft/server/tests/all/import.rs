@@ -148,6 +148,12 @@ fn a_source_with_tls_must_prove_its_name() {
         expect(import.env_remove("SSL_CERT_DIR").spawn(), status, &[text]);
     }
     expect_soon(machine.port(1), "GET a", "1");
+    let mut plain = import(&format!("rediss://{}", machine.address(REDIS)), &machine.address(1));
+    expect(
+        plain.env("SSL_CERT_FILE", format!("{own}/authority.crt")).spawn(),
+        1,
+        &["write redis://"],
+    );
 }
 
 #[test]

@@ -228,7 +228,7 @@ fn idle_readers_in_a_group_write_nothing() {
         reader.send(&read);
     }
     assert!(wait_for(120, || client.figure("blocked_clients") == 100));
-    // On a slow machine, the first tries are still under way.
+    // On a slow machine, the first tries are still under way. A server looks at its waiters each second.
     assert!((0..10).any(|_| {
         let before = client.figure("applied_index");
         !wait_for(3, || client.figure("applied_index") != before)
@@ -302,7 +302,9 @@ fn a_list_that_is_deleted_while_it_is_saved_gives_its_memory_back() {
         assert_eq!(client.ask(&push), length.to_string());
     }
     assert!(megabytes() > 100);
-    client.ask("BGSAVE");
+    assert!(
+        wait_for(120, || client.ask("SET a 1") == "OK" && client.ask("BGSAVE").contains("started"))
+    );
     client.check("DEL l => 1");
     assert!(wait_for(120, || megabytes() < 50), "{} MB", megabytes());
     stop(server);

@@ -13,7 +13,7 @@ const COUNTERS: usize = 16;
 /// The length of an offset.
 pub const OFFSET: usize = 2;
 
-/// The number of spare bytes at the end, the offset of each row from the start of the leaf, and then the rows. There is at least one.
+/// The number of spare bytes at the end, the offset of each row from the start of the leaf, and then the rows. There is at least one row.
 #[derive(Clone)]
 pub struct Leaf(Arc<[u8]>);
 

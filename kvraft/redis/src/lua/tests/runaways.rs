@@ -87,6 +87,8 @@ fn memory_is_limited() {
         struct.pack(('s'):rep(7000), unpack(copies(big('a'))))";
     assert_stops(Stop::Memory, 10_000, lines);
     assert_stops(Stop::Memory, 1_000_000, "cmsgpack.unpack('\\221' .. big('\\144\\144'))");
+    let doubles_at_last = r"cmsgpack.unpack('\221\0\32\0\1\1' .. big('\1\1'))";
+    assert_stops(Stop::Memory, 1_000_000, doubles_at_last);
     assert_stops(Stop::Reply, 10_000, "return copies(big('a'))");
 }
 

@@ -2,7 +2,7 @@
 
 use super::address::Address;
 use super::report::Report;
-use super::tls::encrypt;
+use super::tls;
 use super::wire::{Command, Reply, command, exchange};
 use crate::client::{Info, number};
 use crate::output::warn;
@@ -23,10 +23,13 @@ pub struct Source {
 impl Source {
     pub fn connect(address: Address) -> Result<Self, String> {
         let Address { server, user, password, database, has_tls } = &address;
-        let client = Client::with_timeout(server, None, None, TIMEOUT)
-            .map_err(|error| error.to_string())
-            .and_then(|client| if *has_tls { encrypt(client, server) } else { Ok(client) })
-            .map_err(|error| format!("can't connect to the source {server}: {error}"))?;
+        let client = if *has_tls {
+            tls::connect(server, TIMEOUT)
+        } else {
+            Client::with_timeout(server, None, None, TIMEOUT)
+        };
+        let client =
+            client.map_err(|error| format!("can't connect to the source {server}: {error}"))?;
         let variable = std::env::var_os("REDISCLI_AUTH").unwrap_or_default().into_encoded_bytes();
         let mut login =
             command!["AUTH", user, if password.is_empty() { &variable } else { password }];
@@ -66,9 +69,7 @@ impl Source {
             Some("MOVED" | "ASK") => {
                 ". Import each master of this Redis Cluster, while no slots move"
             }
-            _ if why.contains("CertificateRequired") => {
-                ". It demands a client certificate: connect through a tunnel such as stunnel"
-            }
+            _ if why.contains("CertificateRequired") => tls::NEEDS_TUNNEL,
             _ if !self.has_answered && !self.address.has_tls => ". If it uses TLS, write rediss://",
             _ => "",
         };

@@ -1,20 +1,33 @@
 //! TLS with the source, for `rediss://`.
 
-use replicated::client::Client;
+use replicated::client::{Client, open};
 use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig, ClientConnection, Error, RootCertStore, StreamOwned};
 use std::io::{self, BufReader};
+use std::time::Duration;
 
-const NAME_AUTHORITY: &str = "Set the variable SSL_CERT_FILE to a PEM file with its authority";
+/// A Redis without TLS doesn't answer a handshake at all.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Encrypts a new connection. Fails unless an authority of the system has signed a certificate for the server's host.
-pub fn encrypt(client: Client, server: &str) -> Result<Client, String> {
+pub const NEEDS_TUNNEL: &str =
+    ". If it demands a client certificate, connect through a tunnel such as stunnel";
+const NAME_AUTHORITY: &str =
+    "Set the variable SSL_CERT_FILE to a PEM file with the source's authority";
+
+/// Connects with TLS. Fails unless a trusted authority has signed a certificate for the server's host.
+pub fn connect(server: &str, timeout: Duration) -> io::Result<Client> {
     let host = server.rsplit_once(':').map_or(server, |it| it.0).trim_matches(['[', ']']);
-    let name = ServerName::try_from(host.to_string()).map_err(|error| error.to_string())?;
-    let mut connection =
-        ClientConnection::new(config()?.into(), name).map_err(|error| error.to_string())?;
-    let mut socket = client.socket.into_inner();
-    connection.complete_io(&mut socket).map_err(|error| explain(&error))?;
+    let name = ServerName::try_from(host.to_string()).map_err(io::Error::other)?;
+    let config = config().map_err(io::Error::other)?;
+    let mut connection = ClientConnection::new(config.into(), name).map_err(io::Error::other)?;
+    let mut socket = open(server)?;
+    socket.set_nodelay(true)?;
+    socket.set_write_timeout(Some(timeout))?;
+    socket.set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
+    while connection.is_handshaking() {
+        connection.complete_io(&mut socket).map_err(|error| io::Error::other(explain(&error)))?;
+    }
+    socket.set_read_timeout(Some(timeout))?;
     Ok(Client { socket: BufReader::new(Box::new(StreamOwned::new(connection, socket))) })
 }
 
@@ -24,7 +37,10 @@ fn config() -> Result<ClientConfig, String> {
         (rustls_native_certs::load_native_certs(), RootCertStore::empty());
     authorities.add_parsable_certificates(found.certs);
     if authorities.is_empty() {
-        let why = found.errors.first().map_or("found no authority".into(), ToString::to_string);
+        let why = found
+            .errors
+            .first()
+            .map_or("the system has no trusted certificates".into(), ToString::to_string);
         return Err(format!("{why}. {NAME_AUTHORITY}"));
     }
     let builder =
@@ -34,14 +50,16 @@ fn config() -> Result<ClientConfig, String> {
 }
 
 fn explain(error: &io::Error) -> String {
-    use CertificateError::{BadSignature, UnknownIssuer};
+    use CertificateError::{BadSignature, Other, UnknownIssuer};
     match error.get_ref().and_then(|it| it.downcast_ref()) {
         Some(Error::InvalidCertificate(UnknownIssuer | BadSignature)) => {
             format!("an unknown authority has signed its certificate. {NAME_AUTHORITY}")
         }
-        Some(Error::InvalidMessage(_)) | None => {
-            format!("it doesn't answer with TLS ({error}). If it has none, write redis://")
+        Some(Error::InvalidCertificate(Other(why))) if why.to_string().contains("CaUsedAsEndEntity") => {
+            "its certificate is that of an authority (CA:TRUE). Give it one with CA:FALSE, or connect through a tunnel such as stunnel".into()
         }
+        Some(Error::AlertReceived(alert)) => format!("it refuses the handshake ({alert:?}){NEEDS_TUNNEL}"),
+        Some(Error::InvalidMessage(_)) | None => "it doesn't answer with TLS. If it has none, write redis://".into(),
         Some(error) => error.to_string(),
     }
 }

@@ -87,7 +87,7 @@ impl Driver {
         let (replica, types) = (server.server(), &self.types);
         let Some(round) = replica.round(work.now, work.disk) else { return false };
         let (store, applied) = (replica.service().service(), replica.applied());
-        // Otherwise the replies of the last round would wait for this one and its sync, and their clients would miss the next.
+        // The replies of the last round leave first. If they waited for this round and its sync, their clients would miss the next one.
         if !round.writes.is_empty() && self.answered < applied {
             return false;
         }

@@ -191,6 +191,7 @@ impl Hub {
         servers: usize,
     ) {
         let replica = server.server();
+        self.surveys.on_time(cx.now);
         self.deliver_and_confirm(replica.applied());
         let is_late = self.catch_ups.front().is_some_and(|it| cx.now >= it.since + MAX_LAG);
         if is_late {

@@ -27,7 +27,10 @@ const MAX_COMPARED: usize = 64 << 20;
 const MAX_RETURNED: usize = 4 << 20;
 const NAME_COST: usize = 16;
 
-const TOO_MUCH: &str = "ERR a server would have to return more than 4 MiB of names, or compare more than 64 MiB. Use a narrower pattern with a single * at its end, or ask for fewer channels";
+/// Long answers to other questions don't crowd out one of this size.
+const SHORT_ANSWER: usize = 16 << 10;
+
+const TOO_MUCH: &str = "ERR a server would have to return more than 4 MiB of names in half a second, or compare more than 64 MiB. Use a narrower pattern with a single * at its end, or ask for fewer channels";
 
 /// The number of subscribers of each name.
 type Counts = BTreeMap<Bytes, usize>;
@@ -44,15 +47,19 @@ struct Survey {
 }
 
 #[derive(Default)]
-pub struct Surveys(BTreeMap<Bytes, Survey>);
+pub struct Surveys {
+    by_id: BTreeMap<Bytes, Survey>,
+    /// The size of the answers that share [`MAX_RETURNED`], and when that period ends. More would come too late to count.
+    returned: usize,
+    period_end: Option<Instant>,
+}
 
 /// Returns `None` if the question exceeds a limit.
-fn own_counts(subscribers: &Subscribers, question: &[Bytes]) -> Option<Counts> {
+fn own_counts(subscribers: &Subscribers, question: &[Bytes], mut room: usize) -> Option<Counts> {
     let (kind, names) = question.split_first()?;
     let kind = kind.to_ascii_lowercase();
     let table = &subscribers.tables
         [if kind == b"numpat" { PATTERNS } else { kind.starts_with(b"shard").into() }];
-    let mut room = MAX_RETURNED;
     let count = |(name, clients): (&Bytes, &BTreeMap<_, _>)| {
         room = room.checked_sub(name.len() + NAME_COST)?;
         Some((name.clone(), clients.len()))
@@ -111,11 +118,17 @@ impl Surveys {
     ) {
         // No waiter has this id.
         client.borrow_mut().blocked_by = Some(0);
-        let counts = own_counts(subscribers, &question);
-        self.0.insert(
+        let counts = own_counts(subscribers, &question, MAX_RETURNED);
+        self.by_id.insert(
             Bytes::from(&id.to_be_bytes()),
             Survey { client, question, counts, answers: 1, deadline: None },
         );
+    }
+
+    pub fn on_time(&mut self, now: Instant) {
+        if self.period_end.is_none_or(|end| end <= now) {
+            (self.returned, self.period_end) = (0, Some(now + ANSWER_LIMIT));
+        }
     }
 
     /// Returns whether it has searched the subscriptions, which can take long.
@@ -126,10 +139,13 @@ impl Surveys {
         errands: &mut Errands,
     ) -> bool {
         let Message { space, channel: id, payload } = message;
-        match (*space, self.0.get_mut(id)) {
+        match (*space, self.by_id.get_mut(id)) {
             (QUESTIONS, None) if errands.count(Purpose::Tell) < MAX_ANSWERS => {
                 let question: Vec<Bytes> = labgob::decode(payload).unwrap_or_default();
-                tell(errands, ANSWERS, id, labgob::encode(&own_counts(subscribers, &question)));
+                let room = MAX_RETURNED.saturating_sub(self.returned).max(SHORT_ANSWER);
+                let answer = labgob::encode(&own_counts(subscribers, &question, room));
+                self.returned += answer.len();
+                tell(errands, ANSWERS, id, answer);
                 return !subscribers.is_empty();
             }
             (ANSWERS, Some(survey)) => survey.add(labgob::decode(payload).unwrap_or_default()),
@@ -140,7 +156,7 @@ impl Surveys {
 
     /// Asks the other servers, and answers the clients whose surveys are over.
     pub fn advance(&mut self, now: Instant, servers: usize, errands: &mut Errands) {
-        self.0.retain(|id, survey| {
+        self.by_id.retain(|id, survey| {
             let is_over = survey.counts.is_none()
                 || survey.answers >= servers
                 || survey.deadline.is_some_and(|it| it <= now);
@@ -155,6 +171,6 @@ impl Surveys {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.0.values().filter_map(|it| it.deadline).min()
+        self.by_id.values().filter_map(|it| it.deadline).min()
     }
 }
