@@ -38,10 +38,7 @@ impl Client {
         password: Option<&str>,
         timeout: Duration,
     ) -> io::Result<Self> {
-        let socket = open(server)?;
-        socket.set_nodelay(true)?;
-        socket.set_write_timeout(Some(timeout))?;
-        socket.set_read_timeout(Some(timeout))?;
+        let socket = open(server, timeout)?;
         let socket: Box<dyn Socket> = match certificates {
             Some(folder) => {
                 Box::new(runtime::connect_client(folder, socket).map_err(io::Error::other)?)
@@ -102,8 +99,17 @@ impl Client {
     }
 }
 
+/// Opens a socket with this limit for each read and write.
+pub fn open(server: &str, timeout: Duration) -> io::Result<TcpStream> {
+    let socket = connect_to_any(server)?;
+    socket.set_nodelay(true)?;
+    socket.set_write_timeout(Some(timeout))?;
+    socket.set_read_timeout(Some(timeout))?;
+    Ok(socket)
+}
+
 /// Connects to the first address of a host that answers. `localhost` can be `::1` and `127.0.0.1`.
-pub fn open(server: &str) -> io::Result<TcpStream> {
+fn connect_to_any(server: &str) -> io::Result<TcpStream> {
     let mut result = Err(ErrorKind::NotFound.into());
     for address in server.to_socket_addrs()? {
         result = TcpStream::connect_timeout(&address, TIMEOUT);

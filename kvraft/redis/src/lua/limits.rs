@@ -106,8 +106,8 @@ impl Call<'_> {
         self.ask_store(false)
     }
 
-    /// Runs `build`, which creates many values, [counts](Self::spend) them, and runs no Lua code. The counting also checks the
-    /// heap. So this lifts the allocator's limit, under which `mlua` makes a protected call for each value.
+    /// Runs `build` without the allocator's limit, under which `mlua` makes a protected call for each value. `build` must run
+    /// no Lua code, and must [count](Self::spend) its work, because that checks the heap.
     pub fn in_bulk<T>(&self, build: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
         // On a full stack, the collector's call of a finalizer raises an error, so the calls must be protected.
         if self.lua.inspect_stack(SHALLOW, |_| ()).is_some() {

@@ -4,6 +4,7 @@
 use crate::groups::expect_soon;
 use crate::machine::{Client, Machine, converse, fails, start_new, stop, succeeds, wait_for};
 use std::fs;
+use std::process::Child;
 
 impl Client {
     /// Sends lines such as `GET a => 1`. An answer with `…` stands for all that have its rest.
@@ -29,11 +30,17 @@ impl Machine {
     }
 }
 
-#[test]
-fn waiters_and_subscribers_are_served_through_any_server() {
+/// Starts three servers, and creates the hash `h`, which raises their level.
+fn start_three() -> (Machine, [Child; 3]) {
     let machine = Machine::new();
     let servers = [1, 2, 3].map(|id| machine.start(id, &[]));
     expect_soon(machine.port(1), "HMSET h a 1", "OK");
+    (machine, servers)
+}
+
+#[test]
+fn waiters_and_subscribers_are_served_through_any_server() {
+    let (machine, servers) = start_three();
     for number in 1..=3 {
         let mut other = machine.client(number % 3 + 1);
         let [gone, mut first, mut second] =
@@ -111,9 +118,7 @@ fn a_limit_names_itself_and_changes_nothing() {
 
 #[test]
 fn a_long_script_does_not_depose_the_leader() {
-    let machine = Machine::new();
-    let servers = [1, 2, 3].map(|id| machine.start(id, &[]));
-    expect_soon(machine.port(1), "HMSET h a 1", "OK");
+    let (machine, servers) = start_three();
     let mut client = machine.client(1);
     // On a slow machine, some attempts meet an election.
     assert!((0..10).any(|_| {
@@ -228,11 +233,8 @@ fn idle_readers_in_a_group_write_nothing() {
         reader.send(&read);
     }
     assert!(wait_for(120, || client.figure("blocked_clients") == 100));
-    // On a slow machine, the first tries are still under way. A server looks at its waiters each second.
-    assert!((0..10).any(|_| {
-        let before = client.figure("applied_index");
-        !wait_for(3, || client.figure("applied_index") != before)
-    }));
+    let before = client.figure("applied_index");
+    assert!(!wait_for(3, || client.figure("applied_index") != before));
     stop(server);
 }
 
@@ -252,9 +254,7 @@ fn slow_scripts_are_compiled_in_several_turns_and_all_answered() {
 
 #[test]
 fn pubsub_refuses_what_would_stall_any_server() {
-    let machine = Machine::new();
-    let servers = [1, 2, 3].map(|id| machine.start(id, &[]));
-    expect_soon(machine.port(1), "HMSET h a 1", "OK");
+    let (machine, servers) = start_three();
     let mut subscriber = machine.client(1);
     for first in (0..5_000).step_by(50) {
         let names: Vec<_> = (first..first + 50).map(|it| format!("{it:a<1000}")).collect();

@@ -20,9 +20,7 @@ pub fn connect(server: &str, timeout: Duration) -> io::Result<Client> {
     let name = ServerName::try_from(host.to_string()).map_err(io::Error::other)?;
     let config = config().map_err(io::Error::other)?;
     let mut connection = ClientConnection::new(config.into(), name).map_err(io::Error::other)?;
-    let mut socket = open(server)?;
-    socket.set_nodelay(true)?;
-    socket.set_write_timeout(Some(timeout))?;
+    let mut socket = open(server, timeout)?;
     socket.set_read_timeout(Some(HANDSHAKE_TIMEOUT))?;
     while connection.is_handshaking() {
         connection.complete_io(&mut socket).map_err(|error| io::Error::other(explain(&error)))?;

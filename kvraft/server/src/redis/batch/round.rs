@@ -15,8 +15,10 @@ use std::collections::BTreeMap;
 /// 2. To repeat the read would return 1. To repeat the round would add to `a` twice.
 const MAX_RETURNED: usize = 16 << 10;
 
-/// After this many items, or calls of this size, a round with calls takes no more. The leader may leave most of them undone, and they are sent again.
+/// How many items a round with calls has, at most. The leader may leave most of them undone, and they are sent again.
 const MAX_WITH_CALLS: usize = 128;
+
+/// For the same reason, a round ends when its calls have this size together.
 const MAX_CALL_BYTES: usize = 1 << 20;
 
 /// What a returned value takes beside its bytes.

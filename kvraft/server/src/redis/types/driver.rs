@@ -136,7 +136,7 @@ impl Driver {
         }
     }
 
-    /// Advances the hub. `member` has the results of the gateway.
+    /// Frees memory, and advances the hub. `member` has the results of the gateway.
     pub fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>, member: &mut Member) {
         self.reclaimer.advance(server, cx);
         (self.has_round, self.applied) = (server.server().has_round(), server.server().applied());

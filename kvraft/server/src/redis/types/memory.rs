@@ -1,4 +1,4 @@
-//! Frees the memory of removed rows, and that of the log after a burst of writes: its effects can be larger than the collections.
+//! Frees removed rows, and shortens the log after a burst of writes. The log can take more memory than the collections.
 
 use crate::Server;
 use kvraft::store::Store;

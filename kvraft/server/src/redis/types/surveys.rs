@@ -49,7 +49,7 @@ struct Survey {
 #[derive(Default)]
 pub struct Surveys {
     by_id: BTreeMap<Bytes, Survey>,
-    /// The size of the answers that share [`MAX_RETURNED`], and when that period ends. More would come too late to count.
+    /// The size of the answers to other servers until `period_end`. They share [`MAX_RETURNED`], so that they arrive in time.
     returned: usize,
     period_end: Option<Instant>,
 }
