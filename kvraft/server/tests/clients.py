@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Uses a cluster of three servers with redis-cli, redis-benchmark, redis-py and the Rust crate redis. Then does what
-docs/GROUPS.md shows, and compares the output.
+docs/operate/GROUPS.md shows, and compares the output.
 
     python3 clients.py target/release/kvraft
 
@@ -184,7 +184,7 @@ def use(port):
 
 def follow_the_page_about_groups(program):
     port, printed = free_port(13), []
-    page = (Path(__file__).parents[3] / "docs/GROUPS.md").read_text()
+    page = (Path(__file__).parents[3] / "docs/operate/GROUPS.md").read_text()
     page = re.sub(r"\b70[01]\d\b", lambda number: str(int(number[0]) - 7001 + port), page)
     start, *changes = re.findall(r"^\$ kvraft (.*)\n([^`]*)", page, re.M)
     with cluster(program, *start[0].split(), port=port, printed=printed), cluster(program, port=port + 10):
@@ -193,7 +193,7 @@ def follow_the_page_about_groups(program):
             expect(run(program, *arguments.split(), "--store", f"127.0.0.1:{port}", timeout=120), output)
         if shutil.which("redis-cli"):
             use_redis_cli(port + 2)
-    print("docs/GROUPS.md: ok")
+    print("docs/operate/GROUPS.md: ok")
 
 
 if __name__ == "__main__":

@@ -105,7 +105,7 @@ class Client:
     """A connection with TLS, which expects the name that the manual gives for load balancers."""
 
     def __init__(self, port):
-        name = re.search(r"expect the name `(.*?)`", (ROOT / "docs/SERVER.md").read_text())[1]
+        name = re.search(r"expect the name `(.*?)`", (ROOT / "docs/operate/SERVER.md").read_text())[1]
         context = ssl.create_default_context(cafile="certificates/authority.crt")
         with socket.create_connection(("127.0.0.1", port), timeout=60) as plain:
             with context.wrap_socket(plain, server_hostname=name) as connection:
@@ -158,9 +158,9 @@ def start_haproxy(name, mode, idle, text):
 
 
 def start_servers(has_links):
-    run("bash", "-ec", recipe("docs/SERVER.md", "kvraft certificates"))
+    run("bash", "-ec", recipe("docs/operate/SERVER.md", "kvraft certificates"))
     for server in CLUSTER + SINGLES:
-        command = shlex.split(recipe("docs/SERVER.md", "--certificates certificates"))
+        command = shlex.split(recipe("docs/operate/SERVER.md", "--certificates certificates"))
         command += ["--data", f"data-{server}", "--log-limit", "4MB", "--metrics", f"127.0.0.1:{metrics_port(server)}"]
         if server in SINGLES:
             command[command.index("--peers") + 1] = address(server)
@@ -188,12 +188,12 @@ def use_redis_cli():
             expect(cli(line), answer)
 
     replay(recipe("README.md", "$ redis-cli"))
-    expect(run("bash", "-ec", recipe("docs/CLIENTS.md", "redis-cli --tls")), "OK\n")
-    _, shown, rest = recipe("docs/CLIENTS.md", " session\n").split("\n", 2)
+    expect(run("bash", "-ec", recipe("docs/use/CLIENTS.md", "redis-cli --tls")), "OK\n")
+    _, shown, rest = recipe("docs/use/CLIENTS.md", " session\n").split("\n", 2)
     replay(rest.replace(shown.strip('"'), cli(f"-p {port(0)} session").strip('"\n')))
-    replay(recipe("docs/CLIENTS.md", "set lock"))
+    replay(recipe("docs/use/CLIENTS.md", "set lock"))
     for count, is_first in ((1, 1), (2, 0)):
-        answers = cli(f"-p {port(0)}", stdin=recipe("docs/CLIENTS.md", "INCR requests"))
+        answers = cli(f"-p {port(0)}", stdin=recipe("docs/use/CLIENTS.md", "INCR requests"))
         expect(answers, f"OK\nQUEUED\nQUEUED\n1) (integer) {count}\n2) (integer) {is_first}\n")
     print("redis-cli: ok")
 
@@ -217,7 +217,7 @@ def use_exporter():
 
 
 def start_prometheus():
-    text = recipe("docs/SERVER.md", "scrape_configs:").replace("/etc/prometheus/password", "password")
+    text = recipe("docs/operate/SERVER.md", "scrape_configs:").replace("/etc/prometheus/password", "password")
     text = text.replace("/etc/prometheus/", "certificates/")
     by_name = text.split("\n", 1)[1].replace("# server_name", "server_name").replace(": kvraft", ": by-name")
     Path("prometheus.yml").write_text(f"global:\n  scrape_interval: 2s\n{text}{by_name}")
@@ -257,7 +257,7 @@ def use_balancer(links):
         return True
 
     # As in Debian's configuration, except that idle connections are closed after seconds.
-    start_haproxy("balancer", "mode http", "3s", recipe("docs/SERVER.md", "backend kvraft"))
+    start_haproxy("balancer", "mode http", "3s", recipe("docs/operate/SERVER.md", "backend kvraft"))
     pool, keys = [connect() for _ in range(3)], {f"key-{number}" for number in range(25)}
     wait_for("the keys are set", lambda: pool[0].ask("MSET " + " ".join(f"{key} 1" for key in keys)) == "OK")
     scan(pool)
@@ -298,7 +298,7 @@ class Alerts:
     """Collects tests for promtool. Each lasts twenty minutes, with a sample in each."""
 
     def __init__(self):
-        page = (ROOT / "docs/PRODUCTION.md").read_text().split("## What to watch")[1]
+        page = (ROOT / "docs/embed/PRODUCTION.md").read_text().split("## What to watch")[1]
         self.wait = re.search(r"`for: (\w+)`", page)[1]
         self.expressions = re.findall(r"^(?:\| )?`([^`]* [<>=]+ [^`]*)`", page, re.M)
         self.names = set(re.findall(r"kvraft_\w+", " ".join(self.expressions)))

@@ -346,7 +346,7 @@ fn planted_bugs_are_found_in_the_sources() {
     assert!(out.contains("without entry 1 (a), which was applied in term 3"), "{out}");
 }
 
-const GUIDE: &str = include_str!("../../../docs/EXHAUSTIVE.md");
+const GUIDE: &str = include_str!("../../../docs/internals/EXHAUSTIVE.md");
 
 // ---- members -----------------------------------------------------------------------------------
 

@@ -1,4 +1,4 @@
-//! Writes a repository for students: chapters, skeletons and tests, without solutions. `docs/GRADING.md` is the manual.
+//! Writes a repository for students: chapters, skeletons and tests, without solutions. `docs/learn/GRADING.md` is the manual.
 //!
 //! The items are for the programs `handout` and `grader`, and can change with any version.
 

@@ -11,7 +11,7 @@ const COMMON: [&str; 11] = [
     "LICENSE-APACHE",
     "LICENSE-MIT",
     "rustfmt.toml",
-    "docs/TRACES.md",
+    "docs/learn/TRACES.md",
     "docs/playground.html",
     "docs/pictures/failure.png",
     "docs/pictures/figure-8.png",

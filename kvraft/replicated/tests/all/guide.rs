@@ -1,6 +1,6 @@
-//! Checks the examples in `docs/LIBRARY.md`.
+//! Checks the examples in `docs/embed/LIBRARY.md`.
 
-const GUIDE: &str = include_str!("../../../../docs/LIBRARY.md");
+const GUIDE: &str = include_str!("../../../../docs/embed/LIBRARY.md");
 const QUEUE: [&str; 2] = [
     include_str!("../../examples/queue/src/lib.rs"),
     include_str!("../../examples/queue/src/main.rs"),

@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn the_documented_file_has_the_same_options_as_the_command_line() {
-        const GUIDE: &str = include_str!("../../../../docs/SERVER.md");
+        const GUIDE: &str = include_str!("../../../../docs/operate/SERVER.md");
         let example =
             GUIDE.split("```toml\n").nth(1).and_then(|it| it.split("```").next()).unwrap();
         let check = |text: &[u8], more, expected: &str| {

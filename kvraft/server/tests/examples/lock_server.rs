@@ -84,7 +84,7 @@ fn get(server: &Server, request: &str) -> std::io::Result<String> {
 
 /// Returns the names of the metrics that the guide tells people to watch.
 fn metrics_of_the_guide() -> Vec<String> {
-    let guide = include_str!("../../../../docs/PRODUCTION.md");
+    let guide = include_str!("../../../../docs/embed/PRODUCTION.md");
     let is_in_name = |it: char| it.is_ascii_lowercase() || it == '_';
     let names = guide.split("kvraft_").skip(1).map(|text| {
         format!("kvraft_{}", text.split(|it| !is_in_name(it)).next().unwrap_or_default())

@@ -92,7 +92,7 @@ fn the_first_chapter_quotes_real_output() {
 /// Only the format is checked: this case fails only with a planted bug.
 #[test]
 fn the_fuzzing_guide_has_a_valid_case() {
-    let page = fs::read_to_string(root().join("docs/FUZZING.md")).expect("the page exists");
+    let page = fs::read_to_string(root().join("docs/learn/FUZZING.md")).expect("the page exists");
     let (_, case) = page.split_once("```json\n").expect("the page has a case");
     FuzzCase::from_json(case.split("```").next().unwrap()).expect("the case is valid");
 }
