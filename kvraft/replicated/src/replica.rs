@@ -1,31 +1,32 @@
 //! A server of a [`Machine`] that runs in a program.
 
 pub(crate) mod builder;
+mod cbor;
 mod chores;
 pub(crate) mod error;
 pub(crate) mod machine;
-pub(crate) mod operator;
 pub(crate) mod pending;
+pub(crate) mod port;
 pub(crate) mod reads;
 pub(crate) mod request_id;
 pub(crate) mod requests;
 pub(crate) mod service;
 pub(crate) mod status;
 
-use crate::calls::Callable;
-use crate::dispatch::{Cx, Direct};
-use crate::inbox::{Inbox, Permit};
-use crate::monitoring::Published;
-use crate::prepared::Prepared;
-use crate::program::Program;
-use crate::protocol::Server;
-use crate::thread::ServerThread;
+use crate::host::calls::Callable;
+use crate::host::dispatch::{Cx, Direct};
+use crate::host::inbox::{Inbox, Permit};
+use crate::host::monitoring::Published;
+use crate::host::prepared::Prepared;
+use crate::host::program::Program;
+use crate::host::protocol::Server;
+use crate::host::thread::ServerThread;
 use builder::{Builder, for_programs};
 use error::{Error, ServerError};
 use labrpc::Instant;
 use machine::Machine;
-use operator::Operator;
 use pending::{Pending, watcher};
+use port::OperatorPort;
 use reads::Kind;
 use request_id::RequestId;
 use requests::{Request, Requests};
@@ -79,7 +80,7 @@ impl<M: Machine> Replica<M> {
             metrics: prepared.figures.published.clone(),
         });
         let mut program = MachineProgram { shared: Arc::clone(&shared), requests };
-        let clients = (move || Operator::new(password.clone()), Direct);
+        let clients = (move || OperatorPort::new(password.clone()), Direct);
         let run = move || prepared.run_in(Some(&mut program), service, clients);
         let ending = Arc::clone(&shared);
         let thread = ServerThread::start(stopper, run, move |result| {

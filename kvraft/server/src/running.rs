@@ -5,8 +5,8 @@ use crate::redis::inspector::Inspector;
 use crate::serve::Serve;
 use kvraft::rsm::{Outcome, Service};
 use kvraft::store::Store;
-use replicated::dispatch::Direct;
-use replicated::{Answer, CallError, Protocol};
+use replicated::host::dispatch::Direct;
+use replicated::host::{Answer, CallError, Protocol};
 
 /// A server of a replicated service that runs in this program, on a thread of its own.
 ///
@@ -15,7 +15,7 @@ use replicated::{Answer, CallError, Protocol};
 /// dropped.
 ///
 /// The example `embedded` runs three servers in one program.
-pub struct Running<S: Service>(replicated::Running<S>);
+pub struct Running<S: Service>(replicated::host::Running<S>);
 
 impl<S> Running<S>
 where
@@ -36,7 +36,8 @@ where
             let shared = Inspector::shared(password);
             (move || Inspector::new(&shared), Direct)
         };
-        replicated::Running::start(arguments.prepare::<S, Inspector>()?, service, connect).map(Self)
+        replicated::host::Running::start(arguments.prepare::<S, Inspector>()?, service, connect)
+            .map(Self)
     }
 
     /// Starts a server that also has clients of its own. `connect` creates the state for a client that has just
@@ -49,8 +50,10 @@ where
         service: S,
         connect: impl FnMut() -> C + Send + 'static,
     ) -> Result<Self, String> {
-        replicated::Running::start(arguments.prepare::<S, C>()?, service, || (connect, Direct))
-            .map(Self)
+        replicated::host::Running::start(arguments.prepare::<S, C>()?, service, || {
+            (connect, Direct)
+        })
+        .map(Self)
     }
 }
 
@@ -62,7 +65,7 @@ impl Running<Store> {
     pub fn start_store(arguments: &Serve) -> Result<Self, String> {
         let mut prepared = arguments.prepare::<Store, Connection>()?;
         let (protocol, store) = arguments.store(&mut prepared, false)?;
-        replicated::Running::start(prepared, store, protocol).map(Self)
+        replicated::host::Running::start(prepared, store, protocol).map(Self)
     }
 }
 

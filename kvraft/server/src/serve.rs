@@ -5,7 +5,7 @@ mod logger;
 mod signals;
 
 #[doc(inline)]
-pub use replicated::{backup::prepare_to_rejoin, host_and_port};
+pub use replicated::{host::host_and_port, operator::backup::prepare_to_rejoin};
 pub use signals::on_stop;
 
 use crate::access::Access;
@@ -15,8 +15,8 @@ use crate::redis::types::Types;
 use kvraft::rsm::Service;
 use kvraft::store::Store;
 use logger::time_of_day;
-use replicated::dispatch::Direct;
-use replicated::{Options, Prepared, Protocol, client_name};
+use replicated::host::dispatch::Direct;
+use replicated::host::{Options, Prepared, Protocol, client_name};
 use runtime::{Identity, plain_host};
 use std::io::Read;
 use std::net::SocketAddr;

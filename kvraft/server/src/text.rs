@@ -2,8 +2,8 @@
 
 use crate::redis::inspector::Inspector;
 use kvraft::rsm::{NoAnswer, Service};
+use replicated::host::{CallError, NodeInfo, Protocol};
 use replicated::resp::{Parser, is_web_request};
-use replicated::{CallError, NodeInfo, Protocol};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// A request, with its line break, has at most this many bytes.

@@ -3,21 +3,19 @@
 use super::Replica;
 use super::error::ServerError;
 use super::machine::Machine;
-use super::operator::Operator;
+use super::port::OperatorPort;
 use super::service::MachineService;
-use crate::addresses::MAKE_CERTIFICATES;
-use crate::backup::{cannot_restore, fill, prepare_journal_to_rejoin};
-use crate::calls::TIMEOUT;
-use crate::options::Options;
-use crate::prepared::{Prepared, mark_for_machine};
-use crate::survivors::save_cluster;
-use runtime::{Identity, JournalOptions, fill_new_folder};
+use crate::host::addresses::MAKE_CERTIFICATES;
+use crate::host::calls::TIMEOUT;
+use crate::host::folder::{JOURNAL, mark_for_machine};
+use crate::host::options::Options;
+use crate::host::prepared::Prepared;
+use crate::operator::backup::{cannot_restore, fill, prepare_journal_to_rejoin};
+use crate::operator::stopped::save_cluster;
+use runtime::{Identity, fill_new_folder};
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-
-/// An empty server has two files of this size.
-pub(crate) const JOURNAL: JournalOptions = JournalOptions { segment_bytes: 4 << 20 };
 
 /// A longer timeout means "never", and would overflow the clock.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -117,7 +115,7 @@ impl<M: Machine> Builder<M> {
         self.check().map_err(ServerError)?;
         let service = MachineService::new(initial).map_err(ServerError)?;
         let password = self.options.password.clone();
-        let prepared = Prepared::new::<MachineService<M>, Operator>(self.options);
+        let prepared = Prepared::new::<MachineService<M>, OperatorPort>(self.options);
         let prepared = prepared.map_err(|why| for_programs(&why))?;
         Replica::start(prepared, service, self.timeout, password)
     }

@@ -1,7 +1,7 @@
 //! What a server does when it has nothing else to do.
 
-use crate::dispatch::Cx;
-use crate::protocol::Server;
+use crate::host::dispatch::Cx;
+use crate::host::protocol::Server;
 use kvraft::rsm::Service;
 use labrpc::Instant;
 use raft::{Consensus, Index};

@@ -7,7 +7,7 @@
 )]
 
 use super::error::Error;
-use crate::thread::IS_SERVER;
+use crate::host::thread::IS_SERVER;
 use kvraft::rsm::checks::panic_text;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -10,7 +10,7 @@
 //! 3. The server applies its log again, and a step ends between the two operations.
 
 use super::pending::Watcher;
-use crate::inbox::Permit;
+use crate::host::inbox::Permit;
 use labrpc::Instant;
 use std::mem;
 use std::time::Duration;

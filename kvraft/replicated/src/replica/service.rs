@@ -3,9 +3,9 @@
 //! The machine's operations and replies stay encoded on their way. So a server can pass on what it doesn't understand, and
 //! the leader applies exactly what the others decode.
 
+use super::cbor::{self, OP_DEPTH, STATE_DEPTH};
 use super::error::Error;
 use super::machine::{At, Machine};
-use crate::cbor::{self, OP_DEPTH, STATE_DEPTH};
 use kvraft::rsm::{ClusterClock, Outcome, Service, Sessions, Stamp};
 use labgob::Bytes;
 use raft::Index;

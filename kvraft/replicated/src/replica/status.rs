@@ -2,8 +2,8 @@
 
 use super::error::ServerError;
 use super::pending::Watcher;
-use crate::members::Member;
-use crate::thread::lock;
+use crate::host::members::Member;
+use crate::host::thread::lock;
 use std::sync::{Arc, Mutex};
 
 /// The state of a server, as it was a moment ago.

@@ -1,12 +1,12 @@
 //! A simulated server.
 
-use crate::calls::TIMEOUT;
-use crate::dispatch::Cx;
-use crate::figures::Figures;
-use crate::frontend::GatewayFrontend;
-use crate::monitoring::Published;
-use crate::protocol::{Server, ServerMessage};
-use crate::replica::operator::Operator;
+use crate::host::calls::TIMEOUT;
+use crate::host::dispatch::Cx;
+use crate::host::figures::Figures;
+use crate::host::frontend::GatewayFrontend;
+use crate::host::monitoring::Published;
+use crate::host::protocol::{Server, ServerMessage};
+use crate::replica::port::OperatorPort;
 use crate::replica::requests::{Request, Requests};
 use crate::replica::service::MachineService;
 use crate::{Builder, Machine};
@@ -19,7 +19,7 @@ pub const SERVERS: u16 = 3;
 
 pub struct Node<M: Machine> {
     pub server: Server<MachineService<M>>,
-    clients: GatewayFrontend<Operator>,
+    clients: GatewayFrontend<OperatorPort>,
     /// Answers leave between the steps, when the disk is synced.
     pub requests: RefCell<Requests<M>>,
 }
@@ -34,7 +34,7 @@ impl<M: Machine> Node<M> {
         Self {
             server: Setup::of::<MachineService<M>>(SERVERS, config, 0).boot(cx, service),
             clients: GatewayFrontend::new(
-                || Operator::new(None),
+                || OperatorPort::new(None),
                 Figures::new(0, Published::default()),
             ),
             requests: RefCell::new(Requests::new(id, TIMEOUT / 5)),
@@ -80,7 +80,7 @@ impl<M: Machine> Process for Node<M> {
 mod tests {
     use super::*;
     use crate::At;
-    use crate::inbox::Permit;
+    use crate::host::inbox::Permit;
     use crate::replica::service::Op;
     use labrpc::{Network, World};
     use serde::{Deserialize, Serialize};

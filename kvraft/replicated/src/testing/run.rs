@@ -6,7 +6,7 @@
 use super::node::{Node, SERVERS};
 use super::observed::{History, Observed};
 use super::{Next, Simulation, Testable, Totals};
-use crate::inbox::Permit;
+use crate::host::inbox::Permit;
 use crate::replica::reads::Kind;
 use crate::replica::requests::Request;
 use crate::replica::service::{MachineService, Op};

@@ -11,7 +11,7 @@ use kvraft::store::Store;
 use kvraft_server::access::Access;
 use kvraft_server::serve::prepare_to_rejoin;
 use kvraft_server::{BackupWriter, GroupsWriter, groups_in_backup, restore_group};
-use replicated::backup::create_backup;
+use replicated::operator::backup::create_backup;
 use runtime::fill_new_folder;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, Seek, SeekFrom};

@@ -11,7 +11,7 @@ use crate::output::{print_line, warn};
 use groups::Groups;
 use kvraft::store::group::Group;
 use kvraft_groups::admin::Overview;
-use replicated::health::REMOVED;
+use replicated::host::health::REMOVED;
 use serde::Serialize;
 use slots::LargeSlot;
 use std::collections::BTreeMap;

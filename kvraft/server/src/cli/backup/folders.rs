@@ -6,7 +6,7 @@ use kvraft::store::Store;
 use kvraft::store::group::{GroupId, Membership, Standing};
 use kvraft_groups::is_fulfilled;
 use kvraft_server::GroupsWriter;
-use replicated::LatestFolder;
+use replicated::operator::LatestFolder;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;

@@ -6,7 +6,7 @@ use super::tls;
 use super::wire::{Command, Reply, command, exchange};
 use crate::client::{Info, number};
 use crate::output::warn;
-use replicated::client::Client;
+use replicated::operator::client::Client;
 use std::fmt::Display;
 use std::time::Duration;
 

@@ -8,8 +8,8 @@ use super::report::{DELETED_ENTRY, Report};
 use super::wire::{Command, Reply, command, exchange, size};
 use crate::client::has_groups;
 use kvraft_server::serve::words;
-use replicated::client::Client;
-use replicated::health::REMOVED;
+use replicated::host::health::REMOVED;
+use replicated::operator::client::Client;
 use std::time::{Duration, Instant};
 use std::{io, mem};
 

@@ -1,6 +1,6 @@
 //! TLS with the source, for `rediss://`.
 
-use replicated::client::{Client, open};
+use replicated::operator::client::{Client, open};
 use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig, ClientConnection, Error, RootCertStore, StreamOwned};
 use std::io::{self, BufReader};

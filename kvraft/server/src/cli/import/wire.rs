@@ -2,7 +2,7 @@
 
 use crate::client::{Info, parse_info};
 use kvraft::store::MAX_VALUE;
-use replicated::client::{CLOSED, Client};
+use replicated::operator::client::{CLOSED, Client};
 use replicated::resp::Writer;
 use std::io::{self, BufRead, ErrorKind, Read, Write};
 

@@ -1,7 +1,8 @@
 //! The numbered folders in which the cluster on this machine keeps its servers.
 
 use super::Local;
-use replicated::{Admin, client_name, host_and_port, server_name};
+use replicated::Admin;
+use replicated::host::{client_name, host_and_port, server_name};
 use runtime::Identity;
 use std::fs;
 use std::net::TcpListener;

@@ -1,7 +1,7 @@
 //! Logs the troubles of a server, each once.
 
-use crate::dispatch::Cx;
-use crate::protocol::{Protocol, Server};
+use crate::host::dispatch::Cx;
+use crate::host::protocol::{Protocol, Server};
 use kvraft::rsm::Service;
 use labrpc::{Instant, NodeId};
 use std::time::Duration;

@@ -1,13 +1,16 @@
 //! The list of servers as people and programs see it, and the command `MEMBERS`.
 
-use crate::addresses::{host_and_port, server_name};
-use crate::figures::Figures;
-use crate::protocol::Server;
+use crate::host::addresses::{host_and_port, server_name};
+use crate::host::figures::Figures;
+use crate::host::protocol::Server;
 use kvraft::rsm::{Newcomer, Service, Verdict, Wish, is_same_address};
 use labrpc::NodeId;
 use raft::Members;
 use runtime::Roster;
 use std::fmt::Write;
+
+/// The log target, by which users filter.
+const LOG: &str = "replicated::members";
 
 const USAGE: &str =
     "use MEMBERS [ADD token host:port [number] | REMOVE token number | LEAD token number]";
@@ -138,7 +141,7 @@ impl KnownLists {
                     if it.is_voter { "" } else { " (learner)" }
                 )
             };
-            log::info!(
+            log::info!(target: LOG,
                 "the servers are {}",
                 members.iter().map(text).collect::<Vec<_>>().join(", ")
             );

@@ -1,11 +1,11 @@
 //! The ports for monitoring, and who can use them.
 
 use super::{Monitoring, Pages};
-use crate::addresses::find_here;
+use crate::host::addresses::find_here;
 use std::net::SocketAddr;
 
 /// Opens the ports at an address. `pages` has the password for clients. `checks_password` is
-/// [`Protocol::CHECKS_PASSWORD`](crate::Protocol).
+/// [`Protocol::CHECKS_PASSWORD`](crate::host::Protocol).
 pub(crate) fn start(
     address: &String,
     checks_password: bool,

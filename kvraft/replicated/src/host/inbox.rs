@@ -1,6 +1,6 @@
 //! Takes the requests of a program's threads to the thread of its server, and limits how many wait.
 
-use crate::thread::lock;
+use crate::host::thread::lock;
 use runtime::Stopper;
 use std::mem;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

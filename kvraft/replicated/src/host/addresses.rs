@@ -1,6 +1,5 @@
 //! Where the servers are, and where this one listens.
 
-use crate::members::Member;
 use kvraft::rsm::is_same_address;
 use runtime::{Lookup, plain_host};
 use std::fmt::Display;
@@ -82,19 +81,20 @@ pub fn client_name(name: &str) -> String {
     )
 }
 
-/// Refuses the address of a new server if the others could never use it.
-pub(crate) fn check_newcomer(
+/// Refuses the address of a new server if the others could never use it. `members` has the number
+/// and the address of each server.
+pub(crate) fn check_new_address(
     address: &str,
-    members: &[Member],
+    members: &[(usize, &str)],
     has_certificates: bool,
 ) -> Result<(), String> {
     if address.parse().is_ok_and(|it: SocketAddr| it.ip().is_unspecified()) {
         return Err("name the address at which the others reach the new server".into());
     }
-    let others = || members.iter().filter(|it| !is_same_address(&it.address, address));
-    let texts: Vec<_> = others().flat_map(|it| [it.address.clone(), address.into()]).collect();
+    let others = || members.iter().filter(|it| !is_same_address(it.1, address));
+    let texts: Vec<_> = others().flat_map(|it| [it.1.into(), address.into()]).collect();
     let pairs = Host::find("the new server", &texts)?;
-    if let Some((Member { id, address, .. }, _)) =
+    if let Some(((id, address), _)) =
         others().zip(pairs.chunks(2)).find(|it| check_distinct(it.1).is_err())
     {
         return Err(format!(

@@ -1,6 +1,6 @@
 //! Figures that a server collects about its clients and its leaders.
 
-use crate::monitoring::Published;
+use crate::host::monitoring::Published;
 use labrpc::{Instant, NodeId};
 use log::info;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! A leader that is told to stop hands over first, so that clients wait for no election timeout.
 
-use crate::dispatch::Cx;
-use crate::protocol::Server;
+use crate::host::dispatch::Cx;
+use crate::host::protocol::Server;
 use kvraft::rsm::{Service, Wish};
 use labrpc::Instant;
 use std::time::Duration;

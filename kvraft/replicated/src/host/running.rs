@@ -1,12 +1,12 @@
 //! Servers that run in another program, which calls their service directly.
 
-use crate::calls::{Callable, Calls, Failure, MAX_OPERATION, is_decodable};
-use crate::dispatch::{Cx, Dispatch};
-use crate::inbox::{Inbox, Permit};
-use crate::prepared::{Prepared, check_service};
-use crate::program::Program;
-use crate::protocol::{CallError, Protocol, Server};
-use crate::thread::ServerThread;
+use crate::host::calls::{Callable, Calls, Failure, MAX_OPERATION, is_decodable};
+use crate::host::dispatch::{Cx, Dispatch};
+use crate::host::inbox::{Inbox, Permit};
+use crate::host::prepared::{Prepared, check_service};
+use crate::host::program::Program;
+use crate::host::protocol::{CallError, Protocol, Server};
+use crate::host::thread::ServerThread;
 use kvraft::rsm::{NoAnswer, Outcome, Service};
 use labrpc::Instant;
 use runtime::Status;

@@ -6,10 +6,11 @@
     reason = "this client waits for real servers"
 )]
 
-use crate::addresses::{check_newcomer, client_name, server_name};
-use crate::client::Client;
-use crate::replica::builder::JOURNAL;
-use crate::{Member, ServerError};
+use crate::host::addresses::{check_new_address, client_name, server_name};
+use crate::host::folder::JOURNAL;
+use crate::host::members::Member;
+use crate::operator::client::Client;
+use crate::replica::error::ServerError;
 use kvraft::rsm::is_same_address;
 use runtime::{Identity, Journal, fill_new_folder};
 use std::io::ErrorKind;
@@ -130,7 +131,8 @@ impl Admin {
         let mut id = 0;
         let fill = |folder: &Path| {
             let cluster = self.describe()?;
-            check_newcomer(address, &cluster.members, self.certificates.is_some())?;
+            let members: Vec<_> = cluster.members.iter().map(|it| (it.id, &*it.address)).collect();
+            check_new_address(address, &members, self.certificates.is_some())?;
             let mut journal = Journal::open(folder, JOURNAL).map_err(|error| error.to_string())?;
             journal.sync().map_err(|error| error.to_string())?;
             // The server may be started as soon as the folder has its number.

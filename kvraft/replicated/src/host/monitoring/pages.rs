@@ -1,6 +1,6 @@
 //! What a server gives to monitoring.
 
-use crate::health::Health;
+use crate::host::health::Health;
 use runtime::Certificates;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -1,13 +1,16 @@
 //! Passes the operations of a program to the gateway of its server, in order, and ends those that take too long.
 
-use crate::dispatch::Cx;
-use crate::protocol::{CallError, Server};
+use crate::host::dispatch::Cx;
+use crate::host::protocol::{CallError, Server};
 use kvraft::rsm::checks::check_value;
 use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
 use runtime::{Frontend, Status};
 use std::collections::VecDeque;
 use std::time::Duration;
+
+/// The log target, by which users filter.
+const LOG: &str = "replicated::calls";
 
 /// The length of an encoded operation. In the log, it also has its session and its number.
 pub const MAX_OPERATION: usize = raft::COMMAND_LIMIT - 64;
@@ -54,7 +57,7 @@ pub(crate) trait Callable<S: Service>: Frontend<Server<S>> {
 /// Returns whether the servers could decode an operation. If not, logs why.
 pub(crate) fn is_decodable<S: Service>(op: &S::Op) -> bool {
     let log = |why: &String| {
-        log::error!("an operation can't be decoded: {why}: {:.1000}", format!("{op:?}"));
+        log::error!(target: LOG, "an operation can't be decoded: {why}: {:.1000}", format!("{op:?}"));
     };
     !S::checks_encoding() || check_value(op).inspect_err(log).is_ok()
 }

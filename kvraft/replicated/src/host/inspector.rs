@@ -1,7 +1,7 @@
 //! The Redis commands that `kvraft status` and `kvraft backup` send to a server of any service.
 
-use crate::password::is_equal;
-use crate::protocol::NodeInfo;
+use crate::host::password::is_equal;
+use crate::host::protocol::NodeInfo;
 use crate::resp::{Arguments, NOT_AN_INTEGER, SYNTAX_ERROR, Writer};
 use std::collections::BTreeSet;
 

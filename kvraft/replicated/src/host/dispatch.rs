@@ -1,6 +1,6 @@
 //! What stands between the clients of a server and its gateway.
 
-use crate::protocol::{Health, SERVES, Server, ServerMessage};
+use crate::host::protocol::{Health, SERVES, Server, ServerMessage};
 use kvraft::rsm::{Finished, Seq, Service, SessionId};
 use labrpc::{Context, Instant};
 use runtime::{Output, Reserve};
@@ -98,7 +98,7 @@ pub trait Dispatch<S: Service> {
         false
     }
 
-    /// Appends the [numbers](crate::Protocol::set_number) of the clients that have something to do, although they have got
+    /// Appends the [numbers](crate::host::Protocol::set_number) of the clients that have something to do, although they have got
     /// neither input nor a result.
     fn take_woken(&mut self, _clients: &mut Vec<usize>) {}
 

@@ -1,9 +1,9 @@
 //! Joins the clients of a server with the program in which it runs.
 
-use crate::calls::Callable;
-use crate::dispatch::{Cx, Work};
-use crate::health::REMOVED;
-use crate::protocol::Server;
+use crate::host::calls::Callable;
+use crate::host::dispatch::{Cx, Work};
+use crate::host::health::REMOVED;
+use crate::host::protocol::Server;
 use kvraft::rsm::Service;
 use labrpc::Instant;
 use runtime::{Frontend, Output, Phase, Reserve, Roster, Status};

@@ -3,10 +3,10 @@
 //! Only a read that a majority confirms shows that. Other threads put their questions into an inbox. The server does one
 //! read for all questions that wait, in the same way as for a client.
 
-use crate::dispatch::Dispatch;
-pub use crate::protocol::{Health, SERVES};
+use crate::host::dispatch::Dispatch;
+pub use crate::host::protocol::{Health, SERVES};
 
-use crate::protocol::Server;
+use crate::host::protocol::Server;
 use crossbeam_channel::{Receiver, unbounded};
 use kvraft::rsm::Service;
 use labrpc::Instant;

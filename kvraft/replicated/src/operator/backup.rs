@@ -3,7 +3,7 @@
 //! It begins with a header. The parts of the saved state follow, each after its length (8 bytes, little-endian). A length
 //! of zero ends the parts. The last 4 bytes are the CRC-32 of everything before.
 
-pub use crate::survivors::backup_folders;
+pub use crate::operator::stopped::backup_folders; // TEMPORARY
 
 use crc32fast::Hasher;
 use kvraft::rsm::{Restore, Service, level_of_state};
@@ -65,7 +65,7 @@ impl<T: Read> Checked<T> {
 /// Writes a backup.
 ///
 /// ```
-/// # use replicated::backup::BackupWriter;
+/// # use replicated::operator::backup::BackupWriter;
 /// let mut file = BackupWriter::new(Vec::new(), 7)?; // the state after log entry 7
 /// file.add(b"part")?;
 /// assert_eq!(file.finish()?.len(), 16 + 8 + 8 + 4 + 8 + 4);

@@ -1,10 +1,10 @@
 //! Figures about a server, for clients that send `INFO` and for monitoring.
 
-use crate::dispatch::Kind::{Counter, Gauge, Text};
-use crate::dispatch::{Dispatch, Figure, figure};
-use crate::figures::{Figures, mean};
-use crate::members::{self, Member};
-use crate::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
+use crate::host::dispatch::Kind::{Counter, Gauge, Text};
+use crate::host::dispatch::{Dispatch, Figure, figure};
+use crate::host::figures::{Figures, mean};
+use crate::host::members::{self, Member};
+use crate::host::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 use kvraft::rsm::{Service, Wish};
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Persister, Rng};

@@ -1,14 +1,14 @@
 //! Connects the clients of a server with its gateway, whatever protocol they speak.
 
-use crate::calls::{Callable, OnCalled, is_decodable};
-use crate::dispatch::{Cx, Direct, Dispatch, Work};
-use crate::farewell::Farewell;
-use crate::figures::Figures;
-use crate::health::{Questions, REMOVED};
-use crate::info::{Effect, NodeView};
-use crate::members::KnownLists;
-use crate::protocol::{CallError, Protocol, Server};
-use crate::warnings::Warnings;
+use crate::host::calls::{Callable, OnCalled, is_decodable};
+use crate::host::dispatch::{Cx, Direct, Dispatch, Work};
+use crate::host::farewell::Farewell;
+use crate::host::figures::Figures;
+use crate::host::health::{Questions, REMOVED};
+use crate::host::info::{Effect, NodeView};
+use crate::host::members::KnownLists;
+use crate::host::protocol::{CallError, Protocol, Server};
+use crate::host::warnings::Warnings;
 use crossbeam_channel::never;
 use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;

@@ -2,7 +2,7 @@
 //! the header `Host`: the health checks of load balancers often do.
 
 use super::pages::Pages;
-use crate::password::is_equal;
+use crate::host::password::is_equal;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::borrow::Cow;
@@ -192,7 +192,7 @@ impl Pages {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::monitoring::pages::Published;
+    use crate::host::monitoring::pages::Published;
     use std::io::Cursor;
     use std::sync::Arc;
 
@@ -224,7 +224,7 @@ mod tests {
         let password = password.map(String::from);
         Pages {
             figures: published,
-            health: Arc::new(|| Ok(crate::health::SERVES)),
+            health: Arc::new(|| Ok(crate::host::health::SERVES)),
             certificates: None,
             password,
         }

@@ -1,8 +1,7 @@
 //! Makes a backup from the folders of stopped servers.
 
-use crate::backup::{BackupWriter, create_backup};
-use crate::prepared::MACHINE;
-use crate::replica::builder::JOURNAL;
+use crate::host::folder::{JOURNAL, is_for_machine};
+use crate::operator::backup::{BackupWriter, create_backup};
 use kvraft::rsm::{Once, Service, Survivor};
 use labrpc::NodeId;
 use raft::{Consensus, LogId, Members};
@@ -92,7 +91,7 @@ impl Folder {
         let identity = Identity::read(path).filter(|_| Journal::exists(path));
         let identity =
             identity.ok_or("it isn't the data folder of a server, or this user can't read it")?;
-        match (path.join(MACHINE).exists(), is_machine) {
+        match (is_for_machine(path), is_machine) {
             (true, false) => {
                 return Err(
                     "it is of a `replicated::Machine`: use `replicated::backup_folders` in its program"

@@ -1,7 +1,7 @@
 //! The port of a `Replica` for `kvraft status` and `kvraft backup`.
 
-use crate::inspector::{self, NO_KEYS, NO_LOGIN};
-use crate::protocol::{NodeInfo, Protocol};
+use crate::host::inspector::{self, NO_KEYS, NO_LOGIN};
+use crate::host::protocol::{NodeInfo, Protocol};
 use crate::resp::{Parsed, Parser, Writer, is_web_request};
 use kvraft::rsm::{NoAnswer, Service};
 
@@ -9,7 +9,7 @@ use kvraft::rsm::{NoAnswer, Service};
 const MAX_BYTES: usize = 64 << 10;
 
 /// A connection to this port.
-pub struct Operator {
+pub struct OperatorPort {
     parser: Parser,
     writer: Writer,
     password: Option<String>,
@@ -17,14 +17,14 @@ pub struct Operator {
     is_closing: bool,
 }
 
-impl Operator {
+impl OperatorPort {
     pub fn new(password: Option<String>) -> Self {
         let (parser, writer) = Default::default();
         Self { parser, writer, is_stranger: password.is_some(), password, is_closing: false }
     }
 }
 
-impl<S: Service> Protocol<S> for Operator {
+impl<S: Service> Protocol<S> for OperatorPort {
     const CHECKS_PASSWORD: bool = true;
 
     fn is_stranger(&self) -> bool {

@@ -1,6 +1,6 @@
 //! The options of a server, and their checks.
 
-use crate::addresses::{Addresses, client_name, only_here, server_address};
+use crate::host::addresses::{Addresses, client_name, only_here, server_address};
 use kvraft::rsm::{Config, Reads, is_same_address};
 use runtime::{Certificates, Identity, JournalOptions};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -103,7 +103,7 @@ impl Options {
     }
 
     /// Checks the options, and returns those for the runtime. `checks_password` is
-    /// [`Protocol::CHECKS_PASSWORD`](crate::Protocol).
+    /// [`Protocol::CHECKS_PASSWORD`](crate::host::Protocol).
     pub fn for_runtime(
         &self,
         checks_password: bool,

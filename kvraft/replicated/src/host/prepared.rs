@@ -1,22 +1,19 @@
 //! Opens the sockets and the folder of a server, and runs it.
 
-use crate::dispatch::{Cx, Dispatch};
-use crate::figures::Figures;
-use crate::frontend::GatewayFrontend;
-use crate::health::{self, Questions};
-use crate::monitoring::{Monitoring, Pages, Published, ports};
-use crate::options::Options;
-use crate::program::{Program, WithProgram};
-use crate::protocol::Protocol;
+use crate::host::dispatch::{Cx, Dispatch};
+use crate::host::figures::Figures;
+use crate::host::folder::{is_for_machine, mark_for_machine};
+use crate::host::frontend::GatewayFrontend;
+use crate::host::health::{self, Questions};
+use crate::host::monitoring::{Monitoring, Pages, Published, ports};
+use crate::host::options::Options;
+use crate::host::program::{Program, WithProgram};
+use crate::host::protocol::Protocol;
 use kvraft::recorded::Setup;
 use kvraft::rsm::Service;
 use kvraft::rsm::checks::check_state;
 use runtime::{Node, RecordingOptions};
-use std::path::Path;
 use std::sync::Arc;
-
-/// The file that only the folder of a `Machine` has.
-pub(crate) const MACHINE: &str = "machine";
 
 /// A server that has its sockets and its folder, but doesn't run yet.
 pub struct Prepared {
@@ -112,7 +109,7 @@ impl Prepared {
 
 /// Refuses the folder of a `Service` for a `Machine`, and the reverse. Each would misread the other's entries, and then trim them.
 fn check_interface(Options { data, has_machine, .. }: &Options, node: &Node) -> Result<(), String> {
-    let owner = match (data.join(MACHINE).exists(), has_machine) {
+    let owner = match (is_for_machine(data), has_machine) {
         (false, true) if node.is_empty() => return mark_for_machine(data),
         (false, true) => "a `Service` or of `kvraft serve`",
         (true, false) => "a `replicated::Machine`",
@@ -122,11 +119,6 @@ fn check_interface(Options { data, has_machine, .. }: &Options, node: &Node) -> 
         "{} has the data of {owner}, which this program can't read. Use another folder",
         data.display()
     ))
-}
-
-pub(crate) fn mark_for_machine(folder: &Path) -> Result<(), String> {
-    runtime::replace_file(&folder.join(MACHINE), "machine format 1\n")
-        .map_err(|error| format!("can't write to {}: {error}", folder.display()))
 }
 
 /// Checks that a service can load its initial state.

@@ -1,0 +1,59 @@
+//! Runs any [`Service`](kvraft::rsm::Service) on a real server, for a `Replica` and for the package
+//! `kvraft-server`. That package re-exports the items that are promised to users. All others can
+//! change.
+//!
+//! Each module uses only the modules below it:
+//!
+//! | module | contents |
+//! |---|---|
+//! | `running` | a server on a thread of a program, which calls the service |
+//! | `prepared` | opens the sockets and the data directory of a server, and runs it |
+//! | `options` | the options of a server, and their checks |
+//! | `program` | joins the clients of a server with its program |
+//! | `frontend` | connects the clients of a server with its gateway |
+//! | `calls`, `inbox`, `thread` | pass the calls of a program to its server |
+//! | `farewell` | transfers the leadership before a server stops |
+//! | `warnings` | logs the troubles of a server |
+//! | `info` | the answer to `INFO`, and the metrics |
+//! | `members` | the membership, and the command `MEMBERS` |
+//! | `figures` | counts requests and their latencies |
+//! | `monitoring` | serves `/metrics` and `/health` |
+//! | `health` | finds out whether a server can serve clients now |
+//! | `inspector` | answers the operator's commands |
+//! | `dispatch` | what stands between clients and the gateway |
+//! | `protocol` | what a client's protocol and its server need from each other |
+//! | `addresses` | where the servers are, and where this one listens |
+//! | `folder` | tells the data directory of a `Machine` from that of a `Service` |
+//! | `password` | compares passwords |
+
+#[expect(clippy::disallowed_types, reason = "it checks which addresses this machine has")]
+pub(crate) mod addresses;
+pub(crate) mod calls;
+pub mod dispatch;
+mod farewell;
+pub(crate) mod figures;
+pub(crate) mod folder;
+pub(crate) mod frontend;
+pub mod health;
+pub(crate) mod inbox;
+mod info;
+pub mod inspector;
+pub(crate) mod members;
+pub(crate) mod monitoring;
+pub(crate) mod options;
+mod password;
+pub(crate) mod prepared;
+pub(crate) mod program;
+pub(crate) mod protocol;
+mod running;
+pub(crate) mod thread;
+mod warnings;
+
+pub use addresses::{client_name, host_and_port, server_name};
+pub use figures::Figures;
+pub use frontend::GatewayFrontend;
+pub use monitoring::Published;
+pub use options::Options;
+pub use prepared::Prepared;
+pub use protocol::{CallError, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
+pub use running::{Answer, Running};

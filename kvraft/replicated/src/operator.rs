@@ -1,0 +1,19 @@
+//! What an operator does with a cluster from outside, for the library and for the package
+//! `kvraft-server`. That package re-exports the items that are promised to users. All others can
+//! change.
+//!
+//! Each module uses only the modules below it:
+//!
+//! | module | contents |
+//! |---|---|
+//! | `admin` | adds and removes servers |
+//! | `client` | a blocking client for the operator's Redis commands |
+//! | `stopped` | makes a backup from the data directories of stopped servers |
+//! | `backup` | writes and restores the file of a backup |
+
+pub(crate) mod admin;
+pub mod backup;
+pub mod client;
+pub(crate) mod stopped;
+
+pub use stopped::{LatestFolder, backup_folders};
