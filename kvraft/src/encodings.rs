@@ -8,8 +8,8 @@
 //! |---|---|
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`Control`] | a part of the set `u64::MAX - 1` |
-//! | a [`Wish`] among the recorded calls of a gateway | the variant after the last of `GatewayCall` |
-//! | [`RoundResults`] and `Gateway::shorten_log` among them | the two variants after that |
+//! | a [`ChangeRequest`] among the recorded calls of a gateway | the variant after the last of `GatewayCall` |
+//! | [`ExecutionResults`] and `Gateway::shorten_log` among them | the two variants after that |
 //! | a part or a state with collections; memory with an urgent commit | [`NO_NUMBER`] comes first |
 //! | `Response::WRONG_TYPE` | an empty page of keys that isn't the last one |
 //! | `Response::NEEDS_SCRIPT` | `Response::Stored`, which neither a `Call` nor a `When` gets otherwise |
@@ -22,9 +22,8 @@
 //! | `Receipt` | `Response::Stored` or `Response::Value` |
 //! | `Walked` | `Response::All` with two responses |
 
-use crate::rsm::{
-    ClientId, Control, NoAnswer, Notice, PartMessage, PeerMessage, RoundResults, SessionId, Wish,
-};
+use crate::rsm::internal::{ChangeRequest, ExecutionResults};
+use crate::rsm::{ClientId, Control, NoAnswer, Notice, PartMessage, PeerMessage, SessionId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -37,36 +36,36 @@ const FROM_LEADER: u32 = 1;
 /// The set of the parts that contain a [`Control`].
 const CONTROLS: u64 = u64::MAX - 1;
 
-const WISH_CALL: u8 = 6;
-const ROUND_CALL: u8 = 7;
+const CHANGE_CALL: u8 = 6;
+const EXECUTION_CALL: u8 = 7;
 pub(crate) const SHORTEN_CALL: u8 = 8;
 
 /// No encoded length and no number of more than eight bits begins with this byte.
 pub(crate) const NO_NUMBER: u8 = 255;
 
-impl<O: Serialize + DeserializeOwned, T: Serialize + DeserializeOwned> RoundResults<O, T> {
+impl<O: Serialize + DeserializeOwned, T: Serialize + DeserializeOwned> ExecutionResults<O, T> {
     pub(crate) fn write_call(&self, calls: &mut Vec<u8>) {
-        calls.push(ROUND_CALL);
+        calls.push(EXECUTION_CALL);
         labgob::encode_into(self, calls);
     }
 
-    /// Returns the first call and the rest, if it ends a round.
+    /// Returns the first call and the rest, if it ends an execution.
     pub(crate) fn read_call(calls: &[u8]) -> Option<(Self, &[u8])> {
-        labgob::decode_prefix(calls.strip_prefix(&[ROUND_CALL])?).ok()
+        labgob::decode_prefix(calls.strip_prefix(&[EXECUTION_CALL])?).ok()
     }
 }
 
-impl Wish {
+impl ChangeRequest {
     #[inline]
     pub(crate) fn write_call(&self, token: u64, calls: &mut Vec<u8>) {
-        calls.push(WISH_CALL);
+        calls.push(CHANGE_CALL);
         labgob::encode_into(&(token, self), calls);
     }
 
-    /// Returns the first call and the rest, if it is a wish.
+    /// Returns the first call and the rest, if it requests a change.
     #[inline]
     pub(crate) fn read_call(calls: &[u8]) -> Option<((u64, Self), &[u8])> {
-        labgob::decode_prefix(calls.strip_prefix(&[WISH_CALL])?).ok()
+        labgob::decode_prefix(calls.strip_prefix(&[CHANGE_CALL])?).ok()
     }
 }
 

@@ -182,24 +182,26 @@
 //!   [store](crate::store#limits) does.
 
 mod actor;
-#[doc(hidden)]
+mod change;
+#[doc(hidden)] // TEMPORARY: make it private
 pub mod checks;
 mod clerk;
 mod clients;
 mod config;
 mod gateway;
 mod ids;
+#[doc(hidden)]
+pub mod internal;
 mod mark;
 mod message;
+mod offline;
 mod once;
 mod restore;
 mod server;
 mod service;
 mod session;
-mod survivor;
 mod time;
 mod waiting;
-mod wish;
 
 pub use actor::Actor;
 pub use clerk::{Clerk, with_jitter};
@@ -207,7 +209,7 @@ pub use clients::{Call, Client, Clients, Moment};
 pub use config::{Config, Reads};
 pub use gateway::{Finished, Gateway, GatewayCall, NoAnswer};
 pub use ids::{ClientId, Seq};
-pub use message::{Answer, ClientMessage, Message, Reply, Request, describe, operation_in};
+pub use message::{Answer, ClientMessage, Message, Reply, Request, describe};
 pub use once::{MIN_RESULTS, MIN_SESSIONS, Once, OnceOp, SessionId};
 pub use restore::Restore;
 pub(crate) use server::{Control, Notice, PeerMessage};
@@ -215,9 +217,9 @@ pub use server::{Manifest, MessageOf, PartMessage, Server, level_of_state};
 pub use service::{Outcome, Service};
 pub use session::{Lookup, Sessions};
 pub use time::{ClusterClock, Stamp};
+// TEMPORARY
 #[doc(hidden)]
-pub use {
-    server::{Round, RoundResults},
-    survivor::Survivor,
-    wish::{Newcomer, Verdict, Wish, is_same_address},
+pub use internal::{
+    AddedServer as Newcomer, ChangeOutcome as Verdict, ChangeRequest as Wish, Execution as Round,
+    ExecutionResults as RoundResults, OfflineReplica as Survivor, is_same_address, operation_in,
 };

@@ -155,7 +155,6 @@ pub(super) enum CommandRef<'a, O> {
 }
 
 /// Returns the operation in a log entry, or `None` if the entry is a no-op or invalid.
-#[doc(hidden)]
 pub fn operation_in<O: DeserializeOwned>(command: &[u8]) -> Option<O> {
     match labgob::decode(Mark::ENTRY.split(command).1).ok()? {
         Command::NoOp => None,

@@ -2,6 +2,8 @@
 //! later versions must still decode the bytes in these tests. Random messages must also survive
 //! encoding and decoding.
 
+mod reasons;
+
 use crate::encoding::golden;
 use crate::purse::{Command, Op, Purse};
 use crate::short_forms::{append, get, put, reply, request};

@@ -123,6 +123,29 @@ fn a_follower_fetches_from_the_next_leader_if_the_first_crashes() {
     }
 }
 
+/// Version 0.4.0 takes an envelope for a part of an unknown set, and relies on this.
+#[test]
+fn parts_of_unknown_sets_change_nothing_during_a_fetch() {
+    let run = |sets: &[u64]| {
+        let (mut world, leader, follower) = fetch(1);
+        for server in SERVERS {
+            world.poke(server, |actor, cx| {
+                for &set in sets {
+                    // One of these is the number that the follower waits for.
+                    for number in 0..100 {
+                        let part = PartMessage::Part { set, number, part: Some("new".into()) };
+                        actor.on_message(cx, leader, Message::Part(part));
+                    }
+                }
+            });
+        }
+        world.run_until(5 * SECOND, |world| keys(world, follower) == 300).unwrap();
+        let refused = SERVERS.map(|id| server(&world, id).refused());
+        (world.fingerprint(), SERVERS.map(|id| world.disk(id).clone()), refused)
+    };
+    assert!(run(&[u64::MAX - 2, u64::MAX - 3]) == run(&[]), "the parts have changed the run");
+}
+
 /// The leader no longer has the parts that the follower asks for, and can't say so.
 #[test]
 fn a_fetch_begins_anew_if_the_leader_has_a_later_snapshot() {

@@ -2,7 +2,9 @@
 
 use super::{Cx, Gateway};
 use crate::encodings::SHORTEN_CALL;
-use crate::rsm::{Config, Once, OnceOp, RoundResults, Service, Wish};
+use crate::rsm::change::ChangeRequest;
+use crate::rsm::server::ExecutionResults;
+use crate::rsm::{Config, Once, OnceOp, Service};
 use raft::Consensus;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -69,13 +71,13 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
     /// If the calls are invalid.
     pub fn repeat(&mut self, cx: &mut Cx<'_, S, R>, mut calls: &[u8]) -> Result<(), String> {
         while !calls.is_empty() {
-            if let Some(((token, wish), rest)) = Wish::read_call(calls) {
-                self.wish(cx, token, wish);
+            if let Some(((token, request), rest)) = ChangeRequest::read_call(calls) {
+                self.request_change(cx, token, request);
                 calls = rest;
                 continue;
             }
-            if let Some((results, rest)) = RoundResults::read_call(calls) {
-                self.finish_round(cx, results);
+            if let Some((results, rest)) = ExecutionResults::read_call(calls) {
+                self.finish_execution(cx, results);
                 calls = rest;
                 continue;
             }

@@ -1,18 +1,32 @@
 //! What a driver needs to run operations [at the leader](Service::runs_at_leader).
 
 use super::{Cx, Gateway};
-use crate::rsm::{RoundResults, Service};
+use crate::rsm::Service;
+use crate::rsm::server::ExecutionResults;
 use raft::Consensus;
 
 #[doc(hidden)]
 impl<S: Service, R: Consensus> Gateway<S, R> {
-    /// Answers the reads of a [round](crate::rsm::Server::round), and proposes the effects of its writes. A recording has
+    /// Answers the reads of an [execution](crate::rsm::Server::next_execution), and proposes the effects of its writes. A recording has
     /// the results, so a replay needs no driver.
-    pub fn finish_round(&mut self, cx: &mut Cx<'_, S, R>, results: RoundResults<S::Op, S::Reply>) {
+    pub fn finish_execution(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        results: ExecutionResults<S::Op, S::Reply>,
+    ) {
         if let Some(calls) = &mut self.calls {
             results.write_call(calls);
         }
-        self.server.finish_round(cx, results);
+        self.server.finish_execution(cx, results);
+    }
+
+    // TEMPORARY
+    pub fn finish_round(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        results: ExecutionResults<S::Op, S::Reply>,
+    ) {
+        self.finish_execution(cx, results);
     }
 
     /// Returns the service, for changes on which no step depends. Recordings lack them.

@@ -1,12 +1,13 @@
-//! What every server does for a list of servers that changes. `steering` has the leader's part.
+//! What every server does for a list of servers that changes. `leader` has the leader's part.
 //!
-//! Only a [`Gateway`](crate::rsm::Gateway) takes part. Until an operator has a [`Wish`], servers send and store nothing for it.
+//! Only a [`Gateway`](crate::rsm::Gateway) takes part. Until an operator sends a [`ChangeRequest`], servers send and store nothing for it.
 
-mod hand_over;
-mod steering;
+mod leader;
+mod transfer;
 
 use super::{Cx, Manifest, Server};
-use crate::rsm::{Message, PartMessage, Service, Verdict, Wish};
+use crate::rsm::change::{ChangeOutcome, ChangeRequest, WaitReason};
+use crate::rsm::{Message, PartMessage, Service};
 use labrpc::{Instant, NodeId, times};
 use raft::{Consensus, Index, LogId, Members, Term};
 use serde::{Deserialize, Serialize};
@@ -30,8 +31,8 @@ pub(crate) enum Control {
     /// A [`PartMessage::Offer`] with the list of that snapshot.
     Offer(LogId, Manifest, Members),
     /// The number is a random token.
-    Wish(u64, Wish),
-    Verdict(u64, Verdict),
+    Request(u64, ChangeRequest),
+    Outcome(u64, ChangeOutcome),
 }
 
 /// What a server says of itself. A program without lists says nothing.
@@ -58,12 +59,12 @@ pub(super) struct Changes {
     reports: BTreeMap<NodeId, Report>,
     #[serde(with = "times")]
     pub reported_at: BTreeMap<NodeId, Instant>,
-    hand_over: Option<hand_over::HandOver>,
+    hand_over: Option<transfer::HandOver>,
     /// When a leader next looks at the list.
     #[serde(with = "times")]
     next_at: Option<Instant>,
     /// Why each new server hasn't taken its place yet.
-    obstacles: BTreeMap<NodeId, String>,
+    wait_reasons: BTreeMap<NodeId, WaitReason>,
 }
 
 impl Changes {
@@ -94,8 +95,14 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Returns why a new server hasn't taken its place yet, if this one leads.
     #[doc(hidden)]
-    pub fn obstacle(&self, server: NodeId) -> Option<&str> {
-        self.leading_term.and(self.changes.obstacles.get(&server)).map(String::as_str)
+    pub fn wait_reason(&self, server: NodeId) -> Option<&WaitReason> {
+        self.leading_term.and(self.changes.wait_reasons.get(&server))
+    }
+
+    // TEMPORARY
+    #[doc(hidden)]
+    pub fn obstacle(&self, server: NodeId) -> Option<String> {
+        self.wait_reason(server).map(WaitReason::encode)
     }
 
     /// Lets only the present voters count for full disks and levels.
@@ -125,13 +132,13 @@ impl<S: Service, R: Consensus> Server<S, R> {
             || self.room.others().contains(&node)
     }
 
-    /// Handles a message. Returns the verdict in it, with its token.
+    /// Handles a message. Returns the outcome in it, with its token.
     pub(in crate::rsm) fn on_control(
         &mut self,
         cx: &mut Cx<'_, S, R>,
         from: NodeId,
         message: Control,
-    ) -> Option<(u64, Verdict)> {
+    ) -> Option<(u64, ChangeOutcome)> {
         match message {
             _ if self.has_stopped() => {}
             Control::Probe { commit, pass_to } => {
@@ -148,12 +155,12 @@ impl<S: Service, R: Consensus> Server<S, R> {
             Control::Offer(last, manifest, list) => {
                 self.on_offer(cx, from, last, manifest, Some(list));
             }
-            Control::Wish(token, wish) if self.leading_term.is_some() => {
-                let verdict = self.pursue(cx, token, &wish);
-                Self::tell(cx, from, &Control::Verdict(token, verdict));
+            Control::Request(token, request) if self.leading_term.is_some() => {
+                let outcome = self.on_change_request(cx, token, &request);
+                Self::tell(cx, from, &Control::Outcome(token, outcome));
             }
-            Control::Wish(..) => {}
-            Control::Verdict(token, verdict) => return Some((token, verdict)),
+            Control::Request(..) => {}
+            Control::Outcome(token, outcome) => return Some((token, outcome)),
         }
         None
     }
@@ -174,9 +181,4 @@ impl<S: Service, R: Consensus> Server<S, R> {
     pub(in crate::rsm) fn tell(cx: &mut Cx<'_, S, R>, to: NodeId, message: &Control) {
         cx.send(to, Message::Part(PartMessage::from_control(message)));
     }
-}
-
-/// Returns the number by which people know a server.
-fn number(id: NodeId) -> usize {
-    id.index() + 1
 }

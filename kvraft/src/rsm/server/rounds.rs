@@ -49,7 +49,7 @@ pub(super) struct Kept<O> {
 
 /// What a leader's driver can run now.
 #[doc(hidden)]
-pub struct Round<'a, O> {
+pub struct Execution<'a, O> {
     /// These see the applied state.
     pub reads: Vec<&'a O>,
     /// Each of these also sees the effects of the earlier ones.
@@ -59,10 +59,10 @@ pub struct Round<'a, O> {
     pub has_room: bool,
 }
 
-/// The results of the first reads and the first writes of a [`Round`].
+/// The results of the first reads and the first writes of a [`Execution`].
 #[doc(hidden)]
 #[derive(Debug, Serialize, Deserialize)]
-pub struct RoundResults<O, T> {
+pub struct ExecutionResults<O, T> {
     pub reads: Vec<T>,
     /// What to log in place of each write, or why it is refused.
     pub writes: Vec<Result<O, T>>,
@@ -176,10 +176,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.rounds.has_barrier() && self.applied == self.raft.status().last.index
     }
 
-    /// Returns whether [`round`](Server::round) has something to do.
+    /// Returns whether [`next_execution`](Server::next_execution) has something to do.
     #[doc(hidden)]
     #[inline]
-    pub fn has_round(&self) -> bool {
+    pub fn has_execution(&self) -> bool {
         let has_read = self.rounds.reads.front().is_some_and(|it| it.0 <= self.applied);
         (has_read || self.may_run_writes())
             && self.leading_term.is_some()
@@ -188,17 +188,21 @@ impl<S: Service, R: Consensus> Server<S, R> {
 }
 
 impl<S: Service, R: Consensus> Server<Once<S>, R> {
-    /// Returns the requests that can run now. Their results must reach [`finish_round`](crate::rsm::Gateway::finish_round)
+    /// Returns the requests that can run now. Their results must reach [`finish_execution`](crate::rsm::Gateway::finish_execution)
     /// before the next message or wake-up.
     #[doc(hidden)]
-    pub fn round(&self, now: Instant, disk: &dyn Persister) -> Option<Round<'_, S::Op>> {
-        let stamp = self.present_stamp(now).filter(|_| self.has_round())?;
+    pub fn next_execution(
+        &self,
+        now: Instant,
+        disk: &dyn Persister,
+    ) -> Option<Execution<'_, S::Op>> {
+        let stamp = self.present_stamp(now).filter(|_| self.has_execution())?;
         let reads = self.rounds.reads.iter().take_while(|it| it.0 <= self.applied).take(MAX_ROUND);
         let limit = if self.may_run_writes() { self.service.foreseeable_writes() } else { 0 };
         let mut sessions = BTreeSet::new();
         let writes = self.rounds.writes.iter().map(|it| &it.request.op).take(limit.min(MAX_ROUND));
         let writes = writes.filter(|op| self.service.answer(op).is_none());
-        Some(Round {
+        Some(Execution {
             reads: reads.map(|it| &it.1.request.op.op).collect(),
             writes: writes
                 .take_while(|op| sessions.insert(op.session.client))
@@ -209,12 +213,24 @@ impl<S: Service, R: Consensus> Server<Once<S>, R> {
         })
     }
 
-    pub(in crate::rsm) fn finish_round(
+    // TEMPORARY
+    #[doc(hidden)]
+    pub fn round(&self, now: Instant, disk: &dyn Persister) -> Option<Execution<'_, S::Op>> {
+        self.next_execution(now, disk)
+    }
+
+    // TEMPORARY
+    #[doc(hidden)]
+    pub fn has_round(&self) -> bool {
+        self.has_execution()
+    }
+
+    pub(in crate::rsm) fn finish_execution(
         &mut self,
         cx: &mut Cx<'_, Once<S>, R>,
-        results: RoundResults<S::Op, S::Reply>,
+        results: ExecutionResults<S::Op, S::Reply>,
     ) {
-        if !self.has_round() || results.applied != self.applied {
+        if !self.has_execution() || results.applied != self.applied {
             return;
         }
         if results.is_awaited {

@@ -10,13 +10,13 @@ use raft::{Applied, Consensus, Index, Raft};
 const PART_BYTES: usize = 256 << 10;
 
 /// The disk of a stopped [`Gateway`](super::Gateway).
-pub struct Survivor<D> {
+pub struct OfflineReplica<D> {
     /// Its Raft, as after a start.
     pub raft: Raft,
     disk: D,
 }
 
-impl<D: Persister> Survivor<D> {
+impl<D: Persister> OfflineReplica<D> {
     /// Reads the log.
     pub fn new(me: NodeId, mut disk: D) -> Self {
         let (mut rng, mut outbox, mut notes) = (Rng::new(0), Vec::new(), Notes::off());

@@ -3,8 +3,9 @@
 //! It proposes nothing, and tells clients to retry. The receiver stands for election as soon as it has the leader's last entry. A
 //! late message does no harm: at worst, it causes one election.
 
-use super::{Control, Cx, Server, number};
+use super::{Control, Cx, Server};
 use crate::rsm::Service;
+use crate::rsm::change::WaitReason;
 use labrpc::{Instant, NodeId, times};
 use raft::{Consensus, LogId, Term};
 use serde::{Deserialize, Serialize};
@@ -34,12 +35,16 @@ impl<S: Service, R: Consensus> Server<S, R> {
     }
 
     /// Begins to hand over to a voter, or to any, if that is possible. Returns what this leader waits for.
-    pub(super) fn hand_over(&mut self, cx: &mut Cx<'_, S, R>, wanted: Option<NodeId>) -> String {
+    pub(super) fn hand_over(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        wanted: Option<NodeId>,
+    ) -> WaitReason {
         let timeout = self.config.raft.election_timeout.start;
         if let Some(last) = self.last_hand_over().filter(|it| cx.now < it.until + PAUSE * timeout) {
-            return format!("server {} hasn't taken the lead yet", number(last.to));
+            return WaitReason::TransferPending(last.to);
         }
-        let mut why = "there is no other voter".to_string();
+        let mut why = WaitReason::NoOtherVoter;
         // The latest servers are the least likely to be replaced next.
         for to in self
             .room
@@ -54,9 +59,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
                     cx.note("hands over", format_args!("to {to}"));
                     self.changes.hand_over = Some(HandOver { to, term, until: cx.now + timeout });
                     self.changes.next_at = Some(cx.now);
-                    return format!("server {} takes the lead", number(to));
+                    return WaitReason::TransferBegun(to);
                 }
-                (Ok(lacks), _) => why = format!("server {} lacks {lacks} entries", number(to)),
+                (Ok(lacks), _) => why = WaitReason::SuccessorBehind { server: to, lacks },
                 (Err(unfit), _) => why = unfit,
             }
         }
