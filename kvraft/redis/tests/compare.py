@@ -1,11 +1,18 @@
-"""Sends the same random commands and scripts to kvraft and to Redis 7.2, and compares the replies."""
+"""Sends the same commands and scripts to kvraft and to Redis 7.2, and compares the replies.
+
+With --record, writes some of these commands with the replies of Redis to replies.txt instead.
+`cargo test` replays that file, so record again after a change in the other text files here.
+"""
 
 import argparse
 import collections
 import contextlib
+import itertools
+import os
 import pathlib
 import random
 import re
+import shlex
 import socket
 import subprocess
 import sys
@@ -34,6 +41,36 @@ LONG_NUMBER = re.compile(rb"-?(\d+\.\d+(e[+-]\d+)?|\d{17,}00)")
 UNORDERED = {"smembers", "sunion", "sinter", "sdiff", "spop", "keys", "hkeys", "hvals"}
 RANDOM = {"srandmember", "hrandfield", "zrandmember", "randomkey", "time"}
 VARYING = {b"idle", b"inactive", b"radix-tree-keys", b"radix-tree-nodes"}
+EXPIRY = {"ttl", "pttl", "expiretime", "pexpiretime"}
+# These describe the server or the connection, so only the type of the reply is the same.
+DESCRIPTIONS = {"hello", "info", "role", "command", "client id", "client info", "client list"}
+
+# The seeds in replies.txt, each with its number of steps. Seeds 4 and 9 have large collections.
+RECORDED = {0: 900, 1: 900, 4: 600, 9: 600}
+PLAIN_WORD = re.compile(rb"[\w.+*#$>-]+")
+REPEATED_LETTER = re.compile(rb"([a-z])\1{19,}")
+LEGEND = """\
+# Commands with the replies of Redis 7.2. Don't edit: `compare.py --record` writes this file.
+# After an empty line, a new connection begins. A reply starts with its type in RESP.
+#
+#   *[ a b ]        a list                 $(nil)   no value
+#   *{ a b }        a list in any order    $(any)   any value of this type
+#   *{{ a 1 b 2 }}  pairs in any order     $(0.1)   any text that means this number
+#   :(1..9)         an integer in a range  $"e\\{70}" the letter e, 70 times
+"""
+ANY = "any"
+
+
+class Number(bytes):
+    """Stands for all texts that mean the same number."""
+
+
+class Unordered(list):
+    """Replies whose order doesn't matter."""
+
+
+class Pairs(list):
+    """Keys and values in turn. The order of the pairs doesn't matter."""
 
 
 def lines(name, comment):
@@ -91,9 +128,10 @@ class Case:
     def command(self):
         words = list(self.expand(self.random.choice(self.TEMPLATES)))
         # A mistake in these would make the reply depend on chance or on the time.
-        is_fragile = words[0] in {"spop", "expire"} or "scan" in words[0] or "names" in words or "bylex" in words
+        is_fragile = re.search("spop|expire|scan", words[0]) or "names" in words or "bylex" in words
         if self.random.randrange(10) == 0 and not is_fragile:
-            at = self.random.randint(1, len(words))
+            # If an id took the place of the minimum idle time, it would mean a few milliseconds.
+            at = self.random.randint(5 if "claim" in words[0] else 1, len(words))
             words[at : at + self.random.randrange(2)] = self.random.sample(WRONG, self.random.randrange(2))
         return words
 
@@ -113,48 +151,122 @@ class Case:
         return [(words, [words])]
 
 
-def mapped(reply, change):
-    return (reply[0], [mapped(it, change) for it in reply[1]]) if isinstance(reply[1], list) else change(reply)
+def random_steps(seed, count):
+    """Returns the steps of a random case. Seeds use RESP2 and RESP3 in turn."""
+    case = Case(seed)
+    # The first collection raises the cluster's level, which transactions with GETDEL need.
+    start = fixed_steps(2 + seed % 2, [["lpush", "a", "b"], ["flushall"]])
+    return start + [it for _ in range(count) for it in case.step()]
+
+
+def fixed_steps(protocol, commands):
+    return [(it, [it]) for it in [["hello", str(protocol)], ["flushall"], *commands]]
+
+
+def fixed_cases():
+    """Returns the name and the steps of each case that isn't random."""
+    for text in (HERE / "conversations.txt").read_text().split("\n\n")[1:]:
+        title, *commands = text.splitlines()
+        for protocol in (2, 3):
+            steps = fixed_steps(protocol, map(shlex.split, commands))
+            yield f"{title.removeprefix('# ')}, RESP{protocol}", steps
+    yield "All scripts", fixed_steps(2, [["eval", it, "0"] for it in Case.SCRIPTS])
 
 
 def comparable(words, reply):
-    """Removes what depends on chance, on the time, or on the order of a hash table."""
+    """Replaces what depends on chance, on the time, or on the order of a hash table."""
     name, (kind, value) = words[0], reply
     if kind == b"-":
         return reply
+    if name in DESCRIPTIONS or " ".join(words[:2]) in DESCRIPTIONS:
+        return kind, ANY
     if name in RANDOM:
-        return mapped(reply, lambda it: (it[0], it[1] is None))
+        return without_values(reply)
+    if name in EXPIRY and kind == b":" and int(value) > 0:
+        return kind, range(1, 2**63)
     if not isinstance(value, list):
-        return (kind, min(int(value), 1)) if name == "ttl" else reply
+        return reply
     if name.endswith("scan"):
-        found = value[1][1]
+        cursor, (_, found) = value
         if name == "zscan":
-            found[1::2] = [float(it[1]) for it in found[1::2]]
-        return value[0], comparable(["hgetall" if name[0] in "hz" else "keys"], (kind, found))
+            found[1::2] = [(b"$", number(score)) for _, score in found[1::2]]
+        found = pairs(found) if name in {"hscan", "zscan"} else Unordered(sorted(found))
+        return kind, [cursor, (b"*", found)]
     if name == "xpending" and len(words) > 3:
-        return kind, [(it[:2], int(it[2][1]) > 500_000, it[3]) for _, it in value]
+        return kind, [without_idle_time(it) for it in value]
     if name == "xinfo":
         return without_times(reply)
     if name == "hgetall" or kind == b"%" or name.startswith("xread") and value[0][0] == b"$":
-        return kind, sorted(zip(value[::2], value[1::2], strict=True), key=repr)
-    return (kind, sorted(value)) if name in UNORDERED else reply
+        return kind, pairs(value)
+    return (kind, Unordered(sorted(value))) if name in UNORDERED else reply
+
+
+def pairs(replies):
+    ordered = sorted(zip(replies[::2], replies[1::2], strict=True), key=repr)
+    return Pairs(it for pair in ordered for it in pair)
+
+
+def without_values(reply):
+    kind, value = reply
+    if isinstance(value, list):
+        return kind, [without_values(it) for it in value]
+    return kind, None if value is None else ANY
+
+
+def without_idle_time(pending):
+    """Keeps only whether XCLAIM has made an entry of XPENDING idle for a long time."""
+    kind, (entry, consumer, (_, idle), deliveries) = pending
+    idle = range(500_001, 2**63) if int(idle) > 500_000 else range(500_001)
+    return kind, [entry, consumer, (b":", idle), deliveries]
 
 
 def without_times(reply):
     kind, value = reply
     if not isinstance(value, list):
-        return (kind, b"time") if kind == b":" and len(value) == 13 else reply
+        is_time = kind == b":" and len(value) == 13
+        return (kind, range(10**12, 10**13)) if is_time else reply
     value = [without_times(it) for it in value]
-    if kind == b"%" or {b"name", b"length"} & {it[1] for it in value[::2] if it[0] == b"$"}:
-        return kind, {
-            key: it[1] == b"-1" if key in VARYING else it for (_, key), it in zip(value[::2], value[1::2], strict=True)
-        }
-    return kind, value
+    keys = [text for kind, text in value[::2] if kind == b"$"]
+    if kind != b"%" and b"name" not in keys and b"length" not in keys:
+        return kind, value
+    for at in range(1, len(value), 2):
+        if value[at - 1][1] in VARYING and value[at][1] != b"-1":
+            value[at] = b":", range(2**63)
+    return kind, pairs(value)
+
+
+def number(text):
+    return Number(b"%r" % float(text))
 
 
 def same_number(text):
     """Several texts with 16 or 17 digits mean the same number, and Redis keeps the sign of a zero in large sets."""
-    return b"0" if text == b"-0" else b"%r" % float(text) if len(text) > 16 and LONG_NUMBER.fullmatch(text) else text
+    if len(text) > 16 and LONG_NUMBER.fullmatch(text):
+        return number(text)
+    return Number(b"0") if text == b"-0" else text
+
+
+def show_word(word):
+    if PLAIN_WORD.fullmatch(word) and not REPEATED_LETTER.search(word):
+        return word.decode()
+    escaped = re.sub(rb'[^ -~]|["\\]', lambda it: b"\\x%02X" % it[0][0], word)
+    escaped = REPEATED_LETTER.sub(lambda it: b"%s\\{%d}" % (it[1], len(it[0])), escaped)
+    return f'"{escaped.decode()}"'
+
+
+def show(reply):
+    """Returns a reply in the notation that LEGEND explains."""
+    kind, value = reply[0].decode(), reply[1]
+    if isinstance(value, list):
+        left, right = {list: "[]", Unordered: "{}", Pairs: ("{{", "}}")}[type(value)]
+        return " ".join([kind + left, *map(show, value), right])
+    if isinstance(value, range):
+        return f"{kind}({value.start}..{'' if value.stop == 2**63 else value.stop - 1})"
+    if isinstance(value, Number):
+        return f"{kind}({value.decode()})"
+    if isinstance(value, bytes):
+        return kind + (show_word(value) if value else "")
+    return f"{kind}({value or 'nil'})"
 
 
 class Client:
@@ -172,7 +284,7 @@ class Client:
         kind, text = line[:1], line[1:-2]
         if not line:
             sys.exit("a server has closed the connection")
-        if kind not in b"$=*%~":
+        if kind not in b"$=*%~>":
             return kind, same_number(text)
         if text == b"-1":
             return kind, None
@@ -182,8 +294,8 @@ class Client:
 
     def reply(self, words, meant):
         reply = self.read()
-        if words == ["exec"] and reply[0] == b"*":
-            return [comparable(*both) for both in zip(meant, reply[1], strict=True)]
+        if words == ["exec"] and meant != [words] and reply[0] == b"*":
+            return b"*", [comparable(*both) for both in zip(meant, reply[1], strict=True)]
         return comparable(meant[0], reply)
 
 
@@ -191,63 +303,79 @@ def encode(words):
     return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(it), it) for it in map(str.encode, words))
 
 
-def compare(clients, seed, counts):
-    """Runs one case. Prints its first difference, and returns whether there is one."""
-    case, has_failed = Case(seed), False
-    for client in clients:
-        client.socket.sendall(b"HELLO %d\r\nLPUSH a b\r\nFLUSHALL\r\n" % (2 + seed % 2))
-        for _ in range(3):
-            client.read()
-    steps = [it for _ in range(1000) for it in case.step()]
-    for client in clients:
+def ask(port, steps):
+    """Sends all steps at once, on a new connection, and returns their replies."""
+    client = Client(port)
+    with client.socket, client.input:
         client.socket.sendall(b"".join(encode(words) for words, _ in steps))
-    for words, meant in steps:
-        ours, theirs = (client.reply(words, meant) for client in clients)
-        counts.update(
-            commands=len(meant) * (meant != [["multi"]]), scripts="eval" in words[0], errors=theirs[0] == b"-"
-        )
-        if ours != theirs and not has_failed:
-            has_failed = True
-            print(f"seed {seed}: {meant if words == ['exec'] else words!s:.400}")
-            ours, theirs = str(ours), str(theirs)
-            same = next((at for at, (a, b) in enumerate(zip(ours, theirs, strict=False)) if a != b), 0)
-            print(f"  kvraft: {ours[max(same - 100, 0) :]:.250}\n  Redis:  {theirs[max(same - 100, 0) :]:.250}")
-    return has_failed
+        return [client.reply(words, meant) for words, meant in steps]
+
+
+def differs(name, steps, our_replies, their_replies):
+    """Prints the first difference in a case, and returns whether there is one."""
+    for (words, meant), ours, theirs in zip(steps, our_replies, their_replies, strict=True):
+        if ours != theirs:
+            print(f"{name}: {meant if words == ['exec'] else words!s:.400}")
+            ours, theirs = show(ours), show(theirs)
+            start = max(len(os.path.commonprefix([ours, theirs])) - 100, 0)
+            print(f"  kvraft: {ours[start:]:.250}\n  Redis:  {theirs[start:]:.250}")
+            return True
+    return False
+
+
+def compare(our_ports, their_port, seeds):
+    """Returns the number of cases that differ."""
+    cases = [*fixed_cases(), *((f"seed {it}", random_steps(it, 1000)) for it in seeds)]
+    counts, failed = collections.Counter(), 0
+    for (name, steps), our_port in zip(cases, itertools.cycle(our_ports)):
+        ours, theirs = ask(our_port, steps), ask(their_port, steps)
+        failed += differs(name, steps, ours, theirs)
+        for (words, meant), (kind, _) in zip(steps, theirs, strict=True):
+            counts["commands"] += 0 if meant == [["multi"]] else len(meant)
+            counts["scripts"] += "eval" in words[0]
+            counts["errors"] += kind == b"-"
+    print(f"{counts['commands']} commands, with {counts['scripts']} scripts and {counts['errors']} errors")
+    print(f"{failed} of {len(cases)} cases differ")
+    return failed
+
+
+def record(port):
+    cases = [*fixed_cases(), *((f"seed {it[0]}", random_steps(*it)) for it in RECORDED.items())]
+    text = LEGEND
+    for name, steps in cases:
+        text += f"\n# {name}\n"
+        for (words, _), reply in zip(steps, ask(port, steps), strict=True):
+            text += " ".join([*(show_word(it.encode()) for it in words), "=>", show(reply)]) + "\n"
+    (HERE / "replies.txt").write_text(text)
+
+
+def start(stack, port, *program):
+    server = subprocess.Popen([*program, "--port", str(port)], stdout=subprocess.DEVNULL)
+    stack.callback(server.wait, 60)
+    stack.callback(server.terminate)
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("kvraft", type=lambda it: pathlib.Path(it).resolve())
+    mode = parser.add_mutually_exclusive_group(required=True)
+    mode.add_argument("--record", action="store_true", help="write replies.txt")
+    mode.add_argument("kvraft", nargs="?", type=lambda it: pathlib.Path(it).resolve())
     parser.add_argument("redis", help="redis-server of version 7.2")
     parser.add_argument("--seeds", type=int, default=40, help="how many cases, of about 1,100 commands each")
     parser.add_argument("--first", type=int, default=0, help="the first seed")
     parser.add_argument("--port", type=int, default=12101, help="the first of four ports")
     given = parser.parse_args()
+    version = subprocess.check_output([given.redis, "--version"], text=True, timeout=60)
+    if " v=7.2." not in version:
+        sys.exit(f"{given.redis} isn't Redis 7.2, whose replies kvraft has: {version.strip()}")
+    *our_ports, their_port = range(given.port, given.port + 4)
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
-        redis = [
-            given.redis,
-            "--bind",
-            "127.0.0.1",
-            "--save",
-            "",
-            "--databases",
-            "1",
-            "--hz",
-            "500",
-            "--locale-collate",
-            "C",
-            "--dir",
-            folder,
-        ]
-        for program, port in [([given.kvraft, "--data", folder], given.port), (redis, given.port + 3)]:
-            server = subprocess.Popen([*program, "--port", str(port)], stdout=subprocess.DEVNULL)
-            stack.callback(stack.enter_context(server).terminate)
-        clients, counts = [Client(given.port + it) for it in range(4)], collections.Counter()
-        seeds = range(given.first, given.first + given.seeds)
-        failed = sum(compare([clients[seed % 3], clients[3]], seed, counts) for seed in seeds)
-    print(f"{counts['commands']} commands, with {counts['scripts']} scripts and {counts['errors']} errors")
-    print(f"{failed} of {len(seeds)} cases differ")
-    return failed > 0
+        options = shlex.split("--bind 127.0.0.1 --save '' --databases 1 --hz 500 --locale-collate C")
+        start(stack, their_port, given.redis, *options, "--dir", folder)
+        if given.record:
+            return record(their_port)
+        start(stack, given.port, given.kvraft, "--data", folder)
+        return compare(our_ports, their_port, range(given.first, given.first + given.seeds)) > 0
 
 
 if __name__ == "__main__":

@@ -32,6 +32,8 @@ mod pipelines;
 mod ports;
 #[cfg(unix)]
 mod program;
+#[cfg(all(unix, feature = "types"))]
+mod recorded_replies;
 #[cfg(unix)]
 mod redis;
 #[cfg(unix)]
