@@ -26,6 +26,9 @@ from clients import expect, free_port, run
 
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAM = Path(sys.argv[1]).resolve()
+MONITORING = "docs/operate/MONITORING.md"
+RULES = ROOT / "docs/operate/alerts.yml"
+ALERTS = re.findall(r"- alert: Kvraft(\w+)", RULES.read_text())
 
 # Servers 0 to 2 are the cluster of the manual. The others are clusters of one server, which join it.
 CLUSTER, SINGLES = (0, 1, 2), (3, 4)
@@ -105,7 +108,7 @@ class Client:
     """A connection with TLS, which expects the name that the manual gives for load balancers."""
 
     def __init__(self, port):
-        name = re.search(r"expect the name `(.*?)`", (ROOT / "docs/operate/SERVER.md").read_text())[1]
+        name = re.search(r"expect\s+the\s+name\s+`(.*?)`", (ROOT / "docs/operate/DEPLOY.md").read_text())[1]
         context = ssl.create_default_context(cafile="certificates/authority.crt")
         with socket.create_connection(("127.0.0.1", port), timeout=60) as plain:
             with context.wrap_socket(plain, server_hostname=name) as connection:
@@ -191,10 +194,13 @@ def use_redis_cli():
     expect(run("bash", "-ec", recipe("docs/use/CLIENTS.md", "redis-cli --tls")), "OK\n")
     _, shown, rest = recipe("docs/use/CLIENTS.md", " session\n").split("\n", 2)
     replay(rest.replace(shown.strip('"'), cli(f"-p {port(0)} session").strip('"\n')))
-    replay(recipe("docs/use/CLIENTS.md", "set lock"))
+    replay(recipe("docs/use/LOCKS.md", "set lock"))
     for count, is_first in ((1, 1), (2, 0)):
-        answers = cli(f"-p {port(0)}", stdin=recipe("docs/use/CLIENTS.md", "INCR requests"))
+        answers = cli(f"-p {port(0)}", stdin=recipe("docs/use/LOCKS.md", "INCR requests"))
         expect(answers, f"OK\nQUEUED\nQUEUED\n1) (integer) {count}\n2) (integer) {is_first}\n")
+    replay(recipe("docs/use/TYPES.md", "rpush jobs"))
+    # A store with a collection can't get groups.
+    expect(cli(f"-p {port(0)} del jobs"), "(integer) 1\n")
     print("redis-cli: ok")
 
 
@@ -217,10 +223,11 @@ def use_exporter():
 
 
 def start_prometheus():
-    text = recipe("docs/operate/SERVER.md", "scrape_configs:").replace("/etc/prometheus/password", "password")
+    text = recipe(MONITORING, "scrape_configs:").replace("/etc/prometheus/password", "password")
     text = text.replace("/etc/prometheus/", "certificates/")
     by_name = text.split("\n", 1)[1].replace("# server_name", "server_name").replace(": kvraft", ": by-name")
-    Path("prometheus.yml").write_text(f"global:\n  scrape_interval: 2s\n{text}{by_name}")
+    rules = recipe(MONITORING, "rule_files:").replace("/etc/prometheus", str(RULES.parent))
+    Path("prometheus.yml").write_text(f"global:\n  scrape_interval: 2s\n{rules}{text}{by_name}")
     options = ["--config.file=prometheus.yml", "--storage.tsdb.path=prometheus"]
     start("prometheus", "prometheus", *options, f"--web.listen-address=127.0.0.1:{PROMETHEUS}")
 
@@ -232,6 +239,8 @@ def check_prometheus():
         return found == {(job, server + 1) for job in ("kvraft", "by-name") for server in CLUSTER}
 
     wait_for("Prometheus has the figures of all servers", has_all)
+    [group] = json.loads(get(PROMETHEUS, "/api/v1/rules"))["data"]["groups"]
+    expect([it["name"] for it in group["rules"]], [f"Kvraft{it}" for it in ALERTS])
     print("Prometheus: ok")
 
 
@@ -257,7 +266,7 @@ def use_balancer(links):
         return True
 
     # As in Debian's configuration, except that idle connections are closed after seconds.
-    start_haproxy("balancer", "mode http", "3s", recipe("docs/operate/SERVER.md", "backend kvraft"))
+    start_haproxy("balancer", "mode http", "3s", recipe("docs/operate/DEPLOY.md", "backend kvraft"))
     pool, keys = [connect() for _ in range(3)], {f"key-{number}" for number in range(25)}
     wait_for("the keys are set", lambda: pool[0].ask("MSET " + " ".join(f"{key} 1" for key in keys)) == "OK")
     scan(pool)
@@ -298,14 +307,12 @@ class Alerts:
     """Collects tests for promtool. Each lasts twenty minutes, with a sample in each."""
 
     def __init__(self):
-        page = (ROOT / "docs/embed/PRODUCTION.md").read_text().split("## What to watch")[1]
-        self.wait = re.search(r"`for: (\w+)`", page)[1]
-        self.expressions = re.findall(r"^(?:\| )?`([^`]* [<>=]+ [^`]*)`", page, re.M)
-        self.names = set(re.findall(r"kvraft_\w+", " ".join(self.expressions)))
+        expect(re.findall(r"^\| `Kvraft(\w+)`", (ROOT / MONITORING).read_text(), re.M), ALERTS)
+        self.names = set(re.findall(r"kvraft_\w+", RULES.read_text()))
         self.tests, self.fired = [], set()
 
     def add(self, name, figures, changes=None, fires=()):
-        """`changes` has other series for some servers. Only the alerts with the words `fires` fire, for server 0."""
+        """`changes` has other series for some servers. Only the alerts in `fires` fire, for server 0."""
         series = [{"series": 'up{job="other",instance="9"}', "values": "0+0x20"}]
         for server, values in figures.items():
             values = {it: f"{value}+0x20" for it, value in values.items() if it.split("{")[0] in self.names}
@@ -313,10 +320,8 @@ class Alerts:
             for metric, text in values.items():
                 metric, _, labels = metric.rstrip("}").partition("{")
                 series.append({"series": f'{metric}{{job="kvraft",instance="{server}",{labels}}}', "values": text})
-        numbers = [number for number, it in enumerate(self.expressions) if any(word in it for word in fires)]
-        expect(len(numbers), len(fires))
-        self.fired.update(numbers)
-        samples = [{"labels": f'{{alertname="alert{it}",instance="0"}}', "value": 1} for it in numbers]
+        self.fired.update(fires)
+        samples = [{"labels": f'{{alertname="Kvraft{it}",instance="0"}}', "value": 1} for it in fires]
         fired = 'count by (alertname, instance) (count_over_time(ALERTS{alertstate="firing"}[1h]))'
         check = {"expr": fired, "eval_time": "20m", "exp_samples": samples}
         self.tests.append({"name": name, "interval": "1m", "input_series": series, "promql_expr_test": [check]})
@@ -350,41 +355,40 @@ class Alerts:
             if server == 0:
                 names += ["kvraft_leader_id", "kvraft_connected_servers", unanswered]
             changes[server] = {it: f"{figures[server][it]}+0x5 {after[server][it]}+0x14" for it in names}
-        self.add(name, figures, changes, fires=("leader_id", "commit_index", "unanswered"))
+        self.add(name, figures, changes, fires=("NoQuorum", "Lagging", "UnansweredRequests"))
 
     def add_imitations(self, figures):
         expect(self.names - {it.split("{")[0] for it in figures[0]}, set())
         limit = int(figures[0]["kvraft_max_data_bytes"])
         slow = {it: f"{value}+9x20" for it, value in figures[0].items() if re.search(r'le="[+1-9]', it)}
-        for word, values in (
-            ("up{", {"up": "1+0x5 0+0x14"}),
-            ("leader_id", {"kvraft_leader_id": "1+0x5 0+0x14"}),
-            ("leader_id", {"kvraft_connected_servers": "2+0x5 0+0x14"}),
+        for alert, values in (
+            ("Down", {"up": "1+0x5 0+0x14"}),
+            ("NoQuorum", {"kvraft_leader_id": "1+0x5 0+0x14"}),
+            ("NoQuorum", {"kvraft_connected_servers": "2+0x5 0+0x14"}),
             (None, {"kvraft_connected_servers": "2+0x5 1+0x14"}),
-            ("stopped", {"kvraft_stopped": "0+0x5 1+0x14"}),
-            ("rejoining", {"kvraft_rejoining": "0+0x5 1+0x14"}),
-            ("leader_changes", {"kvraft_leader_changes_total": "1+1x20"}),
+            ("Stopped", {"kvraft_stopped": "0+0x5 1+0x14"}),
+            ("Rejoining", {"kvraft_rejoining": "0+0x5 1+0x14"}),
+            ("LeaderChanges", {"kvraft_leader_changes_total": "1+1x20"}),
             (None, {"kvraft_leader_changes_total": "1+0x5 2 3 4+0x12", "kvraft_leader_id": "1+0x5 0 2+0x13"}),
-            ("uptime", {"kvraft_uptime_in_seconds": "0+60x5 300+0x14"}),
+            ("Hangs", {"kvraft_uptime_in_seconds": "0+60x5 300+0x14"}),
             (None, {"kvraft_uptime_in_seconds": "0+60x5 0+60x14"}),
-            ("latency", slow),
-            ("sync_seconds", {"kvraft_syncs_total": "0+100x20", "kvraft_sync_seconds_total": "0+20x20"}),
-            ("data_bytes", {"kvraft_data_bytes": f"{limit * 0.95}+0x20"}),
-            ("has_room", {"kvraft_disk_has_room": "1+0x5 0+0x14"}),
-            ("unreachable", {"kvraft_unreachable_groups": "0+0x5 1+0x14"}),
-            ("leaving", {"kvraft_leaving_slots": "0+0x5 9+0x14", "kvraft_served_slots": "900+0x5 891+0x14"}),
+            ("HighLatency", slow),
+            ("SlowDisk", {"kvraft_syncs_total": "0+100x20", "kvraft_sync_seconds_total": "0+20x20"}),
+            ("DataNearLimit", {"kvraft_data_bytes": f"{limit * 0.95}+0x20"}),
+            ("DiskFull", {"kvraft_disk_has_room": "1+0x5 0+0x14"}),
+            ("GroupUnreachable", {"kvraft_unreachable_groups": "0+0x5 1+0x14"}),
+            ("MoveStuck", {"kvraft_leaving_slots": "0+0x5 9+0x14", "kvraft_served_slots": "900+0x5 891+0x14"}),
             (None, {"kvraft_leaving_slots": "9+0x20", "kvraft_served_slots": "900-9x20"}),
         ):
-            self.add(str(values), figures, {0: values}, fires=[word] if word else [])
+            self.add(str(values), figures, {0: values}, fires=[alert] if alert else [])
 
     def check(self, is_complete):
         if is_complete:
-            expect([it for number, it in enumerate(self.expressions) if number not in self.fired], [])
-        rules = [{"alert": f"alert{at}", "expr": it, "for": self.wait} for at, it in enumerate(self.expressions)]
-        Path("rules.yml").write_text(json.dumps({"groups": [{"name": "kvraft", "rules": rules}]}))
-        Path("tests.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": self.tests}))
+            expect(self.fired, set(ALERTS))
+        run("promtool", "check", "rules", str(RULES))
+        Path("tests.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": self.tests}))
         run("promtool", "test", "rules", "tests.yml", timeout=300)
-        print(f"{len(rules)} alerts in {len(self.tests)} situations: ok")
+        print(f"{len(ALERTS)} alerts in {len(self.tests)} situations: ok")
 
 
 def use_alerts(links):

@@ -82,9 +82,12 @@ fn get(server: &Server, request: &str) -> std::io::Result<String> {
     Ok(answer)
 }
 
-/// Returns the names of the metrics that the guide tells people to watch.
+/// Returns the names of the metrics that the manual tells people to watch.
 fn metrics_of_the_guide() -> Vec<String> {
-    let guide = include_str!("../../../../docs/embed/PRODUCTION.md");
+    let guide = concat!(
+        include_str!("../../../../docs/operate/MONITORING.md"),
+        include_str!("../../../../docs/operate/alerts.yml")
+    );
     let is_in_name = |it: char| it.is_ascii_lowercase() || it == '_';
     let names = guide.split("kvraft_").skip(1).map(|text| {
         format!("kvraft_{}", text.split(|it| !is_in_name(it)).next().unwrap_or_default())

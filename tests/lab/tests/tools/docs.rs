@@ -80,8 +80,8 @@ fn check(page: &str, catalogue: &Catalogue) {
 }
 
 #[test]
-fn the_readme_quotes_real_output() {
-    check("README.md", &Catalogue::reference());
+fn the_page_about_scenarios_quotes_real_output() {
+    check("docs/learn/SCENARIOS.md", &Catalogue::reference());
 }
 
 #[test]
