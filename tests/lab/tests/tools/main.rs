@@ -7,6 +7,7 @@ mod command_line;
 mod determinism;
 mod docs;
 mod endless;
+mod errors;
 mod fuzz;
 mod graded;
 mod handouts;
