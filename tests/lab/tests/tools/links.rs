@@ -71,3 +71,20 @@ fn links_and_paths_lead_somewhere() {
     }
     assert!(broken.is_empty(), "these links and paths lead nowhere: {broken:#?}");
 }
+
+#[test]
+fn the_book_and_the_index_have_every_page() {
+    let docs = root().join("docs");
+    let (summary, index) = (text(&docs.join("SUMMARY.md")), text(&docs.join("README.md")));
+    for page in pages(&docs) {
+        let name = page.strip_prefix(&docs).expect("it is below").to_string_lossy();
+        let link = format!("]({})", name.replace('\\', "/"));
+        if name != "SUMMARY.md" {
+            assert!(summary.contains(&link), "{name} is not in docs/SUMMARY.md");
+        }
+        // The labs have an index of their own.
+        if page.parent() != Some(&docs) && !page.starts_with(docs.join("labs")) {
+            assert!(index.contains(&link), "{name} is not in docs/README.md");
+        }
+    }
+}
