@@ -1,12 +1,15 @@
 //! Runs the command lines that people have in scripts.
 
+#[path = "../process/deadline.rs"]
+#[allow(clippy::duplicate_mod, reason = "the test program may include it too")]
+mod deadline;
 #[path = "promise.rs"]
 pub mod promise;
 
 use promise::Promise;
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 /// What `DATA` in a command stands for, in the packages beside this folder.
 const DATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../released/data");
@@ -33,9 +36,8 @@ pub fn check(program: &str, file: &str) {
             let (command, status) = line.rsplit_once(" => ").expect("a command has a status");
             let mut run = Command::new(program);
             run.args(command.split(' ').skip(1).map(|word| word.replace("DATA", DATA)))
-                .current_dir(&folder)
-                .stdin(Stdio::null());
-            let done = run.output().unwrap();
+                .current_dir(&folder);
+            let done = deadline::output(&mut run);
             output = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
             let found = done.status.code().map_or("a signal".to_string(), |code| code.to_string());
             (found != status).then(|| format!("{command}: status {found} instead of {status}"))

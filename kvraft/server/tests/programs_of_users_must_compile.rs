@@ -3,6 +3,8 @@
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
 
+#[path = "../../../tests/process/deadline.rs"]
+mod deadline;
 #[path = "../../../tests/released/programs/node.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod node;
@@ -58,38 +60,36 @@ fn services_on_real_servers() {
         .stdout(Stdio::null())
         .spawn()
         .unwrap();
-    let client = loop {
-        if let Ok(client) = TcpStream::connect(("127.0.0.1", port)) {
-            break client;
-        }
+    let connect = || TcpStream::connect(("127.0.0.1", port));
+    deadline::until(|| {
         assert!(server.try_wait().unwrap().is_none(), "the server has ended");
-        std::thread::yield_now();
-    };
-    let mut client = BufReader::new(client);
+        connect().is_ok()
+    });
+    let mut client = BufReader::new(deadline::socket(connect().unwrap()));
     let mut ask = |request: &str| {
         writeln!(client.get_mut(), "{request}").unwrap();
         let mut answer = String::new();
         client.read_line(&mut answer).unwrap();
         answer.trim_end().to_string()
     };
-    while ask("count") != "0" {} // until it leads
+    deadline::until(|| ask("count") == "0"); // It answers when it leads.
     assert_eq!(["ADD first", "add second", "TAKE"].map(&mut ask), ["1", "2", "first"]);
     assert_eq!(ask("jump"), "error: try: add JOB");
     drop(server.stdin.take());
-    assert!(server.wait().unwrap().success());
+    assert!(deadline::wait(&mut server).success());
 }
 
 #[test]
 fn processes_on_real_nodes() {
     let _promise = Promise("processes and frontends of users run on real nodes");
     let folder = tempfile::tempdir().unwrap();
-    node::a_node_keeps_its_number(folder.path(), free_port(21_500));
+    deadline::run(move || node::a_node_keeps_its_number(folder.path(), free_port(21_500)));
 }
 
 /// Runs the program `kvraft`, which must end with this status and print this text.
 fn kvraft(arguments: &[&str], status: i32, part: &str) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_kvraft"));
-    let output = command.args(arguments).env_remove("KVRAFT_PASSWORD").output().unwrap();
+    let output = deadline::output(command.args(arguments).env_remove("KVRAFT_PASSWORD"));
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(output.status.code() == Some(status) && text.contains(part), "{text}");
 }
@@ -107,8 +107,10 @@ fn a_service_can_be_backed_up() {
     let _promise = Promise("a program calls its service, and restores it from a backup");
     let folder = tempfile::tempdir().unwrap();
     let address = format!("127.0.0.1:{}", free_port(20_000));
-    let backup = |file: &Path| back_up(&address, file);
-    queue_embedded::a_queue_is_called_and_restored(folder.path(), &address, backup);
+    deadline::run(move || {
+        let backup = |file: &Path| back_up(&address, file);
+        queue_embedded::a_queue_is_called_and_restored(folder.path(), &address, backup);
+    });
 }
 
 #[test]
@@ -116,11 +118,11 @@ fn the_store_in_a_program() {
     let _promise = Promise("a program calls the store that runs in it");
     let folder = tempfile::tempdir().unwrap();
     let address = format!("127.0.0.1:{}", free_port(20_500));
-    queue_embedded::a_key_of_the_store_expires(folder.path(), &address);
+    deadline::run(move || queue_embedded::a_key_of_the_store_expires(folder.path(), &address));
 }
 
 #[test]
 fn parts_of_a_server() {
     let _promise = Promise("the public items of `kvraft_server` keep their paths");
-    queue_embedded::parts_work_alone(tempfile::tempdir().unwrap().path());
+    deadline::run(|| queue_embedded::parts_work_alone(tempfile::tempdir().unwrap().path()));
 }

@@ -2,6 +2,7 @@
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
 
+use crate::deadline;
 use crate::machine::{
     Machine, connect, converse, exchange, fails, run, start, stop, succeeds, wait_for,
 };
@@ -54,7 +55,7 @@ fn a_backup_waits_until_a_new_leader_knows_all_writes() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let new_leader = std::thread::spawn(move || {
-        let (mut socket, _) = listener.accept().unwrap();
+        let mut socket = deadline::socket(deadline::run(move || listener.accept().unwrap().0));
         let (mut commit_index, mut snapshot_index) = (5, 5);
         let mut saved = Vec::new();
         for line in BufReader::new(socket.try_clone().unwrap()).lines() {

@@ -1,5 +1,6 @@
 //! Stores with several groups, with real servers. Each group has one server: the simulator tests their elections.
 
+use crate::deadline;
 use crate::machine::{
     Client, KillOnDrop, Machine, connect, fails, program, run, stop, succeeds, wait_for,
 };
@@ -13,7 +14,7 @@ use kvraft_server::serve::Serve;
 use kvraft_server::{CallError, Running};
 use std::collections::BTreeSet;
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, Read, Write};
 use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -24,15 +25,14 @@ impl Client {
     /// Returns all keys, in the order of their pages.
     fn scan(&mut self) -> Vec<String> {
         let (mut cursor, mut keys) = ("0".to_string(), Vec::new());
-        loop {
+        deadline::until(|| {
             let page = self.ask(&format!("SCAN {cursor} COUNT 700"));
             let mut words = page.split_whitespace().map(String::from);
             cursor = words.next().unwrap();
             keys.extend(words);
-            if cursor == "0" {
-                return keys;
-            }
-        }
+            cursor == "0"
+        });
+        keys
     }
 }
 
@@ -316,10 +316,10 @@ fn a_cluster_with_keys_gets_groups_only_by_a_join() {
     stop(server);
     let mut program = machine.start_local(1, &machine.path(""), Stdio::piped());
     // It prints a line only if it goes on.
-    if BufReader::new(program.stdout.take().unwrap()).lines().next().is_some() {
+    if deadline::lines(&mut program).next().is_some() {
         program.kill().unwrap();
     }
-    let errors = String::from_utf8(program.wait_with_output().unwrap().stderr).unwrap();
+    let errors = String::from_utf8(deadline::wait_with_output(program).stderr).unwrap();
     assert!(errors.contains("a single cluster with keys"), "{errors}");
 }
 
@@ -352,8 +352,7 @@ fn a_backup_has_all_groups() {
     succeeds(&format!("restore {file} {}", folders.join(" ")), "group 2 restored");
 
     let mut new = KillOnDrop(machine.start_local(3, &machine.path("new"), Stdio::inherit()));
-    let lines = BufReader::new(new.0.stdout.take().unwrap()).lines().take(2);
-    let lines: Vec<_> = lines.map(Result::unwrap).collect();
+    let lines: Vec<_> = deadline::lines(&mut new.0).take(2).collect();
     assert_eq!(lines[1], format!("group 2  {}  slots 8192-16383", machine.address(4)));
     expect_soon(machine.port(3), BOTH, "1 2");
     assert_eq!(machine.client(3).ask("SET foo new"), "OK");

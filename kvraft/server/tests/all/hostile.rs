@@ -375,6 +375,7 @@ proptest! {
 #[cfg(target_os = "linux")]
 #[expect(clippy::disallowed_methods, reason = "real servers need real time")]
 mod processes {
+    use crate::deadline;
     use crate::machine::{connect, converse, start_new, stop};
     use std::fs;
     use std::io::{Read, Write};
@@ -382,17 +383,13 @@ mod processes {
     use std::thread::sleep;
     use std::time::Duration;
 
-    const PAUSE: Duration = Duration::from_millis(10);
-
     #[test]
     fn a_client_that_never_reads_is_disconnected_and_the_log_says_why() {
         let (machine, port, server) = start_new(&["--max-output", "20000000"]);
         let mut client = connect(port);
         converse(&client, &format!("SET a {}\r\n", "x".repeat(60_000)), "+OK\r\n");
         client.write_all("GET a\r\n".repeat(8000).as_bytes()).unwrap();
-        while client.write_all(b"\n").is_ok() {
-            sleep(PAUSE);
-        }
+        deadline::until(|| client.write_all(b"\n").is_err());
         converse(connect(port), "PING\r\n", "+PONG\r\n");
         let status = fs::read_to_string(format!("/proc/{}/status", server.id())).unwrap();
         let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
@@ -410,18 +407,16 @@ mod processes {
         converse(connect(port), "PING\r\n", "+PONG\r\n");
         let limit_files = |limit: &str| {
             let process = server.id().to_string();
-            let status = Command::new("prlimit").args(["--pid", &process, limit]).status();
-            assert!(status.unwrap().success());
+            let output = deadline::output(Command::new("prlimit").args(["--pid", &process, limit]));
+            assert!(output.status.success(), "{output:?}");
         };
         limit_files("--nofile=1:");
         let (mut client, mut stranger) = (connect(port), connect(port + 10_000));
         for socket in [&client, &stranger] {
             socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
         }
-        while machine.log(1).matches("can't accept a connection").count() < 2 {
-            sleep(PAUSE);
-        }
-        sleep(10 * PAUSE); // It tries again, and logs nothing more.
+        deadline::until(|| machine.log(1).matches("can't accept a connection").count() >= 2);
+        sleep(Duration::from_millis(100)); // It tries again, and logs nothing more.
         limit_files("--nofile=1000:");
         converse(&mut client, "PING\r\n", "+PONG\r\n");
         stranger.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();

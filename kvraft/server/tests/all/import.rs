@@ -1,5 +1,6 @@
 //! `kvraft import`, from a real Redis, if `redis-server` is installed.
 
+use crate::deadline;
 use crate::groups::expect_soon;
 use crate::machine::{Client, KillOnDrop, Machine, program, wait_for};
 use std::io::Write;
@@ -41,7 +42,7 @@ fn import(source: &str, cluster: &str) -> Command {
 }
 
 fn expect(import: std::io::Result<Child>, status: i32, parts: &[&str]) {
-    let output = import.unwrap().wait_with_output().unwrap();
+    let output = deadline::wait_with_output(import.unwrap());
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(status), "{text}");
     assert!(parts.iter().all(|part| text.contains(part)), "{text}");

@@ -2,6 +2,7 @@
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
 
+use crate::deadline;
 use crate::ports::free_port;
 use std::fmt::Display;
 use std::fs::{self, File};
@@ -65,7 +66,7 @@ impl Machine {
     /// Checks that a server ends by itself, with this error.
     pub fn expect_failure(&self, number: u16, mut server: Child, why: &str) {
         let _input = server.stdin.take(); // Its end would stop the server.
-        let (status, log) = (server.wait().unwrap(), self.log(number));
+        let (status, log) = (deadline::wait(&mut server), self.log(number));
         assert!(!status.success() && log.contains(why), "{log}");
     }
 }
@@ -106,7 +107,7 @@ pub fn run(arguments: &str) -> (bool, String) {
     let folder = std::env::temp_dir().display().to_string();
     let line = arguments.replace(&folder, "\0");
     let output =
-        program().args(line.split(' ').map(|it| it.replace('\0', &folder))).output().unwrap();
+        deadline::output(program().args(line.split(' ').map(|it| it.replace('\0', &folder))));
     (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 
@@ -143,17 +144,18 @@ pub fn wait_for(seconds: u32, mut is_done: impl FnMut() -> bool) -> bool {
     false
 }
 
-/// Stops a server as a user does. It must end well.
+/// Stops a server by closing its input. It must end well.
+#[track_caller]
 pub fn stop(mut server: Child) {
     drop(server.stdin.take());
-    assert!(server.wait().unwrap().success());
+    assert!(deadline::wait(&mut server).success());
 }
 
-/// Waits until a server accepts clients.
+/// Waits until a server accepts clients. Reads and writes on the socket have a deadline.
 pub fn connect(port: u16) -> TcpStream {
     for _ in 0..600 {
         match TcpStream::connect(("127.0.0.1", port)) {
-            Ok(socket) => return socket,
+            Ok(socket) => return deadline::socket(socket),
             Err(_) => sleep(Duration::from_millis(100)),
         }
     }

@@ -7,6 +7,8 @@ mod macros;
 mod answers;
 #[cfg(unix)]
 mod backup;
+#[path = "../../../../tests/process/deadline.rs"]
+mod deadline;
 mod frontend;
 #[cfg(unix)]
 mod group_faults;

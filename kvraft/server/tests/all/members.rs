@@ -1,5 +1,6 @@
 //! Real servers come and go.
 
+use crate::deadline;
 use crate::machine::{KillOnDrop, Machine, fails, program, stop, succeeds, wait_for};
 use crate::program::replay;
 use std::fs::{self, File};
@@ -224,8 +225,9 @@ fn the_folders_of_survivors_become_a_backup() {
 fn the_folders_of_groups_become_a_backup_only_if_they_agree_on_the_slots() {
     let machine = Machine::new();
     machine.two_groups().into_iter().for_each(stop);
-    let copy = Command::new("cp").args(["-r", &machine.path(2), &machine.path("lags")]).status();
-    assert!(copy.unwrap().success());
+    let copy =
+        deadline::output(Command::new("cp").args(["-r", &machine.path(2), &machine.path("lags")]));
+    assert!(copy.status.success(), "{copy:?}");
     let servers = [1, 2].map(|number| machine.start_group(number, &[]));
     settle(&machine, 1);
     succeeds(&format!("move 16000-16383 --to 1 --store {} --wait", machine.address(1)), "");
@@ -271,12 +273,8 @@ fn the_cluster_on_this_machine_gets_a_server() {
     let pid = figure(&machine, 2, "process_id");
     succeeds(&format!("remove 2 {}", cluster(&machine)), "");
     let signal = |name| {
-        Command::new("sh")
-            .args(["-c", &format!("kill -{name} {pid}")])
-            .output()
-            .unwrap()
-            .status
-            .success()
+        let kill = format!("kill -{name} {pid}");
+        deadline::output(Command::new("sh").args(["-c", &kill])).status.success()
     };
     assert!(signal("TERM") && wait_for(60, || !signal("0")));
     fs::remove_dir_all(format!("{data}/2")).unwrap();

@@ -2,6 +2,7 @@
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
 
+use crate::deadline;
 use crate::machine::{succeeds, wait_for};
 use crate::ports::free_port;
 use clap::Parser;
@@ -94,8 +95,11 @@ fn what_cannot_be_decoded_is_refused_with_its_cause() {
     let servers = [1, 2].map(|id| cluster.start(id));
     assert_eq!(servers[0].call(Op::Set(Value::Null)), Err(CallError::BadOperation));
     assert!(wait_for(60, || servers.iter().any(|it| it.call(Op::Get) == Err(CallError::BadReply))));
-    assert!(wait_for(60, || servers[1].begin_outcome(Op::Refuse).wait()
-        == Ok(Outcome::Refused((0, None)))));
+    let outcome = || {
+        let pending = servers[1].begin_outcome(Op::Refuse);
+        deadline::run(|| pending.wait())
+    };
+    assert!(wait_for(60, || outcome() == Ok(Outcome::Refused((0, None)))));
 }
 
 #[test]
@@ -142,7 +146,8 @@ fn calls_end_in_the_queue_and_a_taken_port_fails_the_start() {
     let server = cluster.start(1);
     count(&cluster.start(2));
     let calls: Vec<_> = (0..50_000).map(|_| server.begin(Op::Add(String::new()))).collect();
-    assert!(calls.into_iter().any(|it| it.wait() == Err(CallError::NotDone)), "all have begun");
+    let is_one_dropped = || calls.into_iter().any(|it| it.wait() == Err(CallError::NotDone));
+    assert!(deadline::run(is_one_dropped), "all have begun");
 }
 
 /// Counts deadlines.
@@ -174,7 +179,7 @@ fn a_replica_has_a_status_and_backups() {
             .timeout(long)
             .start(Alarm::default())
             .unwrap();
-        let index = server.call(()).wait().unwrap();
+        let index = server.call(()).wait_timeout(deadline::LIMIT).unwrap().unwrap();
         assert_eq!(
             server.wait_until(move |it| (it.1 == count).then_some(())).wait_timeout(long),
             Some(Ok(()))

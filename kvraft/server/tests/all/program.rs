@@ -9,6 +9,7 @@
 mod names;
 mod terminal;
 
+use crate::deadline;
 use crate::machine::{Client, KillOnDrop, Machine, connect, converse, exchange, fails, program};
 use crate::machine::{program_after, run, start_new, stop, succeeds, wait_for};
 use kvraft::recorded::Setup;
@@ -89,7 +90,7 @@ fn a_server_that_stops_sends_all_of_an_answer() {
     let mut rest = Vec::new();
     client.read_to_end(&mut rest).unwrap();
     assert!(rest.len() > 2 * value.len(), "{} bytes", rest.len());
-    assert!(server.wait().unwrap().success());
+    assert!(deadline::wait(&mut server).success());
 }
 
 /// Some clients then close their direction, as `nc -N` does.
@@ -161,7 +162,7 @@ fn a_numbered_write_is_done_once_although_the_server_is_killed() {
     converse(client.0.get_mut(), &once(2, "INCR n"), ":2\r\n");
 
     server.kill().unwrap();
-    server.wait().unwrap();
+    deadline::wait(&mut server);
     let mut server = start();
     converse(connect(port), &once(2, "INCR n"), ":2\r\n");
     // The server takes a snapshot.
@@ -171,7 +172,7 @@ fn a_numbered_write_is_done_once_although_the_server_is_killed() {
     }
 
     server.kill().unwrap();
-    server.wait().unwrap();
+    deadline::wait(&mut server);
     let server = start();
     converse(connect(port), &once(2, "INCR n"), ":2\r\n");
     converse(connect(port), &once(1, "INCR n"), "-ERR the session has already done");
@@ -187,7 +188,7 @@ fn servers_that_refuse_each_other_log_it_once() {
     sleep(Duration::from_secs(3));
     for mut server in servers {
         drop(server.stdin.take());
-        server.wait().unwrap();
+        deadline::wait(&mut server);
     }
     for log in [1, 2].map(|id| machine.log(id)) {
         assert!(log.contains("was started with the servers"), "{log}");
@@ -234,10 +235,10 @@ fn the_readme_shows_what_happens() {
         .stdout(Stdio::piped());
     // Its servers stop with it, because their input ends.
     let mut cluster = KillOnDrop(command.spawn().unwrap());
-    let mut output = BufReader::new(cluster.0.stdout.take().unwrap()).lines();
+    let mut output = deadline::lines(&mut cluster.0);
     let mut pids = Vec::new();
     for (expected, line) in printed.lines().zip(output.by_ref()) {
-        let mut line = (0..3).fold(line.unwrap(), |line, server| {
+        let mut line = (0..3).fold(line, |line, server| {
             line.replace(&(port + server).to_string(), &(7001 + server).to_string())
         });
         if let Some(pid) = line.split("pid ").nth(1).and_then(|it| it.split(' ').next()) {
@@ -249,7 +250,7 @@ fn the_readme_shows_what_happens() {
     for command in commands.split("$ ").skip(1) {
         let (mut command, answer) = command.split_once('\n').unwrap();
         if let Some(rest) = command.strip_prefix("kill -9 4242; ") {
-            assert!(Command::new("kill").args(["-9", &pids[0]]).status().unwrap().success());
+            assert!(deadline::output(Command::new("kill").args(["-9", &pids[0]])).status.success());
             command = rest;
         }
         let command = command.strip_prefix("redis-cli -p 700").unwrap();
@@ -357,7 +358,7 @@ fn a_recorded_run_can_be_repeated_to_the_same_disk() {
         converse(connect(ports[number % 3]), &set, &format!("+OK\r\n:{number}\r\n"));
     }
     servers[2].kill().unwrap();
-    servers[2].wait().unwrap();
+    deadline::wait(&mut servers[2]);
     for number in 31..=60 {
         converse(connect(ports[number % 2]), &set, &format!("+OK\r\n:{number}\r\n"));
     }

@@ -6,6 +6,7 @@
 mod commands;
 
 use crate::answers;
+use crate::deadline;
 use crate::machine::{Client, Machine, connect, converse, run, start, stop, succeeds};
 use crate::ports::{GROUPS_SAMPLE, can_bind, free_port};
 use commands::promise::Promise;
@@ -26,7 +27,8 @@ fn unpack(name: &str) -> TempDir {
     let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/data");
     let mut tar = Command::new("tar");
     tar.arg("-xf").arg(data.join(name)).arg("-C").arg(folder.path());
-    assert!(tar.status().unwrap().success());
+    let output = deadline::output(&mut tar);
+    assert!(output.status.success(), "{output:?}");
     folder
 }
 
@@ -237,9 +239,7 @@ fn certificates_and_configuration_files() {
     let [certificates, password] = ["certificates", "password"].map(|name| machine.path(name));
     let status = format!("status {peers} --certificates {certificates} --password-file {password}");
     connect(port);
-    while !run(&status).1.contains("leader") {
-        sleep(Duration::from_millis(100));
-    }
+    deadline::until(|| run(&status).1.contains("leader"));
     let ask = |commands: &str, expected: &str| {
         let client = runtime::connect_client(certificates.as_ref(), connect(port)).unwrap();
         converse(client, commands, expected);

@@ -1,11 +1,12 @@
 //! `kvraft status` in scripts, with real servers.
 
+use crate::deadline;
 use crate::machine::{Machine, program, stop, wait_for};
 use serde_json::Value;
 
 /// Returns the exit status, the output and the errors.
 fn status(arguments: &[&str]) -> (i32, String, String) {
-    let output = program().arg("status").args(arguments).output().unwrap();
+    let output = deadline::output(program().arg("status").args(arguments));
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (output.status.code().unwrap(), text(output.stdout), text(output.stderr))
 }

@@ -38,13 +38,14 @@ fn a_cluster_goes_on_although_a_host_name_is_gone() {
     let servers = [1, 2].map(|id| start(id, "gone.invalid"));
     converse(connect(port), "APPEND a 2\r\n", ":2\r\n");
     let named = format!("localhost:{port}, localhost:{}", port + 1);
-    let status = program().args(["status", &named]).output().unwrap();
+    let status = deadline::output(program().args(["status", &named]));
     let table = String::from_utf8_lossy(&status.stdout);
     assert!(status.status.success() && table.contains("leader"), "{status:?}");
     // `localhost` can also be `::1`.
     for address in ("localhost", port).to_socket_addrs().unwrap() {
         if TcpListener::bind((address.ip(), 0)).is_ok() {
-            converse(TcpStream::connect(address).unwrap(), "GET a\r\n", "$2\r\n12\r\n");
+            let client = deadline::socket(TcpStream::connect(address).unwrap());
+            converse(client, "GET a\r\n", "$2\r\n12\r\n");
         }
     }
     servers.into_iter().for_each(stop);
