@@ -1,5 +1,5 @@
-//! Programs that users of 0.1.0 and 0.3.0 have written for real servers. If one doesn't compile or fails, repair the
-//! library, not the program: `tests/released/README.md`.
+//! Programs that users of released versions have written for real servers. If one doesn't compile
+//! or fails, repair the library, not the program: `tests/released/README.md`.
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
 
@@ -19,6 +19,9 @@ mod queue_embedded;
 #[path = "../../../tests/released/programs/queue_server.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod queue_server;
+#[path = "../../../tests/released/programs/shelf.rs"]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+mod shelf;
 
 use promise::Promise;
 use std::env;
@@ -119,6 +122,29 @@ fn the_store_in_a_program() {
     let folder = tempfile::tempdir().unwrap();
     let address = format!("127.0.0.1:{}", free_port(20_500));
     deadline::run(move || queue_embedded::a_key_of_the_store_expires(folder.path(), &address));
+}
+
+#[test]
+#[cfg(unix)]
+fn a_machine_with_its_folder() {
+    let _promise = Promise("a `Machine` compiles, and opens the folder and the backup of 0.4.0");
+    let folder = tempfile::tempdir().unwrap();
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/data");
+    let mut tar = Command::new("tar");
+    tar.arg("-xf").arg(data.join("machine-0.4.0.tar.xz")).arg("-C").arg(folder.path());
+    let output = deadline::output(&mut tar);
+    assert!(output.status.success(), "{output:?}");
+
+    // The old port may be in use, so the server gets another.
+    let port = free_port(19_500);
+    let file = folder.path().join("data/cluster");
+    let cluster = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(file, cluster.replace(":31448", &format!(":{}", port + 10_000))).unwrap();
+    deadline::run(move || {
+        let address = format!("127.0.0.1:{port}");
+        shelf::the_folder_and_the_backup_open(folder.path(), &address);
+        shelf::a_loan_ends_and_a_new_backup_opens(folder.path(), &address);
+    });
 }
 
 #[test]

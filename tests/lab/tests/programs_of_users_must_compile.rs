@@ -1,5 +1,5 @@
-//! Programs that users of 0.1.0 and 0.3.0 have written for the libraries. If one doesn't compile or fails, repair the
-//! library, not the program: `tests/released/README.md`.
+//! Programs that users of released versions have written for the libraries. If one doesn't compile
+//! or fails, repair the library, not the program: `tests/released/README.md`.
 
 #[path = "../../released/promise.rs"]
 mod promise;

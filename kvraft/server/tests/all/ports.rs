@@ -1,21 +1,41 @@
 //! Ports for the servers of tests.
 
+#![expect(clippy::disallowed_types, reason = "real servers need sockets")]
+
+use crate::machine::wait_for;
+use std::net::TcpListener;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 /// The ports of a released store with groups, whose log names them, and one more.
 pub const GROUPS_SAMPLE: Range<u16> = 21_430..21_437;
 
-#[expect(clippy::disallowed_types, reason = "real servers need sockets")]
-pub fn can_bind(port: u16) -> bool {
-    std::net::TcpListener::bind(("127.0.0.1", port)).is_ok()
+/// The ports of a released cluster that has replaced a server, whose log names them, and one more.
+pub const MEMBERS_SAMPLE: Range<u16> = 21_444..21_449;
+
+fn can_bind(port: u16) -> bool {
+    TcpListener::bind(("127.0.0.1", port)).is_ok()
+}
+
+/// Waits until the ports of a sample are free, and keeps other test processes from taking them
+/// until the result is dropped. The last port is the lock.
+pub fn reserve(sample: Range<u16>) -> TcpListener {
+    let last = sample.end - 1;
+    let mut lock = None;
+    let is_free = wait_for(120, || {
+        lock = TcpListener::bind(("127.0.0.1", last)).ok();
+        lock.is_some() && (sample.start..last).all(|it| can_bind(it) && can_bind(it + 10_000))
+    });
+    assert!(is_free, "another program uses the ports {sample:?}");
+    lock.unwrap()
 }
 
 /// Returns the first of five ports that are free, as are those higher by 10000. No other test gets them, and hardly
 /// another process that runs these tests.
 pub fn free_port() -> u16 {
     static USED: AtomicU16 = AtomicU16::new(0);
-    let is_free = |port: u16| !GROUPS_SAMPLE.contains(&port) && can_bind(port);
+    let is_reserved = |port| GROUPS_SAMPLE.contains(&port) || MEMBERS_SAMPLE.contains(&port);
+    let is_free = |port: u16| !is_reserved(port) && can_bind(port);
     let start = 10_500 + (std::process::id() % 90) as u16 * 100;
     loop {
         let first = start + USED.fetch_add(5, Ordering::Relaxed);

@@ -1,14 +1,16 @@
-//! What users of 0.1.0 and 0.3.0 have: data and command lines. `tests/released/README.md` explains it.
+//! The data and command lines of users of released versions. See `tests/released/README.md`.
 
-#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the servers are real")]
+#![expect(clippy::disallowed_methods, reason = "the servers are real")]
 
+#[cfg(feature = "types")]
+mod collections;
 #[path = "../../../../tests/released/commands.rs"]
 mod commands;
 
 use crate::answers;
 use crate::deadline;
 use crate::machine::{Client, Machine, connect, converse, run, start, stop, succeeds};
-use crate::ports::{GROUPS_SAMPLE, can_bind, free_port};
+use crate::ports::{GROUPS_SAMPLE, free_port, reserve};
 use commands::promise::Promise;
 use ring::digest::{SHA256, digest};
 use std::fs;
@@ -117,6 +119,10 @@ fn backups() {
     servers.into_iter().for_each(stop);
 }
 
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|it| format!("{it:02x}")).collect::<Vec<_>>().concat()
+}
+
 /// Checks all keys of a sample of 0.3.0: their values, and the time that they have left.
 fn check_expected(folder: &Path, port: u16) {
     let expected = fs::read(folder.join("expected.json")).unwrap();
@@ -126,8 +132,6 @@ fn check_expected(folder: &Path, port: u16) {
     get(port, "session/0");
     get(port, "session/2");
     let mut client = Client::new(port);
-    let hex =
-        |bytes: &[u8]| bytes.iter().map(|it| format!("{it:02x}")).collect::<Vec<_>>().concat();
     let keys: Vec<&str> = values.keys().map(String::as_str).collect();
     client.send(&format!("GET {}", keys.join("\r\nGET ")));
     for (key, expected) in values {
@@ -179,14 +183,8 @@ fn groups_in_the_middle_of_a_move() {
     let _promise =
         Promise("groups that were killed while slots moved end the move, and lose nothing");
     let folder = unpack("groups-0.3.0.tar.xz");
-    // The last port is a lock, because other processes may run this test too.
+    let _lock = reserve(GROUPS_SAMPLE);
     let (port, last) = (GROUPS_SAMPLE.start, GROUPS_SAMPLE.end - 1);
-    let lock = (0..1200).find_map(|_| {
-        sleep(Duration::from_millis(100));
-        let lock = std::net::TcpListener::bind(("127.0.0.1", last)).ok()?;
-        (port..last).all(|port| can_bind(port) && can_bind(port + 10_000)).then_some(lock)
-    });
-    assert!(lock.is_some(), "another program uses the ports {GROUPS_SAMPLE:?}");
     let servers = [("group-1", port), ("group-2", port + 3)]
         .map(|(name, port)| start_all(&folder.path().join(name), port));
     let store = peers(port).join(",");
