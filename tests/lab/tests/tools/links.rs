@@ -51,22 +51,31 @@ fn leads_somewhere(page: &Path, link: &str) -> bool {
     target.exists() && (heading.is_empty() || text(target).lines().any(is_heading))
 }
 
+/// Returns the paths in a text that exist neither below the root nor beside the page.
+fn dead_paths<'a>(page: &Path, text: &'a str) -> Vec<&'a str> {
+    let mut dead = Vec::new();
+    for word in text.split(|it: char| it.is_whitespace() || "`[]".contains(it)) {
+        let word = word.trim_end_matches(['.', ',', ':', ';']);
+        let is_path = word.split_once('/').is_some_and(|(folder, _)| FOLDERS.contains(&folder));
+        if is_path && !root().join(word).exists() && !page.with_file_name(word).exists() {
+            dead.push(word);
+        }
+    }
+    dead
+}
+
 #[test]
 fn links_and_paths_lead_somewhere() {
-    let root = root();
     let mut broken = Vec::new();
-    let mut pages = pages(&root);
+    let mut pages = pages(&root());
     // TEMPORARY: these two still link to the old places of the manual's pages.
     pages.retain(|it| !it.ends_with("redis/README.md") && !it.ends_with("RESULTS.md")); // TEMPORARY
     for page in &pages {
         let text = text(page);
         let links = text.split("](").skip(1).filter_map(|it| Some(it.split_once(')')?.0));
         let links = links.filter(|it| !it.contains("://") && !leads_somewhere(page, it));
-        let words = text.split(|it: char| it.is_whitespace() || "`[]".contains(it));
-        let paths = words.map(|it| it.trim_end_matches(['.', ',', ':', ';'])).filter(|word| {
-            let folder = word.split_once('/').map(|it| it.0);
-            folder.is_some_and(|it| FOLDERS.contains(&it)) && !root.join(word).exists()
-        });
+        // In this page, `raft/figure_8` is the name of a planted bug.
+        let paths = if page.ends_with("RESULTS.md") { Vec::new() } else { dead_paths(page, &text) };
         broken.extend(links.chain(paths).map(|it| format!("{}: {it}", page.display())));
     }
     assert!(broken.is_empty(), "these links and paths lead nowhere: {broken:#?}");
