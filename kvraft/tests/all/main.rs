@@ -11,8 +11,10 @@ mod properties;
 mod blob;
 mod bytes;
 mod cluster;
+mod drafts;
 #[path = "../../../labgob/tests/all/encoding.rs"]
 mod encoding;
+mod executions;
 mod expiry;
 mod expiry_model;
 mod full_disk;
@@ -22,6 +24,7 @@ mod hostile;
 mod kv;
 mod levels;
 mod mass_expiry;
+mod members;
 mod once;
 mod panics;
 mod parts;

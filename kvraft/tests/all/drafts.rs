@@ -1,0 +1,98 @@
+//! What the commands for collections see of a store: the conditions of a transaction in a draft,
+//! and the news for waiters and subscribers.
+
+use crate::short_forms::{DONE, at, parts, put, set, store, zeros};
+use kvraft::rsm::Service;
+use kvraft::store::calls::{Draft, Effect, MAX_NEWS, Message};
+use kvraft::store::{Command, Response, Store};
+use labgob::Bytes;
+
+/// Returns a store whose key `k` expires at 100 ms, and the version of that key.
+fn watched_store() -> (Store, [(Bytes, i64); 1]) {
+    let mut store = store([set(0, "k", "1", 100)]);
+    let Response::Integer(version) = *store.apply(&Command::Watch { key: "k".into() }).reply()
+    else {
+        panic!("the key has no version");
+    };
+    (store, [("k".into(), version)])
+}
+
+#[test]
+fn a_watched_key_has_changed_when_it_has_expired_by_the_time_of_the_draft() {
+    let (store, versions) = watched_store();
+    assert!(Draft::for_writes(store.values(), at(99)).is_met(&[], &versions));
+    assert!(!Draft::for_writes(store.values(), at(100)).is_met(&[], &versions));
+}
+
+#[test]
+fn a_watched_key_has_changed_after_a_write_to_the_draft_or_the_store() {
+    for (command, is_change) in [
+        (put("k", "1"), true),
+        (Command::Delete { key: "k".into() }, true),
+        (Command::Clear, true),
+        (put("other", "1"), false),
+    ] {
+        let (mut store, versions) = watched_store();
+        let mut draft = Draft::for_writes(store.values(), at(0));
+        draft.run(&command);
+        assert_eq!(draft.is_met(&[], &versions), !is_change, "{command:?} in the draft");
+        draft.truncate(0);
+        assert!(draft.is_met(&[], &versions), "{command:?} is undone");
+
+        store.apply(&command);
+        // A later client gives the key a new version.
+        store.apply(&Command::Watch { key: "k".into() });
+        let draft = Draft::for_writes(store.values(), at(0));
+        assert_eq!(draft.is_met(&[], &versions), !is_change, "{command:?} in the store");
+    }
+}
+
+#[test]
+fn a_draft_compares_expected_values() {
+    let (store, versions) = watched_store();
+    let draft = Draft::for_writes(store.values(), at(0));
+    assert!(draft.is_met(&[("k".into(), Some("1".into()))], &versions));
+    assert!(!draft.is_met(&[("k".into(), Some("2".into()))], &versions));
+}
+
+fn apply_effect(store: &mut Store, effect: Effect) {
+    store.apply(&Command::Done { effects: vec![effect], reply: DONE, stamp: at(0) });
+}
+
+fn publish(store: &mut Store, payload: Bytes) {
+    apply_effect(store, Effect::Message(Message { space: 0, channel: "c".into(), payload }));
+}
+
+/// Checks that the news has a gap, and only the message that is published after it.
+#[track_caller]
+fn assert_gap(store: &mut Store) {
+    publish(store, "after".into());
+    let news = store.take_news(false).expect("there is news");
+    assert!(news.has_gap);
+    assert_eq!(news.messages.len(), 1);
+    assert_eq!(news.messages[0].1.payload, "after".into());
+}
+
+#[test]
+fn a_snapshot_leaves_a_gap_in_the_news_and_no_earlier_message() {
+    let mut other = store([put("k", "1")]);
+    let mut store = Store::with_rounds(1 << 20);
+    publish(&mut store, "before".into());
+    store.load(&other.save()).unwrap();
+    assert_gap(&mut store);
+
+    publish(&mut store, "before".into());
+    for (number, part) in parts(&mut other).iter().enumerate() {
+        store.load_part(part, number == 0).unwrap();
+    }
+    assert_gap(&mut store);
+}
+
+#[test]
+fn news_that_is_not_taken_has_a_limit() {
+    let mut store = Store::with_rounds(1 << 20);
+    for _ in 0..8 {
+        publish(&mut store, zeros(MAX_NEWS / 8));
+    }
+    assert_gap(&mut store);
+}
