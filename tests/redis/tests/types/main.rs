@@ -1,8 +1,11 @@
 //! Collections, scripts, waiters and subscribers: random cases, and sequences that these rarely reach. Planted bugs name these tests.
 
+mod gaps;
 mod rounds;
 mod rows;
 mod waiting;
+mod wakeups;
+mod watching;
 
 use redis::{Case, campaign, run_with_log};
 use serde_json::{Value, json};
