@@ -7,6 +7,7 @@
 )]
 
 mod cluster;
+mod conditions;
 mod flags;
 mod guide;
 mod members;
