@@ -1,46 +1,70 @@
-//! The collections and scripts of Redis 7.2. Only `kvraft-server` uses this package, so its interface may change.
+//! The commands of Redis 7.2, for the key/value store. `kvraft-server` re-exports what programs
+//! can rely on. The other items of this package may change.
 //!
-//! The leader runs each command once, on a draft of its store, and logs the effects. Replicas keep a collection as
-//! rows of bytes, and only this package knows what they mean. The layout of each type is a stored format: a new layout needs a new
-//! kind in `db.rs`.
+//! A [`Connection`] finds each command of its client in the one `table`. Then `path::choose`
+//! decides where the command runs:
+//!
+//! | path | example | what happens |
+//! |---|---|---|
+//! | local | `PING` | the connection answers |
+//! | store | `SET` | it becomes commands of the store, which are logged, and applied by each replica |
+//! | leader | `LPUSH`, `EVAL` | the leader runs it once, on a draft of the store, and logs its effects |
+//!
+//! Only the first two paths work with groups, and without the feature `types`.
+//!
+//! Each module uses only modules below it. The exception is a script, whose commands are looked
+//! up in the table again.
 //!
 //! | module | contents |
 //! |---|---|
-//! | `engine` | runs the requests of a round, and undoes those that exceed a limit |
-//! | `table` | finds commands. Each is one entry in the file of its type |
-//! | `lists`, `hashes`, `sets`, `sorted_sets`, `streams`, `bits`, `keys`, `sort`, `scripts` | the commands |
-//! | `lua` | runs scripts, and keeps them from running away |
-//! | `fields` | the rows of hashes and sets |
-//! | `waiting` | what a blocking command waits for |
-//! | `db`, `reply`, `words` | what a command gets: the data, the output, and its arguments |
+//! | `driver` | runs the leader's commands between two steps of the server, and advances the hub |
+//! | `inspector` | refuses the commands for keys, for a service of your own |
+//! | `requests` | reads a client's commands, and takes each on its path |
+//! | `path` | chooses the path of a command |
+//! | `table`, `commands`, `entry` | the command table: its index, its entries, and their type |
+//! | [`connection`] | the state of a client |
+//! | `batch` | takes a pipeline to the store, in as few requests as possible |
+//! | `answer` | makes the answers from the responses of the store |
+//! | `engine`, `hub` | what the leader's path needs of a server; its waiters and subscribers |
+//! | `draft`, `lua` | what a command gets at the leader, and the interpreter for scripts |
+//! | `shared`, `scripts`, [`cursors`] | what all connections of a server share |
+//! | `mailbox`, `meaning`, `times`, [`glob`], `errors` | small parts that the others share |
 
+#![cfg_attr(not(feature = "types"), allow(dead_code))]
 #![allow(
     clippy::cast_possible_wrap,
     clippy::cast_sign_loss,
     reason = "lengths are far below 2^63, and signs are checked"
 )]
 
-mod bits;
-mod db;
+mod answer;
+mod batch;
+mod commands;
+pub mod connection;
+pub mod cursors;
+mod draft;
+mod driver;
 mod engine;
-mod fields;
-mod hashes;
-mod keys;
-mod lists;
+mod entry;
+mod errors;
+pub mod glob;
+mod hub;
+mod inspector;
+#[cfg_attr(not(feature = "types"), path = "no_lua.rs")]
 mod lua;
-mod reply;
+mod mailbox;
+mod meaning;
+mod path;
+mod requests;
 mod scripts;
-mod sets;
-mod sort;
-mod sorted_sets;
-mod streams;
+mod shared;
 mod table;
-mod waiting;
-mod words;
+mod times;
 
-pub use db::{Db, Host};
-pub use engine::Engine;
-pub use keys::{CHANNELS, MAX_CHANNEL, SHARD_CHANNELS};
-pub use reply::{Done, Error, Limit, is_null};
-pub use table::Entry;
-pub use waiting::{Forecast, Wait};
+pub use connection::Connection;
+pub use driver::Driver;
+pub use inspector::{Inspector, answer_inspector, shared_by_inspectors};
+pub use shared::{Shared, SharedWithGroups};
+
+// The parser counts the size of a command as the store does.
+const _: () = assert!(replicated::resp::OVERHEAD == kvraft::store::OVERHEAD);

@@ -1,10 +1,9 @@
 //! Servers that run in another program, which calls their service directly.
 
-use crate::redis::connection::Connection;
-use crate::redis::inspector::Inspector;
 use crate::serve::Serve;
 use kvraft::rsm::{Outcome, Service};
 use kvraft::store::Store;
+use kvraft_redis::{Connection, Inspector, shared_by_inspectors};
 use replicated::host::dispatch::Direct;
 use replicated::host::{Answer, CallError, Protocol};
 
@@ -33,7 +32,7 @@ where
     pub fn start(arguments: &Serve, service: S) -> Result<Self, String> {
         let password = arguments.access.password()?;
         let connect = || {
-            let shared = Inspector::shared(password);
+            let shared = shared_by_inspectors(password);
             (move || Inspector::new(&shared), Direct)
         };
         replicated::host::Running::start(arguments.prepare::<S, Inspector>()?, service, connect)

@@ -9,11 +9,11 @@ pub use replicated::{host::host_and_port, operator::backup::prepare_to_rejoin};
 pub use signals::on_stop;
 
 use crate::access::Access;
-use crate::groups::member::Groups;
-use crate::redis::connection::{Connection, MAX_ALL_INPUT, Shared};
-use crate::redis::types::Types;
+use crate::dispatch::StoreDispatch;
 use kvraft::rsm::Service;
 use kvraft::store::Store;
+use kvraft_redis::Driver;
+use kvraft_redis::connection::{Connection, MAX_ALL_INPUT, Shared};
 use logger::time_of_day;
 use replicated::host::dispatch::Direct;
 use replicated::host::{Options, Prepared, Protocol, client_name};
@@ -240,7 +240,7 @@ impl Serve {
         &self,
         prepared: &mut Prepared,
         owns_process: bool,
-    ) -> Result<(impl FnOnce() -> (Connect, Groups) + Send + use<>, Store), String> {
+    ) -> Result<(impl FnOnce() -> (Connect, StoreDispatch) + Send + use<>, Store), String> {
         let random = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
         let (password, max_input) = (self.access.password()?, self.max_input);
         let links = prepared.node.links(self.access.certificates.clone());
@@ -250,11 +250,11 @@ impl Serve {
             let shared = Shared::new(password, random);
             shared.set_time_of_day(time_of_day);
             shared.limit_input(max_input);
-            let groups = Groups::new(shared, links, servers);
-            groups.driver.types.use_real_time(owns_process);
-            (Box::new(groups.connector()) as Connect, groups)
+            let mut dispatch = StoreDispatch::new(shared, links, servers);
+            dispatch.driver.use_real_time(owns_process);
+            (Box::new(dispatch.connector()) as Connect, dispatch)
         };
-        Ok((protocol, Types::store(self.max_data)))
+        Ok((protocol, Driver::store(self.max_data)))
     }
 }
 

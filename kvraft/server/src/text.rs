@@ -1,6 +1,5 @@
 //! A text protocol for services of your own: one request per line, one answer per line.
 
-use crate::redis::inspector::Inspector;
 use kvraft::rsm::{NoAnswer, Service};
 use replicated::host::{CallError, NodeInfo, Protocol};
 use replicated::resp::{Parser, is_web_request};
@@ -151,7 +150,7 @@ impl<S: Service> Protocol<S> for TextProtocol<S> {
 
     fn next_command(&mut self, node: &dyn NodeInfo) -> Option<S::Op> {
         if let Some(redis) = &mut self.redis {
-            self.is_closing |= Inspector::answer(redis, &mut self.output, node);
+            self.is_closing |= kvraft_redis::answer_inspector(redis, &mut self.output, node);
             return None;
         }
         while self.is_known

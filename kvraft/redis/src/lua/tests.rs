@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use labgob::Bytes;
 
-use super::{Commands, MAX_CACHED_BYTES, MAX_CACHED_SCRIPTS, MAX_SCRIPT, Scripts, Stop};
+use super::{Commands, Interpreter, MAX_SCRIPT, Name, Stop};
 
 /// A store whose time is a number of checks.
 struct Store {
@@ -21,14 +21,14 @@ impl Store {
 
     fn eval(
         &mut self,
-        scripts: &mut Scripts,
+        lua: &mut Interpreter,
         text: &str,
         arguments: &[Bytes],
     ) -> Result<String, Stop> {
-        let name = scripts.learn(&text.into()).unwrap();
+        let name = compile(lua, text).unwrap();
         let mut reply = Vec::new();
-        scripts.run(name.as_bytes(), &["key".into()], arguments, true, self, &mut reply)?;
-        Ok(String::from_utf8_lossy(&reply).replace(&name, "SHA"))
+        lua.run(name, &["key".into()], arguments, true, self, &mut reply)?;
+        Ok(String::from_utf8_lossy(&reply).replace(str::from_utf8(name.as_bytes()).unwrap(), "SHA"))
     }
 }
 
@@ -54,10 +54,14 @@ impl Commands for Store {
     }
 }
 
-fn eval(scripts: &mut Scripts, text: &str, arguments: &[Bytes]) -> String {
-    Store::new(100_000)
-        .eval(scripts, text, arguments)
-        .unwrap_or_else(|stop| panic!("{stop:?}: {text}"))
+fn compile(lua: &mut Interpreter, text: &str) -> Result<Name, String> {
+    let name = Name::of(text.as_bytes());
+    lua.compile(name, text.as_bytes())?;
+    Ok(name)
+}
+
+fn eval(lua: &mut Interpreter, text: &str, arguments: &[Bytes]) -> String {
+    Store::new(100_000).eval(lua, text, arguments).unwrap_or_else(|stop| panic!("{stop:?}: {text}"))
 }
 
 #[test]
@@ -65,7 +69,7 @@ fn replies_pass_through_a_script_unchanged() {
     let reply = "*10\r\n+OK\r\n-NO way\r\n:-1\r\n$2\r\n\r\n\r\n#f\r\n,1.5\r\n(12\r\n=5\r\ntxt:a\r\n\
                  %1\r\n:1\r\n*0\r\n~1\r\n:2\r\n";
     let text = "redis.setresp(3) return redis.call('reply', ARGV[1])";
-    assert_eq!(eval(&mut Scripts::default(), text, &[reply.into()]), reply);
+    assert_eq!(eval(&mut Interpreter::default(), text, &[reply.into()]), reply);
 }
 
 #[test]
@@ -73,7 +77,7 @@ fn commands_get_exact_numbers_and_thousands_of_words() {
     let mut store = Store::new(1000);
     let text = "redis.call(KEYS[1], 2^53 - 1, 0.1 + 0.2) redis.call(unpack(ARGV))";
     let words: Vec<_> = (0..7900).map(|number| Bytes::from(&*number.to_string())).collect();
-    store.eval(&mut Scripts::default(), text, &words).unwrap();
+    store.eval(&mut Interpreter::default(), text, &words).unwrap();
     let first = ["key", "9007199254740991", "0.30000000000000004"].map(Bytes::from);
     assert_eq!(store.commands, [first.to_vec(), words]);
 }
@@ -86,29 +90,29 @@ fn errors_name_their_line() {
         ("\nerror({})", "ERR unknown error"),
     ] {
         let expected = format!("-{message} script: SHA, on @user_script:2.\r\n");
-        assert_eq!(eval(&mut Scripts::default(), text, &[]), expected);
+        assert_eq!(eval(&mut Interpreter::default(), text, &[]), expected);
     }
 }
 
 #[test]
 fn the_shebang_is_checked() {
-    let mut scripts = Scripts::default();
+    let mut lua = Interpreter::default();
     for (flags, is_read_only) in [("", false), ("allow-oom", false), ("no-cluster,no-writes", true)]
     {
         let mut store = Store::new(10);
-        store.eval(&mut scripts, &format!("#!lua flags={flags}\nreturn"), &[]).unwrap();
+        store.eval(&mut lua, &format!("#!lua flags={flags}\nreturn"), &[]).unwrap();
         assert_eq!(store.is_read_only, is_read_only);
     }
     for text in ["#!lua", "#!sh\n", "#!lua name=a\n", "#!lua flags=a\n", "#!lua '\n"] {
-        assert!(scripts.learn(&text.into()).unwrap_err().contains("shebang"));
+        assert!(compile(&mut lua, text).unwrap_err().contains("shebang"));
     }
 }
 
 #[test]
 fn a_script_does_not_change_the_next() {
-    let mut scripts = Scripts::default();
+    let mut lua = Interpreter::default();
     let probe = "return {('ab'):sub(2), redis.call('a'), cjson.encode(1.25), true, #redis, #KEYS}";
-    let expected = eval(&mut scripts, probe, &[]);
+    let expected = eval(&mut lua, probe, &[]);
     for text in [
         "redis = nil",
         "redis.call = type",
@@ -122,50 +126,27 @@ fn a_script_does_not_change_the_next() {
         "redis.setresp(3)",
         "KEYS[2] = 1",
     ] {
-        eval(&mut scripts, text, &[]);
-        assert_eq!(eval(&mut scripts, probe, &[]), expected, "{text}");
+        eval(&mut lua, text, &[]);
+        assert_eq!(eval(&mut lua, probe, &[]), expected, "{text}");
     }
     let absent =
         "load loadstring loadfile dofile getfenv setfenv newproxy collectgarbage coroutine";
     for name in absent.split(' ') {
-        assert!(eval(&mut scripts, &format!("return {name}"), &[]).contains("nonexistent"));
+        assert!(eval(&mut lua, &format!("return {name}"), &[]).contains("nonexistent"));
     }
     let random = "local number = math.random(2^30) math.randomseed(1) return number";
-    let [_, second, third] = [(); 3].map(|()| eval(&mut scripts, random, &[]));
+    let [_, second, third] = [(); 3].map(|()| eval(&mut lua, random, &[]));
     assert_ne!(second, third);
 }
 
 #[test]
 fn a_panic_reaches_the_caller() {
-    let mut scripts = Scripts::default();
+    let mut lua = Interpreter::default();
     let text = "pcall(redis.pcall, ARGV[1]) return 1";
-    let result = catch_unwind(AssertUnwindSafe(|| eval(&mut scripts, text, &["panic".into()])));
+    let result = catch_unwind(AssertUnwindSafe(|| eval(&mut lua, text, &["panic".into()])));
     assert_eq!(result.unwrap_err().downcast_ref(), Some(&"planted"));
-    scripts.reset();
-    assert_eq!(eval(&mut scripts, text, &["a".into()]), ":1\r\n");
-}
-
-#[test]
-fn the_least_recently_used_script_is_dropped() {
-    let mut scripts = Scripts::default();
-    let names: Vec<_> = (0..MAX_CACHED_SCRIPTS)
-        .map(|number| scripts.learn(&format!("return {number}").as_str().into()).unwrap())
-        .collect();
-    let run = |scripts: &mut Scripts, at: usize| {
-        let (name, mut reply) = (names[at].to_uppercase(), Vec::new());
-        scripts.run(name.as_bytes(), &[], &[], false, &mut Store::new(9), &mut reply).unwrap();
-        reply
-    };
-    assert_eq!(run(&mut scripts, 0), b":0\r\n");
-    scripts.learn(&"return".into()).unwrap();
-    assert!(run(&mut scripts, 1).starts_with(b"-NOSCRIPT"));
-
-    scripts.bytes = MAX_CACHED_BYTES;
-    scripts.learn(&"return 'three go for me'".into()).unwrap();
-    let kept = [0, 4, 5].map(|at| scripts.text(names[at].as_bytes()).is_some());
-    assert_eq!(kept, [true, false, true]);
-    scripts.flush();
-    assert!(scripts.is_empty());
+    lua.reset();
+    assert_eq!(eval(&mut lua, text, &["a".into()]), ":1\r\n");
 }
 
 #[test]
@@ -176,7 +157,7 @@ fn dangerous_texts_are_refused() {
         (format!("return {}", "(".repeat(1000)), "too many syntax levels"),
         ("\x1bLua".into(), "binary chunk"),
     ] {
-        let error = Scripts::default().learn(&text.as_str().into()).unwrap_err();
+        let error = compile(&mut Interpreter::default(), &text).unwrap_err();
         assert!(error.contains(problem), "{error}");
     }
 }

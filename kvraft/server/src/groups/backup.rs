@@ -6,7 +6,7 @@
 #[cfg(doc)]
 use crate::{BackupWriter, restore};
 use kvraft::store::Store;
-use replicated::backup::{SEVERAL_HEADER, cannot_restore, damaged, fill};
+use replicated::operator::backup::{SEVERAL_HEADER, cannot_restore, damaged, fill};
 use runtime::fill_new_folder;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};

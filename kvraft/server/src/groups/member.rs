@@ -2,18 +2,15 @@
 
 use super::link::{Frames, MAX_FRAME, MAX_OVERHEAD, write_frame};
 use super::outgoing::{News, Outgoing, Sockets};
-use crate::redis::connection::Connection;
-use crate::redis::shared::Shared;
-use crate::redis::types::Driver;
 use kvraft::handover::Phase;
-use kvraft::rsm::{Finished, Seq, SessionId};
-use kvraft::store::{Command, Response, Store, group};
+use kvraft::store::{Command, Store, group};
 use kvraft_groups::{Answer, Ask, Condition, Member, Request, membership};
+use kvraft_redis::{Shared, SharedWithGroups};
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, Index};
-use replicated::dispatch::Kind::{Counter, Gauge};
-use replicated::dispatch::{Cx, Dispatch, Figure, Work, figure};
-use replicated::health::{Health, SERVES};
+use replicated::host::dispatch::Kind::{Counter, Gauge};
+use replicated::host::dispatch::{Cx, Figure, figure};
+use replicated::host::health::{Health, SERVES};
 use runtime::{Output, Reserve};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -21,7 +18,7 @@ use std::rc::Rc;
 /// The log target, by which users filter.
 const LOG: &str = "kvraft_server::member";
 
-type Server = replicated::Server<Store>;
+type Server = replicated::host::Server<Store>;
 
 /// How many requests of a link that may have long replies are under way together. The next ones wait until the other side has read
 /// the replies: some bytes of reads could otherwise take gigabytes.
@@ -42,10 +39,8 @@ const TAKEN_FOR_GROUP: &str = "this cluster knows no groups, but the servers of 
 
 /// Takes the commands of a server's clients to the groups that have their keys.
 pub struct Groups {
-    member: Member,
-    /// Runs collections and scripts, while the cluster is on its own.
-    pub(crate) driver: Driver,
-    shared: Rc<Shared>,
+    pub member: Member,
+    shared: SharedWithGroups,
     outgoing: Outgoing,
     /// Links that others have opened. Unlike the number of a connection, their number is never used again, so a late reply can't
     /// reach the next one.
@@ -120,13 +115,12 @@ fn has_short_response(command: &Command) -> bool {
 impl Groups {
     /// Creates the state for a server that has just started. `servers` are the addresses of its cluster.
     pub fn new(shared: Rc<Shared>, links: impl Sockets + 'static, servers: Vec<String>) -> Self {
-        let driver = Driver::new(&shared, servers.len());
+        let shared = SharedWithGroups::new(shared);
         let servers = (0..).map(NodeId::new).zip(servers).collect();
         Self {
             member: Member::new(servers, shared.new_client().get()).with_reliable_links(),
-            outgoing: Outgoing::new(Box::new(links), shared.password.as_deref()),
+            outgoing: Outgoing::new(Box::new(links), shared.password()),
             shared,
-            driver,
             incoming: BTreeMap::new(),
             by_client: BTreeMap::new(),
             last_link: 0,
@@ -137,12 +131,6 @@ impl Groups {
             has_warned: false,
             now: Instant::ZERO,
         }
-    }
-
-    /// Returns a function that creates the state for a client of this server.
-    pub fn connector(&self) -> impl FnMut() -> Connection + use<> {
-        let (shared, types) = (self.shared.clone(), self.driver.types.clone());
-        move || Connection::with_types(&shared, types.clone())
     }
 
     /// Notes whether the store has groups. After a start, a server whose folder is marked for them learns that only from its log.
@@ -217,25 +205,10 @@ impl Groups {
     }
 }
 
-impl Dispatch<Store> for Groups {
-    fn start(
-        &mut self,
-        server: &mut Server,
-        cx: &mut Cx<'_, Store>,
-        session: usize,
-        command: Command,
-        once: Option<(SessionId, Seq)>,
-    ) {
-        self.member.start(server, cx, session, command, once);
-    }
-
-    fn close(&mut self, server: &mut Server, session: usize) -> bool {
-        self.member.close(server, session)
-    }
-
-    fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
+/// The methods of [`Dispatch`](replicated::host::dispatch::Dispatch) with the same names pass on to these.
+impl Groups {
+    pub fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
         self.now = cx.now;
-        self.driver.finish_round(server, cx);
         self.look_at(server);
         self.read_links(server, cx);
         self.outgoing.read(cx.now, |news| match news {
@@ -248,7 +221,6 @@ impl Dispatch<Store> for Groups {
             }
         });
         self.member.advance(server, cx);
-        self.driver.advance(server, cx, &mut self.member);
         while let Some((address, request)) = self.member.next_request() {
             self.outgoing.add(cx.now, address, &request);
         }
@@ -262,34 +234,23 @@ impl Dispatch<Store> for Groups {
         }
     }
 
-    fn next_finished(&mut self, _: &mut Server) -> Option<Finished<Response>> {
-        self.member.next_finished().or_else(|| self.driver.next_finished())
+    pub fn next_wakeup(&self) -> Option<Instant> {
+        self.outgoing.next_wakeup(self.now).into_iter().chain(self.member.next_wakeup()).min()
     }
 
-    fn next_wakeup(&self) -> Option<Instant> {
-        let others =
-            self.outgoing.next_wakeup(self.now).into_iter().chain(self.driver.next_wakeup());
-        others.chain(self.member.next_wakeup()).min()
-    }
-
-    fn is_ready(&self, server: &Server) -> bool {
+    pub fn is_ready(&self, server: &Server) -> bool {
         self.is_informed || server.server().disk_level() < group::LEVEL
     }
 
-    fn is_atomic(&self, server: &Server, command: &Command) -> bool {
+    pub fn is_atomic(&self, server: &Server, command: &Command) -> bool {
         if membership(server).is_some() {
             self.shared.use_groups();
         }
-        command.is_for_all_keys()
-            || self.shared.check_together(&[], std::slice::from_ref(command)).is_ok()
-    }
-
-    fn writes(&self, server: &Server) -> u64 {
-        self.member.writes(server)
+        command.is_for_all_keys() || self.shared.is_atomic(command)
     }
 
     /// A group that is down for all servers fails no check. Otherwise, a load balancer would take the other groups away too.
-    fn health(&self, server: &Server) -> Health {
+    pub fn health(&self, server: &Server) -> Health {
         let Condition { is_taken_for_group, is_cut_off, silent, .. } =
             self.member.condition(self.now);
         let serves_nothing = membership(server)
@@ -308,7 +269,7 @@ impl Dispatch<Store> for Groups {
     }
 
     #[rustfmt::skip]
-    fn figures(&self, server: &Server) -> Vec<Figure> {
+    pub fn figures(&self, server: &Server) -> Vec<Figure> {
         let (count, ago) = self.shared.cross_slot_commands();
         let condition = self.member.condition(self.now);
         let mut figures = vec![
@@ -332,39 +293,19 @@ impl Dispatch<Store> for Groups {
         figures
     }
 
-    fn client_figures(&self, server: &Server) -> Vec<Figure> {
-        self.driver.figures(server)
-    }
-
-    fn work(&mut self, server: &Server, work: Work<'_, Store>) -> bool {
-        self.driver.work(server, work)
-    }
-
-    fn take_woken(&mut self, clients: &mut Vec<usize>) {
-        self.driver.take_woken(clients);
-    }
-
-    fn stop(&mut self) {
-        self.driver.stop();
-    }
-
-    fn takes_links(&self) -> bool {
-        true
-    }
-
-    fn reserve(&self) -> Reserve {
+    pub fn reserve(&self) -> Reserve {
         let links = if self.servers > 0 { self.servers + SPARE_LINKS } else { 0 };
         Reserve { links, used: self.incoming.len() }
     }
 
-    fn add_link(&mut self, client: usize, output: Vec<u8>) {
+    pub fn add_link(&mut self, client: usize, output: Vec<u8>) {
         self.last_link += 1;
         self.by_client.insert(client, self.last_link);
         self.incoming.insert(self.last_link, Incoming { client, output, ..Incoming::default() });
         self.with_output.push(self.last_link);
     }
 
-    fn receive(&mut self, client: usize, bytes: &[u8]) {
+    pub fn receive(&mut self, client: usize, bytes: &[u8]) {
         if let Some(number) = self.by_client.get(&client) {
             let link = self.incoming.get_mut(number).expect("a link is in both tables");
             link.input.receive(if link.is_closing { &[] } else { bytes });
@@ -372,24 +313,19 @@ impl Dispatch<Store> for Groups {
         }
     }
 
-    fn wants_input(&self, client: usize) -> bool {
+    pub fn wants_input(&self, client: usize) -> bool {
         self.by_client.get(&client).is_some_and(|number| !self.incoming[number].is_held_back)
     }
 
-    fn remove_link(&mut self, client: usize) {
+    pub fn remove_link(&mut self, client: usize) {
         if let Some(link) = self.by_client.remove(&client).and_then(|it| self.incoming.remove(&it))
         {
             self.shared.count_input(link.counted, 0);
         }
     }
 
-    fn is_idle(&self) -> bool {
-        self.member.is_idle() && self.driver.is_idle()
-    }
-
-    fn next_output(&mut self) -> Option<Output<'_>> {
+    pub fn next_output(&mut self) -> Option<Output<'_>> {
         self.outgoing.flush();
-        self.driver.on_output();
         while let Some(number) = self.with_output.pop() {
             if self.incoming.contains_key(&number) {
                 let Incoming { client, output, is_closing, is_held_back, .. } =

@@ -3,7 +3,7 @@
 use super::link::{self, Frames, MAX_FRAME, write_frame};
 use kvraft_groups::{Reply, Request};
 use labrpc::Instant;
-use replicated::host_and_port;
+use replicated::host::host_and_port;
 use replicated::resp::Writer;
 use runtime::Links;
 use std::collections::{BTreeMap, BTreeSet};

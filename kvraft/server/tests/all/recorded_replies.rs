@@ -21,6 +21,9 @@ const NOT_COMPARED: &[(&str, &str, &str)] = &[
     ("snapshotpart", "Redis doesn't have it", "all/backup.rs"),
     ("bgsave", "the reply names a snapshot", "all/backup.rs"),
     ("cluster", "a single Redis refuses it", "all/groups.rs"),
+    ("script|kill", "its only reply is an error", "scripts/locks.txt"),
+    ("xgroup|help", "the text is our own", "all/types.rs"),
+    ("xinfo|help", "the text is our own", "all/types.rs"),
 ];
 
 #[test]

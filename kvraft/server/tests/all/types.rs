@@ -309,3 +309,20 @@ fn a_list_that_is_deleted_while_it_is_saved_gives_its_memory_back() {
     assert!(wait_for(120, || megabytes() < 50), "{} MB", megabytes());
     stop(server);
 }
+
+#[test]
+fn help_names_the_subcommands() {
+    let (_machine, port, server) = start_new(&[]);
+    Client::new(port).check("XGROUP HELP => …CREATECONSUMER\nXINFO HELP => …CONSUMERS key group");
+    stop(server);
+}
+
+#[test]
+fn a_new_cluster_takes_every_command_in_a_transaction() {
+    for (command, answer) in [("GETDEL a", "1"), ("KEYS *", "a"), ("RANDOMKEY", "a")] {
+        let (_machine, port, server) = start_new(&[]);
+        let lines = format!("SET a 1 => OK\nMULTI => OK\n{command} => QUEUED\nEXEC => {answer}");
+        Client::new(port).check(&lines);
+        stop(server);
+    }
+}

@@ -6,7 +6,7 @@ use crate::history::EPOCH_MS;
 use kvraft::rsm::{self, Once};
 use kvraft::store::Store;
 use kvraft_server::metrics::Published;
-use kvraft_server::{Figures, GatewayFrontend, Groups, Server, ServerMessage};
+use kvraft_server::{Figures, GatewayFrontend, Server, ServerMessage, StoreDispatch};
 use kvraft_server::{Shared, Sockets};
 use labrpc::{Context, Instant, NodeId, Process};
 use runtime::{Frontend, Output, Status, Work};
@@ -120,7 +120,7 @@ fn work(cx: &mut Cx<'_>, frontend: &mut dyn Frontend<Server>, server: &Server) -
 
 /// Returns the settings of `kvraft serve`.
 fn config(me: usize, limits: Limits) -> rsm::Config {
-    let options = replicated::Options {
+    let options = replicated::host::Options {
         election_timeout: Duration::from_millis(500),
         has_machine: false,
         segment_bytes: 0,
@@ -164,10 +164,10 @@ impl Node {
         let state = LinkState { me, last_number, open: BTreeMap::new(), packets: Vec::new() };
         let links = Links(Rc::new(RefCell::new(state)));
         let addresses = group.iter().copied().map(address).collect();
-        let groups = Groups::new(shared, links.clone(), addresses);
-        let connect = groups.connector();
+        let dispatch = StoreDispatch::new(shared, links.clone(), addresses);
+        let connect = dispatch.connector();
         let figures = Figures::new(1, Published::default());
-        let frontend = Box::new(GatewayFrontend::without_monitoring(connect, groups, figures));
+        let frontend = Box::new(GatewayFrontend::without_monitoring(connect, dispatch, figures));
         let (status, clients, unread) = Default::default();
         let (size, next_turn) = (group.len(), cx.now);
         let mut node = Self {

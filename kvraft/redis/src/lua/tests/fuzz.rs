@@ -5,15 +5,15 @@ use std::cell::RefCell;
 use mlua::Lua;
 use proptest::{collection::vec, prelude::*, sample::select};
 
-use super::{Bytes, Scripts, eval};
+use super::{Bytes, Interpreter, eval};
 
 thread_local! {
-    static SCRIPTS: RefCell<Scripts> = RefCell::default();
+    static LUA: RefCell<Interpreter> = RefCell::default();
 }
 
 fn run(text: &str, arguments: &[&[u8]]) -> String {
     let arguments: Vec<_> = arguments.iter().copied().map(Bytes::from).collect();
-    SCRIPTS.with_borrow_mut(|scripts| eval(scripts, text, &arguments))
+    LUA.with_borrow_mut(|lua| eval(lua, text, &arguments))
 }
 
 /// Joins fewer than `most` of the pieces between the bars.

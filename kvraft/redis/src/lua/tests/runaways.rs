@@ -1,6 +1,6 @@
 //! Scripts that would hang or crash a server without the limits.
 
-use super::{Scripts, Stop, Store, eval};
+use super::{Interpreter, Stop, Store, eval};
 
 const TOOLS: &str = "
     local function spin() while true do end end
@@ -11,11 +11,11 @@ const TOOLS: &str = "
 
 /// Checks that each line ends for the given reason, and leaves the interpreter usable.
 fn assert_stops(stop: Stop, checks: usize, lines: &str) {
-    let mut scripts = Scripts::default();
+    let mut lua = Interpreter::default();
     for line in lines.lines() {
         let text = format!("{TOOLS} return select(2, pcall(function() {line} end))");
-        assert_eq!(Store::new(checks).eval(&mut scripts, &text, &[]), Err(stop), "{line}");
-        assert_eq!(eval(&mut scripts, "return 1", &[]), ":1\r\n");
+        assert_eq!(Store::new(checks).eval(&mut lua, &text, &[]), Err(stop), "{line}");
+        assert_eq!(eval(&mut lua, "return 1", &[]), ":1\r\n");
     }
 }
 
@@ -33,7 +33,7 @@ fn the_end_cannot_be_caught() {
     assert_stops(Stop::Told, 300, lines);
     let mut store = Store::new(300);
     let text = "pcall(redis.pcall, 'stop') redis.call('late')";
-    assert_eq!(store.eval(&mut Scripts::default(), text, &[]), Err(Stop::Told));
+    assert_eq!(store.eval(&mut Interpreter::default(), text, &[]), Err(Stop::Told));
     assert_eq!(store.commands.len(), 1);
 }
 
@@ -94,7 +94,7 @@ fn memory_is_limited() {
 
 #[test]
 fn large_but_finite_work_succeeds() {
-    let mut scripts = Scripts::default();
+    let mut lua = Interpreter::default();
     for line in [
         "string.rep('', 2^31 - 1)",
         "string.find(big('aa'), big('a') .. 'b', 1, true)",
@@ -103,13 +103,13 @@ fn large_but_finite_work_succeeds() {
         "local t, s = {}, big('b') for i = 1, 55 do t[i] = s .. i end",
         "local t = {} for i = 1, 9000 do t[i] = string.gmatch(i, '.') end",
     ] {
-        assert_eq!(eval(&mut scripts, &format!("{TOOLS} {line}"), &[]), "_\r\n", "{line}");
+        assert_eq!(eval(&mut lua, &format!("{TOOLS} {line}"), &[]), "_\r\n", "{line}");
     }
 }
 
 #[test]
 fn depth_is_limited() {
-    let mut scripts = Scripts::default();
+    let mut lua = Interpreter::default();
     for (text, problem) in [
         ("string.find(('a'):rep(3e5), ('a?'):rep(3e5))", "too complex"),
         ("local t = {} t[1] = t cjson.encode(t)", "excessive nesting (1001)"),
@@ -125,7 +125,7 @@ fn depth_is_limited() {
         ("local function f() string.gsub('a', 'a', f) end f()", "stack overflow"),
         ("local function f() table.sort({1, 2}, f) end f()", "stack overflow"),
     ] {
-        let reply = eval(&mut scripts, text, &[]);
+        let reply = eval(&mut lua, text, &[]);
         assert!(reply.contains(problem), "{text}: {reply}");
     }
     // The sizes of the stack frames decide which limit ends these.
@@ -133,7 +133,7 @@ fn depth_is_limited() {
         "cjson.decode_max_depth(1e9) cjson.decode(('['):rep(1e6))",
         "cjson.encode_max_depth(1e9) local t = {} t.a = t cjson.encode(t)",
     ] {
-        match Store::new(100_000).eval(&mut scripts, text, &[]) {
+        match Store::new(100_000).eval(&mut lua, text, &[]) {
             Ok(reply) => assert!(reply.contains("stack overflow"), "{reply}"),
             Err(stop) => assert_eq!(stop, Stop::Memory),
         }

@@ -1,0 +1,424 @@
+//! Makes the answers to clients from the responses of the store.
+
+use crate::errors::{INFINITE, NOT_A_FLOAT, NOT_AN_INTEGER, OVERFLOW, WRONG_TYPE};
+use crate::glob::Pattern;
+use crate::meaning::Condition;
+use crate::scripts::locks::Reply;
+use crate::shared::Shared;
+use kvraft::store::{Command, Failure, MAX_COMMAND, MAX_SESSIONS, MAX_VALUE, OVERHEAD, Response};
+use labgob::Bytes;
+use replicated::host::NodeInfo;
+use replicated::resp::{Arguments, Copied, Parsed, Parser, Writer};
+use std::fmt::Write;
+use std::time::Duration;
+
+/// The maximum number of steps for matching the keys of a command or a transaction. Only the last key may exceed it.
+/// The server does nothing else during these steps.
+const MAX_MATCHING: usize = 4 << 20;
+
+const TOO_MUCH_MATCHING: &str =
+    "ERR the patterns of this transaction take too long: use SCAN outside of transactions";
+
+/// From how many neighbouring keys `RANDOMKEY` draws one.
+pub(crate) const RANDOM_PAGE: u32 = 32;
+
+const TOO_MANY_KEYS: &str = "ERR too many keys match: use SCAN, which returns them in pages";
+
+// Client libraries (go-redis, redis-rs, redis-py) repeat a command on their own after errors such
+// as LOADING, TRYAGAIN, READONLY, CLUSTERDOWN, MASTERDOWN and NOREPLICAS. A write could then be
+// done twice. So the errors below have codes after which no library repeats a command.
+pub(crate) const UNKNOWN_OUTCOME: &str = "UNKNOWN outcome: no majority of the servers answered in time, and \
+    the write may still take effect";
+pub(crate) const NO_MAJORITY: &str =
+    "NOMAJORITY no majority of the servers answered in time: read again later";
+pub(crate) const UNKNOWN_IN_GROUPS: &str = "UNKNOWN outcome: no majority of the servers answered in time, and \
+    the write may still take effect. A group may be down or have no known address, or a slot is still on its way: see \
+    'kvraft status'";
+pub(crate) const NO_GROUP: &str = "NOMAJORITY no majority of the servers answered in time: read again later. A \
+    group may be down or have no known address, or a slot is still on its way: see 'kvraft status'";
+pub(crate) const OLD_VERSION: &str = "UNKNOWN outcome: no majority of the servers answered in time, or one has an \
+    earlier version, which doesn't know this command, or can't write to its data folder, or the store has just run \
+    full. 'kvraft status' shows the versions";
+pub(crate) const SUPERSEDED: &str = "ERR the session has already done a command with a higher number: give \
+    each new command a higher one";
+pub(crate) const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes, and this one may \
+    have been done. Read the data to find out";
+const NONE_CLEARED: &str =
+    "NOMAJORITY not all groups answered in time, so no key was deleted: see 'kvraft status'";
+const SOME_CLEARED: &str = "UNKNOWN outcome: a group stopped answering, and the keys of others may be deleted already. \
+    Repeat the command when 'kvraft status' shows all groups";
+const DISK_FULL: &str = "OOM command not allowed: the disks of the servers are nearly full, or too \
+    slow for so many writes. Make room on them, write less, or delete keys, at most 2 MiB in one command";
+const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data. Delete keys to \
+    make room, or start the servers with a higher limit";
+
+/// The answer to a command that exceeds [`Shared::max_command`], but not [`MAX_COMMAND`].
+pub(crate) const CROWDED: &str = "OOM command not allowed: the clients of this server have sent too \
+    much at a time. Repeat the command later, or at another server";
+
+/// Appends the commands of the store that do a client's command.
+pub(crate) type Build = fn(Arguments<'_>, &Shared, &mut Vec<Command>) -> Built;
+
+/// How to make the answer, or the text of an error if the arguments are invalid.
+pub(crate) type Built = Result<Answer, String>;
+
+/// How to make the answer to a client's command from the responses of the store.
+pub(crate) enum Answer {
+    /// The response is the answer.
+    Response,
+    /// The first of two responses is the answer.
+    First,
+    /// The answer is one of two lines. The second one says that the store has found or set a value.
+    Either([&'static str; 2]),
+    /// Several responses are the elements of an array.
+    Array(usize),
+    /// The answer is the sum of several responses.
+    Sum(usize),
+    /// The answer is `OK` if all of several values are stored.
+    AllStored(usize),
+    /// The answer is a page of keys, without those that don't match the pattern. The client has sent
+    /// this cursor.
+    Keys(u64, Option<Box<Pattern>>),
+    /// The answer is all keys that match the pattern. These have been found so far, and have this size.
+    AllKeys(Box<Pattern>, Vec<Bytes>, usize),
+    /// The answer is one of the keys that follow a random one. These have been found so far. `may_wrap` tells whether the first
+    /// keys come after the last ones, and is `None` until the random one is drawn.
+    RandomKey { found: Vec<Bytes>, may_wrap: Option<bool> },
+    /// The answer is `OK` when all groups have deleted their keys.
+    Cleared { has_begun: bool },
+    /// The answer is a number that may have a fraction.
+    Float,
+    /// The answer is the part of a value between two places, which count from the end if they are negative.
+    Range((i64, i64)),
+    /// The answer is 1 if a condition was met, so that the store did something.
+    IsDone,
+    /// The answer is the time that is left, added to `since`.
+    TimeLeft { since: Duration, is_in_seconds: bool },
+    /// The answer is `OK`. The connection keeps the versions of these keys.
+    Watch(Vec<Bytes>),
+    /// The answer is what a script of a lock library returns.
+    Script(Reply),
+    /// The leader has written the answer. It may ask for this text of a script first.
+    Call(Option<Bytes>),
+    /// The answer is the number of this server's subscribers, unless the leader has written an error.
+    Published(usize),
+    /// The answer is a page of keys that the leader has chosen. The client has sent this cursor.
+    KeysOfType(u64),
+    /// An answer that is the same in both protocols.
+    Written(Vec<u8>),
+    /// The answer is an empty page, which is the last page.
+    NoKeys,
+    /// The answer is an error, because the arguments are invalid.
+    Refused(String),
+    /// A command of a transaction that needs no store. The connection runs it before the store does the others.
+    Queued(Box<Copied>),
+    /// The answer of a command that needs no store, and the protocol from then on.
+    Known(Writer),
+}
+
+/// What the commands for an answer need from the store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Needs {
+    Nothing,
+    /// The store must do them at one moment, so with groups, their keys must be in one slot.
+    OneMoment,
+    /// The store must not get groups before the response. That changes the order of the keys, and groups run no calls.
+    SameOrder,
+}
+
+impl Answer {
+    /// Returns how many responses of the store the answer needs, and what else.
+    pub fn needs(&self) -> (usize, Needs) {
+        match self {
+            Self::Response
+            | Self::Either(_)
+            | Self::RandomKey { .. }
+            | Self::Cleared { .. }
+            | Self::Float
+            | Self::Range(_)
+            | Self::TimeLeft { .. } => (1, Needs::Nothing),
+            Self::First => (2, Needs::Nothing),
+            Self::Watch(keys) => (keys.len(), Needs::Nothing),
+            Self::Array(count) | Self::Sum(count) => (*count, Needs::Nothing),
+            Self::Keys(..)
+            | Self::AllKeys(..)
+            | Self::KeysOfType(_)
+            | Self::Call(_)
+            | Self::Published(_) => (1, Needs::SameOrder),
+            Self::IsDone => (1, Needs::OneMoment),
+            Self::AllStored(count) => (*count, Needs::OneMoment),
+            Self::Script(reply) => (reply.responses, Needs::OneMoment),
+            Self::NoKeys
+            | Self::Written(_)
+            | Self::Refused(_)
+            | Self::Queued(_)
+            | Self::Known(_) => (0, Needs::Nothing),
+        }
+    }
+
+    /// Completes the only command for the answer, just before it is sent.
+    pub fn begin(&mut self, command: &mut Command, node: &dyn NodeInfo, shared: &Shared) {
+        if let (Self::RandomKey { may_wrap: may_wrap @ None, .. }, Command::Scan { after, .. }) =
+            (self, command)
+        {
+            *after = node.random_key(&mut shared.rng());
+            *may_wrap = Some(after.is_some());
+        }
+    }
+
+    /// Returns the error for a command without a response, if the usual one would mislead.
+    pub fn unanswered(&self) -> Option<&'static str> {
+        let Self::Cleared { has_begun } = self else { return None };
+        Some(if *has_begun { SOME_CLEARED } else { NONE_CLEARED })
+    }
+
+    /// Returns what to ask the store next, if its response isn't enough for the answer.
+    pub fn next_page(&mut self, response: &Response) -> Option<Command> {
+        match (&mut *self, response) {
+            (Self::AllKeys(pattern, found, size), Response::Keys { keys, is_last }) => {
+                let (compared, last) = cut_page(keys, *is_last, Some(pattern), &mut 0);
+                for key in compared.iter().filter(|key| pattern.matches(key)) {
+                    *size += key.len() + OVERHEAD;
+                    found.push(key.clone());
+                }
+                if *size > MAX_COMMAND {
+                    *self = Self::Refused(TOO_MANY_KEYS.into());
+                    return None;
+                }
+                // The rest of a much longer page would be sent in vain.
+                Some(Command::Scan { after: Some(last?.clone()), limit: 2 * compared.len() as u32 })
+            }
+            (Self::RandomKey { found, may_wrap }, Response::Keys { keys, is_last }) => {
+                found.extend_from_slice(keys);
+                found.sort_unstable();
+                found.dedup();
+                let limit =
+                    RANDOM_PAGE.checked_sub(found.len() as u32).filter(|limit| *limit > 0)?;
+                if *is_last {
+                    may_wrap.replace(false)?.then_some(Command::Scan { after: None, limit })
+                } else {
+                    Some(Command::Scan { after: Some(keys.last()?.clone()), limit })
+                }
+            }
+            (Self::Cleared { has_begun: has_begun @ false }, Response::Integer(_)) => {
+                *has_begun = true;
+                Some(Command::Clear)
+            }
+            _ => None,
+        }
+    }
+
+    fn explain(&self, failure: Failure, responses: &[Response]) -> String {
+        let mut text = match self {
+            Self::Float if failure == Failure::NotAnInteger => NOT_A_FLOAT.into(),
+            Self::Float if failure == Failure::Overflow => INFINITE.into(),
+            _ => describe(failure),
+        };
+        if let Self::AllStored(count) = self {
+            let stored = responses.iter().filter(|it| **it == Response::Stored).count();
+            let _ = write!(text, ". {stored} of {count} values are set");
+        } else if matches!(self, Self::Sum(_)) && responses.contains(&Response::Integer(1)) {
+            text.push_str(". The keys of other groups are deleted");
+        } else if matches!((self, responses), (Self::First, [_, Response::Integer(1)])) {
+            // The store does the second command of `GETEX` even if the value doesn't fit into the response.
+            text.push_str(". The key has its new time limit");
+        }
+        text
+    }
+
+    /// Writes the response to a call.
+    pub fn write_reply(response: &Response, writer: &mut Writer) {
+        match response {
+            Response::Value(Some(reply)) => writer.output.extend_from_slice(reply),
+            other => write_response(other, writer),
+        }
+    }
+
+    /// Writes the answer. `steps` counts the steps for matching the keys of a transaction.
+    pub fn write(
+        &self,
+        responses: &[Response],
+        writer: &mut Writer,
+        shared: &Shared,
+        steps: &mut usize,
+    ) {
+        if let Some(failure) = responses.iter().find_map(failure_of) {
+            return writer.error(&self.explain(failure, responses));
+        }
+        match (self, responses) {
+            (Self::Known(known), _) => {
+                writer.output.extend_from_slice(&known.output);
+                writer.is_resp3 = known.is_resp3;
+            }
+            (Self::Refused(error), _) => writer.error(error),
+            (Self::Written(answer), _) => writer.output.extend_from_slice(answer),
+            (Self::Published(count), [Response::Value(Some(it))]) if it.starts_with(b":") => {
+                writer.count(*count);
+            }
+            (Self::KeysOfType(from), [Response::Value(Some(it))]) if it.starts_with(b"*") => {
+                write_chosen_keys(*from, it, writer, shared);
+            }
+            (Self::Call(_) | Self::Published(_) | Self::KeysOfType(_), [it]) => {
+                Self::write_reply(it, writer);
+            }
+            (Self::Response | Self::Float | Self::Cleared { .. }, [response])
+            | (Self::First, [response, _]) => {
+                write_response(response, writer);
+            }
+            (Self::Either([line, _]), [Response::Integer(0) | Response::Value(None)])
+            | (Self::Either([_, line]), [Response::Integer(1) | Response::Stored]) => {
+                writer.output.extend_from_slice(line.as_bytes());
+            }
+            (Self::Array(count), _) if responses.len() == *count => {
+                writer.array(*count);
+                for response in responses {
+                    if *response == Response::WRONG_TYPE {
+                        writer.null();
+                    } else {
+                        write_response(response, writer);
+                    }
+                }
+            }
+            (Self::Sum(count), _) if responses.len() == *count => {
+                let number = |response: &Response| match response {
+                    Response::Integer(number) => *number,
+                    _ => 0,
+                };
+                writer.integer(responses.iter().map(number).sum());
+            }
+            (Self::AllStored(count), _) if responses.len() == *count => writer.status("OK"),
+            (Self::Keys(_, Some(_)), _) if *steps > MAX_MATCHING => writer.error(TOO_MUCH_MATCHING),
+            (Self::Keys(from, pattern), [Response::Keys { keys, is_last }]) => {
+                write_page((*from, pattern.as_deref()), keys, *is_last, writer, shared, steps);
+            }
+            (Self::AllKeys(_, found, _), [Response::Keys { .. }]) => writer.bulks(found),
+            (Self::RandomKey { found, .. }, [Response::Keys { .. }]) => {
+                write_response(&Response::Value(shared.rng().pick(found).cloned()), writer);
+            }
+            (Self::Range(range), [Response::Value(value)]) => {
+                writer.bulk(part_of(value.as_deref().unwrap_or_default(), *range));
+            }
+            (Self::Range(_), [other]) => write_response(other, writer),
+            (Self::IsDone, [response @ (Response::All(_) | Response::Value(None))]) => {
+                writer.integer((Condition::of(response) != Condition::NotMet).into());
+            }
+            (Self::TimeLeft { since, is_in_seconds }, [Response::Integer(left)]) => {
+                writer.integer(time_left(*left, *since, *is_in_seconds));
+            }
+            (Self::Watch(_), _) => writer.status("OK"),
+            (Self::Script(reply), _) => reply.write(responses, writer),
+            (Self::NoKeys, _) => write_page((0, None), &[], true, writer, shared, steps),
+            _ => writer.error(UNEXPECTED),
+        }
+    }
+}
+
+/// The error if the store's response doesn't fit the command.
+const UNEXPECTED: &str =
+    "ERR the store sent an unexpected response. Do all servers run the same version?";
+
+fn write_response(response: &Response, writer: &mut Writer) {
+    match response {
+        Response::Stored => writer.status("OK"),
+        Response::Value(Some(value)) => writer.bulk(value),
+        Response::Value(None) => writer.null(),
+        Response::Integer(number) => writer.integer(*number),
+        Response::Failed(failure) => writer.error(&describe(*failure)),
+        _ if *response == Response::WRONG_TYPE => writer.error(WRONG_TYPE),
+        Response::Keys { .. } | Response::All(_) => writer.error(UNEXPECTED),
+    }
+}
+
+/// Returns the part of a value for `GETRANGE`. The byte at the second place is the last one.
+fn part_of(value: &[u8], (start, end): (i64, i64)) -> &[u8] {
+    if start < 0 && end < start {
+        return &[];
+    }
+    let place = |at: i64| match usize::try_from(at) {
+        Ok(at) => Some(at),
+        Err(_) => value.len().checked_sub(at.unsigned_abs() as usize),
+    };
+    let start = place(start).unwrap_or(0);
+    let end = place(end).unwrap_or(0).saturating_add(1).min(value.len());
+    value.get(start..end).unwrap_or_default()
+}
+
+/// Returns the keys of a page for which there is [time](MAX_MATCHING), and the last of them if others follow.
+fn cut_page<'a>(
+    keys: &'a [Bytes],
+    is_last: bool,
+    pattern: Option<&Pattern>,
+    steps: &mut usize,
+) -> (&'a [Bytes], Option<&'a Bytes>) {
+    let compared = keys.iter().take_while(|key| {
+        let has_time = pattern.is_none() || *steps <= MAX_MATCHING;
+        *steps += pattern.map_or(0, |pattern| pattern.cost(key));
+        has_time
+    });
+    let compared = &keys[..compared.count()];
+    let last = compared.last().filter(|_| !is_last || compared.len() < keys.len());
+    (compared, last)
+}
+
+/// Writes the cursor that follows `from`, and the keys that match.
+fn write_page(
+    (from, pattern): (u64, Option<&Pattern>),
+    keys: &[Bytes],
+    is_last: bool,
+    writer: &mut Writer,
+    shared: &Shared,
+    steps: &mut usize,
+) {
+    let (compared, last) = cut_page(keys, is_last, pattern, steps);
+    let cursor = shared.cursors.borrow_mut().advance(from, last);
+    let is_match = |key: &&Bytes| pattern.is_none_or(|pattern| pattern.matches(key));
+    let matching: Vec<&Bytes> = compared.iter().filter(is_match).collect();
+    writer.array(2);
+    writer.bulk(cursor.to_string().as_bytes());
+    writer.bulks(&matching);
+}
+
+/// Writes the cursor that follows `from`, and the keys in the leader's reply to `scan-type`.
+fn write_chosen_keys(from: u64, reply: &[u8], writer: &mut Writer, shared: &Shared) {
+    let mut parser = Parser::default();
+    parser.receive(reply);
+    let Ok(Parsed::Command(words)) = parser.peek(true, MAX_COMMAND) else {
+        return writer.error(UNEXPECTED);
+    };
+    let last = words.get(1).filter(|_| words[0] == *b"more").map(Bytes::from);
+    writer.array(2);
+    writer.bulk(shared.cursors.borrow_mut().advance(from, last.as_ref()).to_string().as_bytes());
+    writer.bulks(&words.from(2).collect::<Vec<_>>());
+}
+
+/// Returns a time for `TTL` and its relatives. Negative ones say that there is none.
+fn time_left(millis: i64, since: Duration, is_in_seconds: bool) -> i64 {
+    if millis < 0 {
+        return millis;
+    }
+    let time = i64::try_from(since.as_millis()).unwrap_or(0).saturating_add(millis);
+    // Redis rounds seconds, too.
+    if is_in_seconds { time.saturating_add(500) / 1000 } else { time }
+}
+
+pub(crate) fn failure_of(response: &Response) -> Option<Failure> {
+    match response {
+        Response::Failed(failure) => Some(*failure),
+        Response::All(responses) => responses.iter().find_map(failure_of),
+        _ => None,
+    }
+}
+
+pub(crate) fn describe(failure: Failure) -> String {
+    match failure {
+        Failure::NotAnInteger => NOT_AN_INTEGER.into(),
+        Failure::Overflow => OVERFLOW.into(),
+        Failure::TooLarge => format!(
+            "ERR too large: a value can have {MAX_VALUE} bytes, the answer to a write {MAX_SESSIONS}, and \
+             that to a read {MAX_COMMAND}"
+        ),
+        Failure::Full => STORE_FULL.into(),
+        Failure::NoRoom => DISK_FULL.into(),
+        Failure::Nested => UNEXPECTED.into(),
+    }
+}

@@ -1,0 +1,282 @@
+//! The commands that a client has sent together, from their arrival to their answers.
+//!
+//! The store gets them in *requests*, usually in one. A request is one command for the store, so a
+//! request with writes is one entry in the log. Sharing a request must make no difference to a
+//! command, except that it is faster:
+//!
+//! - Reads and writes share a request only while the values in the response are short. If the batch
+//!   itself doesn't show that, a first request asks for the lengths. This server's own replica
+//!   can't tell: it may lack what the client has just written, and has nothing of other groups.
+//! - Reads that don't fit into the response are sent again.
+//! - A full store refuses a request as a whole. Commands that need no room are sent again, and so
+//!   are those after a deletion.
+//! - The leader may answer only the first items of a request with calls. The others are sent again.
+
+mod exchange;
+mod item;
+mod packing;
+pub mod requirements;
+pub mod transaction;
+pub mod watched;
+
+use crate::answer::{Answer, Built, Needs};
+use crate::mailbox::Once;
+use crate::shared::Shared;
+use item::{Answers, Item};
+use kvraft::rsm::{NoAnswer, Stamp};
+use kvraft::store::{Command, MAX_COMMAND, Response};
+use labgob::Bytes;
+use packing::Lengths;
+use replicated::resp::{Arguments, Writer};
+use requirements::{Requirements, Sharing};
+use std::collections::BTreeSet;
+use std::mem;
+use transaction::{Dated, Transaction};
+use watched::Watched;
+
+/// How many bytes of answers that need no store can wait in a batch.
+const MAX_KNOWN: usize = 1 << 20;
+
+/// For how many items and commands a connection keeps memory between batches.
+const KEPT: usize = 32;
+
+/// Commands of a client that aren't answered yet.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub(crate) struct Batch {
+    items: Vec<Item>,
+    /// How many of them are answered.
+    answered: usize,
+    /// What the items ask the store. The next two have the same places.
+    commands: Vec<Command>,
+    responses: Vec<Response>,
+    /// Whether each command still needs its response.
+    is_open: Vec<bool>,
+    /// How much [room](requirements::Extra::size) the commands take.
+    size: usize,
+    /// The size of the arguments that the client has sent, of the gaps that the store may fill, and of `known`.
+    pub input: usize,
+    /// The size of the answers that need no store.
+    known: usize,
+    /// Whether an answer changes the connection, so that commands without the store must wait for it: that to `WATCH`, or to `HELLO`
+    /// in a transaction.
+    changes_connection: bool,
+    /// The session and the number of a command that the client has sent with `ONCE`. It is alone in its batch.
+    pub once: Once,
+    /// Whether the commands were made for a store with groups.
+    has_groups: bool,
+    /// Whether an item may keep others out of its request. Plain reads don't.
+    may_split: bool,
+    /// Whether an item has a call.
+    has_call: bool,
+    /// Whether the first request has begun. The batch takes no more then.
+    pub has_begun: bool,
+    sent: Option<Sent>,
+    /// See [`packing::Facts::lengths`].
+    lengths: Option<Lengths>,
+    /// See [`packing::Facts::is_full`].
+    is_full: bool,
+}
+
+/// What the store is doing.
+enum Sent {
+    /// It returns the lengths of these values.
+    Lengths(BTreeSet<Bytes>),
+    /// It does the open commands of the unanswered items before `end`. There are `count` of them.
+    Items { end: usize, count: usize, needs_update: bool },
+}
+
+impl Batch {
+    /// Returns whether there is nothing to answer.
+    pub fn is_empty(&self) -> bool {
+        self.items.is_empty()
+    }
+
+    /// Returns whether the store is doing a request.
+    pub fn is_waiting(&self) -> bool {
+        self.sent.is_some()
+    }
+
+    /// Returns whether commands of this size can be added.
+    pub fn takes(&self, size: usize) -> bool {
+        self.is_empty() || self.once.is_none() && self.size + size <= MAX_COMMAND
+    }
+
+    /// Returns whether a command that needs no store can run before the batch, and [wait](Self::add_known) in it.
+    pub fn takes_known(&self) -> bool {
+        self.once.is_none() && !self.changes_connection && self.known < MAX_KNOWN
+    }
+
+    /// Adds a command, for which `build` appends the commands of the store. If its arguments are
+    /// invalid, its answer is an error.
+    #[inline]
+    pub fn add(
+        &mut self,
+        arguments: Arguments<'_>,
+        Requirements { is_write, sharing, extra }: Requirements,
+        shared: &Shared,
+        build: impl FnOnce(&mut Vec<Command>) -> Built,
+    ) {
+        let start = self.commands.len();
+        self.input += arguments.size();
+        self.size += extra.size(arguments);
+        let mut built = build(&mut self.commands);
+        if let Ok(answer) = &built
+            && (answer.needs().1 == Needs::OneMoment || self.once.is_some())
+            && let Err(error) = shared.check_together(&[], &self.commands[start..])
+        {
+            built = Err(error.into());
+        }
+        let answer = match built {
+            Ok(answer) => {
+                self.input += extra.filled;
+                answer
+            }
+            Err(error) => {
+                self.commands.truncate(start);
+                Answer::Refused(error)
+            }
+        };
+        self.changes_connection |= matches!(answer, Answer::Watch(_));
+        // A command for all keys visits the groups in several steps, so it goes alone. Otherwise one group might refuse
+        // the commands before it while another does those after it.
+        let is_walk =
+            shared.has_groups() && self.commands[start..].iter().any(Command::is_for_all_keys);
+        let sharing = if is_walk { Sharing::Alone } else { sharing };
+        let item = self.push(Answers::One(answer), is_write, sharing, shared);
+        if extra.has_time_of_day {
+            let (commands, since) = (0..item.places.len(), shared.time_of_day());
+            item.dated.push(Dated { commands, answer: 0, since });
+        }
+    }
+
+    /// Adds a transaction. The store does it only if the watched keys still have these versions.
+    pub fn add_transaction(
+        &mut self,
+        Transaction { mut commands, answers, size, input, is_write, has_local, dated }: Transaction,
+        versions: Vec<(Bytes, i64)>,
+        shared: &Shared,
+    ) {
+        (self.size, self.input) = (self.size + size, self.input + input);
+        self.changes_connection |= has_local;
+        let has_call = commands.iter().any(Command::has_call);
+        if versions.is_empty() && !has_call {
+            let is_alone = commands.iter().any(Command::is_for_all_keys);
+            let sharing = if is_alone { Sharing::Alone } else { Sharing::Any };
+            self.commands.append(&mut commands);
+            self.push(Answers::Transaction(answers), is_write, sharing, shared);
+        } else {
+            let (expected, stamp) = (Vec::new(), Stamp::default());
+            self.commands.push(Command::When { expected, versions, then: commands, stamp });
+            // In the log, a `When` in an `All` couldn't contain another one.
+            let sharing = if has_call { Sharing::Any } else { Sharing::Alone };
+            self.push(Answers::Conditional(answers), is_write, sharing, shared);
+        }
+        let item = self.items.last_mut().expect("it is there");
+        item.dated = dated;
+        item.catch_up(&mut self.commands, shared);
+    }
+
+    /// Adds the answer to a command that needs no store.
+    pub fn add_known(&mut self, answer: Writer, shared: &Shared) {
+        self.known += answer.output.len();
+        self.input += answer.output.len();
+        if let Some(Answers::One(Answer::Known(last))) =
+            self.items.last_mut().map(|it| &mut it.answers)
+        {
+            last.output.extend(answer.output);
+        } else {
+            self.push(Answers::One(Answer::Known(answer)), false, Sharing::Any, shared);
+        }
+    }
+
+    /// Adds an item for the latest commands.
+    fn push(
+        &mut self,
+        answers: Answers,
+        is_write: bool,
+        sharing: Sharing,
+        shared: &Shared,
+    ) -> &mut Item {
+        let places = self.items.last().map_or(0, |last| last.places.end)..self.commands.len();
+        let has_call = self.commands.get(places.start).is_some_and(Command::has_call);
+        self.has_call |= has_call;
+        self.may_split |= is_write || has_call || sharing == Sharing::Alone;
+        self.has_groups = shared.has_groups();
+        self.items.push(Item {
+            answers,
+            places,
+            is_write,
+            has_call,
+            sharing,
+            error: None,
+            dated: Vec::new(),
+        });
+        self.items.last_mut().expect("it is there")
+    }
+
+    /// Writes the answers up to the first item that still needs the store. Returns how many commands they are for.
+    pub fn answer(&mut self, writer: &mut Writer, watched: &mut Watched, shared: &Shared) -> usize {
+        if !self.has_begun {
+            self.responses.resize(self.commands.len(), Response::Stored);
+            self.is_open.resize(self.commands.len(), true);
+        }
+        if self.has_groups != shared.has_groups() {
+            self.on_first_join(shared);
+        }
+        let (first, mut commands) = (self.answered, 0);
+        while let Some(item) = self.items.get(self.answered).filter(|item| !self.is_pending(item)) {
+            item.write(&self.responses[item.places.clone()], writer, watched, shared);
+            commands += item.waiting_commands();
+            self.answered += 1;
+        }
+        if self.answered == self.items.len() {
+            self.clear();
+        } else {
+            // Long values would stay in memory until the last request.
+            self.responses[self.items[first].places.start..self.items[self.answered].places.start]
+                .fill(Response::Stored);
+        }
+        commands
+    }
+
+    /// Ends the items that groups can't do as they were made.
+    fn on_first_join(&mut self, shared: &Shared) {
+        self.has_groups = true;
+        for number in self.answered..self.items.len() {
+            let is_pending = self.is_pending(&self.items[number]);
+            let item = &mut self.items[number];
+            let commands = &self.commands[item.places.clone()];
+            if item.needs(Needs::SameOrder) {
+                item.give_up(NoAnswer::NoMajority, false, shared);
+            } else if is_pending && item.needs(Needs::OneMoment) {
+                item.error = shared.check_together(&[], commands).err();
+            }
+        }
+    }
+
+    /// Lets all commands that still need the store fail with an error.
+    pub fn refuse(&mut self, error: &'static str) {
+        self.sent = None;
+        for number in self.answered..self.items.len() {
+            if self.is_pending(&self.items[number]) {
+                self.items[number].error = Some(error);
+            }
+        }
+    }
+
+    fn clear(&mut self) {
+        fn emptied<T>(list: &mut Vec<T>) -> Vec<T> {
+            list.clear();
+            list.shrink_to(KEPT);
+            mem::take(list)
+        }
+        *self = Self {
+            items: emptied(&mut self.items),
+            commands: emptied(&mut self.commands),
+            responses: emptied(&mut self.responses),
+            is_open: emptied(&mut self.is_open),
+            ..Self::default()
+        };
+    }
+}

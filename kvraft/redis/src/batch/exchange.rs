@@ -1,0 +1,311 @@
+//! Sends the requests of a batch to the store, and takes their responses.
+
+use super::item::{Answers, Item, for_each_call};
+use super::packing::{self, Facts, Lengths, Request};
+use super::{Batch, Sent};
+use crate::answer::failure_of;
+use crate::meaning::is_unanswered;
+use crate::shared::Shared;
+use kvraft::rsm::NoAnswer;
+use kvraft::store::group::UNANSWERED;
+use kvraft::store::{Access, Command, Failure, Response};
+use labgob::Bytes;
+use replicated::host::NodeInfo;
+use std::collections::BTreeSet;
+use std::{mem, slice};
+
+impl Batch {
+    pub(super) fn is_pending(&self, item: &Item) -> bool {
+        item.error.is_none() && self.is_open[item.places.clone()].contains(&true)
+    }
+
+    /// Iterates over the items from this one on that still need the store, with their numbers.
+    fn pending(&self, first: usize) -> impl Iterator<Item = (usize, &Item)> {
+        (first..).zip(&self.items[first..]).filter(|(_, item)| self.is_pending(item))
+    }
+
+    /// Begins the next request, and returns what to ask the store. The first unanswered item must need it.
+    pub fn begin_request(
+        &mut self,
+        node: &dyn NodeInfo,
+        shared: &Shared,
+        is_resp3: bool,
+    ) -> Command {
+        let (first, level) = (self.answered, node.level());
+        let (mut end, is_first) = (self.items.len(), !mem::replace(&mut self.has_begun, true));
+        if self.may_split && first + 1 < end {
+            let keys = if is_first { self.returned_keys() } else { Vec::new() };
+            let lengths = (!keys.is_empty()).then(Lengths::new);
+            let facts = Facts {
+                lengths: lengths.as_ref().or(self.lengths.as_ref()),
+                level,
+                is_full: self.is_full,
+            };
+            end = self.end_of_request(first, facts);
+            if !keys.is_empty() && self.needs_lengths(facts) {
+                let keys: BTreeSet<Bytes> = keys.into_iter().cloned().collect();
+                let lengths = keys.iter().map(|key| Command::Length { key: key.clone() }).collect();
+                self.sent = Some(Sent::Lengths(keys));
+                return Command::All(lengths);
+            }
+            self.lengths = lengths.or(self.lengths.take());
+        }
+        if !is_first {
+            for item in &mut self.items[first..end] {
+                item.catch_up(&mut self.commands, shared);
+            }
+        }
+        if self.once.is_some() {
+            // A request for the text would use up the number.
+            self.items[first].add_scripts(&mut self.commands);
+        }
+        let (mut command, count) = self.command(end, node, shared);
+        if self.has_call && is_resp3 {
+            for_each_call(slice::from_mut(&mut command), &mut |call| call.is_resp3 = true);
+        }
+        if let Some(lengths) = &mut self.lengths {
+            packing::grow(lengths, &command);
+        }
+        self.sent = Some(Sent::Items { end, count, needs_update: command.level() > level });
+        command
+    }
+
+    /// Returns whether it pays to ask for the lengths, which is a request too. It does for `GET a`, `SET b`, `GET c`, which take three
+    /// requests without them, and doesn't for `GET a`, `SET b`.
+    fn needs_lengths(&self, facts: Facts<'_>) -> bool {
+        let after_two =
+            |facts| self.end_of_request(self.end_of_request(self.answered, facts), facts);
+        after_two(facts) < after_two(Facts { lengths: None, ..facts })
+    }
+
+    /// Returns the keys whose lengths decide which items can share a request.
+    fn returned_keys(&self) -> Vec<&Bytes> {
+        let mut keys = Vec::new();
+        if self.pending(self.answered).any(|(_, item)| item.is_write) {
+            for (_, item) in self.pending(self.answered) {
+                for command in &self.commands[item.places.clone()] {
+                    command.visit_values(&mut |key, access| {
+                        keys.extend(matches!(access, Access::Returns).then_some(key));
+                    });
+                }
+            }
+        }
+        keys
+    }
+
+    /// Returns the first item that doesn't belong to the request that begins with this one.
+    fn end_of_request(&self, first: usize, facts: Facts<'_>) -> usize {
+        let mut request = Request::default();
+        let mut rest = self.pending(first);
+        let next =
+            rest.find(|(_, item)| !request.add(item, &self.commands[item.places.clone()], facts));
+        next.map_or(self.items.len(), |(number, _)| number)
+    }
+
+    /// Returns one command for the open commands of the items before `end`, and their number.
+    fn command(&mut self, end: usize, node: &dyn NodeInfo, shared: &Shared) -> (Command, usize) {
+        if let Item { answers: Answers::One(answer), places, .. } = &mut self.items[self.answered]
+            && let [command] = &mut self.commands[places.clone()]
+        {
+            answer.begin(command, node, shared);
+            if end == self.answered + 1 {
+                return (command.clone(), 1);
+            }
+        }
+        let mut commands = Vec::with_capacity(end - self.answered);
+        for item in self.items[self.answered..end].iter().filter(|item| item.error.is_none()) {
+            for at in item.places.clone().filter(|at| self.is_open[*at]) {
+                commands.push(self.commands[at].clone());
+            }
+        }
+        let count = commands.len();
+        (if count == 1 { commands.remove(0) } else { Command::All(commands) }, count)
+    }
+
+    /// Takes the result of the request under way.
+    pub fn finish_request(&mut self, mut result: Result<Response, NoAnswer>, shared: &Shared) {
+        let (mut end, mut count, needs_update) =
+            match self.sent.take().expect("no command is under way") {
+                Sent::Lengths(keys) => return self.take_lengths(keys, result, shared),
+                Sent::Items { end, count, needs_update } => (end, count, needs_update),
+            };
+        if self.has_call
+            && let Ok(response) = &mut result
+        {
+            (end, count) = self.shorten(end, count, response);
+            if count == 0 {
+                return;
+            }
+        }
+        let places = self.items[self.answered].places.start..self.items[end - 1].places.end;
+        let is_whole = count == places.len();
+        let is_plain = |it: &Response| !matches!(it, Response::Failed(_) | Response::All(_));
+        let mut again = Vec::new();
+        match result {
+            Ok(response) if is_whole && count == 1 && is_plain(&response) => {
+                self.responses[places.start] = response;
+            }
+            Ok(Response::All(mut all))
+                if is_whole && count > 1 && all.len() == count && all.iter().all(is_plain) =>
+            {
+                self.responses[places.clone()].swap_with_slice(&mut all);
+            }
+            result => {
+                let why = result.as_ref().err().copied().unwrap_or(NoAnswer::NoMajority);
+                let responses = match result.unwrap_or(UNANSWERED) {
+                    Response::All(all) if count > 1 && all.len() == count => all,
+                    // It is a single command, or has failed as a whole.
+                    response => vec![response; count],
+                };
+                self.take_responses(end, responses, |item| item.give_up(why, needs_update, shared));
+                again = self.choose_repeats(end);
+            }
+        }
+        self.is_open[places].fill(false);
+        for at in again {
+            self.is_open[at] = true;
+        }
+        if let Item { answers: Answers::One(answer), places, error: None, .. } =
+            &mut self.items[self.answered]
+            && let [response] = &self.responses[places.clone()]
+            && let Some(next) = answer.next_page(response)
+        {
+            (self.commands[places.start], self.is_open[places.start]) = (next, true);
+        }
+    }
+
+    /// Returns the end of the items that the leader has run, and the number of their commands. Changes the response as if only
+    /// these had been sent.
+    fn shorten(&mut self, end: usize, sent: usize, response: &mut Response) -> (usize, usize) {
+        let responses = match &*response {
+            one if sent == 1 => slice::from_ref(one),
+            Response::All(all) if !all.is_empty() => all,
+            _ => return (end, sent),
+        };
+        let (mut next, mut count) = (self.answered, 0);
+        while next < end && count < responses.len() {
+            let item = &self.items[next];
+            if self.is_pending(item) {
+                if item.has_call
+                    && responses[count] == Response::NEEDS_SCRIPT
+                    && item.add_scripts(&mut self.commands)
+                {
+                    break;
+                }
+                count += self.open(item).count();
+            }
+            next += 1;
+        }
+        match response {
+            Response::All(all) if sent > 1 && count == 1 => *response = all.swap_remove(0),
+            Response::All(all) if sent > 1 => all.truncate(count),
+            _ => {}
+        }
+        (next, count)
+    }
+
+    /// A command whose value can't be measured fails at once, and so do all if a cluster on its own doesn't answer. Otherwise
+    /// they would wait as long again.
+    fn take_lengths(
+        &mut self,
+        keys: BTreeSet<Bytes>,
+        result: Result<Response, NoAnswer>,
+        shared: &Shared,
+    ) {
+        let is_all_down = result.is_err() && !shared.has_groups();
+        let responses =
+            if let Ok(Response::All(responses)) = result { responses } else { Vec::new() };
+        let length = |(key, response)| match response {
+            Response::Integer(length) => Some((key, usize::try_from(length).ok()?)),
+            other => (other == Response::WRONG_TYPE).then_some((key, 0)),
+        };
+        let lengths: Lengths = keys.into_iter().zip(responses).filter_map(length).collect();
+        for item in &mut self.items[self.answered..] {
+            let mut is_known = !is_all_down || item.places.is_empty();
+            for at in item.places.clone().filter(|at| self.is_open[*at]) {
+                self.commands[at].visit_values(&mut |key, access| {
+                    is_known &= !matches!(access, Access::Returns) || lengths.contains_key(key);
+                });
+            }
+            if !is_known && item.error.is_none() {
+                item.give_up(NoAnswer::NoMajority, false, shared);
+            }
+        }
+        self.lengths = Some(lengths);
+    }
+
+    /// Takes a response for each open command of the items before `end`.
+    fn take_responses(
+        &mut self,
+        end: usize,
+        responses: Vec<Response>,
+        give_up: impl Fn(&mut Item),
+    ) {
+        let mut responses = responses.into_iter();
+        for item in self.items[self.answered..end].iter_mut().filter(|item| item.error.is_none()) {
+            let open = item.places.clone().filter(|at| self.is_open[*at]);
+            for (at, response) in open.zip(&mut responses) {
+                if is_unanswered(&response) {
+                    give_up(item);
+                }
+                self.responses[at] = response;
+            }
+        }
+    }
+
+    /// Returns the places of the commands that have failed only because of others in their request.
+    fn choose_repeats(&mut self, end: usize) -> Vec<usize> {
+        let request = self.pending(self.answered).take_while(|(number, _)| *number < end);
+        let request: Vec<&Item> = request.map(|(_, item)| item).collect();
+        if request.len() < 2 {
+            return Vec::new();
+        }
+        // A store with a fixed limit also fails single commands for lack of room, but only those that need some.
+        if request.iter().flat_map(|item| self.refused(item)).all(|at| self.commands[at].stores()) {
+            return self.crowded_out(&request[1..], end);
+        }
+        let again = self.refused_for_others(&request);
+        self.is_full = true;
+        again
+    }
+
+    fn open(&self, item: &Item) -> impl Iterator<Item = usize> {
+        item.places.clone().filter(|at| self.is_open[*at])
+    }
+
+    /// Iterates over the places of an item's commands that the store has refused for lack of room.
+    fn refused(&self, item: &Item) -> impl Iterator<Item = usize> {
+        self.open(item).filter(|at| {
+            matches!(failure_of(&self.responses[*at]), Some(Failure::Full | Failure::NoRoom))
+        })
+    }
+
+    /// Returns the places of the reads from the first one on that didn't fit into the response. A read can't be sent again if a
+    /// write follows it.
+    fn crowded_out(&self, items: &[&Item], end: usize) -> Vec<usize> {
+        let write = self.items[self.answered..end].iter().rfind(|item| item.is_write);
+        let reads =
+            items.iter().filter(|it| write.is_none_or(|write| it.places.start >= write.places.end));
+        let fits = |at: usize| failure_of(&self.responses[at]) != Some(Failure::TooLarge);
+        reads
+            .skip_while(|item| self.open(item).all(fits))
+            .flat_map(|item| self.open(item))
+            .collect()
+    }
+
+    /// Returns the places of the refused commands that need no room, or come after a deletion.
+    fn refused_for_others(&self, request: &[&Item]) -> Vec<usize> {
+        let (mut again, mut has_freed, mut is_any_final) = (Vec::new(), false, false);
+        for item in request.iter().filter(|item| self.refused(item).next().is_some()) {
+            let stores = self.commands[item.places.clone()].iter().any(Command::stores);
+            if stores && !has_freed {
+                is_any_final = true;
+            } else {
+                again.extend(self.refused(item));
+                has_freed |= item.is_write;
+            }
+        }
+        // After the first refusal, requests are shorter. If this one was so already, the same would happen again.
+        if self.is_full && !is_any_final { Vec::new() } else { again }
+    }
+}

@@ -1,0 +1,39 @@
+//! What a batch must know of a command, beside what the command asks the store.
+
+use replicated::resp::Arguments;
+
+#[derive(Clone, Copy)]
+pub struct Requirements {
+    pub is_write: bool,
+    pub sharing: Sharing,
+    pub extra: Extra,
+}
+
+/// With which other commands a command can share a request to the store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Sharing {
+    Any,
+    /// It would change a value even if the response had no room for it. So the others must not
+    /// return values.
+    WithoutOtherValues,
+    /// It may take long, or need several pages.
+    Alone,
+}
+
+/// What a command needs beside its arguments. The sizes are upper limits.
+#[derive(Clone, Copy, Default)]
+pub struct Extra {
+    /// What the commands for the store repeat.
+    pub repeated: usize,
+    /// The gap that the store may fill. This also counts as input of the client.
+    pub filled: usize,
+    /// Whether it turns a time of day into a remaining time, or back. That changes while it waits.
+    pub has_time_of_day: bool,
+}
+
+impl Extra {
+    /// Returns how much room the command takes in a batch.
+    pub fn size(self, arguments: Arguments<'_>) -> usize {
+        arguments.size() + self.repeated + self.filled
+    }
+}

@@ -1,0 +1,82 @@
+//! Pub/sub. A message is an effect in the log, and each server delivers it to its own subscribers.
+
+use crate::answer::{Answer, Built};
+use crate::connection::Connection;
+use crate::draft::db::Db;
+use crate::draft::reply::{Done, Limit, Out, ensure};
+use crate::draft::words::integer;
+use crate::engine::Engine;
+use crate::entry::{Entry, InMulti, Route, local, subcommand, write};
+use crate::hub::subscribers::{CHANNELS, MAX_CHANNEL, SHARD_CHANNELS};
+use kvraft::store::calls::{Effect, Message};
+use labgob::Bytes;
+use replicated::host::NodeInfo;
+use replicated::resp::Arguments;
+
+pub const COMMANDS: &[Entry] = &[
+    write("publish", 3, "channel message", |db, words, out| publish(db, words, out, CHANNELS))
+        .no_keys()
+        .prepare(|arguments, _, _, engine| count_receivers(arguments, engine, CHANNELS)),
+    write("spublish", 3, "channel message", |db, words, out| {
+        publish(db, words, out, SHARD_CHANNELS)
+    })
+    .prepare(|arguments, _, _, engine| count_receivers(arguments, engine, SHARD_CHANNELS)),
+    // With this, servers ask each other about their subscribers, in spaces that no client has.
+    write("publish-in", 4, "channel message space", |db, words, out| {
+        publish(db, words, out, integer(&words[3])? as u8)
+    })
+    .route(Route::Internal),
+    subscription("subscribe", -2, "name ..."),
+    subscription("ssubscribe", -2, "name ..."),
+    subscription("psubscribe", -2, "name ..."),
+    subscription("unsubscribe", -1, "[name ...]"),
+    subscription("sunsubscribe", -1, "[name ...]"),
+    subscription("punsubscribe", -1, "[name ...]"),
+    local(
+        "pubsub",
+        -2,
+        "CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS | SHARDNUMSUB",
+        survey,
+    )
+    .with(&[
+        subcommand("channels", -2),
+        subcommand("numsub", -2),
+        subcommand("numpat", 2),
+        subcommand("shardchannels", -2),
+        subcommand("shardnumsub", -2),
+    ])
+    .route(Route::Hub)
+    .in_multi(InMulti::Aborts),
+];
+
+const fn subscription(name: &'static str, arity: i64, summary: &'static str) -> Entry {
+    local(name, arity, summary, change_subscriptions).route(Route::Hub).in_multi(InMulti::Aborts)
+}
+
+fn publish(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, space: u8) -> Done {
+    ensure(words[1].len() <= MAX_CHANNEL, Limit("has a channel of more than 1024 bytes"))?;
+    let message = Message { space, channel: words[1].clone(), payload: words[2].clone() };
+    out.count(db.host.subscribers.count(space, &message.channel))?;
+    ensure(db.has_time(), Limit::TIME)?;
+    db.add(Effect::Message(message))
+}
+
+/// As in Redis Cluster, a client learns how many subscribers its own server has.
+#[expect(clippy::unnecessary_wraps, reason = "the table gives the function its type")]
+fn count_receivers(arguments: Arguments<'_>, engine: &Engine, space: u8) -> Built {
+    let count = engine.timed(|| engine.hub.borrow().subscribers.count(space, &arguments[1]));
+    Ok(Answer::Published(count))
+}
+
+fn change_subscriptions(client: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
+    let address = client.await_mail(arguments);
+    client.engine().hub.borrow_mut().change_subscriptions(address, arguments.copy());
+}
+
+fn survey(client: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
+    let address = client.await_mail(arguments);
+    let id = client.shared.rng().next_u64();
+    let question = arguments.from(1).map(Bytes::from).collect();
+    let engine = client.engine();
+    engine.timed(|| engine.hub.borrow_mut().survey(address, id, question));
+}

@@ -1,0 +1,345 @@
+//! The commands for scripts. The leader runs Lua, but the scripts of lock libraries have a plain
+//! form: see `scripts/locks.rs`.
+
+use crate::answer::{Answer, Built};
+use crate::batch::requirements::Extra;
+use crate::draft::db::Db;
+use crate::draft::reply::{Done, Error, Limit, Out, ensure};
+use crate::draft::words::is;
+use crate::engine::Engine;
+use crate::entry::{Entry, Mismatch, Route, ScriptKind, plain_read, plain_write, read, subcommand};
+use crate::errors::{MISSING_KEYS, NO_SCRIPT, NOT_AN_INTEGER, SYNTAX_ERROR};
+use crate::lua::{Commands, Interpreter, Stop};
+use crate::scripts::cache::{MAX_LOCK_SCRIPT, Name, ScriptCache, name_of_words};
+use crate::scripts::locks::MAX_GROWTH;
+use crate::scripts::locks::table::LockScript;
+use crate::shared::Shared;
+use crate::table;
+use kvraft::store::Command;
+use kvraft::store::calls::Call;
+use labgob::Bytes;
+use replicated::resp::{Arguments, Writer, parse_integer};
+use std::mem;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+
+pub const COMMANDS: &[Entry] = &[
+    plain_write(
+        "evalsha",
+        -3,
+        "Runs a script: EVALSHA hash count key [key ...] argument [argument ...]",
+        lock_by_name,
+    )
+    .no_keys()
+    .not_in_scripts()
+    .extra(repeated_token)
+    .on_draft(|db, words, out| eval(db, words, out, Source::Name, Access::ReadWrite))
+    .prepare(attach_text)
+    .route(Route::ByScript(kind_of_name)),
+    plain_write("eval", -3, "Like EVALSHA, with the text of the script", lock_by_text)
+        .no_keys()
+        .not_in_scripts()
+        .extra(repeated_token)
+        .on_draft(|db, words, out| eval(db, words, out, Source::Text, Access::ReadWrite))
+        .prepare(compile_text)
+        .route(Route::ByScript(|arguments, cache| kind_of_text(&arguments[1], cache))),
+    read("evalsha_ro", -3, "hash count [key ...] [argument ...]", |db, words, out| {
+        eval(db, words, out, Source::Name, Access::ReadOnly)
+    })
+    .no_keys()
+    .any_key()
+    .not_in_scripts()
+    .prepare(attach_text),
+    read("eval_ro", -3, "script count [key ...] [argument ...]", |db, words, out| {
+        eval(db, words, out, Source::Text, Access::ReadOnly)
+    })
+    .no_keys()
+    .any_key()
+    .not_in_scripts()
+    .prepare(compile_text),
+    // What it does with Lua also reaches the leader, for clients that go on at another server.
+    plain_read(
+        "script",
+        -2,
+        "Tells the server which scripts the client will run: SCRIPT LOAD text | EXISTS hash ... | \
+         FLUSH",
+        script_without_lua,
+    )
+    .with(&[
+        subcommand("load", 3),
+        subcommand("exists", -3),
+        subcommand("flush", -2),
+        subcommand("kill", 2),
+    ])
+    .no_keys()
+    .not_in_scripts()
+    .on_draft(script_at_leader)
+    .prepare(script_at_own_server)
+    .route(Route::ByScript(kind_of_subcommand)),
+];
+
+/// What the second word of a command is.
+#[derive(Clone, Copy)]
+enum Source {
+    Text,
+    Name,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Access {
+    ReadOnly,
+    ReadWrite,
+}
+
+/// Parses the number of keys of a script, which `rest` more words follow.
+fn key_count(word: &[u8], rest: usize) -> Result<usize, &'static str> {
+    let count = parse_integer(word).ok_or(NOT_AN_INTEGER)?;
+    let count = usize::try_from(count).map_err(|_| "ERR Number of keys can't be negative")?;
+    if count > rest { Err(MISSING_KEYS) } else { Ok(count) }
+}
+
+// ---- which path a script takes ----
+
+fn kind_of_text(text: &[u8], cache: &ScriptCache) -> ScriptKind {
+    if text.len() <= MAX_LOCK_SCRIPT && cache.recognise(Name::of(text), text).is_some() {
+        ScriptKind::WithoutLua
+    } else {
+        ScriptKind::Lua
+    }
+}
+
+fn kind_of_name(arguments: Arguments<'_>, cache: &ScriptCache) -> ScriptKind {
+    match Name::parse(&arguments[1]) {
+        Some(name) if cache.lock_named(name).is_some() => ScriptKind::WithoutLua,
+        Some(name) if cache.text(name).is_some() => ScriptKind::Lua,
+        Some(_) => ScriptKind::Unknown,
+        None => ScriptKind::WithoutLua,
+    }
+}
+
+fn kind_of_subcommand(arguments: Arguments<'_>, cache: &ScriptCache) -> ScriptKind {
+    if is(&arguments[1], "load") {
+        kind_of_text(&arguments[2], cache)
+    } else if is(&arguments[1], "flush") && cache.has_lua() {
+        ScriptKind::Lua
+    } else {
+        ScriptKind::WithoutLua
+    }
+}
+
+// ---- the plain forms ----
+
+fn lock_by_text(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
+    let count = key_count(&arguments[2], arguments.len() - 3)?;
+    let (_, script) = learn_lock(&arguments[1], shared)?;
+    script.run(arguments, count, shared, to).map(Answer::Script)
+}
+
+fn lock_by_name(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
+    let name = Name::parse(&arguments[1]).ok_or(NO_SCRIPT)?;
+    let count = key_count(&arguments[2], arguments.len() - 3)?;
+    let script = shared.scripts.borrow().lock_named(name).ok_or(NO_SCRIPT)?;
+    script.run(arguments, count, shared, to).map(Answer::Script)
+}
+
+fn repeated_token(arguments: Arguments<'_>) -> Extra {
+    Extra { repeated: arguments.size() * MAX_GROWTH, ..Extra::default() }
+}
+
+/// Keeps the script of a lock library. Fails for any other script.
+fn learn_lock(text: &[u8], shared: &Shared) -> Result<(Name, &'static LockScript), String> {
+    let unknown = |script: &str| {
+        format!(
+            "ERR unknown script {script}: a store with groups, or without the feature 'types', has \
+             no Lua, and runs only the scripts of some lock libraries. docs/use/CLIENTS.md lists \
+             them, and shows a lock and a rate limit without scripts"
+        )
+    };
+    if text.len() > MAX_LOCK_SCRIPT {
+        return Err(unknown(&format!("with {} bytes", text.len())));
+    }
+    let name = Name::of(text);
+    let mut cache = shared.scripts.borrow_mut();
+    let Some(script) = cache.recognise(name, text) else {
+        return Err(unknown(&String::from_utf8_lossy(name_of_words(text).as_bytes())));
+    };
+    cache.insert(name, text);
+    Ok((name, script))
+}
+
+/// `SCRIPT`, where it needs neither Lua nor the store.
+fn script_without_lua(arguments: Arguments<'_>, shared: &Shared, _: &mut Vec<Command>) -> Built {
+    let mut writer = Writer::default();
+    match arguments[1].to_ascii_lowercase().as_slice() {
+        b"load" => writer.bulk(learn_lock(&arguments[2], shared)?.0.as_bytes()),
+        b"exists" => {
+            let cache = shared.scripts.borrow();
+            let can_run = |name: Name| {
+                cache.lock_named(name).is_some()
+                    || (cache.text(name).is_some() && !shared.has_groups())
+            };
+            writer.array(arguments.len() - 2);
+            for name in arguments.from(2) {
+                writer.integer(Name::parse(name).is_some_and(can_run).into());
+            }
+        }
+        b"flush" => {
+            shared.scripts.take();
+            writer.status("OK");
+        }
+        // `KILL`: no command is read while a script runs.
+        _ => return Err("NOTBUSY No scripts in execution right now.".into()),
+    }
+    Ok(Answer::Written(writer.output))
+}
+
+// ---- before a call leaves the client's server ----
+
+/// Compiles and keeps a script.
+fn learn(text: &[u8], shared: &Shared, interpreter: &mut Interpreter) -> Result<Name, String> {
+    let name = Name::of(text);
+    interpreter.compile(name, text)?;
+    shared.scripts.borrow_mut().insert(name, text);
+    Ok(name)
+}
+
+fn forget_all(shared: &Shared, interpreter: &mut Interpreter) {
+    shared.scripts.take();
+    interpreter.reset();
+}
+
+fn compile_text(arguments: Arguments<'_>, _: &mut Call, shared: &Shared, engine: &Engine) -> Built {
+    key_count(&arguments[2], arguments.len() - 3)?;
+    engine.timed(|| learn(&arguments[1], shared, &mut engine.interpreter.borrow_mut()))?;
+    Ok(Answer::Call(None))
+}
+
+/// Keeps the text of a script at hand, in case the leader lacks it.
+fn attach_text(arguments: Arguments<'_>, call: &mut Call, shared: &Shared, _: &Engine) -> Built {
+    let name = Name::parse(&arguments[1]).ok_or(NO_SCRIPT)?;
+    key_count(&arguments[2], arguments.len() - 3)?;
+    let text = shared.scripts.borrow().text(name).cloned();
+    call.has_script = text.is_some();
+    Ok(Answer::Call(text))
+}
+
+fn script_at_own_server(
+    arguments: Arguments<'_>,
+    _: &mut Call,
+    shared: &Shared,
+    engine: &Engine,
+) -> Built {
+    let mut interpreter = engine.interpreter.borrow_mut();
+    if is(&arguments[1], "load") {
+        engine.timed(|| learn(&arguments[2], shared, &mut interpreter))?;
+    } else {
+        forget_all(shared, &mut interpreter);
+    }
+    Ok(Answer::Call(None))
+}
+
+// ---- at the leader ----
+
+/// Lends the interpreter to `run`, and replaces it after a panic.
+fn with_interpreter(
+    db: &mut Db<'_>,
+    run: impl FnOnce(&mut Db<'_>, &mut Interpreter) -> Done,
+) -> Done {
+    let interpreter = db.interpreter.take().expect("a script runs no other one");
+    let result = catch_unwind(AssertUnwindSafe(|| run(db, interpreter)));
+    if result.is_err() {
+        interpreter.reset();
+    }
+    db.interpreter = Some(interpreter);
+    result.unwrap_or_else(|panic| resume_unwind(panic))
+}
+
+fn script_at_leader(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+    with_interpreter(db, |db, interpreter| {
+        if is(&words[1], "load") {
+            return out.bulk(learn(&words[2], db.host.shared, interpreter)?.as_bytes());
+        }
+        ensure(is(&words[1], "flush"), SYNTAX_ERROR)?;
+        forget_all(db.host.shared, interpreter);
+        out.ok()
+    })
+}
+
+/// Compiles the script that a word stands for, if necessary, and returns its name.
+fn load(word: &[u8], source: Source, shared: &Shared, lua: &mut Interpreter) -> Done<Name> {
+    match source {
+        Source::Text => Ok(learn(word, shared, lua)?),
+        Source::Name => {
+            let name = Name::parse(word).ok_or(NO_SCRIPT)?;
+            let mut cache = shared.scripts.borrow_mut();
+            cache.touch(name);
+            lua.compile(name, cache.text(name).ok_or(NO_SCRIPT)?)?;
+            Ok(name)
+        }
+    }
+}
+
+fn eval(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, source: Source, access: Access) -> Done {
+    let (keys, arguments) = words[3..].split_at(key_count(&words[2], words.len() - 3)?);
+    with_interpreter(db, |db, interpreter| {
+        let name = load(&words[1], source, db.host.shared, interpreter)?;
+        let mut commands = ScriptCommands { db, access, limit: Limit::TIME };
+        let Writer { output, is_resp3 } = &mut out.0;
+        match interpreter.run(name, keys, arguments, *is_resp3, &mut commands, output) {
+            Ok(()) => Ok(()),
+            Err(Stop::Told) => Err(commands.limit.into()),
+            Err(Stop::Memory) => Err(Limit::MEMORY.into()),
+            Err(Stop::Reply) => Err(Limit::REPLY.into()),
+        }
+    })
+}
+
+/// Does the commands that a script calls.
+struct ScriptCommands<'a, 'b> {
+    db: &'a mut Db<'b>,
+    access: Access,
+    /// The reason if the script is told to end.
+    limit: Limit,
+}
+
+/// Returns the entry of a command, if a script may call it.
+fn allowed_entry(words: &[Bytes], access: Access) -> Result<&'static Entry, Error> {
+    const UNKNOWN: &str = "ERR Unknown Redis command called from script";
+    let entry = table::find(&words[0]).ok_or(UNKNOWN)?;
+    match entry.check(words.get(1).map(|word| &**word), words.len()) {
+        Ok(_) => {}
+        Err(Mismatch::UnknownSubcommand) => return Err(UNKNOWN.into()),
+        Err(Mismatch::Arity | Mismatch::ArityOfSubcommand) => {
+            return Err("ERR Wrong number of args calling Redis command from script".into());
+        }
+    }
+    ensure(entry.is_allowed_in_scripts, "ERR This Redis command is not allowed from script")?;
+    ensure(
+        access == Access::ReadWrite || !entry.is_write(),
+        "ERR Write commands are not allowed from read-only scripts.",
+    )?;
+    Ok(entry)
+}
+
+impl Commands for ScriptCommands<'_, '_> {
+    fn call(&mut self, words: &[Bytes], is_resp3: bool, reply: &mut Vec<u8>) -> bool {
+        let mut out = Out(Writer { output: mem::take(reply), is_resp3 });
+        let access = self.access;
+        let result = self.db.call(words, &mut out, |db, out| {
+            allowed_entry(words, access)?.run_on_draft(db, words, out)
+        });
+        if let Err(limit) = result {
+            self.limit = limit;
+            return false;
+        }
+        *reply = out.0.output;
+        true
+    }
+
+    fn has_time(&mut self) -> bool {
+        self.db.has_time()
+    }
+
+    fn forbid_writes(&mut self) {
+        self.access = Access::ReadOnly;
+    }
+}

@@ -1,0 +1,193 @@
+//! The state of a client's connection.
+
+mod about;
+mod login;
+mod mail;
+
+pub use crate::shared::{MAX_ALL_INPUT, Shared};
+#[doc(inline)]
+pub use replicated::host::{NodeInfo, REDIS_VERSION};
+
+use crate::batch::Batch;
+use crate::batch::transaction::Transaction;
+use crate::batch::watched::Watched;
+use crate::engine::Engine;
+use crate::mailbox::Address;
+use replicated::resp::{Parser, Writer};
+use std::mem;
+use std::rc::Rc;
+
+/// How many bytes of answers a client gets before others have their turn. Its next commands wait until then.
+const MAX_OUTPUT: usize = 1 << 20;
+
+/// One client: turns its requests into commands for the store, and the responses into answers.
+///
+/// The answers have the order of the client's commands. Only one command for the store is under way
+/// at a time, and later ones wait. Then the store does them together: in one log entry, unless they
+/// only read, or return long values.
+///
+/// ```
+/// use kvraft::store::{Command, Response};
+/// # use kvraft_redis::connection::{Connection, NodeInfo, Shared};
+/// # use replicated::host::Protocol;
+///
+/// struct Node;
+/// impl NodeInfo for Node {
+///     fn info(&self, _: Option<&str>) -> String {
+///         String::new()
+///     }
+///     fn writes(&self) -> Option<u64> {
+///         Some(0)
+///     }
+/// }
+///
+/// let mut client = Connection::new(&Shared::new(None, 0));
+/// client.receive(b"PING\r\nAPPEND x 1\r\n");
+/// let append = Command::Append { key: "x".into(), value: "1".into() };
+/// assert_eq!(client.next_command(&Node), Some(append));
+/// client.finish(Ok(Response::Integer(1)));
+/// assert_eq!(client.output(), b"+PONG\r\n:1\r\n");
+/// ```
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub struct Connection {
+    pub(crate) parser: Parser,
+    pub(crate) writer: Writer,
+    /// Commands for the store that aren't answered yet.
+    pub(crate) batch: Batch,
+    /// The commands since `MULTI`.
+    pub(crate) transaction: Option<Transaction>,
+    pub(crate) watched: Watched,
+    /// Whether a command since `MULTI` was refused, so that `EXEC` must refuse the whole transaction.
+    pub(crate) is_aborted: bool,
+    pub(crate) is_authenticated: bool,
+    /// Whether to close the connection once the output is sent.
+    pub(crate) is_closing: bool,
+    /// Whether the server has too many clients, and has accepted this one only in case it is another group.
+    pub(crate) is_surplus: bool,
+    pub(crate) id: usize,
+    /// The number by which the runtime knows the connection.
+    pub(crate) number: usize,
+    pub(crate) shared: Rc<Shared>,
+    /// `None` if the server has no driver. The connection knows only strings then.
+    pub(crate) engine: Option<Rc<Engine>>,
+    /// `None` until the client waits or subscribes.
+    pub(crate) mailbox: Option<Address>,
+    pub(crate) has_input_ended: bool,
+    /// Whether its latest command was so slow that other clients must have their turn.
+    pub(crate) is_yielding: bool,
+    /// Whether the client may have created a collection, even if this server doesn't know of one yet.
+    pub(crate) has_written_call: bool,
+    /// How much this client adds to the input of all clients.
+    input: usize,
+}
+
+impl Connection {
+    /// Creates the state for a client that has just connected.
+    pub fn new(shared: &Rc<Shared>) -> Self {
+        Self::with_engine(shared, None)
+    }
+
+    pub(crate) fn with_engine(shared: &Rc<Shared>, engine: Option<Rc<Engine>>) -> Self {
+        Self {
+            parser: Parser::default(),
+            writer: Writer::default(),
+            batch: Batch::default(),
+            transaction: None,
+            watched: Watched::default(),
+            is_aborted: false,
+            is_authenticated: shared.password.is_none(),
+            is_closing: false,
+            is_surplus: false,
+            id: shared.add_client(),
+            shared: Rc::clone(shared),
+            engine,
+            number: 0,
+            mailbox: None,
+            has_input_ended: false,
+            is_yielding: false,
+            has_written_call: false,
+            input: 0,
+        }
+    }
+
+    /// Tells the other clients how much memory the input of this one takes.
+    pub(crate) fn count_input(&mut self) {
+        let waiting = self.batch.input + self.transaction.as_ref().map_or(0, |it| it.input);
+        let input = self.parser.memory() + waiting + self.watched.size + self.awaited_mail();
+        self.shared.count_input(self.input, input);
+        self.input = input;
+    }
+
+    /// Exchanges the input that isn't handled yet, and the output.
+    pub(crate) fn swap_buffers(&mut self, input: &mut Parser, output: &mut Vec<u8>) {
+        mem::swap(&mut self.parser, input);
+        mem::swap(&mut self.writer.output, output);
+    }
+
+    /// Returns whether the leader can run this client's commands.
+    #[inline]
+    pub(crate) fn has_leader_path(&self) -> bool {
+        self.engine.is_some() && !self.shared.has_groups()
+    }
+
+    pub(crate) fn engine(&self) -> &Engine {
+        self.engine.as_ref().expect("only a server with an engine has this command")
+    }
+
+    pub(crate) fn quit(&mut self) {
+        self.writer.status("OK");
+        self.is_closing = true;
+    }
+
+    /// Returns the connection to the state in which it began.
+    pub(crate) fn reset(&mut self) {
+        self.close_mailbox();
+        self.transaction = None;
+        self.watched = Watched::default();
+        self.set_name(b"");
+        self.writer.is_resp3 = false;
+        self.is_authenticated = self.shared.password.is_none();
+        self.writer.status("RESET");
+    }
+
+    pub(crate) fn accepts_commands(&self) -> bool {
+        !self.is_closing && !self.is_yielding && self.writer.output.len() < MAX_OUTPUT
+    }
+
+    /// Refuses a command. Returns `false` if that must wait until the batch is answered.
+    pub(crate) fn refuse_command(&mut self, error: &str) -> bool {
+        let is_next = self.batch.takes_known();
+        if is_next {
+            self.is_aborted |= self.transaction.is_some();
+            self.writer.error(error);
+        }
+        is_next
+    }
+
+    /// Refuses a command, and closes the connection. Returns `false` if that must wait until the batch is answered.
+    pub(crate) fn refuse_and_close(&mut self, error: &str) -> bool {
+        self.is_closing = self.batch.is_empty() && self.refuse_command(error);
+        self.is_closing
+    }
+
+    /// Refuses the commands of the batch that need the store.
+    pub(crate) fn refuse_all(&mut self, error: &'static str) {
+        self.batch.refuse(error);
+        self.write_answers();
+    }
+
+    /// Writes the answers that are known. Returns how many commands they are for.
+    pub(crate) fn write_answers(&mut self) -> usize {
+        let answered = self.batch.answer(&mut self.writer, &mut self.watched, &self.shared);
+        self.count_input();
+        answered
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.close_mailbox();
+        self.shared.count_input(self.input, 0);
+        self.shared.clients.borrow_mut().remove(&self.id);
+    }
+}

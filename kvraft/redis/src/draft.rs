@@ -1,0 +1,15 @@
+//! What a command gets when the leader runs it.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `waiting` | what a blocking command waits for |
+//! | `db` | the data, and the limits on what a command does |
+//! | `host` | the clock, and what else a command needs of its server |
+//! | `words` | reads the arguments |
+//! | `reply` | writes the reply |
+
+pub mod db;
+pub mod host;
+pub mod reply;
+pub mod waiting;
+pub mod words;

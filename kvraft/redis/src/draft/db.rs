@@ -1,0 +1,304 @@
+//! The data as a command sees it, and the limits on what it does.
+
+use super::host::Host;
+use super::reply::{Done, Error, Limit, Out, ensure};
+use crate::answer::{Answer, Build};
+use crate::errors::WRONG_TYPE;
+use crate::lua::Interpreter;
+use kvraft::store::calls::{Draft, Effect, Rows, Value};
+use kvraft::store::{Command, MAX_COMMAND, MAX_VALUE, Response};
+use labgob::Bytes;
+use replicated::resp::Copied;
+use std::cell::Cell;
+use std::ops::Range;
+use std::time::Duration;
+
+pub const MAX_CHANGES: usize = 100_000;
+pub const MAX_EFFECTS: usize = 32 << 20;
+
+/// After how many bytes of work the clock is read. Each step counts [`STEP`] more.
+const WORK_PER_LOOK: usize = 64 << 10;
+const STEP: usize = 256;
+
+/// In the kind of a hash or a set, this bit says that the rows aren't sorted.
+pub const UNSORTED: u8 = 0x80;
+
+/// Runs a command on a draft, and writes its reply. The number of its words fits its arity.
+pub type OnDraft = fn(&mut Db<'_>, &[Bytes], &mut Out) -> Done;
+
+/// The types of collections, with their stored kinds.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Type {
+    List = 1,
+    Hash = 2,
+    Set = 3,
+    SortedSet = 4,
+    Stream = 5,
+}
+
+impl Type {
+    pub fn of(value: &Value) -> Option<Self> {
+        let Value::Collection(collection) = value else { return None };
+        let all = [Self::List, Self::Hash, Self::Set, Self::SortedSet, Self::Stream];
+        all.into_iter().find(|it| *it as u8 == collection.kind & !UNSORTED)
+    }
+}
+
+/// What a command, a script or a transaction has done so far.
+#[derive(Default)]
+pub struct Spent {
+    pub deadline: Duration,
+    work: Cell<usize>,
+    changes: usize,
+    pub effect_bytes: usize,
+    pub reply_bytes: usize,
+    /// Whether it has taken something out, as a worker does.
+    pub has_consumed: bool,
+    /// Whether its effects have no limit of their own: it could also have gone to the store directly, or it undoes a pop.
+    pub is_exempt: bool,
+}
+
+/// A draft of the store, for the commands of an execution.
+pub struct Db<'a> {
+    pub draft: Draft<'a>,
+    pub host: &'a Host<'a>,
+    /// `None` while a script runs.
+    pub interpreter: Option<&'a mut Interpreter>,
+    pub spent: Spent,
+    /// The time of day, which stands still during an execution.
+    pub now: Duration,
+}
+
+impl<'a> Db<'a> {
+    pub fn new(
+        draft: Draft<'a>,
+        host: &'a Host<'a>,
+        interpreter: Option<&'a mut Interpreter>,
+    ) -> Self {
+        Self { draft, host, interpreter, spent: Spent::default(), now: host.shared.time_of_day() }
+    }
+
+    /// Begins to count for the limits.
+    pub fn begin(&mut self, deadline: Duration) {
+        self.spent = Spent { deadline, ..Spent::default() };
+    }
+
+    /// Does a command of the store that contains no call.
+    pub fn run(&mut self, command: &Command) -> Result<Response, Limit> {
+        let response = match command {
+            Command::When { expected, versions, .. } if !self.draft.is_met(expected, versions) => {
+                Response::Value(None)
+            }
+            Command::All(commands) | Command::When { then: commands, .. } => {
+                Response::All(commands.iter().map(|it| self.run(it)).collect::<Result<_, _>>()?)
+            }
+            command => {
+                let (effects, size) = (self.draft.effects().len(), self.draft.size());
+                let response = self.draft.run(command);
+                if self.draft.effects().len() > effects {
+                    self.count_effect(size)?;
+                }
+                response
+            }
+        };
+        let bytes = match &response {
+            Response::Value(Some(value)) => value.len(),
+            Response::Keys { .. } => labgob::encoded_len(&response),
+            _ => 0,
+        };
+        if command.is_for_all_keys() {
+            self.work(WORK_PER_LOOK)?;
+        }
+        self.count_reply(bytes)?;
+        Ok(response)
+    }
+
+    /// Counts bytes that the response will have.
+    pub fn count_reply(&mut self, bytes: usize) -> Result<(), Limit> {
+        self.spent.reply_bytes += bytes;
+        self.work(bytes)?;
+        if self.spent.reply_bytes > MAX_COMMAND { Err(Limit::REPLY) } else { Ok(()) }
+    }
+
+    /// Lets `run` do a command of Redis. If that fails, its error replaces its reply.
+    #[inline]
+    pub fn call(
+        &mut self,
+        words: &[Bytes],
+        out: &mut Out,
+        run: impl FnOnce(&mut Self, &mut Out) -> Done,
+    ) -> Result<(), Limit> {
+        for word in words {
+            self.work(word.len())?;
+            if word.len() > MAX_VALUE {
+                return Err(Limit::KEY_OR_VALUE);
+            }
+        }
+        let start = out.0.output.len();
+        // The values that the command reads on its way aren't part of the response.
+        let reply_bytes = std::mem::take(&mut self.spent.reply_bytes);
+        let result = run(self, out);
+        self.spent.reply_bytes = reply_bytes;
+        match result {
+            Ok(()) => {}
+            Err(Error::Limit(limit)) => return Err(limit),
+            Err(Error::Text(text)) => {
+                out.0.output.truncate(start);
+                out.0.error(&text);
+            }
+        }
+        self.work(out.0.output.len() - start)
+    }
+
+    /// Does the plain form of a command, and writes its answer.
+    pub fn run_plain(&mut self, build: Build, words: &[Bytes], out: &mut Out) -> Done {
+        let mut commands = Vec::new();
+        let answer = build(Copied::of(words).arguments(), self.host.shared, &mut commands)?;
+        let mut responses = Vec::with_capacity(commands.len());
+        for command in &commands {
+            // `GETDEL` and `GETEX` leave a collection alone.
+            if matches!(answer, Answer::First) && responses == [Response::WRONG_TYPE] {
+                return Err(WRONG_TYPE.into());
+            }
+            responses.push(self.run(command)?);
+        }
+        let mut steps = 0;
+        answer.write(&responses, &mut out.0, self.host.shared, &mut steps);
+        Ok(self.work(steps)?)
+    }
+
+    /// Counts a step that handles this many bytes. Each loop over rows must call this, or write to the reply.
+    pub fn work(&self, bytes: usize) -> Result<(), Limit> {
+        let work = self.spent.work.get() + bytes + STEP;
+        self.spent.work.set(if work < WORK_PER_LOOK { work } else { 0 });
+        if work < WORK_PER_LOOK || self.has_time() { Ok(()) } else { Err(Limit::TIME) }
+    }
+
+    pub fn is_in_script(&self) -> bool {
+        self.interpreter.is_none()
+    }
+
+    pub fn has_time(&self) -> bool {
+        self.host.clock() < self.spent.deadline
+    }
+
+    pub fn now_ms(&self) -> i64 {
+        self.now.as_millis() as i64
+    }
+
+    pub fn type_of(&self, key: &[u8]) -> Option<Type> {
+        Type::of(self.draft.get(key)?)
+    }
+
+    /// Returns the rows of a key, and whether they are sorted. A missing key has none.
+    pub fn collection(&self, key: &[u8], of: Type) -> Done<(&Rows, bool)> {
+        match self.draft.get(key) {
+            None => Ok((Rows::EMPTY, false)),
+            Some(Value::Collection(it)) if it.kind & !UNSORTED == of as u8 => {
+                Ok((&it.rows, it.kind == of as u8))
+            }
+            Some(_) => Err(WRONG_TYPE.into()),
+        }
+    }
+
+    pub fn rows(&self, key: &[u8], of: Type) -> Done<&Rows> {
+        Ok(self.collection(key, of)?.0)
+    }
+
+    /// Returns the first of some keys that has a value.
+    pub fn first_filled<'k>(&self, keys: &'k [Bytes], of: Type) -> Done<Option<&'k Bytes>> {
+        let key = keys.iter().find(|key| self.draft.get(key).is_some());
+        key.map(|key| self.rows(key, of).map(|_| key)).transpose()
+    }
+
+    pub fn string(&self, key: &[u8]) -> Done<Option<&[u8]>> {
+        Ok(self.draft.get(key).map(|it| it.string().ok_or(WRONG_TYPE)).transpose()?)
+    }
+
+    pub fn add(&mut self, effect: Effect) -> Done {
+        let size = self.draft.size();
+        self.draft.add(effect).map_err(|_| Limit::KEY_OR_VALUE)?;
+        Ok(self.count_effect(size)?)
+    }
+
+    /// Replaces some rows of a key with others.
+    pub fn splice(&mut self, key: &Bytes, kind: u8, old: Range<usize>, rows: Vec<Bytes>) -> Done {
+        if old.is_empty() && rows.is_empty() {
+            return Ok(());
+        }
+        self.add(Effect::Splice { key: key.clone(), kind, at: old.start, remove: old.len(), rows })
+    }
+
+    /// Removes rows as a worker does. A producer that trims a log must not use the room that a full store keeps for workers.
+    pub fn consume(&mut self, key: &Bytes, kind: u8, old: Range<usize>) -> Done {
+        self.spent.has_consumed |= !old.is_empty();
+        self.splice(key, kind, old, Vec::new())
+    }
+
+    pub fn delete(&mut self, key: &Bytes) -> Done {
+        if self.draft.get(key).is_some() {
+            self.add(Effect::Delete { key: key.clone() })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Counts the latest effect, before which the data had this size.
+    fn count_effect(&mut self, size: usize) -> Result<(), Limit> {
+        let effect = self.draft.effects().last().expect("there is an effect");
+        let (changes, bytes) = match effect {
+            Effect::Splice { rows, .. } => (rows.len().max(1), effect.size()),
+            Effect::Write { .. } => (1, effect.size().max(self.draft.size().saturating_sub(size))),
+            _ => (1, effect.size()),
+        };
+        self.spent.changes += changes;
+        self.spent.effect_bytes += bytes;
+        match &self.spent {
+            spent if spent.is_exempt => self.work(bytes),
+            spent if spent.changes > MAX_CHANGES => Err(Limit::CHANGES),
+            spent if spent.effect_bytes > MAX_EFFECTS => Err(Limit::EFFECTS),
+            // The draft may have copied a long string.
+            _ => self.work(if matches!(effect, Effect::Write { .. }) {
+                WORK_PER_LOOK
+            } else {
+                bytes
+            }),
+        }
+    }
+}
+
+/// Fails if these elements are too many for one command to store. Call this before copying them.
+pub fn check_storable<'a>(elements: impl ExactSizeIterator<Item = &'a [u8]>) -> Done {
+    ensure(elements.len() <= MAX_CHANGES, Limit::CHANGES)?;
+    ensure(elements.map(<[u8]>::len).sum::<usize>() <= MAX_EFFECTS, Limit::EFFECTS)
+}
+
+/// Returns the place of the sorted row that begins with these bytes, or where it belongs.
+pub fn find_sorted(rows: &Rows, prefix: &[u8]) -> Result<usize, usize> {
+    let at = rows.count_below(prefix);
+    if rows.get(at).is_some_and(|row| row.starts_with(prefix)) { Ok(at) } else { Err(at) }
+}
+
+/// Returns the place of a row that was found, or an empty range where it belongs.
+pub fn row_range(found: Result<usize, usize>) -> Range<usize> {
+    let (Ok(at) | Err(at)) = found;
+    at..at + usize::from(found.is_ok())
+}
+
+/// Iterates forwards or backwards.
+pub fn directed<I>(mut items: I, is_reverse: bool) -> impl ExactSizeIterator<Item = I::Item>
+where
+    I: DoubleEndedIterator + ExactSizeIterator,
+{
+    (0..items.len()).map(move |_| {
+        if is_reverse { items.next_back() } else { items.next() }.expect("it has this length")
+    })
+}
+
+/// Returns `count` of some places, after `skip` of them. Counts from the end if `is_reverse` is set.
+pub fn part_of(all: Range<usize>, skip: usize, count: usize, is_reverse: bool) -> Range<usize> {
+    let skip = skip.min(all.len());
+    let count = count.min(all.len() - skip);
+    let start = if is_reverse { all.end - skip - count } else { all.start + skip };
+    start..start + count
+}

@@ -1,0 +1,170 @@
+//! The reply of a command, or why it has none.
+
+use kvraft::store::MAX_COMMAND;
+use replicated::resp::Writer;
+use std::borrow::Cow;
+
+/// The result of a command, or of a part of it.
+pub type Done<T = ()> = Result<T, Error>;
+
+/// Why a command ends early.
+#[derive(Debug)]
+pub enum Error {
+    /// The client gets this error. A script or a transaction can go on.
+    Text(Cow<'static, str>),
+    /// The command is undone, with its whole script or transaction.
+    Limit(Limit),
+}
+
+/// What a command, a script or a transaction has exceeded.
+#[derive(Clone, Copy, Debug)]
+pub struct Limit(pub(crate) &'static str);
+
+impl Limit {
+    pub(crate) const TIME: Self = Self("takes more than 2 seconds");
+    pub(crate) const CHANGES: Self = Self("makes more than 100000 changes");
+    pub(crate) const EFFECTS: Self = Self("writes more than 32 MiB");
+    pub(crate) const REPLY: Self = Self("has a reply of more than 16 MiB");
+    pub(crate) const MEMORY: Self = Self("needs more than 64 MiB in Lua");
+    pub(crate) const KEY_OR_VALUE: Self =
+        Self("has a key of more than 64 KiB, or a value of more than 8 MiB");
+}
+
+impl From<&'static str> for Error {
+    fn from(text: &'static str) -> Self {
+        Self::Text(text.into())
+    }
+}
+
+impl From<String> for Error {
+    fn from(text: String) -> Self {
+        Self::Text(text.into())
+    }
+}
+
+impl From<Limit> for Error {
+    fn from(limit: Limit) -> Self {
+        Self::Limit(limit)
+    }
+}
+
+/// Fails with an error unless a condition holds.
+pub(crate) fn ensure(condition: bool, error: impl Into<Error>) -> Done {
+    if condition { Ok(()) } else { Err(error.into()) }
+}
+
+/// Returns whether a reply says that there is nothing.
+pub fn is_null(reply: &[u8]) -> bool {
+    matches!(reply, b"_\r\n" | b"*-1\r\n" | b"$-1\r\n")
+}
+
+/// A [`Writer`] that fails when the reply is too long.
+#[derive(Default)]
+pub struct Out(pub Writer);
+
+impl Out {
+    fn with(&mut self, write: impl FnOnce(&mut Writer)) -> Done {
+        write(&mut self.0);
+        ensure(self.0.output.len() <= MAX_COMMAND, Limit::REPLY)
+    }
+
+    pub fn status(&mut self, text: &str) -> Done {
+        self.with(|it| it.status(text))
+    }
+
+    pub fn ok(&mut self) -> Done {
+        self.status("OK")
+    }
+
+    pub fn integer(&mut self, number: impl Into<i64>) -> Done {
+        self.with(|it| it.integer(number.into()))
+    }
+
+    pub fn count(&mut self, number: usize) -> Done {
+        self.with(|it| it.count(number))
+    }
+
+    pub fn bulk(&mut self, bytes: impl AsRef<[u8]>) -> Done {
+        self.with(|it| it.bulk(bytes.as_ref()))
+    }
+
+    pub fn null(&mut self) -> Done {
+        self.with(Writer::null)
+    }
+
+    /// Writes a value, or null.
+    pub fn maybe<T>(&mut self, value: Option<T>, write: impl FnOnce(&mut Self, T) -> Done) -> Done {
+        match value {
+            Some(value) => write(self, value),
+            None => self.null(),
+        }
+    }
+
+    pub fn null_array(&mut self) -> Done {
+        self.with(Writer::null_array)
+    }
+
+    pub fn array(&mut self, length: usize) -> &mut Self {
+        self.0.array(length);
+        self
+    }
+
+    pub fn set(&mut self, length: usize) -> &mut Self {
+        self.0.set(length);
+        self
+    }
+
+    pub fn map(&mut self, length: usize) -> &mut Self {
+        self.0.map(length);
+        self
+    }
+
+    /// Writes a key of a map.
+    pub fn name(&mut self, name: &str) -> &mut Self {
+        self.0.bulk(name.as_bytes());
+        self
+    }
+
+    /// Begins an array of [pairs](Self::pair), which is flat in RESP2.
+    pub fn pairs(&mut self, count: usize) -> &mut Self {
+        self.array(if self.0.is_resp3 { count } else { 2 * count })
+    }
+
+    pub fn pair(&mut self) -> &mut Self {
+        if self.0.is_resp3 { self.array(2) } else { self }
+    }
+
+    /// Writes elements without a length.
+    pub fn each(&mut self, elements: impl IntoIterator<Item: AsRef<[u8]>>) -> Done {
+        elements.into_iter().try_for_each(|it| self.bulk(it))
+    }
+
+    pub fn bulks(&mut self, elements: impl ExactSizeIterator<Item: AsRef<[u8]>>) -> Done {
+        self.array(elements.len()).each(elements)
+    }
+
+    pub fn double(&mut self, number: f64) -> Done {
+        let text = format_double(number);
+        if self.0.is_resp3 {
+            self.with(|it| it.output.extend([b",", text.as_bytes(), b"\r\n"].concat()))
+        } else {
+            self.bulk(text)
+        }
+    }
+}
+
+/// Returns the shortest text for a number, with an exponent where Redis has one.
+pub(crate) fn format_double(number: f64) -> String {
+    if number.fract() == 0.0 && number.abs() <= (i64::MAX / 2) as f64 {
+        return (number as i64).to_string();
+    }
+    let scientific = format!("{number:e}");
+    let Some((mantissa, exponent)) = scientific.split_once('e') else { return scientific };
+    let exponent: i32 = exponent.parse().expect("Rust has written it");
+    let zeros = exponent + 1 - mantissa.bytes().filter(u8::is_ascii_digit).count() as i32;
+    if (-6..8).contains(&zeros) || exponent.abs() < 4 {
+        number.to_string()
+    } else {
+        format!("{mantissa}e{exponent:+}")
+    }
+}

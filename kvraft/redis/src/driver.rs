@@ -1,0 +1,342 @@
+//! Runs the calls that wait at a leader, and advances the hub of every server.
+
+mod executor;
+mod memory;
+mod watchdog;
+
+use crate::connection::Connection;
+use crate::draft::host::Host;
+use crate::engine::Engine;
+use crate::hub::errands::Purpose;
+use crate::shared::Shared;
+use kvraft::rsm::{Finished, Message, Round, RoundResults};
+use kvraft::store::group::UNANSWERED;
+use kvraft::store::{Command, Response, Store};
+use labrpc::{Instant, NodeId};
+use memory::Reclaimer;
+use raft::{AppendEntries, Index, Term};
+use replicated::host::dispatch::Kind::{Counter, Gauge, Text};
+use replicated::host::dispatch::{Cx, Figure, Work, figure};
+use replicated::host::{Server, ServerMessage};
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::time::Duration;
+use watchdog::Watchdog;
+
+/// How often a leader tells the others that it is alive, while it runs a long command.
+const HEARTBEAT: Duration = Duration::from_millis(25);
+
+/// Does the work of the leader's path between the steps of a server.
+///
+/// A command can take far longer than a step may, and reads clocks. So the server only keeps the
+/// calls. [`work`](Self::work) runs them, and the next step logs their effects.
+pub struct Driver {
+    shared: Rc<Shared>,
+    engine: Rc<Engine>,
+    /// With how many servers the cluster has begun.
+    founders: usize,
+    /// The results of the latest execution, until the server takes them.
+    results: Option<RoundResults<Command, Response>>,
+    has_execution: bool,
+    /// The last applied entry.
+    applied: Index,
+    /// The last entry whose replies the runtime has taken.
+    answered: Index,
+    /// Results that aren't those of the hub.
+    finished: VecDeque<Finished<Response>>,
+    executions: u64,
+    longest_execution: Duration,
+    reclaimer: Reclaimer,
+    watchdog: Option<Watchdog>,
+}
+
+fn heartbeat(term: Term) -> ServerMessage<Store> {
+    let (prev, entries, commit, round) = Default::default();
+    Message::Raft(raft::Message::AppendEntries(AppendEntries {
+        term,
+        prev,
+        entries,
+        commit,
+        round,
+    }))
+}
+
+/// Returns whether a request only asks how far the leader has applied its log.
+fn is_catch_up(request: &Command) -> bool {
+    matches!(request, Command::Call(call) if call.words.is_empty())
+}
+
+impl Driver {
+    /// Creates the driver for a server of a cluster that has begun with `founders` servers.
+    pub fn new(shared: &Rc<Shared>, founders: usize) -> Self {
+        Self {
+            shared: shared.clone(),
+            engine: Rc::default(),
+            founders,
+            results: None,
+            has_execution: false,
+            applied: Index::BEFORE_FIRST,
+            answered: Index::BEFORE_FIRST,
+            finished: VecDeque::new(),
+            executions: 0,
+            longest_execution: Duration::ZERO,
+            reclaimer: Reclaimer::default(),
+            watchdog: None,
+        }
+    }
+
+    /// Returns the initial state of the store. Without the feature `types`, it refuses calls.
+    pub fn store(max_data: usize) -> Store {
+        if cfg!(feature = "types") { Store::with_rounds(max_data) } else { Store::large(max_data) }
+    }
+
+    /// Times commands by the system's clock. With `owns_process`, the process exits if a command
+    /// hangs.
+    pub fn use_real_time(&mut self, owns_process: bool) {
+        self.engine.clock.make_real();
+        if owns_process && cfg!(feature = "types") {
+            self.watchdog = Some(Watchdog::start());
+        }
+    }
+
+    /// Returns a function that creates the state for a client of this server.
+    pub fn connector(&self) -> impl FnMut() -> Connection + use<> {
+        let shared = self.shared.clone();
+        let engine = cfg!(feature = "types").then(|| self.engine.clone());
+        move || Connection::with_engine(&shared, engine.clone())
+    }
+
+    fn servers(&self, server: &Server<Store>) -> Vec<NodeId> {
+        match server.server().members() {
+            Some(members) => members.servers.iter().map(|it| it.id).collect(),
+            None => (0..self.founders as u16).map(NodeId::new).collect(),
+        }
+    }
+
+    /// Runs the calls that are ready. Returns whether there were any.
+    #[inline]
+    pub fn work(&mut self, server: &Server<Store>, work: Work<'_, Store>) -> bool {
+        let replica = server.server();
+        let Some(execution) = replica.round(work.now, work.disk) else { return false };
+        // The replies of the last execution leave first. If they waited for this one and its sync,
+        // their clients would miss the next one.
+        if !execution.writes.is_empty() && self.answered < replica.applied() {
+            return false;
+        }
+        self.results = Some(if store_of(server).membership().is_some() {
+            refuse(&execution, replica.applied())
+        } else {
+            self.execute(server, &execution, work)
+        });
+        true
+    }
+
+    fn execute(
+        &mut self,
+        server: &Server<Store>,
+        execution: &Round<'_, Command>,
+        work: Work<'_, Store>,
+    ) -> RoundResults<Command, Response> {
+        let began = self.engine.clock.now();
+        let send = RefCell::new(work.send);
+        let last_heartbeat = Cell::new(began);
+        let on_time = |now| {
+            if now < last_heartbeat.get() + HEARTBEAT {
+                return;
+            }
+            last_heartbeat.set(now);
+            for other in self.servers(server) {
+                if Some(other) != server.leader() {
+                    send.borrow_mut()(other, heartbeat(execution.stamp.term()));
+                }
+            }
+        };
+        let hub = self.engine.hub.borrow();
+        let host = Host {
+            shared: &self.shared,
+            clock: &self.engine.clock,
+            subscribers: &hub.subscribers,
+            on_time: &on_time,
+        };
+        let interpreter = &mut self.engine.interpreter.borrow_mut();
+
+        self.toggle_watchdog();
+        let mut reads = executor::run_reads(store_of(server), execution, &host, interpreter);
+        let writes = executor::run_writes(store_of(server), execution, &host, interpreter);
+        self.toggle_watchdog();
+
+        let applied = server.server().applied();
+        let mut is_awaited = false;
+        for (response, request) in reads.iter_mut().zip(&execution.reads) {
+            if is_catch_up(request) {
+                *response = Response::Integer(applied.get().cast_signed());
+                is_awaited = true;
+            }
+        }
+        self.executions += 1;
+        let duration = self.engine.clock.now().saturating_sub(began);
+        self.longest_execution = self.longest_execution.max(duration);
+        RoundResults { reads, writes, applied, is_awaited }
+    }
+
+    fn toggle_watchdog(&self) {
+        if let Some(watchdog) = &self.watchdog {
+            watchdog.toggle();
+        }
+    }
+
+    /// Gives the results of [`work`](Self::work) to the server, which logs them.
+    #[inline]
+    pub fn finish_execution(&mut self, server: &mut Server<Store>, cx: &mut Cx<'_, Store>) {
+        if let Some(results) = self.results.take() {
+            server.finish_round(cx, results);
+        }
+    }
+
+    /// Frees memory, and advances the hub. `finished` yields the results of the gateway; those that
+    /// it takes but doesn't need come out of [`next_finished`](Self::next_finished).
+    #[inline]
+    pub fn advance(
+        &mut self,
+        server: &mut Server<Store>,
+        cx: &mut Cx<'_, Store>,
+        finished: &mut dyn Iterator<Item = Finished<Response>>,
+    ) {
+        self.reclaimer.advance(server, cx);
+        self.has_execution = server.server().has_round();
+        self.applied = server.server().applied();
+        let mut hub = self.engine.hub.borrow_mut();
+        if let Some(news) = server.unrecorded_service().take_news(!hub.waiters.is_empty()) {
+            hub.on_news(*news);
+        }
+        if hub.is_used {
+            for result in finished {
+                self.finished.extend(hub.on_finished(server, cx, result));
+            }
+            let servers = server.server().members().map_or(self.founders, |it| it.servers.len());
+            hub.advance(server, cx, &self.shared, &self.engine.clock, servers);
+        }
+    }
+
+    /// Returns the next result for a client.
+    #[inline]
+    pub fn next_finished(&mut self) -> Option<Finished<Response>> {
+        self.finished.pop_front()
+    }
+
+    /// Appends the numbers of the connections that have mail.
+    #[inline]
+    pub fn take_woken(&mut self, clients: &mut Vec<usize>) {
+        clients.append(&mut self.engine.hub.borrow_mut().errands.woken);
+    }
+
+    /// Returns when to call [`advance`](Self::advance) at the latest.
+    pub fn next_wakeup(&self) -> Option<Instant> {
+        if self.has_execution {
+            return Some(Instant::ZERO);
+        }
+        let hub = self.engine.hub.borrow().next_wakeup();
+        hub.into_iter().chain(self.reclaimer.next_wakeup()).min()
+    }
+
+    /// Notes that the runtime has taken the output of all clients.
+    #[inline]
+    pub fn on_output(&mut self) {
+        self.engine.hub.borrow_mut().delivered = 0;
+        self.engine.end_turn();
+        self.answered = self.applied;
+    }
+
+    /// Lets no waiter take another element.
+    pub fn stop(&mut self) {
+        self.engine.hub.borrow_mut().is_stopping = true;
+    }
+
+    /// Returns whether the server can end without losing an element.
+    pub fn is_idle(&self) -> bool {
+        let hub = self.engine.hub.borrow();
+        !hub.waiters.is_trying() && hub.errands.count(Purpose::PutBack) == 0
+    }
+
+    /// Returns its lines of `INFO`.
+    pub fn figures(&self, server: &Server<Store>) -> Vec<Figure> {
+        if !cfg!(feature = "types") {
+            return Vec::new();
+        }
+        let hub = self.engine.hub.borrow();
+        let [channels, shard_channels, patterns] = &hub.subscribers.tables;
+        let gauge = |name, value: usize, help| figure(name, Gauge, value, help);
+        let mut figures = vec![
+            gauge(
+                "blocked_clients",
+                hub.waiters.blocked(),
+                "Clients of this server that wait in a blocking command.",
+            ),
+            gauge("pubsub_channels", channels.len(), "Channels with subscribers at this server."),
+            gauge(
+                "pubsubshard_channels",
+                shard_channels.len(),
+                "Shard channels with subscribers at this server.",
+            ),
+            gauge("pubsub_patterns", patterns.len(), "Patterns with subscribers at this server."),
+            gauge(
+                "collections",
+                store_of(server).values().collections(),
+                "Keys with hashes, lists, sets, sorted sets or streams.",
+            ),
+            figure(
+                "rounds",
+                Counter,
+                self.executions,
+                "Times that this server has run commands for collections, or scripts, as the leader.",
+            ),
+            figure(
+                "round_longest_seconds",
+                Gauge,
+                self.longest_execution.as_secs_f64(),
+                "The longest of these times. Other clients wait meanwhile.",
+            ),
+        ];
+        figures.extend(self.single_group_figures());
+        figures
+    }
+
+    /// Returns what `kvraft join` reads before it ends the leader's path for good.
+    fn single_group_figures(&self) -> Vec<Figure> {
+        let (count, ago, name) = self.shared.single_group_commands();
+        let mut figures = vec![figure(
+            "single_group_commands",
+            Counter,
+            count,
+            "Commands for collections, Lua or pub/sub. Several groups refuse them.",
+        )];
+        if let Some(ago) = ago {
+            // A subscriber may have sent its last command days ago.
+            let hub = self.engine.hub.borrow();
+            let is_in_use = !hub.subscribers.is_empty() || !hub.waiters.is_empty();
+            figures.push(figure(
+                "single_group_seconds_ago",
+                Gauge,
+                if is_in_use { 0 } else { ago.as_secs() },
+                "Time since the last such command; 0 while a client waits or is subscribed.",
+            ));
+            figures.push(figure("single_group_last_command", Text, name, "Its name."));
+        }
+        figures
+    }
+}
+
+fn store_of(server: &Server<Store>) -> &Store {
+    server.server().service().service()
+}
+
+/// Refuses calls that were on their way when the store got groups.
+fn refuse(execution: &Round<'_, Command>, applied: Index) -> RoundResults<Command, Response> {
+    RoundResults {
+        reads: vec![UNANSWERED; execution.reads.len()],
+        writes: vec![Err(UNANSWERED); execution.writes.len()],
+        applied,
+        is_awaited: false,
+    }
+}

@@ -1,0 +1,304 @@
+//! Runs the requests of an execution at the leader.
+//!
+//! A request is a pipeline of *units*: calls, transactions with calls, and the runs of other
+//! commands between them. A unit is done wholly or not at all. The response to an `All` can end
+//! after any unit, and the client's server then sends the rest again.
+
+use crate::draft::db::{Db, MAX_EFFECTS};
+use crate::draft::host::Host;
+use crate::draft::reply::{Done, Limit, Out, is_null};
+use crate::errors::shown;
+use crate::lua::Interpreter;
+use crate::scripts::cache::Name;
+use crate::table;
+use kvraft::rsm::Round;
+use kvraft::store::calls::{Call, Draft, Effect, Mode};
+use kvraft::store::{Command, Failure, MAX_DELETION, Response, Store};
+use labgob::Bytes;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::slice;
+use std::time::Duration;
+
+/// How long a unit may take. A gateway gives up after three seconds.
+const MAX_TIME: Duration = Duration::from_secs(2);
+
+/// The reads of an execution begin no unit after this time, and neither do its writes.
+const EXECUTION_TIME: Duration = Duration::from_millis(5);
+
+/// A request begins no unit after this many bytes of effects and replies.
+const REQUEST_BYTES: usize = 1 << 20;
+
+/// A read with a longer reply doesn't share an entry of the log with writes.
+const MAX_LOGGED_READ: usize = 16 << 10;
+
+const PANICKED: &str =
+    "-ERR nothing was done, because of a bug in the server: see the leader's log\r\n";
+
+/// Returns the responses to the first reads of an execution.
+pub fn run_reads(
+    store: &Store,
+    execution: &Round<'_, Command>,
+    host: &Host<'_>,
+    interpreter: &mut Interpreter,
+) -> Vec<Response> {
+    let draft = Draft::for_reads(store.values(), execution.stamp);
+    let mut executor = Executor::new(Db::new(draft, host, Some(interpreter)), store, execution);
+    let mut responses = Vec::with_capacity(execution.reads.len());
+    for request in &execution.reads {
+        if !executor.has_time() {
+            break;
+        }
+        responses.push(executor.run_request(request, false).response);
+        // A read must change nothing, even if a faulty server has sent a write as a read.
+        executor.db.draft.truncate(0);
+    }
+    responses
+}
+
+/// Returns what to log for the first writes of an execution, or why they are refused.
+pub fn run_writes(
+    store: &Store,
+    execution: &Round<'_, Command>,
+    host: &Host<'_>,
+    interpreter: &mut Interpreter,
+) -> Vec<Result<Command, Response>> {
+    let stamp = execution.stamp;
+    let draft = Draft::for_writes(store.values(), stamp);
+    let mut executor = Executor::new(Db::new(draft, host, Some(interpreter)), store, execution);
+    let mut outcomes = Vec::with_capacity(execution.writes.len());
+    for request in &execution.writes {
+        if !executor.has_time() {
+            break;
+        }
+        outcomes.push(executor.run_request(request, true));
+    }
+
+    let mut all_effects = executor.db.draft.into_effects().into_iter();
+    let mut results = Vec::with_capacity(outcomes.len());
+    for Outcome { response, effects, needs_entry } in outcomes {
+        let effects = all_effects.by_ref().take(effects).collect();
+        results.push(if needs_entry {
+            Ok(Command::Done { reply: response, effects, stamp })
+        } else {
+            Err(response)
+        });
+    }
+    results
+}
+
+/// What a request has done.
+struct Outcome {
+    response: Response,
+    /// How many effects it has added to the draft.
+    effects: usize,
+    /// Whether its response is final. If not, a write is refused, and can be repeated under the same
+    /// number.
+    needs_entry: bool,
+}
+
+struct Executor<'a> {
+    db: Db<'a>,
+    /// The memory for replies, which is kept between calls.
+    out: Out,
+    /// When the last unit ended.
+    now: Duration,
+    end: Duration,
+    max_data: usize,
+    /// Whether the disks have room for writes that need space.
+    has_room: bool,
+}
+
+impl<'a> Executor<'a> {
+    fn new(db: Db<'a>, store: &Store, execution: &Round<'_, Command>) -> Self {
+        let now = db.host.clock();
+        Self {
+            db,
+            out: Out::default(),
+            now,
+            end: now + EXECUTION_TIME,
+            max_data: store.max_data().unwrap_or(usize::MAX),
+            has_room: execution.has_room,
+        }
+    }
+
+    fn has_time(&self) -> bool {
+        self.now < self.end
+    }
+
+    /// Runs the units of a request, until one fails, or the request has had its share.
+    fn run_request(&mut self, request: &Command, is_logged: bool) -> Outcome {
+        let commands = if let Command::All(all) = request { all } else { slice::from_ref(request) };
+        let first_effect = self.db.draft.effects().len();
+        let mut responses = Vec::with_capacity(commands.len());
+        let mut bytes = 0;
+        let mut needs_entry = false;
+        for unit in commands.chunk_by(|a, b| !a.has_call() && !b.has_call()) {
+            if self.lacks_script(&unit[0]) {
+                responses.push(Response::NEEDS_SCRIPT);
+                needs_entry = true;
+                break;
+            }
+            let (start, effects) = (responses.len(), self.db.draft.effects().len());
+            let result = self.run_unit(unit, &mut responses);
+            self.now = self.db.host.clock();
+            if let Err(response) = result {
+                self.db.draft.truncate(effects);
+                // An exceeded limit is final. A full store or an empty queue is not.
+                needs_entry |= matches!(&response, Response::Value(Some(reply)) if !is_null(reply));
+                responses.truncate(start);
+                responses.resize(start + unit.len(), response);
+                break;
+            }
+            let spent = &self.db.spent;
+            let is_long_read =
+                spent.reply_bytes > MAX_LOGGED_READ && unit.iter().all(Command::is_read);
+            if is_logged && needs_entry && is_long_read {
+                responses.truncate(start);
+                break;
+            }
+            needs_entry = true;
+            bytes += spent.reply_bytes + spent.effect_bytes;
+            if bytes > REQUEST_BYTES || !self.has_time() {
+                break;
+            }
+        }
+        let response = if let Command::All(_) = request {
+            Response::All(responses)
+        } else {
+            responses.remove(0)
+        };
+        Outcome { response, effects: self.db.draft.effects().len() - first_effect, needs_entry }
+    }
+
+    /// Appends the responses to a unit. If the unit must be undone, returns the response for each
+    /// of its commands.
+    fn run_unit(
+        &mut self,
+        unit: &[Command],
+        responses: &mut Vec<Response>,
+    ) -> Result<(), Response> {
+        let first_effect = self.db.draft.effects().len();
+        let size_before = self.db.draft.size();
+        let has_call = unit[0].has_call();
+        let mode = if let Command::Call(call) = &unit[0] { Some(call.mode) } else { None };
+        let is_exempt = !has_call || mode == Some(Mode::PutBack);
+        self.db.begin(self.now + if is_exempt { 3 * MAX_TIME } else { MAX_TIME });
+        self.db.spent.is_exempt = is_exempt;
+
+        let error = match catch_unwind(AssertUnwindSafe(|| self.run_commands(unit, responses))) {
+            Ok(Ok(())) => None,
+            Ok(Err(Limit(limit))) => Some(format!(
+                "-ERR nothing was done: the command, script or transaction {limit}. Do it in \
+                 smaller pieces\r\n"
+            )),
+            Err(_) => Some(PANICKED.to_string()),
+        };
+        match error {
+            Some(text) if has_call => return Err(Response::Value(Some(text.as_str().into()))),
+            Some(_) => return Err(Response::Failed(Failure::TooLarge)),
+            None => {}
+        }
+
+        if mode == Some(Mode::PutBack) {
+            return Ok(());
+        }
+        if mode == Some(Mode::Try)
+            && let Some(response @ Response::Value(Some(reply))) = responses.last()
+            && is_null(reply)
+        {
+            return Err(response.clone());
+        }
+        self.check_room(first_effect, size_before).map_err(Response::Failed)
+    }
+
+    /// Appends a response for each of some commands.
+    fn run_commands(
+        &mut self,
+        commands: &[Command],
+        responses: &mut Vec<Response>,
+    ) -> Result<(), Limit> {
+        for command in commands {
+            responses.push(self.run_command(command)?);
+        }
+        Ok(())
+    }
+
+    fn run_command(&mut self, command: &Command) -> Result<Response, Limit> {
+        match command {
+            Command::Call(call) => self.run_call(call),
+            Command::When { expected, versions, .. }
+                if !self.db.draft.is_met(expected, versions) =>
+            {
+                Ok(Response::Value(None))
+            }
+            Command::All(commands) | Command::When { then: commands, .. } => {
+                let mut responses = Vec::with_capacity(commands.len());
+                self.run_commands(commands, &mut responses)?;
+                Ok(Response::All(responses))
+            }
+            _ => self.db.run(command),
+        }
+    }
+
+    fn run_call(&mut self, Call { words, is_resp3, .. }: &Call) -> Result<Response, Limit> {
+        self.out.0.output.clear();
+        self.out.0.is_resp3 = *is_resp3;
+        self.db.call(words, &mut self.out, |db, out| run_words(db, words, out))?;
+        self.db.count_reply(self.out.0.output.len())?;
+        Ok(Response::Value(Some(self.out.0.output.as_slice().into())))
+    }
+
+    /// Checks that there is room for the effects from this one on, before which the data had this
+    /// size.
+    ///
+    /// A full store must still let workers take jobs, although that adds a little.
+    fn check_room(&self, first: usize, before: usize) -> Result<(), Failure> {
+        let Db { draft, spent, .. } = &self.db;
+        let effects = &draft.effects()[first..];
+        let grows = draft.size() > before;
+        if !self.has_room && !effects.is_empty() {
+            let only_publishes = effects.iter().all(|it| matches!(it, Effect::Message(_)));
+            let needs_room = (grows || only_publishes) && !spent.has_consumed;
+            if needs_room || spent.effect_bytes + spent.reply_bytes > MAX_DELETION {
+                return Err(Failure::NoRoom);
+            }
+        }
+        // A copy of a collection can be far larger than its effect.
+        let excess = if before < self.max_data {
+            MAX_EFFECTS
+        } else if spent.has_consumed {
+            MAX_EFFECTS + self.max_data / 20
+        } else {
+            0
+        };
+        if grows && draft.size() > self.max_data.saturating_add(excess) {
+            return Err(Failure::Full);
+        }
+        Ok(())
+    }
+
+    /// Returns whether the sender must supply a script. Libraries don't recover from `NOSCRIPT`
+    /// inside a transaction.
+    fn lacks_script(&self, command: &Command) -> bool {
+        match command {
+            Command::Call(Call { words, has_script: true, .. }) => {
+                let name = words.get(1).and_then(|word| Name::parse(word));
+                name.is_some_and(|name| self.db.host.shared.scripts.borrow().text(name).is_none())
+            }
+            Command::When { then, .. } => then.iter().any(|it| self.lacks_script(it)),
+            _ => false,
+        }
+    }
+}
+
+/// Runs a call. Its sender has checked it, but may have another version.
+fn run_words(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+    let name = words.first().map_or(&[][..], |name| name);
+    let Some(entry) = table::find_for_server(name) else {
+        let name = shown(name);
+        return Err(format!("ERR unknown command '{name}': the leader has an older version").into());
+    };
+    let second = words.get(1).map(|word| &**word);
+    entry.check(second, words.len()).map_err(|mismatch| entry.explain(mismatch, second))?;
+    entry.run_on_draft(db, words, out)
+}

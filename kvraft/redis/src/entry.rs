@@ -1,0 +1,364 @@
+//! An entry of the command table: all that the server knows of one command.
+//!
+//! A command has up to three *forms*, one for each path: [`Local`], [`Plain`] and [`OnDraft`].
+//! Most have one. If an entry has two, its [`Route`] tells `path::choose` when to take which.
+
+use crate::answer::{Build, Built};
+use crate::batch::requirements::{Extra, Sharing};
+use crate::connection::Connection;
+use crate::draft::db::{Db, OnDraft};
+use crate::draft::reply::{Done, Out};
+use crate::draft::waiting::Wait;
+use crate::engine::Engine;
+use crate::errors::{shown, wrong_arity};
+use crate::scripts::cache::ScriptCache;
+use crate::shared::Shared;
+use kvraft::store::calls::{Call, Mode};
+use labgob::Bytes;
+use replicated::host::NodeInfo;
+use replicated::resp::Arguments;
+
+/// Answers a command without the store.
+pub type Local = fn(&mut Connection, Arguments<'_>, &dyn NodeInfo);
+
+/// Does what a command needs at the client's server, before its call leaves for the leader.
+pub type Prepare = fn(Arguments<'_>, &mut Call, &Shared, &Engine) -> Built;
+
+/// Returns what a command waits for. `None` if it doesn't block, or if its arguments are invalid.
+type Waits = fn(&[Bytes]) -> Option<Wait>;
+
+/// A command that clients can send.
+#[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub struct Entry {
+    /// Its name, in lower case.
+    pub name: &'static str,
+    /// The number of words, with the name. If it is negative, its absolute value is the minimum.
+    pub arity: i64,
+    pub subcommands: &'static [Subcommand],
+    pub keys: KeyPlaces,
+    /// The group in which `redis-cli` shows it, as in `help @string`. Empty for that of its list.
+    pub group: &'static str,
+    /// What `COMMAND DOCS` says: a sentence, or the arguments.
+    pub summary: &'static str,
+    /// Whether it writes.
+    pub mode: Mode,
+
+    pub route: Route,
+    pub local: Option<Local>,
+    pub plain: Option<Plain>,
+    /// What the leader runs, also in a script. Without it, the leader runs the plain form.
+    pub on_draft: Option<OnDraft>,
+    pub prepare: Option<Prepare>,
+    pub waits: Option<Waits>,
+
+    pub in_multi: InMulti,
+    pub is_allowed_in_scripts: bool,
+    pub needs_login: bool,
+    /// Whether its local form can run before the store has done the client's earlier commands.
+    pub may_run_early: bool,
+    /// Whether other groups send it when they connect.
+    pub begins_links: bool,
+}
+
+/// A second word that decides what a command does, such as `GET` in `CONFIG GET`.
+#[derive(Clone, Copy)]
+pub struct Subcommand {
+    pub name: &'static str,
+    pub arity: i64,
+    /// Replaces the local form of the entry.
+    pub local: Option<Local>,
+}
+
+/// Which words of a command are keys, as `COMMAND` tells it.
+#[derive(Clone, Copy)]
+pub struct KeyPlaces {
+    /// 0 if no keys stand at fixed places.
+    pub first: i64,
+    /// If it is negative, it counts from the end.
+    pub last: i64,
+    pub step: i64,
+}
+
+/// The form of a command that consists of the store's own commands. It works with groups.
+#[derive(Clone, Copy)]
+pub struct Plain {
+    pub build: Build,
+    pub extra: fn(Arguments<'_>) -> Extra,
+    pub sharing: Sharing,
+    /// Whether a transaction can contain it. If not, the leader runs the command there.
+    pub works_in_multi: bool,
+}
+
+/// Where a command can run.
+#[derive(Clone, Copy)]
+pub enum Route {
+    /// The connection answers it.
+    Local,
+    /// The connection passes it to the server's hub, which groups don't have.
+    Hub,
+    /// It has a plain form that is always right.
+    Store,
+    /// Only the leader can run it.
+    Leader,
+    /// Its plain form is right only for strings, if the function says so of these arguments.
+    ByLevel(fn(Arguments<'_>) -> bool),
+    /// Its plain form is only for the scripts of lock libraries.
+    ByScript(fn(Arguments<'_>, &ScriptCache) -> ScriptKind),
+    /// Only servers send it, to the leader.
+    Internal,
+}
+
+/// What a server knows of the script that a command is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ScriptKind {
+    /// It is a lock script, or the command needs no script.
+    WithoutLua,
+    Lua,
+    /// This server doesn't know the name, but the leader may.
+    Unknown,
+}
+
+/// What happens to a command after `MULTI`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum InMulti {
+    /// It waits for `EXEC`.
+    Queued,
+    /// It runs at once.
+    AtOnce,
+    /// It runs at once, and ends the transaction even if it is invalid.
+    Ends,
+    /// It is refused, and the transaction goes on.
+    Refused,
+    /// It is refused, and so is the transaction.
+    Aborts,
+}
+
+/// Why the words of a command don't fit its entry.
+#[derive(Clone, Copy)]
+pub enum Mismatch {
+    Arity,
+    UnknownSubcommand,
+    ArityOfSubcommand,
+}
+
+const fn new(name: &'static str, arity: i64, summary: &'static str, route: Route) -> Entry {
+    Entry {
+        name,
+        arity,
+        subcommands: &[],
+        keys: KeyPlaces { first: 1, last: 1, step: 1 },
+        group: "",
+        summary,
+        mode: Mode::Read,
+        route,
+        local: None,
+        plain: None,
+        on_draft: None,
+        prepare: None,
+        waits: None,
+        in_multi: InMulti::Queued,
+        is_allowed_in_scripts: true,
+        needs_login: true,
+        may_run_early: false,
+        begins_links: false,
+    }
+}
+
+/// Describes a command that the connection answers.
+pub const fn local(name: &'static str, arity: i64, summary: &'static str, run: Local) -> Entry {
+    Entry { local: Some(run), ..new(name, arity, summary, Route::Local).no_keys().not_in_scripts() }
+}
+
+/// Describes a command that has nothing but subcommands, which the connection answers.
+pub const fn container(
+    name: &'static str,
+    summary: &'static str,
+    subcommands: &'static [Subcommand],
+) -> Entry {
+    new(name, -2, summary, Route::Local).no_keys().not_in_scripts().with(subcommands)
+}
+
+/// Describes a command of the store that reads the key after its name.
+pub const fn plain_read(
+    name: &'static str,
+    arity: i64,
+    summary: &'static str,
+    build: Build,
+) -> Entry {
+    let plain =
+        Plain { build, extra: |_| Extra::default(), sharing: Sharing::Any, works_in_multi: true };
+    Entry { plain: Some(plain), ..new(name, arity, summary, Route::Store) }
+}
+
+/// Describes a command of the store that may change the key after its name.
+pub const fn plain_write(
+    name: &'static str,
+    arity: i64,
+    summary: &'static str,
+    build: Build,
+) -> Entry {
+    Entry { mode: Mode::Write, ..plain_read(name, arity, summary, build) }
+}
+
+/// Describes a command of the leader that reads the key after its name.
+pub const fn read(name: &'static str, arity: i64, summary: &'static str, run: OnDraft) -> Entry {
+    new(name, arity, summary, Route::Leader).on_draft(run)
+}
+
+/// Describes a command of the leader that may change the key after its name.
+pub const fn write(name: &'static str, arity: i64, summary: &'static str, run: OnDraft) -> Entry {
+    Entry { mode: Mode::Write, ..read(name, arity, summary, run) }
+}
+
+/// Describes a subcommand that its entry's own function handles.
+pub const fn subcommand(name: &'static str, arity: i64) -> Subcommand {
+    Subcommand { name, arity, local: None }
+}
+
+/// Describes a subcommand that the connection answers.
+pub const fn local_subcommand(name: &'static str, arity: i64, run: Local) -> Subcommand {
+    Subcommand { name, arity, local: Some(run) }
+}
+
+/// These change one column of an entry.
+impl Entry {
+    pub const fn with(self, subcommands: &'static [Subcommand]) -> Self {
+        Self { subcommands, ..self }
+    }
+
+    pub const fn keys(self, first: i64, last: i64) -> Self {
+        Self { keys: KeyPlaces { first, last, step: 1 }, ..self }
+    }
+
+    /// Says that keys and values alternate.
+    pub const fn key_pairs(self) -> Self {
+        Self { keys: KeyPlaces { first: 1, last: -1, step: 2 }, ..self }
+    }
+
+    /// Says that no keys stand at fixed places.
+    pub const fn no_keys(self) -> Self {
+        Self { keys: KeyPlaces { first: 0, last: 0, step: 0 }, ..self }
+    }
+
+    /// Says that a read may see keys that it doesn't name.
+    pub const fn any_key(self) -> Self {
+        Self { mode: Mode::ReadAnyKey, ..self }
+    }
+
+    pub const fn group(self, group: &'static str) -> Self {
+        Self { group, ..self }
+    }
+
+    pub const fn route(self, route: Route) -> Self {
+        Self { route, ..self }
+    }
+
+    pub const fn on_draft(self, run: OnDraft) -> Self {
+        Self { on_draft: Some(run), ..self }
+    }
+
+    pub const fn prepare(self, prepare: Prepare) -> Self {
+        Self { prepare: Some(prepare), ..self }
+    }
+
+    pub const fn waits(self, waits: Waits) -> Self {
+        Self { waits: Some(waits), ..self }
+    }
+
+    pub const fn extra(self, extra: fn(Arguments<'_>) -> Extra) -> Self {
+        Self { plain: Some(Plain { extra, ..*self.plain_form() }), ..self }
+    }
+
+    pub const fn sharing(self, sharing: Sharing) -> Self {
+        Self { plain: Some(Plain { sharing, ..*self.plain_form() }), ..self }
+    }
+
+    pub const fn not_plain_in_multi(self) -> Self {
+        Self { plain: Some(Plain { works_in_multi: false, ..*self.plain_form() }), ..self }
+    }
+
+    pub const fn in_multi(self, in_multi: InMulti) -> Self {
+        Self { in_multi, ..self }
+    }
+
+    pub const fn not_in_scripts(self) -> Self {
+        Self { is_allowed_in_scripts: false, ..self }
+    }
+
+    /// Gives a local command a form that scripts can call.
+    pub const fn in_scripts(self, run: OnDraft) -> Self {
+        Self { is_allowed_in_scripts: true, ..self.on_draft(run) }
+    }
+
+    pub const fn without_login(self) -> Self {
+        Self { needs_login: false, ..self }
+    }
+
+    pub const fn early(self) -> Self {
+        Self { may_run_early: true, ..self }
+    }
+
+    pub const fn for_links(self) -> Self {
+        Self { begins_links: true, ..self }
+    }
+}
+
+impl Entry {
+    /// Returns the plain form. Panics if there is none.
+    pub const fn plain_form(&self) -> &Plain {
+        self.plain.as_ref().expect("the command has a plain form")
+    }
+
+    pub fn is_write(&self) -> bool {
+        !self.mode.is_read()
+    }
+
+    /// Returns whether a store with groups has the command, at least for some arguments.
+    pub fn works_with_groups(&self) -> bool {
+        !matches!(self.route, Route::Hub | Route::Leader | Route::Internal)
+    }
+
+    /// Checks a command with `words` words, of which `second` follows the name. Returns its
+    /// subcommand, if it has one.
+    #[inline]
+    pub fn check(
+        &self,
+        second: Option<&[u8]>,
+        words: usize,
+    ) -> Result<Option<&'static Subcommand>, Mismatch> {
+        let fits = |arity: i64| words as i64 == arity || arity < 0 && words as i64 >= -arity;
+        let (Some(second), [_, ..]) = (second, self.subcommands) else {
+            return if fits(self.arity) { Ok(None) } else { Err(Mismatch::Arity) };
+        };
+        match self.subcommands.iter().find(|it| it.name.as_bytes().eq_ignore_ascii_case(second)) {
+            None => Err(Mismatch::UnknownSubcommand),
+            Some(subcommand) if fits(subcommand.arity) => Ok(Some(subcommand)),
+            Some(_) => Err(Mismatch::ArityOfSubcommand),
+        }
+    }
+
+    /// Runs the command at the leader. Its words must have passed the [check](Self::check).
+    pub fn run_on_draft(&self, db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+        match (self.on_draft, &self.plain) {
+            (Some(run), _) => run(db, words, out),
+            (None, Some(plain)) => db.run_plain(plain.build, words, out),
+            (None, None) => Err(format!("ERR the leader can't run '{}'", self.name).into()),
+        }
+    }
+
+    /// Returns the error for a command that [`check`](Self::check) has refused.
+    pub fn explain(&self, mismatch: Mismatch, second: Option<&[u8]>) -> String {
+        let second = second.unwrap_or_default();
+        match mismatch {
+            Mismatch::Arity => wrong_arity(self.name.as_bytes()),
+            Mismatch::ArityOfSubcommand => wrong_arity(&[self.name.as_bytes(), second].join(&b'|')),
+            Mismatch::UnknownSubcommand => {
+                let names: Vec<&str> = self.subcommands.iter().map(|it| it.name).collect();
+                let known = if names.contains(&"help") { "help".into() } else { names.join(", ") };
+                let advice = format!("{} {known}", self.name).to_ascii_uppercase();
+                format!("ERR unknown subcommand '{}'. Try {advice}.", shown(second))
+            }
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! The texts of errors that several commands share. Most are those of Redis.
+
+use crate::glob::Pattern;
+use std::borrow::Cow;
+
+pub use replicated::resp::{NOT_AN_INTEGER, SYNTAX_ERROR};
+
+pub const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
+pub const NOT_A_FLOAT: &str = "ERR value is not a valid float";
+pub const OVERFLOW: &str = "ERR increment or decrement would overflow";
+pub const INFINITE: &str = "ERR increment would produce NaN or Infinity";
+pub const NO_SUCH_KEY: &str = "ERR no such key";
+pub const NO_SUCH_DATABASE: &str = "ERR DB index is out of range";
+pub const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
+pub const MISSING_KEYS: &str = "ERR Number of keys can't be greater than number of args";
+
+/// Returns the beginning of a client's word, for an error.
+pub fn shown(word: &[u8]) -> Cow<'_, str> {
+    let length = word.iter().take(128).take_while(|byte| **byte != 0).count();
+    String::from_utf8_lossy(&word[..length])
+}
+
+/// Returns the error for a command with too few or too many arguments.
+pub fn wrong_arity(name: &[u8]) -> String {
+    format!("ERR wrong number of arguments for '{}' command", shown(name).to_ascii_lowercase())
+}
+
+pub fn too_long_pattern() -> String {
+    format!("ERR the pattern is too long: the limit is {} bytes", Pattern::MAX_LENGTH)
+}

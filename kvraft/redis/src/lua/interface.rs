@@ -1,0 +1,25 @@
+//! What a script and its caller need from each other.
+
+use labgob::Bytes;
+
+/// What a script needs from the store.
+pub trait Commands {
+    /// Does a command and appends its RESP reply, which may be an error. Returns false if a limit
+    /// is exceeded: the script must end, and no `pcall` can catch that.
+    fn call(&mut self, words: &[Bytes], is_resp3: bool, reply: &mut Vec<u8>) -> bool;
+    /// Reads a clock and sends heartbeats. Returns false if the script must end.
+    fn has_time(&mut self) -> bool;
+    /// Notes that the script has the flag `no-writes` in its `#!lua` line.
+    fn forbid_writes(&mut self);
+}
+
+/// Why a script was ended. The caller undoes all writes, and drops the output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stop {
+    /// A method of [`Commands`] returned false.
+    Told,
+    /// The script needs more than 64 MiB, or too much of the thread's stack.
+    Memory,
+    /// The reply exceeds 16 MiB.
+    Reply,
+}

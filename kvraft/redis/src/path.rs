@@ -1,0 +1,68 @@
+//! Chooses where a command runs.
+
+use crate::entry::{Entry, Route, ScriptKind};
+use crate::scripts::cache::ScriptCache;
+use replicated::resp::Arguments;
+use std::cell::RefCell;
+
+/// Where a command runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Path {
+    /// The connection runs its local form.
+    Local,
+    /// Each replica applies its plain form.
+    Store,
+    /// The leader runs it on a draft, and logs the effects.
+    Leader,
+}
+
+/// The path of a command, and what that means for a later `kvraft join`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Choice {
+    pub path: Path,
+    /// Whether a store with groups would refuse the command.
+    pub needs_single_group: bool,
+}
+
+/// What the path depends on, beside the command.
+#[derive(Clone, Copy)]
+pub struct Situation<'a> {
+    /// Whether the leader's path is open: the server has a driver, and the store has no groups.
+    pub has_leader_path: bool,
+    /// Whether this server knows that the cluster uses the level of collections.
+    pub is_level_used: &'a dyn Fn() -> bool,
+    pub is_in_transaction: bool,
+    pub scripts: &'a RefCell<ScriptCache>,
+}
+
+/// Returns the path of a command whose number of words is right.
+///
+/// A write on the leader's path raises the level of the cluster, after which older programs can't
+/// take part. So a command takes its plain form wherever that is right.
+#[inline]
+pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>) -> Choice {
+    let anywhere = |path| Choice { path, needs_single_group: false };
+    let single_group = |path| Choice { path, needs_single_group: true };
+    match entry.route {
+        Route::Local => anywhere(Path::Local),
+        Route::Hub => single_group(Path::Local),
+        Route::Leader | Route::Internal => single_group(Path::Leader),
+        _ if !situation.has_leader_path => anywhere(Path::Store),
+        _ if situation.is_in_transaction && !entry.plain_form().works_in_multi => {
+            single_group(Path::Leader)
+        }
+        Route::Store => anywhere(Path::Store),
+        Route::ByLevel(depends_on_type) => {
+            if depends_on_type(arguments) && (situation.is_level_used)() {
+                anywhere(Path::Leader)
+            } else {
+                anywhere(Path::Store)
+            }
+        }
+        Route::ByScript(kind_of) => match kind_of(arguments, &situation.scripts.borrow()) {
+            ScriptKind::Lua => single_group(Path::Leader),
+            ScriptKind::Unknown if (situation.is_level_used)() => single_group(Path::Leader),
+            ScriptKind::Unknown | ScriptKind::WithoutLua => anywhere(Path::Store),
+        },
+    }
+}

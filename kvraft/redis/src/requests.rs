@@ -1,0 +1,341 @@
+//! Reads a client's commands, and takes each on its path.
+//!
+//! Answers must have the order of the commands. So a command whose answer can't wait in the batch
+//! stays in the parser, and is read again when the batch is answered.
+
+mod describe;
+mod routed;
+mod transactions;
+
+use crate::answer::CROWDED;
+use crate::batch::Batch;
+use crate::batch::requirements::Requirements;
+use crate::batch::watched::Watched;
+use crate::connection::Connection;
+use crate::entry::{Entry, InMulti};
+use crate::hub::waiters::Blocking;
+use crate::mailbox::Once;
+use crate::path::Path;
+use kvraft::handover::Phase;
+use kvraft::rsm::{NoAnswer, Seq, SessionId};
+use kvraft::slots::slot_of;
+use kvraft::store::calls::Mode;
+use kvraft::store::{Command, MAX_COMMAND, Response, Store};
+use labgob::Bytes;
+use labrpc::Rng;
+use replicated::host::{NodeInfo, Protocol};
+use replicated::resp::{Arguments, Parsed, Parser, Writer, is_web_request};
+use routed::Routed;
+use std::mem;
+use std::net::SocketAddr;
+
+/// While a command is in progress, the server stops reading after this many bytes of later commands.
+const MAX_INPUT: usize = 1 << 20;
+
+/// How many commands of a client the store does together, at most. The server does nothing else meanwhile.
+const MAX_BATCH: usize = 10_000;
+
+/// The answer to a command that this server can't pass on, because it has no data yet. Client libraries repeat
+/// commands after this error.
+const LOADING: &str =
+    "LOADING this server has no data yet, and has done nothing: try again, or another server";
+
+const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
+
+impl Connection {
+    /// Handles the received commands, up to the first that must wait for an answer of the store.
+    fn read_commands(&mut self, parser: &mut Parser, node: &dyn NodeInfo) {
+        let mut batched = 0;
+        while batched < MAX_BATCH && self.accepts_commands() {
+            let max_command = self.shared.max_command();
+            let is_behind = !self.batch.is_empty();
+            let written = self.writer.output.len();
+            let is_handled = match parser.peek(self.is_authenticated, max_command) {
+                next if self.mailbox.as_ref().is_some_and(|it| it.borrow().holds_back(&next)) => {
+                    return;
+                }
+                Ok(Parsed::Incomplete) => return,
+                Ok(Parsed::Command(arguments)) => self.handle(arguments, node),
+                Ok(Parsed::TooLarge(..=MAX_COMMAND)) => self.refuse_command(CROWDED),
+                Ok(Parsed::TooLarge(_)) => self.refuse_command(&format!(
+                    "ERR the command is too large: the limit is {MAX_COMMAND} bytes"
+                )),
+                Err(error) => {
+                    self.refuse_and_close(&format!("ERR {error}"));
+                    return;
+                }
+            };
+            if !is_handled {
+                return;
+            }
+            parser.consume();
+            self.is_yielding = self.engine.as_ref().is_some_and(|it| it.take_must_yield());
+            // An answer that is known already must wait for those of the earlier commands.
+            if is_behind && self.writer.output.len() > written {
+                let output = self.writer.output.split_off(written);
+                self.batch.add_known(Writer { output, ..self.writer }, &self.shared);
+            }
+            if !self.batch.is_empty() {
+                batched += 1;
+            }
+        }
+    }
+
+    /// Handles a command. Returns `false` if the command must wait until the batch is answered.
+    fn handle(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) -> bool {
+        let found = self.find(arguments);
+        if self.is_surplus && !found.as_ref().is_ok_and(|entry| entry.begins_links) {
+            return self.refuse_and_close(TOO_MANY_CLIENTS);
+        }
+        let entry = match found {
+            Ok(entry) => entry,
+            Err(error) if is_web_request(&arguments[0]) => return self.refuse_and_close(&error),
+            Err(error) => return self.refuse_command(&error),
+        };
+        let command = match self.route(entry, arguments, node) {
+            Ok(command) => command,
+            Err(error) => return self.refuse_entry(entry, &error),
+        };
+        if self.answer_subscriber(entry.name, arguments) {
+            return true;
+        }
+        let is_handled = if self.transaction.is_some() {
+            self.handle_in_transaction(&command, node)
+        } else {
+            self.run(&command, node)
+        };
+        if is_handled {
+            self.note_accepted(&command);
+        }
+        is_handled
+    }
+
+    /// Handles a command after `MULTI`. Returns `false` if it must wait until the batch is answered.
+    fn handle_in_transaction(&mut self, command: &Routed<'_>, node: &dyn NodeInfo) -> bool {
+        if !self.batch.takes_known() {
+            return false;
+        }
+        let name = || command.entry.name.to_ascii_uppercase();
+        match command.in_multi() {
+            InMulti::Ends if !self.may_exec() => return false,
+            InMulti::AtOnce | InMulti::Ends => return self.run(command, node),
+            InMulti::Queued => self.queue(command),
+            InMulti::Refused => {
+                self.writer.error(&format!("ERR {} inside MULTI is not allowed", name()));
+            }
+            InMulti::Aborts => {
+                self.refuse_command(&format!("ERR {} is not possible in a transaction", name()));
+            }
+        }
+        true
+    }
+
+    /// Returns whether the transaction can join the batch. Its local commands run at `EXEC`, so they
+    /// must not overtake earlier commands.
+    fn may_exec(&self) -> bool {
+        let transaction = self.transaction.as_ref().expect("MULTI has come before");
+        self.batch.is_empty() || (!transaction.has_local && self.batch.takes(transaction.size))
+    }
+
+    /// Refuses a known command. Returns `false` if that must wait until the batch is answered.
+    fn refuse_entry(&mut self, entry: &Entry, error: &str) -> bool {
+        if entry.in_multi != InMulti::Ends {
+            return self.refuse_command(error);
+        }
+        // Redis leaves out the code of the inner error.
+        let why = error.trim_start_matches("ERR ");
+        let is_next =
+            self.refuse_command(&format!("EXECABORT Transaction discarded because of: {why}"));
+        if is_next {
+            self.transaction = None;
+            self.watched = Watched::default();
+        }
+        is_next
+    }
+
+    /// Adds a command to the batch, or answers it. Returns `false` if it must wait until the batch
+    /// is answered.
+    #[inline]
+    fn run(&mut self, command: &Routed<'_>, node: &dyn NodeInfo) -> bool {
+        if command.choice.path == Path::Local {
+            let may_overtake = command.entry.may_run_early && self.batch.takes_known();
+            if !self.batch.is_empty() && !may_overtake {
+                return false;
+            }
+            let run = command.local.expect("the command has a local form");
+            run(self, command.arguments, node);
+            return true;
+        }
+        if command.entry.waits.is_some() {
+            if !self.batch.is_empty() {
+                return false;
+            }
+            if self.maybe_block(command, None) {
+                return true;
+            }
+        }
+        let requirements = command.requirements();
+        if !self.batch.takes(requirements.extra.size(command.arguments)) {
+            return false;
+        }
+        self.add_to_batch(command, requirements);
+        true
+    }
+
+    #[inline]
+    fn add_to_batch(&mut self, command: &Routed<'_>, requirements: Requirements) {
+        self.batch.add(command.arguments, requirements, &self.shared, |to| {
+            command.build(&self.shared, self.engine.as_deref(), to)
+        });
+    }
+
+    /// Lets the client wait, if its command blocks with these arguments. Returns whether it does.
+    fn maybe_block(&mut self, command: &Routed<'_>, once: Once) -> bool {
+        let (Some(waits), Some(run)) = (command.entry.waits, command.entry.on_draft) else {
+            return false;
+        };
+        let mut call = command.call();
+        let Some(wait) = waits(&call.words) else { return false };
+        call.is_resp3 = self.writer.is_resp3;
+        if once.is_some() {
+            call.mode = Mode::Try;
+        }
+        let address = self.await_mail(command.arguments);
+        self.engine().hub.borrow_mut().wait(address, Blocking { call, run, wait, once });
+        // A client that may have gone must take no job.
+        if self.has_input_ended {
+            self.stop_waiting();
+        }
+        true
+    }
+}
+
+impl Protocol<Store> for Connection {
+    const CHECKS_PASSWORD: bool = true;
+
+    fn data_size(store: &Store) -> Option<(usize, usize)> {
+        Some((store.values().size(), store.max_data()?))
+    }
+
+    fn keys(store: &Store) -> usize {
+        store.values().len()
+    }
+
+    fn expiring_keys(store: &Store) -> usize {
+        store.values().expiring()
+    }
+
+    /// With groups, it draws a slot first. For that of another group, any key of the slot will do.
+    fn random_key(store: &Store, rng: &mut Rng) -> Option<Bytes> {
+        let anywhere = Bytes::from(&rng.next_u64().to_be_bytes());
+        let Some(group) = store.membership() else {
+            return store.values().random_key(rng).cloned();
+        };
+        if group.slots().get(slot_of(&anywhere)).is(Phase::Serving)
+            && let Some(key) = store.values().random_key(rng)
+        {
+            return Some(key.clone());
+        }
+        Some(anywhere)
+    }
+
+    fn set_surplus(&mut self) {
+        self.is_surplus = true;
+    }
+
+    fn is_stranger(&self) -> bool {
+        !self.is_authenticated
+    }
+
+    fn set_address(&mut self, address: SocketAddr) {
+        self.shared.change_client(self.id, |client| client.address = Some(address));
+    }
+
+    fn set_number(&mut self, number: usize) {
+        self.number = number;
+    }
+
+    fn is_yielding(&self) -> bool {
+        self.is_yielding
+    }
+
+    fn end_input(&mut self) {
+        self.has_input_ended = true;
+        self.stop_waiting();
+    }
+
+    fn receive(&mut self, bytes: &[u8]) {
+        if !self.is_closing {
+            self.parser.receive(bytes);
+            self.count_input();
+        }
+    }
+
+    fn wants_input(&self) -> bool {
+        let unread = self.parser.unread();
+        let max_command = self.shared.max_command();
+        let is_crowded = max_command < MAX_COMMAND;
+        if self.batch.is_waiting() && (is_crowded || unread >= MAX_INPUT) {
+            return false;
+        }
+        // The server keeps reading from a blocked client, to notice when it leaves.
+        if unread >= max_command && self.awaited_mail() > 0 {
+            return false;
+        }
+        self.accepts_commands()
+    }
+
+    fn next_command(&mut self, node: &dyn NodeInfo) -> Option<Command> {
+        self.take_mail();
+        self.is_yielding = false;
+        while !self.batch.is_waiting() && self.accepts_commands() {
+            if !self.batch.has_begun {
+                // The parser is moved out meanwhile, because the arguments of a command borrow its bytes.
+                let mut parser = mem::take(&mut self.parser);
+                self.read_commands(&mut parser, node);
+                self.parser = parser;
+            }
+            if self.batch.is_empty() {
+                self.count_input();
+                break;
+            }
+            self.write_answers();
+            if !self.batch.is_empty() {
+                return Some(self.batch.begin_request(node, &self.shared, self.writer.is_resp3));
+            }
+        }
+        None
+    }
+
+    fn finish(&mut self, result: Result<Response, NoAnswer>) -> usize {
+        self.batch.finish_request(result, &self.shared);
+        self.write_answers()
+    }
+
+    /// Also closes the connection, because libraries repeat a whole pipeline:
+    ///
+    /// 1. A client sends a long pipeline, and its first command is refused.
+    /// 2. The data arrives, and `INCR a`, which comes later in the pipeline, is done.
+    /// 3. The client sends the pipeline again, and `INCR a` is done twice.
+    fn refuse(&mut self) {
+        self.batch = Batch::default();
+        self.writer.error(LOADING);
+        self.is_closing = true;
+    }
+
+    fn once(&self) -> Option<(SessionId, Seq)> {
+        self.batch.once
+    }
+
+    fn tell(&mut self, why: &str) {
+        self.writer.error(&format!("ERR {why}"));
+    }
+
+    fn output(&mut self) -> &mut Vec<u8> {
+        &mut self.writer.output
+    }
+
+    fn is_closing(&self) -> bool {
+        self.is_closing
+    }
+}

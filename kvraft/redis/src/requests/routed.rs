@@ -1,0 +1,159 @@
+//! A client's command after its path is chosen.
+
+use crate::answer::{Answer, Built};
+use crate::batch::requirements::{Extra, Requirements, Sharing};
+use crate::connection::Connection;
+use crate::engine::Engine;
+use crate::entry::{Entry, InMulti, Local};
+use crate::path::{self, Choice, Path, Situation};
+use crate::shared::Shared;
+use crate::table;
+use kvraft::store::Command;
+use kvraft::store::calls::{Call, LEVEL};
+use labgob::Bytes;
+use replicated::host::NodeInfo;
+use replicated::host::inspector::NO_LOGIN;
+use replicated::resp::Arguments;
+use std::fmt::Write;
+
+/// A valid command of a client, with its entry and its path.
+#[derive(Clone, Copy)]
+pub struct Routed<'a> {
+    pub arguments: Arguments<'a>,
+    pub entry: &'static Entry,
+    pub choice: Choice,
+    /// What to run, on the local path.
+    pub local: Option<Local>,
+}
+
+impl Connection {
+    /// Returns the entry of a command that this client can use, or the text of an error.
+    #[inline]
+    pub(super) fn find(&self, arguments: Arguments<'_>) -> Result<&'static Entry, String> {
+        match table::find(&arguments[0]) {
+            Some(entry) if entry.works_with_groups() || self.has_leader_path() => Ok(entry),
+            Some(entry) if self.engine.is_some() => Err(format!(
+                "ERR unknown command '{}' in a store with groups, which has only strings and the \
+                 scripts of lock libraries. Use a cluster without groups",
+                entry.name
+            )),
+            _ => Err(unknown_command(arguments)),
+        }
+    }
+
+    /// Checks a command, and chooses its path. Fails with the text of an error.
+    #[inline]
+    pub(super) fn route<'a>(
+        &self,
+        entry: &'static Entry,
+        arguments: Arguments<'a>,
+        node: &dyn NodeInfo,
+    ) -> Result<Routed<'a>, String> {
+        let second = arguments.get(1);
+        let subcommand =
+            entry.check(second, arguments.len()).map_err(|it| entry.explain(it, second))?;
+        if entry.needs_login && !self.is_authenticated {
+            return Err(NO_LOGIN.into());
+        }
+        let situation = Situation {
+            has_leader_path: self.has_leader_path(),
+            is_level_used: &|| self.has_written_call || node.level() >= LEVEL,
+            is_in_transaction: self.transaction.is_some(),
+            scripts: &self.shared.scripts,
+        };
+        let choice = path::choose(entry, arguments, situation);
+        let local = subcommand.and_then(|it| it.local).or(entry.local);
+        Ok(Routed { arguments, entry, choice, local })
+    }
+
+    /// Notes what it means for later commands, and for a join, that this one is accepted.
+    #[inline]
+    pub(super) fn note_accepted(&mut self, command: &Routed<'_>) {
+        if command.choice.needs_single_group {
+            self.shared.count_single_group_command(command.entry.name);
+        }
+        if command.choice.path == Path::Leader && command.entry.is_write() {
+            self.has_written_call = true;
+        }
+    }
+}
+
+impl Routed<'_> {
+    pub fn in_multi(&self) -> InMulti {
+        if self.choice.path == Path::Store && !self.entry.plain_form().works_in_multi {
+            InMulti::Aborts
+        } else {
+            self.entry.in_multi
+        }
+    }
+
+    /// Returns what a batch must know of the command.
+    #[inline]
+    pub fn requirements(&self) -> Requirements {
+        let is_write = self.entry.is_write();
+        match (self.choice.path, &self.entry.plain) {
+            (Path::Store, Some(plain)) => Requirements {
+                is_write,
+                sharing: plain.sharing,
+                extra: (plain.extra)(self.arguments),
+            },
+            (Path::Leader, Some(plain)) if plain.sharing == Sharing::Alone => {
+                Requirements { is_write, sharing: Sharing::Alone, extra: Extra::default() }
+            }
+            _ => Requirements { is_write, sharing: Sharing::Any, extra: Extra::default() },
+        }
+    }
+
+    /// Appends what the command asks the store, and returns how to make its answer.
+    #[inline]
+    pub fn build(&self, shared: &Shared, engine: Option<&Engine>, to: &mut Vec<Command>) -> Built {
+        match self.choice.path {
+            Path::Local => unreachable!("a local command asks the store nothing"),
+            Path::Store => (self.entry.plain_form().build)(self.arguments, shared, to),
+            Path::Leader => {
+                let (call, answer) = self.prepare_call(shared, engine)?;
+                to.push(Command::Call(call));
+                Ok(answer)
+            }
+        }
+    }
+
+    /// Returns the command as the client has sent it, for the leader.
+    pub fn call(&self) -> Call {
+        Call {
+            words: self.arguments.from(0).map(Bytes::from).collect(),
+            mode: self.entry.mode,
+            is_resp3: false,
+            has_script: false,
+        }
+    }
+
+    fn prepare_call(
+        &self,
+        shared: &Shared,
+        engine: Option<&Engine>,
+    ) -> Result<(Call, Answer), String> {
+        let mut call = self.call();
+        let Some(prepare) = self.entry.prepare else { return Ok((call, Answer::Call(None))) };
+        let engine = engine.expect("only a server with an engine has the leader's path");
+        let answer = prepare(self.arguments, &mut call, shared, engine)?;
+        Ok((call, answer))
+    }
+}
+
+/// Returns the error of Redis for an unknown command, with 128 bytes of its arguments.
+fn unknown_command(arguments: Arguments<'_>) -> String {
+    const SHOWN: usize = 128;
+    let beginning = |bytes: &[u8], length: usize| {
+        String::from_utf8_lossy(&bytes[..bytes.len().min(length)]).into_owned()
+    };
+    let mut list = String::new();
+    for argument in arguments.from(1) {
+        if list.len() >= SHOWN {
+            break;
+        }
+        let _ = write!(list, "'{}' ", beginning(argument, SHOWN - list.len()));
+    }
+    let name = beginning(&arguments[0], SHOWN);
+    format!("ERR unknown command '{name}', with args beginning with: {list}")
+}

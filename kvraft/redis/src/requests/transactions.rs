@@ -1,0 +1,136 @@
+//! `MULTI` and `EXEC`, and writes with `ONCE`.
+
+use super::routed::Routed;
+use crate::answer::{Answer, CROWDED, describe};
+use crate::batch::transaction::Transaction;
+use crate::batch::watched::Watched;
+use crate::connection::Connection;
+use crate::path::Path;
+use kvraft::rsm::{Seq, SessionId};
+use kvraft::store::{Failure, MAX_COMMAND};
+use replicated::host::{NodeInfo, Protocol};
+use replicated::resp::{Arguments, Writer, parse_integer};
+use std::mem;
+
+impl Connection {
+    pub(crate) fn multi(&mut self) {
+        if self.transaction.is_some() {
+            return self.writer.error("ERR MULTI calls can not be nested");
+        }
+        self.transaction = Some(Transaction::default());
+        self.is_aborted = false;
+        self.writer.status("OK");
+    }
+
+    /// Keeps a command until `EXEC`.
+    pub(super) fn queue(&mut self, command: &Routed<'_>) {
+        let transaction = self.transaction.as_mut().expect("MULTI has come before");
+        let requirements = command.requirements();
+        let limit = self.shared.max_command();
+        if transaction.size + requirements.extra.size(command.arguments) > limit {
+            if limit == MAX_COMMAND {
+                let error = format!("ERR the transaction has more than {MAX_COMMAND} bytes");
+                self.refuse_command(&error);
+            } else {
+                self.refuse_command(CROWDED);
+            }
+            return;
+        }
+        if command.choice.path == Path::Local {
+            transaction.add_local(command.arguments);
+        } else {
+            transaction.add(command.arguments, requirements, &self.shared, |to| {
+                command.build(&self.shared, self.engine.as_deref(), to)
+            });
+        }
+        self.writer.status("QUEUED");
+    }
+
+    pub(crate) fn exec(&mut self, node: &dyn NodeInfo) {
+        let Some(mut transaction) = self.transaction.take() else {
+            return self.writer.error("ERR EXEC without MULTI");
+        };
+        let versions = mem::take(&mut self.watched).into_versions();
+        if self.is_aborted {
+            let error = "EXECABORT Transaction discarded because of previous errors.";
+            return self.writer.error(error);
+        }
+        let Some(versions) = versions else { return self.writer.null_array() };
+        if let Err(error) = self.shared.check_together(&versions, &transaction.commands) {
+            return self.writer.error(error);
+        }
+        self.run_queued(&mut transaction.answers, node);
+        self.batch.add_transaction(transaction, versions, &self.shared);
+    }
+
+    /// Runs the commands of a transaction that need no store. Each can change the protocol, which
+    /// takes effect once its answer is written.
+    fn run_queued(&mut self, answers: &mut [Answer], node: &dyn NodeInfo) {
+        let mut size = 0;
+        let is_resp3 = self.writer.is_resp3;
+        let output = mem::take(&mut self.writer.output);
+        for answer in answers {
+            let Answer::Queued(command) = answer else { continue };
+            if size < MAX_COMMAND {
+                self.handle(command.arguments(), node);
+            } else {
+                self.writer.error(&describe(Failure::TooLarge));
+            }
+            let written = mem::take(&mut self.writer.output);
+            size += written.len();
+            *answer = Answer::Known(Writer { output: written, is_resp3: self.writer.is_resp3 });
+        }
+        self.writer = Writer { output, is_resp3 };
+    }
+
+    pub(crate) fn discard(&mut self) {
+        if self.transaction.take().is_none() {
+            return self.writer.error("ERR DISCARD without MULTI");
+        }
+        self.unwatch();
+    }
+
+    pub(crate) fn unwatch(&mut self) {
+        self.watched = Watched::default();
+        self.writer.status("OK");
+    }
+
+    pub(crate) fn open_session(&mut self, node: &dyn NodeInfo) {
+        let Some(since) = node.writes() else {
+            return self.refuse(); // Libraries repeat the whole pipeline.
+        };
+        let session = SessionId { client: self.shared.new_client(), since };
+        self.writer.bulk(session.to_string().as_bytes());
+    }
+
+    pub(crate) fn run_once(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
+        if let Err(error) = self.add_once(arguments, node) {
+            self.refuse_command(&error);
+        }
+    }
+
+    /// Adds a write that the client may have sent before, on another connection.
+    fn add_once(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) -> Result<(), String> {
+        if self.transaction.is_some() {
+            return Err("ERR ONCE is not possible in a transaction".into());
+        }
+        let session = str::from_utf8(&arguments[1]).ok().and_then(|name| name.parse().ok());
+        let session =
+            session.ok_or("ERR unknown session: the command SESSION returns a new one")?;
+        let number = parse_integer(&arguments[2]).and_then(|number| number.try_into().ok());
+        let number = number.ok_or("ERR invalid command number: expected 0, 1, 2, ...")?;
+        let arguments = arguments.skip(3);
+        let entry = self.find(arguments)?;
+        let command = self.route(entry, arguments, node)?;
+        if !entry.is_write() {
+            return Err(format!("ERR ONCE is only for writes: send {} without it", entry.name));
+        }
+        let once = Some((session, Seq::new(number)));
+        if !self.maybe_block(&command, once) {
+            self.batch.once = once;
+            self.add_to_batch(&command, command.requirements());
+        }
+        self.note_accepted(&command);
+        Ok(())
+    }
+}

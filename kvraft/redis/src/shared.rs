@@ -1,0 +1,239 @@
+//! What all connections of a server share.
+
+use crate::cursors::Cursors;
+use crate::scripts::cache::ScriptCache;
+use kvraft::rsm::ClientId;
+use kvraft::slots::slot_of;
+use kvraft::store::{Command, MAX_COMMAND};
+use labgob::Bytes;
+use labrpc::Rng;
+use std::cell::{Cell, RefCell, RefMut};
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// How much memory the input of all clients can take, unless [`Shared::limit_input`] changes it.
+pub const MAX_ALL_INPUT: usize = 512 << 20;
+
+/// The maximum size of a command while the input of all clients takes more memory than that.
+const MAX_CROWDED_COMMAND: usize = 64 << 10;
+
+const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. This store has several \
+    groups: give keys that change together the same hash tag, as in {user-7}:name";
+const ALL_KEYS: &str = "CROSSSLOT this store has several groups, so DBSIZE, SCAN and FLUSHDB are not \
+    possible in a transaction, or with ONCE";
+
+/// What `CLIENT LIST` shows of a connection.
+#[derive(Default)]
+pub(crate) struct Client {
+    pub address: Option<SocketAddr>,
+    pub name: Vec<u8>,
+    /// The name and the version of its library.
+    pub library: [Vec<u8>; 2],
+}
+
+/// How often something has happened, and the time of day of the last time.
+#[derive(Clone, Copy, Default)]
+struct Tally {
+    count: u64,
+    last: Duration,
+}
+
+/// What all connections of a server share.
+pub struct Shared {
+    /// The connections by their ids.
+    pub(crate) clients: RefCell<BTreeMap<usize, Client>>,
+    pub(crate) password: Option<String>,
+    pub(crate) cursors: RefCell<Cursors>,
+    pub(crate) scripts: RefCell<ScriptCache>,
+    last_id: Cell<usize>,
+    /// The last id that `new_client` returned.
+    last_client: Cell<u64>,
+    /// How much memory the input of all clients takes, until it is answered.
+    input: Cell<usize>,
+    max_input: Cell<usize>,
+    time_of_day: Cell<fn() -> Duration>,
+    rng: RefCell<Rng>,
+    has_groups: Cell<bool>,
+    /// The commands that have needed keys of several slots at one moment.
+    cross_slot: Cell<Tally>,
+    /// The other commands that a store with groups would refuse, and the name of the last one.
+    single_group: Cell<Tally>,
+    last_single_group: Cell<&'static str>,
+}
+
+impl Shared {
+    /// Creates the state for a server that has just started. Clients need the password, if there is
+    /// one. `random` must differ at each start.
+    pub fn new(password: Option<String>, random: u64) -> Rc<Self> {
+        let cursors = RefCell::new(Cursors::new(random));
+        Rc::new(Self {
+            password,
+            cursors,
+            clients: RefCell::default(),
+            scripts: RefCell::default(),
+            last_id: Cell::new(0),
+            last_client: Cell::new(random),
+            input: Cell::new(0),
+            max_input: Cell::new(MAX_ALL_INPUT),
+            time_of_day: Cell::new(|| Duration::ZERO),
+            rng: RefCell::new(Rng::new(random)),
+            has_groups: Cell::new(false),
+            cross_slot: Cell::default(),
+            single_group: Cell::default(),
+            last_single_group: Cell::default(),
+        })
+    }
+
+    /// Refuses all but short commands while the input of all clients takes more memory than this.
+    pub fn limit_input(&self, bytes: usize) {
+        self.max_input.set(bytes);
+    }
+
+    /// Sets what returns the time since 1970, for commands such as `EXPIREAT`. Without it, it is always 1970.
+    pub fn set_time_of_day(&self, clock: fn() -> Duration) {
+        self.time_of_day.set(clock);
+    }
+
+    pub(crate) fn time_of_day(&self) -> Duration {
+        self.time_of_day.get()()
+    }
+
+    pub(crate) fn has_groups(&self) -> bool {
+        self.has_groups.get()
+    }
+
+    /// Checks that the store can compare watched keys and do commands at one moment, and returns the text of an error otherwise.
+    /// Counts those that several groups can't.
+    pub(crate) fn check_together(
+        &self,
+        watched: &[(Bytes, i64)],
+        commands: &[Command],
+    ) -> Result<(), &'static str> {
+        let mut first = None;
+        let mut is_same = |slot| *first.get_or_insert(slot) == slot;
+        let is_one_slot = watched.iter().all(|(key, _)| is_same(slot_of(key)))
+            && commands.iter().all(|command| command.all_slots(&mut is_same));
+        if !is_one_slot {
+            self.add_to(&self.cross_slot);
+        }
+        if is_one_slot || !self.has_groups() {
+            return Ok(());
+        }
+        Err(if commands.iter().any(Command::is_for_all_keys) { ALL_KEYS } else { CROSS_SLOT })
+    }
+
+    /// Counts a command that a store with groups would refuse, whatever its keys are.
+    pub(crate) fn count_single_group_command(&self, name: &'static str) {
+        self.add_to(&self.single_group);
+        self.last_single_group.set(name);
+    }
+
+    fn add_to(&self, tally: &Cell<Tally>) {
+        tally.set(Tally { count: tally.get().count + 1, last: self.time_of_day() });
+    }
+
+    /// Returns a count, and the time since it last grew.
+    fn read(&self, tally: &Cell<Tally>) -> (u64, Option<Duration>) {
+        let Tally { count, last } = tally.get();
+        (count, (count > 0).then(|| self.time_of_day().saturating_sub(last)))
+    }
+
+    /// Returns how many commands were [counted](Self::count_single_group_command), the time since
+    /// the last one, and its name.
+    pub(crate) fn single_group_commands(&self) -> (u64, Option<Duration>, &'static str) {
+        let (count, ago) = self.read(&self.single_group);
+        (count, ago, self.last_single_group.get())
+    }
+
+    pub(crate) fn rng(&self) -> RefMut<'_, Rng> {
+        self.rng.borrow_mut()
+    }
+
+    /// Returns the largest size that a command can have now.
+    pub(crate) fn max_command(&self) -> usize {
+        if self.input.get() > self.max_input.get() { MAX_CROWDED_COMMAND } else { MAX_COMMAND }
+    }
+
+    /// Notes that the input of a client takes `after` bytes instead of `before`.
+    pub(crate) fn count_input(&self, before: usize, after: usize) {
+        self.input.set(self.input.get() - before + after);
+    }
+
+    /// Adds a connection. Returns a number that no other one has.
+    pub(crate) fn add_client(&self) -> usize {
+        let id = self.last_id.get() + 1;
+        self.last_id.set(id);
+        self.clients.borrow_mut().insert(id, Client::default());
+        id
+    }
+
+    /// Changes what `CLIENT LIST` shows of a connection.
+    pub(crate) fn change_client(&self, id: usize, change: impl FnOnce(&mut Client)) {
+        if let Some(client) = self.clients.borrow_mut().get_mut(&id) {
+            change(client);
+        }
+    }
+
+    /// Returns an id that no other session has, at any server.
+    pub(crate) fn new_client(&self) -> ClientId {
+        self.last_client.set(self.last_client.get().wrapping_add(1));
+        ClientId::new(self.last_client.get())
+    }
+}
+
+/// What the links between groups use of [`Shared`]. Programs can rely on the methods of that type,
+/// so these stand apart.
+pub struct SharedWithGroups(Rc<Shared>);
+
+impl SharedWithGroups {
+    /// Wraps the state of a server's connections.
+    pub fn new(shared: Rc<Shared>) -> Self {
+        Self(shared)
+    }
+
+    /// Returns the password that clients need, and other groups too.
+    pub fn password(&self) -> Option<&str> {
+        self.0.password.as_deref()
+    }
+
+    /// Returns an id that no other session has, at any server.
+    pub fn new_client(&self) -> ClientId {
+        self.0.new_client()
+    }
+
+    /// Returns whether [`use_groups`](Self::use_groups) was called.
+    pub fn has_groups(&self) -> bool {
+        self.0.has_groups()
+    }
+
+    /// Notes that the store has groups. Its keys are in the order of their slots from then on, so
+    /// old cursors would miss some.
+    pub fn use_groups(&self) {
+        if !self.0.has_groups.replace(true) {
+            self.0.cursors.replace(Cursors::new(self.0.rng().next_u64()));
+        }
+    }
+
+    /// Returns whether the store can do a command at one moment.
+    pub fn is_atomic(&self, command: &Command) -> bool {
+        self.0.check_together(&[], std::slice::from_ref(command)).is_ok()
+    }
+
+    /// Returns how many commands have needed keys of several slots at one moment, and the time
+    /// since the last one.
+    pub fn cross_slot_commands(&self) -> (u64, Option<Duration>) {
+        self.0.read(&self.0.cross_slot)
+    }
+
+    /// Returns how much memory the input of all clients can take.
+    pub fn max_input(&self) -> usize {
+        self.0.max_input.get()
+    }
+
+    /// Notes that the input of a link takes `after` bytes instead of `before`.
+    pub fn count_input(&self, before: usize, after: usize) {
+        self.0.count_input(before, after);
+    }
+}

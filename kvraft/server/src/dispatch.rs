@@ -1,0 +1,137 @@
+//! Joins the two parts that work between the store's clients and its gateway.
+
+use crate::Server;
+use crate::groups::member::Groups;
+use crate::groups::outgoing::Sockets;
+use kvraft::rsm::{Finished, Seq, SessionId};
+use kvraft::store::{Command, Response, Store};
+use kvraft_redis::{Connection, Driver, Shared};
+use labrpc::Instant;
+use replicated::host::dispatch::{Cx, Dispatch, Figure, Work};
+use replicated::host::health::Health;
+use runtime::{Output, Reserve};
+use std::iter;
+use std::rc::Rc;
+
+/// The [`Dispatch`] of the key/value store.
+pub struct StoreDispatch {
+    /// Takes commands to the groups that have their keys.
+    groups: Groups,
+    /// Runs collections, scripts and pub/sub, while the store has a single group.
+    pub(crate) driver: Driver,
+}
+
+impl StoreDispatch {
+    /// Creates the state for a server that has just started. `servers` are the addresses of its
+    /// cluster.
+    pub fn new(shared: Rc<Shared>, links: impl Sockets + 'static, servers: Vec<String>) -> Self {
+        let driver = Driver::new(&shared, servers.len());
+        Self { groups: Groups::new(shared, links, servers), driver }
+    }
+
+    /// Returns a function that creates the state for a client of this server.
+    pub fn connector(&self) -> impl FnMut() -> Connection + use<> {
+        self.driver.connector()
+    }
+}
+
+impl Dispatch<Store> for StoreDispatch {
+    fn start(
+        &mut self,
+        server: &mut Server,
+        cx: &mut Cx<'_, Store>,
+        session: usize,
+        command: Command,
+        once: Option<(SessionId, Seq)>,
+    ) {
+        self.groups.member.start(server, cx, session, command, once);
+    }
+
+    fn close(&mut self, server: &mut Server, session: usize) -> bool {
+        self.groups.member.close(server, session)
+    }
+
+    fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
+        // The results of an execution are valid only until the server takes another step.
+        self.driver.finish_execution(server, cx);
+        self.groups.advance(server, cx);
+        self.driver.advance(server, cx, &mut iter::from_fn(|| self.groups.member.next_finished()));
+    }
+
+    fn next_finished(&mut self, _: &mut Server) -> Option<Finished<Response>> {
+        self.groups.member.next_finished().or_else(|| self.driver.next_finished())
+    }
+
+    fn next_wakeup(&self) -> Option<Instant> {
+        self.groups.next_wakeup().into_iter().chain(self.driver.next_wakeup()).min()
+    }
+
+    fn is_ready(&self, server: &Server) -> bool {
+        self.groups.is_ready(server)
+    }
+
+    fn is_atomic(&self, server: &Server, command: &Command) -> bool {
+        self.groups.is_atomic(server, command)
+    }
+
+    fn writes(&self, server: &Server) -> u64 {
+        self.groups.member.writes(server)
+    }
+
+    fn health(&self, server: &Server) -> Health {
+        self.groups.health(server)
+    }
+
+    fn figures(&self, server: &Server) -> Vec<Figure> {
+        self.groups.figures(server)
+    }
+
+    fn client_figures(&self, server: &Server) -> Vec<Figure> {
+        self.driver.figures(server)
+    }
+
+    fn work(&mut self, server: &Server, work: Work<'_, Store>) -> bool {
+        self.driver.work(server, work)
+    }
+
+    fn take_woken(&mut self, clients: &mut Vec<usize>) {
+        self.driver.take_woken(clients);
+    }
+
+    fn stop(&mut self) {
+        self.driver.stop();
+    }
+
+    fn takes_links(&self) -> bool {
+        true
+    }
+
+    fn reserve(&self) -> Reserve {
+        self.groups.reserve()
+    }
+
+    fn add_link(&mut self, client: usize, output: Vec<u8>) {
+        self.groups.add_link(client, output);
+    }
+
+    fn receive(&mut self, client: usize, bytes: &[u8]) {
+        self.groups.receive(client, bytes);
+    }
+
+    fn wants_input(&self, client: usize) -> bool {
+        self.groups.wants_input(client)
+    }
+
+    fn remove_link(&mut self, client: usize) {
+        self.groups.remove_link(client);
+    }
+
+    fn is_idle(&self) -> bool {
+        self.groups.member.is_idle() && self.driver.is_idle()
+    }
+
+    fn next_output(&mut self) -> Option<Output<'_>> {
+        self.driver.on_output();
+        self.groups.next_output()
+    }
+}
