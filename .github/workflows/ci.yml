@@ -5,13 +5,30 @@ on:
 
 jobs:
   everything:
+    strategy:
+      fail-fast: false
+      matrix:
+        script: [run, tools]
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    # The scripts install Debian's packages as root, and `torture` mounts loop devices.
+    container:
+      image: rust:1-bookworm
+      options: --privileged --init --volume /dev:/dev
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
-      - run: rustup toolchain install stable --profile minimal --component rustfmt,clippy
-      - run: bash .ci/run
-      - run: bash .ci/tools
+        with:
+          fetch-depth: 0 # `.ci/semver` needs the released commit.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: apt-get update && apt-get install --yes python3-pip python3-venv
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: rustup component add rustfmt clippy
+      - run: bash .ci/${{ matrix.script }}
 
   tests:
     strategy:
