@@ -1,9 +1,5 @@
 //! Ports for the servers of tests.
 
-#![expect(clippy::disallowed_types, reason = "real servers need sockets")]
-
-use crate::machine::wait_for;
-use std::net::TcpListener;
 use std::ops::Range;
 use std::sync::atomic::{AtomicU16, Ordering};
 
@@ -13,21 +9,9 @@ pub const GROUPS_SAMPLE: Range<u16> = 21_430..21_437;
 /// The ports of a released cluster that has replaced a server, whose log names them, and one more.
 pub const MEMBERS_SAMPLE: Range<u16> = 21_444..21_449;
 
-fn can_bind(port: u16) -> bool {
-    TcpListener::bind(("127.0.0.1", port)).is_ok()
-}
-
-/// Waits until the ports of a sample are free, and keeps other test processes from taking them
-/// until the result is dropped. The last port is the lock.
-pub fn reserve(sample: Range<u16>) -> TcpListener {
-    let last = sample.end - 1;
-    let mut lock = None;
-    let is_free = wait_for(120, || {
-        lock = TcpListener::bind(("127.0.0.1", last)).ok();
-        lock.is_some() && (sample.start..last).all(|it| can_bind(it) && can_bind(it + 10_000))
-    });
-    assert!(is_free, "another program uses the ports {sample:?}");
-    lock.unwrap()
+#[expect(clippy::disallowed_types, reason = "real servers need sockets")]
+pub fn can_bind(port: u16) -> bool {
+    std::net::TcpListener::bind(("127.0.0.1", port)).is_ok()
 }
 
 /// Returns the first of five ports that are free, as are those higher by 10000. No other test gets them, and hardly

@@ -1,6 +1,6 @@
 //! The data and command lines of users of released versions. See `tests/released/README.md`.
 
-#![expect(clippy::disallowed_methods, reason = "the servers are real")]
+#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "the servers are real")]
 
 #[cfg(feature = "types")]
 mod collections;
@@ -9,11 +9,13 @@ mod commands;
 
 use crate::answers;
 use crate::deadline;
-use crate::machine::{Client, Machine, connect, converse, run, start, stop, succeeds};
-use crate::ports::{GROUPS_SAMPLE, free_port, reserve};
+use crate::machine::{Client, Machine, connect, converse, run, start, stop, succeeds, wait_for};
+use crate::ports::{GROUPS_SAMPLE, can_bind, free_port};
 use commands::promise::Promise;
 use ring::digest::{SHA256, digest};
 use std::fs;
+use std::net::TcpListener;
+use std::ops::Range;
 use std::path::Path;
 use std::process::{Child, Command};
 use std::thread::sleep;
@@ -32,6 +34,19 @@ fn unpack(name: &str) -> TempDir {
     let output = deadline::output(&mut tar);
     assert!(output.status.success(), "{output:?}");
     folder
+}
+
+/// Waits until the ports of a sample are free, and keeps other test processes from taking them
+/// until the result is dropped. The last port is the lock.
+fn reserve(sample: Range<u16>) -> TcpListener {
+    let last = sample.end - 1;
+    let mut lock = None;
+    let is_free = wait_for(120, || {
+        lock = TcpListener::bind(("127.0.0.1", last)).ok();
+        lock.is_some() && (sample.start..last).all(|it| can_bind(it) && can_bind(it + 10_000))
+    });
+    assert!(is_free, "another program uses the ports {sample:?}");
+    lock.unwrap()
 }
 
 fn peers(port: u16) -> [String; 3] {
