@@ -192,6 +192,7 @@ mod gateway;
 mod ids;
 #[doc(hidden)]
 pub mod internal;
+mod levels;
 mod mark;
 mod message;
 mod offline;
@@ -201,6 +202,7 @@ mod server;
 mod service;
 mod session;
 mod time;
+mod voters;
 mod waiting;
 
 pub use actor::Actor;
@@ -209,10 +211,11 @@ pub use clients::{Call, Client, Clients, Moment};
 pub use config::{Config, Reads};
 pub use gateway::{Finished, Gateway, GatewayCall, NoAnswer};
 pub use ids::{ClientId, Seq};
+pub(crate) use levels::Notice;
 pub use message::{Answer, ClientMessage, Message, Reply, Request, describe};
 pub use once::{MIN_RESULTS, MIN_SESSIONS, Once, OnceOp, SessionId};
 pub use restore::Restore;
-pub(crate) use server::{Control, Notice, PeerMessage};
+pub(crate) use server::{Control, PeerMessage};
 pub use server::{Manifest, MessageOf, PartMessage, Server, level_of_state};
 pub use service::{Outcome, Service};
 pub use session::{Lookup, Sessions};

@@ -144,7 +144,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if !self.may_use(address) || self.service.fixed_addresses().is_some_and(moves) {
             return Err(RefusalReason::FixedAddresses);
         }
-        if let Some(id) = there.filter(|it| *it == cx.me || self.room.is_heard(*it, cx.now)) {
+        if let Some(id) = there
+            .filter(|it| *it == cx.me || self.room.voters(self.leading_since, cx.now).is_heard(*it))
+        {
             return Ok(ChangeOutcome::Waits(WaitReason::AddressInUse {
                 server: id,
                 address: address.clone(),
@@ -216,7 +218,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     pub(super) fn fit_report(&self, cx: &Cx<'_, S, R>, id: NodeId) -> Result<&Report, WaitReason> {
         match self.changes.report(id, cx.now) {
             None => Err(WaitReason::Unreachable(id)),
-            Some(_) if !self.is_ready(id, self.sent_level()) => Err(WaitReason::Outdated(id)),
+            Some(_) if !self.levels.may_get_data(self.local(), id) => Err(WaitReason::Outdated(id)),
             Some(Report { has_room: false, .. }) => Err(WaitReason::DiskFull(id)),
             Some(Report { has_state: false, lacks, .. }) => {
                 Err(WaitReason::Loading { server: id, lacks: *lacks })
@@ -258,7 +260,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             id == cx.me
                 || keeping_up.contains(&id)
                     && report(id).is_some()
-                    && self.is_ready(id, self.sent_level())
+                    && self.levels.may_get_data(self.local(), id)
         };
         let has_room = |id| {
             if id == cx.me { cx.disk.has_room() } else { report(id).is_some_and(|it| it.has_room) }
@@ -287,9 +289,11 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Makes a change if that is possible. Returns what this leader waits for.
     fn change(&mut self, cx: &mut Cx<'_, S, R>, list: &Members, change: &Change) -> WaitReason {
         let has_lists = |id| self.changes.report(id, cx.now).is_some();
-        if self.members().is_none() && !self.are_enough(cx.now, has_lists) {
-            let silent = self.room.others().iter().copied().filter(|it| !has_lists(*it));
-            return WaitReason::SilentVoters(silent.collect());
+        if self.members().is_none()
+            && !self.room.voters(self.leading_since, cx.now).are_enough(has_lists)
+        {
+            let silent = self.room.voters(self.leading_since, cx.now).failing(has_lists);
+            return WaitReason::SilentVoters(silent);
         }
         let is_of_voter = matches!(*change, Change::Promote(_))
             || matches!(*change, Change::Remove(id) if list.is_voter(id));

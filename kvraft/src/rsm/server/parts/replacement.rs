@@ -66,7 +66,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Offers the latest snapshot to a server that needs one up to `wanted` or later.
     pub(super) fn offer_snapshot(&mut self, cx: &mut Cx<'_, S, R>, to: NodeId, wanted: Index) {
-        if !self.may_send_data(cx, to) {
+        if !self.levels.check_receiver(cx, self.local(), to) {
             return;
         }
         match (self.saved_state(), self.raft_snapshot()) {

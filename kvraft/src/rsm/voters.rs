@@ -1,0 +1,50 @@
+//! The other voters, and which of them may be alive.
+
+use labrpc::{Instant, NodeId};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long a server believes what it has last heard from another one.
+const RECENT: Duration = Duration::from_millis(3500);
+
+/// Returns whether there is such a time, and it is [recent](RECENT).
+pub fn is_recent(at: Option<&Instant>, now: Instant) -> bool {
+    at.is_some_and(|at| now < *at + RECENT)
+}
+
+/// What a leader knows of the other voters at one moment.
+#[derive(Clone, Copy)]
+pub struct Voters<'a> {
+    /// All voters but this server.
+    pub others: &'a [NodeId],
+    /// When each server last answered a message of Raft. Learners are in here, too.
+    pub heard: &'a BTreeMap<NodeId, Instant>,
+    /// Only from this time on have the others got requests from this server.
+    pub leading_since: Instant,
+    pub now: Instant,
+}
+
+impl Voters<'_> {
+    /// Returns whether a server has answered lately.
+    pub fn is_heard(&self, server: NodeId) -> bool {
+        is_recent(self.heard.get(&server), self.now)
+    }
+
+    /// Returns whether a server has had the time to answer, and hasn't.
+    fn is_silent(&self, server: NodeId) -> bool {
+        !is_recent(Some(&self.leading_since), self.now) && !self.is_heard(server)
+    }
+
+    /// Returns whether a majority passes a test, and each voter that may be alive. This server
+    /// counts as passing.
+    pub fn are_enough(&self, test: impl Fn(NodeId) -> bool) -> bool {
+        let passing = self.others.iter().filter(|id| test(**id)).count();
+        let is_majority = 2 * passing >= self.others.len();
+        is_majority && self.others.iter().all(|id| test(*id) || self.is_silent(*id))
+    }
+
+    /// Returns the other voters that fail a test.
+    pub fn failing(&self, test: impl Fn(NodeId) -> bool) -> Vec<NodeId> {
+        self.others.iter().copied().filter(|id| !test(*id)).collect()
+    }
+}
