@@ -194,6 +194,7 @@ mod ids;
 pub mod internal;
 mod levels;
 mod mark;
+mod members;
 mod message;
 mod offline;
 mod once;

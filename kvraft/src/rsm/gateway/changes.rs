@@ -2,7 +2,7 @@
 
 use super::{Cx, Gateway};
 use crate::rsm::change::{ChangeOutcome, ChangeRequest};
-use crate::rsm::{Control, Once, Server, Service};
+use crate::rsm::{Control, Service};
 use labrpc::NodeId;
 use raft::Consensus;
 
@@ -18,7 +18,7 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
             request.write_call(token, calls);
         }
         if let Some(leader) = self.leader {
-            Server::<Once<S>, R>::tell(cx, leader, &Control::Request(token, request));
+            Control::Request(token, request).send(cx, leader);
         }
     }
 

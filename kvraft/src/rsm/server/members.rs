@@ -1,82 +1,37 @@
-//! What every server does for a list of servers that changes. `leader` has the leader's part.
-//!
-//! Only a [`Gateway`](crate::rsm::Gateway) takes part. Until an operator sends a [`ChangeRequest`], servers send and store nothing for it.
+//! The messages of [membership changes](crate::rsm::members), and how a server takes the steps that
+//! the [`Planner`] chooses.
 
-mod leader;
-mod transfer;
-
-use super::{Cx, Manifest, Server};
+use super::{CommandRef, Cx, Manifest, Server};
 use crate::rsm::change::{ChangeOutcome, ChangeRequest, WaitReason};
+use crate::rsm::members::{Decision, Planner, Report, Step, added_servers};
 use crate::rsm::{Message, PartMessage, Service};
-use labrpc::{Instant, NodeId, times};
+use labrpc::{Context, Instant, NodeId};
 use raft::{Consensus, Index, LogId, Members, Term};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-use std::time::Duration;
 
-/// How long a [`Report`] counts.
-const REPORT_LIFETIME: Duration = Duration::from_secs(1);
-
-/// The messages about the list. New variants go to the end.
+/// A message about the membership. Later messages use the envelope of [`crate::encodings`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Control {
-    /// Asks for a report. The receiver asks the servers in `pass_to` for theirs.
+    /// Asks for a report. The receiver asks the servers in `pass_to` for theirs, so that its next
+    /// report says which of them it reaches.
     Probe {
         commit: Index,
         pass_to: Vec<NodeId>,
     },
     Report(Report),
     /// The leader of this term proposes nothing after this entry, so that the receiver can win.
-    HandOver(Term, LogId),
-    /// A [`PartMessage::Offer`] with the list of that snapshot.
+    Transfer(Term, LogId),
+    /// A [`PartMessage::Offer`] with the membership of that snapshot.
     Offer(LogId, Manifest, Members),
-    /// The number is a random token.
+    /// An operator's request, with its random token.
     Request(u64, ChangeRequest),
+    /// The answer to the request with this token.
     Outcome(u64, ChangeOutcome),
 }
 
-/// What a server says of itself. A program without lists says nothing.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Report {
-    /// How many committed entries its log lacks.
-    lacks: u64,
-    has_state: bool,
-    has_room: bool,
-    /// The servers that have answered it lately.
-    hears: Vec<NodeId>,
-}
-
-/// What a server knows of changes.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Changes {
-    /// Whether this server isn't one of the first. Then it has its id here.
-    pub added_as: Option<NodeId>,
-    /// Raft's latest list, and the other servers before the first one.
-    list: Option<Members>,
-    founders: Vec<NodeId>,
-    /// The list of the snapshot that was fetched last.
-    pub fetched_list: Option<Members>,
-    reports: BTreeMap<NodeId, Report>,
-    #[serde(with = "times")]
-    pub reported_at: BTreeMap<NodeId, Instant>,
-    hand_over: Option<transfer::HandOver>,
-    /// When a leader next looks at the list.
-    #[serde(with = "times")]
-    next_at: Option<Instant>,
-    /// Why each new server hasn't taken its place yet.
-    wait_reasons: BTreeMap<NodeId, WaitReason>,
-}
-
-impl Changes {
-    pub fn new(me: NodeId, servers: &[NodeId]) -> Self {
-        Self { added_as: servers.is_empty().then_some(me), ..Self::default() }
-    }
-
-    fn report(&self, of: NodeId, now: Instant) -> Option<&Report> {
-        self.reported_at
-            .get(&of)
-            .filter(|at| now.since(**at) < REPORT_LIFETIME)
-            .and_then(|_| self.reports.get(&of))
+impl Control {
+    pub fn send<M, O, T>(&self, cx: &mut Context<'_, Message<M, O, T>>, to: NodeId) {
+        cx.send(to, Message::Part(PartMessage::from_control(self)));
     }
 }
 
@@ -84,19 +39,21 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns the latest list of servers, or `None` if it has never changed.
     #[doc(hidden)]
     pub fn members(&self) -> Option<&Members> {
-        self.changes.list.as_ref()
+        self.changes.list()
     }
 
     /// Returns the latest list that is known to be committed.
     #[doc(hidden)]
     pub fn committed_members(&self) -> Option<&Members> {
-        self.members().and_then(|_| self.raft.members(self.raft.status().commit))
+        self.changes.list()?;
+        self.raft.members(self.raft.status().commit)
     }
 
     /// Returns why a new server hasn't taken its place yet, if this one leads.
     #[doc(hidden)]
     pub fn wait_reason(&self, server: NodeId) -> Option<&WaitReason> {
-        self.leading_term.and(self.changes.wait_reasons.get(&server))
+        self.leading_term?;
+        self.changes.wait_reason(server)
     }
 
     // TEMPORARY
@@ -105,34 +62,25 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.wait_reason(server).map(WaitReason::encode)
     }
 
+    // ---- every server ------------------------------------------------------------------------
+
     /// Lets only the present voters count for full disks and levels.
     pub(super) fn follow_list(&mut self, me: NodeId, now: Instant) {
-        let (list, changes) = (self.raft.members(Index::new(u64::MAX)), &mut self.changes);
-        if list == changes.list.as_ref() {
-            return;
+        let latest = self.raft.members(Index::new(u64::MAX));
+        if latest != self.changes.list() {
+            let others = self.changes.set_list(latest, self.room.others(), me, now);
+            self.room.set_others(others);
         }
-        if changes.list.is_none() {
-            changes.founders = self.room.others().to_vec();
-        }
-        self.room.set_others(match list {
-            Some(list) => list
-                .servers
-                .iter()
-                .filter(|it| it.is_voter && it.id != me)
-                .map(|it| it.id)
-                .collect(),
-            None => changes.founders.clone(),
-        });
-        (changes.list, changes.next_at) = (list.cloned(), Some(now));
     }
 
-    /// Returns whether a node may be another server. One that was down doesn't know the present ones.
+    /// Returns whether a node may be another server. If the membership can change, any node may be:
+    /// a server that was down doesn't know the present members.
     pub(super) fn may_be_server(&self, node: NodeId) -> bool {
-        self.config.raft.pre_vote && self.config.raft.check_quorum
-            || self.room.others().contains(&node)
+        let can_change = self.config.raft.pre_vote && self.config.raft.check_quorum;
+        can_change || self.room.others().contains(&node)
     }
 
-    /// Handles a message. Returns the outcome in it, with its token.
+    /// Handles a message. If it is an outcome, returns that with its token, for the gateway.
     pub(in crate::rsm) fn on_control(
         &mut self,
         cx: &mut Cx<'_, S, R>,
@@ -143,42 +91,169 @@ impl<S: Service, R: Consensus> Server<S, R> {
             _ if self.has_stopped() => {}
             Control::Probe { commit, pass_to } => {
                 for to in pass_to.into_iter().take(Members::MAX_SERVERS) {
-                    Self::tell(cx, to, &Control::Probe { commit, pass_to: Vec::new() });
+                    Control::Probe { commit, pass_to: Vec::new() }.send(cx, to);
                 }
-                Self::tell(cx, from, &Control::Report(self.own_report(cx, commit)));
+                Control::Report(self.own_report(cx, commit)).send(cx, from);
             }
-            Control::Report(report) => {
-                self.changes.reports.insert(from, report);
-                self.changes.reported_at.insert(from, cx.now);
-            }
-            Control::HandOver(term, last) => self.on_hand_over(cx, term, last),
+            Control::Report(report) => self.changes.on_report(from, report, cx.now),
+            Control::Transfer(term, last) => self.on_transfer(cx, term, last),
             Control::Offer(last, manifest, list) => {
                 self.on_offer(cx, from, last, manifest, Some(list));
             }
-            Control::Request(token, request) if self.leading_term.is_some() => {
-                let outcome = self.on_change_request(cx, token, &request);
-                Self::tell(cx, from, &Control::Outcome(token, outcome));
-            }
-            Control::Request(..) => {}
+            Control::Request(token, request) => self.on_change_request(cx, from, token, request),
             Control::Outcome(token, outcome) => return Some((token, outcome)),
         }
         None
     }
 
     fn own_report(&self, cx: &Cx<'_, S, R>, commit: Index) -> Report {
-        let answers = |it: &NodeId| self.changes.report(*it, cx.now).is_some();
         Report {
             lacks: commit.get().saturating_sub(self.raft.status().last.index.get()),
-            has_state: self.has_state()
-                && self.may_vote()
-                && !self.is_loading()
-                && self.apply_at.is_none(),
+            has_state: self.has_state() && self.may_vote() && !self.is_loading_or_applying(),
             has_room: cx.disk.has_room(),
-            hears: self.changes.reports.keys().copied().filter(answers).collect(),
+            hears: self.changes.reporting(cx.now),
         }
     }
 
-    pub(in crate::rsm) fn tell(cx: &mut Cx<'_, S, R>, to: NodeId, message: &Control) {
-        cx.send(to, Message::Part(PartMessage::from_control(message)));
+    fn is_loading_or_applying(&self) -> bool {
+        self.is_loading() || self.apply_at.is_some()
+    }
+
+    /// Stands for election, if this server has the leader's whole log and could serve.
+    fn on_transfer(&mut self, cx: &mut Cx<'_, S, R>, term: Term, last: LogId) {
+        let status = self.raft.status();
+        let has_log = status.term == term && status.last == last;
+        let report = self.own_report(cx, last.index);
+        if has_log && report.has_state && report.has_room {
+            self.raft.stand(&mut cx.nested(&mut self.outbox));
+            self.after_raft(cx);
+        }
+    }
+
+    // ---- the leader --------------------------------------------------------------------------
+
+    /// Returns whether this leader lets another server take over, and so proposes nothing.
+    pub(super) fn is_transferring(&self, now: Instant) -> bool {
+        self.changes.is_transferring(self.leading_term, now)
+    }
+
+    /// Takes the next step of a request, and answers. A server that doesn't lead stays silent.
+    fn on_change_request(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        from: NodeId,
+        token: u64,
+        request: ChangeRequest,
+    ) {
+        let Some(term) = self.leading_term else { return };
+        let list = self.latest_list(cx.me);
+        // The reports are there when the operator repeats the request.
+        self.probe(cx, &list);
+        let decision = self.plan(cx, term, &list, |planner| planner.on_request(token, request));
+        let outcome = match decision {
+            Decision::Done(id) => ChangeOutcome::Done(id),
+            Decision::Refuse(reason) => ChangeOutcome::Refused(reason),
+            Decision::Take(step) => ChangeOutcome::Waits(self.take_step(cx, &list, step)),
+        };
+        Control::Outcome(token, outcome).send(cx, from);
+    }
+
+    /// Returns when to call [`advance_changes`](Self::advance_changes).
+    pub(in crate::rsm) fn next_change_step(&self) -> Option<Instant> {
+        self.leading_term?;
+        self.changes.next_step_at()
+    }
+
+    /// Goes on with a transfer of leadership, or takes the next step for each added server.
+    pub(in crate::rsm) fn advance_changes(&mut self, cx: &mut Cx<'_, S, R>) {
+        let Some(term) = self.leading_term else { return };
+        if let Some(transfer) = self.changes.continue_transfer(Some(term), cx.now) {
+            Control::Transfer(term, self.raft.status().last).send(cx, transfer.to);
+            return;
+        }
+        // After one change, `list` is out of date. Raft then refuses further changes for it.
+        let list = self.latest_list(cx.me);
+        self.changes.begin_steps(cx.now);
+        for (member, added) in added_servers(&list) {
+            let step = self.plan(cx, term, &list, |planner| planner.on_added(member, &added));
+            if let Some(step) = step {
+                let reason = self.take_step(cx, &list, step);
+                self.changes.set_wait_reason(member.id, reason);
+            }
+        }
+        let has_work_left = self.changes.end_steps();
+        if has_work_left {
+            self.probe(cx, &list);
+        }
+    }
+
+    /// Returns the latest membership. Before the first change, it has the servers with which the
+    /// cluster began.
+    fn latest_list(&self, me: NodeId) -> Members {
+        match self.changes.list() {
+            Some(list) => list.clone(),
+            None => Members::first(&[self.room.others(), &[me]].concat()),
+        }
+    }
+
+    /// Asks all other members for reports, and lets the learners probe the voters.
+    fn probe(&self, cx: &mut Cx<'_, S, R>, list: &Members) {
+        let commit = self.raft.status().commit;
+        for member in &list.servers {
+            if member.id == cx.me {
+                continue;
+            }
+            let pass_to = if member.is_voter { Vec::new() } else { self.room.others().to_vec() };
+            Control::Probe { commit, pass_to }.send(cx, member.id);
+        }
+    }
+
+    /// Lends `decide` a planner that has what this leader knows now.
+    fn plan<T>(
+        &mut self,
+        cx: &Cx<'_, S, R>,
+        term: Term,
+        list: &Members,
+        decide: impl FnOnce(&mut Planner<'_>) -> T,
+    ) -> T {
+        let local = self.local();
+        decide(&mut Planner {
+            me: cx.me,
+            now: cx.now,
+            term,
+            election_timeout: self.config.raft.election_timeout.start,
+            list,
+            committed: self.committed_members().cloned(),
+            changes: &self.changes,
+            voters: self.room.voters(self.leading_since, cx.now),
+            disk: &*cx.disk,
+            is_loading: self.is_loading_or_applying(),
+            fixed_addresses: self.service.fixed_addresses(),
+            is_ready: &|server| self.levels.may_get_data(local, server),
+            keeping_up: &mut || self.raft.keeping_up(cx.now),
+        })
+    }
+
+    /// Takes a step that was planned for `list`. Returns what the leader waits for after it.
+    fn take_step(&mut self, cx: &mut Cx<'_, S, R>, list: &Members, step: Step) -> WaitReason {
+        match step {
+            Step::Wait(reason) => reason,
+            Step::Transfer(transfer) => {
+                cx.note("hands over", format_args!("to {}", transfer.to));
+                self.changes.begin_transfer(transfer, cx.now);
+                WaitReason::TransferBegun(transfer.to)
+            }
+            Step::Change(change) => {
+                // The entry also needs a command, and the service skips this one.
+                let no_op = labgob::encode(&CommandRef::<S::Op>::NoOp);
+                let raft_cx = &mut cx.nested(&mut self.outbox);
+                let result = self.raft.change(raft_cx, list.version, &change, &no_op);
+                self.after_raft(cx);
+                match result {
+                    Ok(_) => WaitReason::Uncommitted,
+                    Err(error) => error.into(),
+                }
+            }
+        }
     }
 }

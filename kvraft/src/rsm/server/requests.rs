@@ -126,7 +126,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
         if self.leading_term.is_some() && S::runs_at_leader(&request.op) && !S::is_read(&request.op)
         {
-            if self.hands_over(cx.now) || !self.may_propose(cx, S::needs(&request.op)) {
+            if self.is_transferring(cx.now) || !self.may_propose(cx, S::needs(&request.op)) {
                 return Err(NotLeader { leader: None });
             }
             self.rounds.add_write(Kept { node, request, since: cx.now });
@@ -161,7 +161,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             CommandRef::Client(request) => S::needs(&request.op),
             CommandRef::Internal(op) => S::needs(op),
         };
-        if self.hands_over(cx.now) || !self.may_propose(cx, level) {
+        if self.is_transferring(cx.now) || !self.may_propose(cx, level) {
             return Err(NotLeader { leader: None });
         }
         self.command_buffer.clear();

@@ -25,7 +25,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns false while this server waits for the state of another one, because it has lost its disk or its
     /// first snapshot, or has just been added.
     pub fn has_state(&self) -> bool {
-        if let Some(me) = self.changes.added_as {
+        if let Some(me) = self.changes.added_as() {
             return self.applied != Index::BEFORE_FIRST
                 && self.raft.members(self.applied).is_some_and(|it| it.highest >= me);
         }

@@ -46,7 +46,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         manifest: Manifest,
         list: Option<Members>,
     ) {
-        self.changes.fetched_list = list;
+        self.changes.on_fetch(list);
         cx.note("fetches snapshot", format_args!("up to {last} from {from}"));
         let fetch = Fetch { from, last, manifest, next: 0, requests: 0 };
         self.parts.work = Some(Work::Fetching(fetch));
@@ -97,7 +97,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             // Raft may lack the entries that the state covers. It gets this snapshot before the server fetches a later one:
             // on a full disk, it would wait for the parts of that one.
             (*last, *state) = (replaced, labgob::encode(&manifest).into());
-            list.clone_from(&self.changes.fetched_list);
+            *list = self.changes.fetched_list();
             return true;
         }
         if last.index <= self.applied {
@@ -108,7 +108,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             && cx.disk.parts_in_progress() == 0
         {
             (*last, *state) = (fetch.last, labgob::encode(&fetch.manifest).into());
-            list.clone_from(&self.changes.fetched_list);
+            *list = self.changes.fetched_list();
             self.parts.work = None;
             return true;
         }

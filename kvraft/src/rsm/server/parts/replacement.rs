@@ -38,7 +38,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Handles a missing or damaged part of the snapshot up to `last`.
     pub(super) fn on_lost_part(&mut self, cx: &mut Cx<'_, S, R>, last: LogId, number: u32) {
         // A new server knows no others until it has a list.
-        let knows_all = self.changes.added_as.is_none() || self.members().is_some();
+        let knows_all = self.changes.added_as().is_none() || self.members().is_some();
         if knows_all && self.room.others().is_empty() || self.raft_snapshot().is_none() {
             let error = format_args!("part {number} is missing or damaged");
             return self.refuse_snapshot(cx, last, &error);
@@ -73,7 +73,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             (Some((manifest, up_to)), Some(last)) if up_to >= wanted && up_to == last.index => {
                 self.on_part_read(cx.now);
                 match self.raft.members(up_to) {
-                    Some(list) => Self::tell(cx, to, &Control::Offer(last, manifest, list.clone())),
+                    Some(list) => Control::Offer(last, manifest, list.clone()).send(cx, to),
                     None => cx.send(to, Message::Part(PartMessage::Offer(last, manifest))),
                 }
             }
