@@ -188,6 +188,7 @@ pub mod checks;
 mod clerk;
 mod clients;
 mod config;
+mod executions;
 mod gateway;
 mod ids;
 #[doc(hidden)]

@@ -77,7 +77,7 @@ pub struct Clerk<O, T> {
     servers: Vec<NodeId>,
     /// The server that gets the next request: the last known leader, or the next to try.
     target: usize,
-    /// The clerk's position in its round through all servers. It is separate from `target`: even if
+    /// The clerk's position in its pass through all servers. It is separate from `target`: even if
     /// hints lead back to a silent server again and again, the clerk must still try the others.
     cursor: usize,
     /// The timeout of each server. Servers that are not in the map have [`REQUEST_TIMEOUT`].
@@ -282,16 +282,16 @@ impl<O: Clone + Debug, T: Clone + Debug> Clerk<O, T> {
         // Pause after as many moves as there are servers, because an election takes time. Without
         // pauses, if two servers name each other as the leader, the clerk would send requests as
         // fast as the network allows.
-        let round_is_over = call.early_moves.is_multiple_of(self.servers.len());
+        let has_tried_all = call.early_moves.is_multiple_of(self.servers.len());
         let hint = leader.and_then(|leader| self.servers.iter().position(|&it| it == leader));
         self.target = match hint {
-            Some(hint) if hint != slot && !round_is_over => {
+            Some(hint) if hint != slot && !has_tried_all => {
                 cx.note("redirected to leader", format_args!("{}", self.servers[hint]));
                 hint
             }
             _ => self.next_server(),
         };
-        if round_is_over {
+        if has_tried_all {
             cx.note("no leader found", format_args!("{:?}", self.seq));
             let call = self.call.as_mut().expect("an operation is in progress");
             call.timer = Timer::Send(cx.now + ELECTION_PAUSE);

@@ -6,6 +6,6 @@ pub use super::change::{
     AddedServer, ChangeOutcome, ChangeRequest, RefusalReason, WaitReason, is_same_address,
 };
 pub use super::checks::{check_state, check_value, panic_text};
+pub use super::executions::{Execution, ExecutionResults};
 pub use super::message::operation_in;
 pub use super::offline::OfflineReplica;
-pub use super::server::{Execution, ExecutionResults};

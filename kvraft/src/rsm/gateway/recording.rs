@@ -3,7 +3,7 @@
 use super::{Cx, Gateway};
 use crate::encodings::SHORTEN_CALL;
 use crate::rsm::change::ChangeRequest;
-use crate::rsm::server::ExecutionResults;
+use crate::rsm::executions::ExecutionResults;
 use crate::rsm::{Config, Once, OnceOp, Service};
 use raft::Consensus;
 use serde::de::DeserializeOwned;

@@ -1,7 +1,7 @@
 //! Recreates a server from its memory, so that a recording can begin while the server runs.
 
 use super::parts::Joiner;
-use super::{Changes, Command, Cx, Levels, Server, Ticks};
+use super::{Changes, Command, Cx, Executions, Levels, Server, Ticks};
 use crate::encodings::NO_NUMBER;
 use crate::rsm::checks::TrialLoad;
 use crate::rsm::mark::Mark;
@@ -42,18 +42,18 @@ impl<T> DerefMut for Skipped<T> {
 impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns whether the server can be recreated from its memory and its disk. False if the disk may lack
     /// some of the service's state: without [`Config::part_bytes`], and while parts are saved, loaded or
-    /// fetched. Also false while requests wait for a round.
+    /// fetched. Also false while requests wait for an execution.
     pub(in crate::rsm) fn can_resume(&self) -> bool {
         self.config.part_bytes.is_some()
             && self.parts.is_idle()
-            && self.rounds.is_idle()
+            && self.executions.is_idle()
             && !self.has_stopped()
     }
 
     /// Returns what `Serialize` leaves out; empty until the servers have used or asked for a level or a change. Earlier versions had
     /// nothing like it.
     pub(in crate::rsm) fn rest_of_memory(&self) -> Vec<u8> {
-        let urgent = self.rounds.urgent.map(|index| labgob::encode(&(NO_NUMBER, index)));
+        let urgent = self.executions.urgent().map(|index| labgob::encode(&(NO_NUMBER, index)));
         [urgent.unwrap_or_default(), self.levels_and_changes()].concat()
     }
 
@@ -71,7 +71,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
     fn remember(&mut self, mut rest: &[u8]) -> Result<(), labgob::Error> {
         if let [NO_NUMBER, urgent @ ..] = rest {
             let (index, after) = labgob::decode_prefix(urgent)?;
-            (self.rounds.urgent, rest) = (Some(index), after);
+            self.executions = Executions::resume(Some(index));
+            rest = after;
         }
         if !rest.is_empty() {
             ((self.levels, self.ticks), rest) = labgob::decode_prefix::<(Levels, Ticks)>(rest)?;

@@ -1,8 +1,8 @@
 //! Takes the requests of clients, and replies to them.
 
-use super::rounds::Kept;
 use super::{Cx, Server};
 use crate::rsm::checks::check_value;
+use crate::rsm::executions::Kept;
 use crate::rsm::mark::Mark;
 use crate::rsm::message::CommandRef;
 use crate::rsm::waiting::{WaitingClient, WaitingClients, WaitsFor};
@@ -129,11 +129,11 @@ impl<S: Service, R: Consensus> Server<S, R> {
             if self.is_transferring(cx.now) || !self.may_propose(cx, S::needs(&request.op)) {
                 return Err(NotLeader { leader: None });
             }
-            self.rounds.add_write(Kept { node, request, since: cx.now });
+            self.executions.add_write(Kept { node, request, since: cx.now });
             return Ok(());
         }
-        if self.rounds.has_barrier() {
-            self.rounds.hold(Kept { node, request, since: cx.now });
+        if self.executions.has_barrier() {
+            self.executions.hold(Kept { node, request, since: cx.now });
             return Ok(());
         }
         self.tick_before_operation(cx);

@@ -4,8 +4,8 @@
 //! leader proposes a *tick* before the next operation, and before a read that would still see it. It also does so without clients:
 //! memory must be freed, and after a change of leaders, time goes on from the last tick.
 
-use super::rounds::Kept;
 use super::{CommandRef, Cx, Server};
+use crate::rsm::executions::Kept;
 use crate::rsm::{Request, Service, Stamp};
 use labrpc::Instant;
 use labrpc::times;
@@ -65,7 +65,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
     }
 
-    /// Proposes a tick if rounds have held one back.
+    /// Proposes a tick if the barrier of an execution has held one back.
     pub(super) fn tick_if_overdue(&mut self, cx: &mut Cx<'_, S, R>) {
         let left = self.present_stamp(cx.now).and_then(|stamp| self.service.time_left(stamp));
         if left == Some(Duration::ZERO) {
@@ -97,7 +97,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Sets the timer for the next tick. Call this after each step.
     pub(super) fn plan_tick(&mut self, now: Instant) {
-        if self.rounds.has_barrier() {
+        if self.executions.has_barrier() {
             self.ticks.next_at = None;
             return;
         }
@@ -122,8 +122,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Proposes a tick, and after it a read that would have seen something that has expired.
     pub(super) fn read_after_tick(&mut self, cx: &mut Cx<'_, S, R>, read: Kept<S::Op>) {
-        if self.rounds.has_barrier() {
-            return self.rounds.hold(read);
+        if self.executions.has_barrier() {
+            return self.executions.hold(read);
         }
         let Request { client, seq, op } = &read.request;
         cx.note("reads after a tick", format_args!("{client:?} {seq:?}"));

@@ -2,7 +2,7 @@
 
 use super::{Cx, Gateway};
 use crate::rsm::Service;
-use crate::rsm::server::ExecutionResults;
+use crate::rsm::executions::ExecutionResults;
 use raft::Consensus;
 
 #[doc(hidden)]
