@@ -1,6 +1,6 @@
 //! What a recording needs from a gateway: its calls, and its memory.
 
-use super::{Cx, Gateway};
+use super::{Cx, Gateway, Session};
 use crate::encodings::SHORTEN_CALL;
 use crate::rsm::change::ChangeRequest;
 use crate::rsm::executions::ExecutionResults;
@@ -31,8 +31,10 @@ impl<S: Service, R: Consensus + Serialize + DeserializeOwned> Gateway<S, R> {
     /// [`Config::part_bytes`], while parts are saved, loaded or fetched, for a second after a slow answer, and while
     /// [`next_finished`](Gateway::next_finished) has outcomes left.
     pub fn memory(&self) -> Option<Vec<u8>> {
-        (self.server.can_resume() && self.finished.is_empty() && self.slow_answer.is_none())
-            .then(|| [labgob::encode(self), self.server.rest_of_memory()].concat())
+        if !self.server.can_resume() || !self.finished.is_empty() || self.slow_answer.is_some() {
+            return None;
+        }
+        Some([labgob::encode(self), self.server.rest_of_memory()].concat())
     }
 
     /// Recreates a gateway from its memory and its disk. `service` must be in its initial state.
@@ -71,49 +73,60 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
     /// If the calls are invalid.
     pub fn repeat(&mut self, cx: &mut Cx<'_, S, R>, mut calls: &[u8]) -> Result<(), String> {
         while !calls.is_empty() {
-            if let Some(((token, request), rest)) = ChangeRequest::read_call(calls) {
-                self.request_change(cx, token, request);
-                calls = rest;
-                continue;
-            }
-            if let Some((results, rest)) = ExecutionResults::read_call(calls) {
-                self.finish_execution(cx, results);
-                calls = rest;
-                continue;
-            }
-            if let [SHORTEN_CALL, rest @ ..] = calls {
-                self.shorten_log(cx);
-                calls = rest;
-                continue;
-            }
-            let (call, rest) = labgob::decode_prefix::<GatewayCall<S::Op>>(calls)
-                .map_err(|error| format!("a call: {error}"))?;
-            calls = rest;
-            let is_free = |session: usize| {
-                let free = self.sessions.get(session).filter(|it| it.call.is_none());
-                free.map(|_| ()).ok_or_else(|| format!("session {session} isn't free"))
-            };
-            match call {
-                GatewayCall::Open => drop(self.open()),
-                GatewayCall::Save => self.save(cx),
-                GatewayCall::PartRead => self.on_part_read(cx.now),
-                GatewayCall::Close(session) if session < self.sessions.len() => {
-                    self.close(session);
-                }
-                GatewayCall::Close(session) => {
-                    return Err(format!("there is no session {session}"));
-                }
-                GatewayCall::Start(session, op) => {
-                    is_free(session)?;
-                    self.start(cx, session, op);
-                }
-                GatewayCall::StartOnce(session, op) => {
-                    is_free(session)?;
-                    self.start_once(cx, session, op);
-                }
-            }
+            calls = self.repeat_first(cx, calls)?;
         }
         self.finished.clear();
         Ok(())
+    }
+
+    /// Repeats the first call, and returns the others.
+    fn repeat_first<'a>(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        calls: &'a [u8],
+    ) -> Result<&'a [u8], String> {
+        // `GatewayCall` can't get variants, so three calls have their own encodings.
+        if let Some(((token, request), rest)) = ChangeRequest::read_call(calls) {
+            self.request_change(cx, token, request);
+            return Ok(rest);
+        }
+        if let Some((results, rest)) = ExecutionResults::read_call(calls) {
+            self.finish_execution(cx, results);
+            return Ok(rest);
+        }
+        if let [SHORTEN_CALL, rest @ ..] = calls {
+            self.shorten_log(cx);
+            return Ok(rest);
+        }
+        let (call, rest) = labgob::decode_prefix::<GatewayCall<S::Op>>(calls)
+            .map_err(|error| format!("a call: {error}"))?;
+        match call {
+            GatewayCall::Open => drop(self.open()),
+            GatewayCall::Save => self.save(cx),
+            GatewayCall::PartRead => self.on_part_read(cx.now),
+            GatewayCall::Close(session) => {
+                if session >= self.sessions.len() {
+                    return Err(format!("there is no session {session}"));
+                }
+                self.close(session);
+            }
+            GatewayCall::Start(session, op) => {
+                self.check_idle(session)?;
+                self.start(cx, session, op);
+            }
+            GatewayCall::StartOnce(session, op) => {
+                self.check_idle(session)?;
+                self.start_once(cx, session, op);
+            }
+        }
+        Ok(rest)
+    }
+
+    /// Checks that a session of a recording can start an operation.
+    fn check_idle(&self, session: usize) -> Result<(), String> {
+        match self.sessions.get(session) {
+            Some(Session { pending: None, .. }) => Ok(()),
+            _ => Err(format!("session {session} isn't free")),
+        }
     }
 }

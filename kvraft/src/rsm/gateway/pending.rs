@@ -1,0 +1,116 @@
+//! An operation that a gateway has started, and when to send it again or give it up.
+
+use crate::rsm::OnceOp;
+use labrpc::{Instant, times};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// How long an operation may take before its client is told that there is no answer.
+const ANSWER_LIMIT: Duration = Duration::from_secs(3);
+
+/// How long to wait for a reply before the request is sent again. Each MiB of the request adds this
+/// time once more, here and to [`ANSWER_LIMIT`], because a link may be slow.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// For how long the link to the leader counts as busy after a [`SlowAnswer`].
+const BUSY_TIME: Duration = Duration::from_secs(1);
+
+/// The size from which an answer to a repeated request can show a busy link.
+const LONG_ANSWER: usize = 64 << 10;
+
+/// An operation in progress.
+///
+/// Recordings contain it without the names of the fields, so these keep their types and order.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Pending<O> {
+    /// This includes [`SessionId::since`](crate::rsm::SessionId::since), which must stay the same
+    /// when the request is repeated.
+    pub op: OnceOp<O>,
+    #[serde(with = "times")]
+    started: Instant,
+    /// The size of the operation in MiB, rounded down.
+    mebibytes: u32,
+    /// Whether the request is on its way to the present leader.
+    is_sent: bool,
+    /// How many more timeouts to wait for the reply.
+    timeouts_left: u32,
+    /// How often the request has been sent.
+    requests: u32,
+}
+
+/// An answer that shows that the link to the leader is busy, but makes progress. Later requests may
+/// wait behind others on that link, and copies of them would make that worse.
+#[derive(Clone, Copy, Debug)]
+pub struct SlowAnswer {
+    at: Instant,
+    /// When its operation had begun.
+    started: Instant,
+}
+
+impl SlowAnswer {
+    /// Returns whether the link still counts as busy.
+    #[inline]
+    pub fn is_recent(self, now: Instant) -> bool {
+        now < self.at + BUSY_TIME
+    }
+}
+
+impl<O: Serialize> Pending<O> {
+    pub fn new(op: OnceOp<O>, now: Instant) -> Self {
+        let mebibytes = (labgob::encoded_len(&op.op) >> 20) as u32;
+        Self { op, started: now, mebibytes, is_sent: false, timeouts_left: 0, requests: 0 }
+    }
+
+    /// Returns whether the request is on its way to the present leader.
+    pub fn is_sent(&self) -> bool {
+        self.is_sent
+    }
+
+    /// Returns how often the request has been sent.
+    pub fn requests(&self) -> u32 {
+        self.requests
+    }
+
+    pub fn on_sent(&mut self) {
+        self.is_sent = true;
+        self.timeouts_left = self.mebibytes;
+        self.requests += 1;
+    }
+
+    /// Notes that the request must be sent again.
+    pub fn on_lost(&mut self) {
+        self.is_sent = false;
+    }
+
+    /// Notes that [`REQUEST_TIMEOUT`] has passed once more without a reply.
+    pub fn on_timeout(&mut self) {
+        if self.timeouts_left == 0 {
+            self.on_lost();
+        } else {
+            self.timeouts_left -= 1;
+        }
+    }
+
+    /// Returns whether the operation has taken so long that its client should be told.
+    pub fn is_overdue(&self, now: Instant) -> bool {
+        now.since(self.started) >= ANSWER_LIMIT + REQUEST_TIMEOUT * self.mebibytes
+    }
+
+    /// Returns whether the request seems to wait for its turn on a busy link. If an operation that
+    /// began later has been answered, it is lost instead.
+    pub fn is_queued_behind(&self, answer: SlowAnswer, now: Instant) -> bool {
+        self.is_sent && answer.is_recent(now) && answer.started <= self.started
+    }
+
+    /// Returns the answer that comes `now`, if it shows a busy link.
+    pub fn slow_answer<T: Serialize>(&self, reply: Option<&T>, now: Instant) -> Option<SlowAnswer> {
+        if now.since(self.started) < REQUEST_TIMEOUT / 2 {
+            return None;
+        }
+        // After a repeat, the delay may come from a lost message. Only large messages tell then.
+        let is_long_reply = |reply| labgob::encoded_len(reply) >= LONG_ANSWER;
+        let is_link_slow =
+            self.requests == 1 || self.mebibytes > 0 || reply.is_some_and(is_long_reply);
+        is_link_slow.then_some(SlowAnswer { at: now, started: self.started })
+    }
+}
