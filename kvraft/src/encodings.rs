@@ -101,8 +101,9 @@ impl PartMessage {
 }
 
 impl NoAnswer {
-    /// The answer in a session of the gateway if the leader has a reply that can't be decoded.
-    #[doc(hidden)]
+    /// The outcome of [`Gateway::start`](crate::rsm::Gateway::start) if the operation is done, but
+    /// its reply [can't be decoded](crate::rsm::Service::checks_encoding). It has the value of
+    /// `Superseded`, which only [`start_once`](crate::rsm::Gateway::start_once) gets otherwise.
     pub const UNDECODABLE: Self = Self::Superseded;
 }
 

@@ -1,6 +1,18 @@
 //! What the other packages of this workspace need from [`rsm`](super), and users don't.
 //!
-//! Nothing here is promised: any version can change it.
+//! Nothing here is promised: any version can change it. That also holds for the methods below. They
+//! need private fields, so they stand in `server/internal.rs` and `gateway/internal.rs`.
+//!
+//! - **Membership changes:** [`ChangeRequest`], [`ChangeOutcome`], [`AddedServer`];
+//!   `Gateway::{request_change, change_outcome}`;
+//!   `Server::{members, committed_members, wait_reason}`.
+//! - **Operations that the leader runs:** [`Execution`], [`ExecutionResults`];
+//!   `Server::{has_execution, next_execution}`; `Gateway::{finish_execution, unrecorded_service}`.
+//! - **Giving disk space back:** `Server::{quiet_log_limit, has_shrunk}`; `Gateway::shorten_log`.
+//! - **The router of groups:** `Gateway::is_busy`.
+//! - **A program that embeds a server:** [`check_value`], [`check_state`], [`panic_text`];
+//!   `Gateway::{embed, is_unsent, announce_commit}`.
+//! - **Tools that read a disk or a log:** [`OfflineReplica`], [`operation_in`].
 
 pub use super::change::{
     AddedServer, ChangeOutcome, ChangeRequest, RefusalReason, WaitReason, is_same_address,

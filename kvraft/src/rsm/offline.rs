@@ -1,4 +1,4 @@
-//! Gets the state out of the disk of a server whose cluster has lost its majority.
+//! Reads the state from the disk of a stopped server, as when its cluster has lost its majority.
 
 use super::mark::Mark;
 use super::message::Command;

@@ -1,6 +1,5 @@
 //! Decides when a snapshot replaces the log.
 
-use super::parts::LOG_PER_STATE;
 use super::{Cx, Server};
 use crate::rsm::Service;
 use crate::rsm::mark::Mark;
@@ -9,18 +8,8 @@ use raft::Consensus;
 /// On a full disk, the size limit of the log is divided by this.
 const SHORTER_WHEN_FULL: usize = 16;
 
-/// The same for a server with few writes.
-const SHORTER_WHEN_QUIET: usize = 16;
-
 impl<S: Service, R: Consensus> Server<S, R> {
-    /// Returns the size above which a log is worth [shortening](crate::rsm::Gateway::shorten_log) while there are few writes.
-    #[doc(hidden)]
-    pub fn quiet_log_limit(&self) -> usize {
-        let state = self.parts.current.map_or(0, |manifest| manifest.bytes as usize);
-        let limit = self.config.max_raft_state.unwrap_or(usize::MAX);
-        (limit / SHORTER_WHEN_QUIET).max(state / LOG_PER_STATE)
-    }
-
+    /// See [`Gateway::shorten_log`](crate::rsm::Gateway::shorten_log).
     pub(in crate::rsm) fn shorten_log(&mut self, cx: &mut Cx<'_, S, R>) {
         if self.parts.is_idle() && !self.has_stopped() {
             self.raft.drop_tail(&mut cx.nested(&mut self.outbox));

@@ -2,10 +2,9 @@
 
 use super::requests::send_reply;
 use super::{CommandRef, Cx, Server};
-use crate::rsm::executions::{Execution, ExecutionResults, Kept};
+use crate::rsm::executions::{ExecutionResults, Kept};
 use crate::rsm::waiting::{WaitingClient, WaitsFor};
 use crate::rsm::{Answer, Once, Request, Service};
-use labrpc::{Instant, Persister};
 use raft::{Consensus, Index, NotLeader};
 use std::collections::BTreeSet;
 
@@ -70,52 +69,12 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Returns whether writes wait, and the whole log is applied.
     #[inline]
-    fn may_run_writes(&self) -> bool {
+    pub(super) fn may_run_writes(&self) -> bool {
         self.executions.has_barrier() && self.applied == self.raft.status().last.index
-    }
-
-    /// Returns whether [`next_execution`](Server::next_execution) has something to run.
-    #[doc(hidden)]
-    #[inline]
-    pub fn has_execution(&self) -> bool {
-        let has_work = self.executions.has_ready_read(self.applied) || self.may_run_writes();
-        has_work && self.leading_term.is_some() && !self.parts.is_loading()
     }
 }
 
 impl<S: Service, R: Consensus> Server<Once<S>, R> {
-    /// Returns the operations that can run now. Their results must reach
-    /// [`finish_execution`](crate::rsm::Gateway::finish_execution) before the next message or
-    /// wake-up.
-    #[doc(hidden)]
-    pub fn next_execution(
-        &self,
-        now: Instant,
-        disk: &dyn Persister,
-    ) -> Option<Execution<'_, S::Op>> {
-        if !self.has_execution() {
-            return None;
-        }
-        Some(Execution {
-            stamp: self.present_stamp(now)?,
-            reads: self.executions.ready_reads(self.applied).map(|read| &read.op).collect(),
-            writes: self.writes_to_run(),
-            has_room: self.has_room(now, disk),
-        })
-    }
-
-    // TEMPORARY
-    #[doc(hidden)]
-    pub fn round(&self, now: Instant, disk: &dyn Persister) -> Option<Execution<'_, S::Op>> {
-        self.next_execution(now, disk)
-    }
-
-    // TEMPORARY
-    #[doc(hidden)]
-    pub fn has_round(&self) -> bool {
-        self.has_execution()
-    }
-
     /// Returns the writes of the next execution. [`Once`] must not skip any of their entries.
     pub(super) fn writes_to_run(&self) -> Vec<&S::Op> {
         let mut writes = Vec::new();

@@ -36,32 +36,6 @@ impl Control {
 }
 
 impl<S: Service, R: Consensus> Server<S, R> {
-    /// Returns the latest list of servers, or `None` if it has never changed.
-    #[doc(hidden)]
-    pub fn members(&self) -> Option<&Members> {
-        self.changes.list()
-    }
-
-    /// Returns the latest list that is known to be committed.
-    #[doc(hidden)]
-    pub fn committed_members(&self) -> Option<&Members> {
-        self.changes.list()?;
-        self.raft.members(self.raft.status().commit)
-    }
-
-    /// Returns why a new server hasn't taken its place yet, if this one leads.
-    #[doc(hidden)]
-    pub fn wait_reason(&self, server: NodeId) -> Option<&WaitReason> {
-        self.leading_term?;
-        self.changes.wait_reason(server)
-    }
-
-    // TEMPORARY
-    #[doc(hidden)]
-    pub fn obstacle(&self, server: NodeId) -> Option<String> {
-        self.wait_reason(server).map(WaitReason::encode)
-    }
-
     // ---- every server ------------------------------------------------------------------------
 
     /// Lets only the present voters count for full disks and levels.

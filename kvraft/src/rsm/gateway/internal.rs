@@ -1,0 +1,108 @@
+//! The methods of a gateway that belong to [`internal`](crate::rsm::internal).
+
+use super::{Cx, Gateway};
+use crate::encodings::SHORTEN_CALL;
+use crate::rsm::change::{ChangeOutcome, ChangeRequest};
+use crate::rsm::executions::ExecutionResults;
+use crate::rsm::{Control, Service};
+use labrpc::Instant;
+use raft::Consensus;
+
+#[doc(hidden)]
+impl<S: Service, R: Consensus> Gateway<S, R> {
+    // ---- membership changes ------------------------------------------------------------------
+
+    /// Lets the leader take the next step of a membership change. Repeat the call, with the same
+    /// random `token`, until the [outcome](Self::change_outcome) is done or refused.
+    pub fn request_change(&mut self, cx: &mut Cx<'_, S, R>, token: u64, request: ChangeRequest) {
+        if let Some(calls) = &mut self.calls {
+            request.write_call(token, calls);
+        }
+        if let Some(leader) = self.leader {
+            Control::Request(token, request).send(cx, leader);
+        }
+    }
+
+    /// Returns the latest answer of a leader to the request with this token.
+    pub fn change_outcome(&self, token: u64) -> Option<&ChangeOutcome> {
+        let (_, outcome) = self.change_outcomes.iter().find(|(of, _)| *of == token)?;
+        Some(outcome)
+    }
+
+    // TEMPORARY
+    pub fn wish(&mut self, cx: &mut Cx<'_, S, R>, token: u64, request: ChangeRequest) {
+        self.request_change(cx, token, request);
+    }
+
+    // TEMPORARY
+    pub fn verdict(&self, token: u64) -> Option<&ChangeOutcome> {
+        self.change_outcome(token)
+    }
+
+    // ---- the store's server ------------------------------------------------------------------
+
+    /// Answers the reads of an [execution](crate::rsm::Server::next_execution), and proposes the
+    /// effects of its writes. A recording has the results, so a replay needs no driver.
+    pub fn finish_execution(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        results: ExecutionResults<S::Op, S::Reply>,
+    ) {
+        if let Some(calls) = &mut self.calls {
+            results.write_call(calls);
+        }
+        self.server.finish_execution(cx, results);
+    }
+
+    // TEMPORARY
+    pub fn finish_round(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        results: ExecutionResults<S::Op, S::Reply>,
+    ) {
+        self.finish_execution(cx, results);
+    }
+
+    /// Returns the service, for changes on which no step depends. Recordings lack them.
+    #[inline]
+    pub fn unrecorded_service(&mut self) -> &mut S {
+        self.server.service_mut().service_mut()
+    }
+
+    /// Drops the entries that the snapshot covers, and begins a new snapshot if the other entries
+    /// exceed [a limit](crate::rsm::Server::quiet_log_limit).
+    pub fn shorten_log(&mut self, cx: &mut Cx<'_, S, R>) {
+        if let Some(calls) = &mut self.calls {
+            calls.push(SHORTEN_CALL);
+        }
+        self.server.shorten_log(cx);
+    }
+
+    /// Returns whether operations may wait behind others, on a link to the leader that makes
+    /// progress.
+    pub fn is_busy(&self, now: Instant) -> bool {
+        self.slow_answer.is_some_and(|answer| answer.is_recent(now))
+    }
+
+    // ---- `replicated::Replica`; recordings lack these calls ----------------------------------
+
+    /// Adapts the gateway to a program that embeds it:
+    ///
+    /// - An operation goes on until its session is closed. The program has its own timeouts.
+    /// - The leader proposes no tick before an operation, because each operation has a stamp.
+    /// - The server stops at an entry that it can't decode, and when the leader uses a level that
+    ///   it lacks. Another version of the program has written these, and this one must learn that.
+    pub fn embed(&mut self) {
+        self.server.is_embedded = true;
+    }
+
+    /// Returns whether the operation of a session has never left this server.
+    pub fn is_unsent(&self, session: usize) -> bool {
+        self.sessions[session].pending.as_ref().is_some_and(|pending| pending.requests() == 0)
+    }
+
+    /// Tells the followers at once what is committed, if this server leads.
+    pub fn announce_commit(&mut self, cx: &mut Cx<'_, S, R>) {
+        self.server.announce_commit(cx);
+    }
+}

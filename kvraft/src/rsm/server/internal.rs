@@ -1,0 +1,101 @@
+//! The methods of a server that belong to [`internal`](crate::rsm::internal).
+
+use super::Server;
+use super::parts::LOG_PER_STATE;
+use crate::rsm::change::WaitReason;
+use crate::rsm::executions::Execution;
+use crate::rsm::{Once, Service};
+use labrpc::{Instant, NodeId, Persister};
+use raft::{Consensus, Members};
+
+/// On a server with few writes, the size limit of the log is divided by this.
+const SHORTER_WHEN_QUIET: usize = 16;
+
+#[doc(hidden)]
+impl<S: Service, R: Consensus> Server<S, R> {
+    /// Returns the latest membership, or `None` if it has never changed.
+    pub fn members(&self) -> Option<&Members> {
+        self.changes.list()
+    }
+
+    /// Returns the latest membership that is known to be committed.
+    pub fn committed_members(&self) -> Option<&Members> {
+        self.changes.list()?;
+        self.raft.members(self.raft.status().commit)
+    }
+
+    /// Returns why an added server hasn't taken its place yet, if this server leads.
+    pub fn wait_reason(&self, server: NodeId) -> Option<&WaitReason> {
+        self.leading_term?;
+        self.changes.wait_reason(server)
+    }
+
+    // TEMPORARY
+    pub fn obstacle(&self, server: NodeId) -> Option<String> {
+        self.wait_reason(server).map(WaitReason::encode)
+    }
+
+    /// Returns the size above which a log is worth [shortening](crate::rsm::Gateway::shorten_log)
+    /// while there are few writes.
+    pub fn quiet_log_limit(&self) -> usize {
+        let state = self.parts.current.map_or(0, |manifest| manifest.bytes as usize);
+        let limit = self.config.max_raft_state.unwrap_or(usize::MAX);
+        (limit / SHORTER_WHEN_QUIET).max(state / LOG_PER_STATE)
+    }
+
+    /// Returns whether to [save](Server::save) the state now, because it has lost a quarter of its
+    /// size, and a quarter of the log's limit. Deletions are short, so the snapshot and the log
+    /// would keep their space for long.
+    ///
+    /// The driver asks this after its steps. If the server saved by itself, recordings of earlier
+    /// versions wouldn't replay.
+    pub fn has_shrunk(&self, now: Instant, disk: &dyn Persister) -> bool {
+        let Some(size) = self.service.state_bytes() else { return false };
+        let Some(limit) = self.config.max_raft_state else { return false };
+        let largest = self.parts.largest_state;
+        if size >= largest {
+            return false;
+        }
+        let worth_saving = self.parts.in_turn(largest.max(limit) / LOG_PER_STATE);
+        largest - size > worth_saving && self.can_save(now, disk)
+    }
+
+    /// Returns whether [`next_execution`](Server::next_execution) has something to run.
+    #[inline]
+    pub fn has_execution(&self) -> bool {
+        let has_work = self.executions.has_ready_read(self.applied) || self.may_run_writes();
+        has_work && self.leading_term.is_some() && !self.parts.is_loading()
+    }
+}
+
+#[doc(hidden)]
+impl<S: Service, R: Consensus> Server<Once<S>, R> {
+    /// Returns the operations that can run now. Their results must reach
+    /// [`finish_execution`](crate::rsm::Gateway::finish_execution) before the next message or
+    /// wake-up.
+    pub fn next_execution(
+        &self,
+        now: Instant,
+        disk: &dyn Persister,
+    ) -> Option<Execution<'_, S::Op>> {
+        if !self.has_execution() {
+            return None;
+        }
+        Some(Execution {
+            stamp: self.present_stamp(now)?,
+            reads: self.executions.ready_reads(self.applied).map(|read| &read.op).collect(),
+            writes: self.writes_to_run(),
+            has_room: self.has_room(now, disk),
+        })
+    }
+
+    // TEMPORARY
+    pub fn round(&self, now: Instant, disk: &dyn Persister) -> Option<Execution<'_, S::Op>> {
+        self.next_execution(now, disk)
+    }
+
+    // TEMPORARY
+    pub fn has_round(&self) -> bool {
+        self.has_execution()
+    }
+}
