@@ -10,6 +10,10 @@ use std::time::Duration;
 /// A deterministic service: the same operations in the same order give the same state and the same
 /// replies on every replica.
 ///
+/// Implement five methods: [`apply`](Service::apply), [`sessions`](Service::sessions),
+/// [`is_read`](Service::is_read), [`save`](Service::save) and [`load`](Service::load). The others
+/// are [optional](#optional-methods).
+///
 /// The service owns its [`Sessions`], so that they are saved, restored and moved together with the
 /// data. If parts of the state can move to other servers, such as the shards of a store, the
 /// service keeps one [`Sessions`] for each part.
@@ -48,11 +52,27 @@ use std::time::Duration;
 /// restored.load(&counter.save()).unwrap();
 /// assert_eq!(restored.apply(&Op::Read), Outcome::Done(3));
 /// ```
+///
+/// # Optional methods
+///
+/// | if the service | begin with |
+/// |---|---|
+/// | has writes that are safe to repeat | [`is_idempotent`](Service::is_idempotent) |
+/// | refuses some operations | [`refuses`](Service::refuses) |
+/// | should refuse writes on a full disk | [`without_room`](Service::without_room) |
+/// | has leases, or lets data expire | [`stamp`](Service::stamp), [`tick`](Service::tick) |
+/// | has a state too large to encode in one step | [`first_part`](Service::first_part) |
+/// | gets new operations in a rolling upgrade | [`level`](Service::level) |
+/// | is monitored | [`health_read`](Service::health_read) |
+///
+/// A service that wraps another one must pass on all methods.
 pub trait Service: Clone + Debug {
     /// An operation, as clients request it and as it is stored in the log.
     type Op: Clone + Debug + Serialize + DeserializeOwned;
     /// The result of an operation.
     type Reply: Clone + Debug + Serialize + DeserializeOwned;
+
+    // ---- what every service implements ------------------------------------------------------
 
     /// Applies an operation. The outcome must depend only on the state and the operation, so that
     /// it is the same on every replica.
@@ -73,97 +93,6 @@ pub trait Service: Clone + Debug {
     /// only on the server that serves it.
     fn is_read(op: &Self::Op) -> bool;
 
-    /// Returns a short read that is possible in any state. A real server does it when monitoring asks whether the
-    /// server can serve clients. By default, there is none, and it is enough that the server knows a leader.
-    fn health_read() -> Option<Self::Op> {
-        None
-    }
-
-    /// Returns whether an operation that changes something may be applied twice, so that it needs no
-    /// session. This must hold for all operations that the service
-    /// [proposes itself](super::Server::propose_internal). For clients' operations, sessions are
-    /// safer: without them, a late copy of an old request takes effect again.
-    fn is_idempotent(_op: &Self::Op) -> bool {
-        false
-    }
-
-    /// Stores a reading of the leader's clock in an operation. The leader calls this just before it
-    /// proposes the operation. A service with leases or expiry passes the stamp to its
-    /// [`ClusterClock`](super::ClusterClock) when it applies the operation, and never reads a clock
-    /// itself.
-    fn stamp(_op: &mut Self::Op, _stamp: Stamp) {}
-
-    /// Returns how long it takes after `now` until something expires, or until the service has to know the time for
-    /// another reason. Zero if something has expired, but not yet at the time of the last operation. `None` if nothing in the
-    /// state depends on the time.
-    fn time_left(&self, _now: Stamp) -> Option<Duration> {
-        None
-    }
-
-    /// Returns the operation with which a leader tells the service the time: a *tick*. It is stamped like the others, and
-    /// must be [idempotent](Service::is_idempotent).
-    fn tick() -> Option<Self::Op> {
-        None
-    }
-
-    /// Returns the size of the state, if that takes no time. While its disk is full, a server saves the state after each change,
-    /// because it may be smaller. With this figure, it doesn't do so after a tick that has freed nothing.
-    fn state_bytes(&self) -> Option<usize> {
-        None
-    }
-
-    /// Returns whether a read would see something that has expired at `now`, but not yet at the time of the last
-    /// operation in the log. The leader then proposes a [tick](Service::tick) first.
-    fn sees_expired(&self, _read: &Self::Op, _now: Stamp) -> bool {
-        false
-    }
-
-    /// Returns how many bytes an operation may write beyond those that it contains. A server applies only about a
-    /// megabyte in one step.
-    fn extra_bytes(_op: &Self::Op) -> usize {
-        0
-    }
-
-    /// Returns the level of this program: the highest one that [`needs`](Service::needs) returns. If a later version of
-    /// your service has new operations, give them the next level. So servers can be updated one after the other: no
-    /// leader puts an operation into the log that others don't understand.
-    ///
-    /// An operation must keep its meaning in all later versions.
-    fn level(&self) -> u16 {
-        0
-    }
-
-    /// Returns the level that servers need to understand an operation.
-    fn needs(_op: &Self::Op) -> u16 {
-        0
-    }
-
-    /// Returns whether an operation comes from a session that several clusters share. [`Once`](super::Once) then raises its
-    /// count of writes to the one with which the session began. Otherwise, it would refuse a session from a busier cluster.
-    fn shares_count(_op: &Self::Op) -> bool {
-        false
-    }
-
-    /// Returns the reason to refuse a write while disks are full. Returns `None` if the write can
-    /// be done nevertheless, for instance because it frees space. This is the default.
-    fn without_room(&self, _op: &Self::Op) -> Option<Self::Reply> {
-        None
-    }
-
-    /// Returns the reason if the service would refuse an operation in its present state, or `None`
-    /// otherwise. A leader calls this before it proposes the operation, to save a log entry.
-    /// [`apply`](Service::apply) must check again, because the state may have changed by then.
-    fn refuses(&self, _op: &Self::Op) -> Option<Self::Reply> {
-        None
-    }
-
-    /// Returns the result of an operation that has been done already, if the service remembers it
-    /// without [`sessions`](Service::sessions). A leader calls this before it refuses an operation: a
-    /// client that repeats a completed operation gets the result.
-    fn known_result(&self, _op: &Self::Op) -> Option<Self::Reply> {
-        None
-    }
-
     /// Encodes the whole state for [`load`](Service::load). This includes the sessions: without
     /// them, a client that retries after a restart would have its operation done twice. Equal
     /// states should give equal bytes, so use a `BTreeMap` and not a `HashMap`.
@@ -174,6 +103,71 @@ pub trait Service: Clone + Debug {
     /// # Errors
     /// If the bytes are not a valid state. The present state is then unchanged.
     fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error>;
+
+    // ---- optional: retries and refusals -----------------------------------------------------
+
+    /// Returns whether an operation that changes something may be applied twice, so that it needs no
+    /// session. This must hold for all operations that the service
+    /// [proposes itself](super::Server::propose_internal). For clients' operations, sessions are
+    /// safer: without them, a late copy of an old request takes effect again.
+    fn is_idempotent(_op: &Self::Op) -> bool {
+        false
+    }
+
+    /// Returns the reason if the service would refuse an operation in its present state, or `None`
+    /// otherwise. A leader calls this before it proposes the operation, to save a log entry.
+    /// [`apply`](Service::apply) must check again, because the state may have changed by then.
+    fn refuses(&self, _op: &Self::Op) -> Option<Self::Reply> {
+        None
+    }
+
+    /// Returns the reason to refuse a write while disks are full. Returns `None` if the write can
+    /// be done nevertheless, for instance because it frees space. This is the default.
+    fn without_room(&self, _op: &Self::Op) -> Option<Self::Reply> {
+        None
+    }
+
+    /// Returns the result of an operation that has been done already, if the service remembers it
+    /// without [`sessions`](Service::sessions). A leader calls this before it refuses an operation: a
+    /// client that repeats a completed operation gets the result.
+    fn known_result(&self, _op: &Self::Op) -> Option<Self::Reply> {
+        None
+    }
+
+    /// Returns whether an operation comes from a session that several clusters share. [`Once`](super::Once) then raises its
+    /// count of writes to the one with which the session began. Otherwise, it would refuse a session from a busier cluster.
+    fn shares_count(_op: &Self::Op) -> bool {
+        false
+    }
+
+    // ---- optional: time ---------------------------------------------------------------------
+
+    /// Stores a reading of the leader's clock in an operation. The leader calls this just before it
+    /// proposes the operation. A service with leases or expiry passes the stamp to its
+    /// [`ClusterClock`](super::ClusterClock) when it applies the operation, and never reads a clock
+    /// itself.
+    fn stamp(_op: &mut Self::Op, _stamp: Stamp) {}
+
+    /// Returns the operation with which a leader tells the service the time: a *tick*. It is stamped like the others, and
+    /// must be [idempotent](Service::is_idempotent).
+    fn tick() -> Option<Self::Op> {
+        None
+    }
+
+    /// Returns how long it takes after `now` until something expires, or until the service has to know the time for
+    /// another reason. Zero if something has expired, but not yet at the time of the last operation. `None` if nothing in the
+    /// state depends on the time.
+    fn time_left(&self, _now: Stamp) -> Option<Duration> {
+        None
+    }
+
+    /// Returns whether a read would see something that has expired at `now`, but not yet at the time of the last
+    /// operation in the log. The leader then proposes a [tick](Service::tick) first.
+    fn sees_expired(&self, _read: &Self::Op, _now: Stamp) -> bool {
+        false
+    }
+
+    // ---- optional: a large state ------------------------------------------------------------
 
     /// Begins to save the present state in parts, and returns the first one. Operations can change
     /// the state while [`next_part`](Service::next_part) returns the others. By default, the first
@@ -191,15 +185,6 @@ pub trait Service: Clone + Debug {
         None
     }
 
-    /// Prepares the first part of a saved state for a new cluster. Its terms begin again, so a service with a
-    /// [`ClusterClock`](super::ClusterClock) must let that [begin again](super::ClusterClock::for_new_cluster) too.
-    ///
-    /// # Errors
-    /// If the bytes are not a valid first part.
-    fn for_new_cluster(first_part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
-        Ok(first_part.to_vec())
-    }
-
     /// Loads a part. The first one replaces the whole state, and the others follow in order. The
     /// service does nothing else before the last part is loaded.
     ///
@@ -210,6 +195,42 @@ pub trait Service: Clone + Debug {
         self.load(part)
     }
 
+    /// Returns the size of the state, if that takes no time. While its disk is full, a server saves the state after each change,
+    /// because it may be smaller. With this figure, it doesn't do so after a tick that has freed nothing.
+    fn state_bytes(&self) -> Option<usize> {
+        None
+    }
+
+    /// Returns how many bytes an operation may write beyond those that it contains. A server applies only about a
+    /// megabyte in one step.
+    fn extra_bytes(_op: &Self::Op) -> usize {
+        0
+    }
+
+    // ---- optional: rolling upgrades ---------------------------------------------------------
+
+    /// Returns the level of this program: the highest one that [`needs`](Service::needs) returns. If a later version of
+    /// your service has new operations, give them the next level. So servers can be updated one after the other: no
+    /// leader puts an operation into the log that others don't understand.
+    ///
+    /// An operation must keep its meaning in all later versions.
+    fn level(&self) -> u16 {
+        0
+    }
+
+    /// Returns the level that servers need to understand an operation.
+    fn needs(_op: &Self::Op) -> u16 {
+        0
+    }
+
+    // ---- optional: real servers -------------------------------------------------------------
+
+    /// Returns a short read that is possible in any state. A real server does it when monitoring asks whether the
+    /// server can serve clients. By default, there is none, and it is enough that the server knows a leader.
+    fn health_read() -> Option<Self::Op> {
+        None
+    }
+
     /// Returns whether real servers check that this service can decode what it encodes: each operation before it is sent,
     /// each reply for another server, and each snapshot before the log is trimmed. A snapshot is loaded into a clone of
     /// the initial state, so the state is in memory twice meanwhile; that is left out if clones share their data. By default, they do.
@@ -217,24 +238,39 @@ pub trait Service: Clone + Debug {
         true
     }
 
+    /// Prepares the first part of a saved state for a new cluster. Its terms begin again, so a service with a
+    /// [`ClusterClock`](super::ClusterClock) must let that [begin again](super::ClusterClock::for_new_cluster) too.
+    ///
+    /// # Errors
+    /// If the bytes are not a valid first part.
+    fn for_new_cluster(first_part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
+        Ok(first_part.to_vec())
+    }
+
+    /// Learns the index of the log entry whose operation is [applied](Service::apply) next. That
+    /// index is the same on all replicas, so it can serve as a version. A read without a log entry
+    /// has no such call.
+    fn on_entry(&mut self, _index: Index) {}
+
+    /// Returns why the last operation couldn't be applied on this replica, for instance because a
+    /// later program has written it. The server asks after each log entry, and
+    /// [stops](super::Server::has_stopped) if there is a reason. To reject an operation on all
+    /// replicas, return an error as its reply instead.
+    fn fault(&self) -> Option<&str> {
+        None
+    }
+
+    // ---- only for the services of this workspace; a wrapper passes them on ------------------
+
     /// Returns what to send in place of a reply that can't be decoded.
     #[doc(hidden)]
     fn undecodable_reply() -> Option<Self::Reply> {
         None
     }
 
-    /// Learns the index of the entry whose operation is applied next.
-    #[doc(hidden)]
-    fn on_entry(&mut self, _index: Index) {}
-
-    /// Returns why the last operation couldn't be applied. The server stops then.
-    #[doc(hidden)]
-    fn fault(&self) -> Option<&str> {
-        None
-    }
-
-    /// Returns whether the leader's driver runs an operation, and logs another one in its place. It needs a level above 0, and
-    /// [`Reads::Index`](super::Reads::Index). Without such a driver, the service must [refuse](Service::refuses) it.
+    /// Returns whether the leader's driver runs an operation, and logs another one in its place.
+    /// The operation needs a level above 0, and [`Reads::Index`](super::Reads::Index). Without such
+    /// a driver, the service must [refuse](Service::refuses) it.
     #[doc(hidden)]
     fn runs_at_leader(_op: &Self::Op) -> bool {
         false
