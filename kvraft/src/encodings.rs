@@ -1,11 +1,15 @@
 //! Meanings that are encoded in spare values of older types.
 //!
-//! Users match [`PartMessage`] and `Response` completely, and a server closes the connection at a message that it can't
-//! decode. So these types get no variants. Only this file knows which of their values stand for something else. The types
-//! of the meanings stand beside the code that uses them.
+//! Users match [`PartMessage`] and `Response` completely, and a server closes the connection at a
+//! message that it can't decode. So these types get no variants. Only this file knows which of their
+//! values stand for something else. The types of the meanings stand beside the code that uses them.
+//!
+//! **This list is closed.** A new message or response is a new kind of [`Envelope`].
 //!
 //! | meaning | encoding |
 //! |---|---|
+//! | an [`Envelope`] as a message | a part of the set `u64::MAX - 2`, whose number is the kind |
+//! | an [`Envelope`] as a response | a page of keys that begins with the empty key twice |
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`Control`] | a part of the set `u64::MAX - 1` |
 //! | a [`ChangeRequest`] among the recorded calls of a gateway | the variant after the last of `GatewayCall` |
@@ -22,7 +26,7 @@
 //! | `Receipt` | `Response::Stored` or `Response::Value` |
 //! | `Walked` | `Response::All` with two responses |
 
-use crate::rsm::internal::{ChangeRequest, ExecutionResults};
+use crate::rsm::internal::{ChangeRequest, Envelope, ExecutionResults};
 use crate::rsm::{ClientId, Control, NoAnswer, Notice, PartMessage, PeerMessage, SessionId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -35,6 +39,9 @@ const FROM_LEADER: u32 = 1;
 
 /// The set of the parts that contain a [`Control`].
 const CONTROLS: u64 = u64::MAX - 1;
+
+/// The set of the parts that contain an [`Envelope`].
+const ENVELOPES: u64 = u64::MAX - 2;
 
 const CHANGE_CALL: u8 = 6;
 const EXECUTION_CALL: u8 = 7;
@@ -69,6 +76,21 @@ impl ChangeRequest {
     }
 }
 
+impl Envelope {
+    /// Returns the message that carries this envelope to another server.
+    pub fn into_message(self) -> PartMessage {
+        PartMessage::Part { set: ENVELOPES, number: self.kind, part: Some(self.body) }
+    }
+
+    /// Returns the envelope that a message carries, if it carries one.
+    pub fn from_message(message: &PartMessage) -> Option<Self> {
+        let PartMessage::Part { set: ENVELOPES, number, part: Some(body) } = message else {
+            return None;
+        };
+        Some(Self { kind: *number, body: body.clone() })
+    }
+}
+
 impl PartMessage {
     pub(crate) fn from_control(message: &Control) -> Self {
         Self::Part { set: CONTROLS, number: 0, part: Some(labgob::encode(message).into()) }
@@ -96,6 +118,9 @@ impl PartMessage {
         {
             return PeerMessage::Level(notice);
         }
+        if let Some(envelope) = Envelope::from_message(&self) {
+            return PeerMessage::Envelope(envelope);
+        }
         PeerMessage::Snapshot(self)
     }
 }
@@ -114,9 +139,31 @@ impl SessionId {
 
 #[cfg(feature = "store")]
 mod store {
+    use super::Envelope;
     use crate::slots::{SLOTS, Slot};
     use crate::store::group::{GroupOp, IndexProgress, Receipt, Refusal, Walked};
     use crate::store::{Failure, Response};
+    use labgob::Bytes;
+
+    impl Envelope {
+        /// Returns the response that carries this envelope.
+        pub fn into_response(self) -> Response {
+            // No real page has a key twice.
+            let kind = labgob::encode(&self.kind).into();
+            let keys = vec![Bytes::default(), Bytes::default(), kind, self.body];
+            Response::Keys { keys, is_last: true }
+        }
+
+        /// Returns the envelope that a response carries, if it carries one.
+        pub fn from_response(response: &Response) -> Option<Self> {
+            let Response::Keys { keys, is_last: true } = response else { return None };
+            let [first, second, kind, body] = &keys[..] else { return None };
+            if !first.is_empty() || !second.is_empty() {
+                return None;
+            }
+            Some(Self { kind: labgob::decode(kind).ok()?, body: body.clone() })
+        }
+    }
 
     impl Response {
         /// The response to a command that no group has answered. It may have been done, or may still be done.

@@ -136,6 +136,9 @@
 //! | `session` | each client's latest operation: [`Sessions`] |
 //! | `waiting` | clients that wait for a reply |
 //! | `server` | [`Server`], snapshots in parts, and full disks |
+//! | `levels`, `envelope` | programs of different versions in one cluster |
+//! | `change`, `members` | membership changes: requests and outcomes; the leader's rules |
+//! | `executions` | operations that only the leader runs |
 //! | `config` | [`Config`], [`Reads`] |
 //! | `time` | time in services: [`ClusterClock`], [`Stamp`] |
 //! | `clerk` | [`Clerk`] |
@@ -144,6 +147,7 @@
 //! | `gateway` | [`Gateway`]: a server that also passes its clients' operations to the leader |
 //! | `once` | [`Once`]: sessions in bounded memory, for gateways |
 //! | `restore` | [`Restore`]: a new cluster that begins with a backup |
+//! | `internal` | what only the other packages of this workspace use |
 //!
 //! # Invalid input
 //!
@@ -156,7 +160,8 @@
 //! - A snapshot that can't be decoded stops the server for good, like a crash
 //!   ([`Server::has_stopped`]).
 //!
-//! Late and duplicate messages are normal: they are dropped or answered again, and not counted.
+//! Late and duplicate messages are normal: they are dropped or answered again, and not counted. A
+//! message of a kind that only later versions know is noted in the trace, and not counted either.
 //! Clients are trusted: a client that uses the id of another can act in that client's name.
 //!
 //! # What is left out
@@ -188,6 +193,7 @@ pub mod checks;
 mod clerk;
 mod clients;
 mod config;
+mod envelope;
 mod executions;
 mod gateway;
 mod ids;

@@ -2,6 +2,7 @@
 //! later versions must still decode the bytes in these tests. Random messages must also survive
 //! encoding and decoding.
 
+mod envelopes;
 mod reasons;
 
 use crate::encoding::golden;

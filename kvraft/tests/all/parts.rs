@@ -123,9 +123,10 @@ fn a_follower_fetches_from_the_next_leader_if_the_first_crashes() {
     }
 }
 
-/// Version 0.4.0 takes an envelope for a part of an unknown set, and relies on this.
+/// The first set is that of envelopes. This version handles the second set as version 0.4.0 handles
+/// both: as parts that it hasn't asked for.
 #[test]
-fn parts_of_unknown_sets_change_nothing_during_a_fetch() {
+fn envelopes_and_unknown_parts_change_nothing_during_a_fetch() {
     let run = |sets: &[u64]| {
         let (mut world, leader, follower) = fetch(1);
         for server in SERVERS {

@@ -1,0 +1,58 @@
+//! The one way to add a kind of message or of response.
+
+use labgob::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// A message between servers, or a response of the store, whose kind was added after version 0.4.0.
+///
+/// [`Message`](super::Message) and `store::Response` can't get variants, so an envelope travels in
+/// a spare value of each: see `encodings.rs`.
+///
+/// - **A message can go to any server.** A server that doesn't know the kind ignores it, and keeps
+///   the connection. So the sender must work without an answer, or wait until the receiver has the
+///   [level](super::Service::level) that added the kind. The message leaves after the sender's sync.
+/// - **A response answers only a command of the level that added its kind.** The asking server
+///   needs an answer, so it can't ignore one.
+///
+/// # Kinds
+///
+/// Messages and responses share one sequence of numbers, from 1. A released number keeps its body's
+/// type for ever: a changed body is a new kind. To add a kind, give it the next number as a constant
+/// of this type, with its level in the documentation. Handle a message in `Server::on_message`.
+///
+/// This version has no kinds.
+///
+/// ```
+/// use kvraft::rsm::internal::Envelope;
+///
+/// const GREETING: u32 = 1;
+/// let message = Envelope::new(GREETING, &"hello").into_message();
+///
+/// let envelope = Envelope::from_message(&message).unwrap();
+/// assert_eq!(envelope.kind, GREETING);
+/// assert_eq!(envelope.open::<String>().unwrap(), "hello");
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Envelope {
+    /// Says what the body means, and which type it has.
+    pub kind: u32,
+    /// The encoded contents.
+    pub body: Bytes,
+}
+
+impl Envelope {
+    /// Encodes a body.
+    pub fn new(kind: u32, body: &impl Serialize) -> Self {
+        Self { kind, body: labgob::encode(body).into() }
+    }
+
+    /// Decodes the body.
+    ///
+    /// # Errors
+    /// If the body isn't a `T`. If that is the type of its kind, refuse the message as invalid.
+    pub fn open<T: DeserializeOwned>(&self) -> Result<T, labgob::Error> {
+        labgob::decode(&self.body)
+    }
+}
