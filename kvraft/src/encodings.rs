@@ -1,8 +1,9 @@
 //! Meanings that are encoded in spare values of older types.
 //!
 //! Users match [`PartMessage`] and `Response` completely, and a server closes the connection at a
-//! message that it can't decode. So these types get no variants. Only this file knows which of their
-//! values stand for something else. The types of the meanings stand beside the code that uses them.
+//! message that it can't decode. So these types get no variants. Only this file knows which of
+//! their values stand for something else. The types of the meanings stand beside the code that uses
+//! them.
 //!
 //! **This list is closed.** A new message or response is a new kind of [`Envelope`].
 //!
@@ -12,7 +13,7 @@
 //! | an [`Envelope`] as a response | a page of keys that begins with the empty key twice |
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`Control`] | a part of the set `u64::MAX - 1` |
-//! | a [`ChangeRequest`] among the recorded calls of a gateway | the variant after the last of `GatewayCall` |
+//! | a [`ChangeRequest`] among a gateway's recorded calls | the variant after those of `GatewayCall` |
 //! | [`ExecutionResults`] and `Gateway::shorten_log` among them | the two variants after that |
 //! | a part or a state with collections; memory with an urgent commit | [`NO_NUMBER`] comes first |
 //! | `Response::WRONG_TYPE` | an empty page of keys that isn't the last one |
@@ -31,7 +32,8 @@ use crate::rsm::{ClientId, Control, NoAnswer, Notice, PartMessage, PeerMessage, 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The set of the parts that contain a [`Notice`]. Earlier versions ignore parts that they haven't asked for.
+/// The set of the parts that contain a [`Notice`]. Earlier versions ignore parts that they haven't
+/// asked for.
 const NOTICES: u64 = u64::MAX;
 
 /// The number of the part in which a leader asks. Other notices have 0.
@@ -107,7 +109,8 @@ impl PartMessage {
         Self::Part { set: NOTICES, number, part: Some(labgob::encode(notice).into()) }
     }
 
-    /// Returns whether a leader asks a server for its level. Its appends leave before the sync, and must not overtake that.
+    /// Returns whether a leader asks a server for its level. Its appends leave before the sync, and
+    /// must not overtake that.
     pub(crate) fn is_leaders_question(&self) -> bool {
         matches!(self, Self::Part { set: NOTICES, number: FROM_LEADER, .. })
     }
@@ -133,7 +136,8 @@ impl NoAnswer {
 }
 
 impl SessionId {
-    /// The session of the operations that a service itself proposes. They may be done twice, and nothing remembers them.
+    /// The session of the operations that a service itself proposes. They may be done twice, and
+    /// nothing remembers them.
     pub(crate) const OWN: Self = Self { client: ClientId::new(0), since: u64::MAX };
 }
 
@@ -166,13 +170,16 @@ mod store {
     }
 
     impl Response {
-        /// The response to a command that no group has answered. It may have been done, or may still be done.
+        /// The response to a command that no group has answered. It may have been done, or may
+        /// still be done.
         pub(crate) const UNANSWERED: Self = Self::Failed(Failure::Nested);
 
-        /// The response to a command for strings whose key has a hash, a list or another collection. Nothing has changed.
+        /// The response to a command for strings whose key has a hash, a list or another
+        /// collection. Nothing has changed.
         pub const WRONG_TYPE: Self = Self::Keys { keys: Vec::new(), is_last: false };
 
-        /// The response to a call or a transaction that hasn't run, because the leader lacks the text of a script.
+        /// The response to a call or a transaction that hasn't run, because the leader lacks the
+        /// text of a script.
         #[doc(hidden)]
         pub const NEEDS_SCRIPT: Self = Self::Stored;
     }

@@ -11,15 +11,17 @@ use serde::de::DeserializeOwned;
 ///
 /// - **A message can go to any server.** A server that doesn't know the kind ignores it, and keeps
 ///   the connection. So the sender must work without an answer, or wait until the receiver has the
-///   [level](super::Service::level) that added the kind. The message leaves after the sender's sync.
+///   [level](super::Service::level) that added the kind. The message leaves after the sender's
+///   sync.
 /// - **A response answers only a command of the level that added its kind.** The asking server
 ///   needs an answer, so it can't ignore one.
 ///
 /// # Kinds
 ///
 /// Messages and responses share one sequence of numbers, from 1. A released number keeps its body's
-/// type for ever: a changed body is a new kind. To add a kind, give it the next number as a constant
-/// of this type, with its level in the documentation. Handle a message in `Server::on_message`.
+/// type for ever: a changed body is a new kind. To add a kind, give it the next number as a
+/// constant of this type, with its level in the documentation. Handle a message in
+/// `Server::on_message`.
 ///
 /// This version has no kinds.
 ///

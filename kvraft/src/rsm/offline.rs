@@ -25,7 +25,8 @@ impl<D: Persister> OfflineReplica<D> {
         Self { raft: Raft::boot(cx, &[], config), disk }
     }
 
-    /// Returns the state after the whole log, because the disk doesn't say what is committed. `service` must be in its initial state.
+    /// Returns the state after the whole log, because the disk doesn't say what is committed.
+    /// `service` must be in its initial state.
     pub fn state<S: Service>(&mut self, service: S) -> Result<Once<S>, String> {
         let (mut state, mut applied) = (Once::new(service), Index::BEFORE_FIRST);
         if self.disk.level() > state.level() {

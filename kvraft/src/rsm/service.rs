@@ -80,12 +80,13 @@ pub trait Service: Clone + Debug {
     /// An operation for which [`is_read`](Service::is_read) returns true must change nothing.
     fn apply(&mut self, op: &Self::Op) -> Outcome<Self::Reply>;
 
-    /// Returns the [`Sessions`] in which an operation is recorded once it is done. Returns `None` for
-    /// operations that the service would refuse now, and for [idempotent](Service::is_idempotent)
-    /// ones. If any other write is done without a session, the server panics.
+    /// Returns the [`Sessions`] in which an operation is recorded once it is done. Returns `None`
+    /// for operations that the service would refuse now, and for
+    /// [idempotent](Service::is_idempotent) ones. If any other write is done without a session, the
+    /// server panics.
     ///
-    /// The server also calls this right after [`apply`](Service::apply) has done the operation. So an
-    /// operation must not delete the sessions in which it is recorded.
+    /// The server also calls this right after [`apply`](Service::apply) has done the operation. So
+    /// an operation must not delete the sessions in which it is recorded.
     fn sessions(&mut self, op: &Self::Op) -> Option<&mut Sessions<Self::Reply>>;
 
     /// Returns whether an operation only reads. Reads may be done twice, and their results are not
@@ -106,8 +107,8 @@ pub trait Service: Clone + Debug {
 
     // ---- optional: retries and refusals -----------------------------------------------------
 
-    /// Returns whether an operation that changes something may be applied twice, so that it needs no
-    /// session. This must hold for all operations that the service
+    /// Returns whether an operation that changes something may be applied twice, so that it needs
+    /// no session. This must hold for all operations that the service
     /// [proposes itself](super::Server::propose_internal). For clients' operations, sessions are
     /// safer: without them, a late copy of an old request takes effect again.
     fn is_idempotent(_op: &Self::Op) -> bool {
@@ -128,14 +129,15 @@ pub trait Service: Clone + Debug {
     }
 
     /// Returns the result of an operation that has been done already, if the service remembers it
-    /// without [`sessions`](Service::sessions). A leader calls this before it refuses an operation: a
-    /// client that repeats a completed operation gets the result.
+    /// without [`sessions`](Service::sessions). A leader calls this before it refuses an operation:
+    /// a client that repeats a completed operation gets the result.
     fn known_result(&self, _op: &Self::Op) -> Option<Self::Reply> {
         None
     }
 
-    /// Returns whether an operation comes from a session that several clusters share. [`Once`](super::Once) then raises its
-    /// count of writes to the one with which the session began. Otherwise, it would refuse a session from a busier cluster.
+    /// Returns whether an operation comes from a session that several clusters share.
+    /// [`Once`](super::Once) then raises its count of writes to the one with which the session
+    /// began. Otherwise, it would refuse a session from a busier cluster.
     fn shares_count(_op: &Self::Op) -> bool {
         false
     }
@@ -148,21 +150,22 @@ pub trait Service: Clone + Debug {
     /// itself.
     fn stamp(_op: &mut Self::Op, _stamp: Stamp) {}
 
-    /// Returns the operation with which a leader tells the service the time: a *tick*. It is stamped like the others, and
-    /// must be [idempotent](Service::is_idempotent).
+    /// Returns the operation with which a leader tells the service the time: a *tick*. It is
+    /// stamped like the others, and must be [idempotent](Service::is_idempotent).
     fn tick() -> Option<Self::Op> {
         None
     }
 
-    /// Returns how long it takes after `now` until something expires, or until the service has to know the time for
-    /// another reason. Zero if something has expired, but not yet at the time of the last operation. `None` if nothing in the
-    /// state depends on the time.
+    /// Returns how long it takes after `now` until something expires, or until the service has to
+    /// know the time for another reason. Zero if something has expired, but not yet at the time of
+    /// the last operation. `None` if nothing in the state depends on the time.
     fn time_left(&self, _now: Stamp) -> Option<Duration> {
         None
     }
 
-    /// Returns whether a read would see something that has expired at `now`, but not yet at the time of the last
-    /// operation in the log. The leader then proposes a [tick](Service::tick) first.
+    /// Returns whether a read would see something that has expired at `now`, but not yet at the
+    /// time of the last operation in the log. The leader then proposes a [tick](Service::tick)
+    /// first.
     fn sees_expired(&self, _read: &Self::Op, _now: Stamp) -> bool {
         false
     }
@@ -195,23 +198,25 @@ pub trait Service: Clone + Debug {
         self.load(part)
     }
 
-    /// Returns the size of the state, if that takes no time. While its disk is full, a server saves the state after each change,
-    /// because it may be smaller. With this figure, it doesn't do so after a tick that has freed nothing.
+    /// Returns the size of the state, if that takes no time. While its disk is full, a server saves
+    /// the state after each change, because it may be smaller. With this figure, it doesn't do so
+    /// after a tick that has freed nothing.
     fn state_bytes(&self) -> Option<usize> {
         None
     }
 
-    /// Returns how many bytes an operation may write beyond those that it contains. A server applies only about a
-    /// megabyte in one step.
+    /// Returns how many bytes an operation may write beyond those that it contains. A server
+    /// applies only about a megabyte in one step.
     fn extra_bytes(_op: &Self::Op) -> usize {
         0
     }
 
     // ---- optional: rolling upgrades ---------------------------------------------------------
 
-    /// Returns the level of this program: the highest one that [`needs`](Service::needs) returns. If a later version of
-    /// your service has new operations, give them the next level. So servers can be updated one after the other: no
-    /// leader puts an operation into the log that others don't understand.
+    /// Returns the level of this program: the highest one that [`needs`](Service::needs) returns.
+    /// If a later version of your service has new operations, give them the next level. So servers
+    /// can be updated one after the other: no leader puts an operation into the log that others
+    /// don't understand.
     ///
     /// An operation must keep its meaning in all later versions.
     fn level(&self) -> u16 {
@@ -225,21 +230,24 @@ pub trait Service: Clone + Debug {
 
     // ---- optional: real servers -------------------------------------------------------------
 
-    /// Returns a short read that is possible in any state. A real server does it when monitoring asks whether the
-    /// server can serve clients. By default, there is none, and it is enough that the server knows a leader.
+    /// Returns a short read that is possible in any state. A real server does it when monitoring
+    /// asks whether the server can serve clients. By default, there is none, and it is enough that
+    /// the server knows a leader.
     fn health_read() -> Option<Self::Op> {
         None
     }
 
-    /// Returns whether real servers check that this service can decode what it encodes: each operation before it is sent,
-    /// each reply for another server, and each snapshot before the log is trimmed. A snapshot is loaded into a clone of
-    /// the initial state, so the state is in memory twice meanwhile; that is left out if clones share their data. By default, they do.
+    /// Returns whether real servers check that this service can decode what it encodes: each
+    /// operation before it is sent, each reply for another server, and each snapshot before the log
+    /// is trimmed. A snapshot is loaded into a clone of the initial state, so the state is in
+    /// memory twice meanwhile; that is left out if clones share their data. By default, they do.
     fn checks_encoding() -> bool {
         true
     }
 
-    /// Prepares the first part of a saved state for a new cluster. Its terms begin again, so a service with a
-    /// [`ClusterClock`](super::ClusterClock) must let that [begin again](super::ClusterClock::for_new_cluster) too.
+    /// Prepares the first part of a saved state for a new cluster. Its terms begin again, so a
+    /// service with a [`ClusterClock`](super::ClusterClock) must let that
+    /// [begin again](super::ClusterClock::for_new_cluster) too.
     ///
     /// # Errors
     /// If the bytes are not a valid first part.
@@ -298,8 +306,8 @@ pub enum Outcome<T> {
     /// The operation was not done, for this reason. Refusals are not recorded, so a retry may
     /// succeed, perhaps at another server.
     ///
-    /// A refused operation may be done later even without a retry, if the network delivers an old copy of
-    /// the request:
+    /// A refused operation may be done later even without a retry, if the network delivers an old
+    /// copy of the request:
     ///
     /// 1. The network copies the client's request.
     /// 2. The service refuses the request and the client gets the reply.

@@ -27,9 +27,9 @@ pub enum GatewayCall<O> {
 }
 
 impl<S: Service, R: Consensus + Serialize + DeserializeOwned> Gateway<S, R> {
-    /// Returns what [`resume`](Gateway::resume) needs in addition to the disk. Returns `None` without
-    /// [`Config::part_bytes`], while parts are saved, loaded or fetched, for a second after a slow answer, and while
-    /// [`next_finished`](Gateway::next_finished) has outcomes left.
+    /// Returns what [`resume`](Gateway::resume) needs in addition to the disk. Returns `None`
+    /// without [`Config::part_bytes`], while parts are saved, loaded or fetched, for a second after
+    /// a slow answer, and while [`next_finished`](Gateway::next_finished) has outcomes left.
     pub fn memory(&self) -> Option<Vec<u8>> {
         if !self.server.can_resume() || !self.finished.is_empty() || self.slow_answer.is_some() {
             return None;
@@ -55,8 +55,8 @@ impl<S: Service, R: Consensus + Serialize + DeserializeOwned> Gateway<S, R> {
 }
 
 impl<S: Service, R: Consensus> Gateway<S, R> {
-    /// Appends the calls since the last time to `calls`, for [`repeat`](Gateway::repeat). The gateway records them only after
-    /// this has been called once.
+    /// Appends the calls since the last time to `calls`, for [`repeat`](Gateway::repeat). The
+    /// gateway records them only after this has been called once.
     pub fn take_calls(&mut self, calls: &mut Vec<u8>) {
         calls.append(self.calls.get_or_insert_default());
     }
@@ -67,7 +67,8 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         }
     }
 
-    /// Repeats the recorded calls of a gateway. Drops the outcomes, because no client waits for them.
+    /// Repeats the recorded calls of a gateway. Drops the outcomes, because no client waits for
+    /// them.
     ///
     /// # Errors
     /// If the calls are invalid.

@@ -80,7 +80,7 @@ pub fn added_servers(list: &Members) -> impl Iterator<Item = (&Member, AddedServ
     list.servers.iter().filter_map(|member| Some((member, AddedServer::of(member)?)))
 }
 
-// ---- the requests of operators -------------------------------------------------------------------
+// ---- the requests of operators --------------------------------------------------------------
 
 impl Planner<'_> {
     pub fn on_request(&mut self, token: u64, request: ChangeRequest) -> Decision {
@@ -194,7 +194,7 @@ impl Planner<'_> {
     }
 }
 
-// ---- servers that were added ---------------------------------------------------------------------
+// ---- servers that were added ----------------------------------------------------------------
 
 impl Planner<'_> {
     /// Returns the next step for an added server, or `None` if it has taken its place.
@@ -258,7 +258,7 @@ impl Planner<'_> {
     }
 }
 
-// ---- steps ---------------------------------------------------------------------------------------
+// ---- steps ----------------------------------------------------------------------------------
 
 impl Planner<'_> {
     /// Returns the next step of a removal. A leader doesn't remove itself: its successor does.
@@ -322,7 +322,7 @@ impl Planner<'_> {
     }
 }
 
-// ---- checks --------------------------------------------------------------------------------------
+// ---- checks ---------------------------------------------------------------------------------
 
 impl Planner<'_> {
     /// Returns the report of another server, if that server could serve clients.

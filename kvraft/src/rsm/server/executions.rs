@@ -48,7 +48,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
             }
         };
         // A session waits for one request at a time. While this request was kept, its client may
-        // have left, and the session's next client may wait already. That client must get its reply.
+        // have left, and the session's next client may wait already. That client must get its
+        // reply.
         let (node, Request { client, seq, .. }) = (kept.node, &kept.request);
         let was_kept = kept.since < cx.now;
         let is_taken = was_kept && self.waiting.merge_retry(*client, *seq, node);

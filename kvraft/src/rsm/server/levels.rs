@@ -93,7 +93,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
 
     /// Sends the messages of Raft. If this server has led in this step, it asks servers that aren't
     /// ready, and holds back their entries and snapshots. Raft repeats these only half a second
-    /// later. But a new leader first sends an append without entries, so it has the answers in time.
+    /// later. But a new leader first sends an append without entries, so it has the answers in
+    /// time.
     pub(super) fn send_all(&mut self, cx: &mut Cx<'_, S, R>, has_led: bool) {
         if self.outbox.is_empty() {
             return;
