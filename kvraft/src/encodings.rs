@@ -1,7 +1,7 @@
 //! Meanings that are encoded in spare values of older types.
 //!
 //! Users match [`PartMessage`] and `Response` completely, and a server closes the connection at a
-//! message that it can't decode. So these types get no variants. Only this file knows which of
+//! message that it can't decode. So these types get no variants. Only this module knows which of
 //! their values stand for something else. The types of the meanings stand beside the code that uses
 //! them.
 //!
@@ -26,6 +26,9 @@
 //! | `IndexProgress` | `Response::Integer` |
 //! | `Receipt` | `Response::Stored` or `Response::Value` |
 //! | `Walked` | `Response::All` with two responses |
+
+#[cfg(feature = "store")]
+mod store;
 
 use crate::rsm::internal::{ChangeRequest, Envelope, ExecutionResults};
 use crate::rsm::{ClientId, Control, NoAnswer, Notice, PartMessage, PeerMessage, SessionId};
@@ -139,112 +142,4 @@ impl SessionId {
     /// The session of the operations that a service itself proposes. They may be done twice, and
     /// nothing remembers them.
     pub(crate) const OWN: Self = Self { client: ClientId::new(0), since: u64::MAX };
-}
-
-#[cfg(feature = "store")]
-mod store {
-    use super::Envelope;
-    use crate::slots::{SLOTS, Slot};
-    use crate::store::group::{GroupOp, IndexProgress, Receipt, Refusal, Walked};
-    use crate::store::{Failure, Response};
-    use labgob::Bytes;
-
-    impl Envelope {
-        /// Returns the response that carries this envelope.
-        pub fn into_response(self) -> Response {
-            // No real page has a key twice.
-            let kind = labgob::encode(&self.kind).into();
-            let keys = vec![Bytes::default(), Bytes::default(), kind, self.body];
-            Response::Keys { keys, is_last: true }
-        }
-
-        /// Returns the envelope that a response carries, if it carries one.
-        pub fn from_response(response: &Response) -> Option<Self> {
-            let Response::Keys { keys, is_last: true } = response else { return None };
-            let [first, second, kind, body] = &keys[..] else { return None };
-            if !first.is_empty() || !second.is_empty() {
-                return None;
-            }
-            Some(Self { kind: labgob::decode(kind).ok()?, body: body.clone() })
-        }
-    }
-
-    impl Response {
-        /// The response to a command that no group has answered. It may have been done, or may
-        /// still be done.
-        pub(crate) const UNANSWERED: Self = Self::Failed(Failure::Nested);
-
-        /// The response to a command for strings whose key has a hash, a list or another
-        /// collection. Nothing has changed.
-        pub const WRONG_TYPE: Self = Self::Keys { keys: Vec::new(), is_last: false };
-
-        /// The response to a call or a transaction that hasn't run, because the leader lacks the
-        /// text of a script.
-        #[doc(hidden)]
-        pub const NEEDS_SCRIPT: Self = Self::Stored;
-    }
-
-    impl GroupOp {
-        /// Deletes some keys of the slots that the group has forgotten.
-        #[doc(hidden)]
-        pub const DELETE_LEFTOVERS: Self = Self::Forget { slots: 0..0, number: 0 };
-    }
-
-    impl Refusal {
-        /// Decodes the response of a refused operation. Returns `None` if the group lacks room.
-        pub fn of(response: &Response) -> Option<Self> {
-            let Response::Value(Some(bytes)) = response else { return None };
-            labgob::decode(bytes).ok()
-        }
-    }
-
-    impl From<Refusal> for Response {
-        fn from(refusal: Refusal) -> Self {
-            Self::Value(Some(labgob::encode(&refusal).into()))
-        }
-    }
-
-    impl IndexProgress {
-        /// Decodes the response to [`GroupOp::Index`].
-        pub fn of(response: &Response) -> Self {
-            if *response == Response::Integer(0) { Self::Partial } else { Self::Complete }
-        }
-
-        pub(crate) fn encode(self) -> Response {
-            Response::Integer((self == Self::Complete).into())
-        }
-    }
-
-    impl Receipt {
-        /// Decodes the response to [`GroupOp::Take`]. Returns `None` if it is invalid.
-        pub fn of(response: Response) -> Option<Self> {
-            match response {
-                Response::Stored => Some(Self::Complete),
-                Response::Value(key) => Some(Self::ContinueAfter(key)),
-                _ => None,
-            }
-        }
-
-        pub(crate) fn encode(self) -> Response {
-            match self {
-                Self::Complete => Response::Stored,
-                Self::ContinueAfter(key) => Response::Value(key),
-            }
-        }
-    }
-
-    impl Walked {
-        /// Decodes a group's response to a command for all keys. Returns `None` if it is invalid.
-        pub fn of(response: Response) -> Option<Self> {
-            let Response::All(both) = response else { return None };
-            let [result, Response::Integer(next)] = <[_; 2]>::try_from(both).ok()? else {
-                return None;
-            };
-            Some(Self { result, next: Slot::try_from(next).unwrap_or(SLOTS) })
-        }
-
-        pub(crate) fn encode(self) -> Response {
-            Response::All(vec![self.result, Response::Integer(self.next.into())])
-        }
-    }
 }

@@ -1,0 +1,106 @@
+//! The [meanings](super) that are encoded in the store's responses and operations.
+
+use crate::rsm::internal::Envelope;
+use crate::slots::{SLOTS, Slot};
+use crate::store::group::{GroupOp, IndexProgress, Receipt, Refusal, Walked};
+use crate::store::{Failure, Response};
+use labgob::Bytes;
+
+impl Envelope {
+    /// Returns the response that carries this envelope.
+    pub fn into_response(self) -> Response {
+        // No real page has a key twice.
+        let kind = labgob::encode(&self.kind).into();
+        let keys = vec![Bytes::default(), Bytes::default(), kind, self.body];
+        Response::Keys { keys, is_last: true }
+    }
+
+    /// Returns the envelope that a response carries, if it carries one.
+    pub fn from_response(response: &Response) -> Option<Self> {
+        let Response::Keys { keys, is_last: true } = response else { return None };
+        let [first, second, kind, body] = &keys[..] else { return None };
+        if !first.is_empty() || !second.is_empty() {
+            return None;
+        }
+        Some(Self { kind: labgob::decode(kind).ok()?, body: body.clone() })
+    }
+}
+
+impl Response {
+    /// The response to a command that no group has answered. It may have been done, or may
+    /// still be done.
+    pub(crate) const UNANSWERED: Self = Self::Failed(Failure::Nested);
+
+    /// The response to a command for strings whose key has a hash, a list or another
+    /// collection. Nothing has changed.
+    pub const WRONG_TYPE: Self = Self::Keys { keys: Vec::new(), is_last: false };
+
+    /// The response to a call or a transaction that hasn't run, because the leader lacks the
+    /// text of a script.
+    #[doc(hidden)]
+    pub const NEEDS_SCRIPT: Self = Self::Stored;
+}
+
+impl GroupOp {
+    /// Deletes some keys of the slots that the group has forgotten.
+    #[doc(hidden)]
+    pub const DELETE_LEFTOVERS: Self = Self::Forget { slots: 0..0, number: 0 };
+}
+
+impl Refusal {
+    /// Decodes the response of a refused operation. Returns `None` if the group lacks room.
+    pub fn of(response: &Response) -> Option<Self> {
+        let Response::Value(Some(bytes)) = response else { return None };
+        labgob::decode(bytes).ok()
+    }
+}
+
+impl From<Refusal> for Response {
+    fn from(refusal: Refusal) -> Self {
+        Self::Value(Some(labgob::encode(&refusal).into()))
+    }
+}
+
+impl IndexProgress {
+    /// Decodes the response to [`GroupOp::Index`].
+    pub fn of(response: &Response) -> Self {
+        if *response == Response::Integer(0) { Self::Partial } else { Self::Complete }
+    }
+
+    pub(crate) fn encode(self) -> Response {
+        Response::Integer((self == Self::Complete).into())
+    }
+}
+
+impl Receipt {
+    /// Decodes the response to [`GroupOp::Take`]. Returns `None` if it is invalid.
+    pub fn of(response: Response) -> Option<Self> {
+        match response {
+            Response::Stored => Some(Self::Complete),
+            Response::Value(key) => Some(Self::ContinueAfter(key)),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn encode(self) -> Response {
+        match self {
+            Self::Complete => Response::Stored,
+            Self::ContinueAfter(key) => Response::Value(key),
+        }
+    }
+}
+
+impl Walked {
+    /// Decodes a group's response to a command for all keys. Returns `None` if it is invalid.
+    pub fn of(response: Response) -> Option<Self> {
+        let Response::All(both) = response else { return None };
+        let [result, Response::Integer(next)] = <[_; 2]>::try_from(both).ok()? else {
+            return None;
+        };
+        Some(Self { result, next: Slot::try_from(next).unwrap_or(SLOTS) })
+    }
+
+    pub(crate) fn encode(self) -> Response {
+        Response::All(vec![self.result, Response::Integer(self.next.into())])
+    }
+}
