@@ -429,7 +429,7 @@ impl Entries {
     #[inline]
     pub(crate) fn push_record(&mut self, record: &[u8]) {
         self.count += 1;
-        labgob::encode_number(record.len() as u64, &mut self.bytes);
+        labgob::internal::encode_number(record.len() as u64, &mut self.bytes);
         self.bytes.extend_from_slice(record);
     }
 
@@ -462,7 +462,7 @@ impl Entries {
 
 #[inline]
 fn split_entry<'a>(rest: &mut &'a [u8]) -> Result<Entry<'a>, MalformedEntries> {
-    let (len, after) = labgob::decode_number(rest).ok_or(MalformedEntries)?;
+    let (len, after) = labgob::internal::decode_number(rest).ok_or(MalformedEntries)?;
     let len = usize::try_from(len).map_err(|_| MalformedEntries)?;
     let (record, after) = after.split_at_checked(len).ok_or(MalformedEntries)?;
     *rest = after;

@@ -19,9 +19,9 @@ where
 fn the_functions_for_numbers_have_the_same_format() {
     for number in (0..300).chain([1 << 16, 1 << 32, u64::MAX]) {
         let mut bytes = Vec::new();
-        labgob::encode_number(number, &mut bytes);
+        labgob::internal::encode_number(number, &mut bytes);
         assert_eq!(decode(&bytes), Ok(number));
-        assert_eq!(labgob::decode_number(&bytes), Some((number, &[][..])));
-        assert_eq!(labgob::decode_number(&bytes[..bytes.len() - 1]), None);
+        assert_eq!(labgob::internal::decode_number(&bytes), Some((number, &[][..])));
+        assert_eq!(labgob::internal::decode_number(&bytes[..bytes.len() - 1]), None);
     }
 }
