@@ -9,11 +9,30 @@ use std::ops::Range;
 
 /// One server of a replicated log. It is a state machine, which acts only when a method is called.
 ///
+/// # The nine methods of lab 2
+///
+/// | method | what it does | in the Go labs | part |
+/// |---|---|---|---|
+/// | [`boot`](Self::boot) | starts a server from its disk | `Make` | 2A, 2C |
+/// | [`status`](Self::status) | tells the term, and whether it leads | `GetState` | 2A |
+/// | [`on_message`](Self::on_message) | handles a request or a reply | the RPC handlers | 2A |
+/// | [`on_wakeup`](Self::on_wakeup) | starts elections, sends heartbeats | `ticker` | 2A |
+/// | [`next_wakeup`](Self::next_wakeup) | tells when a timer is due | `time.Sleep` | 2A |
+/// | [`propose`](Self::propose) | appends a command | `Start` | 2B |
+/// | [`next_applied`](Self::next_applied) | returns what is committed | `applyCh` | 2B |
+/// | [`snapshot`](Self::snapshot) | trims the log | `Snapshot` | 2D |
+/// | [`view`](Self::view) | shows vote and log to the tests | | for a grade |
+///
+/// **You can skip all other methods.** They come after these nine, and their defaults are correct.
+/// Those marked *optional* make a service faster. Those marked *for real servers* add what the
+/// program `kvraft` needs: large snapshots, rolling upgrades and membership changes.
+///
+/// # Who calls what
+///
 /// The driver calls [`on_message`](Consensus::on_message) and [`on_wakeup`](Consensus::on_wakeup),
-/// as for any [`Process`](labrpc::Process). The service calls [`propose`](Consensus::propose),
-/// [`read`](Consensus::read) and [`snapshot`](Consensus::snapshot). After each of these calls, the
-/// service calls [`next_applied`](Consensus::next_applied) until that returns `None`, and then
-/// [`next_read`](Consensus::next_read) in the same way if it uses reads.
+/// as for any [`Process`](labrpc::Process). The service calls [`propose`](Consensus::propose) and
+/// [`snapshot`](Consensus::snapshot). After each of these calls, the service calls
+/// [`next_applied`](Consensus::next_applied) until that returns `None`.
 ///
 /// ```
 /// use labrpc::{ManualDriver, NodeId};
@@ -37,15 +56,19 @@ pub trait Consensus: Sized + Clone {
     /// The messages between servers.
     type Message: Wire;
 
-    /// Whether [`snapshot_in`](Consensus::snapshot_in) returns snapshots. By default, it doesn't.
-    const SHOWS_SNAPSHOTS: bool = false;
+    // ---- the nine methods of lab 2 -----------------------------------------------------------
 
-    /// Starts a server from its disk, which is empty the first time. `peers` lists all servers of
-    /// the cluster, this one included, in the same order on every server. They stay the same after a
-    /// [change](Consensus::change), and are empty for a server that one has added.
+    /// Starts a server from its disk, which is empty the first time; `Make` in the labs. `peers`
+    /// lists all servers of the cluster, this one included, in the same order on every server.
+    ///
+    /// Outside the labs: `peers` stays the same after a [membership change](Consensus::change), and
+    /// is empty for a server that such a change has added.
     fn boot(cx: &mut Context<'_, Self::Message>, peers: &[NodeId], config: Config) -> Self;
 
-    /// Handles a message.
+    /// Returns the server's status; `GetState` in the labs.
+    fn status(&self) -> Status;
+
+    /// Handles a request or a reply from the server `from`.
     fn on_message(
         &mut self,
         cx: &mut Context<'_, Self::Message>,
@@ -56,12 +79,6 @@ pub trait Consensus: Sized + Clone {
     /// Acts on the timers that are due. The driver calls this at the time that
     /// [`next_wakeup`](Consensus::next_wakeup) returned.
     fn on_wakeup(&mut self, cx: &mut Context<'_, Self::Message>);
-
-    /// Handles the news that the connection to `peer` broke: a hint, not a proof that `peer` has
-    /// crashed. Does nothing by default; see [`Process::on_lost`](labrpc::Process::on_lost).
-    fn on_lost(&mut self, cx: &mut Context<'_, Self::Message>, peer: NodeId) {
-        let _ = (cx, peer);
-    }
 
     /// Returns when to call [`on_wakeup`](Consensus::on_wakeup) next; `None` if no timer is
     /// running. The driver calls this after every other call; see
@@ -87,27 +104,17 @@ pub trait Consensus: Sized + Clone {
     /// after it has applied the entry `up_to`.
     fn snapshot(&mut self, cx: &mut Context<'_, Self::Message>, up_to: Index, state: &[u8]);
 
-    /// Returns the snapshot in a message, if there is one, and the term of the message.
-    ///
-    /// Some services keep their state elsewhere, and a snapshot only names it. Such a service can
-    /// drop the message until it has fetched the state, as if the network had lost the message. It
-    /// can also replace the snapshot by an earlier one. Implementations must set
-    /// [`SHOWS_SNAPSHOTS`](Consensus::SHOWS_SNAPSHOTS).
-    fn snapshot_in(message: &mut Self::Message) -> Option<(Term, &mut LogId, &mut Bytes)> {
-        let _ = message;
+    /// Returns the server's internal state, so that tests can check it. **A graded submission must
+    /// implement this.** By default it returns `None`, and tests skip the checks that need a view.
+    fn view(&self) -> Option<&dyn View> {
         None
     }
 
-    /// Returns whether a message may contain entries or a snapshot. A server that runs an earlier version of a service
-    /// must not get those that it doesn't understand.
-    fn may_have_entries(message: &Self::Message) -> bool {
-        let _ = message;
-        true
-    }
+    // ---- optional: students can stop reading here, and go on at `Applied` --------------------
 
-    /// Starts a linearizable read without a log entry: `ReadIndex`, section 6.4 of the
-    /// dissertation. Returns `None` if this Raft doesn't support such reads; the service must then
-    /// propose each read as a command.
+    /// *Optional.* Starts a linearizable read without a log entry: `ReadIndex`, section 6.4 of the
+    /// dissertation. By default it returns `None`: this Raft doesn't support such reads, and the
+    /// service must propose each read as a command.
     ///
     /// [`next_read`](Consensus::next_read) returns the result, in some cases directly after this
     /// call. But it can take long: a new leader must first commit an entry of its term, and a
@@ -137,8 +144,9 @@ pub trait Consensus: Sized + Clone {
         None
     }
 
-    /// Returns the next finished read, if there is one. Reads finish in the order in which they
-    /// started.
+    /// *Optional.* Returns the next finished read, if there is one. Reads finish in the order in
+    /// which they started. A service that uses reads calls this whenever
+    /// [`next_applied`](Consensus::next_applied) has returned `None`, until this does too.
     ///
     /// `Ok(index)` means that the service can answer from its state as soon as it has applied all
     /// entries up to `index`. `Err` means that this server is no longer the leader, and that the
@@ -147,44 +155,72 @@ pub trait Consensus: Sized + Clone {
         None
     }
 
-    /// Tells the followers what is committed, if this server leads. Otherwise they learn it with the next entries or the next
-    /// heartbeat. Does nothing by default.
-    fn announce_commit(&mut self, cx: &mut Context<'_, Self::Message>) {
-        let _ = cx;
-    }
-
-    /// Removes the entries that [`Config::snapshot_tail`] has kept, unless this server leads and a follower may lack one. Does
-    /// nothing by default.
-    #[doc(hidden)]
-    fn drop_tail(&mut self, cx: &mut Context<'_, Self::Message>) {
-        let _ = cx;
-    }
-
-    /// Returns the server's status; `GetState` in the labs.
-    fn status(&self) -> Status;
-
-    /// Returns the leader of the current term, if this server knows it. By default, returns `None`.
+    /// *Optional.* Returns the leader of the current term, if this server knows it. By default,
+    /// returns `None`.
     fn leader(&self) -> Option<NodeId> {
         None
     }
 
-    /// Returns the server's internal state, so that tests can check it. If this returns `None`,
-    /// tests skip the checks that need it. A graded submission must return a view.
-    fn view(&self) -> Option<&dyn View> {
+    /// *Optional.* Handles the news that the connection to `peer` broke: a hint, not a proof that
+    /// `peer` has crashed. Does nothing by default; see
+    /// [`Process::on_lost`](labrpc::Process::on_lost).
+    fn on_lost(&mut self, cx: &mut Context<'_, Self::Message>, peer: NodeId) {
+        let _ = (cx, peer);
+    }
+
+    // ---- for real servers: large states, upgrades, latency and memory ------------------------
+
+    /// *For real servers.* Whether [`snapshot_in`](Consensus::snapshot_in) returns snapshots. By
+    /// default, it doesn't.
+    const SHOWS_SNAPSHOTS: bool = false;
+
+    /// *For real servers.* Returns the snapshot in a message, if there is one, and the term of the
+    /// message. By default, returns `None`.
+    ///
+    /// Some services keep their state elsewhere, and a snapshot only names it. Such a service can
+    /// drop the message until it has fetched the state, as if the network had lost the message. It
+    /// can also replace the snapshot by an earlier one. Implementations must set
+    /// [`SHOWS_SNAPSHOTS`](Consensus::SHOWS_SNAPSHOTS).
+    fn snapshot_in(message: &mut Self::Message) -> Option<(Term, &mut LogId, &mut Bytes)> {
+        let _ = message;
         None
     }
 
-    // ---- changes of the servers, which the labs don't need ------------------------------------
+    /// *For real servers.* Returns whether a message may contain entries or a snapshot. During a
+    /// rolling upgrade, a server with the earlier version must not get those that it doesn't
+    /// understand. By default, returns true.
+    fn may_have_entries(message: &Self::Message) -> bool {
+        let _ = message;
+        true
+    }
 
-    /// Returns the list of servers as of an entry, or of the snapshot if that is later. The list of the last entry counts.
-    /// Returns `None` before the first change.
+    /// *For real servers.* Tells the followers what is committed, if this server leads. Otherwise
+    /// they learn it with the next entries or the next heartbeat. Does nothing by default.
+    fn announce_commit(&mut self, cx: &mut Context<'_, Self::Message>) {
+        let _ = cx;
+    }
+
+    /// *For real servers.* Removes the entries that [`Config::snapshot_tail`] has kept, unless this
+    /// server leads and a follower may lack one of them. Does nothing by default.
+    fn drop_tail(&mut self, cx: &mut Context<'_, Self::Message>) {
+        let _ = cx;
+    }
+
+    // ---- for real servers: membership changes ------------------------------------------------
+
+    /// *For real servers.* Returns the cluster's configuration as of the entry `at`, or as of the
+    /// snapshot if that is later. Elections and commits use the configuration as of the last entry.
+    /// Returns `None` before the first [change](Consensus::change), and by default.
     fn members(&self, at: Index) -> Option<&Members> {
         let _ = at;
         None
     }
 
-    /// Does what [`propose`](Consensus::propose) does, with an entry that also changes the list. `version` must be that of the
-    /// latest list, or 0. A leader learns which followers keep up after the first call, so repeat a refused change later.
+    /// *For real servers.* Does what [`propose`](Consensus::propose) does, with an entry that also
+    /// changes the configuration. By default, fails with [`ChangeError::Unsupported`].
+    ///
+    /// `version` must be that of the latest configuration, or 0 before the first change. A leader
+    /// learns which followers keep up only after the first call, so repeat a refused change later.
     fn change(
         &mut self,
         cx: &mut Context<'_, Self::Message>,
@@ -196,32 +232,39 @@ pub trait Consensus: Sized + Clone {
         Err(ChangeError::Unsupported)
     }
 
-    /// Begins an election now, without a pre-vote, if this server is a follower that votes. A leader asks for that to hand over
-    /// (the dissertation, section 3.10). Does nothing by default.
+    /// *For real servers.* Returns this leader, and the followers that have what was committed a
+    /// second ago. The leader measures that from the first call in its term on. By default, returns
+    /// no server.
+    fn keeping_up(&mut self, now: Instant) -> Vec<NodeId> {
+        let _ = now;
+        Vec::new()
+    }
+
+    /// *For real servers.* Begins an election now, without a pre-vote, if this server is a follower
+    /// that votes. A leader asks for that to transfer its leadership (the dissertation, section
+    /// 3.10). Does nothing by default.
     fn stand(&mut self, cx: &mut Context<'_, Self::Message>) {
         let _ = cx;
     }
 
-    /// Returns this leader, and the followers that have what was committed a second ago.
-    #[doc(hidden)]
-    fn keeping_up(&mut self, _now: Instant) -> Vec<NodeId> {
-        Vec::new()
-    }
+    // ---- between `Raft` and `kvraft::rsm`: only a wrapper of `Raft` needs to forward these ---
 
-    /// Replaces the list of the snapshot in a message, and returns the old one. [`snapshot_in`](Consensus::snapshot_in) needs
-    /// a message without a list.
+    /// Replaces the configuration of the snapshot in a message, and returns the old one.
+    /// [`snapshot_in`](Consensus::snapshot_in) needs a message without a configuration.
     #[doc(hidden)]
     fn replace_list(_message: &mut Self::Message, _list: Option<&Members>) -> Option<Members> {
         None
     }
 
-    /// Returns what `Serialize` leaves out. It is empty until a change has been tried.
+    /// Returns the memory that `Serialize` leaves out, for a recording. It is empty until a
+    /// membership change has been tried, so recordings without one keep their format.
     #[doc(hidden)]
     fn rest_of_memory(&self) -> Vec<u8> {
         Vec::new()
     }
 
-    /// Completes a server that was decoded.
+    /// Completes a server that was decoded from a recording, with the bytes that
+    /// [`rest_of_memory`](Consensus::rest_of_memory) returned.
     #[doc(hidden)]
     fn resume(&mut self, _rest_of_memory: &[u8]) -> Result<(), labgob::Error> {
         Ok(())
