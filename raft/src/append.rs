@@ -128,7 +128,7 @@ impl Node {
                         cx.note("dropped several terms", format_args!("{term} to {}", last.term));
                     }
                     self.log.truncate(index);
-                    self.drop_lists(index);
+                    self.drop_configurations(index);
                 }
                 None => {}
             }

@@ -130,7 +130,7 @@ fn request_vote(node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
 }
 
 fn ask_voter(node: &mut Node, cx: &mut Cx<'_>, slot: usize, request: Message) {
-    if node.lists.votes(slot) {
+    if node.configurations.votes(slot) {
         cx.send(node.peers[slot], request);
     }
     node.timers.resend[slot] = cx.now + node.config.heartbeat;

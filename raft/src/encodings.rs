@@ -1,62 +1,65 @@
-//! Lists of servers, encoded in spare values of the older formats. A program without lists refuses all of these.
+//! Configurations, encoded in spare values of the older formats. A program that has no membership
+//! changes refuses all of these.
 //!
-//! | what | encoding |
+//! | what has a configuration | encoding |
 //! |---|---|
-//! | an entry with a list, and a snapshot with one on disk | [`MARK`], the length of the list, the list, and then the usual bytes |
-//! | a snapshot in a message | [`HAS_LIST`] in its last index, and the same before its state |
+//! | an entry; a snapshot on disk | [`MARK`], its length, the configuration, the usual bytes |
+//! | a snapshot in a message | [`HAS_CONFIGURATION`] in the last index; the state as on disk |
 
 use crate::members::Members;
-use crate::message::{InstallSnapshot, Message};
-use crate::types::Index;
+use crate::types::{Index, LogId};
+use labgob::Bytes;
+use labgob::internal::{decode_number, encode_number};
 
 /// No encoded number begins with this byte.
 const MARK: u8 = 255;
 
-const HAS_LIST: u64 = 1 << 63;
+/// No log grows long enough to have this bit in an index.
+const HAS_CONFIGURATION: u64 = 1 << 63;
 
-pub(crate) fn write_list(list: &Members, bytes: &mut Vec<u8>) {
-    let list = labgob::encode(list);
+pub(crate) fn write_configuration(members: &Members, bytes: &mut Vec<u8>) {
+    let encoded = labgob::encode(members);
     bytes.push(MARK);
-    labgob::encode_number(list.len() as u64, bytes);
-    bytes.extend(list);
+    encode_number(encoded.len() as u64, bytes);
+    bytes.extend(encoded);
 }
 
 #[inline]
-pub(crate) fn has_list(bytes: &[u8]) -> bool {
+pub(crate) fn has_configuration(bytes: &[u8]) -> bool {
     bytes.first() == Some(&MARK)
 }
 
-/// Returns the list at the start of some bytes, if there is a valid one, and the rest.
+/// Returns the configuration at the start of some bytes, if there is a valid one, and the rest.
 #[cold]
-pub(crate) fn split_list(bytes: &[u8]) -> Option<(Members, &[u8])> {
-    let (length, rest) = labgob::decode_number(bytes.strip_prefix(&[MARK])?)?;
-    let (list, rest) = rest.split_at_checked(length.try_into().ok()?)?;
-    let list: Members = labgob::decode(list).ok()?;
-    let is_valid = list.servers.is_sorted_by(|a, b| a.id < b.id)
-        && list.servers.last()?.id <= list.highest
-        && list.highest.index() < u16::MAX.into()
-        && list.servers.iter().any(|it| it.is_voter);
-    is_valid.then_some((list, rest))
+pub(crate) fn split_configuration(bytes: &[u8]) -> Option<(Members, &[u8])> {
+    let (length, rest) = decode_number(bytes.strip_prefix(&[MARK])?)?;
+    let (encoded, rest) = rest.split_at_checked(length.try_into().ok()?)?;
+    let members: Members = labgob::decode(encoded).ok()?;
+    is_valid(&members).then_some((members, rest))
 }
 
-/// Takes the list out of a message with a snapshot.
-#[inline]
-pub(crate) fn take_list(message: &mut Message) -> Option<Members> {
-    let Message::InstallSnapshot(InstallSnapshot { last, state, .. }) = message else {
-        return None;
-    };
-    let index = last.index.get().checked_sub(HAS_LIST)?;
-    let (list, rest) = split_list(state)?;
-    (last.index, *state) = (Index::new(index), rest.into());
-    Some(list)
+/// Returns whether a correct leader can have made this configuration.
+fn is_valid(Members { servers, highest, .. }: &Members) -> bool {
+    let is_sorted = servers.is_sorted_by(|a, b| a.id < b.id);
+    let ids_fit = highest.index() < u16::MAX.into() && servers.iter().all(|it| it.id <= *highest);
+    let has_voter = servers.iter().any(|it| it.is_voter);
+    is_sorted && ids_fit && has_voter
 }
 
-/// Undoes [`take_list`].
-pub(crate) fn put_list(message: &mut Message, list: &Members) {
-    if let Message::InstallSnapshot(InstallSnapshot { last, state, .. }) = message {
-        let mut bytes = Vec::new();
-        write_list(list, &mut bytes);
-        bytes.extend_from_slice(state);
-        (last.index, *state) = (Index::new(last.index.get() | HAS_LIST), bytes.into());
-    }
+/// Puts a configuration into the fields of a message with a snapshot.
+pub(crate) fn attach_configuration(members: &Members, last: &mut LogId, state: &mut Bytes) {
+    let mut bytes = Vec::new();
+    write_configuration(members, &mut bytes);
+    bytes.extend_from_slice(state);
+    *state = bytes.into();
+    last.index = Index::new(last.index.get() | HAS_CONFIGURATION);
+}
+
+/// Undoes [`attach_configuration`]. Changes nothing if the fields have no valid configuration.
+pub(crate) fn detach_configuration(last: &mut LogId, state: &mut Bytes) -> Option<Members> {
+    let index = last.index.get().checked_sub(HAS_CONFIGURATION)?;
+    let (members, rest) = split_configuration(state)?;
+    *state = rest.into();
+    last.index = Index::new(index);
+    Some(members)
 }

@@ -1,4 +1,4 @@
-//! The list of a cluster's servers, and its changes.
+//! A cluster's configuration, which says who its members are, and the changes to it.
 
 use crate::types::NotLeader;
 use labgob::Bytes;
@@ -6,7 +6,8 @@ use labrpc::NodeId;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// The servers of a cluster whose list has been [changed](crate::Consensus::change).
+/// The *configuration* of a cluster: its voters and learners. Each
+/// [change](crate::Consensus::change) puts the next configuration into the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Members {
@@ -18,7 +19,7 @@ pub struct Members {
     pub servers: Vec<Member>,
 }
 
-/// A server in the list.
+/// A server in a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Member {
@@ -26,25 +27,30 @@ pub struct Member {
     pub id: NodeId,
     /// False for a *learner*, which gets committed entries, but counts in no majority.
     pub is_voter: bool,
-    /// What the service has said of it, such as its address. It is empty for the first servers.
+    /// What the service has said of it, such as its address. It is empty for the servers with
+    /// which the cluster began.
     pub note: Bytes,
 }
 
+/// The largest length of a [`Member::note`].
+const MAX_NOTE_BYTES: usize = 1024;
+
 impl Members {
-    /// A list has at most this many servers.
+    /// A configuration has at most this many servers.
     pub const MAX_SERVERS: usize = 64;
 
-    /// Returns the list of the servers with which a cluster has begun.
+    /// Returns the initial configuration, in which these servers are the voters.
     pub fn first(ids: &[NodeId]) -> Self {
         let mut servers = Vec::new();
         for &id in ids {
             let at = servers.partition_point(|it: &Member| it.id < id);
             servers.insert(at, Member { id, is_voter: true, note: Bytes::default() });
         }
-        Self { version: 0, highest: servers.last().map_or(NodeId::new(0), |it| it.id), servers }
+        let highest = servers.last().map_or(NodeId::new(0), |it| it.id);
+        Self { version: 0, highest, servers }
     }
 
-    /// Returns a server.
+    /// Returns the member with this id.
     pub fn get(&self, id: NodeId) -> Option<&Member> {
         self.servers.iter().find(|it| it.id == id)
     }
@@ -54,7 +60,8 @@ impl Members {
         self.get(id).is_some_and(|it| it.is_voter)
     }
 
-    /// Returns whether a server is gone. One with a higher id may be in a later list.
+    /// Returns whether a server was removed. A server with an id above the
+    /// [highest](Self::highest) wasn't: a later configuration may add it.
     pub fn has_removed(&self, id: NodeId) -> bool {
         id <= self.highest && self.get(id).is_none()
     }
@@ -65,37 +72,44 @@ impl Members {
         2 * voters.clone().filter(|it| test(it.id)).count() > voters.count()
     }
 
-    /// Returns the list after a change.
+    /// Returns the configuration after a change. It doesn't check whether the change is safe now:
+    /// [`Consensus::change`](crate::Consensus::change) does.
     pub fn after(&self, change: &Change) -> Result<Self, ChangeError> {
         let mut next = Self { version: self.version.saturating_add(1), ..self.clone() };
-        let place =
-            |id| self.servers.iter().position(|it| it.id == id).ok_or(ChangeError::NoSuchServer);
         match change {
-            Change::AddLearner { note } => {
-                // People count servers from 1, so the last id stays free.
-                let id = self.highest.index() + 1;
-                if id >= u16::MAX.into()
-                    || self.servers.len() >= Self::MAX_SERVERS
-                    || note.len() > 1024
-                {
-                    return Err(ChangeError::TooMany);
-                }
-                next.highest = NodeId::new(id as u16);
-                next.servers.push(Member { id: next.highest, is_voter: false, note: note.clone() });
+            Change::AddLearner { note } => next.add_learner(note)?,
+            Change::Promote(id) => next.servers[self.position(*id)?].is_voter = true,
+            Change::Remove(id) => {
+                next.servers.remove(self.position(*id)?);
             }
-            Change::Promote(id) => next.servers[place(*id)?].is_voter = true,
-            Change::Remove(id) => _ = next.servers.remove(place(*id)?),
         }
         Ok(next)
     }
+
+    fn position(&self, id: NodeId) -> Result<usize, ChangeError> {
+        self.servers.iter().position(|it| it.id == id).ok_or(ChangeError::NoSuchServer)
+    }
+
+    fn add_learner(&mut self, note: &Bytes) -> Result<(), ChangeError> {
+        let id = self.highest.index() + 1;
+        // People count servers from 1, so the last id stays free.
+        let are_ids_used_up = id >= u16::MAX.into();
+        let is_full = self.servers.len() >= Self::MAX_SERVERS;
+        if are_ids_used_up || is_full || note.len() > MAX_NOTE_BYTES {
+            return Err(ChangeError::TooMany);
+        }
+        self.highest = NodeId::new(id as u16);
+        self.servers.push(Member { id: self.highest, is_voter: false, note: note.clone() });
+        Ok(())
+    }
 }
 
-/// A change of one server in the list.
+/// A change of one server in a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Change {
-    /// Adds a learner with the id after the [highest](Members::highest). Boot it, with an empty disk and without
-    /// peers, only when this change is committed.
+    /// Adds a learner with the id after the [highest](Members::highest). Boot it, with an empty
+    /// disk and without peers, only when this change is committed.
     AddLearner {
         /// At most 1,024 bytes: see [`Member::note`].
         note: Bytes,
@@ -106,7 +120,7 @@ pub enum Change {
     Remove(NodeId),
 }
 
-/// Why the list can't be changed now.
+/// Why the configuration can't be changed now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ChangeError {
@@ -114,19 +128,19 @@ pub enum ChangeError {
     Unsupported,
     /// Only the leader makes changes.
     NotLeader(NotLeader),
-    /// The list has another version.
+    /// The configuration has another version.
     Outdated,
     /// The last change, or the leader's first entry, isn't committed yet.
     Uncommitted,
-    /// The server isn't in the list.
+    /// The server isn't a member.
     NoSuchServer,
     /// A leader doesn't remove itself.
     IsLeader,
     /// The learner lacks recent entries.
     Behind,
-    /// The voters that have all recent entries wouldn't be a majority of the new list.
+    /// The voters that have all recent entries wouldn't be a majority of the new configuration.
     NoMajority,
-    /// The list is full, the ids are used up, or the note is too long.
+    /// The configuration is full, the ids are used up, or the note is too long.
     TooMany,
 }
 

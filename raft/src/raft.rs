@@ -6,18 +6,18 @@
 //! term.
 
 mod interface;
+mod internal;
 
 use crate::election::{Candidate, PreCandidate};
-use crate::encodings::take_list;
-use crate::lists::Pace;
 use crate::message::Message;
 use crate::node::{Cx, Node};
 use crate::rejoin::Rejoining;
 use crate::replication::Leader;
+use crate::snapshot::take_configuration;
 use crate::storage::Forgotten;
 use crate::types::{NotLeader, Term};
 use crate::validation::InvalidMessage;
-use labrpc::{Instant, Kind, NodeId, Wire};
+use labrpc::{Kind, NodeId, Wire};
 use serde::{Deserialize, Serialize};
 
 /// Stands for a server that this one doesn't know yet. Its requests need no slot.
@@ -59,18 +59,6 @@ enum Role {
 }
 
 impl Raft {
-    /// Returns the [leader](crate::Consensus::leader), unless this server believes that it is gone.
-    #[doc(hidden)]
-    pub fn live_leader(&self) -> Option<NodeId> {
-        self.node.leader.filter(|it| *it == self.node.me || !self.node.leader_lost)
-    }
-
-    /// Marks all followers as keeping up. The exhaustive search needs this, because it has no clock.
-    #[doc(hidden)]
-    pub fn assume_all_keep_up(&mut self, now: Instant) {
-        self.node.timers.paces = vec![Pace::current(now); self.node.peers.len()];
-    }
-
     // ---- the transitions of figure 4 ---------------------------------------------------------
 
     /// "Discovers current leader or new term" (figure 4). Adopts `term` if it is later. A leader can
@@ -160,10 +148,13 @@ impl Raft {
         from: NodeId,
         mut message: Message,
     ) -> Result<(), InvalidMessage> {
-        let list = take_list(&mut message);
+        // After a membership change, a snapshot comes with the cluster's configuration. Without
+        // it, the message is the one of figure 13.
+        let configuration = take_configuration(&mut message);
         let slot = match self.node.validate(from, &message)? {
             Some(slot) => slot,
-            // Before a restart, this server may have asked one that its lists lack now.
+            // Before a restart, this server may have asked one that is in none of its
+            // configurations.
             None if message.kind() == Kind::Reply || matches!(message, Message::Rejoin(_)) => {
                 return Ok(());
             }
@@ -211,7 +202,7 @@ impl Raft {
                 if is_current {
                     self.recognise_leader(cx, from)?;
                 }
-                self.node.on_install_snapshot(cx, from, &request, list)?;
+                self.node.on_install_snapshot(cx, from, &request, configuration)?;
             }
             Message::InstallSnapshotReply(reply) => {
                 if let (true, Role::Leader(leader), Some(matched)) =

@@ -112,7 +112,7 @@ impl Node {
     /// Sends this server's term to a server that has lost its disk, unless this server can't vote itself, or the
     /// servers have changed.
     pub fn on_rejoin(&self, cx: &mut Cx<'_>, from: NodeId, request: &Rejoin) {
-        if self.may_vote() && self.lists.latest().is_none() {
+        if self.may_vote() && self.configurations.latest().is_none() {
             let reply = RejoinReply { term: self.term(), number: request.number };
             cx.send(from, Message::RejoinReply(reply));
         }

@@ -67,8 +67,8 @@ impl Leader {
     pub fn new(node: &mut Node, cx: &mut Cx<'_>) -> Self {
         let mut leader = Self { followers: Vec::new(), reads: Reads::new(0), record: Vec::new() };
         node.timers.replied.fill(cx.now);
-        node.timers.paces.clear();
-        leader.follow_list(node, cx);
+        node.timers.lags.clear();
+        leader.update_followers(node, cx);
         leader
     }
 
@@ -110,7 +110,7 @@ impl Leader {
     pub fn has_batch(&self, node: &Node) -> bool {
         let has_unsent = |(slot, follower): (_, &Progress)| follower.has_unsent(node, slot);
         // A commit lets entries go to learners.
-        (node.config.batching || node.lists.without_vote > 0)
+        (node.config.batching || node.configurations.non_voters > 0)
             && (self.reads.needs_round() || self.followers.iter().enumerate().any(has_unsent))
     }
 
@@ -327,7 +327,7 @@ impl Leader {
         if index > node.log.last().index {
             return Err(InvalidMessage::ImpossibleReply);
         }
-        node.note_pace(slot, index, cx.now);
+        node.measure_lag(slot, index, cx.now);
         let follower = &mut self.followers[slot];
         match &mut follower.state {
             ProgressState::Outside => return Ok(()),

@@ -1,6 +1,6 @@
 //! Log compaction (lab 2D; section 7).
 
-use crate::encodings::put_list;
+use crate::encodings::{attach_configuration, detach_configuration};
 use crate::log::Log;
 use crate::members::Members;
 use crate::message::{InstallSnapshot, InstallSnapshotReply, Message};
@@ -31,10 +31,10 @@ impl Node {
         }
         let last =
             self.log.id_at(up_to).expect("the log knows the snapshot's last entry and later ones");
-        let list = self.lists.at(up_to).cloned();
-        storage::save_snapshot(cx.disk, last, list.as_ref(), state);
+        let configuration = self.configurations.at(up_to).cloned();
+        storage::save_snapshot(cx.disk, last, configuration.as_ref(), state);
         storage::compact(cx.disk, &mut self.log, last, &self.config);
-        self.on_snapshot(up_to, list);
+        self.on_snapshot(up_to, configuration);
         cx.note("snapshot", format_args!("up to {last}, {} bytes", state.len()));
     }
 
@@ -46,8 +46,8 @@ impl Node {
         let request = InstallSnapshot { term: self.term(), last, state };
         self.await_reply(cx, slot, self.config.heartbeat, bytes);
         let mut message = Message::InstallSnapshot(request);
-        if let Some(list) = self.lists.at(last.index) {
-            put_list(&mut message, list);
+        if let Some(configuration) = self.configurations.at(last.index) {
+            put_configuration(&mut message, configuration);
         }
         cx.send(self.peers[slot], message);
     }
@@ -58,7 +58,7 @@ impl Node {
         cx: &mut Cx<'_>,
         from: NodeId,
         request: &InstallSnapshot,
-        list: Option<Members>,
+        configuration: Option<Members>,
     ) -> Result<(), InvalidMessage> {
         let matched = if request.term < self.term() {
             None
@@ -70,7 +70,7 @@ impl Node {
             // Terms never decrease along a log, and every leader has all committed entries.
             return Err(InvalidMessage::ConflictWithCommitted);
         } else {
-            self.install(cx, request, list);
+            self.install(cx, request, configuration);
             Some(request.last.index)
         };
         let reply = InstallSnapshotReply { term: self.term(), matched };
@@ -78,10 +78,15 @@ impl Node {
         Ok(())
     }
 
-    fn install(&mut self, cx: &mut Cx<'_>, request: &InstallSnapshot, list: Option<Members>) {
+    fn install(
+        &mut self,
+        cx: &mut Cx<'_>,
+        request: &InstallSnapshot,
+        configuration: Option<Members>,
+    ) {
         let last = request.last;
         // The snapshot is written before the log that it replaces is dropped: see `storage`.
-        storage::save_snapshot(cx.disk, last, list.as_ref(), &request.state);
+        storage::save_snapshot(cx.disk, last, configuration.as_ref(), &request.state);
         if self.log.term_at(last.index) == Some(last.term) {
             // "If existing log entry has same index and term as snapshot's last included entry,
             // retain log entries following it and reply": they may have been acknowledged.
@@ -93,10 +98,24 @@ impl Node {
         } else {
             storage::discard_log(cx.disk, last);
             self.log = Log::new(last.index.next(), last);
-            self.drop_lists(last.index);
+            self.drop_configurations(last.index);
         }
-        self.on_snapshot(last.index, list);
+        self.on_snapshot(last.index, configuration);
         self.commit_up_to(cx, last.index);
         cx.note("installed snapshot", format_args!("up to {last}"));
     }
+}
+
+/// Adds the cluster's configuration to a message, if that has a snapshot.
+pub(crate) fn put_configuration(message: &mut Message, members: &Members) {
+    if let Message::InstallSnapshot(request) = message {
+        attach_configuration(members, &mut request.last, &mut request.state);
+    }
+}
+
+/// Undoes [`put_configuration`], and returns the configuration.
+#[inline]
+pub(crate) fn take_configuration(message: &mut Message) -> Option<Members> {
+    let Message::InstallSnapshot(request) = message else { return None };
+    detach_configuration(&mut request.last, &mut request.state)
 }

@@ -6,7 +6,7 @@
 //! | record *i* | entry *i*: its term, then the command | [`encode_entry`] |
 //! | snapshot | the last entry that it covers, then the service's state | [`save_snapshot`] |
 //!
-//! A record and a snapshot can begin with a list of servers: see `encodings`.
+//! A record and a snapshot can begin with a configuration of the cluster: see `encodings`.
 //!
 //! # The order of writes
 //!
@@ -28,7 +28,7 @@
 //! `commitIndex` and `lastApplied` are not written. After a restart the service first gets the
 //! snapshot, if there is one. Later entries follow when a leader says that they are committed.
 
-use crate::encodings::{has_list, split_list, write_list};
+use crate::encodings::{has_configuration, split_configuration, write_configuration};
 use crate::log::Log;
 use crate::members::Members;
 use crate::types::{Config, Index, LogId, Term};
@@ -97,16 +97,16 @@ pub struct Entry<'a> {
 impl<'a> Entry<'a> {
     #[inline]
     pub(crate) fn decode(record: &'a [u8]) -> Option<Self> {
-        let rest = if has_list(record) { after_list(record) } else { record };
-        let (term, command) = labgob::decode_number(rest)?;
+        let rest = if has_configuration(record) { after_configuration(record) } else { record };
+        let (term, command) = labgob::internal::decode_number(rest)?;
         Some(Self { term: Term::new(term), command, record })
     }
 }
 
 #[cold]
 #[inline(never)]
-fn after_list(record: &[u8]) -> &[u8] {
-    split_list(record).map_or(&[], |it| it.1)
+fn after_configuration(record: &[u8]) -> &[u8] {
+    split_configuration(record).map_or(&[], |(_, rest)| rest)
 }
 
 /// Shows at most 32 bytes of the command.
@@ -124,7 +124,7 @@ impl fmt::Debug for Entry<'_> {
 
 #[inline]
 pub(crate) fn encode_entry(term: Term, command: &[u8], record: &mut Vec<u8>) {
-    labgob::encode_number(term.get(), record);
+    labgob::internal::encode_number(term.get(), record);
     record.extend_from_slice(command);
 }
 
@@ -136,12 +136,12 @@ pub(crate) fn read_entry(disk: &dyn Persister, index: u64) -> Entry<'_> {
 pub(crate) fn save_snapshot(
     disk: &mut dyn Persister,
     last: LogId,
-    list: Option<&Members>,
+    configuration: Option<&Members>,
     state: &[u8],
 ) {
     let mut bytes = Vec::with_capacity(state.len() + 18);
-    if let Some(list) = list {
-        write_list(list, &mut bytes);
+    if let Some(configuration) = configuration {
+        write_configuration(configuration, &mut bytes);
     }
     labgob::encode_into(&last, &mut bytes);
     bytes.extend_from_slice(state);
@@ -178,7 +178,7 @@ pub(crate) fn read_snapshot(disk: &dyn Persister) -> Option<(LogId, &[u8])> {
     if bytes.is_empty() {
         return None;
     }
-    let bytes = split_list(bytes).map_or(bytes, |it| it.1);
+    let bytes = split_configuration(bytes).map_or(bytes, |(_, rest)| rest);
     Some(labgob::decode_prefix(bytes).expect("a snapshot on disk begins with its last entry"))
 }
 

@@ -2,13 +2,13 @@
 
 use super::{Raft, Role};
 use crate::acknowledged::Acknowledged;
+use crate::configurations::Configurations;
 use crate::consensus::{Applied, Consensus, View};
-use crate::encodings::{put_list, take_list};
-use crate::lists::Lists;
 use crate::members::{Change, ChangeError, Members};
 use crate::message::Message;
 use crate::node::{Cx, NEVER, Node, Timers};
 use crate::rejoin::Rejoining;
+use crate::snapshot::{put_configuration, take_configuration};
 use crate::storage::{self, Forgotten};
 use crate::types::{Config, Index, LogId, NotLeader, ReadId, Status, Term};
 use labgob::Bytes;
@@ -41,7 +41,7 @@ impl Consensus for Raft {
             round: cx.now,
             awaits_since: cx.now,
             replied: times,
-            paces: Vec::new(),
+            lags: Vec::new(),
         };
         // After a restart, only the entries in the snapshot are known to be committed. A leader
         // will report later commits.
@@ -61,10 +61,10 @@ impl Consensus for Raft {
             finished_reads: VecDeque::new(),
             refused: 0,
             acknowledged: Acknowledged::default(),
-            lists: Lists::default(),
+            configurations: Configurations::default(),
             timers,
         };
-        node.load_lists(cx.disk, is_added);
+        node.load_configurations(cx.disk, is_added);
         node.await_leader(cx);
         if node.term() == Term::default() {
             node.timers.election = node.timers.election + node.config.first_election_delay;
@@ -231,7 +231,7 @@ impl Consensus for Raft {
     }
 
     fn members(&self, at: Index) -> Option<&Members> {
-        self.node.lists.at(at.max(self.node.log.last_included().index))
+        self.node.configurations.at(at.max(self.node.log.last_included().index))
     }
 
     fn change(
@@ -247,8 +247,8 @@ impl Consensus for Raft {
         let Role::Leader(leader) = &mut self.role else {
             return Err(ChangeError::NotLeader(self.not_leader()));
         };
-        let list = self.node.next_list(cx.now, version, change)?;
-        let id = leader.on_change(&mut self.node, cx, &list, command);
+        let configuration = self.node.next_configuration(cx.now, version, change)?;
+        let id = leader.on_change(&mut self.node, cx, &configuration, command);
         self.check();
         Ok(id)
     }
@@ -264,26 +264,26 @@ impl Consensus for Raft {
         self.node.keeping_up(now)
     }
 
-    fn replace_list(message: &mut Message, list: Option<&Members>) -> Option<Members> {
-        let old = take_list(message);
-        if let Some(list) = list {
-            put_list(message, list);
+    fn replace_list(message: &mut Message, new: Option<&Members>) -> Option<Members> {
+        let old = take_configuration(message);
+        if let Some(new) = new {
+            put_configuration(message, new);
         }
         old
     }
 
     fn rest_of_memory(&self) -> Vec<u8> {
-        let (lists, paces) = (&self.node.lists, &self.node.timers.paces);
-        if *lists == Lists::default() && paces.is_empty() {
+        let (configurations, lags) = (&self.node.configurations, &self.node.timers.lags);
+        if *configurations == Configurations::default() && lags.is_empty() {
             Vec::new()
         } else {
-            labgob::encode(&(lists, paces))
+            labgob::encode(&(configurations, lags))
         }
     }
 
     fn resume(&mut self, rest_of_memory: &[u8]) -> Result<(), labgob::Error> {
         if !rest_of_memory.is_empty() {
-            (self.node.lists, self.node.timers.paces) = labgob::decode(rest_of_memory)?;
+            (self.node.configurations, self.node.timers.lags) = labgob::decode(rest_of_memory)?;
         }
         Ok(())
     }

@@ -1,42 +1,44 @@
-//! What a leader does for a list of servers that changes. `lists` has the rules.
+//! What a leader does when the cluster's configuration changes. `membership` has the rules.
 
 use super::{Leader, Progress, ProgressState};
-use crate::lists::Standing;
+use crate::configurations::PeerKind;
 use crate::members::Members;
 use crate::node::{Cx, NEVER, Node};
 use crate::types::{Index, LogId};
 use crate::{encodings, storage};
 
 impl Leader {
-    /// Appends an entry with a list, which counts at once.
+    /// Appends an entry with a configuration, which counts at once (rule 1).
     pub fn on_change(
         &mut self,
         node: &mut Node,
         cx: &mut Cx<'_>,
-        list: &Members,
+        members: &Members,
         command: &[u8],
     ) -> LogId {
-        let (id, mut record) = (node.log.push(node.term()), Vec::new());
-        encodings::write_list(list, &mut record);
+        let id = node.log.push(node.term());
+        let mut record = Vec::new();
+        encodings::write_configuration(members, &mut record);
         storage::encode_entry(id.term, command, &mut record);
         cx.disk.append(id.index.get(), &record);
         node.on_record(id.index, &record);
-        cx.note("changed the servers", format_args!("{id}, version {}", list.version));
-        self.follow_list(node, cx);
-        // Fewer replies may be a majority now.
+        cx.note("changed the servers", format_args!("{id}, version {}", members.version));
+        self.update_followers(node, cx);
+        // After a removal, the replies that have already arrived may be a majority.
         self.maybe_commit(node, cx);
         self.reads.maybe_confirm(node);
         self.send_batch(node, cx);
         id
     }
 
-    /// Probes the servers that are new to this leader, and sends nothing more to those that are gone.
-    pub(super) fn follow_list(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
+    /// Probes the members that are new to this leader, and sends nothing more to removed servers.
+    pub(super) fn update_followers(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
+        // A new slot begins as `Outside`, so that the loop probes it.
         let unknown = Progress { match_index: Index::BEFORE_FIRST, state: ProgressState::Outside };
         self.followers.resize(node.peers.len(), unknown);
         self.reads.resize(node.peers.len());
         for slot in 0..node.peers.len() {
-            if node.lists.standing(slot) == Standing::Outside {
+            if node.configurations.kind(slot) == PeerKind::Outside {
                 self.followers[slot].state = ProgressState::Outside;
                 node.timers.resend[slot] = NEVER;
             } else if self.followers[slot].state == ProgressState::Outside {
@@ -45,10 +47,14 @@ impl Leader {
         }
     }
 
-    /// Returns the commit index for appends. An entry that a follower has acknowledged is durable at the leader too.
+    /// Returns the commit index for appends (rule 4).
+    ///
+    /// A single voter commits an entry when it appends it, and its appends may leave before its
+    /// sync. If they announced that commit, a learner could apply an entry that the voter then
+    /// loses in a crash. An entry that a follower has acknowledged is durable at the leader too.
     #[inline]
     pub(super) fn announced_commit(&self, node: &Node) -> Index {
-        if node.lists.latest().is_none() {
+        if node.configurations.latest().is_none() {
             return node.commit_index;
         }
         let acknowledged = self.followers.iter().map(|it| it.match_index).max();
@@ -56,8 +62,8 @@ impl Leader {
     }
 }
 
-/// Returns the last entry that a follower may get.
+/// Returns the last entry that a follower may get. A learner gets only committed ones (rule 4).
 #[inline]
 pub(super) fn last_for(node: &Node, slot: usize) -> Index {
-    if node.lists.votes(slot) { node.log.last().index } else { node.commit_index }
+    if node.configurations.votes(slot) { node.log.last().index } else { node.commit_index }
 }

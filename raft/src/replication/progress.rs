@@ -32,7 +32,7 @@ pub(super) enum ProgressState {
         resent: bool,
     },
     Installing,
-    /// The server isn't in the list, and gets nothing.
+    /// The server isn't in the latest configuration, and gets nothing.
     Outside,
 }
 
