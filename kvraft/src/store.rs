@@ -24,10 +24,12 @@
 //! can change meanwhile: the store keeps each old value until its part has been made
 //! (`values/frozen.rs`).
 
-#[doc(hidden)]
+#[doc(hidden)] // TEMPORARY
 pub mod calls;
 mod command;
 pub mod group;
+#[doc(hidden)]
+pub mod internal;
 mod properties;
 mod response;
 mod rows;
@@ -35,15 +37,16 @@ mod values;
 
 use crate::encodings::NO_NUMBER;
 use crate::rsm::{Outcome, Service, Sessions, Stamp};
-use calls::Driver;
+use calls::ExecutorLink;
 use group::{GroupOp, Stage, UNANSWERED};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
-use values::{Head, Room};
+use values::{Head, ResponseBudget};
 
 pub use command::{Command, Existing, Expires, OldDeadline};
-pub use properties::{Access, Walk};
+#[doc(hidden)] // TEMPORARY
+pub use properties::{Access, MAX_DELETION, Walk}; // TEMPORARY
 pub use response::{Failure, Response};
 pub use values::Values;
 
@@ -70,11 +73,6 @@ pub const MAX_PAGE: usize = 1 << 20;
 /// A [watched](Command::Watch) key that doesn't change keeps its version at least until other such keys, which were watched
 /// later, have this size: 1 MiB, where each key counts as [`OVERHEAD`] bytes more.
 pub const MIN_WATCHED: usize = 1 << 20;
-
-/// The largest encoding of a deletion while disks are full: 2 MiB. The log can't take many longer ones
-/// then.
-#[doc(hidden)]
-pub const MAX_DELETION: usize = 2 << 20;
 
 /// Each key, command and response counts as this many bytes more than its contents, to cover the
 /// memory around them. This also limits their number.
@@ -107,7 +105,7 @@ pub struct Store {
     #[serde(skip)]
     stage: Stage,
     #[serde(skip)]
-    driver: Driver,
+    executor: ExecutorLink,
 }
 
 impl Store {
@@ -165,10 +163,10 @@ impl Service for Store {
             return Outcome::Refused(UNANSWERED);
         }
         if let Command::Done { effects, .. } = command {
-            self.driver.on_effects(effects);
+            self.executor.on_effects(effects);
         }
         let sessions = (!command.is_read()).then_some(&self.sessions);
-        Outcome::Done(self.values.apply_within(command, &mut Room::new(sessions)))
+        Outcome::Done(self.values.apply_within(command, &mut ResponseBudget::new(sessions)))
     }
 
     fn sessions(&mut self, _: &Command) -> Option<&mut Sessions<Response>> {
@@ -227,7 +225,7 @@ impl Service for Store {
 
     #[inline]
     fn on_entry(&mut self, index: raft::Index) {
-        self.driver.entry = index;
+        self.executor.entry = index;
     }
 
     fn fixed_addresses(&self) -> Option<&[String]> {
@@ -247,8 +245,10 @@ impl Service for Store {
     }
 
     fn refuses(&self, command: &Command) -> Option<Response> {
-        if matches!(command, Command::Done { .. }) || !self.driver.is_present && command.has_call()
-        {
+        // Only the leader makes a `Done`. From a client, it could change anything unchecked.
+        let is_forged = matches!(command, Command::Done { .. });
+        let lacks_executor = !self.executor.is_present && command.has_call();
+        if is_forged || lacks_executor {
             return Some(UNANSWERED);
         }
         let size = self.values.size();
@@ -259,7 +259,7 @@ impl Service for Store {
             if let (GroupOp::Ready { bytes: bytes @ 1.., .. }, Some(limit)) = (&**op, self.max_data)
             {
                 let is_full =
-                    (size as u64).saturating_add(*bytes) > group::limit_for_moves(limit as u64);
+                    (size as u64).saturating_add(*bytes) > group::op::limit_for_moves(limit as u64);
                 return is_full.then_some(Response::Failed(Failure::Full));
             }
         }
@@ -281,9 +281,9 @@ impl Service for Store {
     }
 
     fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
-        let (max_data, driver) = (self.max_data, self.driver.clone());
+        let (max_data, executor) = (self.max_data, self.executor.clone());
         let mut loaded =
-            Self { values: self.values.emptied(), max_data, driver, ..Self::default() };
+            Self { values: self.values.emptied(), max_data, executor, ..Self::default() };
         if let [NO_NUMBER, parts @ ..] = state {
             for (number, part) in labgob::decode::<Vec<Bytes>>(parts)?.iter().enumerate() {
                 loaded.load_part(part, number == 0)?;
@@ -295,7 +295,7 @@ impl Service for Store {
             let stage = decode_stage(loaded.values.load_rest(rest)?)?;
             loaded.set_stage(stage);
         }
-        loaded.driver.on_gap();
+        loaded.executor.on_gap();
         *self = loaded;
         Ok(())
     }
@@ -340,7 +340,7 @@ impl Service for Store {
         let stage = decode_stage(stage)?;
         self.sessions = sessions;
         self.values.begin_to_load(head);
-        self.driver.on_gap();
+        self.executor.on_gap();
         self.set_stage(stage);
         Ok(())
     }

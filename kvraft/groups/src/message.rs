@@ -3,7 +3,8 @@
 use super::Name;
 use kvraft::handover::Phase;
 use kvraft::rsm::{Gateway, NoAnswer, OnceOp, Outcome};
-use kvraft::store::group::{GroupId, Membership, SlotSize};
+use kvraft::store::group::{GroupId, Membership};
+use kvraft::store::internal::SlotSize;
 use kvraft::store::{Command, Response, Store};
 use labrpc::{NodeId, Persister};
 use raft::Consensus;

@@ -1,13 +1,19 @@
 //! Commands that only the leader runs, and what it puts into the log in their place.
 //!
-//! The leader runs a [`Call`] once, on a [`Draft`], and logs its [effects](Effect) with the reply. So replicas know neither the
-//! types of Redis nor Lua, and a corrected command needs no new level. The package `kvraft-redis` has the commands, and
-//! `rsm/server/rounds.rs` the rules by which a draft equals the state that its effects meet.
+//! 1. A server sends the words of a Redis command to the leader, as a [`Call`].
+//! 2. The leader runs all calls that wait on one draft of its store. That is an *execution*. The
+//!    package `kvraft-redis` has the commands.
+//! 3. For each request, the leader logs a `Command::Done` with the [effects](Effect) and the reply.
+//! 4. Each replica applies the effects, and keeps [`Notifications`] for its server's clients.
+//!
+//! So replicas know neither the types of Redis nor Lua, and a corrected command needs no new level.
+//! [`rsm`](crate::rsm) has the rules by which a draft equals the state that its effects meet.
 
-pub use super::rows::{Iter, ROW_OVERHEAD, Rows};
-pub use super::values::{Collection, Draft, Value};
+pub use super::rows::{ROW_OVERHEAD, Rows}; // TEMPORARY
+pub use super::values::{Collection, Draft, Value}; // TEMPORARY
+pub use {MAX_NOTIFICATION_BYTES as MAX_NEWS, Notifications as News}; // TEMPORARY
 
-use super::{Expires, OVERHEAD, Store};
+use super::{Expires, OVERHEAD};
 use labgob::Bytes;
 use raft::Index;
 use serde::{Deserialize, Serialize};
@@ -17,83 +23,81 @@ use std::collections::BTreeSet;
 pub const LEVEL: u16 = 3;
 
 /// How many bytes of messages can wait for the subscribers of a server.
-pub const MAX_NEWS: usize = 64 << 20;
+pub const MAX_NOTIFICATION_BYTES: usize = 64 << 20;
 
 /// A command of Redis. The response is a value with the reply in RESP.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Call {
+    /// The name of the command, and its arguments.
     pub words: Vec<Bytes>,
+    /// What it may do. The store can't tell that from the words.
     pub mode: Mode,
+    /// Whether the client wants its reply in RESP3.
     pub is_resp3: bool,
     /// Whether the sender has the text of the script that the words name.
     pub has_script: bool,
 }
 
+/// What a [`Call`] may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Mode {
     /// It reads only keys that are among its words.
     Read,
+    /// It reads, and may see any key.
     ReadAnyKey,
+    /// It may write.
     Write,
-    /// It writes, but is refused if its reply is null. So it can be repeated under the same number.
+    /// It writes, but is refused if its reply is null. No session remembers such a refusal, so a
+    /// client that waits in a blocking pop can try again under the same number.
     Try,
-    /// It returns what was just taken out, so a full store takes it too.
+    /// It puts back what was just popped, so a full store takes it too.
     PutBack,
 }
 
 impl Mode {
+    /// Returns whether the call only reads.
     pub fn is_read(self) -> bool {
         matches!(self, Self::Read | Self::ReadAnyKey)
     }
 }
 
-/// A change that needs no decision. Each names its keys, so that groups can check their slots one day.
+/// A change that needs no decision: a replica makes it without looking at any condition. Each names
+/// its keys, so that groups can check their slots one day.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[allow(missing_docs, reason = "each variant explains its fields")]
 pub enum Effect {
-    Put {
-        key: Bytes,
-        value: Bytes,
-        expires: Expires,
-    },
-    Write {
-        key: Bytes,
-        offset: usize,
-        part: Bytes,
-    },
-    Expire {
-        key: Bytes,
-        expires: Expires,
-    },
-    Delete {
-        key: Bytes,
-    },
-    /// Replaces rows of a collection, and sets its kind. A key without rows is deleted.
-    Splice {
-        key: Bytes,
-        kind: u8,
-        at: usize,
-        remove: usize,
-        rows: Vec<Bytes>,
-    },
-    /// Copies a value and its deadline. `bytes` is the length of a string.
-    Copy {
-        from: Bytes,
-        key: Bytes,
-        bytes: usize,
-    },
+    /// Sets a key to a string.
+    Put { key: Bytes, value: Bytes, expires: Expires },
+    /// Writes `part` into a string at `offset`. Zeros fill a gap before it.
+    Write { key: Bytes, offset: usize, part: Bytes },
+    /// Changes only when a key expires.
+    Expire { key: Bytes, expires: Expires },
+    /// Deletes a key.
+    Delete { key: Bytes },
+    /// Replaces `remove` rows of a collection, from the position `at` on, with `rows`, and sets its
+    /// kind. A key without rows is deleted.
+    Splice { key: Bytes, kind: u8, at: usize, remove: usize, rows: Vec<Bytes> },
+    /// Copies the value and the deadline of `from` to `key`. `bytes` is the length of a string.
+    Copy { from: Bytes, key: Bytes, bytes: usize },
+    /// Deletes all keys.
     Clear,
+    /// Publishes a message. It is in the log, so all subscribers see the same order.
     Message(Message),
 }
 
-/// A message for subscribers. Channels of different spaces have nothing in common.
+/// A message for subscribers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Message {
+    /// The namespace of the channel. Channels of different spaces have nothing in common.
     pub space: u8,
+    /// The name of the channel.
     pub channel: Bytes,
+    /// What is published.
     pub payload: Bytes,
 }
 
 impl Message {
+    /// Returns how much it counts towards [`MAX_NOTIFICATION_BYTES`].
     pub fn size(&self) -> usize {
         self.channel.len() + self.payload.len() + OVERHEAD
     }
@@ -126,78 +130,81 @@ impl Effect {
     }
 }
 
-/// What a replica has applied since its server last looked. It isn't part of the state.
+/// What a replica has applied since its server last looked. The server passes the messages to its
+/// subscribers, and wakes the clients that wait for the keys.
 #[derive(Clone, Debug, Default)]
-pub struct News {
-    /// Each with the index of its entry.
+pub struct Notifications {
+    /// The published messages, each with the index of its entry.
     pub messages: Vec<(Index, Message)>,
     /// Collections that have changed, if the server has asked for them.
     pub keys: BTreeSet<Bytes>,
-    /// Whether messages and keys are missing.
+    /// Whether messages and keys are missing: the replica has loaded a snapshot, or the messages
+    /// have exceeded [`MAX_NOTIFICATION_BYTES`].
     pub has_gap: bool,
+    /// The size of `messages`.
     size: usize,
 }
 
-/// The link between a store and a server that runs calls.
+/// What a store keeps for a server that executes calls. It differs from replica to replica, so it
+/// isn't part of the state: snapshots leave it out, and comparisons ignore it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Driver {
+pub(super) struct ExecutorLink {
+    /// Whether the server executes calls. If not, the store refuses them, and keeps nothing here.
     pub is_present: bool,
     /// The entry that is being applied.
     pub entry: Index,
+    /// Whether a client of the server waits for a key.
     wants_keys: bool,
-    news: Option<Box<News>>,
+    notifications: Option<Box<Notifications>>,
 }
 
-impl PartialEq for Driver {
+impl PartialEq for ExecutorLink {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
-impl Eq for Driver {}
+impl Eq for ExecutorLink {}
 
-impl Driver {
-    pub fn on_gap(&mut self) {
-        self.news = Some(News { has_gap: true, ..News::default() }.into());
+impl ExecutorLink {
+    /// Returns the link to a server that executes calls.
+    pub fn present() -> Self {
+        Self { is_present: true, ..Self::default() }
     }
 
+    /// Replaces all notifications by the fact that some are missing.
+    pub fn on_gap(&mut self) {
+        let gap = Notifications { has_gap: true, ..Notifications::default() };
+        self.notifications = Some(Box::new(gap));
+    }
+
+    /// Notes what the server's clients may wait for among the effects of an entry.
     pub fn on_effects(&mut self, effects: &[Effect]) {
-        for effect in effects.iter().filter(|_| self.is_present) {
+        if !self.is_present {
+            return;
+        }
+        for effect in effects {
             match effect {
                 Effect::Message(message) => {
-                    let news = self.news.get_or_insert_default();
-                    news.messages.push((self.entry, message.clone()));
-                    news.size += message.size();
+                    let pending = self.notifications.get_or_insert_default();
+                    pending.messages.push((self.entry, message.clone()));
+                    pending.size += message.size();
                 }
+                // Only these can give a key the rows for which a client waits.
                 Effect::Splice { key, .. } | Effect::Copy { key, .. } if self.wants_keys => {
-                    self.news.get_or_insert_default().keys.insert(key.clone());
+                    self.notifications.get_or_insert_default().keys.insert(key.clone());
                 }
                 _ => {}
             }
         }
-        if self.news.as_ref().is_some_and(|news| news.size > MAX_NEWS) {
+        if self.notifications.as_ref().is_some_and(|it| it.size > MAX_NOTIFICATION_BYTES) {
             self.on_gap();
         }
     }
-}
 
-#[doc(hidden)]
-impl Store {
-    /// Creates a [large](Self::large) store whose server runs [rounds](crate::rsm::Server::round). Others refuse calls.
-    pub fn with_rounds(max_data: usize) -> Self {
-        Self { driver: Driver { is_present: true, ..Driver::default() }, ..Self::large(max_data) }
-    }
-
-    /// Frees some removed rows, on which no response depends. Returns false if there were none. Each command frees a few, too.
     #[inline]
-    pub fn free_garbage(&mut self) -> bool {
-        self.values.free_garbage()
-    }
-
-    /// Returns what has happened since the last call, and decides whether the next news has keys.
-    #[inline]
-    pub fn take_news(&mut self, wants_keys: bool) -> Option<Box<News>> {
-        self.driver.wants_keys = wants_keys;
-        self.driver.news.take()
+    pub fn take_notifications(&mut self, wants_keys: bool) -> Option<Box<Notifications>> {
+        self.wants_keys = wants_keys;
+        self.notifications.take()
     }
 }

@@ -21,13 +21,15 @@ mod membership;
 pub(super) mod op;
 mod plan;
 
-pub use super::values::{KEYS_AT_ONCE, SlotSize};
+pub use super::values::KEYS_AT_ONCE;
 pub use membership::{Membership, Whereabouts};
-pub use op::{GroupOp, IndexProgress, LEVEL, Parcel, Receipt, Refusal, Route, Walked};
+pub use op::{GroupOp, LEVEL, Parcel, Refusal, Route};
+#[doc(hidden)] // TEMPORARY
+pub use op::{IndexProgress, Receipt, Walked}; // TEMPORARY
 pub use plan::{Group, GroupId, Plan, Standing};
 
 use super::properties::Scope;
-use super::values::Room;
+use super::values::ResponseBudget;
 use super::{Command, Response, Store};
 use crate::rsm::{Outcome, Stamp};
 use labgob::Bytes;
@@ -36,12 +38,6 @@ use serde::{Deserialize, Serialize};
 /// The response to a command that no group has answered. It may have been done, or may still be done. A
 /// [`Failure`](super::Failure) of its own would break programs that match all of them.
 pub const UNANSWERED: Response = Response::UNANSWERED;
-
-/// Returns up to which size a group with this [limit](Store::large) takes slots. The rest is for the writes of clients.
-#[doc(hidden)]
-pub fn limit_for_moves(max_data: u64) -> u64 {
-    max_data - max_data / 10
-}
 
 /// How far a cluster has got in becoming a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +83,7 @@ impl Store {
         let result = match (op, &mut *stage) {
             (GroupOp::Client { route, command }, Stage::Member(membership)) => {
                 let sessions = (!command.is_read()).then_some(&*sessions);
-                membership.serve(values, route, command, &mut Room::new(sessions))
+                membership.serve(values, route, command, &mut ResponseBudget::new(sessions))
             }
             (GroupOp::Index | GroupOp::Found(_), _) if values.collections() > 0 => {
                 Err(Refusal::because(

@@ -7,11 +7,15 @@ use super::MAX_COMMAND;
 use super::calls::{self, Call};
 use super::group::op::{self as group, GroupOp};
 use super::values::KEYS_AT_ONCE;
-use super::{Command, Existing, Failure, MAX_DELETION, MAX_VALUE, OVERHEAD, Response};
+use super::{Command, Existing, Failure, MAX_VALUE, OVERHEAD, Response};
 use crate::rsm::Stamp;
 use crate::slots::{Slot, slot_of};
 use labgob::Bytes;
 use std::slice;
+
+/// The largest encoding of a deletion while disks are full: 2 MiB. The log can't take many longer
+/// ones then.
+pub const MAX_DELETION: usize = 2 << 20;
 
 /// What an effect costs, in bytes that could be applied in the same time.
 const EFFECT_COST: usize = 1 << 10;
@@ -34,10 +38,11 @@ struct Properties<'a> {
     replaces_value: bool,
 }
 
-/// What a command does with the value of a key. With this, a server estimates how long responses are.
-#[doc(hidden)]
+/// What a command does with the value of a key. With this, a server estimates how long responses
+/// are.
 #[derive(Clone, Copy, Debug)]
 pub enum Access {
+    /// The response has the value.
     Returns,
     /// The value has this length afterwards.
     Replaces(usize),
@@ -61,11 +66,18 @@ pub(super) enum Scope<'a> {
 }
 
 /// A command for all keys. Groups do it slot by slot.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub enum Walk<'a> {
+    /// See [`Command::Count`].
     Count,
-    Scan { after: Option<&'a [u8]>, limit: u32 },
+    /// See [`Command::Scan`].
+    Scan {
+        /// The key after which the page begins.
+        after: Option<&'a [u8]>,
+        /// The largest number of keys in the page.
+        limit: u32,
+    },
+    /// See [`Command::Clear`].
     Clear,
 }
 
@@ -181,19 +193,6 @@ impl Command {
         }
     }
 
-    /// Returns whether the command is a [`Call`], or contains one.
-    #[doc(hidden)]
-    #[inline]
-    pub fn has_call(&self) -> bool {
-        match self {
-            Self::Call(_) => true,
-            Self::All(commands) | Self::When { then: commands, .. } => {
-                commands.iter().any(Self::has_call)
-            }
-            _ => false,
-        }
-    }
-
     /// Stores the time in the command and in those that it contains, if they have a field for it.
     #[expect(clippy::missing_panics_doc, reason = "only a bug of the store panics")]
     pub fn stamp(&mut self, now: Stamp) {
@@ -278,45 +277,9 @@ impl Command {
         self.properties().scope
     }
 
-    /// Returns what the command does to all keys, if it is about all of them.
-    #[doc(hidden)]
-    pub fn walk(&self) -> Option<Walk<'_>> {
-        if let Scope::AllKeys(walk) = self.scope() { Some(walk) } else { None }
-    }
-
     /// Returns whether the command is about all keys: `Count`, `Scan` or `Clear`.
     pub fn is_for_all_keys(&self) -> bool {
         self.walk().is_some()
-    }
-
-    /// Tells `visit` what the command does with each value, in order.
-    #[doc(hidden)]
-    pub fn visit_values<'a>(&'a self, visit: &mut dyn FnMut(&'a Bytes, Access)) {
-        let Properties { scope, effect, bytes, returns_value, replaces_value, .. } =
-            self.properties();
-        if let Scope::Key(key) = scope {
-            if returns_value {
-                visit(key, Access::Returns);
-            }
-            if replaces_value {
-                visit(key, Access::Replaces(bytes));
-            } else if effect == Effect::Stores {
-                visit(key, Access::Adds(bytes));
-            }
-        }
-        let has_condition = scope.keys().next().is_some();
-        for command in scope.commands() {
-            command.visit_values(&mut |key, access| match access {
-                Access::Replaces(bytes) if has_condition => visit(key, Access::Adds(bytes)),
-                access => visit(key, access),
-            });
-        }
-    }
-
-    /// Returns whether a full store refuses the command.
-    #[doc(hidden)]
-    pub fn stores(&self) -> bool {
-        self.needs_room(false)
     }
 
     /// Returns whether the slot of each key passes a test. Returns false if the command, or one in it, names no key.
@@ -372,5 +335,54 @@ impl Command {
             (Effect::Frees, _) => is_long,
             (Effect::Stores, _) => true,
         }
+    }
+}
+
+// What only `kvraft-redis` and `kvraft-groups` need: see `internal`.
+#[doc(hidden)]
+impl Command {
+    /// Returns whether the command is a [`Call`], or contains one.
+    #[inline]
+    pub fn has_call(&self) -> bool {
+        match self {
+            Self::Call(_) => true,
+            Self::All(commands) | Self::When { then: commands, .. } => {
+                commands.iter().any(Self::has_call)
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns what the command does to all keys, if it is about all of them.
+    pub fn walk(&self) -> Option<Walk<'_>> {
+        if let Scope::AllKeys(walk) = self.scope() { Some(walk) } else { None }
+    }
+
+    /// Tells `visit` what the command does with each value, in order.
+    pub fn visit_values<'a>(&'a self, visit: &mut dyn FnMut(&'a Bytes, Access)) {
+        let Properties { scope, effect, bytes, returns_value, replaces_value, .. } =
+            self.properties();
+        if let Scope::Key(key) = scope {
+            if returns_value {
+                visit(key, Access::Returns);
+            }
+            if replaces_value {
+                visit(key, Access::Replaces(bytes));
+            } else if effect == Effect::Stores {
+                visit(key, Access::Adds(bytes));
+            }
+        }
+        let has_condition = scope.keys().next().is_some();
+        for command in scope.commands() {
+            command.visit_values(&mut |key, access| match access {
+                Access::Replaces(bytes) if has_condition => visit(key, Access::Adds(bytes)),
+                access => visit(key, access),
+            });
+        }
+    }
+
+    /// Returns whether a full store refuses the command.
+    pub fn stores(&self) -> bool {
+        self.needs_room(false)
     }
 }

@@ -2,13 +2,13 @@
 
 mod apply;
 mod blocks;
+mod budget;
 mod deadlines;
 mod draft;
 mod draw;
 mod frozen;
 mod index;
 mod numbers;
-mod room;
 mod single;
 mod value;
 mod versions;
@@ -35,10 +35,10 @@ use std::{fmt, mem};
 use value::Edit;
 use versions::Versions;
 
+pub(super) use budget::ResponseBudget;
 pub use draft::Draft;
 pub(super) use frozen::Head;
 pub use index::{KEYS_AT_ONCE, SlotSize};
-pub(super) use room::Room;
 pub use value::{Collection, Value};
 
 /// How many runs of expired keys one page steps over. Each can take three [blocks](Blocks).
@@ -77,7 +77,7 @@ pub struct Values {
     replaced: Vec<Replaced>,
     garbage: Garbage,
     /// How many values in `map` are collections.
-    collections: usize,
+    pub(super) collections: usize,
     /// How many more ticks it takes to free the keys of a [`Command::Clear`]. Unlike `replaced`, it
     /// is the same on all replicas.
     missing_ticks: usize,
@@ -108,12 +108,6 @@ impl Values {
     /// Returns no keys, under the same limit as `self` has.
     pub(super) fn emptied(&self) -> Self {
         Self::with_max_size(self.max_size)
-    }
-
-    /// Returns how many keys have hashes, lists or other collections, also if they have just expired.
-    #[doc(hidden)]
-    pub fn collections(&self) -> usize {
-        self.collections
     }
 
     /// Returns these keys and values, under the same limit as `self` has. Fails if they exceed a limit.
@@ -178,7 +172,7 @@ impl Values {
         }
     }
 
-    /// See [`Store::free_garbage`](super::Store::free_garbage).
+    /// Frees some removed keys and rows. Returns false if there were none.
     #[inline]
     pub(super) fn free_garbage(&mut self) -> bool {
         const AT_ONCE: usize = 100;

@@ -4,7 +4,8 @@ use super::{Admin, Overview, Transport, with_group};
 use crate::{Answer, Ask, Name, Sizes, Survey};
 use kvraft::handover::Phase;
 use kvraft::slots::{SLOTS, Slot};
-use kvraft::store::group::{GroupId, Plan, limit_for_moves};
+use kvraft::store::group::{GroupId, Plan};
+use kvraft::store::internal::limit_for_moves;
 use std::ops::Range;
 
 /// Some slots, and their size together.

@@ -1,12 +1,11 @@
 //! What a group knows of the slots, and what each operation does to that.
 
-use super::{
-    GroupId, GroupOp, KEYS_AT_ONCE, Parcel, Plan, Receipt, Refusal, Route, Standing, Walked,
-};
+use super::op::{Receipt, Walked};
+use super::{GroupId, GroupOp, KEYS_AT_ONCE, Parcel, Plan, Refusal, Route, Standing};
 use crate::handover::{Install, Phase, Place};
 use crate::rsm::Stamp;
 use crate::slots::{BySlot, SLOTS, Slot};
-use crate::store::values::Room;
+use crate::store::values::ResponseBudget;
 use crate::store::{Command, Expires, Response, Values};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
@@ -135,7 +134,7 @@ impl Membership {
         values: &mut Values,
         route: &Route,
         command: &Command,
-        room: &mut Room<'_>,
+        budget: &mut ResponseBudget<'_>,
     ) -> Applied {
         if let Some(refusal) = self.refusal(route) {
             return Err(refusal);
@@ -152,7 +151,7 @@ impl Membership {
         {
             return Err(Refusal::because("the route lacks a slot of the command"));
         }
-        Ok(values.apply_within(command, room))
+        Ok(values.apply_within(command, budget))
     }
 
     /// Does an operation that no client has sent.

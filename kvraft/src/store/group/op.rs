@@ -150,15 +150,15 @@ impl Refusal {
 }
 
 /// The result of [`GroupOp::Index`].
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IndexProgress {
+    /// The index lacks keys, so the operation must be repeated.
     Partial,
+    /// The index has all keys.
     Complete,
 }
 
 /// The result of [`GroupOp::Take`].
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Receipt {
     /// The next parcel must begin after this key, or with the first one.
@@ -168,11 +168,16 @@ pub enum Receipt {
 }
 
 /// What a group has done of a command [for all keys](Command::is_for_all_keys).
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Walked {
     /// The response for the slots that it has gone through.
     pub result: Response,
     /// The first slot that it hasn't finished.
     pub next: Slot,
+}
+
+/// Returns up to which size a group with this [limit](crate::store::Store::large) takes slots. The
+/// rest is for the writes of clients.
+pub fn limit_for_moves(max_data: u64) -> u64 {
+    max_data - max_data / 10
 }

@@ -13,7 +13,14 @@ const COUNTERS: usize = 16;
 /// The length of an offset.
 pub const OFFSET: usize = 2;
 
-/// The number of spare bytes at the end, the offset of each row from the start of the leaf, and then the rows. There is at least one row.
+/// One or more rows. All numbers have two bytes, and offsets count from the start of the leaf:
+///
+/// ```text
+/// | number of spare bytes | offset of row 0 | … | offset of row n | row 0 | … | row n | spare |
+/// ```
+///
+/// Row 0 begins where the offsets end, so its offset also tells the number of rows. The spare bytes
+/// let most changes reuse the allocation.
 #[derive(Clone)]
 pub struct Leaf(Arc<[u8]>);
 

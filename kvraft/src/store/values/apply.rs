@@ -1,7 +1,7 @@
 //! What each command does to the values.
 
-use super::room::SHORT_RESPONSE;
-use super::{Edit, Room, Table, Values, integer, size_of};
+use super::budget::SHORT_RESPONSE;
+use super::{Edit, ResponseBudget, Table, Values, integer, size_of};
 use crate::store::calls::Effect;
 use crate::store::properties::Scope;
 use crate::store::{Command, Expires, Failure, MAX_COMMAND, MAX_KEY, OVERHEAD, Response};
@@ -12,24 +12,24 @@ const FREED_BY_TICK: usize = 1_000;
 impl Values {
     /// Does a command and returns the response to it.
     pub fn apply(&mut self, command: &Command) -> Response {
-        self.apply_within(command, &mut Room::new(None))
+        self.apply_within(command, &mut ResponseBudget::new(None))
     }
 
-    /// Does a command whose response must fit into `room`.
+    /// Does a command whose response must fit into `budget`.
     pub(in crate::store) fn apply_within(
         &mut self,
         command: &Command,
-        room: &mut Room<'_>,
+        budget: &mut ResponseBudget<'_>,
     ) -> Response {
         // A read has no log entry, so it must not even free anything that counts.
         if command.is_read() {
-            return self.run(command, room, 0).unwrap_or_else(Response::Failed);
+            return self.run(command, budget, 0).unwrap_or_else(Response::Failed);
         }
         if let Some(stamp) = command.stamped() {
             self.deadlines.advance(stamp);
         }
         self.free_expired(if matches!(command, Command::Tick(_)) { FREED_BY_TICK } else { 2 });
-        let result = self.run(command, room, 0);
+        let result = self.run(command, budget, 0);
         self.reset_idle_clock();
         result.unwrap_or_else(Response::Failed)
     }
@@ -39,7 +39,7 @@ impl Values {
     fn run(
         &mut self,
         command: &Command,
-        room: &mut Room<'_>,
+        budget: &mut ResponseBudget<'_>,
         depth: u8,
     ) -> Result<Response, Failure> {
         self.free_replaced(2);
@@ -63,11 +63,11 @@ impl Values {
             | Command::Exists { .. }
             | Command::Length { .. }
             | Command::Expire { .. }
-            | Command::TimeLeft { .. } => return self.run_single(command, room),
+            | Command::TimeLeft { .. } => return self.run_single(command, budget),
             Command::Watch { key } if key.len() > MAX_KEY => return Err(Failure::TooLarge),
             Command::Watch { key } => Response::Integer(self.versions.watch(key)),
             Command::Count => integer(self.len()),
-            Command::Scan { after, limit } => self.scan(after.as_deref(), *limit, room)?,
+            Command::Scan { after, limit } => self.scan(after.as_deref(), *limit, budget)?,
             Command::Tick(_) => {
                 self.missing_ticks = self.missing_ticks.saturating_sub(1);
                 self.free_replaced(FREED_BY_TICK);
@@ -82,12 +82,12 @@ impl Values {
                 reply.clone()
             }
             Command::All(all) if depth == 0 => {
-                self.run_all(command.size(), all, true, room, depth)?
+                self.run_all(command.size(), all, true, budget, depth)?
             }
             Command::When { expected, versions, then, .. } if depth < 2 => {
                 let is_met = versions.iter().all(|(key, version)| self.has_version(key, *version))
                     && self.has_values(expected);
-                self.run_all(command.size(), then, is_met, room, depth)?
+                self.run_all(command.size(), then, is_met, budget, depth)?
             }
             Command::All(_)
             | Command::When { .. }
@@ -105,14 +105,14 @@ impl Values {
         size: usize,
         commands: &[Command],
         is_met: bool,
-        room: &mut Room<'_>,
+        budget: &mut ResponseBudget<'_>,
         depth: u8,
     ) -> Result<Response, Failure> {
         if size - OVERHEAD > MAX_COMMAND {
             return Err(Failure::TooLarge);
         }
-        room.take(commands.len() * SHORT_RESPONSE)?;
-        let run = |command| self.run(command, room, depth + 1).unwrap_or_else(Response::Failed);
+        budget.take(commands.len() * SHORT_RESPONSE)?;
+        let run = |command| self.run(command, budget, depth + 1).unwrap_or_else(Response::Failed);
         Ok(if is_met {
             Response::All(commands.iter().map(run).collect())
         } else {
@@ -153,11 +153,11 @@ impl Values {
         &self,
         after: Option<&[u8]>,
         limit: u32,
-        room: &mut Room<'_>,
+        budget: &mut ResponseBudget<'_>,
     ) -> Result<Response, Failure> {
         let rest = self.blocks.keys(&self.map, after, self.deadlines.expired_up_to());
-        let (keys, next) = self.page(rest, !room.is_remembered, limit);
-        room.take(keys.iter().map(|key| size_of(key, 0)).sum())?;
+        let (keys, next) = self.page(rest, !budget.is_remembered, limit);
+        budget.take(keys.iter().map(|key| size_of(key, 0)).sum())?;
         Ok(Response::Keys { keys, is_last: next.is_none() })
     }
 }

@@ -1,7 +1,12 @@
 //! The values of a store as they will be after some effects.
+//!
+//! A leader must not change its store before an entry is committed. But a script has to read what
+//! it has just written, and so does the next call of the same execution. So calls run on a *draft*:
+//! an overlay that has the changed keys, and reads all others from the store. The draft lists each
+//! change as an [`Effect`]. The leader logs these effects, and drops the draft.
 
 use super::deadlines::{changed_deadline, rounded_down};
-use super::{Collection, Edit, Room, Table, Value, Values, integer, numbers, size_of};
+use super::{Collection, Edit, ResponseBudget, Table, Value, Values, integer, numbers, size_of};
 use crate::rsm::{ClusterClock, Stamp};
 use crate::store::calls::Effect;
 use crate::store::rows::Garbage;
@@ -14,77 +19,95 @@ use std::collections::BTreeMap;
 use std::iter;
 use std::ops::Bound;
 
-/// Shows changes to the values of a store without making them, and lists their effects. Its time stands still.
-#[doc(hidden)]
+/// How many searches in the store a draft remembers.
+const CACHED_SEARCHES: usize = 16;
+
+/// Shows changes to the values of a store without making them, and lists their effects. Its time
+/// stands still, so no key expires in the middle of a script.
 pub struct Draft<'a> {
     base: &'a Values,
     clock: ClusterClock,
     /// The time of `clock`, as a deadline.
     now: u64,
     stamp: Stamp,
-    /// The value and the deadline of each key that has changed; `None` if it is deleted.
-    changed: BTreeMap<Bytes, Option<Held<'a>>>,
-    /// Recent searches in `base`. A command looks at its key several times, and the scripts of a queue share keys.
-    found: RefCell<[Option<Found<'a>>; RECENT_KEYS]>,
+    /// The overlay: each key that has changed. `None` stands for a deleted key.
+    changed: BTreeMap<Bytes, Option<Entry<'a>>>,
+    /// Recent searches in `base`. A command looks at its key several times, and the scripts of a
+    /// queue share keys.
+    cache: RefCell<[Option<Search<'a>>; CACHED_SEARCHES]>,
+    /// Whether an [`Effect::Clear`] hides all keys of `base`.
     is_cleared: bool,
     effects: Vec<Effect>,
     size: usize,
 }
 
-type Held<'a> = (Cow<'a, Value>, Option<u64>);
-type Found<'a> = (Vec<u8>, Option<&'a Value>);
+/// What a key has in the overlay.
+struct Entry<'a> {
+    /// It is borrowed from the store while only the deadline has changed.
+    value: Cow<'a, Value>,
+    deadline: Option<u64>,
+}
 
-const RECENT_KEYS: usize = 16;
+/// The result of a search in the store. The value may have expired.
+struct Search<'a> {
+    key: Vec<u8>,
+    value: Option<&'a Value>,
+}
 
-#[doc(hidden)]
 impl<'a> Draft<'a> {
-    /// Creates a draft for effects that will be logged with this stamp.
+    /// Creates a draft for effects that will be logged with this stamp. Replicas advance their
+    /// clocks to the stamp before they apply the effects, so the draft does that too.
     pub fn for_writes(base: &'a Values, stamp: Stamp) -> Self {
         let mut draft = Self::for_reads(base, stamp);
         draft.now = rounded_down(draft.clock.advance(stamp));
         draft
     }
 
-    /// Creates a draft in which only the log has let keys expire.
+    /// Creates a draft whose time is that of the log. A read logs no stamp, so it must not decide
+    /// that a key has expired: the next leader could show that key again.
     pub fn for_reads(base: &'a Values, stamp: Stamp) -> Self {
-        let (clock, (changed, found, effects)) = (base.deadlines.clock.clone(), Default::default());
-        let now = rounded_down(clock.now());
+        let clock = base.deadlines.clock.clone();
         Self {
             base,
+            now: rounded_down(clock.now()),
             clock,
-            now,
             stamp,
-            changed,
-            found,
+            changed: BTreeMap::new(),
+            cache: RefCell::default(),
             is_cleared: false,
-            effects,
+            effects: Vec::new(),
             size: base.size,
         }
     }
 
+    /// Returns the effects so far, in order.
     #[inline]
     pub fn effects(&self) -> &[Effect] {
         &self.effects
     }
 
+    /// Ends the draft, and returns its effects.
     pub fn into_effects(self) -> Vec<Effect> {
         self.effects
     }
 
-    /// See [`Values::size`].
+    /// Returns the [size](Values::size) that the store has after the effects.
     #[inline]
     pub fn size(&self) -> usize {
         self.size
     }
 
-    /// Undoes all but the first effects.
-    pub fn truncate(&mut self, effects: usize) {
-        if effects < self.effects.len() {
-            (self.is_cleared, self.size) = (false, self.base.size);
-            self.changed.clear();
-            for effect in std::mem::take(&mut self.effects).into_iter().take(effects) {
-                self.add(effect).expect("it has been added before");
-            }
+    /// Undoes all effects but the first `kept`. The overlay has no undo log, because this is rare:
+    /// it is built again from the effects that stay.
+    pub fn truncate(&mut self, kept: usize) {
+        if kept >= self.effects.len() {
+            return;
+        }
+        self.changed.clear();
+        self.is_cleared = false;
+        self.size = self.base.size;
+        for effect in std::mem::take(&mut self.effects).into_iter().take(kept) {
+            self.add(effect).expect("it has been added before");
         }
     }
 
@@ -92,90 +115,107 @@ impl<'a> Draft<'a> {
     #[inline]
     pub fn get(&self, key: &[u8]) -> Option<&Value> {
         match self.changed.get(key) {
-            Some(held) => held.as_ref().map(|(value, _)| &**value),
+            Some(entry) => entry.as_ref().map(|it| &*it.value),
             None => self.in_base(key).map(|(value, _)| value),
         }
     }
 
+    /// Returns the value and the deadline of a key in the store, unless it has expired or was
+    /// cleared.
     #[inline]
     fn in_base(&self, key: &[u8]) -> Option<(&'a Value, Option<u64>)> {
-        let value = self.search(key).filter(|_| !self.is_cleared)?;
+        if self.is_cleared {
+            return None;
+        }
+        let value = self.search(key)?;
         let deadline = self.base.deadlines.get(key);
-        deadline.is_none_or(|it| it > self.now).then_some((value, deadline))
+        is_alive(deadline, self.now).then_some((value, deadline))
     }
 
+    /// Looks for a key in the store. That can't change while the draft borrows it, so the cache is
+    /// never outdated.
     #[inline]
     fn search(&self, key: &[u8]) -> Option<&'a Value> {
-        let mut found = self.found.borrow_mut();
-        let place = (key.len() + key.last().map_or(0, |it| usize::from(*it))) % RECENT_KEYS;
-        let (last, value) =
-            found[place].get_or_insert_with(|| (key.into(), self.base.map.get(key)));
-        if last != key {
-            key.clone_into(last);
-            *value = self.base.map.get(key);
+        // A cheap hash is enough: a collision only costs a search.
+        let hash = key.len() + key.last().map_or(0, |it| usize::from(*it));
+        let mut cache = self.cache.borrow_mut();
+        let cached = cache[hash % CACHED_SEARCHES]
+            .get_or_insert_with(|| Search { key: key.into(), value: self.base.map.get(key) });
+        if cached.key != key {
+            key.clone_into(&mut cached.key);
+            cached.value = self.base.map.get(key);
         }
-        *value
+        cached.value
     }
 
     /// Adds an effect. Fails, and changes nothing, if a key or a string would be too long.
     #[inline]
     pub fn add(&mut self, effect: Effect) -> Result<(), Failure> {
-        match (&effect, effect.key().zip(Edit::of(&effect))) {
-            (_, Some((key, (edit, expires)))) => self.edit(key, edit, expires)?,
-            (Effect::Copy { from, key, .. }, _) => {
-                let Some(value) = self.get(from).cloned() else { return Ok(()) };
-                let deadline = self.deadline(from);
-                self.edit(key, Edit::Copy(&value), Expires::Never)?;
-                self.changed.insert(key.clone(), Some((Cow::Owned(value), deadline)));
-            }
-            (Effect::Clear, _) => {
-                (self.is_cleared, self.size) = (true, 0);
-                self.changed.clear();
-            }
-            _ => {}
+        if let (Some(key), Some((edit, expires))) = (effect.key(), Edit::of(&effect)) {
+            self.edit(key, edit, expires)?;
+        } else if let Effect::Copy { from, key, .. } = &effect {
+            let Some(value) = self.get(from).cloned() else { return Ok(()) };
+            let deadline = self.deadline(from);
+            // The edit checks the key and counts the size, but can't set an absolute deadline.
+            self.edit(key, Edit::Copy(&value), Expires::Never)?;
+            self.changed.insert(key.clone(), Some(Entry { value: Cow::Owned(value), deadline }));
+        } else if let Effect::Clear = effect {
+            self.changed.clear();
+            self.is_cleared = true;
+            self.size = 0;
         }
         self.effects.push(effect);
         Ok(())
     }
 
+    /// Changes a key in the overlay.
     #[inline]
     fn edit(&mut self, key: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<(), Failure> {
+        // An old string is within the limit, so its length doesn't matter here.
         edit.check(key, None)?;
-        let held = if let Some(held) = self.changed.get_mut(key) {
-            held
+        let entry = if let Some(entry) = self.changed.get_mut(key) {
+            entry
         } else {
-            let held = self.in_base(key).map(|(value, deadline)| (Cow::Borrowed(value), deadline));
-            self.changed.entry(key.clone()).or_insert(held)
+            let borrowed = |(value, deadline)| Entry { value: Cow::Borrowed(value), deadline };
+            let entry = self.in_base(key).map(borrowed);
+            self.changed.entry(key.clone()).or_insert(entry)
         };
-        let size =
-            |held: &Option<Held<'_>>| held.as_ref().map_or(0, |it| size_of(key, it.0.size()));
-        self.size -= size(held);
-        let (mut value, deadline) = held.take().unzip();
-        if !matches!(edit, Edit::Keep) {
-            let old = value.filter(|_| edit.needs_old()).map(|value| match value {
-                Cow::Borrowed(Value::Collection(it)) => {
-                    Value::Collection(Collection { rows: it.rows.for_draft(), ..**it }.into())
-                }
-                value => value.into_owned(),
-            });
-            // The store still has all large subtrees.
-            value = edit.apply(old, &mut Garbage::default()).map(Cow::Owned);
+        let (old, old_deadline) = match entry.take() {
+            Some(Entry { value, deadline }) => {
+                self.size -= size_of(key, value.size());
+                (Some(value), deadline)
+            }
+            None => (None, None),
+        };
+        let new = if matches!(edit, Edit::Keep) {
+            old
+        } else {
+            let old = if edit.needs_old() { old.map(into_editable) } else { None };
+            // The store still has all large subtrees, so this garbage is quick to drop.
+            edit.apply(old, &mut Garbage::default()).map(Cow::Owned)
+        };
+        let deadline = changed_deadline(&self.clock, || old_deadline, expires);
+        if let Some(value) = new
+            && is_alive(deadline, self.now)
+        {
+            self.size += size_of(key, value.size());
+            *entry = Some(Entry { value, deadline });
         }
-        let deadline = changed_deadline(&self.clock, || deadline.flatten(), expires);
-        *held = value.zip(deadline.is_none_or(|it| it > self.now).then_some(deadline));
-        self.size += size(held);
         Ok(())
     }
 
     /// Returns whether the conditions of a [`Command::When`] are met.
     pub fn is_met(&self, expected: &[(Bytes, Option<Bytes>)], versions: &[(Bytes, i64)]) -> bool {
-        let has_version = |(key, version): &(Bytes, i64)| {
-            !self.is_cleared
-                && !self.changed.contains_key(key)
-                && self.base.versions.get(key) == Some(*version)
-                && self.base.deadlines.get(key).is_none_or(|it| it > self.now)
-        };
-        versions.iter().all(has_version) && self.has_values(expected)
+        let has_versions = versions.iter().all(|(key, version)| self.has_version(key, *version));
+        has_versions && self.has_values(expected)
+    }
+
+    /// Returns whether a watched key still has this version. The store drops the version when a key
+    /// changes or expires, but knows nothing yet of what has happened in the draft.
+    fn has_version(&self, key: &Bytes, version: i64) -> bool {
+        let has_changed = self.is_cleared || self.changed.contains_key(key);
+        let has_expired = !is_alive(self.base.deadlines.get(key), self.now);
+        !has_changed && !has_expired && self.base.versions.get(key) == Some(version)
     }
 
     /// Does a command that contains no others. A draft can't give versions, so `Watch` fails.
@@ -184,51 +224,82 @@ impl<'a> Draft<'a> {
             Command::TimeLeft { key, .. } => Ok(self.time_left(key, self.stamp)),
             Command::Clear => self.add(Effect::Clear).map(|()| Response::Stored),
             Command::Count => Ok(integer(self.count())),
-            Command::Scan { after, limit } => {
-                let (mut rest, mut size) = (self.keys(after.as_deref()).peekable(), 0);
-                let mut fits = |key: &&Bytes| {
-                    size += size_of(key, 0);
-                    size <= MAX_PAGE
-                };
-                let keys = iter::from_fn(|| rest.next_if(&mut fits)).take(*limit as usize);
-                Ok(Response::Keys { keys: keys.cloned().collect(), is_last: rest.peek().is_none() })
-            }
-            command => self.run_single(command, &mut Room::new(None)),
+            Command::Scan { after, limit } => Ok(self.scan(after.as_deref(), *limit as usize)),
+            command => self.run_single(command, &mut ResponseBudget::new(None)),
         };
         result.unwrap_or_else(Response::Failed)
     }
 
     fn count(&self) -> usize {
-        let hidden = self.changed.keys().filter(|key| self.in_base(key).is_some()).count();
-        let alive = || self.base.len() - self.base.deadlines.expiring_by(self.now) - hidden;
-        self.changed.values().flatten().count() + if self.is_cleared { 0 } else { alive() }
+        let in_overlay = self.changed.values().flatten().count();
+        if self.is_cleared {
+            return in_overlay;
+        }
+        let in_base = self.base.len() - self.base.deadlines.expiring_by(self.now);
+        let overlaid = self.changed.keys().filter(|key| self.in_base(key).is_some()).count();
+        in_overlay + in_base - overlaid
+    }
+
+    fn scan(&self, after: Option<&[u8]>, limit: usize) -> Response {
+        let mut keys = Vec::new();
+        let mut size = 0;
+        for key in self.keys(after) {
+            size += size_of(key, 0);
+            if keys.len() == limit || size > MAX_PAGE {
+                return Response::Keys { keys, is_last: false };
+            }
+            keys.push(key.clone());
+        }
+        Response::Keys { keys, is_last: true }
     }
 
     /// Iterates over the keys after this one, in order.
     pub fn keys<'b>(&'b self, after: Option<&'b [u8]>) -> impl Iterator<Item = &'b Bytes> {
         let Values { blocks, map, deadlines, .. } = self.base;
         let is_visible = |key: &&Bytes| {
-            !self.changed.contains_key(*key) && deadlines.get(key).is_none_or(|it| it > self.now)
+            !self.changed.contains_key(*key) && is_alive(deadlines.get(key), self.now)
         };
-        let old = blocks.keys(map, after, self.now).take_while(|_| !self.is_cleared);
-        let mut old = old.filter(is_visible).peekable();
+        let of_base = if self.is_cleared { None } else { Some(blocks.keys(map, after, self.now)) };
+        let mut of_base = of_base.into_iter().flatten().filter(is_visible).peekable();
+
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let new = self.changed.range::<[u8], _>((start, Bound::Unbounded));
-        let mut new = new.filter_map(|(key, held)| held.as_ref().map(|_| key)).peekable();
-        iter::from_fn(move || {
-            old.next_if(|old| new.peek().is_none_or(|new| old < new)).or_else(|| new.next())
+        let changed = self.changed.range::<[u8], _>((start, Bound::Unbounded));
+        let mut of_overlay = changed.filter(|(_, it)| it.is_some()).map(|(key, _)| key).peekable();
+
+        // Both are sorted, and no key is in both.
+        iter::from_fn(move || match (of_base.peek(), of_overlay.peek()) {
+            (Some(old), Some(new)) if old < new => of_base.next(),
+            (_, Some(_)) => of_overlay.next(),
+            (_, None) => of_base.next(),
         })
     }
 
     /// Returns a key at random.
     pub fn random_key(&self, rng: &mut Rng) -> Option<&Bytes> {
-        let after = self.base.random_key(rng).map(|key| &**key);
+        // The store's key may be gone in the draft. So take the next key, or else the first.
+        let after = self.base.draw_key(rng).map(|key| &**key);
         self.keys(after).next().or_else(|| self.keys(None).next())
     }
 
     /// Adds two numbers as [`Command::AddFloat`] does.
     pub fn add_floats(a: &[u8], b: &[u8]) -> Result<String, Failure> {
         numbers::add_floats(a, b)
+    }
+}
+
+#[inline]
+fn is_alive(deadline: Option<u64>, now: u64) -> bool {
+    deadline.is_none_or(|it| it > now)
+}
+
+/// Returns a value that an edit can change without changing the store's.
+#[inline]
+fn into_editable(value: Cow<'_, Value>) -> Value {
+    match value {
+        Cow::Borrowed(Value::Collection(it)) => {
+            Value::Collection(Box::new(Collection { kind: it.kind, rows: it.rows.for_draft() }))
+        }
+        value => value.into_owned(),
     }
 }
 
@@ -239,7 +310,7 @@ impl Table for Draft<'_> {
 
     fn deadline(&self, key: &[u8]) -> Option<u64> {
         match self.changed.get(key) {
-            Some(held) => held.as_ref()?.1,
+            Some(entry) => entry.as_ref()?.deadline,
             None => self.in_base(key)?.1,
         }
     }

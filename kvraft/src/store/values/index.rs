@@ -6,7 +6,8 @@
 use super::{Blocks, Deadlines, NEVER, Table, Values, integer, size_of};
 use crate::rsm::Stamp;
 use crate::slots::{SLOTS, Slot, slot_of};
-use crate::store::{Response, Walk};
+use crate::store::Response;
+use crate::store::properties::Walk;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -23,11 +24,13 @@ const DEADLINES_AT_ONCE: usize = 16 * KEYS_AT_ONCE;
 const SHOWN_BYTES: usize = 64;
 
 /// The size of a slot.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlotSize {
+    /// The slot.
     pub slot: Slot,
+    /// The number of its keys.
     pub keys: u64,
+    /// The [size](Values::size) of its keys and values.
     pub bytes: u64,
     /// The beginning of one of its keys.
     pub example: Bytes,
@@ -118,8 +121,7 @@ impl Values {
     }
 
     /// Iterates over the slots that have keys. Returns nothing unless the store has groups.
-    #[doc(hidden)]
-    pub fn describe_slots(&self) -> impl Iterator<Item = SlotSize> {
+    pub(in crate::store) fn slots_with_keys(&self) -> impl Iterator<Item = SlotSize> {
         self.slots(&(0..SLOTS)).map(|(&slot, Keys { sizes, size, .. })| {
             let key = sizes.keys().next().map_or(&[][..], |key| &key[..key.len().min(SHOWN_BYTES)]);
             SlotSize { slot, keys: sizes.len() as u64, bytes: *size as u64, example: key.into() }

@@ -34,3 +34,12 @@ fn parse_float(value: &[u8]) -> Result<f64, Failure> {
 fn decimals(number: f64) -> usize {
     number.to_string().split_once('.').map_or(0, |(_, decimals)| decimals.len().min(17))
 }
+
+/// Adds an amount to the integer in a value. A missing value counts as 0.
+pub fn add(value: Option<&[u8]>, amount: i64) -> Result<i64, Failure> {
+    let number = match value {
+        Some(text) => parse(text).ok_or(Failure::NotAnInteger)?,
+        None => 0,
+    };
+    number.checked_add(amount).ok_or(Failure::Overflow)
+}

@@ -1,30 +1,44 @@
 //! What the commands for a single key do, in the store and in a draft.
 
 use super::deadlines::{changed_deadline, time_left};
-use super::{Edit, Room, Value, integer, numbers};
+use super::{Edit, ResponseBudget, Value, integer, numbers};
 use crate::rsm::{ClusterClock, Stamp};
 use crate::store::{Command, Existing, Expires, Failure, OldDeadline, Response};
 use labgob::Bytes;
 
-/// Keys with values and deadlines.
+/// Keys with values and deadlines: the store's [`Values`](super::Values), or a draft.
+///
+/// Both provide the first five methods. The commands are written once, on top of these, so a
+/// command means the same alone and in a script.
 pub(super) trait Table {
     /// Returns the value of a key that hasn't expired.
     fn value(&self, key: &[u8]) -> Option<&Value>;
 
+    /// Returns when a key expires, on the [clock](Self::clock).
     fn deadline(&self, key: &[u8]) -> Option<u64>;
 
+    /// Returns the cluster's time, from which new deadlines count.
     fn clock(&self) -> &ClusterClock;
 
-    /// Changes a key, and returns the new length of its value. Fails, and changes nothing, if that would exceed a limit.
+    /// Changes a key, and returns the new length of its value. Fails, and changes nothing, if that
+    /// would exceed a limit.
     fn change(&mut self, key: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure>;
 
     /// Deletes a key. Returns whether it was there.
     fn remove(&mut self, key: &Bytes) -> bool;
 
     /// Does a command for a single key, other than `Watch`.
+    ///
+    /// A command that fails must change nothing. So it takes the budget for its response before it
+    /// changes the key.
     #[inline]
-    fn run_single(&mut self, command: &Command, room: &mut Room<'_>) -> Result<Response, Failure> {
-        /// Evaluates to the string of a key, if it has a value. Ends the command if that is a collection.
+    fn run_single(
+        &mut self,
+        command: &Command,
+        budget: &mut ResponseBudget<'_>,
+    ) -> Result<Response, Failure> {
+        /// Evaluates to the string of a key, if it has a value. Ends the command if that is a
+        /// collection. `?` can't do that, because `WRONG_TYPE` is a response and not a `Failure`.
         macro_rules! string {
             ($key:expr) => {
                 match self.value($key) {
@@ -35,7 +49,7 @@ pub(super) trait Table {
             };
         }
         Ok(match command {
-            Command::Get { key } => Response::Value(read(string!(key), room)?),
+            Command::Get { key } => Response::Value(read(string!(key), budget)?),
             Command::Put { key, value } => {
                 self.change(key, Edit::Put(value), Expires::Never)?;
                 Response::Stored
@@ -46,14 +60,16 @@ pub(super) trait Table {
             }
             Command::Set { key, value, only_if, returns_old }
             | Command::SetFor { key, value, only_if, returns_old, .. } => {
-                let expires = if let Command::SetFor { expires, .. } = command {
-                    *expires
-                } else {
-                    Expires::Never
+                let expires = match command {
+                    Command::SetFor { expires, .. } => *expires,
+                    _ => Expires::Never,
                 };
-                let old = if *returns_old { read(string!(key), room)? } else { None };
-                let is_met =
-                    only_if.is_none_or(|it| (it == Existing::Present) == self.value(key).is_some());
+                let old = if *returns_old { read(string!(key), budget)? } else { None };
+                let is_met = match only_if {
+                    None => true,
+                    Some(Existing::Present) => self.value(key).is_some(),
+                    Some(Existing::Missing) => self.value(key).is_none(),
+                };
                 if is_met {
                     self.change(key, Edit::Put(value), expires)?;
                 }
@@ -61,26 +77,24 @@ pub(super) trait Table {
             }
             Command::Delete { key } => integer(usize::from(self.remove(key))),
             Command::Add { key, amount } => {
-                let number =
-                    string!(key).map_or(Some(0), numbers::parse).ok_or(Failure::NotAnInteger)?;
-                let sum = number.checked_add(*amount).ok_or(Failure::Overflow)?;
+                let sum = numbers::add(string!(key), *amount)?;
                 self.change(key, Edit::Put(sum.to_string().as_bytes()), Expires::Keep)?;
                 Response::Integer(sum)
             }
             Command::AddFloat { key, amount } => {
                 let sum = numbers::add_floats(string!(key).unwrap_or(b"0"), amount)?;
-                room.take(sum.len())?;
+                budget.take(sum.len())?;
                 self.change(key, Edit::Put(sum.as_bytes()), Expires::Keep)?;
                 Response::Value(Some(sum.as_str().into()))
             }
             Command::Write { key, offset, value } => {
                 let length = string!(key).map_or(0, <[u8]>::len);
+                // As in Redis, an empty part creates no key, and fills no gap.
+                if value.is_empty() {
+                    return Ok(integer(length));
+                }
                 let edit = Edit::Write { offset: *offset as usize, part: value };
-                integer(if value.is_empty() {
-                    length
-                } else {
-                    self.change(key, edit, Expires::Keep)?
-                })
+                integer(self.change(key, edit, Expires::Keep)?)
             }
             Command::Exists { key } => integer(usize::from(self.value(key).is_some())),
             Command::Length { key } => integer(string!(key).map_or(0, <[u8]>::len)),
@@ -94,9 +108,11 @@ pub(super) trait Table {
 
     /// Returns whether keys have the values that a [`Command::When`] expects.
     fn has_values(&self, expected: &[(Bytes, Option<Bytes>)]) -> bool {
-        expected
-            .iter()
-            .all(|(key, value)| self.value(key).map(Value::string) == value.as_deref().map(Some))
+        expected.iter().all(|(key, expected)| match (self.value(key), expected) {
+            (None, None) => true,
+            (Some(Value::String(string)), Some(expected)) => string[..] == expected[..],
+            _ => false,
+        })
     }
 
     /// Does a [`Command::Expire`]. Returns whether it has changed anything.
@@ -112,7 +128,8 @@ pub(super) trait Table {
         let old = self.deadline(key);
         let new = changed_deadline(self.clock(), || old, expires);
         // A key without a deadline expires later than all others.
-        let [old_time, new_time] = [old, new].map(|deadline| (deadline.is_none(), deadline));
+        let old_time = (old.is_none(), old);
+        let new_time = (new.is_none(), new);
         let is_met = match only_if {
             None => true,
             Some(OldDeadline::Missing) => old.is_none(),
@@ -121,6 +138,7 @@ pub(super) trait Table {
             Some(OldDeadline::Later) => old.is_some() && old_time > new_time,
             Some(OldDeadline::MissingOrLater) => old_time > new_time,
         };
+        // Setting a TTL counts as a change even if the deadline stays the same.
         let has_changed = is_met && (old != new || matches!(expires, Expires::In(_)));
         if has_changed {
             self.change(key, Edit::Keep, expires)?;
@@ -128,6 +146,7 @@ pub(super) trait Table {
         Ok(has_changed)
     }
 
+    /// Does a [`Command::TimeLeft`]. The negative numbers are those of `PTTL` in Redis.
     fn time_left(&self, key: &[u8], now: Stamp) -> Response {
         Response::Integer(match (self.value(key), self.deadline(key)) {
             (None, _) => -2,
@@ -139,8 +158,9 @@ pub(super) trait Table {
     }
 }
 
-fn read(value: Option<&[u8]>, room: &mut Room<'_>) -> Result<Option<Bytes>, Failure> {
+/// Copies a string for the response, if that has space for it.
+fn read(value: Option<&[u8]>, budget: &mut ResponseBudget<'_>) -> Result<Option<Bytes>, Failure> {
     let Some(value) = value else { return Ok(None) };
-    room.take(value.len())?;
+    budget.take(value.len())?;
     Ok(Some(value.into()))
 }

@@ -7,24 +7,26 @@ use labgob::Bytes;
 use serde::{Deserialize, Serialize, Serializer};
 use std::fmt;
 
-/// A string that can grow in place, or a collection. Its encoding is that of [`Bytes`], and leaves out rows.
+/// The value of a key. Its encoding is that of [`Bytes`], and leaves out the rows of a collection:
+/// a snapshot has those in its parts.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 #[serde(from = "Bytes")]
-#[doc(hidden)]
 pub enum Value {
+    /// A string. Unlike [`Bytes`], it can grow in place.
     String(Vec<u8>),
+    /// A list, a hash, a set, a sorted set or a stream.
     Collection(Box<Collection>),
 }
 
-/// Rows, and a number that tells `kvraft-redis` what they mean.
+/// A value that consists of rows. The store knows nothing of what they mean.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Collection {
+    /// Tells `kvraft-redis` the type of the value, and so the layout of its rows.
     pub kind: u8,
+    /// The contents. A key whose collection loses its last row is deleted.
     pub rows: Rows,
 }
 
-#[doc(hidden)]
 impl Value {
     /// Returns how much it counts towards the size of the store.
     #[inline]
@@ -35,6 +37,7 @@ impl Value {
         }
     }
 
+    /// Returns the string, or `None` for a collection.
     #[inline]
     pub fn string(&self) -> Option<&[u8]> {
         if let Self::String(bytes) = self { Some(bytes) } else { None }
@@ -45,6 +48,7 @@ impl Value {
         matches!(self, Self::Collection(_))
     }
 
+    /// Drops the value, but leaves a large collection to be freed later.
     #[inline]
     pub(super) fn discard(self, garbage: &mut Garbage) {
         if let Self::Collection(it) = self {
@@ -53,7 +57,8 @@ impl Value {
     }
 }
 
-/// What happens to the value of a key.
+/// What happens to the value of a key. Commands and effects both become edits, and the store and a
+/// draft apply them with the same code. So an effect does on each replica what it did in the draft.
 #[derive(Clone, Copy)]
 pub(super) enum Edit<'a> {
     Put(&'a [u8]),
@@ -90,7 +95,8 @@ impl<'a> Edit<'a> {
         })
     }
 
-    /// Returns the length of the string that it writes, if any. Fails if that or the key is too long.
+    /// Returns the new length of the string, if the edit writes one. Fails if that string or the
+    /// key would be too long.
     #[inline]
     pub fn check(self, key: &[u8], old: Option<&Value>) -> Result<Option<usize>, Failure> {
         let length = match self {
@@ -102,11 +108,10 @@ impl<'a> Edit<'a> {
             Self::Splice { .. } | Self::Copy(_) => None,
             Self::Keep | Self::Delete => return Ok(None),
         };
-        if key.len() > MAX_KEY || length > Some(MAX_VALUE) {
-            Err(Failure::TooLarge)
-        } else {
-            Ok(length)
+        if key.len() > MAX_KEY || length.is_some_and(|it| it > MAX_VALUE) {
+            return Err(Failure::TooLarge);
         }
+        Ok(length)
     }
 
     /// Returns whether the new value is made from the old one.
@@ -115,7 +120,8 @@ impl<'a> Edit<'a> {
         matches!(self, Self::Write { .. } | Self::Keep | Self::Splice { .. })
     }
 
-    /// Returns the new value. An old one of the wrong type counts as missing.
+    /// Returns the new value, or `None` if the key is deleted. An old value of the wrong type
+    /// counts as missing.
     #[inline]
     pub fn apply(self, old: Option<Value>, garbage: &mut Garbage) -> Option<Value> {
         match self {
@@ -124,25 +130,37 @@ impl<'a> Edit<'a> {
             Self::Delete => None,
             Self::Keep => old,
             Self::Write { offset, part } => {
-                let Some(Value::String(mut value)) = old else {
-                    return Some(Value::String([&vec![0; offset][..], part].concat()));
+                let string = match old {
+                    Some(Value::String(string)) => overwrite(string, offset, part),
+                    _ => [&vec![0; offset][..], part].concat(),
                 };
-                value.resize(value.len().max(offset), 0);
-                let (inside, beyond) = part.split_at(part.len().min(value.len() - offset));
-                value[offset..offset + inside.len()].copy_from_slice(inside);
-                value.extend_from_slice(beyond);
-                Some(Value::String(value))
+                Some(Value::String(string))
             }
             Self::Splice { kind, at, remove, rows } => {
-                let mut it =
-                    if let Some(Value::Collection(it)) = old { it } else { Box::default() };
-                it.kind = kind;
-                it.rows.splice(at, remove, rows, garbage);
+                let mut collection = match old {
+                    Some(Value::Collection(collection)) => collection,
+                    _ => Box::default(),
+                };
+                collection.kind = kind;
+                collection.rows.splice(at, remove, rows, garbage);
+                // Freeing keeps pace with inserting, so garbage doesn't pile up under load.
                 garbage.free(1 + rows.len() / 8);
-                (!it.rows.is_empty()).then_some(Value::Collection(it))
+                if collection.rows.is_empty() { None } else { Some(Value::Collection(collection)) }
             }
         }
     }
+}
+
+/// Writes `part` into a string at an offset. The string grows if necessary.
+#[inline]
+fn overwrite(mut string: Vec<u8>, offset: usize, part: &[u8]) -> Vec<u8> {
+    if string.len() < offset {
+        string.resize(offset, 0);
+    }
+    let (inside, beyond) = part.split_at(part.len().min(string.len() - offset));
+    string[offset..offset + inside.len()].copy_from_slice(inside);
+    string.extend_from_slice(beyond);
+    string
 }
 
 impl fmt::Debug for Value {

@@ -15,7 +15,7 @@ const MAX_UNMEASURED: usize = 1 << 10;
 /// had no limit, a few clients that replace long values and ask for the old ones would make the
 /// snapshot too long to be sent. Measuring the sessions takes time, so it is done only for long
 /// responses.
-pub struct Room<'a> {
+pub struct ResponseBudget<'a> {
     /// Whether replicas remember the response, so that it must be the same in all versions.
     pub is_remembered: bool,
     used: usize,
@@ -24,7 +24,7 @@ pub struct Room<'a> {
     sessions: Option<&'a Sessions<Response>>,
 }
 
-impl<'a> Room<'a> {
+impl<'a> ResponseBudget<'a> {
     pub fn new(sessions: Option<&'a Sessions<Response>>) -> Self {
         let limit = if sessions.is_some() { MAX_UNMEASURED } else { MAX_COMMAND };
         Self { is_remembered: sessions.is_some(), used: 0, limit, sessions }

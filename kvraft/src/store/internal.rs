@@ -1,0 +1,81 @@
+//! What other packages of this workspace need from the store, beyond its public interface. All of
+//! it may change in any version. Only the encodings are fixed, because logs and messages have them.
+//!
+//! | user | what it needs |
+//! |---|---|
+//! | `kvraft-redis` | [`calls`]; [`Access`] and [`MAX_DELETION`], to divide a pipeline |
+//! | `kvraft-groups` | [`Walk`], the results of a group's operations, and the sizes of slots |
+//!
+//! The same holds for the variants `Command::Call` and `Command::Done`, and for the hidden methods
+//! of `Command` at the end of `properties.rs`.
+
+pub use super::group::op::{IndexProgress, Receipt, Walked, limit_for_moves};
+pub use super::properties::{Access, MAX_DELETION, Walk};
+pub use super::values::SlotSize;
+
+/// Commands that only the leader runs, their effects, and the draft on which they run.
+/// `store/calls.rs` explains the way of a call.
+pub mod calls {
+    pub use crate::store::calls::{
+        Call, Effect, LEVEL, MAX_NOTIFICATION_BYTES, Message, Mode, Notifications,
+    };
+    pub use crate::store::rows::{Iter, ROW_OVERHEAD, Rows};
+    pub use crate::store::values::{Collection, Draft, Value};
+}
+
+use super::calls::{ExecutorLink, Notifications};
+use super::{Store, Values};
+use labgob::Bytes;
+use labrpc::Rng;
+
+#[doc(hidden)]
+impl Store {
+    /// Creates a [large](Self::large) store whose server executes calls. Other stores refuse them.
+    pub fn with_executor(max_data: usize) -> Self {
+        Self { executor: ExecutorLink::present(), ..Self::large(max_data) }
+    }
+
+    /// Frees some removed rows, on which no response depends. Returns false if there were none.
+    /// Each command frees a few, too.
+    #[inline]
+    pub fn free_garbage(&mut self) -> bool {
+        self.values.free_garbage()
+    }
+
+    /// Returns what has been applied since the last call. `wants_keys` decides whether the next
+    /// notifications name the collections that have changed.
+    #[inline]
+    pub fn take_notifications(&mut self, wants_keys: bool) -> Option<Box<Notifications>> {
+        self.executor.take_notifications(wants_keys)
+    }
+
+    // TEMPORARY {
+    pub fn with_rounds(max_data: usize) -> Self {
+        Self::with_executor(max_data)
+    }
+
+    #[inline]
+    pub fn take_news(&mut self, wants_keys: bool) -> Option<Box<Notifications>> {
+        self.take_notifications(wants_keys)
+    }
+    // TEMPORARY }
+}
+
+#[doc(hidden)]
+impl Values {
+    /// Returns how many keys have hashes, lists or other collections, also if they have just
+    /// expired.
+    pub fn collections(&self) -> usize {
+        self.collections
+    }
+
+    /// Returns a key that may have expired, or `None` if there is none.
+    pub fn random_key(&self, rng: &mut Rng) -> Option<&Bytes> {
+        self.draw_key(rng)
+    }
+
+    /// Iterates over the slots that have keys. Returns nothing unless the store has groups.
+    pub fn describe_slots(&self) -> impl Iterator<Item = SlotSize> {
+        self.slots_with_keys()
+    }
+}
