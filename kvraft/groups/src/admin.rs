@@ -1,26 +1,40 @@
-//! What people ask for: join, leave, move and balance.
+//! What operators ask for: join, leave, move and balance.
 //!
-//! Each only changes the [`Plan`], and can be repeated if it was interrupted. The groups then move the slots themselves. The
-//! functions are asynchronous, so that the simulator runs the same code as the program `kvraft`.
+//! Each only changes the [`Plan`], and can be repeated if it was interrupted. The groups then move
+//! the slots themselves. The functions are asynchronous, so that the simulator runs the same code
+//! as the program `kvraft`.
+//!
+//! | file | job |
+//! |---|---|
+//! | `plans` | computes the next plan |
+//! | `capacity` | checks that the groups have room for it |
+//! | `joining` | checks a new group, and lets it join |
+//! | `loss` | checks that a group is gone for good, and gives it up |
+//! | `error`, `command_line` | errors for programs, and for users of `kvraft` |
 
+mod capacity;
+mod command_line;
+mod error;
+mod joining;
 mod loss;
-mod newcomer;
-mod room;
+mod plans;
+
+pub use error::{Error, ErrorKind};
 
 use super::encodings::Outcome;
 use super::{Answer, Ask, MAX_LEAD, Name, Reply, Request, Survey};
 use crate::view::is_fulfilled_by;
-use kvraft::balance::balance;
 use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
-use kvraft::slots::{BySlot, SLOTS, Slot};
+use kvraft::slots::Slot;
 use kvraft::store::Response;
-use kvraft::store::group::{
-    Group, GroupId, GroupOp, IndexProgress, Membership, Plan, Refusal, Standing,
-};
+use kvraft::store::group::{Group, GroupId, GroupOp, Membership, Plan, Refusal, Standing};
 use labrpc::Rng;
-use newcomer::{check_newcomer, check_no_copy};
+use plans::{find, find_living, spread, without};
 use std::collections::BTreeMap;
 use std::ops::Range;
+
+/// Why a group without servers can't be asked. After a restore, a plan has no addresses.
+const NO_ADDRESSES: &str = "its addresses aren't known: let it join again";
 
 /// How often each server of a group is asked before an operation fails.
 const ATTEMPTS: usize = 2;
@@ -53,7 +67,11 @@ impl From<NoReply> for String {
     }
 }
 
-/// Looks at a store, and changes its plan. All errors are texts for the user.
+/// Looks at a store, and changes its plan.
+///
+/// Each change has two functions. [`try_join`](Self::try_join) and its like fail with an [`Error`]
+/// that a program can match. [`join`](Self::join) and its like fail with a text for a user of the
+/// program `kvraft`.
 pub struct Admin<T> {
     /// What sends the requests.
     pub transport: T,
@@ -62,6 +80,7 @@ pub struct Admin<T> {
     rng: Rng,
     client: ClientId,
     seq: Seq,
+    /// The highest count of writes that a server has reported. Sessions begin with it.
     writes: u64,
 }
 
@@ -101,6 +120,7 @@ impl<T: Transport> Admin<T> {
         self.accept(server, reply)
     }
 
+    /// Checks that a reply comes from the right group, and notes its count of writes.
     fn accept(&mut self, server: &str, reply: Result<Reply, NoReply>) -> Result<Reply, String> {
         let reply = reply.map_err(|why| format!("{server}: {}", String::from(why)))?;
         if reply.answer.is_from_stranger() {
@@ -112,42 +132,52 @@ impl<T: Transport> Admin<T> {
 
     /// Returns the survey of a cluster, if possible that of its leader.
     pub async fn survey(&mut self, servers: &[String], to: Option<Name>) -> Result<Survey, String> {
-        let mut result = Err("its addresses aren't known: let it join again".to_string());
+        // The survey of a follower may be behind, but is better than none.
+        let mut of_follower = None;
+        let mut error = NO_ADDRESSES.to_string();
         for server in servers {
-            match self.ask(server, to, Ask::Survey).await {
-                Ok(Reply { answer: Answer::Survey(survey), leader, .. }) => {
-                    let leader = leader.and_then(|it| survey.servers.get(usize::from(it)));
-                    match leader.filter(|leader| *leader != server).cloned() {
-                        Some(other) => match self.ask(&other, to, Ask::Survey).await {
-                            Ok(Reply { answer: Answer::Survey(it), .. }) => return Ok(*it),
-                            _ => result = Ok(*survey),
-                        },
-                        None if leader.is_some() => return Ok(*survey),
-                        None => result = result.or(Ok(*survey)),
-                    }
+            let (survey, leader) = match self.ask(server, to, Ask::Survey).await {
+                Ok(Reply { answer: Answer::Survey(survey), leader, .. }) => (*survey, leader),
+                Ok(_) => continue,
+                Err(why) => {
+                    error = why;
+                    continue;
                 }
-                Ok(_) => {}
-                Err(why) => result = result.or(Err(why)),
+            };
+            let Some(leader) = leader.and_then(|it| survey.servers.get(usize::from(it))) else {
+                of_follower.get_or_insert(survey);
+                continue;
+            };
+            if leader == server {
+                return Ok(survey);
             }
+            let reply = self.ask(leader, to, Ask::Survey).await;
+            if let Ok(Reply { answer: Answer::Survey(of_leader), .. }) = reply {
+                return Ok(*of_leader);
+            }
+            // A follower that knows a leader is probably less behind than one that doesn't.
+            of_follower = Some(survey);
         }
-        result
+        of_follower.ok_or(error)
     }
 
-    /// Asks all groups of the store to which some servers belong. Returns `None` if their cluster is on its own.
+    /// Asks all groups of the store to which some servers belong. Returns `None` if their cluster
+    /// is on its own.
     pub async fn overview(&mut self, servers: &[String]) -> Result<Option<Overview>, String> {
         let first = self.survey(servers, None).await?;
         let Some(own) = &first.membership else { return Ok(None) };
         let mut plan = own.plan().clone();
         let mut surveys = BTreeMap::from([(own.me(), Ok(first))]);
+        // Any group may have a later plan, which names further groups.
         loop {
-            let next = plan.living().find(|it| !surveys.contains_key(&it.id)).cloned();
-            let Some(group) = next else { break };
+            let unasked = plan.living().find(|it| !surveys.contains_key(&it.id)).cloned();
+            let Some(group) = unasked else { break };
             let survey = self.survey(&group.servers, Some((plan.store, group.id))).await;
-            let other = survey.as_ref().ok().and_then(|it| it.membership.as_ref());
-            if let Some(later) = other.map(Membership::plan).filter(|it| it.version > plan.version)
+            if let Ok(Survey { membership: Some(other), .. }) = &survey
+                && other.plan().version > plan.version
             {
-                plan = later.clone();
-                // The addresses may have changed.
+                plan = other.plan().clone();
+                // The addresses may have changed, so ask again where there was no answer.
                 surveys.retain(|_, survey| survey.is_ok());
             }
             surveys.insert(group.id, survey);
@@ -162,36 +192,42 @@ impl<T: Transport> Admin<T> {
         Ok(Some(Overview { plan, surveys }))
     }
 
-    /// Does an operation in the log of a cluster.
-    async fn call(
+    /// Does an operation in the log of a cluster. Tries each server [`ATTEMPTS`] times.
+    async fn submit(
         &mut self,
         servers: &[String],
         to: Option<Name>,
         op: GroupOp,
     ) -> Result<Response, String> {
-        let mut why = "its addresses aren't known: let it join again".to_string();
-        // The count of a restored cluster is too far ahead for one that hasn't heard of it yet.
-        let mut limit = u64::MAX;
+        let mut why = NO_ADDRESSES.to_string();
+        // A server refuses a session that is more than `MAX_LEAD` ahead of its count of writes. The
+        // count of a restored cluster is that far ahead, so the next attempt stays within the lead.
+        let mut max_since = u64::MAX;
         for server in servers.iter().cycle().take(ATTEMPTS * servers.len()) {
-            // All these operations can be done twice.
+            // All these operations can be done twice, so each attempt may have a new number.
             self.seq = self.seq.next();
-            let session = SessionId { client: self.client, since: self.writes.min(limit) };
+            let session = SessionId { client: self.client, since: self.writes.min(max_since) };
             let op = OnceOp { session, seq: self.seq, op: op.clone().into() };
-            let reply = self.ask(server, to, Ask::Do(op)).await;
-            limit = reply.as_ref().map_or(limit, |it| it.writes.saturating_add(MAX_LEAD));
-            why = match reply.map(|reply| Outcome::of(reply.answer)) {
-                Ok(Some(Outcome::Done(response))) => return Ok(response),
-                Ok(Some(Outcome::Refused(Refusal::Because(why)))) => {
+            let reply = match self.ask(server, to, Ask::Do(op)).await {
+                Ok(reply) => reply,
+                Err(error) => {
+                    why = error;
+                    continue;
+                }
+            };
+            max_since = reply.writes.saturating_add(MAX_LEAD);
+            why = match Outcome::of(reply.answer) {
+                Some(Outcome::Done(response)) => return Ok(response),
+                Some(Outcome::Refused(Refusal::Because(why))) => {
                     return Err(format!("{server}: {why}"));
                 }
-                Ok(Some(Outcome::Refused(_) | Outcome::Full(_))) => {
+                Some(Outcome::Refused(_) | Outcome::Full(_)) => {
                     format!("{server}: it isn't ready. Try again")
                 }
-                Ok(_) => format!(
-                    "{server}: no majority of its cluster answered, or a server there has an earlier version, or can't \
-                     write to its data folder"
+                _ => format!(
+                    "{server}: no majority of its cluster answered, or a server there has an \
+                     earlier version, or can't write to its data folder"
                 ),
-                Err(why) => why,
             };
         }
         Err(why)
@@ -200,105 +236,7 @@ impl<T: Transport> Admin<T> {
     /// Lets a group store a plan, unless it has a later one. That needs its majority.
     async fn tell(&mut self, group: &Group, plan: &Plan) -> Result<(), String> {
         let adopt = GroupOp::Adopt(plan.clone());
-        self.call(&group.servers, Some((plan.store, group.id)), adopt).await.map(drop)
-    }
-
-    /// Adds the cluster of the servers `new` to the store of the servers `store`, and gives it its share of the slots. Returns
-    /// the plan, and the name of the group. A group of this store gets its addresses back, for example after a restore.
-    /// If it is leaving, it stays.
-    pub async fn join(
-        &mut self,
-        store: &[String],
-        new: &[String],
-    ) -> Result<(Plan, GroupId), String> {
-        let (old, new) = (self.survey(store, None).await?, self.survey_one(new).await?);
-        if old.servers == new.servers && !new.membership.as_ref().is_some_and(Membership::is_living)
-        {
-            return Err(
-                "these servers belong to one cluster: a new group needs servers of its own".into(),
-            );
-        }
-        let overview = self.overview(&old.servers).await?;
-        let known = check_newcomer(&new, overview.as_ref().map(|it| &it.plan))?;
-        if let Some((Overview { plan, .. }, own)) = overview.as_ref().zip(new.membership.as_ref()) {
-            check_no_copy(&new, plan)?;
-            check_no_copy(&old, plan)?;
-            check_no_copy(&old, own.plan())?;
-        }
-        self.check_links(&old.servers, &new.servers).await?;
-        match &overview {
-            Some(now) => {
-                // The new group has no name yet.
-                let plan = with_group(&now.plan, known.unwrap_or_default(), &new.servers);
-                self.check_room(now, &plan).await?;
-            }
-            // The sizes of slots are known only after the first change.
-            None => self.check_size("the new group", &new.servers, old.bytes / 2).await?,
-        }
-        let previous = match overview {
-            Some(Overview { plan, surveys }) => {
-                // A dead group must not keep others from joining.
-                for other in surveys.values().flatten() {
-                    if ![&old.servers, &new.servers].contains(&&other.servers) {
-                        self.check_links(&other.servers, &new.servers).await?;
-                    }
-                }
-                plan
-            }
-            None => self.found(&old, &new.servers).await?,
-        };
-        let id = if let Some(id) = known { id } else { self.enter(&new, &previous).await? };
-        let plan = self.change(&previous, with_group(&previous, id, &new.servers)).await?;
-        // A restored group can't fetch the plan: its own lacks addresses.
-        let lacks_addresses =
-            |own: &&Membership| own.plan().living().any(|it| it.servers.is_empty());
-        let restored = [&old, &new].into_iter().filter_map(|it| it.membership.as_ref());
-        for group in restored.filter(lacks_addresses).filter_map(|own| plan.group(own.me())) {
-            self.tell(group, &plan).await?;
-        }
-        Ok((plan, id))
-    }
-
-    /// Returns the survey of a cluster, and checks that all these servers belong to it.
-    async fn survey_one(&mut self, servers: &[String]) -> Result<Survey, String> {
-        let survey = self.survey(servers, None).await?;
-        for server in servers.iter().filter(|it| !survey.servers.contains(it)) {
-            if self.survey(std::slice::from_ref(server), None).await?.servers != survey.servers {
-                return Err(format!(
-                    "{server} belongs to another cluster: let one join after the other"
-                ));
-            }
-        }
-        Ok(survey)
-    }
-
-    /// Makes a cluster the first group of a store, if the cluster `new` has room for its share. Returns the plan.
-    async fn found(&mut self, first: &Survey, new: &[String]) -> Result<Plan, String> {
-        let mut done = 0;
-        while IndexProgress::of(&self.call(&first.servers, None, GroupOp::Index).await?)
-            == IndexProgress::Partial
-        {
-            done += kvraft::store::group::KEYS_AT_ONCE as u64;
-            self.transport.show_progress("sorts the keys by slot", done, first.keys.max(done));
-        }
-        // Sorting many keys takes long enough for a replacement.
-        if done > 0 {
-            self.check_addresses(&first.servers).await?;
-            self.check_addresses(new).await?;
-        }
-        let plan = Plan::new(GroupId::new(self.rng.next_u64()), first.servers.clone());
-        self.check_first_share(&plan, new).await?;
-        self.call(&first.servers, None, GroupOp::Found(plan.clone())).await?;
-        Ok(plan)
-    }
-
-    /// Makes a cluster a group without slots, and returns its name.
-    async fn enter(&mut self, new: &Survey, plan: &Plan) -> Result<GroupId, String> {
-        let me = GroupId::new(self.rng.next_u64());
-        self.call(&new.servers, None, GroupOp::Enter { me, plan: plan.clone() }).await?;
-        // Another program may have given it a name first.
-        let adopt = GroupOp::Adopt(plan.clone());
-        self.call(&new.servers, Some((plan.store, me)), adopt).await.map(|_| me)
+        self.submit(&group.servers, Some((plan.store, group.id)), adopt).await.map(drop)
     }
 
     /// Lets the first group make the next plan, and tells the others.
@@ -311,34 +249,38 @@ impl<T: Transport> Admin<T> {
         let first = plan.living().next().ok_or("no group would be left")?;
         let failed = |why| {
             format!(
-                "group {} keeps the plan, and hasn't confirmed the change: {why}. The command can be repeated",
+                "group {} keeps the plan, and hasn't confirmed the change: {why}. The command can \
+                 be repeated",
                 first.number
             )
         };
+        // The group changes the plan only if it has the previous version, so that of two operators
+        // at the same time only one succeeds. A group that has just become the first may lack it.
         self.tell(first, previous).await.map_err(failed)?;
         let change = GroupOp::Change { previous: previous.version, plan: plan.clone() };
-        self.call(&first.servers, Some((plan.store, first.id)), change).await.map_err(failed)?;
+        self.submit(&first.servers, Some((plan.store, first.id)), change).await.map_err(failed)?;
         for group in plan.living().skip(1) {
-            // Otherwise, it gets the plan from another group.
+            // A group that doesn't answer gets the plan from another group later.
             self.tell(group, &plan).await.ok();
         }
         Ok(plan)
     }
 
     /// Makes the next plan, if the groups have room for it.
-    async fn change_if_room(&mut self, now: &Overview, plan: Plan) -> Result<Plan, String> {
+    async fn change_if_room(&mut self, now: &Overview, plan: Plan) -> Result<Plan, Error> {
         self.check_room(now, &plan).await?;
-        self.change(&now.plan, plan).await
+        Ok(self.change(&now.plan, plan).await?)
     }
 
-    async fn store(&mut self, servers: &[String]) -> Result<Overview, String> {
+    /// Returns the overview of a store that must have groups.
+    async fn expect_groups(&mut self, servers: &[String]) -> Result<Overview, Error> {
         let overview = self.overview(servers).await?;
-        Ok(overview.ok_or("this cluster has no groups: 'kvraft join' adds a second one")?)
+        overview.ok_or_else(|| Error::new(ErrorKind::NoGroups, "this cluster has no groups"))
     }
 
     /// Lets some groups give all their slots away. They are removed from the plan then.
-    pub async fn leave(&mut self, servers: &[String], numbers: &[u32]) -> Result<Plan, String> {
-        let now = self.store(servers).await?;
+    pub async fn try_leave(&mut self, servers: &[String], numbers: &[u32]) -> Result<Plan, Error> {
+        let now = self.expect_groups(servers).await?;
         let leaving = find_living(&now.plan, numbers)?;
         if leaving.is_empty() {
             return Ok(now.plan);
@@ -348,19 +290,19 @@ impl<T: Transport> Admin<T> {
     }
 
     /// Moves some slots to a group.
-    pub async fn move_slots(
+    pub async fn try_move_slots(
         &mut self,
         servers: &[String],
         slots: &[Range<Slot>],
         number: u32,
-    ) -> Result<Plan, String> {
-        let now = self.store(servers).await?;
-        let (group, mut plan) = (find(&now.plan, number)?, now.plan.clone());
+    ) -> Result<Plan, Error> {
+        let now = self.expect_groups(servers).await?;
+        let group = find(&now.plan, number)?;
         if group.standing != Standing::Stays {
-            return Err(format!(
-                "group {number} leaves the store, so it takes no slots. 'kvraft join' lets it stay"
-            ));
+            let message = format!("group {number} leaves the store, so it takes no slots");
+            return Err(Error::new(ErrorKind::GroupLeaves, message));
         }
+        let mut plan = now.plan.clone();
         for slots in slots {
             plan.wishes.set(slots.clone(), group.id);
         }
@@ -368,75 +310,10 @@ impl<T: Transport> Admin<T> {
     }
 
     /// Gives each group the same number of slots.
-    pub async fn balance(&mut self, servers: &[String]) -> Result<Plan, String> {
-        let now = self.store(servers).await?;
+    pub async fn try_balance(&mut self, servers: &[String]) -> Result<Plan, Error> {
+        let now = self.expect_groups(servers).await?;
         let mut plan = now.plan.clone();
         spread(&mut plan);
         self.change_if_room(&now, plan).await
     }
-}
-
-fn show_numbers<'a>(groups: impl Iterator<Item = &'a Group>, separator: &str) -> String {
-    groups.map(|it| it.number.to_string()).collect::<Vec<_>>().join(separator)
-}
-
-fn find(plan: &Plan, number: u32) -> Result<&Group, String> {
-    plan.groups.iter().find(|it| it.number == number).ok_or_else(|| {
-        format!("there is no group {number}, but only {}", show_numbers(plan.groups.iter(), ", "))
-    })
-}
-
-/// Returns the groups with these numbers, except those that have left or are lost. Fails if no group ever had one of them.
-fn find_living<'a>(plan: &'a Plan, numbers: &[u32]) -> Result<Vec<&'a Group>, String> {
-    for number in numbers.iter().filter(|it| !(1..=plan.last_number).contains(it)) {
-        find(plan, *number)?;
-    }
-    Ok(plan.living().filter(|it| numbers.contains(&it.number)).collect())
-}
-
-/// Returns a plan in which a group has these servers, and stays.
-fn with_group(previous: &Plan, id: GroupId, servers: &[String]) -> Plan {
-    let mut plan = previous.clone();
-    for group in plan.groups.iter_mut().filter(|it| it.id == id) {
-        (group.servers, group.standing) = (servers.to_vec(), Standing::Stays);
-    }
-    if plan.group(id).is_none() {
-        plan.add(id, servers.to_vec());
-    }
-    if previous.group(id).is_none_or(|it| it.standing != Standing::Stays) {
-        spread(&mut plan);
-    }
-    plan
-}
-
-/// Returns a plan in which some groups have no slots.
-fn without(previous: &Plan, groups: &[&Group], standing: Standing) -> Result<Plan, String> {
-    let mut plan = previous.clone();
-    for group in plan.groups.iter_mut().filter(|it| groups.iter().any(|gone| gone.id == it.id)) {
-        group.standing = standing;
-    }
-    if plan.groups.iter().all(|it| it.standing != Standing::Stays) {
-        return Err("no group would stay: let another one join first".into());
-    }
-    spread(&mut plan);
-    Ok(plan)
-}
-
-/// Gives each group that stays the same number of slots, with as few moves as possible.
-fn spread(plan: &mut Plan) {
-    let staying = plan.groups.iter().filter(|it| it.standing == Standing::Stays);
-    // The numbers decide between groups with equal shares.
-    let groups: Vec<_> = staying.map(|it| (it.number, it.id)).collect();
-    let gids = plan.wishes.map(|id| groups.iter().copied().find(|(_, it)| it == id));
-    let mut before = Vec::with_capacity(SLOTS.into());
-    for (slots, gid) in gids.runs() {
-        before.resize(slots.end.into(), *gid);
-    }
-    let (mut wishes, mut start) = (BySlot::default(), 0);
-    for run in balance(&before, &groups.into_iter().collect()).chunk_by(PartialEq::eq) {
-        let end = start + run.len() as Slot;
-        wishes.set(start..end, run[0].map(|(_, id)| id).unwrap_or_default());
-        start = end;
-    }
-    plan.wishes = wishes;
 }

@@ -1,7 +1,7 @@
 //! What the clients of a server can expect from its store, for monitoring.
 
 use super::encodings::SECOND_OPINION;
-use super::silence::Silence;
+use super::failure_detector::FailureDetector;
 use super::view::View;
 use super::{Ask, Request};
 use kvraft::store::group::GroupId;
@@ -21,7 +21,6 @@ const OPINION_INTERVAL: Duration = Duration::from_secs(2);
 const OPINION_LIFETIME: Duration = Duration::from_secs(10);
 
 /// What the clients of a server can expect from its store.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
     /// The cluster knows no groups, but servers of a store take it for one of theirs. It has probably lost its data.
@@ -34,9 +33,9 @@ pub struct Condition {
     pub misrouted_slots: usize,
 }
 
-/// What a server has heard about itself.
+/// What a server has heard about itself. Its [`Condition`] is computed from that.
 #[derive(Default)]
-pub(super) struct Signs {
+pub(super) struct Health {
     /// When others first and last took this cluster for a group.
     addressed: Option<(Instant, Instant)>,
     /// When to ask for the next second opinion.
@@ -47,7 +46,7 @@ pub(super) struct Signs {
     reached_at: Option<Instant>,
 }
 
-impl Signs {
+impl Health {
     pub fn on_addressed(&mut self, now: Instant) {
         let lasting = self.addressed.filter(|(_, last)| now < *last + ADDRESSED_LIFETIME);
         self.addressed = Some((lasting.map_or(now, |(first, _)| first), now));
@@ -62,32 +61,32 @@ impl Signs {
         &mut self,
         now: Instant,
         view: &View,
-        silence: &Silence,
+        detector: &FailureDetector,
         others: impl Iterator<Item = &'a String> + Clone,
     ) -> Option<(String, Request)> {
-        let group = unheard(view, silence).filter(|_| self.ask_at.is_none_or(|at| at <= now))?;
+        let group = unheard(view, detector).filter(|_| self.ask_at.is_none_or(|at| at <= now))?;
         (self.ask_at, self.asked) = (Some(now + OPINION_INTERVAL), self.asked + 1);
         let server = others.clone().nth(self.asked.checked_rem(others.count())?)?;
         Some((server.clone(), Request { id: SECOND_OPINION, to: None, ask: Ask::Probe(group) }))
     }
 
-    pub fn condition(&self, now: Instant, view: &View, silence: &Silence) -> Condition {
+    pub fn condition(&self, now: Instant, view: &View, detector: &FailureDetector) -> Condition {
         let is_lasting = |(first, last): (Instant, Instant)| {
             last.since(first) >= MIN_ADDRESSED && now < last + ADDRESSED_LIFETIME
         };
         let is_reached = self.reached_at.is_some_and(|at| now < at + OPINION_LIFETIME);
         Condition {
             is_taken_for_group: view.plan.is_none() && self.addressed.is_some_and(is_lasting),
-            silent: silence.groups().collect(),
-            is_cut_off: is_reached && unheard(view, silence).is_some(),
+            silent: detector.groups().collect(),
+            is_cut_off: is_reached && unheard(view, detector).is_some(),
             misrouted_slots: view.misrouted_slots(),
         }
     }
 }
 
 /// Returns a silent group of which no server replies. If one does, the trouble is in that group.
-fn unheard(view: &View, silence: &Silence) -> Option<GroupId> {
-    silence.groups().find(|id| {
+fn unheard(view: &View, detector: &FailureDetector) -> Option<GroupId> {
+    detector.groups().find(|id| {
         let group = view.plan.as_ref().and_then(|plan| plan.group(*id));
         group.is_some_and(|it| !it.servers.is_empty() && view.contacts.troubled(it).eq(&it.servers))
     })

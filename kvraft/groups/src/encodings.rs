@@ -5,10 +5,11 @@ use kvraft::rsm::NoAnswer;
 use kvraft::store::group::{GroupOp, Plan, Refusal, Route};
 use kvraft::store::{Command, Response};
 
-/// The id of the requests for surveys. No call has it.
+/// The id of the requests for surveys. No RPC has it.
 pub(super) const SURVEY: u64 = 0;
 
-/// The id of the questions whether another server reaches a group that is silent here. No call has it.
+/// The id of the questions whether another server reaches a group that is silent here. No RPC has
+/// it.
 pub(super) const SECOND_OPINION: u64 = 1;
 
 /// The answer of a server that doesn't take a request now. The sender repeats it.

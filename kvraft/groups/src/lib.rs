@@ -9,12 +9,13 @@
 //! | `encodings` | what some values in these messages stand for |
 //! | `view` | asks the other groups where the slots are |
 //! | `contacts` | chooses the server to which the requests for a group go |
-//! | `calls` | repeats an operation until its group answers |
-//! | `silence` | finds the groups that don't answer, so that their commands fail at once |
+//! | `voters` | the servers of this group, in the order in which other groups know them |
+//! | `rpcs` | repeats an operation until its group answers |
+//! | `failure_detector` | finds the groups that don't answer, so their commands fail at once |
 //! | `condition` | what clients can expect, for monitoring |
 //! | `router` | splits a client's command, and finds the groups for its parts |
 //! | `mover` | lets a leader move slots to where the plan wants them |
-//! | [`admin`] | what people ask for: join, leave, move, balance |
+//! | [`admin`] | what operators ask for: join, leave, move, balance |
 //!
 //! Unlike in lab 4B, groups don't go through the same configurations. Each slot moves on its own, so a dead group stops
 //! only its own slots.
@@ -35,35 +36,40 @@
 //! `exhaustive groups` tries every order of events under these rules, and shows what happens without each.
 
 pub mod admin;
-mod calls;
 mod condition;
 mod contacts;
 mod encodings;
+mod failure_detector;
+#[doc(hidden)]
+pub mod internal;
 mod message;
 mod mover;
-mod places;
 mod router;
-mod silence;
+mod rpcs;
 mod view;
+mod voters;
 
-pub use condition::Condition;
-pub use message::{Answer, Ask, Reply, Request, Sizes, Survey};
+#[doc(hidden)] // TEMPORARY
+pub use condition::Condition; // TEMPORARY
+pub use message::{Answer, Ask, Reply, Request, Survey};
 pub use view::is_fulfilled;
 
-use calls::{Caller, Calls, Ended, deadline};
-use condition::Signs;
+use condition::Health;
 use contacts::Trouble;
 use encodings::{Outcome, SECOND_OPINION, TRY_AGAIN, ping};
+use failure_detector::FailureDetector;
 use kvraft::rsm::{ClientId, Finished, Gateway, MessageOf, NoAnswer, Once, OnceOp, Seq, SessionId};
 use kvraft::store::group::{GroupId, LEVEL, Membership};
 use kvraft::store::{Command, Response, Store};
 use labrpc::{Context, Instant, NodeId, Rng};
+use message::Sizes;
 use mover::Mover;
 use raft::Consensus;
 use router::Router;
-use silence::Silence;
+use rpcs::{Caller, Ended, Rpcs, deadline};
 use std::collections::{BTreeMap, VecDeque};
 use view::View;
+use voters::Voters;
 
 type Cx<'a, R> = Context<'a, MessageOf<Once<Store>, R>>;
 
@@ -80,11 +86,11 @@ const MAX_LEAD: u64 = 1 << 32;
 /// [wake-up](Member::next_wakeup). Requests and replies may leave only when the writes of the step are durable. They can be lost,
 /// copied and reordered.
 pub struct Member {
-    places: places::Places,
+    voters: Voters,
     view: View,
-    calls: Calls,
-    silence: Silence,
-    signs: Signs,
+    rpcs: Rpcs,
+    detector: FailureDetector,
+    health: Health,
     router: Router,
     mover: Mover,
     /// The sessions of the gateway that do operations of other servers, each with the sender and the id of its request.
@@ -103,11 +109,11 @@ impl Member {
     pub fn new(servers: Vec<(NodeId, String)>, seed: u64) -> Self {
         let mut rng = Rng::new(seed);
         Self {
-            places: places::Places::new(servers),
+            voters: Voters::new(servers),
             view: View::default(),
-            calls: Calls::new(rng.next_u64()),
-            silence: Silence::default(),
-            signs: Signs::default(),
+            rpcs: Rpcs::new(rng.next_u64()),
+            detector: FailureDetector::default(),
+            health: Health::default(),
             router: Router::new(rng.next_u64()),
             mover: Mover::new(rng.next_u64()),
             requests: BTreeMap::new(),
@@ -123,21 +129,6 @@ impl Member {
         self
     }
 
-    /// Promises that a link delivers each request and reply, or [reports](Self::on_lost) that it broke. Fewer requests are
-    /// repeated then.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_reliable_links(mut self) -> Self {
-        self.calls.are_links_reliable = true;
-        self
-    }
-
-    /// Returns what the clients of this server can expect.
-    #[doc(hidden)]
-    pub fn condition(&self, now: Instant) -> Condition {
-        self.signs.condition(now, &self.view, &self.silence)
-    }
-
     /// Returns the count of writes with which a client's own session can begin.
     pub fn writes<R: Consensus>(&self, gateway: &Gateway<Store, R>) -> u64 {
         self.view.writes.max(gateway.server().service().writes())
@@ -145,7 +136,7 @@ impl Member {
 
     /// Returns how many operations this server has sent to other groups.
     pub fn forwarded(&self) -> u64 {
-        self.calls.forwarded
+        self.rpcs.forwarded
     }
 
     /// Starts a client's command in a [session](Gateway::open) of the gateway. `once` is the client's own session, if it has one.
@@ -173,8 +164,8 @@ impl Member {
     pub fn close<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, session: usize) -> bool {
         let finished = self.finished.len();
         self.finished.retain(|(of, _)| *of != session);
-        let is_routed = self.router.cancel(&mut self.calls, session);
-        self.calls.close_abandoned(gateway);
+        let is_routed = self.router.cancel(&mut self.rpcs, session);
+        self.rpcs.close_abandoned(gateway);
         gateway.close(session) || is_routed || self.finished.len() < finished
     }
 
@@ -185,7 +176,7 @@ impl Member {
 
     /// Returns the next request to a server of another group, with its address.
     pub fn next_request(&mut self) -> Option<(String, Request)> {
-        self.calls.requests.pop_front()
+        self.rpcs.requests.pop_front()
     }
 
     /// Returns the next reply, with the sender of its request.
@@ -212,12 +203,12 @@ impl Member {
                 // A server that is only behind has its folder marked as soon as it has a leader.
                 let server = gateway.server();
                 if server.disk_level() < LEVEL && server.may_vote() && gateway.leader().is_some() {
-                    self.signs.on_addressed(cx.now);
+                    self.health.on_addressed(cx.now);
                 }
                 Answer::NoGroup
             }
             _ if to.is_some() && to != name => Answer::OtherGroup,
-            Ask::Survey => Answer::Survey(Survey::of(gateway, &self.places.servers).into()),
+            Ask::Survey => Answer::Survey(Survey::of(gateway, &self.voters.servers).into()),
             Ask::Sizes { with_slots } => Answer::Sizes(
                 Sizes::of(gateway.server().service().service(), &*cx.disk, with_slots).into(),
             ),
@@ -237,7 +228,7 @@ impl Member {
                 if let Some(plan) = self.view.plan.clone() {
                     let session = SessionId { client: ClientId::new(id), since: self.view.writes };
                     let op = OnceOp { session, seq: Seq::new(1), op: ping(plan).into() };
-                    self.calls.start(Caller::Probe(from, id), group, op, deadline(cx.now, 0));
+                    self.rpcs.start(Caller::Probe(from, id), group, op, deadline(cx.now, 0));
                     return;
                 }
                 Answer::NoGroup
@@ -256,7 +247,7 @@ impl Member {
         id: u64,
         answer: Answer,
     ) {
-        let leader = self.places.servers.iter().position(|(id, _)| Some(*id) == gateway.leader());
+        let leader = self.voters.servers.iter().position(|(id, _)| Some(*id) == gateway.leader());
         let (writes, leader) = (self.writes(gateway), leader.map(|it| it as u16));
         self.replies.push_back((to, Reply { id, writes, leader, answer }));
     }
@@ -266,57 +257,44 @@ impl Member {
         if self.view.on_reply(from, &reply) {
             match reply.answer {
                 Answer::Survey(survey) => self.view.on_survey(*survey),
-                Answer::Reached(Ok(())) if reply.id == SECOND_OPINION => self.signs.on_reached(now),
+                Answer::Reached(Ok(())) if reply.id == SECOND_OPINION => {
+                    self.health.on_reached(now);
+                }
                 answer => {
                     if matches!(answer, Answer::Done(_)) {
                         self.on_progress(now, from);
                     }
-                    self.calls.on_answer(now, reply.id, Some(from), answer);
+                    self.rpcs.on_answer(now, reply.id, Some(from), answer);
                 }
             }
-        }
-    }
-
-    /// Handles the news that a part of a long request or reply has passed a [reliable link](Self::with_reliable_links).
-    #[doc(hidden)]
-    pub fn on_progress(&mut self, now: Instant, address: &str) {
-        if self.calls.are_links_reliable {
-            self.view.contacts.on_progress(now, address);
         }
     }
 
     /// Handles the news that the connection to a server of another group broke, or could not be made.
     pub fn on_lost(&mut self, now: Instant, address: &str) {
         self.view.avoid(address, Trouble::Lost);
-        self.calls.on_lost(now, address, true, &mut self.view);
-    }
-
-    /// Does what [`on_lost`](Self::on_lost) does, if no request has left since the last such news.
-    #[doc(hidden)]
-    pub fn on_refused(&mut self, now: Instant, address: &str) {
-        self.view.avoid(address, Trouble::Lost);
-        self.calls.on_lost(now, address, false, &mut self.view);
+        self.rpcs.on_lost(now, address, true, &mut self.view);
     }
 
     /// Does all that is possible now.
     pub fn advance<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, cx: &mut Cx<'_, R>) {
-        if let Some(list) = gateway.server().committed_members() {
-            self.places.follow(list, membership(gateway));
+        if let Some(members) = gateway.server().committed_members() {
+            self.voters.follow(members, membership(gateway));
         }
         self.take_results(gateway, cx.now);
         let Some(membership) = membership(gateway) else { return };
         let me = membership.me();
         self.view.on_step(membership, gateway.server().service().writes());
-        self.calls.on_wakeup(cx, &mut self.view, gateway.is_busy(cx.now));
-        self.view.ask(cx.now, me, &mut self.calls.requests);
+        self.rpcs.on_wakeup(cx, &mut self.view, gateway.is_busy(cx.now));
+        self.view.ask(cx.now, me, &mut self.rpcs.requests);
         self.view.contacts.suspects.extend(gateway.leader().is_none().then_some(me));
-        self.silence.advance(cx.now, &mut self.view, &mut self.calls);
-        while let Some(Ended { id, caller, group, outcome }) = self.calls.next_finished() {
+        self.detector.advance(cx.now, &mut self.view, &mut self.rpcs);
+        while let Some(Ended { id, caller, group, outcome }) = self.rpcs.next_finished() {
             if matches!(outcome, Outcome::Done(_)) {
-                self.silence.on_answer(group, &mut self.calls);
+                self.detector.on_answer(group, &mut self.rpcs);
             }
             match caller {
-                Caller::Check => self.silence.on_outcome(cx, id, &outcome, &mut self.calls),
+                Caller::Check => self.detector.on_outcome(cx, id, &outcome, &mut self.rpcs),
                 Caller::Client(session) => {
                     self.router.on_outcome(cx, &mut self.view, (session, id), outcome);
                 }
@@ -333,15 +311,15 @@ impl Member {
         self.router.advance(
             cx.now,
             &mut self.view,
-            &mut self.calls,
-            &self.silence,
+            &mut self.rpcs,
+            &self.detector,
             &mut self.finished,
         );
-        self.mover.advance(cx, gateway.server(), &mut self.view, &mut self.calls);
-        self.calls.send(gateway, cx, &self.view, me);
+        self.mover.advance(cx, gateway.server(), &mut self.view, &mut self.rpcs);
+        self.rpcs.send(gateway, cx, &self.view, me);
         let others =
-            self.places.servers.iter().filter(|(id, _)| *id != cx.me).map(|(_, address)| address);
-        self.calls.requests.extend(self.signs.ask(cx.now, &self.view, &self.silence, others));
+            self.voters.servers.iter().filter(|(id, _)| *id != cx.me).map(|(_, address)| address);
+        self.rpcs.requests.extend(self.health.ask(cx.now, &self.view, &self.detector, others));
     }
 
     fn take_results<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant) {
@@ -349,8 +327,8 @@ impl Member {
         while let Some((session, outcome)) = gateway.next_finished() {
             if let Some((to, id)) = self.requests.remove(&session) {
                 self.reply(gateway, to, id, outcome.into());
-            } else if let Some(id) = self.calls.local.remove(&session) {
-                self.calls.on_answer(now, id, None, outcome.into());
+            } else if let Some(id) = self.rpcs.local.remove(&session) {
+                self.rpcs.on_answer(now, id, None, outcome.into());
             } else {
                 self.finished.push_back((session, outcome));
                 continue;
@@ -365,7 +343,7 @@ impl Member {
 
     /// Returns when to call [`advance`](Member::advance) at the latest.
     pub fn next_wakeup(&self) -> Option<Instant> {
-        let times = [self.calls.next_wakeup(), self.router.next_wakeup(), self.mover.next_wakeup()];
+        let times = [self.rpcs.next_wakeup(), self.router.next_wakeup(), self.mover.next_wakeup()];
         times.into_iter().flatten().chain(self.view.next_wakeup()).min()
     }
 }

@@ -76,12 +76,13 @@ pub enum Answer {
 }
 
 /// How much a replica has, and how much it can take.
-#[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sizes {
+    /// The size of its keys and values.
     pub bytes: u64,
-    /// This and the next one are the highest number if there is no known limit.
+    /// The server's limit for that size, or `u64::MAX` if it has none.
     pub max_data: u64,
+    /// The free space on its disk, or `u64::MAX` if that isn't known.
     pub free_bytes: u64,
     /// The slots that have keys, if the request has asked for them.
     pub slots: Vec<SlotSize>,

@@ -3,13 +3,14 @@
 //! The leader has a *lane* for each group, with one operation at a time. So a dead group stops only the moves to itself. The
 //! lane for its own group adopts plans, and deletes what it has given away. All that matters is in the logs: a new leader finds there what to do.
 
-use super::calls::{Caller, Calls, deadline};
 use super::encodings::Outcome;
+use super::rpcs::{Caller, Rpcs, deadline};
 use super::view::{View, is_fulfilled};
 use kvraft::handover::Phase;
 use kvraft::rsm::{ClientId, Once, OnceOp, Seq, Server, SessionId};
 use kvraft::slots::{BySlot, Slot};
-use kvraft::store::group::{GroupId, GroupOp, Membership, Receipt, Standing};
+use kvraft::store::group::{GroupId, GroupOp, Membership, Standing};
+use kvraft::store::internal::Receipt;
 use kvraft::store::{Store, Values};
 use labgob::Bytes;
 use labrpc::{Context, Instant};
@@ -109,7 +110,7 @@ impl Mover {
         cx: &mut Context<'_, M>,
         server: &Server<Once<Store>, R>,
         view: &mut View,
-        calls: &mut Calls,
+        rpcs: &mut Rpcs,
     ) {
         let store = server.service().service();
         let leads = server.leading_term().is_some() && !server.is_loading();
@@ -149,7 +150,7 @@ impl Mover {
             // The receiver of a parcel raises its count to this one, which is at least that of the parcel.
             let session = SessionId { client: lane.client, since: view.writes };
             let deadline = deadline(cx.now, labgob::encoded_len(&op));
-            calls.start(
+            rpcs.start(
                 Caller::Mover(to),
                 group,
                 OnceOp { session, seq: lane.seq, op: op.into() },

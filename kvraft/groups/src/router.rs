@@ -1,18 +1,20 @@
 //! Splits a client's command into pieces for the groups, and joins their responses.
 //!
-//! A command takes one or more *rounds*. In each, a group gets at most one piece, and all pieces have the same number in the
-//! client's session. The next round begins when all are answered, with the commands whose slots have moved. A second piece
-//! under way to the same group could overtake the first, which would then be refused as superseded.
+//! A command takes one or more *passes*. In each pass, a group gets at most one piece, and all
+//! pieces have the same number in the client's session. The next pass begins when all are answered,
+//! with the commands whose slots have moved. A second piece under way to the same group could
+//! overtake the first, which would then be refused as superseded.
 
 use super::MAX_LEAD;
-use super::calls::{Caller, Calls, deadline};
 use super::encodings::Outcome;
-use super::silence::Silence;
+use super::failure_detector::FailureDetector;
+use super::rpcs::{Caller, Rpcs, deadline};
 use super::view::View;
 use kvraft::rsm::{self, ClientId, Finished, NoAnswer, OnceOp, Seq, SessionId};
 use kvraft::slots::{SLOTS, Slot, slot_of};
-use kvraft::store::group::{GroupId, GroupOp, Refusal, Route, UNANSWERED, Walked};
-use kvraft::store::{Command, Response, Walk};
+use kvraft::store::group::{GroupId, GroupOp, Refusal, Route, UNANSWERED};
+use kvraft::store::internal::{Walk, Walked};
+use kvraft::store::{Command, Response};
 use labrpc::{Context, Instant};
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -24,8 +26,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub(super) struct Router {
     /// The client id of the first session. The others have the next ids.
     first_id: u64,
-    /// The number of the last round of each session.
-    rounds: Vec<Seq>,
+    /// The number of the last pass of each session.
+    passes: Vec<Seq>,
     jobs: BTreeMap<usize, Job>,
     /// When the jobs that have no piece under way go on.
     due: BTreeSet<(Instant, usize)>,
@@ -39,15 +41,23 @@ struct Job {
     once: Option<(SessionId, Seq)>,
     /// All parts before this one have a response.
     first_open: usize,
-    /// The calls of this round that are under way, each with its parts.
+    /// The RPCs of this pass that are under way, each with its parts.
     pieces: Vec<(u64, Vec<usize>)>,
-    /// For a command on all keys: the next slot, and how many keys the earlier ones have.
-    walked: (Slot, i64),
+    /// How far the first open part is, if it is a command for all keys.
+    cursor: Cursor,
     deadline: Instant,
     is_any_done: bool,
     why_unanswered: NoAnswer,
 }
 
+#[derive(Default)]
+struct Cursor {
+    next_slot: Slot,
+    /// How many keys a `Count` has found in the earlier slots.
+    keys: i64,
+}
+
+/// One command of an `All`, or the whole command.
 struct Part {
     command: Command,
     /// `None` if the command is for all keys.
@@ -57,7 +67,7 @@ struct Part {
 
 impl Router {
     pub fn new(random: u64) -> Self {
-        Self { first_id: random, rounds: Vec::new(), jobs: BTreeMap::new(), due: BTreeSet::new() }
+        Self { first_id: random, passes: Vec::new(), jobs: BTreeMap::new(), due: BTreeSet::new() }
     }
 
     pub fn start(
@@ -85,7 +95,7 @@ impl Router {
             once,
             first_open: 0,
             pieces: Vec::new(),
-            walked: (0, 0),
+            cursor: Cursor::default(),
             deadline,
             is_any_done: false,
             why_unanswered: NoAnswer::NoMajority,
@@ -96,10 +106,10 @@ impl Router {
     }
 
     /// Stops waiting for the command of a session. Returns whether there was one.
-    pub fn cancel(&mut self, calls: &mut Calls, session: usize) -> bool {
+    pub fn cancel(&mut self, rpcs: &mut Rpcs, session: usize) -> bool {
         let Some(job) = self.jobs.remove(&session) else { return false };
         for (id, _) in job.pieces {
-            calls.cancel(id);
+            rpcs.cancel(id);
         }
         self.due.retain(|(_, due)| *due != session);
         true
@@ -143,13 +153,13 @@ impl Router {
         }
     }
 
-    /// Begins the rounds that are due, and ends the commands that need no more.
+    /// Begins the passes that are due, and ends the commands that need no more.
     pub fn advance(
         &mut self,
         now: Instant,
         view: &mut View,
-        calls: &mut Calls,
-        silence: &Silence,
+        rpcs: &mut Rpcs,
+        detector: &FailureDetector,
         finished: &mut VecDeque<Finished<Response>>,
     ) {
         while let Some(&(at, session)) = self.due.first()
@@ -158,29 +168,30 @@ impl Router {
             self.due.pop_first();
             let job = self.jobs.get_mut(&session).expect("a job is due");
             while job.parts.get(job.first_open).is_some_and(|part| part.response.is_some()) {
-                (job.first_open, job.walked) = (job.first_open + 1, (0, 0));
+                job.first_open += 1;
+                job.cursor = Cursor::default();
             }
             if job.first_open == job.parts.len() || now >= job.deadline {
                 let job = self.jobs.remove(&session).expect("it was there");
                 finished.push_back((session, job.into_outcome()));
-            } else if job.give_up_silent(view, silence) {
+            } else if job.give_up_silent(view, detector) {
                 self.due.insert((now, session));
             } else {
-                self.begin_round(now, view, calls, session);
+                self.begin_pass(now, view, rpcs, session);
             }
         }
     }
 
-    fn begin_round(&mut self, now: Instant, view: &mut View, calls: &mut Calls, session: usize) {
+    fn begin_pass(&mut self, now: Instant, view: &mut View, rpcs: &mut Rpcs, session: usize) {
         let job = self.jobs.get_mut(&session).expect("a job is due");
-        if self.rounds.len() <= session {
-            self.rounds.resize(session + 1, Seq::default());
+        if self.passes.len() <= session {
+            self.passes.resize(session + 1, Seq::default());
         }
-        self.rounds[session] = self.rounds[session].next();
+        self.passes[session] = self.passes[session].next();
         let client = ClientId::new(self.first_id.wrapping_add(session as u64));
-        let own = (SessionId { client, since: view.writes }, self.rounds[session]);
+        let own = (SessionId { client, since: view.writes }, self.passes[session]);
         let (of, seq) = job.once.unwrap_or(own);
-        for (group, (parts, mut slots)) in job.split(view) {
+        for (group, Piece { parts, mut slots }) in job.split(view) {
             if of.since > view.writes.saturating_add(MAX_LEAD) {
                 job.give_up(&parts, NoAnswer::Forgotten);
                 self.due.insert((now, session));
@@ -191,7 +202,7 @@ impl Router {
             let route = Route { slots, own_since: job.once.map(|_| of.since) };
             let op = GroupOp::Client { route, command: job.command(&parts) }.into();
             let op = OnceOp { session: of, seq, op };
-            job.pieces.push((calls.start(Caller::Client(session), group, op, job.deadline), parts));
+            job.pieces.push((rpcs.start(Caller::Client(session), group, op, job.deadline), parts));
         }
         if job.pieces.is_empty() {
             view.is_urgent = true;
@@ -204,12 +215,17 @@ impl Router {
     }
 }
 
-/// The parts for a group, and their slots with the numbers.
-type Piece = (Vec<usize>, Vec<(Slot, u64)>);
+/// What one group gets in a pass.
+#[derive(Default)]
+struct Piece {
+    parts: Vec<usize>,
+    /// The slots of these parts, each with its number.
+    slots: Vec<(Slot, u64)>,
+}
 
 impl Job {
-    /// Iterates over the parts that the next round can have, with their slots. A command for all keys has its rounds alone, after
-    /// all earlier parts.
+    /// Iterates over the parts that the next pass can have, with their slots. A command for all
+    /// keys has its passes alone, after all earlier parts.
     fn next_parts(&self) -> impl Iterator<Item = (usize, Slot)> {
         let begins_with_walk = self.parts[self.first_open].slot.is_none();
         let open = self.parts.iter().enumerate().skip(self.first_open);
@@ -217,19 +233,23 @@ impl Job {
             let slot = match (part.slot, part.command.walk()) {
                 (Some(slot), _) if !begins_with_walk => slot,
                 _ if number > self.first_open => return None,
-                (_, Some(Walk::Scan { after: Some(key), .. })) => slot_of(key).max(self.walked.0),
-                (_, Some(Walk::Scan { .. } | Walk::Count | Walk::Clear) | None) => self.walked.0,
+                (_, Some(Walk::Scan { after: Some(key), .. })) => {
+                    slot_of(key).max(self.cursor.next_slot)
+                }
+                (_, Some(Walk::Scan { .. } | Walk::Count | Walk::Clear) | None) => {
+                    self.cursor.next_slot
+                }
             };
             Some((number, slot))
         })
     }
 
     /// Ends the next parts that need a silent group. Returns whether there were any.
-    fn give_up_silent(&mut self, view: &View, silence: &Silence) -> bool {
-        if silence.groups().next().is_none() {
+    fn give_up_silent(&mut self, view: &View, detector: &FailureDetector) -> bool {
+        if detector.groups().next().is_none() {
             return false;
         }
-        let is_stuck = |slot| silence.groups().any(|group| view.depends_on(slot, group));
+        let is_stuck = |slot| detector.groups().any(|group| view.depends_on(slot, group));
         let stuck: Vec<_> = self.next_parts().filter(|it| is_stuck(it.1)).map(|it| it.0).collect();
         if !stuck.is_empty() {
             self.give_up(&stuck, NoAnswer::NoMajority);
@@ -237,20 +257,20 @@ impl Job {
         !stuck.is_empty()
     }
 
-    /// Returns the pieces of the next round. A piece waits for all its slots. So slots that may be on their way come after the others.
+    /// Returns the pieces of the next pass. A piece waits for all its slots. So slots that may
+    /// still be on their way to a group get a later pass than those that have arrived there.
     fn split(&self, view: &View) -> impl Iterator<Item = (GroupId, Piece)> + use<> {
-        let mut pieces = LiteMap::<GroupId, [Piece; 2]>::new();
+        let mut pieces = LiteMap::<GroupId, (Piece, Piece)>::new();
         for (number, slot) in self.next_parts() {
-            if let Some((slot_number, owner)) = view.route(slot) {
-                let is_late = self.is_all && !view.has_arrived(slot);
-                let (parts, slots) = &mut pieces.entry(owner).or_default()[usize::from(is_late)];
-                parts.push(number);
-                slots.push((slot, slot_number));
-            }
+            let Some((slot_number, owner)) = view.route(slot) else { continue };
+            let (arrived, moving) = pieces.entry(owner).or_default();
+            let piece = if self.is_all && !view.has_arrived(slot) { moving } else { arrived };
+            piece.parts.push(number);
+            piece.slots.push((slot, slot_number));
         }
-        pieces
-            .into_iter()
-            .map(|(group, [first, late])| (group, if first.0.is_empty() { late } else { first }))
+        pieces.into_iter().map(|(group, (arrived, moving))| {
+            (group, if arrived.parts.is_empty() { moving } else { arrived })
+        })
     }
 
     fn command(&self, parts: &[usize]) -> Command {
@@ -283,13 +303,13 @@ impl Job {
         let Some(Walked { result, next }) = Walked::of(response) else {
             return self.respond(&[part], UNANSWERED);
         };
-        self.walked.0 = next;
-        let is_last = self.walked.0 >= SLOTS;
+        self.cursor.next_slot = next;
+        let is_last = self.cursor.next_slot >= SLOTS;
         let part = &mut self.parts[part];
         part.response = match result {
             Response::Integer(count) => {
-                self.walked.1 = self.walked.1.saturating_add(count);
-                is_last.then_some(Response::Integer(self.walked.1))
+                self.cursor.keys = self.cursor.keys.saturating_add(count);
+                is_last.then_some(Response::Integer(self.cursor.keys))
             }
             // The last key of a page says where the next one begins, so only the last page may be empty.
             Response::Keys { ref keys, .. } => {

@@ -27,7 +27,8 @@ pub(super) struct View {
     routes: BySlot<(u64, GroupId)>,
     /// What each group has said last. This includes the group of this server.
     pub groups: BTreeMap<GroupId, Membership>,
-    /// The groups that the latest plan has dropped after they left. Calls to them may still be under way.
+    /// The groups that the latest plan has dropped after they left. RPCs to them may still be under
+    /// way.
     departed: Vec<Group>,
     pub contacts: Contacts,
     asked_at: Option<Instant>,

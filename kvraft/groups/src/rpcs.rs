@@ -44,11 +44,11 @@ pub(super) enum Caller {
     Mover(GroupId),
     /// A [probe](Ask::Probe): its sender, and the id of its request.
     Probe(usize, u64),
-    /// The question whether a group is [silent](super::silence).
+    /// The question whether a group is [silent](super::failure_detector).
     Check,
 }
 
-/// A call that has ended.
+/// An RPC that has ended.
 pub(super) struct Ended {
     pub id: u64,
     pub caller: Caller,
@@ -56,14 +56,16 @@ pub(super) struct Ended {
     pub outcome: Outcome,
 }
 
-pub(super) struct Calls {
+/// The operations that this server has under way at groups, its own included.
+#[derive(Default)]
+pub(super) struct Rpcs {
     last_id: u64,
-    by_id: BTreeMap<u64, Call>,
+    by_id: BTreeMap<u64, Rpc>,
     timers: BTreeSet<(Instant, u64)>,
     unsent: Vec<u64>,
-    /// The call in each session of this server's own gateway.
+    /// The RPC in each session of this server's own gateway.
     pub local: BTreeMap<usize, u64>,
-    /// Such sessions whose calls have ended early.
+    /// Such sessions whose RPCs have ended early.
     abandoned: Vec<usize>,
     pub requests: VecDeque<(String, Request)>,
     finished: VecDeque<Ended>,
@@ -72,7 +74,8 @@ pub(super) struct Calls {
     pub are_links_reliable: bool,
 }
 
-struct Call {
+/// One operation, with all its copies.
+struct Rpc {
     caller: Caller,
     group: GroupId,
     op: OnceOp<Command>,
@@ -95,7 +98,7 @@ enum Sent {
     To(String),
 }
 
-impl Call {
+impl Rpc {
     /// Returns whether the operation can go to another group, and has to.
     fn is_misrouted(&self, view: &View) -> bool {
         let Command::Group { op, .. } = &self.op.op else { return false };
@@ -104,27 +107,13 @@ impl Call {
     }
 }
 
-impl Calls {
+impl Rpcs {
     /// A late reply to an earlier life of this server must not fit. So ids begin at a random number.
     pub fn new(random: u64) -> Self {
-        let (by_id, timers, unsent, local, abandoned, requests, finished) = Default::default();
-        let (last_id, forwarded, are_links_reliable) =
-            ((random >> 2).max(SECOND_OPINION), 0, false);
-        Self {
-            last_id,
-            by_id,
-            timers,
-            unsent,
-            local,
-            abandoned,
-            requests,
-            finished,
-            forwarded,
-            are_links_reliable,
-        }
+        Self { last_id: (random >> 2).max(SECOND_OPINION), ..Self::default() }
     }
 
-    /// Starts an operation at a group, and returns the id of the call.
+    /// Starts an operation at a group, and returns the id of the RPC.
     pub fn start(
         &mut self,
         caller: Caller,
@@ -133,52 +122,51 @@ impl Calls {
         deadline: Instant,
     ) -> u64 {
         self.last_id += 1;
-        let (timer, sent, pause, is_in_doubt) = (deadline, None, MIN_PAUSE, false);
-        let (limit, copies, asked) = (deadline + MAX_EXTENSION, 0, Vec::new());
-        let call = Call {
+        let rpc = Rpc {
             caller,
             group,
             op,
             deadline,
-            limit,
-            timer,
-            sent,
-            copies,
-            asked,
-            pause,
-            is_in_doubt,
+            limit: deadline + MAX_EXTENSION,
+            timer: deadline,
+            sent: None,
+            copies: 0,
+            asked: Vec::new(),
+            pause: MIN_PAUSE,
+            is_in_doubt: false,
         };
-        self.by_id.insert(self.last_id, call);
+        self.by_id.insert(self.last_id, rpc);
         self.unsent.push(self.last_id);
         self.last_id
     }
 
-    /// Stops waiting for a call. Its operation may still be done.
+    /// Stops waiting for an RPC. Its operation may still be done.
     pub fn cancel(&mut self, id: u64) -> Option<(Caller, GroupId)> {
-        let call = self.by_id.remove(&id)?;
-        self.timers.remove(&(call.timer, id));
-        if let Some(Sent::Local(session)) = call.sent
+        let rpc = self.by_id.remove(&id)?;
+        self.timers.remove(&(rpc.timer, id));
+        if let Some(Sent::Local(session)) = rpc.sent
             && self.local.remove(&session).is_some()
         {
             self.abandoned.push(session);
         }
-        Some((call.caller, call.group))
+        Some((rpc.caller, rpc.group))
     }
 
     fn finish(&mut self, id: u64, outcome: Outcome) {
-        let call = self.cancel(id);
-        self.finished.extend(call.map(|(caller, group)| Ended { id, caller, group, outcome }));
+        if let Some((caller, group)) = self.cancel(id) {
+            self.finished.push_back(Ended { id, caller, group, outcome });
+        }
     }
 
-    /// Ends the calls of clients to a group.
+    /// Ends the RPCs of clients to a group.
     pub fn give_up(&mut self, group: GroupId) {
-        for id in self.ids(|call| call.group == group && matches!(call.caller, Caller::Client(_))) {
+        for id in self.ids(|rpc| rpc.group == group && matches!(rpc.caller, Caller::Client(_))) {
             self.finish(id, Outcome::Unknown(NoAnswer::NoMajority));
         }
     }
 
-    fn ids(&self, is_meant: impl Fn(&Call) -> bool) -> Vec<u64> {
-        self.by_id.iter().filter(|(_, call)| is_meant(call)).map(|(id, _)| *id).collect()
+    fn ids(&self, is_meant: impl Fn(&Rpc) -> bool) -> Vec<u64> {
+        self.by_id.iter().filter(|(_, rpc)| is_meant(rpc)).map(|(id, _)| *id).collect()
     }
 
     pub fn next_finished(&mut self) -> Option<Ended> {
@@ -186,25 +174,26 @@ impl Calls {
     }
 
     fn set_timer(&mut self, id: u64, at: Instant) {
-        let Some(call) = self.by_id.get_mut(&id) else { return };
-        self.timers.remove(&(call.timer, id));
-        call.timer = at.min(call.deadline);
-        self.timers.insert((call.timer, id));
+        let Some(rpc) = self.by_id.get_mut(&id) else { return };
+        self.timers.remove(&(rpc.timer, id));
+        rpc.timer = at.min(rpc.deadline);
+        self.timers.insert((rpc.timer, id));
     }
 
     fn repeat_later(&mut self, now: Instant, id: u64, is_in_doubt: bool) {
-        let Some(call) = self.by_id.get_mut(&id) else { return };
-        let pause = call.pause;
-        (call.sent, call.pause) = (None, MAX_PAUSE.min(pause + pause / 8));
-        call.is_in_doubt |= is_in_doubt;
+        let Some(rpc) = self.by_id.get_mut(&id) else { return };
+        let pause = rpc.pause;
+        rpc.sent = None;
+        rpc.pause = MAX_PAUSE.min(pause + pause / 8);
+        rpc.is_in_doubt |= is_in_doubt;
         self.set_timer(id, now + pause);
     }
 
     /// Takes the answer of another server, or of this one's gateway.
     pub fn on_answer(&mut self, now: Instant, id: u64, from: Option<&str>, answer: Answer) {
-        let Some(call) = self.by_id.get_mut(&id) else { return };
-        call.asked.retain(|server| Some(server.as_str()) != from);
-        let outcome = match (Outcome::of(answer), call.caller) {
+        let Some(rpc) = self.by_id.get_mut(&id) else { return };
+        rpc.asked.retain(|server| Some(server.as_str()) != from);
+        let outcome = match (Outcome::of(answer), rpc.caller) {
             (Some(Outcome::Refused(Refusal::NotYet)), Caller::Client(_) | Caller::Check)
             | (Some(Outcome::NoGroup), Caller::Client(_) | Caller::Mover(_) | Caller::Check)
             | (None, _) => return self.repeat_later(now, id, false),
@@ -212,7 +201,7 @@ impl Calls {
                 return self.repeat_later(now, id, true);
             }
             // An earlier copy may be in the log, and this leader hasn't applied it yet.
-            (Some(Outcome::Full(_)), _) if call.is_in_doubt => {
+            (Some(Outcome::Full(_)), _) if rpc.is_in_doubt => {
                 Outcome::Unknown(NoAnswer::NoMajority)
             }
             (Some(outcome), _) => outcome,
@@ -220,7 +209,8 @@ impl Calls {
         self.finish(id, outcome);
     }
 
-    /// Repeats the calls that were sent to an address. `may_have_arrived` is false if the link never opened.
+    /// Repeats the RPCs that were sent to an address. `may_have_arrived` is false if the link never
+    /// opened.
     pub fn on_lost(
         &mut self,
         now: Instant,
@@ -228,19 +218,20 @@ impl Calls {
         may_have_arrived: bool,
         view: &mut View,
     ) {
-        for call in self.by_id.values_mut() {
-            call.asked.retain(|server| server != address);
+        for rpc in self.by_id.values_mut() {
+            rpc.asked.retain(|server| server != address);
         }
-        for id in self.ids(|call| matches!(&call.sent, Some(Sent::To(to)) if to == address)) {
-            let call = self.by_id.get_mut(&id).expect("it was there");
-            call.copies -= u32::from(!may_have_arrived);
+        for id in self.ids(|rpc| matches!(&rpc.sent, Some(Sent::To(to)) if to == address)) {
+            let rpc = self.by_id.get_mut(&id).expect("it was there");
+            rpc.copies -= u32::from(!may_have_arrived);
             // The group may have left.
-            view.is_urgent |= matches!(call.caller, Caller::Client(_));
+            view.is_urgent |= matches!(rpc.caller, Caller::Client(_));
             self.repeat_later(now, id, may_have_arrived);
         }
     }
 
-    /// Ends or repeats the calls whose timers are due. `is_gateway_busy` tells whether the own group makes progress.
+    /// Ends or repeats the RPCs whose timers are due. `is_gateway_busy` tells whether the own group
+    /// makes progress.
     pub fn on_wakeup<M>(
         &mut self,
         cx: &mut labrpc::Context<'_, M>,
@@ -251,31 +242,31 @@ impl Calls {
             && at <= cx.now
         {
             self.timers.pop_first();
-            let call = self.by_id.get_mut(&id).expect("a timer has a call");
-            let is_queued = match &call.sent {
-                Some(Sent::To(_)) => call.asked.iter().any(|it| view.contacts.is_busy(cx.now, it)),
+            let rpc = self.by_id.get_mut(&id).expect("a timer has an RPC");
+            let is_queued = match &rpc.sent {
+                Some(Sent::To(_)) => rpc.asked.iter().any(|it| view.contacts.is_busy(cx.now, it)),
                 Some(Sent::Local(_)) => is_gateway_busy,
                 None => false,
             };
-            if is_queued && cx.now < call.limit {
-                call.deadline = call.deadline.max(cx.now + ANSWER_LIMIT);
+            if is_queued && cx.now < rpc.limit {
+                rpc.deadline = rpc.deadline.max(cx.now + ANSWER_LIMIT);
                 self.set_timer(id, cx.now + REQUEST_TIMEOUT);
                 continue;
             }
-            if matches!(call.sent, Some(Sent::Local(_))) && cx.now < call.deadline {
-                view.contacts.suspects.push(call.group);
+            if matches!(rpc.sent, Some(Sent::Local(_))) && cx.now < rpc.deadline {
+                view.contacts.suspects.push(rpc.group);
                 self.set_timer(id, cx.now + REQUEST_TIMEOUT);
                 continue;
             }
-            if let Some(Sent::To(address)) = &call.sent {
+            if let Some(Sent::To(address)) = &rpc.sent {
                 view.avoid(address, Trouble::Late);
-                call.is_in_doubt = true;
+                rpc.is_in_doubt = true;
             }
-            if call.is_misrouted(view) {
+            if rpc.is_misrouted(view) {
                 self.finish(id, Outcome::Misrouted);
-            } else if cx.now >= call.deadline {
-                if !matches!(call.caller, Caller::Check) {
-                    cx.note("group doesn't answer", format_args!("{}", call.group));
+            } else if cx.now >= rpc.deadline {
+                if !matches!(rpc.caller, Caller::Check) {
+                    cx.note("group doesn't answer", format_args!("{}", rpc.group));
                     // The slots may be elsewhere by now.
                     view.is_urgent = true;
                 }
@@ -286,7 +277,8 @@ impl Calls {
         }
     }
 
-    /// Frees the sessions of cancelled calls, before their outcomes can be taken for those of clients.
+    /// Frees the sessions of cancelled RPCs, before their outcomes can be taken for those of
+    /// clients.
     pub fn close_abandoned<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>) {
         for session in self.abandoned.drain(..) {
             gateway.close(session);
@@ -303,24 +295,27 @@ impl Calls {
     ) {
         self.close_abandoned(gateway);
         for id in std::mem::take(&mut self.unsent) {
-            let Some(call) = self.by_id.get_mut(&id) else { continue };
-            let timer = if call.group == me {
+            let Some(rpc) = self.by_id.get_mut(&id) else { continue };
+            let timer = if rpc.group == me {
                 // The gateway repeats the operation itself.
                 let session = gateway.open();
-                gateway.start_once(cx, session, call.op.clone());
+                gateway.start_once(cx, session, rpc.op.clone());
                 self.local.insert(session, id);
-                (call.sent, call.copies) = (Some(Sent::Local(session)), call.copies + 1);
+                rpc.sent = Some(Sent::Local(session));
+                rpc.copies += 1;
                 cx.now + REQUEST_TIMEOUT
-            } else if let Some((address, name)) = view.server(call.group) {
-                if !call.asked.contains(address) {
-                    let request = Request { id, to: Some(name), ask: Ask::Do(call.op.clone()) };
+            } else if let Some((address, name)) = view.server(rpc.group) {
+                if !rpc.asked.contains(address) {
+                    let request = Request { id, to: Some(name), ask: Ask::Do(rpc.op.clone()) };
                     self.requests.push_back((address.clone(), request));
-                    self.forwarded += u64::from(!matches!(call.caller, Caller::Check));
-                    call.copies += 1;
-                    call.asked.extend(self.are_links_reliable.then(|| address.clone()));
+                    self.forwarded += u64::from(!matches!(rpc.caller, Caller::Check));
+                    rpc.copies += 1;
+                    if self.are_links_reliable {
+                        rpc.asked.push(address.clone());
+                    }
                 }
-                call.sent = Some(Sent::To(address.clone()));
-                cx.now + REQUEST_TIMEOUT * (1 + (labgob::encoded_len(&call.op) >> 20) as u32)
+                rpc.sent = Some(Sent::To(address.clone()));
+                cx.now + REQUEST_TIMEOUT * (1 + (labgob::encoded_len(&rpc.op) >> 20) as u32)
             } else {
                 cx.now + MAX_PAUSE
             };

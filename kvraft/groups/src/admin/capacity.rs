@@ -1,0 +1,189 @@
+//! Checks that a plan fits into the groups, before it is made. Otherwise its moves would stop
+//! halfway.
+//!
+//! This is an estimate that saves the operator trouble. Safety doesn't depend on it: a receiver
+//! checks its room again before each move.
+
+use super::plans::with_group;
+use super::{Admin, Error, ErrorKind, Overview, Transport};
+use crate::message::Sizes;
+use crate::{Answer, Ask, Name, Survey};
+use kvraft::handover::Phase;
+use kvraft::slots::{SLOTS, Slot};
+use kvraft::store::group::{GroupId, Plan};
+use kvraft::store::internal::{SlotSize, limit_for_moves};
+use std::ops::Range;
+
+/// Some slots, and their size together.
+struct RangeSize {
+    slots: Range<Slot>,
+    bytes: u64,
+}
+
+impl From<&SlotSize> for RangeSize {
+    fn from(size: &SlotSize) -> Self {
+        Self { slots: size.slot..size.slot.saturating_add(1), bytes: size.bytes }
+    }
+}
+
+impl<T: Transport> Admin<T> {
+    /// Returns the sizes of a group with those of its slots, from the first server that tells them.
+    /// Version 0.3.0 doesn't.
+    pub(crate) async fn sizes_with_slots(
+        &mut self,
+        servers: &[String],
+        to: Option<Name>,
+    ) -> Option<Sizes> {
+        for server in servers {
+            if let Some(sizes) = self.ask_for_sizes(server, to, true).await {
+                return Some(sizes);
+            }
+        }
+        None
+    }
+
+    async fn ask_for_sizes(
+        &mut self,
+        server: &str,
+        to: Option<Name>,
+        with_slots: bool,
+    ) -> Option<Sizes> {
+        match self.ask(server, to, Ask::Sizes { with_slots }).await.ok()?.answer {
+            Answer::Sizes(sizes) => Some(*sizes),
+            _ => None,
+        }
+    }
+
+    /// Checks that each group has room for what `plan` adds to the present one. Groups that don't
+    /// answer count as empty, and aren't checked.
+    pub(super) async fn check_room(&mut self, now: &Overview, plan: &Plan) -> Result<(), Error> {
+        if plan.wishes == now.plan.wishes {
+            return Ok(());
+        }
+        let mut sizes = Vec::new();
+        for (id, survey) in &now.surveys {
+            if let Ok(survey) = survey {
+                sizes.extend(self.sizes_of_own_slots(survey, (plan.store, *id)).await);
+            }
+        }
+        for group in plan.living() {
+            let is_down = now.surveys.get(&group.id).is_some_and(Result::is_err);
+            let before = planned_size(&now.plan, group.id, &sizes);
+            let after = planned_size(plan, group.id, &sizes);
+            if after > before && !is_down {
+                let name = format!("group {}", group.number);
+                self.check_size(&name, &group.servers, after).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a new group has room for its share of a cluster that has just sorted its keys by
+    /// slot.
+    pub(super) async fn check_first_share(
+        &mut self,
+        first: &Plan,
+        new: &[String],
+    ) -> Result<(), Error> {
+        let Some(Sizes { slots, .. }) = self.sizes_with_slots(&first.groups[0].servers, None).await
+        else {
+            return Ok(());
+        };
+        let sizes: Vec<_> = slots.iter().map(RangeSize::from).collect();
+        // The new group has no name yet, and any will do.
+        let id = GroupId::default();
+        let size = planned_size(&with_group(first, id, new), id, &sizes);
+        self.check_size("the new group", new, size).await.map_err(|error| {
+            error.with_note(
+                "The folders of the first cluster are marked for groups, so programs before 0.3.0 \
+                 refuse them",
+            )
+        })
+    }
+
+    /// Returns the sizes of the slots that a group serves or sends.
+    async fn sizes_of_own_slots(&mut self, survey: &Survey, name: Name) -> Vec<RangeSize> {
+        let Some(group) = &survey.membership else { return Vec::new() };
+        let is_own = group.slots().map(|it| it.is(Phase::Serving) || it.is(Phase::Leaving));
+        if let Some(Sizes { slots, .. }) = self.sizes_with_slots(&survey.servers, Some(name)).await
+        {
+            let own = slots.iter().filter(|it| it.slot < SLOTS && *is_own.get(it.slot));
+            return own.map(RangeSize::from).collect();
+        }
+        // The group tells only its total size, so assume that all its slots are equally large.
+        let runs: Vec<_> = is_own.runs().filter(|(_, own)| **own).map(|(run, _)| run).collect();
+        let all = runs.iter().map(ExactSizeIterator::len).sum();
+        let estimate = |slots: Range<Slot>| {
+            let bytes = part_of(survey.bytes, slots.len(), all);
+            RangeSize { slots, bytes }
+        };
+        runs.into_iter().map(estimate).collect()
+    }
+
+    /// Checks that a cluster can grow to this size. Each server's limit for data counts, because
+    /// any server may lead. Of the disks, a majority is enough.
+    pub(super) async fn check_size(
+        &mut self,
+        name: &str,
+        servers: &[String],
+        size: u64,
+    ) -> Result<(), Error> {
+        let mut small_disks = Vec::new();
+        for server in servers {
+            let Some(sizes) = self.ask_for_sizes(server, None, false).await else { continue };
+            let (from, to) = (show(sizes.bytes), show(size));
+            let growth = format!("{name} has no room: it would grow from {from} to {to}");
+            let limit = limit_for_moves(sizes.max_data);
+            if size > limit {
+                let message = format!(
+                    "{growth}, but {server} has --max-data {}, and takes slots only up to {}. No \
+                     slot has moved. Raise the limit, delete keys, or let another group join",
+                    show(sizes.max_data),
+                    show(limit)
+                );
+                return Err(Error::new(ErrorKind::NoRoom, message));
+            }
+            // A disk has two snapshots, and a log of up to half their size: 2.5 times the data.
+            let needed = (size.saturating_sub(sizes.bytes) / 2).saturating_mul(5);
+            if needed > sizes.free_bytes {
+                small_disks.push(format!(
+                    "{growth}, which needs {} more on disk, but {server} has {} free",
+                    show(needed),
+                    show(sizes.free_bytes)
+                ));
+            }
+        }
+        if let Some(first) = small_disks.first()
+            && 2 * small_disks.len() >= servers.len()
+        {
+            let message =
+                format!("{first}. No slot has moved. Make room, or let another group join");
+            return Err(Error::new(ErrorKind::NoRoom, message));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the size that a group has when all slots are where a plan wants them.
+fn planned_size(plan: &Plan, id: GroupId, sizes: &[RangeSize]) -> u64 {
+    let mut total: u64 = 0;
+    for RangeSize { slots, bytes } in sizes {
+        let planned = plan.wishes.within(slots.clone()).filter(|(_, owner)| **owner == id);
+        let count = planned.map(|(run, _)| run.len()).sum();
+        total = total.saturating_add(part_of(*bytes, count, slots.len()));
+    }
+    total
+}
+
+/// Returns `bytes * part / all`, without an overflow.
+fn part_of(bytes: u64, part: usize, all: usize) -> u64 {
+    (u128::from(bytes) * part as u128 / all.max(1) as u128) as u64
+}
+
+fn show(bytes: u64) -> String {
+    if bytes < 1_000_000 {
+        format!("{bytes} bytes")
+    } else {
+        format!("{:.1} MB", bytes as f64 / 1e6)
+    }
+}
