@@ -51,7 +51,8 @@ impl<M: Model> ClientHistory<M> {
         &self.model
     }
 
-    #[doc(hidden)]
+    /// Records that an operation begins. Returns its id, and its place among all operations.
+    #[doc(hidden)] // TEMPORARY
     pub fn begin(
         &mut self,
         client: u64,
@@ -63,7 +64,8 @@ impl<M: Model> ClientHistory<M> {
         (self.history.call(client, op), self.times.len() - 1)
     }
 
-    #[doc(hidden)]
+    /// Records the reply to an operation.
+    #[doc(hidden)] // TEMPORARY
     pub fn end(&mut self, (id, index): (OperationId, usize), now: SimTime, reply: M::Ret) {
         self.times[index].ended = Some(now);
         self.history.finish(id, reply);

@@ -5,11 +5,9 @@
 
 mod changes;
 pub(crate) mod list_monitor;
-mod refusals;
+pub(crate) mod refusals;
 
 pub use crate::group_cluster::clients::Clients;
-#[doc(hidden)]
-pub use refusals::check_refusals;
 
 use crate::Outcome;
 use crate::group_cluster::{self, Answer, GroupCluster, ScriptCall, Settings};

@@ -10,6 +10,7 @@ mod store;
 #[cfg(feature = "reference")]
 pub use store::StoreReplica;
 
+use crate::internal::AnyStoreReplica;
 use crate::simulation::Replica;
 use kvraft::kv;
 use labrpc::{Codec, Context, Instant, Kind, NodeId, Process, Wire};
@@ -56,16 +57,6 @@ pub trait LabServer: Process {
     fn store_replica(&self) -> Option<&dyn AnyStoreReplica> {
         None
     }
-}
-
-/// The replica in a server of this workspace's store, which labs don't compile.
-#[doc(hidden)]
-pub trait AnyStoreReplica: Any {
-    /// Returns the last entry of a snapshot, while the replica has the state of that snapshot.
-    fn snapshot_of_state(&self) -> Option<Index>;
-
-    /// Returns all that must be the same in replicas that have applied the same entries.
-    fn state(&self) -> Vec<u8>;
 }
 
 /// The shards of a group, as seen by one of its servers.
@@ -175,8 +166,7 @@ impl AnyMessage {
         *any.downcast().expect("all nodes of a world have the same type of message")
     }
 
-    /// Returns the message if it has this type.
-    #[doc(hidden)]
+    /// Returns the message if it has this type: the `Message` of the implementation that sent it.
     pub fn downcast_ref<M: 'static>(&self) -> Option<&M> {
         (&*self.0 as &dyn Any).downcast_ref()
     }

@@ -9,7 +9,8 @@ mod selection;
 pub use selection::{NotOne, Selection, Unknown, nearest};
 
 use crate::fuzz::{FuzzCase, FuzzTarget, System, Topic};
-use crate::scale::{Measure, MeasureServer};
+use crate::internal::MeasureServer;
+use crate::scale::Measure;
 use crate::suites::kvsrv::{self, Scripts};
 use crate::suites::{Scenario, ScenarioScript};
 use harness::kvsrv_cluster::KvsrvImpl;
@@ -149,7 +150,7 @@ pub struct Catalogue {
     solutions: BTreeMap<Topic, KvsrvImpl>,
     scale: Option<Measure>,
     /// Only the reference has a server.
-    server: Option<MeasureServer>,
+    pub(crate) server: Option<MeasureServer>,
     program: String,
     reads: Reads,
     is_graded: bool,
@@ -195,12 +196,6 @@ impl Catalogue {
     /// all [rare events](crate::fuzz::events).
     pub fn is_reference(&self) -> bool {
         self.server.is_some()
-    }
-
-    /// Returns what measures the throughput of the real server, or `None` if the catalogue has no server.
-    #[doc(hidden)]
-    pub fn scale_of_server(&self) -> Option<MeasureServer> {
-        self.server
     }
 
     /// Returns the [throughput measurement](crate::scale), or `None` if the catalogue has no

@@ -15,6 +15,8 @@
 
 pub mod catalogue;
 pub mod fuzz;
+#[doc(hidden)]
+pub mod internal;
 pub mod load;
 pub mod points;
 pub mod scale;

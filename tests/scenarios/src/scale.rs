@@ -34,10 +34,6 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Measures the real server with a seed. Returns the number of clients, and their operations per second.
-#[doc(hidden)]
-pub type MeasureServer = fn(Scale, u64) -> Outcome<(usize, f64)>;
-
 /// The number of shards: one for each possible first character of a key, 0x20 to 0x7F.
 pub const SHARDS: u16 = 96;
 

@@ -4,7 +4,7 @@
 //! since 2024 and 2025 are in [`kvsrv`].
 
 mod background;
-mod generic;
+pub(crate) mod generic;
 pub mod kvsrv;
 #[cfg(feature = "lab2")]
 pub mod part_2a;
@@ -31,8 +31,8 @@ pub mod part_4x;
 #[cfg(feature = "reference")]
 pub mod part_server;
 
-#[doc(hidden)]
-pub use generic::{check_appends, token};
+#[doc(hidden)] // TEMPORARY
+pub use generic::{check_appends, token}; // TEMPORARY
 pub use harness::scenario::{Scenario, ScenarioScript};
 #[cfg(feature = "lab4a")]
 pub use part_4a::scenarios as lab4a;

@@ -10,7 +10,8 @@ use kvraft::rsm::{self, NoAnswer, Seq, SessionId};
 use kvraft::slots::{Slot, slot_of};
 use kvraft::store::group::{Membership, Plan, Standing, UNANSWERED};
 use kvraft::store::{Command, Response, Store};
-use kvraft_groups::admin::{Admin, NoReply, Transport};
+use kvraft_groups::admin::{self, Admin, NoReply, Transport};
+use kvraft_groups::internal::Condition;
 use kvraft_groups::{self as groups, Ask, Reply, Request, is_fulfilled};
 use labrpc::{NodeId, Process};
 use std::ops::Range;
@@ -149,8 +150,7 @@ impl GroupLab {
     }
 
     /// Returns what `/health` of a server is made from, or `None` if the server is down.
-    #[doc(hidden)]
-    pub async fn condition(&self, server: NodeId) -> Option<groups::Condition> {
+    pub(crate) async fn condition(&self, server: NodeId) -> Option<Condition> {
         self.submit(server, ScriptCall::Condition, |it, _| it.condition.take()).await
     }
 
@@ -195,9 +195,15 @@ impl GroupLab {
 
     /// Gives an order once, through any group of the store. It may take effect although it fails.
     pub async fn try_order(&self, order: &Order) -> Result<(), String> {
+        self.give_order(order).await.map_err(|error| error.to_string())
+    }
+
+    /// Does what [`try_order`](Self::try_order) does, with an error that has a kind.
+    pub(crate) async fn give_order(&self, order: &Order) -> Result<(), admin::Error> {
         let mut members = self.members();
         members.retain(|it| !matches!(order, Order::Join(new) if new == it));
-        let through = self.rng(|rng| rng.pick(&members).copied()).ok_or("it is the only group")?;
+        let through = self.rng(|rng| rng.pick(&members).copied());
+        let through = through.ok_or("it is the only group".to_string())?;
         let (mut admin, store) = (self.admin(), self.cluster().addresses(through));
         let number = |group| {
             let (id, plan) = (self.membership(group)?.me(), self.plan()?);
@@ -206,18 +212,20 @@ impl GroupLab {
         match *order {
             Order::Join(group) => {
                 let new = self.cluster().addresses(group);
-                admin.join(&store, &new).await.map(drop)
+                admin.try_join(&store, &new).await.map(drop)
             }
             Order::Leave(group) | Order::GiveUp(group) => match (order, number(group)) {
                 (_, None) => Ok(()),
-                (Order::Leave(_), Some(number)) => admin.leave(&store, &[number]).await.map(drop),
-                (_, Some(number)) => admin.give_up(&store, &[number]).await.map(drop),
+                (Order::Leave(_), Some(number)) => {
+                    admin.try_leave(&store, &[number]).await.map(drop)
+                }
+                (_, Some(number)) => admin.try_give_up(&store, &[number]).await.map(drop),
             },
             Order::Move(ref slots, group) => {
-                let number = number(group).ok_or("the group isn't in the plan")?;
-                admin.move_slots(&store, std::slice::from_ref(slots), number).await.map(drop)
+                let number = number(group).ok_or("the group isn't in the plan".to_string())?;
+                admin.try_move_slots(&store, std::slice::from_ref(slots), number).await.map(drop)
             }
-            Order::Balance => admin.balance(&store).await.map(drop),
+            Order::Balance => admin.try_balance(&store).await.map(drop),
         }
     }
 

@@ -2,7 +2,8 @@
 
 use super::clients::{Call, Clients, ServerInfo};
 use super::{ScriptCall, Settings, Shared};
-use crate::node::{AnyStoreReplica, LabServer};
+use crate::internal::AnyStoreReplica;
+use crate::node::LabServer;
 use crate::simulation::{RecordingRaft, Replica};
 use kvraft::rsm::{self, Gateway, NoAnswer, Once, OnceOp, PartMessage, Server, Service, Verdict};
 use kvraft::store::{Command, Store};

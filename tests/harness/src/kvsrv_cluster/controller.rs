@@ -147,7 +147,6 @@ impl KvsrvLab {
 
     /// Fails if a group serves a key of these shards after it has refused it, also after a restart. It must be in a change that
     /// takes the shards away, and that can't end.
-    #[doc(hidden)]
     pub async fn check_frozen(&self, gid: Gid, leaving: &[Shard]) -> Outcome {
         let ((shards, ops), mut refused) = (probes(leaving.iter().copied()), Vec::new());
         for _ in 0..2 {

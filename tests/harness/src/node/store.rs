@@ -1,6 +1,7 @@
 //! The replica in a server of this workspace's store.
 
-use super::{AnyStoreReplica, Node};
+use super::Node;
+use crate::internal::AnyStoreReplica;
 use crate::simulation::RecordingRaft;
 use kvraft::rsm::{Once, Server, Service};
 use kvraft::store::Store;

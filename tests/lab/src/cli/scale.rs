@@ -7,9 +7,9 @@ use clap::{Args, value_parser};
 use harness::{Failure, Outcome};
 use kvraft::rsm::Reads;
 use scenarios::catalogue::Catalogue;
+use scenarios::internal::{MeasureServer, scale_of_server};
 use scenarios::scale::{
-    Figures, LATENCY_SHARE, Latencies, Measure, MeasureServer, SHARDS, Saturation, Scale,
-    WORTH_DOUBLING,
+    Figures, LATENCY_SHARE, Latencies, Measure, SHARDS, Saturation, Scale, WORTH_DOUBLING,
 };
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ pub fn scale(
     )?;
     console.out.flush()?;
     let mut outcome = table(measure, scale, arguments, console)?;
-    if let (Ok(()), Some(server)) = (&outcome, catalogue.scale_of_server()) {
+    if let (Ok(()), Some(server)) = (&outcome, scale_of_server(catalogue)) {
         outcome = server_table(server, scale, arguments, console)?;
     }
     match outcome {

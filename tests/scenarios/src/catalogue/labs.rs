@@ -155,15 +155,15 @@ mod reference {
     use crate::fuzz::{FuzzTarget, System};
     use crate::scale::server;
     use crate::suites::{self, part_server::groups};
+    use harness::internal::reference::kvsrv_solutions;
     use harness::kv_cluster::KvImpl;
-    use harness::kvsrv_cluster::KvsrvImpl;
     use harness::raft_cluster::RaftImpl;
     use harness::shard_cluster::ShardImpl;
 
     impl Catalogue {
         /// Returns all scenarios, to test the reference implementation.
         pub fn reference() -> Self {
-            let [once, versions, counter, replicas, moves] = KvsrvImpl::references();
+            let [once, versions, counter, replicas, moves] = kvsrv_solutions();
             let whole = Self::raft(RaftImpl::reference())
                 .and(Self::kv(KvImpl::reference()))
                 .and(Self::master(ShardImpl::reference_master()))

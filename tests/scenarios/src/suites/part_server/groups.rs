@@ -6,6 +6,7 @@ mod trouble;
 
 use crate::suites::scenarios;
 use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings};
+use harness::internal::reference::refusal_of;
 use harness::run::Testbed;
 use harness::{Outcome, ensure};
 use kvraft::handover::Phase;
@@ -13,6 +14,7 @@ use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
 use kvraft::slots::{Slot, slot_of};
 use kvraft::store::group::{GroupId, GroupOp, KEYS_AT_ONCE, Plan};
 use kvraft::store::{Command, Response};
+use kvraft_groups::admin::ErrorKind;
 use kvraft_groups::{Answer, Ask, Request};
 use labrpc::{CrashPoint, FaultKind, FaultSchedule, Network, NodeId};
 use std::time::Duration;
@@ -221,7 +223,7 @@ async fn full_receivers_server(lab: GroupLab) -> Outcome {
     let (slot, receiver) = (large_slot(), server(&lab, 1));
     let stays = async |group, why| {
         let (order, node) = (Order::Move(slot..slot + 1, group), server(&lab, group));
-        let is_refused = lab.try_order(&order).await.is_err_and(|it| it.contains("has no room"));
+        let is_refused = refusal_of(&lab, &order).await == Some(ErrorKind::NoRoom);
         ensure!(is_refused, "room for slots", "the plan can send a slot to a group {why}");
         // While the group can't be asked, the plan changes nevertheless.
         lab.stop_clients(true);

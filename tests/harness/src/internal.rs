@@ -1,0 +1,86 @@
+//! What other packages of this workspace need beyond the public interface. All of it may change in
+//! any version.
+//!
+//! | user | what it needs |
+//! |---|---|
+//! | `playground` | [`clients`], to drive clients without a script |
+//! | `scenarios` | [`reference`](mod@reference), and the methods in `gateway_cluster/changes.rs` |
+
+use raft::Index;
+use std::any::Any;
+
+/// The replica in a server of this workspace's store, which labs don't compile.
+pub trait AnyStoreReplica: Any {
+    /// Returns the last entry of a snapshot, while the replica has the state of that snapshot.
+    fn snapshot_of_state(&self) -> Option<Index>;
+
+    /// Returns all that must be the same in replicas that have applied the same entries.
+    fn state(&self) -> Vec<u8>;
+}
+
+/// Starts the operations of clients one by one, and records them.
+pub mod clients {
+    use crate::client_history::ClientHistory;
+    use crate::node::{Cx, Node};
+    use labrpc::{NodeId, SimTime};
+    use linearizability::{Kv, KvOp, OperationId};
+
+    /// Lets a client of a key/value store start an operation.
+    pub fn start_kv(client: &mut Node, cx: &mut Cx<'_>, op: KvOp) {
+        client.start_kv(cx, op);
+    }
+
+    /// Returns the reply that a client of a key/value store has got.
+    pub fn kv_reply(client: &Node) -> Option<String> {
+        client.kv_reply()
+    }
+
+    /// Records that an operation begins. Returns its id, and its place among all operations.
+    pub fn record_call(
+        history: &mut ClientHistory<Kv>,
+        client: u64,
+        node: NodeId,
+        now: SimTime,
+        op: KvOp,
+    ) -> (OperationId, usize) {
+        history.begin(client, node, now, op)
+    }
+
+    /// Records the reply to an operation.
+    pub fn record_reply(
+        history: &mut ClientHistory<Kv>,
+        call: (OperationId, usize),
+        now: SimTime,
+        reply: String,
+    ) {
+        history.end(call, now, reply);
+    }
+}
+
+/// What only the scenarios of the reference solutions and of the real server use.
+#[cfg(feature = "reference")]
+pub mod reference {
+    pub use crate::gateway_cluster::refusals::check_refusals;
+
+    use crate::group_cluster::{GroupLab, Order};
+    use crate::kvsrv_cluster::KvsrvImpl;
+    use kvraft_groups::admin::ErrorKind;
+    use kvraft_groups::internal::Condition;
+    use labrpc::NodeId;
+
+    /// Returns what `/health` of a server is made from, or `None` if the server is down.
+    pub async fn condition(lab: &GroupLab, server: NodeId) -> Option<Condition> {
+        lab.condition(server).await
+    }
+
+    /// Gives an order once, and returns why it has failed, if it has.
+    pub async fn refusal_of(lab: &GroupLab, order: &Order) -> Option<ErrorKind> {
+        lab.give_order(order).await.err().map(|error| error.kind().clone())
+    }
+
+    /// Returns the reference solutions of `once`, `versions`, `rsm`, `replicas` and `moves`,
+    /// compiled in this package with optimisation.
+    pub fn kvsrv_solutions() -> [KvsrvImpl; 5] {
+        KvsrvImpl::references()
+    }
+}

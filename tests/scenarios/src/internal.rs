@@ -1,0 +1,19 @@
+//! What the program `lab` and the tests of this package need beyond the public interface. All of it
+//! may change in any version.
+
+pub use crate::suites::generic::{check_appends, token};
+#[cfg(feature = "lab2")]
+pub use crate::suites::part_2x::real_networks::has_pre_vote;
+
+use crate::catalogue::Catalogue;
+use crate::scale::Scale;
+use harness::Outcome;
+
+/// Measures the real server with a seed. Returns the number of clients, and their operations per
+/// second.
+pub type MeasureServer = fn(Scale, u64) -> Outcome<(usize, f64)>;
+
+/// Returns what measures the throughput of the real server, or `None` if the catalogue has none.
+pub fn scale_of_server(catalogue: &Catalogue) -> Option<MeasureServer> {
+    catalogue.server
+}
