@@ -35,11 +35,11 @@ mod response;
 mod rows;
 mod values;
 
-use crate::encodings::NO_NUMBER;
 use crate::rsm::{Outcome, Service, Sessions, Stamp};
 use calls::ExecutorLink;
 use group::{GroupOp, Stage, UNANSWERED};
 use labgob::Bytes;
+use labgob::internal::NO_NUMBER;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use values::{Head, ResponseBudget};

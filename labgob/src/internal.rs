@@ -2,12 +2,17 @@
 //! version.
 //!
 //! `raft` encodes the term and the length of each entry with the functions for numbers.
-//! `replicated` measures operations that a program may have made too large to encode.
+//! `replicated` measures operations that a program may have made too large to encode. `raft` and
+//! `kvraft` mark their later formats with [`NO_NUMBER`].
 
 use crate::{decode_prefix, encode_into};
 use bincode::config;
 use bincode::enc::write::SizeWriter;
 use serde::Serialize;
+
+/// No encoded length, and no encoded number of more than eight bits, begins with this byte. So it
+/// can mark a later format where an earlier one begins with such a number.
+pub const NO_NUMBER: u8 = 255;
 
 /// Numbers below this are encoded as one byte.
 const ONE_BYTE: u8 = 251;

@@ -9,10 +9,10 @@
 use crate::members::Members;
 use crate::types::{Index, LogId};
 use labgob::Bytes;
-use labgob::internal::{decode_number, encode_number};
+use labgob::internal::{NO_NUMBER, decode_number, encode_number};
 
-/// No encoded number begins with this byte.
-const MARK: u8 = 255;
+/// The usual bytes begin with a term, so they never begin with this one.
+const MARK: u8 = NO_NUMBER;
 
 /// No log grows long enough to have this bit in an index.
 const HAS_CONFIGURATION: u64 = 1 << 63;

@@ -11,10 +11,10 @@
 use super::{
     Blocks, Collection, Edit, OVERHEAD, Replaced, Value, Values, Versions, resize, size_of,
 };
-use crate::encodings::NO_NUMBER;
 use crate::rsm::ClusterClock;
 use crate::store::rows::ROW_OVERHEAD;
 use labgob::Bytes;
+use labgob::internal::NO_NUMBER;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Bound;
