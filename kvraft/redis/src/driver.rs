@@ -7,7 +7,7 @@ mod watchdog;
 use crate::connection::Connection;
 use crate::draft::host::Host;
 use crate::engine::Engine;
-use crate::hub::errands::Purpose;
+use crate::mailbox::TopicKind;
 use crate::shared::Shared;
 use kvraft::rsm::{Finished, Message, Round, RoundResults};
 use kvraft::store::group::UNANSWERED;
@@ -38,6 +38,7 @@ pub struct Driver {
     founders: usize,
     /// The results of the latest execution, until the server takes them.
     results: Option<RoundResults<Command, Response>>,
+    /// Whether the server has calls that are ready to run.
     has_execution: bool,
     /// The last applied entry.
     applied: Index,
@@ -156,7 +157,7 @@ impl Driver {
         let host = Host {
             shared: &self.shared,
             clock: &self.engine.clock,
-            subscribers: &hub.subscribers,
+            subscribers: hub.subscribers(),
             on_time: &on_time,
         };
         let interpreter = &mut self.engine.interpreter.borrow_mut();
@@ -207,12 +208,14 @@ impl Driver {
         self.has_execution = server.server().has_round();
         self.applied = server.server().applied();
         let mut hub = self.engine.hub.borrow_mut();
-        if let Some(news) = server.unrecorded_service().take_news(!hub.waiters.is_empty()) {
+        if let Some(news) = server.unrecorded_service().take_news(hub.has_waiters()) {
             hub.on_news(*news);
         }
-        if hub.is_used {
+        if hub.is_used() {
             for result in finished {
-                self.finished.extend(hub.on_finished(server, cx, result));
+                if let Some(for_client) = hub.on_finished(server, cx, result) {
+                    self.finished.push_back(for_client);
+                }
             }
             let servers = server.server().members().map_or(self.founders, |it| it.servers.len());
             hub.advance(server, cx, &self.shared, &self.engine.clock, servers);
@@ -228,7 +231,7 @@ impl Driver {
     /// Appends the numbers of the connections that have mail.
     #[inline]
     pub fn take_woken(&mut self, clients: &mut Vec<usize>) {
-        clients.append(&mut self.engine.hub.borrow_mut().errands.woken);
+        self.engine.hub.borrow_mut().take_woken(clients);
     }
 
     /// Returns when to call [`advance`](Self::advance) at the latest.
@@ -243,20 +246,19 @@ impl Driver {
     /// Notes that the runtime has taken the output of all clients.
     #[inline]
     pub fn on_output(&mut self) {
-        self.engine.hub.borrow_mut().delivered = 0;
+        self.engine.hub.borrow_mut().on_output();
         self.engine.end_turn();
         self.answered = self.applied;
     }
 
     /// Lets no waiter take another element.
     pub fn stop(&mut self) {
-        self.engine.hub.borrow_mut().is_stopping = true;
+        self.engine.hub.borrow_mut().stop();
     }
 
     /// Returns whether the server can end without losing an element.
     pub fn is_idle(&self) -> bool {
-        let hub = self.engine.hub.borrow();
-        !hub.waiters.is_trying() && hub.errands.count(Purpose::PutBack) == 0
+        self.engine.hub.borrow().is_idle()
     }
 
     /// Returns its lines of `INFO`.
@@ -265,21 +267,29 @@ impl Driver {
             return Vec::new();
         }
         let hub = self.engine.hub.borrow();
-        let [channels, shard_channels, patterns] = &hub.subscribers.tables;
+        let topics = |kind| hub.subscribers().topics(kind).len();
         let gauge = |name, value: usize, help| figure(name, Gauge, value, help);
         let mut figures = vec![
             gauge(
                 "blocked_clients",
-                hub.waiters.blocked(),
+                hub.blocked_clients(),
                 "Clients of this server that wait in a blocking command.",
             ),
-            gauge("pubsub_channels", channels.len(), "Channels with subscribers at this server."),
+            gauge(
+                "pubsub_channels",
+                topics(TopicKind::Channel),
+                "Channels with subscribers at this server.",
+            ),
             gauge(
                 "pubsubshard_channels",
-                shard_channels.len(),
+                topics(TopicKind::ShardChannel),
                 "Shard channels with subscribers at this server.",
             ),
-            gauge("pubsub_patterns", patterns.len(), "Patterns with subscribers at this server."),
+            gauge(
+                "pubsub_patterns",
+                topics(TopicKind::Pattern),
+                "Patterns with subscribers at this server.",
+            ),
             gauge(
                 "collections",
                 store_of(server).values().collections(),
@@ -289,7 +299,8 @@ impl Driver {
                 "rounds",
                 Counter,
                 self.executions,
-                "Times that this server has run commands for collections, or scripts, as the leader.",
+                "Times that this server has run commands for collections, or scripts, as the \
+                 leader.",
             ),
             figure(
                 "round_longest_seconds",
@@ -313,8 +324,7 @@ impl Driver {
         )];
         if let Some(ago) = ago {
             // A subscriber may have sent its last command days ago.
-            let hub = self.engine.hub.borrow();
-            let is_in_use = !hub.subscribers.is_empty() || !hub.waiters.is_empty();
+            let is_in_use = self.engine.hub.borrow().has_clients();
             figures.push(figure(
                 "single_group_seconds_ago",
                 Gauge,

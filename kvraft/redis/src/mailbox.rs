@@ -1,57 +1,184 @@
 //! What reaches a client outside its batches: messages, and the answers to commands that wait.
+//!
+//! The runtime owns the connections, so the hub can't write to them. It writes to a client's
+//! [`Mailbox`] instead. The runtime then wakes the connection, which moves the mail to its output.
 
 use kvraft::rsm::{Seq, SessionId};
 use labgob::Bytes;
 use replicated::resp::{Parsed, Writer};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::ops::{Index, IndexMut};
 use std::rc::Rc;
 
-/// The commands that subscribe and unsubscribe: to channels, to shard channels, and to patterns.
-pub(crate) const SUBSCRIBING: [[&str; 2]; 3] =
-    [["subscribe", "unsubscribe"], ["ssubscribe", "sunsubscribe"], ["psubscribe", "punsubscribe"]];
-
-/// How many bytes of such commands a client can have under way.
+/// How many bytes of commands that subscribe or unsubscribe a client can have under way.
 const MAX_PENDING: usize = 1 << 20;
 
 /// The session and the number of a command that was sent with `ONCE`.
 pub(crate) type Once = Option<(SessionId, Seq)>;
 
-pub(crate) type Address = Rc<RefCell<Mailbox>>;
+/// Identifies a blocking command at its server. A later command has a higher id.
+pub(crate) type WaiterId = u64;
+
+/// A mailbox, as its connection and the hub hold it.
+pub(crate) type SharedMailbox = Rc<RefCell<Mailbox>>;
+
+// TEMPORARY: `connection.rs` uses this name.
+pub(crate) type Address = SharedMailbox;
+
+/// What a client can subscribe to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum TopicKind {
+    Channel,
+    ShardChannel,
+    Pattern,
+}
+
+impl TopicKind {
+    pub const ALL: [Self; 3] = [Self::Channel, Self::ShardChannel, Self::Pattern];
+}
+
+/// One value for each [`TopicKind`].
+#[derive(Default)]
+pub(crate) struct ByKind<T> {
+    pub channels: T,
+    pub shard_channels: T,
+    pub patterns: T,
+}
+
+impl<T> Index<TopicKind> for ByKind<T> {
+    type Output = T;
+
+    fn index(&self, kind: TopicKind) -> &T {
+        match kind {
+            TopicKind::Channel => &self.channels,
+            TopicKind::ShardChannel => &self.shard_channels,
+            TopicKind::Pattern => &self.patterns,
+        }
+    }
+}
+
+impl<T> IndexMut<TopicKind> for ByKind<T> {
+    fn index_mut(&mut self, kind: TopicKind) -> &mut T {
+        match kind {
+            TopicKind::Channel => &mut self.channels,
+            TopicKind::ShardChannel => &mut self.shard_channels,
+            TopicKind::Pattern => &mut self.patterns,
+        }
+    }
+}
+
+/// A command that subscribes or unsubscribes.
+#[derive(Clone, Copy)]
+pub(crate) struct SubscriptionCommand {
+    pub name: &'static str,
+    pub kind: TopicKind,
+    pub subscribes: bool,
+}
+
+impl SubscriptionCommand {
+    const ALL: [Self; 6] = [
+        Self { name: "subscribe", kind: TopicKind::Channel, subscribes: true },
+        Self { name: "unsubscribe", kind: TopicKind::Channel, subscribes: false },
+        Self { name: "ssubscribe", kind: TopicKind::ShardChannel, subscribes: true },
+        Self { name: "sunsubscribe", kind: TopicKind::ShardChannel, subscribes: false },
+        Self { name: "psubscribe", kind: TopicKind::Pattern, subscribes: true },
+        Self { name: "punsubscribe", kind: TopicKind::Pattern, subscribes: false },
+    ];
+
+    /// Returns the command with this name, in upper or lower case.
+    pub fn find(name: &[u8]) -> Option<Self> {
+        Self::ALL.iter().find(|it| name.eq_ignore_ascii_case(it.name.as_bytes())).copied()
+    }
+}
+
+/// A command for which all later commands of its client wait.
+#[derive(Clone, Copy)]
+pub(crate) enum Blocker {
+    /// A blocking command, such as `BLPOP`.
+    Waiter(WaiterId),
+    /// `PUBSUB`, which asks the other servers.
+    Query,
+}
 
 /// The state that a connection shares with its server's waiters and subscribers.
 #[derive(Default)]
 pub(crate) struct Mailbox {
     /// The number by which the runtime knows the connection.
     pub number: usize,
+    /// The mail that the connection hasn't taken yet.
     pub writer: Writer,
-    /// The size of the commands that aren't answered yet.
+    /// The size of the commands that aren't answered yet, in bytes.
     pub pending: usize,
-    /// The id of the command for which all later ones wait.
-    pub blocked_by: Option<u64>,
-    /// The names, in the order of [`SUBSCRIBING`].
-    pub subscriptions: [BTreeSet<Bytes>; 3],
+    pub blocked_by: Option<Blocker>,
+    /// The names that the client has subscribed to.
+    pub subscriptions: ByKind<BTreeSet<Bytes>>,
     /// Whether the client has left, or must be disconnected.
     pub is_closed: bool,
 }
 
 impl Mailbox {
     pub fn is_subscribed(&self) -> bool {
-        self.subscriptions.iter().any(|it| !it.is_empty())
+        TopicKind::ALL.iter().any(|&kind| !self.subscriptions[kind].is_empty())
     }
 
-    /// Returns whether the client's next command must wait for answers. Changes of subscriptions can follow each other.
+    /// Returns whether the client's next command must wait until the earlier ones are answered.
+    ///
+    /// The hub confirms changes of subscriptions in order, so they can follow each other and share
+    /// one catch-up. The connection itself may answer any other command, which would overtake them.
     pub fn holds_back<E>(&self, next: &Result<Parsed<'_>, E>) -> bool {
-        let may_follow = matches!(next, Ok(Parsed::Command(it)) if it.len() > 1 && subscribing(&it[0]).is_some());
-        self.pending > if may_follow && self.blocked_by.is_none() { MAX_PENDING } else { 0 }
+        let changes_subscriptions = match next {
+            // Without a name after it, the command may be invalid. Its error must not overtake.
+            Ok(Parsed::Command(words)) if words.len() > 1 => {
+                SubscriptionCommand::find(&words[0]).is_some()
+            }
+            _ => false,
+        };
+        if changes_subscriptions && self.blocked_by.is_none() {
+            self.pending > MAX_PENDING
+        } else {
+            self.pending > 0
+        }
     }
 }
 
-/// Returns the row of a command in [`SUBSCRIBING`], and whether it subscribes.
-pub(crate) fn subscribing(name: &[u8]) -> Option<(usize, bool)> {
-    let at = SUBSCRIBING
-        .as_flattened()
-        .iter()
-        .position(|it| name.eq_ignore_ascii_case(it.as_bytes()))?;
-    Some((at / 2, at % 2 == 0))
+/// Writes to mailboxes, and collects the connections that the runtime must wake for that.
+#[derive(Default)]
+pub(crate) struct Notifier {
+    woken: Vec<usize>,
+}
+
+impl Notifier {
+    /// Changes the mailbox of a client, unless it is closed.
+    pub fn send(&mut self, client: &SharedMailbox, write: impl FnOnce(&mut Mailbox)) {
+        let mut mailbox = client.borrow_mut();
+        if mailbox.is_closed {
+            return;
+        }
+        // A connection with earlier mail has been woken for that.
+        if mailbox.writer.output.is_empty() {
+            self.woken.push(mailbox.number);
+        }
+        write(&mut mailbox);
+    }
+
+    /// Answers the command that blocks a client.
+    pub fn answer(&mut self, client: &SharedMailbox, write: impl FnOnce(&mut Writer)) {
+        self.send(client, |mailbox| {
+            mailbox.pending = 0;
+            mailbox.blocked_by = None;
+            write(&mut mailbox.writer);
+        });
+    }
+
+    /// Closes a connection. It sends no error, because libraries reconnect only if it breaks.
+    pub fn disconnect(&mut self, client: &SharedMailbox) {
+        self.send(client, |mailbox| mailbox.is_closed = true);
+    }
+
+    /// Moves the numbers of the connections with new mail to the end of `clients`.
+    #[inline]
+    pub fn take_woken(&mut self, clients: &mut Vec<usize>) {
+        clients.append(&mut self.woken);
+    }
 }

@@ -36,7 +36,7 @@ pub const COMMANDS: &[Entry] = &[
         "pubsub",
         -2,
         "CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS | SHARDNUMSUB",
-        survey,
+        query,
     )
     .with(&[
         subcommand("channels", -2),
@@ -56,7 +56,7 @@ const fn subscription(name: &'static str, arity: i64, summary: &'static str) -> 
 fn publish(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, space: u8) -> Done {
     ensure(words[1].len() <= MAX_CHANNEL, Limit("has a channel of more than 1024 bytes"))?;
     let message = Message { space, channel: words[1].clone(), payload: words[2].clone() };
-    out.count(db.host.subscribers.count(space, &message.channel))?;
+    out.count(db.host.subscribers.count_receivers(space, &message.channel))?;
     ensure(db.has_time(), Limit::TIME)?;
     db.add(Effect::Message(message))
 }
@@ -64,19 +64,20 @@ fn publish(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, space: u8) -> Done {
 /// As in Redis Cluster, a client learns how many subscribers its own server has.
 #[expect(clippy::unnecessary_wraps, reason = "the table gives the function its type")]
 fn count_receivers(arguments: Arguments<'_>, engine: &Engine, space: u8) -> Built {
-    let count = engine.timed(|| engine.hub.borrow().subscribers.count(space, &arguments[1]));
+    let channel = &arguments[1];
+    let count = engine.timed(|| engine.hub.borrow().subscribers().count_receivers(space, channel));
     Ok(Answer::Published(count))
 }
 
 fn change_subscriptions(client: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
-    let address = client.await_mail(arguments);
-    client.engine().hub.borrow_mut().change_subscriptions(address, arguments.copy());
+    let mailbox = client.await_mail(arguments);
+    client.engine().hub.borrow_mut().change_subscriptions(mailbox, arguments.copy());
 }
 
-fn survey(client: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
-    let address = client.await_mail(arguments);
+fn query(client: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
+    let mailbox = client.await_mail(arguments);
     let id = client.shared.rng().next_u64();
     let question = arguments.from(1).map(Bytes::from).collect();
     let engine = client.engine();
-    engine.timed(|| engine.hub.borrow_mut().survey(address, id, question));
+    engine.timed(|| engine.hub.borrow_mut().query(mailbox, id, question));
 }

@@ -1,19 +1,19 @@
 //! How a connection uses its [`Mailbox`](crate::mailbox::Mailbox).
 
 use super::Connection;
-use crate::mailbox::{Address, subscribing};
+use crate::mailbox::{SharedMailbox, SubscriptionCommand};
 use replicated::resp::Arguments;
 use std::mem;
 
 impl Connection {
-    /// Notes that the answer to a command will come by mail.
-    pub(crate) fn await_mail(&mut self, command: Arguments<'_>) -> Address {
-        let address = self.mailbox.get_or_insert_default();
-        let mut mailbox = address.borrow_mut();
+    /// Notes that the answer to a command will come by mail. Returns the mailbox, for the hub.
+    pub(crate) fn await_mail(&mut self, command: Arguments<'_>) -> SharedMailbox {
+        let shared = self.mailbox.get_or_insert_default();
+        let mut mailbox = shared.borrow_mut();
         mailbox.number = self.number;
         mailbox.writer.is_resp3 = self.writer.is_resp3;
         mailbox.pending += command.size();
-        address.clone()
+        shared.clone()
     }
 
     /// Returns the size of the commands whose answers will come by mail.
@@ -21,6 +21,7 @@ impl Connection {
         self.mailbox.as_ref().map_or(0, |it| it.borrow().pending)
     }
 
+    /// Closes the connection if it awaits mail, so that a client that may have gone takes no job.
     pub(crate) fn stop_waiting(&mut self) {
         if self.awaited_mail() > 0 {
             self.is_closing = true;
@@ -28,39 +29,44 @@ impl Connection {
         }
     }
 
-    /// As in Redis, a client gets the answer to its `PUBLISH` before its own message.
+    /// Moves the mail to the output, unless the batch awaits an answer. So, as in Redis, a client
+    /// gets the answer to its `PUBLISH` before its own message.
     #[inline]
     pub(crate) fn take_mail(&mut self) {
-        if let Some(address) = &self.mailbox
+        if let Some(shared) = &self.mailbox
             && !self.batch.is_waiting()
         {
-            let mut mailbox = address.borrow_mut();
+            let mut mailbox = shared.borrow_mut();
             self.writer.output.extend(mem::take(&mut mailbox.writer.output));
             mailbox.writer.is_resp3 = self.writer.is_resp3;
             self.is_closing |= mailbox.is_closed;
         }
     }
 
+    /// Ends the client's wait and its subscriptions.
     pub(crate) fn close_mailbox(&mut self) {
-        if let Some(address) = self.mailbox.take() {
-            self.engine().hub.borrow_mut().leave(&address);
+        if let Some(shared) = self.mailbox.take() {
+            self.engine().hub.borrow_mut().leave(&shared);
         }
     }
 
-    /// Handles a command of a subscriber in RESP2, which can't tell answers from messages. Returns false if it must run as usual.
+    /// Handles a command of a subscriber in RESP2, which can't tell answers from messages.
+    /// Returns `false` if the command must run as usual.
     #[inline]
     pub(crate) fn answer_subscriber(&mut self, name: &str, arguments: Arguments<'_>) -> bool {
-        if self.mailbox.as_ref().is_none_or(|it| !it.borrow().is_subscribed())
-            || self.writer.is_resp3
-        {
+        let is_subscribed = self.mailbox.as_ref().is_some_and(|it| it.borrow().is_subscribed());
+        if !is_subscribed || self.writer.is_resp3 {
             return false;
         }
         match name {
-            "ping" if arguments.len() < 3 => self.writer.bulks(&[b"pong".as_slice(), arguments.get(1).unwrap_or_default()]),
+            "ping" if arguments.len() < 3 => {
+                self.writer.bulks(&[b"pong".as_slice(), arguments.get(1).unwrap_or_default()]);
+            }
             "ping" | "quit" | "reset" => return false,
-            _ if subscribing(name.as_bytes()).is_some() => return false,
+            _ if SubscriptionCommand::find(name.as_bytes()).is_some() => return false,
             _ => self.writer.error(&format!(
-                "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
+                "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT \
+                 / RESET are allowed in this context"
             )),
         }
         true

@@ -24,10 +24,13 @@ pub struct Clock {
 }
 
 impl Clock {
+    /// Switches from simulated time to the system's clock.
     pub fn make_real(&self) {
         self.start.set(Some(SystemClock::now()));
     }
 
+    /// Returns the time since the start. In a simulation, only this call advances it, so a long
+    /// command times out at the same point in each run.
     pub fn now(&self) -> Duration {
         if let Some(start) = self.start.get() {
             return start.elapsed();
@@ -48,13 +51,14 @@ pub struct Host<'a> {
 }
 
 impl Host<'_> {
+    /// Reads the clock, and lets the server do what is due.
     pub fn clock(&self) -> Duration {
         let now = self.clock.now();
         (self.on_time)(now);
         now
     }
 
-    /// Returns new random numbers.
+    /// Returns a new generator of random numbers.
     pub fn rng(&self) -> Rng {
         Rng::new(self.shared.rng().next_u64())
     }

@@ -1,23 +1,30 @@
-//! Ends the process if a command never returns. A leader that hangs would stay up, and nothing would restart it.
+//! Ends the process if a command never returns.
+//!
+//! A leader that hangs would stay up, and nothing would restart it.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-/// It counts pauses and not time, so that a process which was stopped for a while goes on.
+/// An execution hangs if it lasts this many pauses. The watchdog counts pauses and not time, so
+/// that a process which was stopped for a while goes on.
 const PAUSES: u32 = 10;
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The number of executions that have begun, plus that of those that have ended.
-pub struct Watchdog(Arc<AtomicU64>);
+/// Watches executions from a thread of its own, which ends when the watchdog is dropped.
+pub struct Watchdog {
+    /// Counts the beginnings and the ends of executions. It is odd while one runs.
+    toggles: Arc<AtomicU64>,
+}
 
 impl Watchdog {
     pub fn start() -> Self {
         Self::with(PAUSE, || {
             log::error!(
-                "a command or a script has run for {PAUSES} seconds, and can't be interrupted, so this server ends. It has \
-                 changed nothing. Stop the client that sends it, and start the server again"
+                "a command or a script has run for {PAUSES} seconds, and can't be interrupted, so \
+                 this server ends. It has changed nothing. Stop the client that sends it, and \
+                 start the server again"
             );
             std::process::abort();
         })
@@ -25,12 +32,14 @@ impl Watchdog {
 
     #[expect(clippy::disallowed_methods, reason = "the thread that it watches can't do this")]
     fn with(pause: Duration, on_hang: impl FnOnce() + Send + 'static) -> Self {
-        let own = Arc::new(AtomicU64::new(0));
-        let watched = Arc::downgrade(&own);
+        let toggles = Arc::new(AtomicU64::new(0));
+        let watched = Arc::downgrade(&toggles);
         std::thread::spawn(move || {
-            let (mut before, mut pauses) = (0, 0);
+            let mut before = 0;
+            let mut pauses = 0;
             while let Some(count) = watched.upgrade().map(|it| it.load(Relaxed)) {
-                pauses = if count == before && count % 2 == 1 { pauses + 1 } else { 0 };
+                let is_running = count % 2 == 1;
+                pauses = if is_running && count == before { pauses + 1 } else { 0 };
                 if pauses == PAUSES {
                     return on_hang();
                 }
@@ -38,12 +47,12 @@ impl Watchdog {
                 std::thread::sleep(pause);
             }
         });
-        Self(own)
+        Self { toggles }
     }
 
     /// Notes that an execution begins or ends.
     pub fn toggle(&self) {
-        self.0.fetch_add(1, Relaxed);
+        self.toggles.fetch_add(1, Relaxed);
     }
 }
 

@@ -1,33 +1,32 @@
 //! The subscriptions of a server's clients.
+//!
+//! Each subscription is in two tables: by its name here, to deliver a message, and in the mailbox
+//! of its client, to end all subscriptions of that client.
 
-use super::errands::Errands;
 use crate::glob::matches;
-use crate::mailbox::{Address, Mailbox, SUBSCRIBING, subscribing};
+use crate::mailbox::{ByKind, Mailbox, Notifier, SharedMailbox, SubscriptionCommand, TopicKind};
 use kvraft::store::calls::Message;
 use labgob::Bytes;
 use replicated::resp::{Arguments, Writer};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 
-/// The largest length of the name of a channel.
+/// The largest length of the name of a channel, in bytes.
 pub const MAX_CHANNEL: usize = 1 << 10;
 
-/// The space of the channels of `PUBLISH`.
+/// The [space](Message::space) of the channels of `PUBLISH`.
 pub const CHANNELS: u8 = 0;
 
-/// The space of the channels of `SPUBLISH`.
+/// The [space](Message::space) of the channels of `SPUBLISH`.
 pub const SHARD_CHANNELS: u8 = 1;
-
-/// The table of patterns. Those of channels have the numbers of their spaces.
-pub const PATTERNS: usize = 2;
 
 const MAX_SUBSCRIPTIONS: usize = 1_000_000;
 
 /// How much a byte after the first star counts. It may be compared with each byte of a channel.
-pub const AFTER_STAR: usize = 16;
+const AFTER_STAR: usize = 16;
 
-/// The [weight] of all different patterns. Each message is compared with all of them.
-const MAX_PATTERN_BYTES: usize = 256 << 10;
+/// The largest [weight] of all different patterns. Each message is compared with all of them.
+const MAX_PATTERN_WEIGHT: usize = 256 << 10;
 
 /// How the channels of keyspace notifications begin, and the usual pattern for all of them.
 const NOTIFICATIONS: [&[u8]; 3] = [b"__keyspace", b"__keyevent", b"__key*"];
@@ -35,173 +34,265 @@ const NOTIFICATIONS: [&[u8]; 3] = [b"__keyspace", b"__keyevent", b"__key*"];
 const NO_NOTIFICATIONS: &str =
     "ERR this store sends no keyspace notifications: read the keys from time to time instead";
 
-/// A client that gets a message, and the pattern by which it does.
-pub type Receiver = (Address, Option<Bytes>);
+/// A client that gets a message.
+pub struct Receiver {
+    pub client: SharedMailbox,
+    /// The pattern that matches the channel. `None` if the client has subscribed to the channel.
+    pub pattern: Option<Bytes>,
+}
 
-type Clients = BTreeMap<usize, Address>;
+/// The subscribers of one name, by the numbers of their connections.
+type Clients = BTreeMap<usize, SharedMailbox>;
 
 #[derive(Default)]
 pub struct Subscribers {
-    /// The clients of each name, in the order of [`SUBSCRIBING`].
-    pub tables: [BTreeMap<Bytes, Clients>; 3],
-    count: usize,
-    pub pattern_bytes: usize,
+    /// The clients of each name. No name is without clients.
+    topics: ByKind<BTreeMap<Bytes, Clients>>,
+    subscriptions: usize,
+    pattern_weight: usize,
 }
 
 impl Subscribers {
     pub fn is_empty(&self) -> bool {
-        self.count == 0
+        self.subscriptions == 0
     }
 
-    fn matching<'a>(
-        &'a self,
-        space: u8,
-        channel: &'a [u8],
-    ) -> impl Iterator<Item = (&'a Clients, Option<&'a Bytes>)> {
-        let named = self.tables[..PATTERNS].get(usize::from(space)).and_then(|it| it.get(channel));
-        let patterns = self.tables[PATTERNS]
-            .iter()
-            .take_while(move |_| space == CHANNELS && channel.len() <= MAX_CHANNEL);
-        let patterns = patterns
-            .filter(|it| matches(it.0, channel))
-            .map(|(pattern, clients)| (clients, Some(pattern)));
-        named.map(|clients| (clients, None)).into_iter().chain(patterns)
+    /// Returns the names of a kind that have subscribers, each with their number.
+    pub fn topics(&self, kind: TopicKind) -> impl ExactSizeIterator<Item = (&Bytes, usize)> {
+        self.topics[kind].iter().map(|(name, clients)| (name, clients.len()))
+    }
+
+    /// Returns how many clients have subscribed to exactly this name.
+    pub fn count_subscribers(&self, kind: TopicKind, name: &[u8]) -> usize {
+        self.topics[kind].get(name).map_or(0, Clients::len)
     }
 
     /// Returns how often a message would be delivered.
-    pub fn count(&self, space: u8, channel: &[u8]) -> usize {
-        self.matching(space, channel).map(|it| it.0.len()).sum()
+    pub fn count_receivers(&self, space: u8, channel: &[u8]) -> usize {
+        let mut count = 0;
+        self.for_each_match(space, channel, |clients, _| count += clients.len());
+        count
     }
 
-    pub fn receivers<'a>(&'a self, message: &'a Message) -> impl Iterator<Item = Receiver> {
-        let matching = self.matching(message.space, &message.channel);
-        matching.flat_map(|(clients, pattern)| {
-            clients.values().map(move |it| (it.clone(), pattern.cloned()))
-        })
-    }
-
-    /// Does a command that subscribes or unsubscribes, and confirms it.
-    pub fn change(&mut self, client: &Address, arguments: Arguments<'_>, errands: &mut Errands) {
-        let (table, adds) =
-            subscribing(&arguments[0]).expect("the table of commands has these names");
-        errands.mail(client, |mailbox| {
-            mailbox.pending -= arguments.size();
-            let mut names: Vec<Bytes> = arguments.from(1).map(Bytes::from).collect();
-            if adds && let Some(error) = self.refusal(table, &names) {
-                return mailbox.writer.error(&error);
-            }
-            if names.is_empty() {
-                names.extend(mailbox.subscriptions[table].iter().cloned());
-            }
-            if names.is_empty() {
-                confirm(mailbox, table, adds, None);
-            }
-            for name in names {
-                if adds && mailbox.subscriptions[table].insert(name.clone()) {
-                    let clients = self.tables[table].entry(name.clone()).or_default();
-                    self.pattern_bytes +=
-                        if table == PATTERNS && clients.is_empty() { weight(&name) } else { 0 };
-                    clients.insert(mailbox.number, client.clone());
-                    self.count += 1;
-                } else if !adds && mailbox.subscriptions[table].remove(&name) {
-                    self.remove(table, &name, mailbox.number);
-                }
-                confirm(mailbox, table, adds, Some(&name));
+    /// Appends a receiver for each subscription that matches a message.
+    pub fn append_receivers(&self, message: &Message, receivers: &mut VecDeque<Receiver>) {
+        self.for_each_match(message.space, &message.channel, |clients, pattern| {
+            for client in clients.values() {
+                receivers.push_back(Receiver { client: client.clone(), pattern: pattern.cloned() });
             }
         });
     }
 
-    fn refusal(&self, table: usize, names: &[Bytes]) -> Option<String> {
-        let new_patterns =
-            names.iter().filter(|it| table == PATTERNS && !self.tables[table].contains_key(*it));
-        Some(if names.iter().any(|it| NOTIFICATIONS.iter().any(|start| it.starts_with(start))) {
-            NO_NOTIFICATIONS.into()
-        } else if let Some(long) = names.iter().find(|it| it.len() > MAX_CHANNEL) {
-            format!("ERR the name has {} bytes, but the limit is {MAX_CHANNEL}", long.len())
-        } else if self.count + names.len() > MAX_SUBSCRIPTIONS {
-            format!(
-                "ERR a server can have {MAX_SUBSCRIPTIONS} subscriptions: end some, or use another server"
-            )
-        } else if self.pattern_bytes + new_patterns.map(|it| weight(it)).sum::<usize>()
-            > MAX_PATTERN_BYTES
-        {
-            format!(
-                "ERR the patterns of a server's subscribers can have {MAX_PATTERN_BYTES} bytes, where one after a star counts {AFTER_STAR}: subscribe to channels instead"
-            )
-        } else {
-            return None;
-        })
+    /// Returns about how many bytes it compares to match a channel with all patterns.
+    pub fn matching_cost(&self, channel: &[u8]) -> usize {
+        self.pattern_weight * (1 + channel.len() / AFTER_STAR)
     }
 
-    fn remove(&mut self, table: usize, name: &Bytes, number: usize) {
-        let clients = self.tables[table].get_mut(name).expect("a subscription is in both tables");
-        clients.remove(&number);
-        self.count -= 1;
-        if clients.is_empty() {
-            self.tables[table].remove(name);
-            self.pattern_bytes -= if table == PATTERNS { weight(name) } else { 0 };
+    /// Visits the subscribers of a channel, and then those of each pattern that matches it.
+    fn for_each_match(
+        &self,
+        space: u8,
+        channel: &[u8],
+        mut visit: impl FnMut(&Clients, Option<&Bytes>),
+    ) {
+        let kind = match space {
+            CHANNELS => TopicKind::Channel,
+            SHARD_CHANNELS => TopicKind::ShardChannel,
+            // The servers use the other spaces among themselves.
+            _ => return,
+        };
+        if let Some(clients) = self.topics[kind].get(channel) {
+            visit(clients, None);
+        }
+        // The leader refuses a longer channel, so the slow comparisons would be in vain.
+        if kind == TopicKind::Channel && channel.len() <= MAX_CHANNEL {
+            for (pattern, clients) in &self.topics.patterns {
+                if matches(pattern, channel) {
+                    visit(clients, Some(pattern));
+                }
+            }
         }
     }
 
+    /// Does a command that subscribes or unsubscribes, and confirms each of its names.
+    pub fn change(
+        &mut self,
+        client: &SharedMailbox,
+        arguments: Arguments<'_>,
+        notifier: &mut Notifier,
+    ) {
+        let command =
+            SubscriptionCommand::find(&arguments[0]).expect("the command table has these names");
+        notifier.send(client, |mailbox| {
+            mailbox.pending -= arguments.size();
+            let names = arguments.from(1).map(Bytes::from).collect();
+            if command.subscribes {
+                self.subscribe(client, mailbox, command, names);
+            } else {
+                self.unsubscribe(mailbox, command, names);
+            }
+        });
+    }
+
+    fn subscribe(
+        &mut self,
+        client: &SharedMailbox,
+        mailbox: &mut Mailbox,
+        command: SubscriptionCommand,
+        names: Vec<Bytes>,
+    ) {
+        if let Err(error) = self.check_new(command.kind, &names) {
+            mailbox.writer.error(&error);
+            return;
+        }
+        for name in names {
+            if mailbox.subscriptions[command.kind].insert(name.clone()) {
+                self.insert(command.kind, &name, mailbox.number, client);
+            }
+            confirm(mailbox, command, Some(&name));
+        }
+    }
+
+    /// Ends the subscriptions with these names. Without names, it ends all of the command's kind.
+    fn unsubscribe(
+        &mut self,
+        mailbox: &mut Mailbox,
+        command: SubscriptionCommand,
+        mut names: Vec<Bytes>,
+    ) {
+        if names.is_empty() {
+            names.extend(mailbox.subscriptions[command.kind].iter().cloned());
+        }
+        if names.is_empty() {
+            confirm(mailbox, command, None);
+        }
+        for name in names {
+            if mailbox.subscriptions[command.kind].remove(&name) {
+                self.remove(command.kind, &name, mailbox.number);
+            }
+            confirm(mailbox, command, Some(&name));
+        }
+    }
+
+    /// Checks that a client may subscribe to all these names. Fails with the text of an error.
+    fn check_new(&self, kind: TopicKind, names: &[Bytes]) -> Result<(), String> {
+        // Such a subscription would never fire. After an error, a program can poll instead.
+        if names.iter().any(|name| NOTIFICATIONS.iter().any(|start| name.starts_with(start))) {
+            return Err(NO_NOTIFICATIONS.into());
+        }
+        if let Some(length) = names.iter().map(|name| name.len()).find(|it| *it > MAX_CHANNEL) {
+            return Err(format!("ERR the name has {length} bytes, but the limit is {MAX_CHANNEL}"));
+        }
+        if self.subscriptions + names.len() > MAX_SUBSCRIPTIONS {
+            return Err(format!(
+                "ERR a server can have {MAX_SUBSCRIPTIONS} subscriptions: end some, or use another \
+                 server"
+            ));
+        }
+        if kind == TopicKind::Pattern {
+            let new = names.iter().filter(|name| !self.topics.patterns.contains_key(*name));
+            let added: usize = new.map(|pattern| weight(pattern)).sum();
+            if self.pattern_weight + added > MAX_PATTERN_WEIGHT {
+                return Err(format!(
+                    "ERR the patterns of a server's subscribers can have {MAX_PATTERN_WEIGHT} \
+                     bytes, where one after a star counts {AFTER_STAR}: subscribe to channels \
+                     instead"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn insert(&mut self, kind: TopicKind, name: &Bytes, number: usize, client: &SharedMailbox) {
+        let clients = self.topics[kind].entry(name.clone()).or_default();
+        if kind == TopicKind::Pattern && clients.is_empty() {
+            self.pattern_weight += weight(name);
+        }
+        clients.insert(number, client.clone());
+        self.subscriptions += 1;
+    }
+
+    fn remove(&mut self, kind: TopicKind, name: &Bytes, number: usize) {
+        let clients = self.topics[kind].get_mut(name).expect("a subscription is in both tables");
+        clients.remove(&number);
+        self.subscriptions -= 1;
+        if clients.is_empty() {
+            self.topics[kind].remove(name);
+            if kind == TopicKind::Pattern {
+                self.pattern_weight -= weight(name);
+            }
+        }
+    }
+
+    /// Ends all subscriptions of a client, without confirmations.
     pub fn leave(&mut self, mailbox: &mut Mailbox) {
-        for (table, names) in mem::take(&mut mailbox.subscriptions).iter().enumerate() {
-            for name in names {
-                self.remove(table, name, mailbox.number);
+        for kind in TopicKind::ALL {
+            for name in mem::take(&mut mailbox.subscriptions[kind]) {
+                self.remove(kind, &name, mailbox.number);
             }
         }
     }
 
     /// Disconnects all subscribers, because they may miss a message.
-    pub fn disconnect(&mut self, errands: &mut Errands) {
-        for client in
-            mem::take(self).tables.iter().flat_map(BTreeMap::values).flat_map(Clients::values)
-        {
-            client.borrow_mut().subscriptions = Default::default();
-            errands.disconnect(client);
+    pub fn disconnect(&mut self, notifier: &mut Notifier) {
+        let topics = mem::take(self).topics;
+        for kind in TopicKind::ALL {
+            for client in topics[kind].values().flat_map(Clients::values) {
+                client.borrow_mut().subscriptions = ByKind::default();
+                notifier.disconnect(client);
+            }
         }
     }
 }
 
 /// Returns how many bytes follow the first star.
 pub fn after_star(pattern: &[u8]) -> usize {
-    pattern.splitn(2, |it| *it == b'*').nth(1).map_or(0, <[u8]>::len)
+    match pattern.iter().position(|byte| *byte == b'*') {
+        Some(star) => pattern.len() - star - 1,
+        None => 0,
+    }
 }
 
+/// Returns the length of a pattern, where each byte after the first star counts [`AFTER_STAR`].
 fn weight(pattern: &[u8]) -> usize {
     pattern.len() + (AFTER_STAR - 1) * after_star(pattern)
 }
 
-/// Begins something that the client hasn't asked for just now.
-fn push(writer: &mut Writer, length: u8, kind: &str) {
-    writer.output.extend([if writer.is_resp3 { b'>' } else { b'*' }, b'0' + length, b'\r', b'\n']);
-    writer.bulk(kind.as_bytes());
+/// Begins a push of RESP3, or the array that stands for it in RESP2. `length` is a single digit,
+/// and counts `label` as the first element.
+fn begin_push(writer: &mut Writer, length: u8, label: &str) {
+    let marker = if writer.is_resp3 { b'>' } else { b'*' };
+    writer.output.extend([marker, b'0' + length, b'\r', b'\n']);
+    writer.bulk(label.as_bytes());
 }
 
-fn confirm(
-    Mailbox { writer, subscriptions, .. }: &mut Mailbox,
-    table: usize,
-    adds: bool,
-    name: Option<&Bytes>,
-) {
-    push(writer, 3, SUBSCRIBING[table][usize::from(!adds)]);
+/// Confirms the change of one name, with the number of subscriptions that the client has then.
+fn confirm(mailbox: &mut Mailbox, command: SubscriptionCommand, name: Option<&Bytes>) {
+    let Mailbox { writer, subscriptions, .. } = mailbox;
+    begin_push(writer, 3, command.name);
     match name {
         Some(name) => writer.bulk(name),
         None => writer.null(),
     }
-    let [channels, shards, patterns] = subscriptions;
-    writer.count(if table == usize::from(SHARD_CHANNELS) {
-        shards.len()
-    } else {
-        channels.len() + patterns.len()
+    // Redis counts shard channels apart from the others.
+    writer.count(match command.kind {
+        TopicKind::ShardChannel => subscriptions.shard_channels.len(),
+        TopicKind::Channel | TopicKind::Pattern => {
+            subscriptions.channels.len() + subscriptions.patterns.len()
+        }
     });
 }
 
+/// Writes a message for a subscriber of its channel, or of `pattern`.
 pub fn write_message(writer: &mut Writer, message: &Message, pattern: Option<&Bytes>) {
-    match pattern {
-        Some(_) => push(writer, 4, "pmessage"),
-        None => push(writer, 3, if message.space == CHANNELS { "message" } else { "smessage" }),
+    if let Some(pattern) = pattern {
+        begin_push(writer, 4, "pmessage");
+        writer.bulk(pattern);
+    } else if message.space == CHANNELS {
+        begin_push(writer, 3, "message");
+    } else {
+        begin_push(writer, 3, "smessage");
     }
-    for part in pattern.into_iter().chain([&message.channel, &message.payload]) {
-        writer.bulk(part);
-    }
+    writer.bulk(&message.channel);
+    writer.bulk(&message.payload);
 }

@@ -1,23 +1,37 @@
-//! Clients that wait in a blocking command. They stay at their own server: in the log, they would take elements after it has died.
+//! Clients that wait in a blocking command.
 //!
-//! A blocking pop is a series of ordinary pops, its *tries*. Each is an entry in the log, so a waiter tries only when its own replica
-//! has something for it. Before it sleeps, the replica catches up with the leader. Otherwise:
+//! They stay at their own server: in the log, they would take elements after it has died. A
+//! blocking pop is a series of ordinary pops, its *tries*. Each is an entry in the log, so a waiter
+//! tries only when a [`DryRun`] on its own replica finds something for it.
+//!
+//! | state | ends when | next state |
+//! |---|---|---|
+//! | catching up | the replica has caught up | trying if it has an element, otherwise asleep |
+//! | asleep | a key changes, or the timeout passes | trying, or the client gets null |
+//! | trying | the leader answers | the client gets the reply; after null, catching up |
+//!
+//! Before a waiter sleeps, the replica catches up with the leader. Otherwise:
 //!
 //! 1. A push is answered, and this replica hasn't applied it yet.
-//! 2. A waiter arrives, sees nothing, and gets null at its timeout, although the list never was empty.
+//! 2. A waiter arrives, sees nothing, and gets null at its timeout, although the list was never
+//!    empty.
+//!
+//! Only a waiter that sleeps can time out. Otherwise:
+//!
+//! 1. A try is committed. Before its reply arrives, the timeout passes, and the client gets null.
+//! 2. The element has left the list, and no client has it.
 
-use super::errands::{Errands, Purpose, call};
-use super::forecast::Forecast;
-use crate::answer::{Answer, FORGOTTEN, NO_MAJORITY, SUPERSEDED, UNKNOWN_OUTCOME};
+mod tries;
+
+use super::dry_run::DryRun;
+use super::operations::{OperationKind, Operations, call};
 use crate::draft::db::OnDraft;
 use crate::draft::host::Host;
-use crate::draft::reply::is_null;
 use crate::draft::waiting::Wait;
-use crate::mailbox::Address;
-use crate::mailbox::Once;
-use kvraft::rsm::{self, NoAnswer, OnceOp, Outcome, Service};
+use crate::mailbox::{Blocker, Notifier, Once, SharedMailbox, WaiterId};
+use kvraft::rsm::{self, OnceOp, Service};
 use kvraft::store::calls::{Call, Mode};
-use kvraft::store::{Command, Response, Store, Values};
+use kvraft::store::{Command, Store, Values};
 use labgob::Bytes;
 use labrpc::Instant;
 use replicated::resp::Writer;
@@ -33,57 +47,112 @@ enum State {
 
 /// A blocking command of a client.
 pub struct Blocking {
+    /// What each try sends to the leader.
     pub call: Call,
+    /// The function of the command, for dry runs.
     pub run: OnDraft,
     pub wait: Wait,
     pub once: Once,
 }
 
 struct Waiter {
+    id: WaiterId,
     /// `None` if it has left during a try, or has been told that the outcome is unknown.
-    client: Option<Address>,
+    client: Option<SharedMailbox>,
     call: Call,
     run: OnDraft,
     wait: Wait,
     once: Once,
     state: State,
+    /// When the client gets null. `None` if it waits for ever.
     deadline: Option<Instant>,
     has_slept: bool,
     /// Whether a copy of an earlier try may still take effect.
     has_stray_copy: bool,
 }
 
-/// The waiters of a server, by ids that grow.
-#[derive(Default)]
-pub struct Waiters {
-    all: BTreeMap<u64, Waiter>,
-    last_id: u64,
-    new: Vec<u64>,
-    /// Those that need the replica to catch up, and those for which it has.
-    pub behind: Vec<u64>,
-    pub caught_up: Vec<u64>,
-    /// Those that have slept, by their keys.
-    by_key: BTreeMap<Bytes, BTreeSet<u64>>,
-    /// The deadlines of those that sleep.
-    deadlines: BTreeSet<(Instant, u64)>,
-    /// Keys whose waiters must look at the replica again.
-    pub changed: BTreeSet<Bytes>,
-    /// Whether any key may have changed.
-    pub has_gap: bool,
+impl Waiter {
+    fn begin_try(&mut self, operations: &mut Operations) {
+        self.state = State::Trying;
+        operations.add(OperationKind::Try(self.id), Command::Call(self.call.clone()), self.once);
+    }
+
+    /// Returns whether one of its keys may have something for it. This doesn't run the command.
+    fn has_chance(&self, dry_run: &DryRun<'_>) -> bool {
+        self.wait.keys.iter().any(|key| dry_run.may_wake(key, &self.wait))
+    }
+
+    /// Runs the command, which takes its element from the dry run. Returns whether it has a reply.
+    fn has_reply(&self, dry_run: &mut DryRun<'_>) -> bool {
+        dry_run.has_reply(self.run, &self.call.words)
+    }
+
+    /// Returns whether a new waiter tries before the replica has caught up.
+    fn tries_at_once(&self, dry_run: &DryRun<'_>) -> bool {
+        // With `ONCE`, the leader may have the result of an earlier copy of the command.
+        if self.once.is_some() {
+            return true;
+        }
+        // A consumer group notes that its consumer is alive, even if it has nothing for it.
+        if self.wait.group.is_some() {
+            return true;
+        }
+        // `XREAD` must catch up first, to learn what its `$` means.
+        !self.call.mode.is_read() && self.has_chance(dry_run)
+    }
 }
 
-impl Waiter {
-    fn begin_try(&mut self, id: u64, errands: &mut Errands) {
-        self.state = State::Trying;
-        errands.add(Purpose::Try(id), Command::Call(self.call.clone()), self.once);
+/// The deadlines of the waiters that sleep, in the order of time.
+#[derive(Default)]
+struct Timers(BTreeSet<(Instant, WaiterId)>);
+
+impl Timers {
+    fn start(&mut self, waiter: &Waiter) {
+        if let Some(deadline) = waiter.deadline {
+            self.0.insert((deadline, waiter.id));
+        }
     }
 
-    fn has_chance(&self, forecast: &Forecast<'_>) -> bool {
-        self.wait.keys.iter().any(|key| forecast.may_wake(key, &self.wait))
+    fn cancel(&mut self, waiter: &Waiter) {
+        if let Some(deadline) = waiter.deadline {
+            self.0.remove(&(deadline, waiter.id));
+        }
     }
+
+    fn next_deadline(&self) -> Option<Instant> {
+        self.0.first().map(|&(deadline, _)| deadline)
+    }
+
+    fn pop_expired(&mut self, now: Instant) -> Option<WaiterId> {
+        if self.next_deadline()? > now {
+            return None;
+        }
+        self.0.pop_first().map(|(_, id)| id)
+    }
+}
+
+/// The waiters of a server. The lists of ids may still name waiters that have left.
+#[derive(Default)]
+pub struct Waiters {
+    all: BTreeMap<WaiterId, Waiter>,
+    last_id: WaiterId,
+    /// The waiters that have come since the last step.
+    new: Vec<WaiterId>,
+    /// The waiters that need the next catch-up.
+    behind: Vec<WaiterId>,
+    /// The waiters whose catch-up has ended since the last step.
+    caught_up: Vec<WaiterId>,
+    /// The waiters that have slept, by their keys. They keep their place during later tries.
+    by_key: BTreeMap<Bytes, BTreeSet<WaiterId>>,
+    timers: Timers,
+    /// The keys whose waiters must look at the replica again.
+    changed: BTreeSet<Bytes>,
+    /// Whether any key may have changed.
+    must_check_all: bool,
 }
 
 impl Waiters {
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
@@ -98,235 +167,239 @@ impl Waiters {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.deadlines.first().map(|it| it.0)
+        self.timers.next_deadline()
     }
 
-    pub fn add(&mut self, client: Address, Blocking { call, run, wait, once }: Blocking) {
+    pub fn add(&mut self, client: SharedMailbox, Blocking { call, run, wait, once }: Blocking) {
         self.last_id += 1;
-        client.borrow_mut().blocked_by = Some(self.last_id);
-        let (client, state) = (Some(client), State::CatchingUp);
-        self.all.insert(
-            self.last_id,
-            Waiter {
-                client,
-                call,
-                run,
-                wait,
-                once,
-                state,
-                deadline: None,
-                has_slept: false,
-                has_stray_copy: false,
-            },
-        );
-        self.new.push(self.last_id);
+        let id = self.last_id;
+        client.borrow_mut().blocked_by = Some(Blocker::Waiter(id));
+        let waiter = Waiter {
+            id,
+            client: Some(client),
+            call,
+            run,
+            wait,
+            once,
+            state: State::CatchingUp,
+            deadline: None,
+            has_slept: false,
+            has_stray_copy: false,
+        };
+        self.all.insert(id, waiter);
+        self.new.push(id);
     }
 
-    pub fn leave(&mut self, id: u64) {
-        match self.all.get_mut(&id) {
-            Some(waiter) if waiter.state == State::Trying => waiter.client = None,
-            _ => drop(self.remove(id)),
+    /// Notes that a client has left. During a try, its waiter stays, to put back what the try gets.
+    pub fn leave(&mut self, id: WaiterId) {
+        let Some(waiter) = self.all.get_mut(&id) else { return };
+        if waiter.state == State::Trying {
+            waiter.client = None;
+        } else {
+            self.remove(id);
         }
     }
 
-    /// Disconnects all but those with a try under way.
-    pub fn disconnect(&mut self, errands: &mut Errands) {
-        let idle = self.all.iter().filter(|it| it.1.state != State::Trying);
-        for id in idle.map(|it| *it.0).collect::<Vec<_>>() {
-            self.remove(id).inspect(|client| errands.disconnect(client));
+    /// Disconnects all waiters but those with a try under way.
+    pub fn disconnect(&mut self, notifier: &mut Notifier) {
+        let idle = self.all.values().filter(|it| it.state != State::Trying);
+        let idle: Vec<WaiterId> = idle.map(|it| it.id).collect();
+        for id in idle {
+            if let Some(client) = self.remove(id) {
+                notifier.disconnect(&client);
+            }
         }
         self.new.clear();
     }
 
-    fn remove(&mut self, id: u64) -> Option<Address> {
-        let waiter = self.all.remove(&id)?;
-        waiter.deadline.map(|deadline| self.deadlines.remove(&(deadline, id)));
-        for key in waiter.wait.keys.iter().filter(|_| waiter.has_slept) {
-            if self.by_key.get_mut(key).is_some_and(|ids| ids.remove(&id) && ids.is_empty()) {
-                self.by_key.remove(key);
+    /// Lets the waiters of these keys look at the replica again.
+    pub fn on_changed(&mut self, mut keys: BTreeSet<Bytes>) {
+        self.changed.append(&mut keys);
+    }
+
+    /// Lets all waiters look at the replica again, because it isn't known which keys have changed.
+    pub fn check_all(&mut self) {
+        self.must_check_all = true;
+    }
+
+    pub fn needs_catch_up(&self) -> bool {
+        !self.behind.is_empty()
+    }
+
+    /// Returns the waiters for a catch-up that begins now.
+    pub fn take_behind(&mut self) -> Vec<WaiterId> {
+        mem::take(&mut self.behind)
+    }
+
+    pub fn on_caught_up(&mut self, waiters: Vec<WaiterId>) {
+        self.caught_up.extend(waiters);
+    }
+
+    /// Wakes the waiters with `ONCE` for which the store has a result. Otherwise:
+    ///
+    /// 1. A client sends a pop through one server, loses the connection, and repeats it here.
+    /// 2. An element arrives, and the first server's try takes it under the client's number.
+    /// 3. This replica shows an empty list. The client sleeps, although its command has a result.
+    ///
+    /// It looks at every waiter, so it does nothing unless [all are checked](Self::check_all).
+    pub fn wake_finished_copies(&mut self, store: &rsm::Once<Store>, operations: &mut Operations) {
+        if !self.must_check_all {
+            return;
+        }
+        for waiter in self.all.values_mut().filter(|it| it.state == State::Asleep) {
+            let Some((session, seq)) = waiter.once else { continue };
+            let request = OnceOp { session, seq, op: call(Vec::new(), Mode::Try) };
+            if store.known_result(&request).is_some() {
+                self.timers.cancel(waiter);
+                waiter.begin_try(operations);
             }
         }
-        waiter.client
     }
 
-    fn answer(&mut self, id: u64, errands: &mut Errands, write: impl FnOnce(&mut Writer)) {
-        self.remove(id).inspect(|client| errands.answer(client, write));
-    }
-
-    /// Checks the waiters that are new, have caught up, have a changed key, or have timed out. Earlier waiters come first.
+    /// Serves the waiters that have a changed key, have caught up, are new, or have timed out. In
+    /// this order, those that have waited longer get the elements first.
     pub fn advance(
         &mut self,
         now: Instant,
         values: &Values,
         host: &Host<'_>,
-        errands: &mut Errands,
+        operations: &mut Operations,
+        notifier: &mut Notifier,
     ) {
-        if self.has_gap
-            || !(self.changed.is_empty() && self.caught_up.is_empty() && self.new.is_empty())
-        {
-            let forecast = &mut Forecast::new(values, host);
-            self.wake(forecast, errands);
+        let has_changes = self.must_check_all || !self.changed.is_empty();
+        let has_arrivals = !self.caught_up.is_empty() || !self.new.is_empty();
+        if has_changes || has_arrivals {
+            let dry_run = &mut DryRun::new(values, host);
+            self.wake(dry_run, operations);
             for id in mem::take(&mut self.caught_up) {
-                self.try_or_sleep(id, forecast, errands);
+                self.try_or_sleep(id, dry_run, operations);
             }
             for id in mem::take(&mut self.new) {
                 let Some(waiter) = self.all.get_mut(&id) else { continue };
-                waiter.deadline = waiter.wait.timeout.map(|it| now + it);
-                // With `ONCE`, an earlier copy may have a result. A group notes that its consumer is alive.
-                if waiter.once.is_some()
-                    || waiter.wait.group.is_some()
-                    || !waiter.call.mode.is_read() && waiter.has_chance(forecast)
-                {
-                    waiter.begin_try(id, errands);
+                waiter.deadline = waiter.wait.timeout.map(|timeout| now + timeout);
+                if waiter.tries_at_once(dry_run) {
+                    waiter.begin_try(operations);
                 } else {
                     self.behind.push(id);
                 }
             }
         }
-        while let Some(&(_, id)) = self.deadlines.first().filter(|it| it.0 <= now) {
-            self.deadlines.pop_first();
-            self.on_deadline(id, &mut Forecast::new(values, host), errands);
+        while let Some(id) = self.timers.pop_expired(now) {
+            self.on_deadline(id, &mut DryRun::new(values, host), operations, notifier);
         }
     }
 
-    /// Wakes those with `ONCE` for which another copy of the command has taken an element.
-    pub fn collect_results(&mut self, replica: &rsm::Once<Store>, errands: &mut Errands) {
-        for (&id, waiter) in self.all.iter_mut().filter(|it| it.1.state == State::Asleep) {
-            let Some((session, seq)) = waiter.once else { continue };
-            if replica
-                .known_result(&OnceOp { session, seq, op: call(Vec::new(), Mode::Try) })
-                .is_some()
-            {
-                waiter.deadline.map(|deadline| self.deadlines.remove(&(deadline, id)));
-                waiter.begin_try(id, errands);
-            }
+    /// Begins a try for each element of a changed key that no try under way will take.
+    ///
+    /// The waiters of a key run in the dry run, the oldest first. Those with a try under way run
+    /// too, and so use up their elements. Otherwise:
+    ///
+    /// 1. A list gets one element, and the first of 500 waiters tries.
+    /// 2. Before that try is applied, the key is checked again, and still has the element.
+    /// 3. Each such check wakes another waiter, whose try is an entry in the log that gets nothing.
+    fn wake(&mut self, dry_run: &mut DryRun<'_>, operations: &mut Operations) {
+        let checks_all = mem::take(&mut self.must_check_all);
+        if checks_all {
+            self.changed.extend(self.by_key.keys().cloned());
         }
-    }
-
-    /// Begins a try for each element that no try under way will take.
-    fn wake(&mut self, forecast: &mut Forecast<'_>, errands: &mut Errands) {
-        let has_gap = mem::take(&mut self.has_gap);
-        self.changed.extend(self.by_key.keys().take_while(|_| has_gap).cloned());
-        let mut served = BTreeSet::new();
+        let mut have_run = BTreeSet::new();
         for key in mem::take(&mut self.changed) {
-            for &id in self.by_key.get(&key).into_iter().flatten() {
+            let Some(ids) = self.by_key.get(&key) else { continue };
+            for &id in ids {
                 let waiter = self.all.get_mut(&id).expect("a waiter is in both tables");
-                if !forecast.may_wake(&key, &waiter.wait) {
-                    if forecast.is_missing(&key) && !has_gap {
+                if !dry_run.may_wake(&key, &waiter.wait) {
+                    // The key is used up. A missing key ends only the wait of a consumer group,
+                    // and that can wait until all are checked.
+                    if dry_run.is_missing(&key) && !checks_all {
                         break;
                     }
-                } else if waiter.state != State::CatchingUp
-                    && served.insert(id)
-                    && forecast.has_reply(waiter.run, &waiter.call.words)
-                    && waiter.state == State::Asleep
-                {
-                    waiter.deadline.map(|deadline| self.deadlines.remove(&(deadline, id)));
-                    waiter.begin_try(id, errands);
+                    continue;
+                }
+                // It looks at the replica anyway when it has caught up.
+                if waiter.state == State::CatchingUp {
+                    continue;
+                }
+                // A waiter takes only one element, even if several of its keys have changed.
+                if !have_run.insert(id) {
+                    continue;
+                }
+                let has_reply = waiter.has_reply(dry_run);
+                if has_reply && waiter.state == State::Asleep {
+                    self.timers.cancel(waiter);
+                    waiter.begin_try(operations);
                 }
             }
         }
     }
 
-    fn try_or_sleep(&mut self, id: u64, forecast: &mut Forecast<'_>, errands: &mut Errands) {
+    /// Serves a waiter that has caught up. It looks at the replica before it sleeps. Otherwise:
+    ///
+    /// 1. A try finds nothing, and its waiter catches up.
+    /// 2. Meanwhile, the replica applies a push. That wakes only waiters that sleep.
+    /// 3. The waiter falls asleep beside the element.
+    fn try_or_sleep(
+        &mut self,
+        id: WaiterId,
+        dry_run: &mut DryRun<'_>,
+        operations: &mut Operations,
+    ) {
         let Some(waiter) = self.all.get_mut(&id) else { return };
-        forecast.fix_start(&waiter.wait, &mut waiter.call.words);
-        if forecast.has_reply(waiter.run, &waiter.call.words) {
-            return waiter.begin_try(id, errands);
+        dry_run.fix_start(&waiter.wait, &mut waiter.call.words);
+        if waiter.has_reply(dry_run) {
+            waiter.begin_try(operations);
+            return;
         }
-        (waiter.state, waiter.has_slept) = (State::Asleep, true);
-        self.deadlines.extend(waiter.deadline.map(|deadline| (deadline, id)));
+        waiter.state = State::Asleep;
+        waiter.has_slept = true;
+        self.timers.start(waiter);
         for key in &waiter.wait.keys {
             self.by_key.entry(key.clone()).or_default().insert(id);
         }
     }
 
-    fn on_deadline(&mut self, id: u64, forecast: &mut Forecast<'_>, errands: &mut Errands) {
-        let waiter = self.all.get_mut(&id).expect("it sleeps");
-        if waiter.once.is_some() {
-            // This uses up the number, so that no late copy of a try takes anything.
-            waiter.call.mode = Mode::Write;
-        } else if !(waiter.has_chance(forecast)
-            && forecast.has_reply(waiter.run, &waiter.call.words))
-        {
-            return self.answer(id, errands, Writer::null_array);
-        }
-        // It has left an element to another waiter, whose try may fail.
-        waiter.begin_try(id, errands);
-    }
-
-    /// Takes the result of a try.
-    pub fn on_outcome(
+    /// Answers a waiter whose timeout has passed, or begins its last try.
+    fn on_deadline(
         &mut self,
-        id: u64,
-        outcome: &Outcome<Response>,
-        now: Instant,
-        errands: &mut Errands,
+        id: WaiterId,
+        dry_run: &mut DryRun<'_>,
+        operations: &mut Operations,
+        notifier: &mut Notifier,
     ) {
-        let waiter = self.all.get_mut(&id).expect("a waiter stays during its try");
-        self.changed.extend(
-            waiter
-                .wait
-                .keys
-                .iter()
-                .filter(|key| !waiter.call.mode.is_read() && self.by_key.contains_key(*key))
-                .cloned(),
-        );
-        let is_last = match waiter.once {
-            Some(_) => matches!(outcome, Outcome::Done(_)),
-            None => waiter.deadline.is_some_and(|deadline| deadline <= now),
-        };
-        // A subscriber in RESP3 can wait too, and may just have been disconnected.
-        waiter.client.take_if(|client| client.borrow().is_closed);
-        match outcome.reply() {
-            Response::Value(Some(reply)) if waiter.client.is_none() => {
-                // A client with `ONCE` gets the element when it repeats its command.
-                if let Some(words) = waiter.wait.put_back(reply).filter(|_| waiter.once.is_none()) {
-                    errands.add(Purpose::PutBack, call(words, Mode::PutBack), None);
+        let waiter = self.all.get_mut(&id).expect("only a waiter that sleeps has a timer");
+        if waiter.once.is_some() {
+            // The store records the null of a write, unlike that of `Mode::Try`. This uses up the
+            // number, so that no late copy of a try takes anything.
+            waiter.call.mode = Mode::Write;
+            waiter.begin_try(operations);
+        } else if waiter.has_chance(dry_run) && waiter.has_reply(dry_run) {
+            // It has left this element to another waiter, whose try may fail. Null would be wrong.
+            waiter.begin_try(operations);
+        } else {
+            self.answer(id, notifier, Writer::null_array);
+        }
+    }
+
+    /// Removes a waiter, and answers its client if it still has one.
+    fn answer(&mut self, id: WaiterId, notifier: &mut Notifier, write: impl FnOnce(&mut Writer)) {
+        if let Some(client) = self.remove(id) {
+            notifier.answer(&client, write);
+        }
+    }
+
+    /// Removes a waiter, and returns its client.
+    fn remove(&mut self, id: WaiterId) -> Option<SharedMailbox> {
+        let waiter = self.all.remove(&id)?;
+        self.timers.cancel(&waiter);
+        if waiter.has_slept {
+            for key in &waiter.wait.keys {
+                // A command can name a key twice.
+                let Some(ids) = self.by_key.get_mut(key) else { continue };
+                ids.remove(&id);
+                if ids.is_empty() {
+                    self.by_key.remove(key);
                 }
-                self.remove(id);
             }
-            Response::Value(Some(reply)) if is_null(reply) && is_last => {
-                self.answer(id, errands, Writer::null_array);
-            }
-            Response::Value(Some(reply)) if is_null(reply) => {
-                waiter.state = State::CatchingUp;
-                self.behind.push(id);
-            }
-            _ if waiter.has_stray_copy && matches!(outcome, Outcome::Refused(_)) => {
-                self.answer(id, errands, |writer| writer.error(UNKNOWN_OUTCOME));
-            }
-            response => self.answer(id, errands, |writer| Answer::write_reply(response, writer)),
         }
-    }
-
-    /// Returns whether to repeat a try whose refusal the gateway has hidden. With `ONCE`, each empty try is refused.
-    pub fn asks_again(&mut self, id: u64) -> bool {
-        let waiter = self.all.get_mut(&id).expect("a waiter stays during its try");
-        waiter.has_stray_copy = true;
-        waiter.once.is_some() && waiter.client.is_some()
-    }
-
-    /// Tells the client that a try has no result. Returns whether to repeat it, to put back what it may have taken.
-    pub fn on_no_answer(
-        &mut self,
-        id: u64,
-        why: NoAnswer,
-        may_repeat: bool,
-        errands: &mut Errands,
-    ) -> bool {
-        let waiter = self.all.get_mut(&id).expect("a waiter stays during its try");
-        let error = match why {
-            _ if waiter.call.mode.is_read() => NO_MAJORITY,
-            NoAnswer::NoMajority => UNKNOWN_OUTCOME,
-            NoAnswer::Superseded => SUPERSEDED,
-            NoAnswer::Forgotten => FORGOTTEN,
-        };
-        waiter.client.take().inspect(|client| errands.answer(client, |writer| writer.error(error)));
-        let repeats = may_repeat && waiter.once.is_none() && waiter.wait.can_put_back();
-        if !repeats {
-            self.remove(id);
-            self.has_gap = true;
-        }
-        repeats
+        waiter.client
     }
 }

@@ -1,0 +1,103 @@
+//! The messages that the replica has applied, but that haven't reached all their subscribers yet.
+//!
+//! Each turn of the event loop delivers only a limited amount, and can pause within a message.
+//! Otherwise:
+//!
+//! 1. A client publishes a megabyte to 10,000 subscribers.
+//! 2. The leader copies ten gigabytes in one step, and sends no heartbeat meanwhile.
+//! 3. The followers elect another leader.
+
+use super::operations::Operations;
+use super::queries::Queries;
+use super::subscribers::{Receiver, Subscribers, write_message};
+use crate::mailbox::Notifier;
+use kvraft::store::calls::{MAX_NEWS, Message};
+use raft::Index;
+use std::collections::VecDeque;
+
+/// The work after which a turn delivers nothing more. Copying or comparing a byte is one unit.
+const WORK_PER_TURN: usize = 4 << 20;
+
+/// The work for each copy of a message, beside that for its bytes.
+const COPY_COST: usize = 1 << 10;
+
+#[derive(Default)]
+pub struct Backlog {
+    /// Each with the index of its entry, in the order of the log.
+    messages: VecDeque<(Index, Message)>,
+    bytes: usize,
+    /// The clients that still lack the first message. Empty until its delivery begins.
+    receivers: VecDeque<Receiver>,
+    /// The work since the runtime last took the output.
+    work: usize,
+    is_paused: bool,
+}
+
+impl Backlog {
+    pub fn extend(&mut self, messages: Vec<(Index, Message)>) {
+        self.bytes += messages.iter().map(|(_, message)| message.size()).sum::<usize>();
+        self.messages.extend(messages);
+    }
+
+    /// Returns whether messages come faster than the server delivers them.
+    pub fn is_full(&self) -> bool {
+        self.bytes > MAX_NEWS
+    }
+
+    /// Drops all messages, and frees their memory.
+    pub fn clear(&mut self) {
+        self.messages = VecDeque::new();
+        self.bytes = 0;
+        self.receivers = VecDeque::new();
+    }
+
+    /// Returns whether the latest [`deliver`](Self::deliver) has left messages for the next turn.
+    pub fn is_paused(&self) -> bool {
+        self.is_paused
+    }
+
+    #[inline]
+    pub fn begin_turn(&mut self) {
+        self.work = 0;
+    }
+
+    /// Delivers the messages up to the entry `last`, or pauses when this turn has done enough.
+    pub fn deliver(
+        &mut self,
+        last: Index,
+        subscribers: &Subscribers,
+        queries: &mut Queries,
+        operations: &mut Operations,
+        notifier: &mut Notifier,
+    ) {
+        while let Some((entry, message)) = self.messages.front() {
+            let has_begun = !self.receivers.is_empty();
+            if *entry > last && !has_begun {
+                break;
+            }
+            if self.work >= WORK_PER_TURN {
+                self.is_paused = true;
+                return;
+            }
+            if !has_begun {
+                let has_searched = queries.on_message(message, subscribers, operations);
+                if has_searched {
+                    self.work += WORK_PER_TURN;
+                }
+                subscribers.append_receivers(message, &mut self.receivers);
+                self.work += subscribers.matching_cost(&message.channel);
+            }
+            if let Some(Receiver { client, pattern }) = self.receivers.pop_front() {
+                notifier.send(&client, |mailbox| {
+                    write_message(&mut mailbox.writer, message, pattern.as_ref());
+                });
+                self.work += message.size() + COPY_COST;
+            }
+            if self.receivers.is_empty() {
+                self.bytes -= message.size();
+                self.messages.pop_front();
+            }
+        }
+        self.is_paused = false;
+    }
+}

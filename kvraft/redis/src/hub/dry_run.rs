@@ -1,0 +1,58 @@
+//! Runs blocking commands on this server's own replica, to see which of them are worth a try.
+
+use crate::draft::db::{Db, OnDraft};
+use crate::draft::host::Host;
+use crate::draft::reply::{Out, is_null};
+use crate::draft::waiting::Wait;
+use kvraft::rsm::Stamp;
+use kvraft::store::Values;
+use kvraft::store::calls::Draft;
+use labgob::Bytes;
+use std::time::Duration;
+
+/// After this time, a dry run promises a reply to every command, so that the leader decides.
+const TIME_LIMIT: Duration = Duration::from_millis(25);
+
+/// Tells what blocking commands would get from a replica, if they ran one after the other.
+///
+/// The commands change only a draft. A later command sees what the earlier ones have taken from
+/// it, so one element wakes one waiter.
+pub struct DryRun<'a> {
+    db: Db<'a>,
+}
+
+impl<'a> DryRun<'a> {
+    /// Begins with the present values of a replica.
+    pub fn new(values: &'a Values, host: &'a Host<'a>) -> Self {
+        let mut db = Db::new(Draft::for_reads(values, Stamp::default()), host, None);
+        db.begin(host.clock() + TIME_LIMIT);
+        Self { db }
+    }
+
+    /// Returns whether this key, as it is after the commands so far, can end a wait.
+    pub fn may_wake(&self, key: &[u8], wait: &Wait) -> bool {
+        (wait.may_wake)(&self.db, key, wait)
+    }
+
+    /// Runs a command, and returns whether its reply isn't null. An error counts as a reply.
+    pub fn has_reply(&mut self, run: OnDraft, words: &[Bytes]) -> bool {
+        // The commands share the deadline. The other limits apply to each command alone.
+        self.db.begin(self.db.spent.deadline);
+        if !self.db.has_time() {
+            return true;
+        }
+        let mut out = Out::default();
+        let result = self.db.call(words, &mut out, |db, out| run(db, words, out));
+        result.is_err() || !is_null(&out.0.output)
+    }
+
+    /// Returns whether a key has no value, after the commands so far.
+    pub fn is_missing(&self, key: &[u8]) -> bool {
+        self.db.draft.get(key).is_none()
+    }
+
+    /// Replaces the words that mean "from now on", such as the `$` of `XREAD`.
+    pub fn fix_start(&self, wait: &Wait, words: &mut [Bytes]) {
+        (wait.fix_start)(&self.db, words);
+    }
+}

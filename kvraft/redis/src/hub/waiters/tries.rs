@@ -1,0 +1,131 @@
+//! What a waiter does with the result of a try.
+
+use super::{State, Waiter, Waiters};
+use crate::answer::{Answer, FORGOTTEN, NO_MAJORITY, SUPERSEDED, UNKNOWN_OUTCOME};
+use crate::draft::reply::is_null;
+use crate::hub::operations::{Next, OperationKind, Operations, call};
+use crate::mailbox::{Notifier, WaiterId};
+use kvraft::rsm::{NoAnswer, Outcome};
+use kvraft::store::Response;
+use kvraft::store::calls::Mode;
+use labrpc::Instant;
+use replicated::resp::Writer;
+
+const STAYS: &str = "a waiter stays during its try";
+
+impl Waiter {
+    /// Returns whether the client gets null if the try with this outcome has found nothing.
+    fn is_last_try(&self, outcome: &Outcome<Response>, now: Instant) -> bool {
+        if self.once.is_some() {
+            // The store refuses each empty try but the one that uses up the number.
+            matches!(outcome, Outcome::Done(_))
+        } else {
+            self.deadline.is_some_and(|deadline| deadline <= now)
+        }
+    }
+
+    /// Returns to the store what a try has popped for a client that has left.
+    fn put_back(&self, reply: &[u8], operations: &mut Operations) {
+        // A client with `ONCE` gets the element when it repeats its command.
+        if self.once.is_some() {
+            return;
+        }
+        if let Some(words) = self.wait.put_back(reply) {
+            operations.add(OperationKind::PutBack, call(words, Mode::PutBack), None);
+        }
+    }
+}
+
+impl Waiters {
+    /// Takes the leader's answer to a try.
+    ///
+    /// The other waiters of its keys look at the replica again. Otherwise:
+    ///
+    /// 1. A list gets an element. The first waiter tries, and the second leaves the element to it.
+    /// 2. The try fails, or takes from another of its keys. So the list doesn't change.
+    /// 3. The second waiter sleeps beside the element.
+    pub fn on_outcome(
+        &mut self,
+        id: WaiterId,
+        outcome: &Outcome<Response>,
+        now: Instant,
+        operations: &mut Operations,
+        notifier: &mut Notifier,
+    ) {
+        let waiter = self.all.get_mut(&id).expect(STAYS);
+        if !waiter.call.mode.is_read() {
+            let awaited = waiter.wait.keys.iter().filter(|key| self.by_key.contains_key(*key));
+            self.changed.extend(awaited.cloned());
+        }
+        // A subscriber in RESP3 can wait too, and may just have been disconnected.
+        if waiter.client.as_ref().is_some_and(|client| client.borrow().is_closed) {
+            waiter.client = None;
+        }
+        match outcome.reply() {
+            Response::Value(Some(reply)) if waiter.client.is_none() => {
+                waiter.put_back(reply, operations);
+                self.remove(id);
+            }
+            Response::Value(Some(reply)) if is_null(reply) => {
+                if waiter.is_last_try(outcome, now) {
+                    self.answer(id, notifier, Writer::null_array);
+                } else {
+                    // A replica that lags would still show the element, and cause try after try.
+                    waiter.state = State::CatchingUp;
+                    self.behind.push(id);
+                }
+            }
+            // A refusal says that nothing was done, but the stray copy may yet take an element.
+            _ if waiter.has_stray_copy && matches!(outcome, Outcome::Refused(_)) => {
+                self.answer(id, notifier, |writer| writer.error(UNKNOWN_OUTCOME));
+            }
+            response => self.answer(id, notifier, |writer| Answer::write_reply(response, writer)),
+        }
+    }
+
+    /// Notes that the gateway has hidden the refusal of a try, and decides whether to repeat it.
+    ///
+    /// With `ONCE`, the store refuses each empty try, so this happens without any fault:
+    ///
+    /// 1. The leader is slow to answer a try, and the gateway sends it a second time.
+    /// 2. The leader refuses one copy. The other may still be done, so the gateway has no answer.
+    /// 3. Without a repetition, the client would get `UNKNOWN outcome` instead of waiting.
+    pub fn on_hidden_refusal(&mut self, id: WaiterId) -> Next {
+        let waiter = self.all.get_mut(&id).expect(STAYS);
+        waiter.has_stray_copy = true;
+        if waiter.once.is_some() && waiter.client.is_some() { Next::Repeat } else { Next::End }
+    }
+
+    /// Tells the client that its try has no result, and decides whether to repeat the try.
+    ///
+    /// A pop goes on without its client, so that its element can be put back. Otherwise:
+    ///
+    /// 1. A try is committed, but the leader dies before it answers.
+    /// 2. The client gets an error. The element has left the list, and no client has it.
+    pub fn on_no_answer(
+        &mut self,
+        id: WaiterId,
+        why: NoAnswer,
+        may_repeat: bool,
+        notifier: &mut Notifier,
+    ) -> Next {
+        let waiter = self.all.get_mut(&id).expect(STAYS);
+        let error = match why {
+            _ if waiter.call.mode.is_read() => NO_MAJORITY,
+            NoAnswer::NoMajority => UNKNOWN_OUTCOME,
+            NoAnswer::Superseded => SUPERSEDED,
+            NoAnswer::Forgotten => FORGOTTEN,
+        };
+        if let Some(client) = waiter.client.take() {
+            notifier.answer(&client, |writer| writer.error(error));
+        }
+        let may_lose_element = waiter.once.is_none() && waiter.wait.can_put_back();
+        if may_repeat && may_lose_element {
+            return Next::Repeat;
+        }
+        self.remove(id);
+        // Other waiters may have left an element to this try.
+        self.check_all();
+        Next::End
+    }
+}
