@@ -2,7 +2,7 @@
 
 use crate::cluster::{Cluster, LONG, get, until, wait_for_snapshot};
 use crate::flags::{Flags, Op};
-use replicated::{Pending, Replica};
+use replicated::{Error, Pending, Replica};
 use std::sync::mpsc::{self, Receiver, TryRecvError};
 use std::time::Duration;
 
@@ -36,8 +36,12 @@ fn a_snapshot_from_the_leader_wakes_a_condition() {
     });
     has_entered.recv_timeout(LONG).unwrap();
 
+    // The first entries are already on their way to that server, so they must change nothing.
+    for _ in 0..10 {
+        assert_eq!(first.call_as_leader(0, Op::Count).wait(), Err(Error::NotLeader));
+    }
     // Each entry exceeds the log's limit, so the others keep none beside their snapshots.
-    for name in ["filler"; 20].into_iter().chain(["last"]) {
+    for name in ["filler"; 5].into_iter().chain(["last"]) {
         get(first.call(Op::Set(name.into(), "x".repeat(100 << 10).into())));
     }
     wait_for_snapshot(&first);
