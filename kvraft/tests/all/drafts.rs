@@ -1,9 +1,9 @@
 //! What the commands for collections see of a store: the conditions of a transaction in a draft,
-//! and the news for waiters and subscribers.
+//! and the notifications for waiters and subscribers.
 
 use crate::short_forms::{DONE, at, parts, put, set, store, zeros};
 use kvraft::rsm::Service;
-use kvraft::store::calls::{Draft, Effect, MAX_NEWS, Message};
+use kvraft::store::internal::calls::{Draft, Effect, MAX_NOTIFICATION_BYTES, Message};
 use kvraft::store::{Command, Response, Store};
 use labgob::Bytes;
 
@@ -63,20 +63,20 @@ fn publish(store: &mut Store, payload: Bytes) {
     apply_effect(store, Effect::Message(Message { space: 0, channel: "c".into(), payload }));
 }
 
-/// Checks that the news has a gap, and only the message that is published after it.
+/// Checks that the notifications have a gap, and only the message that is published after it.
 #[track_caller]
 fn assert_gap(store: &mut Store) {
     publish(store, "after".into());
-    let news = store.take_news(false).expect("there is news");
-    assert!(news.has_gap);
-    assert_eq!(news.messages.len(), 1);
-    assert_eq!(news.messages[0].1.payload, "after".into());
+    let notifications = store.take_notifications(false).expect("there are some");
+    assert!(notifications.has_gap);
+    assert_eq!(notifications.messages.len(), 1);
+    assert_eq!(notifications.messages[0].1.payload, "after".into());
 }
 
 #[test]
-fn a_snapshot_leaves_a_gap_in_the_news_and_no_earlier_message() {
+fn a_snapshot_leaves_a_gap_in_the_notifications_and_no_earlier_message() {
     let mut other = store([put("k", "1")]);
-    let mut store = Store::with_rounds(1 << 20);
+    let mut store = Store::with_executor(1 << 20);
     publish(&mut store, "before".into());
     store.load(&other.save()).unwrap();
     assert_gap(&mut store);
@@ -89,10 +89,10 @@ fn a_snapshot_leaves_a_gap_in_the_news_and_no_earlier_message() {
 }
 
 #[test]
-fn news_that_is_not_taken_has_a_limit() {
-    let mut store = Store::with_rounds(1 << 20);
+fn notifications_that_are_not_taken_have_a_limit() {
+    let mut store = Store::with_executor(1 << 20);
     for _ in 0..8 {
-        publish(&mut store, zeros(MAX_NEWS / 8));
+        publish(&mut store, zeros(MAX_NOTIFICATION_BYTES / 8));
     }
     assert_gap(&mut store);
 }

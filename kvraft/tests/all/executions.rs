@@ -8,7 +8,7 @@ use kvraft::rsm::internal::{ChangeRequest, ExecutionResults};
 use kvraft::rsm::{
     Answer, ClientId, ClientMessage, Message, NoAnswer, Once, OnceOp, Seq, Server, SessionId,
 };
-use kvraft::store::calls::{Call, Mode};
+use kvraft::store::internal::calls::{Call, Mode};
 use kvraft::store::{Command, Response, Store};
 use labrpc::{NodeId, Process};
 use raft::{Consensus, Index, Raft};

@@ -40,7 +40,7 @@ fn boot(world: &mut Gateways<Store>, founders: &'static [NodeId]) -> NodeId {
             ..raft::Config::default()
         };
         let config = Config { raft, reads: Reads::Index, shares_room: true, ..Config::default() };
-        let server = Server::boot(cx, founders, Once::new(Store::with_rounds(1 << 20)), config);
+        let server = Server::boot(cx, founders, Once::new(Store::with_executor(1 << 20)), config);
         Gateway::new(cx, server)
     })
 }
