@@ -28,6 +28,27 @@ use tempfile::TempDir;
 
 const SECOND: Duration = Duration::from_secs(1);
 
+/// The longest wait, so that a test fails instead of hanging.
+const LIMIT: Duration = Duration::from_secs(6 * 60);
+
+/// Repeats an attempt until it succeeds. Returns `None` at the deadline.
+fn wait_for<T>(mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
+    let started = std::time::Instant::now();
+    while started.elapsed() < LIMIT {
+        if let Some(result) = attempt() {
+            return Some(result);
+        }
+        std::thread::sleep(SECOND / 100);
+    }
+    None
+}
+
+/// Returns the result of a thread, or `None` if it panics or misses the deadline.
+fn result_of<T>(thread: JoinHandle<T>) -> Option<T> {
+    wait_for(|| thread.is_finished().then_some(()))?;
+    thread.join().ok()
+}
+
 /// Returns the options of the first of these servers.
 fn options(servers: &[SocketAddr], folder: &Path) -> Options {
     Options {
@@ -59,8 +80,8 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         self.0.stop();
-        let result = self.1.take().unwrap().join();
-        assert!(result.is_ok() || std::thread::panicking(), "a server has panicked");
+        let result = result_of(self.1.take().unwrap());
+        assert!(result.is_some() || std::thread::panicking(), "a server has panicked or hangs");
     }
 }
 
@@ -130,14 +151,19 @@ fn free_addresses(count: u16) -> Vec<SocketAddr> {
 
 /// Connects, as soon as the address has a listener.
 fn connect(address: SocketAddr) -> TcpStream {
-    for _ in 0..500 {
-        if let Ok(socket) = TcpStream::connect(address) {
-            socket.set_read_timeout(Some(SECOND)).unwrap();
-            return socket;
-        }
-        std::thread::sleep(SECOND / 100);
-    }
-    panic!("{address} has no listener");
+    let socket = wait_for(|| TcpStream::connect(address).ok()).expect("the address has a listener");
+    socket.set_read_timeout(Some(SECOND)).unwrap();
+    socket.set_write_timeout(Some(LIMIT)).unwrap();
+    socket
+}
+
+fn accept(listener: &TcpListener) -> TcpStream {
+    listener.set_nonblocking(true).unwrap();
+    let (socket, _) = wait_for(|| listener.accept().ok()).expect("a connection arrives");
+    // On some systems, the socket inherits the mode of the listener.
+    socket.set_nonblocking(false).unwrap();
+    socket.set_read_timeout(Some(LIMIT)).unwrap();
+    socket
 }
 
 /// Returns how server `from` introduces itself to the first server.
@@ -237,7 +263,7 @@ fn a_server_checks_whom_it_has_reached() {
     for (posing, expected) in [(1, None), (2, Some("BadCertificate"))] {
         let servers = Servers::start(1, 3, Some(folder.path()));
         let listener = TcpListener::bind(servers.addresses[1]).unwrap();
-        let (socket, _) = listener.accept().unwrap();
+        let socket = accept(&listener);
         let tls = Certificates::load(folder.path(), posing).unwrap().accept_server().unwrap();
         let rustls::Connection::Server(tls) = tls else { unreachable!("it accepts as a server") };
         let mut greeting = [0; 8];
@@ -254,11 +280,11 @@ fn a_server_checks_whom_it_has_reached() {
 fn a_cluster_begins_although_a_connection_has_broken() {
     let servers = Servers::start(1, 3, None);
     let listener = TcpListener::bind(servers.addresses[1]).unwrap();
-    let (broken, _) = listener.accept().unwrap();
+    let broken = accept(&listener);
     let mut one = servers.connect();
     assert_eq!(servers.introduce(1, &mut one), "");
     drop(broken);
-    let (mut connection, _) = listener.accept().unwrap();
+    let mut connection = accept(&listener);
     let mut two = servers.connect();
     assert_eq!(servers.introduce(2, &mut two), "");
 
@@ -292,7 +318,7 @@ fn a_server_accepts_clients_when_all_others_have_the_id_of_the_cluster() {
 fn a_server_that_stops_answers_every_request() {
     let servers = Servers::start(1, 1, None);
     let mut client = connect(servers.clients[0]);
-    client.set_read_timeout(None).unwrap();
+    client.set_read_timeout(Some(LIMIT)).unwrap();
     client.write_all(b"wait").unwrap();
     let mut echo = [0; 4];
     client.read_exact(&mut echo).unwrap();

@@ -5,6 +5,7 @@ use runtime::{Journal, JournalOptions as Options};
 use std::io::{BufRead, BufReader, Lines};
 use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::time::Duration;
 
 const OPTIONS: Options = Options { segment_bytes: 1 << 14 };
 const FOLDER: &str = "JOURNAL_TEST_FOLDER";
@@ -15,8 +16,14 @@ fn record(index: u64) -> Vec<u8> {
 
 /// Not a test by itself: the process that is killed. It prints the end of the log after each sync.
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the deadline is in real time")]
 fn writer() {
     let Ok(folder) = std::env::var(FOLDER) else { return };
+    // If the journal hangs, this closes the pipe, so the test that reads it fails.
+    std::thread::spawn(|| {
+        std::thread::sleep(Duration::from_secs(6 * 60));
+        std::process::exit(1);
+    });
     let mut journal = Journal::open(Path::new(&folder), OPTIONS).unwrap();
     loop {
         let end = journal.log().end;

@@ -56,7 +56,7 @@ fn requests_wait_only_for_a_client_that_reads() {
     let (mut poll, mut events) = (Poll::new().unwrap(), Events::with_capacity(8));
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-    let accepted = listener.accept().unwrap().0;
+    let accepted = accept(&listener);
     accepted.set_nonblocking(true).unwrap();
     let socket = mio::net::TcpStream::from_std(accepted);
     let stream = Stream::register(socket, None, poll.registry(), Token(0)).unwrap();
@@ -67,7 +67,9 @@ fn requests_wait_only_for_a_client_that_reads() {
     frontend.answers.push((number, vec![b'x'; 64 << 20]));
     client.write_all(b"a").unwrap();
     let mut has_input = false;
+    let started = std::time::Instant::now();
     while !has_input {
+        assert!(started.elapsed() < LIMIT, "the request doesn't arrive");
         poll.poll(&mut events, Some(STUCK)).unwrap();
         for event in &events {
             has_input |= event.is_readable();
@@ -75,6 +77,7 @@ fn requests_wait_only_for_a_client_that_reads() {
         }
         clients.write(&mut frontend, at(1000));
         while clients.can_send() {
+            assert!(started.elapsed() < LIMIT, "the socket doesn't become full");
             clients.write(&mut frontend, at(1000));
         }
     }

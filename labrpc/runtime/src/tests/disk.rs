@@ -34,10 +34,10 @@ fn messages_and_answers_wait_for_the_sync() {
     let (node, options, listener) = first_of_two(disk.path());
     let node = std::thread::spawn(|| node.run(|_| Talker::silent(2), Echo::default()));
 
-    let (peer, _) = listener.accept().unwrap();
+    let peer = accept(&listener);
     assert_eq!(join(&options), "");
     let mut client = connect(options.clients);
-    client.set_read_timeout(None).unwrap();
+    client.set_read_timeout(Some(LIMIT)).unwrap();
     client.write_all(b"a").unwrap();
     client.read_exact(&mut [0]).unwrap();
     disk.with_recorder(|recorder| recorder.syncs_left = 0);
@@ -45,7 +45,7 @@ fn messages_and_answers_wait_for_the_sync() {
     let mut answers = Vec::new();
     client.read_to_end(&mut answers).unwrap();
     let messages = read_frames(peer, Kind::Message).len();
-    let error = node.join().unwrap().unwrap_err().to_string();
+    let error = result_of(node).expect("the node stops").unwrap_err().to_string();
     assert!(error.contains("this sync fails"), "{error}");
 
     assert_eq!(answers, b"");
@@ -58,7 +58,7 @@ fn an_old_copy_is_refused_once_although_the_disk_is_full() {
     let (node, options, listener) = first_of_two(folder.path());
     let node = Running::start(node, |_| Talker::silent(2));
 
-    let (peer, _) = listener.accept().unwrap();
+    let peer = accept(&listener);
     assert_eq!(join(&options), "");
     let mut client = connect(options.clients);
     // Now the file `cluster` can't be replaced.
@@ -86,7 +86,7 @@ fn an_idle_node_notices_that_its_disk_has_room_again() {
     disk.leave_free(0);
     let _node = Running::start(Node::new(options.clone()).unwrap(), |_| Talker::silent(1));
     let mut client = connect(options.clients);
-    client.set_read_timeout(None).unwrap();
+    client.set_read_timeout(Some(LIMIT)).unwrap();
     client.write_all(b"a").unwrap();
     client.read_exact(&mut [0]).unwrap();
     // Until then, the node may be busy with the client.
