@@ -151,7 +151,7 @@ class Links:
     def cut_off(self, server):
         for pair in [it for it in self.proxies if server in it]:
             self.proxies[pair].kill()
-            self.proxies.pop(pair).wait()
+            self.proxies.pop(pair).wait(timeout=360)
 
 
 def start_haproxy(name, mode, idle, text):
@@ -207,7 +207,8 @@ def use_redis_cli():
 def check_unit():
     unit = (ROOT / "kvraft/server/debian/kvraft.service").read_text()
     Path("kvraft.service").write_text(unit.replace("/usr/bin/kvraft", str(PROGRAM)))
-    result = subprocess.run(["systemd-analyze", "verify", "./kvraft.service"], capture_output=True, text=True)
+    command = ["systemd-analyze", "verify", "./kvraft.service"]
+    result = subprocess.run(command, capture_output=True, text=True, timeout=360)
     # A setting that systemd doesn't know is only a warning.
     expect([line for line in result.stderr.splitlines() if "kvraft" in line or result.returncode != 0], [])
     print("the unit for systemd: ok")

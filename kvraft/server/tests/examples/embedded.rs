@@ -6,6 +6,8 @@
     reason = "real servers need real time and sockets"
 )]
 
+#[path = "../../../../tests/process/deadline.rs"]
+mod deadline;
 #[path = "../all/ports.rs"]
 mod ports;
 
@@ -42,7 +44,8 @@ fn calls_do_not_wait_for_each_other() {
     let server = start_alone(&folder, free_port()).unwrap();
     server.call(Op::Look).unwrap();
     let answers: Vec<_> = (0..5_000).map(|_| server.begin(Op::Take)).collect();
-    let mut tickets: Vec<u64> = answers.into_iter().map(|it| it.wait().unwrap()).collect();
+    let mut tickets: Vec<u64> =
+        deadline::run(|| answers.into_iter().map(|it| it.wait().unwrap()).collect());
     tickets.sort_unstable();
     assert!(tickets.into_iter().eq(1..=5_000));
     thread::scope(|scope| {
@@ -64,7 +67,8 @@ fn a_server_that_has_stopped_does_nothing() {
     let answers: Vec<_> = (0..100).map(|_| server.begin(Op::Take)).collect();
     drop(server.begin(Op::Take));
     server.stop().unwrap();
-    assert!(answers.into_iter().all(|it| it.wait().is_ok()), "what has begun is done");
+    let is_done = deadline::run(|| answers.into_iter().all(|it| it.wait().is_ok()));
+    assert!(is_done, "what has begun is done");
     assert_eq!(server.call(Op::Take), Err(CallError::Stopped));
     assert!(!server.is_running());
     assert_eq!(start_alone(&folder, port).unwrap().call(Op::Look), Ok(102));
@@ -80,12 +84,14 @@ fn a_new_cluster_waits_for_all_servers() {
     let server = Running::start(&Serve::new(1, &peers, folder.path()), Tickets::default()).unwrap();
     let answer = server.begin(Op::Take);
     assert_eq!(answer.wait_for(Duration::from_millis(100)), None);
-    thread::scope(|scope| {
-        let waiting = scope.spawn(|| server.call(Op::Take));
-        server.stop().unwrap();
-        assert_eq!(waiting.join().unwrap(), Err(CallError::Stopped));
+    deadline::run(move || {
+        thread::scope(|scope| {
+            let waiting = scope.spawn(|| server.call(Op::Take));
+            server.stop().unwrap();
+            assert_eq!(waiting.join().unwrap(), Err(CallError::Stopped));
+        });
+        assert_eq!(answer.wait(), Err(CallError::Stopped));
     });
-    assert_eq!(answer.wait(), Err(CallError::Stopped));
 }
 
 #[test]
@@ -93,7 +99,7 @@ fn a_service_shows_the_addresses_of_its_clients() {
     let (folder, port) = (tempfile::tempdir().unwrap(), free_port());
     let server = start_alone(&folder, port).unwrap();
     server.call(Op::Look).unwrap();
-    let mut socket = TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let mut socket = deadline::socket(TcpStream::connect(("127.0.0.1", port)).unwrap());
     socket.write_all(b"CLIENT LIST\r\n").unwrap();
     let client = BufReader::new(&socket).lines().nth(1).unwrap().unwrap();
     assert!(client.contains(&format!(" addr={} ", socket.local_addr().unwrap())), "{client}");
@@ -115,19 +121,15 @@ fn services_share_a_process() {
         thread::spawn(move || run_service(&arguments, Tickets::default(), connect))
     });
     for address in addresses {
-        let mut socket = loop {
-            match TcpStream::connect(&address) {
-                Ok(socket) => break BufReader::new(socket),
-                Err(_) => thread::sleep(Duration::from_millis(10)),
-            }
-        };
+        deadline::until(|| TcpStream::connect(&address).is_ok());
+        let mut socket = BufReader::new(deadline::socket(TcpStream::connect(&address).unwrap()));
         socket.get_mut().write_all(b"take\n").unwrap();
         let mut answer = String::new();
         socket.read_line(&mut answer).unwrap();
         assert_eq!(answer, "1\n");
     }
     signal_hook::low_level::raise(SIGTERM).unwrap();
-    assert_eq!(servers.map(|it| it.join().unwrap()), [Ok(()), Ok(())]);
+    assert_eq!(deadline::run(|| servers.map(|it| it.join().unwrap())), [Ok(()), Ok(())]);
     assert!(is_told.load(Ordering::Acquire));
 }
 

@@ -2,6 +2,9 @@
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the processes are real")]
 
+#[path = "../../../../tests/process/deadline.rs"]
+mod deadline;
+
 use clap::Parser;
 use kvraft_server::serve::Serve;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -62,7 +65,8 @@ fn start(id: u16, first: u16, folder: &Path) -> Server {
 /// Sends a line, and returns the line that answers it.
 fn ask(server: &Server, request: &str) -> String {
     for _ in 0..ATTEMPTS {
-        let mut socket = TcpStream::connect(("127.0.0.1", server.clients)).unwrap();
+        let mut socket =
+            deadline::socket(TcpStream::connect(("127.0.0.1", server.clients)).unwrap());
         writeln!(socket, "{request}").unwrap();
         let mut answer = String::new();
         BufReader::new(socket).read_line(&mut answer).unwrap();
@@ -75,7 +79,7 @@ fn ask(server: &Server, request: &str) -> String {
 }
 
 fn get(server: &Server, request: &str) -> std::io::Result<String> {
-    let mut socket = TcpStream::connect(("127.0.0.1", server.metrics))?;
+    let mut socket = deadline::socket(TcpStream::connect(("127.0.0.1", server.metrics))?);
     socket.write_all(request.as_bytes())?;
     let mut answer = String::new();
     socket.read_to_string(&mut answer)?;

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, Command};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{LazyLock, Mutex};
 use std::thread::{self, sleep};
@@ -43,7 +43,7 @@ impl Server {
 
     fn signal(&self, name: &str) {
         let command = format!("kill -{name} {}", self.0.id());
-        assert!(Command::new("sh").args(["-c", &command]).status().unwrap().success());
+        assert!(wait(&mut Command::new("sh").args(["-c", &command]).spawn().unwrap()).success());
     }
 }
 
@@ -70,7 +70,7 @@ fn ask(request: &str, body: &Value) -> Option<Value> {
 }
 
 #[track_caller]
-fn until<T>(attempt: impl Fn() -> Option<T>) -> T {
+fn until<T>(mut attempt: impl FnMut() -> Option<T>) -> T {
     let began = Instant::now();
     loop {
         if let Some(result) = attempt() {
@@ -79,6 +79,11 @@ fn until<T>(attempt: impl Fn() -> Option<T>) -> T {
         assert!(began.elapsed() < Duration::from_secs(120), "no progress");
         sleep(Duration::from_millis(10));
     }
+}
+
+#[track_caller]
+fn wait(process: &mut Child) -> ExitStatus {
+    until(|| process.try_wait().unwrap())
 }
 
 /// Sends each call twice, as if the first answer were lost.
@@ -126,7 +131,7 @@ fn disturb(folder: &tempfile::TempDir, servers: &mut [Server; 3]) {
         if round % 2 == 0 {
             servers[leader].signal("CONT");
         } else {
-            servers[leader].0.wait().unwrap();
+            wait(&mut servers[leader].0);
             servers[leader] = Server::start(folder, leader);
         }
     }
@@ -166,10 +171,10 @@ fn no_job_is_lost_or_finished_twice_and_old_leaders_add_none() {
 
 #[test]
 fn an_address_beyond_loopback_names_the_feature() {
-    let output = Command::new(env!("CARGO_BIN_EXE_queue"))
-        .args(["1", "0.0.0.0:7001", "0"])
-        .output()
-        .unwrap();
-    let why = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && why.contains("the feature `tls`"), "{why}");
+    let mut queue = Command::new(env!("CARGO_BIN_EXE_queue"));
+    queue.args(["1", "0.0.0.0:7001", "0"]).stderr(Stdio::piped());
+    let mut server = Server(queue.spawn().unwrap());
+    let status = wait(&mut server.0);
+    let why = std::io::read_to_string(server.0.stderr.take().unwrap()).unwrap();
+    assert!(!status.success() && why.contains("the feature `tls`"), "{why}");
 }
