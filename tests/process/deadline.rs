@@ -14,6 +14,9 @@ use std::time::{Duration, Instant};
 /// reports its own timeout first.
 pub const LIMIT: Duration = Duration::from_secs(6 * 60);
 
+/// The longest wait for a program that compiles or computes for minutes.
+const LONG_LIMIT: Duration = Duration::from_secs(2 * 60 * 60);
+
 const PAUSE: Duration = Duration::from_millis(5);
 
 /// Repeats a check until it succeeds. Panics at the deadline.
@@ -43,24 +46,34 @@ pub fn run<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
 /// Like [`Child::wait`]. At the deadline, kills the process and panics.
 #[track_caller]
 pub fn wait(process: &mut Child) -> ExitStatus {
+    wait_within(LIMIT, process)
+}
+
+#[track_caller]
+fn wait_within(limit: Duration, process: &mut Child) -> ExitStatus {
     drop(process.stdin.take());
     let start = Instant::now();
-    while start.elapsed() < LIMIT {
+    while start.elapsed() < limit {
         if let Some(status) = process.try_wait().unwrap() {
             return status;
         }
         thread::sleep(PAUSE);
     }
     process.kill().unwrap();
-    panic!("process {} hasn't ended after {LIMIT:?}", process.id());
+    panic!("process {} hasn't ended after {limit:?}", process.id());
 }
 
 /// Like [`Child::wait_with_output`]. At the deadline, kills the process and panics.
 #[track_caller]
-pub fn wait_with_output(mut process: Child) -> Output {
+pub fn wait_with_output(process: Child) -> Output {
+    output_within(LIMIT, process)
+}
+
+#[track_caller]
+fn output_within(limit: Duration, mut process: Child) -> Output {
     let stdout = collect(process.stdout.take());
     let stderr = collect(process.stderr.take());
-    let status = wait(&mut process);
+    let status = wait_within(limit, &mut process);
     // Children of the process may still have the pipes.
     run(move || Output { status, stdout: stdout.join().unwrap(), stderr: stderr.join().unwrap() })
 }
@@ -78,8 +91,18 @@ fn collect(pipe: Option<impl Read + Send + 'static>) -> thread::JoinHandle<Vec<u
 /// Runs a program without input, and collects its output. At the deadline, kills it and panics.
 #[track_caller]
 pub fn output(command: &mut Command) -> Output {
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    wait_with_output(command.spawn().unwrap())
+    output_within(LIMIT, start_piped(command))
+}
+
+/// Like [`output`], for a program that compiles or computes for minutes.
+#[track_caller]
+pub fn long_output(command: &mut Command) -> Output {
+    output_within(LONG_LIMIT, start_piped(command))
+}
+
+#[track_caller]
+fn start_piped(command: &mut Command) -> Child {
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
 /// Returns the lines of a process's piped output. Panics if the next line misses the deadline.

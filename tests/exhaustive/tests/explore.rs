@@ -1,5 +1,8 @@
 //! Checks that the search is complete, finds planted flaws, and visits the expected number of states.
 
+#[path = "../../process/deadline.rs"]
+mod deadline;
+
 use clap::ValueEnum;
 use exhaustive::groups::Rule;
 use exhaustive::{Bounds, Counterexample, Explorable, MAX_STATES, Report, Verdict, explore};
@@ -279,7 +282,7 @@ fn a_panic_while_a_server_is_observed_is_found() {
 /// Runs the program and returns its exit status, standard output and standard error.
 fn run(arguments: &str) -> (Option<i32>, String, String) {
     let mut program = Command::new(env!("CARGO_BIN_EXE_exhaustive"));
-    let output = program.args(arguments.split_whitespace()).output().expect("the program runs");
+    let output = deadline::long_output(program.args(arguments.split_whitespace()));
     let text = |bytes| String::from_utf8(bytes).expect("UTF-8");
     (output.status.code(), text(output.stdout), text(output.stderr))
 }
@@ -322,13 +325,14 @@ fn explore_planted_bug(name: &str, id: &str, arguments: &str) -> String {
     let mut git = Command::new("git");
     git.args(["apply", &format!("tests/mutants/bugs/raft/{id}.patch")]).current_dir(&tree);
     // This hides the repository that contains the copy.
-    assert!(git.env("GIT_CEILING_DIRECTORIES", &folder).status().expect("git runs").success());
+    let applied = deadline::output(git.env("GIT_CEILING_DIRECTORIES", &folder));
+    assert!(applied.status.success(), "{applied:?}");
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["run", "--release", "--offline", "--package", "exhaustive", "--target-dir"]);
     // The packages in which the search spends its time keep their own levels.
     cargo.env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "0");
     cargo.arg(folder.join("target")).arg("--").args(arguments.split(' '));
-    let output = cargo.current_dir(&tree).output().expect("cargo runs");
+    let output = deadline::long_output(cargo.current_dir(&tree));
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     String::from_utf8(output.stdout).expect("UTF-8")
 }

@@ -4,6 +4,8 @@
 
 #[path = "grader/course.rs"]
 mod course;
+#[path = "../../process/deadline.rs"]
+mod deadline;
 
 use grader::grade::{Grade, Reason};
 use std::fs;
@@ -26,7 +28,7 @@ fn command(arguments: &[&str]) -> Command {
 
 /// Runs the grader. Returns its exit status, standard output and standard error.
 fn run(mut command: Command) -> (Option<i32>, String, String) {
-    let output = command.output().expect("the grader starts");
+    let output = deadline::long_output(&mut command);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code(), text(&output.stdout), text(&output.stderr))
 }

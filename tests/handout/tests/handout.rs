@@ -1,5 +1,8 @@
 //! Tests the program `handout`. The test `course` of the grader compiles hand-outs, and grades them.
 
+#[path = "../../process/deadline.rs"]
+mod deadline;
+
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -7,7 +10,7 @@ use std::process::Command;
 /// Runs the program. Returns whether it has succeeded, and all that it has said.
 fn handout(folder: &Path, arguments: &str) -> (bool, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_handout"));
-    let output = command.arg(folder).args(arguments.split_whitespace()).output().unwrap();
+    let output = deadline::output(command.arg(folder).args(arguments.split_whitespace()));
     (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 

@@ -2,6 +2,9 @@
 //! starts itself again for each attempt.
 #![cfg(target_os = "linux")]
 
+#[path = "../../process/deadline.rs"]
+mod deadline;
+
 use judge::sandbox;
 use std::fs;
 use std::io;
@@ -51,7 +54,7 @@ fn attempt(what: &str) {
 fn in_child_process(what: &str) -> Output {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["--exact", "child", "--ignored", "--test-threads=1", "--nocapture"]);
-    command.env_clear().env(ATTEMPT, what).output().unwrap()
+    deadline::output(command.env_clear().env(ATTEMPT, what))
 }
 
 #[test]

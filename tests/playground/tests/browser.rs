@@ -12,6 +12,8 @@
 #[path = "../../lab/tests/viewer/browser.rs"]
 #[allow(dead_code, reason = "the tests of the trace viewer use the rest")]
 mod browser;
+#[path = "../../process/deadline.rs"]
+mod deadline;
 
 use browser::Page;
 use labrpc::Rng;
@@ -198,7 +200,7 @@ fn a_timeline_explains_a_strict_policy() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("run.html");
     let mut program = Command::new(env!("CARGO_BIN_EXE_playground"));
-    assert!(program.args(["until=500", "--html"]).arg(&file).output().unwrap().status.success());
+    assert!(deadline::output(program.args(["until=500", "--html"]).arg(&file)).status.success());
     let cause = "its script or its style is blocked.";
     let needed = check_blocked(&file, "style-src 'unsafe-inline'", cause);
     check_blocked(&file, "script-src 'unsafe-inline'", cause);

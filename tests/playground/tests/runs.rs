@@ -1,5 +1,8 @@
 //! Tests runs, links and lessons without a browser.
 
+#[path = "../../process/deadline.rs"]
+mod deadline;
+
 use labrpc::Rng;
 use playground::{Page, Plan, Reference, Run, check};
 use serde_json::{Value, json};
@@ -220,11 +223,8 @@ fn the_program_prints_what_the_manual_quotes() {
     let (link, quoted) = example.split("```").next().unwrap().split_once("'\n").unwrap();
     let folder = tempfile::tempdir().unwrap();
     let html = folder.path().join("run.html");
-    let output = Command::new(env!("CARGO_BIN_EXE_playground"))
-        .args([link, "--html"])
-        .arg(&html)
-        .output()
-        .unwrap();
+    let mut program = Command::new(env!("CARGO_BIN_EXE_playground"));
+    let output = deadline::output(program.args([link, "--html"]).arg(&html));
     assert_eq!(String::from_utf8_lossy(&output.stdout), quoted);
     assert_eq!(output.status.code(), Some(1));
     assert!(std::fs::read_to_string(html).unwrap().contains("both leaders of term 1"));

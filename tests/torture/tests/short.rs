@@ -2,6 +2,9 @@
 
 #![cfg(unix)]
 
+#[path = "../../process/deadline.rs"]
+mod deadline;
+
 use std::process::Command;
 
 #[test]
@@ -9,7 +12,7 @@ fn answers_are_right_while_servers_are_killed_and_paused() {
     // A slow machine may take long to recover, which isn't an error here.
     let mut torture = Command::new(env!("CARGO_BIN_EXE_torture"));
     torture.args("--for 5s --seed 3 --clients 4 --recovery 5m --no-disks".split(' '));
-    let output = torture.output().unwrap();
+    let output = deadline::long_output(&mut torture);
     let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
     assert!(output.status.success(), "{stdout}{stderr}");
     assert!(stdout.contains(" jobs accepted, "), "{stdout}");

@@ -1,6 +1,6 @@
 //! Tests `lab check-history`.
 
-use crate::{expect, lab, path_in, refuse, texts};
+use crate::{deadline, expect, lab, path_in, refuse, texts};
 use lab::cli::{BAD_USE, FAILED, UNDECIDED, WELL};
 use linearizability::{KvOp, Operation, to_json_lines};
 use serde_json::{Value, json};
@@ -85,7 +85,7 @@ fn standard_input_can_be_checked() {
         lab.args(["check-history", "-"]).stdin(Stdio::piped());
         let mut lab = lab.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         lab.stdin.take().unwrap().write_all(text.as_bytes()).unwrap();
-        let (status, _, err) = texts(lab.wait_with_output().unwrap());
+        let (status, _, err) = texts(deadline::wait_with_output(lab));
         assert_eq!(status, expected);
         if expected == BAD_USE {
             assert_eq!(err, "error: standard input has no operations; is it the right file?\n");

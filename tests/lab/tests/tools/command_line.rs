@@ -1,7 +1,7 @@
 //! Tests the command line of `lab`.
 
 use crate::determinism::RUN_OF_ALL;
-use crate::{assert_contains, lab, lab_with, path_in, refuse, succeed, texts};
+use crate::{assert_contains, deadline, lab, lab_with, path_in, refuse, succeed, texts};
 use lab::Catalogue;
 use lab::cli::{BAD_USE, CLOSED, FAILED, WELL};
 use scenarios::catalogue::Case;
@@ -48,7 +48,7 @@ fn without_cargo_hints_begin_with_the_program_itself() {
     let path = env!("CARGO_BIN_EXE_lab");
     let run = |words: &[&str]| {
         let mut lab = Command::new(path);
-        texts(lab.args(words).env_remove("CARGO_MANIFEST_DIR").output().expect("lab starts"))
+        texts(deadline::output(lab.args(words).env_remove("CARGO_MANIFEST_DIR")))
     };
     let (_, out, _) = run(&["run", "2a"]);
     assert!(out.ends_with(&format!("\nFor more seeds: {path} run 2a --seeds 1000\n")), "{out}");
@@ -287,7 +287,7 @@ fn a_folder_is_replayed_only_if_no_scenario_has_its_name() {
     fs::create_dir(folder.path().join("count_2b")).unwrap();
     let replay = |words: &[&str]| {
         let mut lab = Command::new(env!("CARGO_BIN_EXE_lab"));
-        texts(lab.arg("replay").args(words).current_dir(&folder).output().expect("lab starts"))
+        texts(deadline::output(lab.arg("replay").args(words).current_dir(&folder)))
     };
     assert_eq!(replay(&["count_2b", "--seed", "1"]).0, WELL);
     for option in ["--seed=1", "--history=x", "--timeline=x", "--graded", "--reads=index"] {
@@ -365,7 +365,8 @@ fn a_closed_output_ends_the_program() {
         let (reader, pipe) = io::pipe().unwrap();
         drop(reader);
         let mut lab = Command::new(env!("CARGO_BIN_EXE_lab"));
-        let output = lab.args(words).stdout(pipe).stderr(Stdio::piped()).output().unwrap();
+        lab.args(words).stdin(Stdio::null()).stdout(pipe).stderr(Stdio::piped());
+        let output = deadline::wait_with_output(lab.spawn().unwrap());
         assert_eq!(output.status.code(), Some(CLOSED.into()), "{words:?}");
         assert_eq!(String::from_utf8_lossy(&output.stderr), "", "{words:?}");
     }

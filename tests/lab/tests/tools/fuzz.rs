@@ -1,7 +1,7 @@
 //! Tests `lab fuzz`, `lab merge` and fuzz cases.
 
 use crate::plain_raft::{ForgetfulRaft, RandomRaft};
-use crate::{assert_contains, expect, lab, lab_with, path_in, succeed};
+use crate::{assert_contains, deadline, expect, lab, lab_with, path_in, succeed};
 use harness::run::Options;
 use lab::Catalogue;
 use lab::cli::{BAD_USE, FAILED, WELL};
@@ -101,10 +101,10 @@ fn an_interrupted_campaign_leaves_an_incomplete_report() {
     let mut campaign = Command::new(env!("CARGO_BIN_EXE_lab"));
     campaign.args(["fuzz", "raft", "--for", "600s", "--jobs", "1", "--json", &file]);
     let mut campaign = campaign.stdout(Stdio::null()).spawn().unwrap();
-    while !Path::new(&file).exists() {
+    deadline::until(|| {
         assert_eq!(campaign.try_wait().unwrap(), None, "it ended without a report");
-        std::thread::yield_now();
-    }
+        Path::new(&file).exists()
+    });
     campaign.kill().unwrap();
     campaign.wait().unwrap();
     assert_eq!(read_json(&file)["complete"], false);

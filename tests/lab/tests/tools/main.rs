@@ -4,6 +4,8 @@ mod broken_kv;
 mod broken_raft;
 mod check_history;
 mod command_line;
+#[path = "../../../process/deadline.rs"]
+mod deadline;
 mod determinism;
 mod docs;
 mod endless;
@@ -35,7 +37,7 @@ fn lab_with(catalogue: &Catalogue, words: &[&str]) -> (u8, String, String) {
 
 /// Runs the program `lab`. Returns the exit status, standard output and standard error.
 fn lab(words: &[&str]) -> (u8, String, String) {
-    texts(Command::new(env!("CARGO_BIN_EXE_lab")).args(words).output().expect("lab starts"))
+    texts(deadline::long_output(Command::new(env!("CARGO_BIN_EXE_lab")).args(words)))
 }
 
 /// Runs a command that must succeed and print nothing on standard error. Returns its standard output.

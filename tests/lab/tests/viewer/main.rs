@@ -12,6 +12,8 @@
 
 mod browser;
 mod controls;
+#[path = "../../../process/deadline.rs"]
+mod deadline;
 
 use browser::Page;
 use harness::run::{Options, Report};
@@ -164,10 +166,8 @@ fn a_run_that_fails_opens_at_the_failure() {
     let (case_file, file) = (folder.path().join("case.json"), folder.path().join("case.html"));
     let case = FuzzCase { recovery_limit_ms: 1, ..FuzzCase::draw(System::Kv, 5) };
     fs::write(&case_file, case.to_json()).unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_lab"))
-        .args(["replay", case_file.to_str().unwrap(), "--html", file.to_str().unwrap()])
-        .output()
-        .expect("can run lab");
+    let mut lab = Command::new(env!("CARGO_BIN_EXE_lab"));
+    let output = deadline::output(lab.arg("replay").arg(&case_file).arg("--html").arg(&file));
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(1), "{text}");
     assert!(text.contains("  open ") && text.contains("case.html in a browser\n"), "{text}");
