@@ -18,11 +18,12 @@
 //! | `members` | the membership, and the command `MEMBERS` |
 //! | `figures` | counts requests and their latencies |
 //! | `monitoring` | serves `/metrics` and `/health` |
+//! | `addresses` | where the servers are, and where this one listens |
+//! | `error` | why a server can't run, and what its log warns of |
 //! | `health` | finds out whether a server can serve clients now |
 //! | `inspector` | answers the operator's commands |
 //! | `dispatch` | what stands between clients and the gateway |
 //! | `protocol` | what a client's protocol and its server need from each other |
-//! | `addresses` | where the servers are, and where this one listens |
 //! | `folder` | tells the data directory of a `Machine` from that of a `Service` |
 //! | `password` | compares passwords |
 
@@ -30,6 +31,7 @@
 pub(crate) mod addresses;
 pub(crate) mod calls;
 pub mod dispatch;
+pub(crate) mod error;
 mod farewell;
 pub(crate) mod figures;
 pub(crate) mod folder;
@@ -50,8 +52,9 @@ pub(crate) mod thread;
 mod warnings;
 
 pub use addresses::{client_name, host_and_port, server_name};
+pub use error::{AddressError, DoubtfulName, HostError, Warning, Wording};
 pub use figures::Figures;
-pub use frontend::GatewayFrontend;
+pub use frontend::{GatewayFrontend, simulated_frontend};
 pub use monitoring::Published;
 pub use options::Options;
 pub use prepared::Prepared;

@@ -35,12 +35,11 @@ pub mod testing;
 
 #[doc(inline)]
 pub use host::members::Member;
-#[doc(inline)]
-pub use operator::admin::Admin;
 #[cfg(feature = "tls")]
 pub use replica::builder::create_certificates;
 pub use replica::{
     Replica,
+    admin::Admin,
     builder::{Builder, backup_folders, rejoin, restore},
     error::{Error, ServerError},
     machine::{At, Machine},

@@ -7,13 +7,18 @@
 //! | module | contents |
 //! |---|---|
 //! | `admin` | adds and removes servers |
-//! | `client` | a blocking client for the operator's Redis commands |
 //! | `stopped` | makes a backup from the data directories of stopped servers |
 //! | `backup` | writes and restores the file of a backup |
+//! | `error` | why a command fails |
+//! | `client` | a blocking client for the operator's Redis commands |
 
 pub(crate) mod admin;
 pub mod backup;
 pub mod client;
+pub(crate) mod error;
 pub(crate) mod stopped;
 
-pub use stopped::{LatestFolder, backup_folders};
+pub use admin::MembershipClient;
+pub use backup::backup_folders; // TEMPORARY
+pub use error::{AdminError, BackupError, Delay, RestoreError, Unusable};
+pub use stopped::{LatestFolder, save_cluster};

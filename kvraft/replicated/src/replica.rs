@@ -1,5 +1,7 @@
 //! A server of a [`Machine`] that runs in a program.
 
+pub(crate) mod admin;
+mod advice;
 pub(crate) mod builder;
 mod cbor;
 mod chores;
@@ -21,7 +23,7 @@ use crate::host::prepared::Prepared;
 use crate::host::program::Program;
 use crate::host::protocol::Server;
 use crate::host::thread::ServerThread;
-use builder::{Builder, for_programs};
+use builder::Builder;
 use error::{Error, ServerError};
 use labrpc::Instant;
 use machine::Machine;
@@ -83,12 +85,13 @@ impl<M: Machine> Replica<M> {
         let clients = (move || OperatorPort::new(password.clone()), Direct);
         let run = move || prepared.run_in(Some(&mut program), service, clients);
         let ending = Arc::clone(&shared);
-        let thread = ServerThread::start(stopper, run, move |result| {
+        let thread = ServerThread::start(stopper, advice::WORDING.error, run, move |result| {
             *ending.metrics.lock() = None;
             ending.inbox.close().into_iter().for_each(Request::refuse);
-            ending.board.end(result.clone().map_err(|why| for_programs(&why)));
+            ending.board.end(result.as_ref().copied().map_err(advice::host));
         });
-        let server = Self { shared, thread: Arc::new(thread.map_err(ServerError)?) };
+        let server =
+            Self { shared, thread: Arc::new(thread.map_err(|error| advice::host(&error))?) };
         let started =
             server.wait_for_status(|it| it.ended.clone().or(it.has_started.then_some(Ok(()))));
         started.wait().unwrap_or(Ok(())).map(|()| server)

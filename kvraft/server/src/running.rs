@@ -1,6 +1,7 @@
 //! Servers that run in another program, which calls their service directly.
 
 use crate::serve::Serve;
+use crate::serve::advice::explain;
 use kvraft::rsm::{Outcome, Service};
 use kvraft::store::Store;
 use kvraft_redis::{Connection, Inspector, shared_by_inspectors};
@@ -35,8 +36,12 @@ where
             let shared = shared_by_inspectors(password);
             (move || Inspector::new(&shared), Direct)
         };
-        replicated::host::Running::start(arguments.prepare::<S, Inspector>()?, service, connect)
-            .map(Self)
+        let running = replicated::host::Running::start(
+            arguments.prepare::<S, Inspector>()?,
+            service,
+            connect,
+        );
+        running.map(Self).map_err(|error| explain(&error))
     }
 
     /// Starts a server that also has clients of its own. `connect` creates the state for a client that has just
@@ -49,10 +54,11 @@ where
         service: S,
         connect: impl FnMut() -> C + Send + 'static,
     ) -> Result<Self, String> {
-        replicated::host::Running::start(arguments.prepare::<S, C>()?, service, || {
-            (connect, Direct)
-        })
-        .map(Self)
+        let running =
+            replicated::host::Running::start(arguments.prepare::<S, C>()?, service, || {
+                (connect, Direct)
+            });
+        running.map(Self).map_err(|error| explain(&error))
     }
 }
 
@@ -64,7 +70,8 @@ impl Running<Store> {
     pub fn start_store(arguments: &Serve) -> Result<Self, String> {
         let mut prepared = arguments.prepare::<Store, Connection>()?;
         let (protocol, store) = arguments.store(&mut prepared, false)?;
-        replicated::host::Running::start(prepared, store, protocol).map(Self)
+        let running = replicated::host::Running::start(prepared, store, protocol);
+        running.map(Self).map_err(|error| explain(&error))
     }
 }
 
@@ -98,6 +105,6 @@ impl<S: Service> Running<S> {
     /// # Errors
     /// If the server had ended by itself.
     pub fn stop(&self) -> Result<(), String> {
-        self.0.stop()
+        self.0.stop().map_err(|error| explain(&error))
     }
 }

@@ -1,11 +1,14 @@
 //! `kvraft serve`: one server.
 
+pub(crate) mod advice;
 pub(crate) mod config_file;
+pub(crate) mod folders;
 mod logger;
 mod signals;
 
+pub use folders::prepare_to_rejoin;
 #[doc(inline)]
-pub use replicated::{host::host_and_port, operator::backup::prepare_to_rejoin};
+pub use replicated::host::host_and_port;
 pub use signals::on_stop;
 
 use crate::access::Access;
@@ -17,7 +20,7 @@ use kvraft_redis::connection::{Connection, MAX_ALL_INPUT, Shared};
 use logger::time_of_day;
 use replicated::host::dispatch::Direct;
 use replicated::host::{Options, Prepared, Protocol, client_name};
-use runtime::{Identity, plain_host};
+use runtime::internal::{Identity, name_unsent_limit, plain_host};
 use std::io::Read;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -42,14 +45,14 @@ pub struct Serve {
     /// by 10000. Only the first start needs them, and the first one after 'rejoin' or 'restore'.
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', num_args = 1..)]
     peers: Vec<String>,
-    /// Folder for this server's data
+    /// This server's data directory
     #[arg(long, value_name = "FOLDER", default_value = "kvraft-data")]
     data: PathBuf,
-    /// Address for monitoring, which serves figures at /metrics in the format of Prometheus, and /health.
+    /// Address for monitoring, which serves metrics at /metrics in the format of Prometheus, and /health.
     ///
     /// GET /health is answered with status 200 if this server can serve clients now, and otherwise with 503 and the
     /// reason. Other machines can use an address such as 0.0.0.0:9001 if the server has certificates and a password.
-    /// The figures then need HTTPS and the password.
+    /// The metrics then need HTTPS and the password.
     #[arg(long, value_name = "HOST:PORT")]
     metrics: Option<String>,
     /// Take a snapshot when the log exceeds about BYTES, and a quarter of the data
@@ -169,7 +172,7 @@ impl Serve {
         let mut peers = words(&self.peers);
         let Some(own) = Identity::read(&self.data) else {
             let Some(id) = self.id.as_ref().filter(|_| !peers.is_empty()) else {
-                Identity::check(&self.data)?;
+                Identity::check(&self.data).map_err(|error| advice::explain_runtime(&error))?;
                 return Err(format!(
                     "{} names no server. The first start needs --id and --peers, also that after 'kvraft rejoin' or 'kvraft \
                      restore'. For a cluster that exists, mount the disk, or prepare the folder with 'kvraft add'",
@@ -232,7 +235,10 @@ impl Serve {
 
     /// Opens the sockets and the folder of a server.
     pub(crate) fn prepare<S: Service, C: Protocol<S>>(&self) -> Result<Prepared, String> {
-        Prepared::new::<S, C>(self.options(C::CHECKS_PASSWORD)?)
+        let prepared = Prepared::new::<S, C>(self.options(C::CHECKS_PASSWORD)?, advice::WORDING);
+        let mut prepared = prepared.map_err(|error| advice::explain(&error))?;
+        name_unsent_limit(&mut prepared.node, "--max-output");
+        Ok(prepared)
     }
 
     /// Returns what makes the frontend of the store on the server's thread, and the initial state of the store.
@@ -268,7 +274,9 @@ type Connect = Box<dyn FnMut() -> Connection>;
 pub fn run(arguments: &Serve) -> Result<(), String> {
     let mut prepared = prepare_process::<Store, Connection>(arguments)?;
     let (protocol, store) = arguments.store(&mut prepared, true)?;
-    prepared.run(store, protocol()).inspect(|()| log::info!("stopped"))
+    prepared.run(store, protocol()).map_err(|error| advice::explain(&error))?;
+    log::info!("stopped");
+    Ok(())
 }
 
 /// Runs one server of a replicated service, until it is told to stop by a signal or by the end of
@@ -286,7 +294,9 @@ pub fn run_service<S: Service, C: Protocol<S>>(
     connect: impl FnMut() -> C + 'static,
 ) -> Result<(), String> {
     let prepared = prepare_process::<S, C>(arguments)?;
-    prepared.run(service, (connect, Direct)).inspect(|()| log::info!("stopped"))
+    prepared.run(service, (connect, Direct)).map_err(|error| advice::explain(&error))?;
+    log::info!("stopped");
+    Ok(())
 }
 
 /// Prepares a server that has its process for itself: with a log, and with signals that stop it.
@@ -336,7 +346,10 @@ mod tests {
     fn options(more: &str, checks_password: bool) -> Result<runtime::Options, String> {
         let arguments = format!("kvraft --id 1 {more}");
         let arguments = Serve::parse_from(arguments.split(' '));
-        arguments.options(checks_password)?.for_runtime(checks_password).map(|(options, _)| options)
+        let found = arguments
+            .options(checks_password)?
+            .for_runtime(checks_password, advice::WORDING.warning);
+        found.map(|(options, _)| options).map_err(|error| advice::explain(&error))
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! The clients of a node, whatever protocol they speak.
 
+mod extension;
 mod frontend;
 
-pub use frontend::{Frontend, Output, Phase, Reserve, Work};
+pub use extension::{Extension, Reserve, Work};
+pub use frontend::{Frontend, Output, Phase};
 
 use crate::stream::Stream;
 use labrpc::{Instant, Process};
@@ -23,7 +25,7 @@ pub(crate) const READ_AT_ONCE: usize = 256 << 10;
 /// How long a client may take to log in when there are too many clients.
 const LOGIN_LIMIT: Duration = Duration::from_secs(3);
 
-/// How many [surplus](Frontend::set_surplus) connections there can be, and how long each may take to become a link.
+/// How many [surplus](Extension::set_surplus) connections there can be, and how long each may take to become a link.
 const MAX_SURPLUS: usize = 16;
 const SURPLUS_LIMIT: Duration = Duration::from_secs(1);
 
@@ -66,7 +68,7 @@ enum State {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
     Client,
-    /// See [`Frontend::set_surplus`].
+    /// See [`Extension::set_surplus`].
     Surplus,
 }
 
@@ -90,7 +92,7 @@ pub(crate) struct Clients {
     limit: usize,
     /// How many connections the limit on open files allows.
     files: usize,
-    /// The [surplus](Frontend::set_surplus) connections, the oldest first.
+    /// The [surplus](Extension::set_surplus) connections, the oldest first.
     surplus: VecDeque<usize>,
     /// Whether the last client was refused because of the limit.
     is_full: bool,
@@ -104,6 +106,8 @@ pub(crate) struct Clients {
     pub next_look: Option<Instant>,
     /// How many bytes of answers may wait for all clients together.
     pub max_unsent: usize,
+    /// How the log names that limit.
+    pub max_unsent_name: &'static str,
     /// At least the number of bytes that wait.
     unsent_bytes: usize,
 }
@@ -122,6 +126,7 @@ impl Clients {
             touched: Vec::new(),
             next_look: None,
             max_unsent: MAX_UNSENT,
+            max_unsent_name: "the limit",
             unsent_bytes: 0,
         }
     }
@@ -137,7 +142,8 @@ impl Clients {
         frontend: &mut impl Frontend<P>,
         now: Instant,
     ) -> Option<Place> {
-        let Reserve { links: reserved, used: links } = frontend.reserve();
+        let Reserve { links: reserved, used: links } =
+            frontend.extension().map(|it| it.reserve()).unwrap_or_default();
         let spare = if reserved > 0 { (reserved + MAX_SURPLUS).min(self.files / 2) } else { 0 };
         let limit = self.limit.min(self.files - spare);
         if self.len() < limit {
@@ -172,9 +178,11 @@ impl Clients {
     }
 
     /// Forgets the surplus connections that have ended, or have become links.
-    fn update_surplus<P: Process>(&mut self, frontend: &impl Frontend<P>) {
+    fn update_surplus<P: Process>(&mut self, frontend: &mut impl Frontend<P>) {
+        let extension = frontend.extension();
+        let is_link = |client| extension.as_ref().is_some_and(|it| it.is_link(client));
         let is_open = |client| self.connections.get(client).is_some();
-        self.surplus.retain(|client| is_open(*client) && !frontend.is_link(*client));
+        self.surplus.retain(|client| is_open(*client) && !is_link(*client));
     }
 
     /// Tells the oldest surplus connection that there are too many, and closes it.
@@ -383,10 +391,11 @@ impl Clients {
             let address = connection.stream.socket().peer_addr();
             warn!(
                 "disconnected the client at {}, which has {} bytes of unread answers. All clients have {}, and \
-                 --max-output is {}. Let clients read while they send, or raise the limit",
+                 {} is {}. Let clients read while they send, or raise the limit",
                 address.map_or_else(|error| error.to_string(), |address| address.to_string()),
                 unsent(&connection),
                 self.unsent_bytes,
+                self.max_unsent_name,
                 self.max_unsent
             );
         }

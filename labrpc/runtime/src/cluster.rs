@@ -30,6 +30,7 @@
 //! same backup refuse each other too.
 
 mod changes;
+pub(crate) mod errors;
 mod identity;
 mod new_folder;
 #[cfg(test)]
@@ -39,8 +40,9 @@ pub(crate) use changes::News;
 pub use changes::Roster;
 pub use identity::{Identity, Standing};
 pub(crate) use new_folder::check_ready;
-pub use new_folder::fill_new_folder;
+pub use new_folder::{fill_new_folder, try_fill_new_folder};
 
+use crate::error::Error;
 use crate::journal::{read_durably, replace_file};
 use crate::lookup::are_same_servers;
 use serde::{Deserialize, Serialize};
@@ -174,16 +176,18 @@ impl Cluster {
         me: u16,
         servers: &[String],
         draw: impl FnOnce() -> u64,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Error> {
         check_ready(folder)?;
         let file = folder.join(FILE);
         let (membership, folders, standing) = match read_durably(&file) {
-            Ok(text) => parse(&String::from_utf8_lossy(&text), me, servers)
-                .map_err(|why| format!("{why} (according to {})", file.display()))?,
+            Ok(text) => {
+                let identity = parse(&file, &String::from_utf8_lossy(&text), me, servers)?;
+                (identity.membership, identity.folders, identity.standing)
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 (Membership::None, vec![0; servers.len()], Standing::default())
             }
-            Err(error) => return Err(format!("can't read {}: {error}", file.display())),
+            Err(error) => return Err(format!("can't read {}: {error}", file.display()).into()),
         };
         let others = vec![None; servers.len()];
         let restored = restored(folder)?;
@@ -283,17 +287,11 @@ impl Cluster {
     }
 
     /// Checks that this server has not got another folder since, according to a server of the same cluster.
-    pub fn check_own_folder(&self, hello: &Hello) -> Result<(), String> {
+    pub fn check_own_folder(&self, hello: &Hello) -> Result<(), Error> {
         let me = usize::from(self.me);
         let is_old = hello.folders.get(me) > self.folders.get(me);
         if is_old && hello.membership != Membership::None && self.membership != Membership::None {
-            return Err(format!(
-                "{0} is an old folder of this server, or the server has run with an old copy of it, which lacked \
-                 what the server had acknowledged. If there is another folder, start the server with that. \
-                 Otherwise, delete {0} and run {1}",
-                self.folder().display(),
-                way_back(self.folder(), hello.news.is_some())
-            ));
+            return Err(errors::old_folder(self.folder(), hello.news.is_some()));
         }
         Ok(())
     }
@@ -329,18 +327,19 @@ impl Cluster {
         server: u16,
         theirs: Membership,
         draw: impl FnOnce() -> u64,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, Error> {
         if let Some(heard) = self.others.get_mut(usize::from(server)) {
             *heard = Some(theirs);
         } else if self.membership.id() == theirs.id() && !self.is_complete() {
             // Only a complete cluster adds servers.
-            return self.save(theirs).map(|()| true);
+            self.save(theirs)?;
+            return Ok(true);
         }
         self.advance(draw)
     }
 
     /// Takes the next step of the creation if it is possible.
-    fn advance(&mut self, draw: impl FnOnce() -> u64) -> Result<bool, String> {
+    fn advance(&mut self, draw: impl FnOnce() -> u64) -> Result<bool, Error> {
         let before = self.membership;
         if before == Membership::None {
             self.join(draw)?;
@@ -361,35 +360,27 @@ impl Cluster {
     }
 
     /// Gives a new folder the id of its cluster.
-    fn join(&mut self, draw: impl FnOnce() -> u64) -> Result<(), String> {
+    fn join(&mut self, draw: impl FnOnce() -> u64) -> Result<(), Error> {
         let is_prepared = self.file.with_file_name(REJOINING_FILE).exists();
         let complete = self.others_heard().flatten().find_map(|it| match it {
             Membership::Complete(id) => Some(id),
             _ => None,
         });
         if is_prepared && self.others_heard().all(|heard| heard.is_some()) {
-            return self.rejoin(complete, draw);
+            return Ok(self.rejoin(complete, draw)?);
         }
         if let Some(id) = complete.filter(|_| !is_prepared) {
-            let folder = self.folder().display();
-            let way_back = if self.servers.len() < 3 {
-                "Otherwise, begin a new cluster with a backup: a cluster of two can't replace a folder"
-                    .into()
-            } else {
-                format!(
-                    "Otherwise, if all other servers have their folders, run 'kvraft rejoin {folder}'"
-                )
-            };
-            return Err(format!(
-                "the cluster {id:016x} exists already, but the folder of this server is empty. \
-                 Without its votes and its log, it could undo writes that were acknowledged. If \
-                 its disk isn't mounted or the folder was moved, put it back at {folder}. {way_back}"
-            ));
+            return Err(errors::lost_folder(self.folder(), id, self.servers.len()));
         }
         // A server that hasn't been heard from may know that the cluster is complete.
         if self.others_heard().any(|heard| heard.is_none()) {
             return Ok(());
         }
+        Ok(self.take_id(draw)?)
+    }
+
+    /// Saves the id of a new cluster, as soon as it is known. All others have been heard from.
+    fn take_id(&mut self, draw: impl FnOnce() -> u64) -> Result<(), String> {
         // The others can have an id already if the first server drew it, and then lost its folder.
         // None of them has voted yet.
         let known = self.others_heard().flatten().find_map(Membership::id);
@@ -416,7 +407,7 @@ impl Cluster {
         let folder = self.folder().display();
         let Some(id) = cluster else {
             return Err(format!(
-                "{folder} was prepared with 'kvraft rejoin', but the cluster is new: delete the folder"
+                "{folder} was prepared to rejoin a cluster, but the cluster is new: delete the folder"
             ));
         };
         if self.servers.len() < 3 || self.others_heard().flatten().any(|it| it.id() != Some(id)) {
@@ -449,32 +440,19 @@ impl Cluster {
     }
 }
 
-/// Returns the command that replaces a lost folder.
-pub(crate) fn way_back(folder: &Path, has_list: bool) -> String {
-    if has_list { "'kvraft add'".into() } else { format!("'kvraft rejoin {}'", folder.display()) }
-}
-
-/// Reads the file, and checks that it belongs to this server and this list of servers.
-fn parse(
-    text: &str,
-    me: u16,
-    servers: &[String],
-) -> Result<(Membership, Vec<u32>, Standing), String> {
-    let Identity { me: owner, founders, standing, membership, folders } = Identity::parse(text)?;
-    if owner != me {
-        return Err(format!(
+/// Parses the file, and checks that it belongs to this server and this list of servers.
+fn parse(file: &Path, text: &str, me: u16, servers: &[String]) -> Result<Identity, Error> {
+    let invalid = |why: String| Error::from(format!("{why} (according to {})", file.display()));
+    let identity = Identity::parse(text).map_err(invalid)?;
+    if identity.me != me {
+        return Err(invalid(format!(
             "this folder belongs to server {}, and can't be used by server {}",
-            owner + 1,
+            identity.me + 1,
             me + 1
-        ));
+        )));
     }
-    if !are_same_servers(&founders, servers) {
-        return Err(format!(
-            "this folder belongs to the cluster of {}, and the servers given are {} (with their ports for each other). The \
-             servers can't be changed in this way: use 'kvraft add'",
-            founders.join(" "),
-            servers.join(" ")
-        ));
+    if !are_same_servers(&identity.founders, servers) {
+        return Err(errors::other_servers(file, &identity.founders, servers));
     }
-    Ok((membership, folders, standing))
+    Ok(identity)
 }

@@ -1,7 +1,7 @@
 //! Makes the writes of the process durable, also when the disk has no space at the moment.
 
+use crate::error::Error;
 use crate::journal::Journal;
-use crate::options::Error;
 use crate::stopper::Stopper;
 use log::{info, warn};
 use std::io::{self, ErrorKind};

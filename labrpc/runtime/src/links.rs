@@ -93,8 +93,8 @@ impl Links {
         }
     }
 
-    /// Returns how many bytes wait until a link takes them.
-    #[doc(hidden)]
+    /// Returns how many bytes wait until a link takes them, or 0 if the link isn't open. While
+    /// that number falls, the other side still reads.
     pub fn unsent(&self, link: usize) -> usize {
         match self.all.get(link) {
             Some(Link { state: State::Open(stream), .. }) => stream.unsent(),

@@ -1,6 +1,6 @@
 //! Ports on which a node accepts connections.
 
-use crate::options::Error;
+use crate::error::Error;
 use labrpc::Instant;
 use log::warn;
 use mio::net::{TcpListener, TcpStream};

@@ -36,7 +36,6 @@ impl Lookup {
 }
 
 /// Returns a host name in the form in which names are compared: in lower case, and without a dot at its end.
-#[doc(hidden)]
 pub fn plain_host(host: &str) -> String {
     host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase()
 }

@@ -6,11 +6,12 @@ mod servers;
 use crate::clients::{Clients, Frontend, Phase};
 use crate::cluster::{self, Cluster, Identity};
 use crate::durable;
+use crate::error::Error;
 use crate::incoming::{self, Incoming};
 use crate::journal::Journal;
 use crate::links::{self, Links};
 use crate::listener::{self, Listeners};
-use crate::options::{Error, Options, Status};
+use crate::options::{Options, Status};
 use crate::peers::Peers;
 use crate::slow_syncs::SlowSyncs;
 use crate::step::StepState;
@@ -75,18 +76,12 @@ impl Node {
         // would be taken for repeated ones.
         let mut rng = Rng::new(random_seed().map_err(|error| format!("no random seed: {error}"))?);
         if cluster::needs_journal(folder) && !Journal::exists(folder) {
-            return Err(format!(
-                "{0} belongs to a cluster, but the log of this server is missing. Without it, the \
-                 server could undo writes that were acknowledged. If files were moved, put them \
-                 back. Otherwise, delete {0} and run {1}",
-                folder.display(),
-                cluster::way_back(folder, has_list)
-            )
-            .into());
+            return Err(cluster::errors::missing_log(folder, has_list));
         }
         // A service manager starts a server again and again, also while its folder is being filled.
         cluster::check_ready(folder)?;
-        let journal = Journal::open(folder, *journal).map_err(|error| error.to_string())?;
+        let journal = Journal::open(folder, *journal)
+            .map_err(|error| cluster::errors::unusable_journal(&error, has_list))?;
         let cluster = Cluster::load(folder, *me, names, || rng.next_u64())?;
         let poll = Poll::new().map_err(|error| format!("can't wait for events: {error}"))?;
         let stopper = Stopper::new(poll.registry(), WAKER).map_err(|error| error.to_string())?;
@@ -130,12 +125,6 @@ impl Node {
         let (links, events) = Links::new(self.poll.registry().try_clone()?, certificates);
         self.link_events = Some(events);
         Ok(links)
-    }
-
-    /// Returns whether the folder has neither entries nor a snapshot.
-    #[doc(hidden)]
-    pub fn is_empty(&self) -> bool {
-        is_empty(&self.journal)
     }
 
     /// Returns a handle that stops the node.
@@ -383,7 +372,8 @@ where
             if state.loopback.is_empty() {
                 let now = state.clock.now();
                 if !has_worked
-                    && state.work(now, peers, &mut self.lost, |it| frontend.work(process, it))
+                    && let Some(extension) = frontend.extension()
+                    && state.work(now, peers, &mut self.lost, |it| extension.work(process, it))
                 {
                     has_worked = true;
                     if state.clock.now() >= now + LONG_WORK {
@@ -479,6 +469,16 @@ where
             warn!("{report}");
         }
     }
+}
+
+/// Returns whether the data directory of a node has neither entries nor a snapshot.
+pub fn has_no_data(node: &Node) -> bool {
+    is_empty(&node.journal)
+}
+
+/// Sets how the log names the limit of [`Node::limit_unsent`].
+pub fn name_unsent_limit(node: &mut Node, name: &'static str) {
+    node.clients.max_unsent_name = name;
 }
 
 fn token(kind: usize, number: usize) -> Token {

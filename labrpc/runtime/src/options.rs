@@ -4,7 +4,6 @@ use crate::journal;
 use crate::recording::RecordingOptions;
 use crate::tls::Certificates;
 use labrpc::Instant;
-use std::fmt;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -36,24 +35,6 @@ pub struct Options {
     pub journal: journal::Options,
     /// Whether and how the node records its inputs, in `folder`.
     pub recording: Option<RecordingOptions>,
-}
-
-/// Why a node could not start, or had to stop.
-#[derive(Debug)]
-pub struct Error(String);
-
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for Error {}
-
-impl From<String> for Error {
-    fn from(why: String) -> Self {
-        Self(why)
-    }
 }
 
 /// Figures about a node, for people who run it.

@@ -1,7 +1,8 @@
 //! Where the servers are, and where this one listens.
 
-use kvraft::rsm::is_same_address;
-use runtime::{Lookup, plain_host};
+use super::error::{AddressError, DoubtfulName, HostError, Warning};
+use runtime::Lookup;
+use runtime::internal::plain_host;
 use std::fmt::Display;
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
@@ -17,8 +18,8 @@ const SERVER_PORT_OFFSET: u16 = 10_000;
 /// again while it runs.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(3);
 
-/// The advice for users of the command line.
-pub(crate) const MAKE_CERTIFICATES: &str = "Make them with 'kvraft certificates --peers … --out FOLDER', copy them to the servers, and add --certificates FOLDER";
+/// Puts a warning into words for the log.
+pub(crate) type Explain = fn(&Warning) -> String;
 
 /// The addresses that a server needs.
 pub(crate) struct Addresses {
@@ -38,21 +39,26 @@ impl Addresses {
         me: usize,
         listen: Option<&String>,
         has_certificates: bool,
-    ) -> Result<Self, String> {
-        let hosts = Host::find("--peers", peers)?;
+        explain: Explain,
+    ) -> Result<Self, HostError> {
+        let hosts = Host::find(peers).map_err(HostError::Peers)?;
         let known: Vec<_> = hosts.iter().filter_map(Host::address).collect();
-        check_distinct(&hosts)?;
+        check_distinct(&hosts).map_err(HostError::Peers)?;
+        if let Some(address) = shared_address(&hosts) {
+            log::warn!(target: LOG, "{}", explain(&Warning::SameAddress(address)));
+        }
         check_loopback(&known, has_certificates)?;
         let mut listen = match listen {
-            Some(listen) => find_here("--listen", listen)?,
-            None => own_addresses(&hosts, me, has_certificates, is_here)?,
+            Some(listen) => find_here(listen).map_err(HostError::Listen)?,
+            None => own_addresses(&hosts, me, has_certificates, is_here, explain)?,
         };
         check_loopback(&listen[..1], has_certificates)?;
         listen.retain(|address| has_certificates || address.ip().is_loopback());
         let (mut servers, mut names) = (Vec::new(), Vec::new());
         for host in &hosts {
             let unknown = || (Ipv4Addr::UNSPECIFIED, host.port).into();
-            let server = server_address(host.address().unwrap_or_else(unknown))?;
+            let server =
+                server_address(host.address().unwrap_or_else(unknown)).map_err(HostError::Peers)?;
             // A host name is kept as it is, because its address can change.
             let name = format!("{}:{}", host.name, server.port());
             names.push(if host.is_name() { name } else { server.to_string() });
@@ -63,14 +69,17 @@ impl Addresses {
 }
 
 /// Returns the host and port for other servers that belong to those for clients.
-pub fn server_name(address: &str) -> Result<String, String> {
-    let (host, port) = host_and_port(address)?;
+pub fn server_name(address: &str) -> Result<String, AddressError> {
+    let (host, port) = split_address(address)?;
     Ok(format!("{host}:{}", server_port(port, &address)?))
 }
 
-fn server_port(port: u16, address: &dyn Display) -> Result<u16, String> {
-    let port = port.checked_add(SERVER_PORT_OFFSET).filter(|_| port > 0);
-    port.ok_or_else(|| format!("{address} needs a port from 1 to 55535"))
+fn server_port(port: u16, address: &dyn Display) -> Result<u16, AddressError> {
+    let highest = u16::MAX - SERVER_PORT_OFFSET;
+    if !(1..=highest).contains(&port) {
+        return Err(AddressError::PortOutOfRange { address: address.to_string(), highest });
+    }
+    Ok(port + SERVER_PORT_OFFSET)
 }
 
 /// Returns the host and port for clients that belong to those for other servers.
@@ -81,51 +90,31 @@ pub fn client_name(name: &str) -> String {
     )
 }
 
-/// Refuses the address of a new server if the others could never use it. `members` has the number
-/// and the address of each server.
-pub(crate) fn check_new_address(
-    address: &str,
-    members: &[(usize, &str)],
-    has_certificates: bool,
-) -> Result<(), String> {
-    if address.parse().is_ok_and(|it: SocketAddr| it.ip().is_unspecified()) {
-        return Err("name the address at which the others reach the new server".into());
-    }
-    let others = || members.iter().filter(|it| !is_same_address(it.1, address));
-    let texts: Vec<_> = others().flat_map(|it| [it.1.into(), address.into()]).collect();
-    let pairs = Host::find("the new server", &texts)?;
-    if let Some(((id, address), _)) =
-        others().zip(pairs.chunks(2)).find(|it| check_distinct(it.1).is_err())
-    {
-        return Err(format!(
-            "server {id} needs the same port. To replace it, write its address as {address}"
-        ));
-    }
-    // With certificates, the name may be found only once its server runs.
-    if has_certificates {
-        Ok(())
-    } else {
-        check_loopback(&find_here("the new server", &address.into())?[..1], false)
-    }
+/// Returns whether servers at these two addresses would need the same port.
+pub(crate) fn need_same_port(one: &str, other: &str) -> Result<bool, AddressError> {
+    let texts = [one.to_string(), other.to_string()];
+    Ok(check_distinct(&Host::find(&texts)?).is_err())
 }
 
 /// Splits the text of an address such as `db1:7001`.
 pub fn host_and_port(text: &str) -> Result<(&str, u16), String> {
+    split_address(text).map_err(|error| error.to_string())
+}
+
+fn split_address(text: &str) -> Result<(&str, u16), AddressError> {
     let is_host = |host: &str| {
         !host.is_empty() && host.chars().all(|it| it.is_alphanumeric() || "-_.:[]%".contains(it))
     };
     let split = text.rsplit_once(':').filter(|(host, _)| is_host(host));
     split
         .and_then(|(host, port)| Some((host, port.parse().ok()?)))
-        .ok_or_else(|| format!("'{text}' is not a host and port, such as db1:7001"))
+        .ok_or_else(|| AddressError::NotHostAndPort(text.into()))
 }
 
-/// Returns the addresses of a host and port on this machine. `option` is where the user has written them.
-pub(crate) fn find_here(option: &str, text: &String) -> Result<Vec<SocketAddr>, String> {
-    Host::find(option, std::slice::from_ref(text))?
-        .remove(0)
-        .found
-        .map(|found| here(found, is_here))
+/// Returns the addresses of a host and port on this machine, at least one.
+pub(crate) fn find_here(text: &str) -> Result<Vec<SocketAddr>, AddressError> {
+    let found = Host::find(&[text.to_string()])?.remove(0).found?;
+    Ok(here(found, is_here))
 }
 
 fn is_here(address: &SocketAddr) -> bool {
@@ -146,14 +135,13 @@ struct Host<'a> {
     name: &'a str,
     port: u16,
     /// Its addresses, at least one, or why they aren't known yet.
-    found: Result<Vec<SocketAddr>, String>,
+    found: Result<Vec<SocketAddr>, AddressError>,
 }
 
 impl<'a> Host<'a> {
     /// Looks up hosts, all at the same time.
-    fn find(option: &str, texts: &'a [String]) -> Result<Vec<Self>, String> {
-        let split = texts.iter().map(|text| host_and_port(text)).collect::<Result<Vec<_>, _>>();
-        let split = split.map_err(|why| format!("{option}: {why}"))?;
+    fn find(texts: &'a [String]) -> Result<Vec<Self>, AddressError> {
+        let split = texts.iter().map(|text| split_address(text)).collect::<Result<Vec<_>, _>>()?;
         let lookups: Vec<_> = texts.iter().map(|text| Lookup::start(text)).collect();
         let mut limit = LOOKUP_LIMIT;
         let find = |((text, (name, port)), lookup): ((&'a String, _), Lookup)| {
@@ -161,7 +149,10 @@ impl<'a> Host<'a> {
                 limit = Duration::ZERO; // The others have had the same time.
                 Err(ErrorKind::TimedOut.into())
             });
-            let found = found.map_err(|error| format!("{option}: can't find '{text}': {error}"));
+            let found = found.map_err(|error| AddressError::NotFound {
+                address: text.clone(),
+                why: error.to_string(),
+            });
             Self { text, name, port, found }
         };
         Ok(texts.iter().zip(split).zip(lookups).map(find).collect())
@@ -181,6 +172,10 @@ impl<'a> Host<'a> {
         self.found.as_ref().ok().map(|found| found[0])
     }
 
+    fn ip(&self) -> Option<IpAddr> {
+        Some(self.address()?.ip())
+    }
+
     /// Returns whether the host is another machine, as far as this one knows.
     fn is_elsewhere(&self) -> bool {
         self.address().is_none_or(|address| !address.ip().is_loopback())
@@ -197,7 +192,8 @@ fn own_addresses(
     me: usize,
     has_certificates: bool,
     is_here: fn(&SocketAddr) -> bool,
-) -> Result<Vec<SocketAddr>, String> {
+    explain: Explain,
+) -> Result<Vec<SocketAddr>, HostError> {
     let Host { name, port, found, .. } = &hosts[me];
     let found = found.clone().map(|found| here(found, is_here));
     let may_need_all = hosts[me].can_move() && has_certificates;
@@ -206,27 +202,21 @@ fn own_addresses(
     let why = match &found {
         Ok(found) if may_need_all && !is_here(&found[0]) => {
             needs_all = true;
-            format!(
-                "'{name}' is {}, which is not an address of this machine. Either the name server \
-                 isn't up to date, or --id is wrong",
-                found[0].ip()
-            )
+            DoubtfulName::Elsewhere { name: name.to_string(), ip: found[0].ip() }
         }
         Ok(found) if !hosts[me].can_move() || found.iter().any(|it| !it.ip().is_loopback()) => {
             return Ok(found.clone());
         }
-        Ok(found) => {
-            format!("other machines can't reach '{name}', because it is {} here", found[0].ip())
-        }
-        Err(why) if needs_all => why.clone(),
-        Err(why) => return Err(format!("{why}. Use --listen to name an address of this machine")),
+        Ok(found) => DoubtfulName::Loopback { name: name.to_string(), ip: found[0].ip() },
+        Err(error) if needs_all => DoubtfulName::NotFound(error.clone()),
+        Err(error) => return Err(HostError::OwnAddress(error.clone())),
     };
     if needs_all {
-        log::warn!(target: LOG, "{why}. So this server listens on all addresses. To choose one, use --listen");
+        log::warn!(target: LOG, "{}", explain(&Warning::ListensOnAll(why)));
         return Ok(vec![(all_addresses(hosts), *port).into()]);
     }
-    log::info!(target: LOG, "{why}. If they should, add --listen 0.0.0.0:{port}");
-    found
+    log::info!(target: LOG, "{}", explain(&Warning::ListensOnLoopback { why, port: *port }));
+    found.map_err(HostError::OwnAddress)
 }
 
 /// Returns what stands for all addresses of this machine: those of IPv4, unless the servers have only others.
@@ -237,41 +227,41 @@ fn all_addresses(hosts: &[Host<'_>]) -> IpAddr {
     if needs_ipv6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }
 }
 
-/// Returns where a server accepts clients if they don't have to log in: only on its own machine. `why` is the reason.
-pub(crate) fn only_here(listen: &[SocketAddr], why: &str) -> Vec<SocketAddr> {
+/// Returns where a server accepts clients if they don't have to log in: only on its own machine.
+pub(crate) fn only_here(
+    listen: &[SocketAddr],
+    checks_password: bool,
+    explain: Explain,
+) -> Vec<SocketAddr> {
     let mut local = listen.to_vec();
     local.retain(|address| address.ip().is_loopback());
     if local.is_empty() {
         local.push((Ipv4Addr::LOCALHOST, listen[0].port()).into());
     }
     if local != listen {
-        log::warn!(target: LOG, "clients can connect only from this machine, at {}, because {why}", local[0]);
+        let warning = Warning::OnlyLocalClients { address: local[0], checks_password };
+        log::warn!(target: LOG, "{}", explain(&warning));
     }
     local
 }
 
 /// Checks that no two servers need the same port. If only their names have the same address, the name server may be out of
 /// date: a new container can get the address of another one that has ended.
-fn check_distinct(hosts: &[Host<'_>]) -> Result<(), String> {
-    let by_address = |host: &Host<'_>| Some(host.address()?.ip());
+fn check_distinct(hosts: &[Host<'_>]) -> Result<(), AddressError> {
     let by_name = |host: &Host<'_>| Some(plain_host(host.name));
-    let fixed = |host: &Host<'_>| by_address(host).filter(|_| !host.can_move());
+    let fixed = |host: &Host<'_>| host.ip().filter(|_| !host.can_move());
     let twice = needed_twice(hosts, fixed).map(|it| SocketAddr::from(it).to_string());
     let twice =
         twice.or_else(|| needed_twice(hosts, by_name).map(|(name, port)| format!("{name}:{port}")));
-    if let Some(address) = twice {
-        return Err(format!(
-            "--peers: {address} is needed twice. Each server uses the port that is given, and the \
-             one that is higher by {SERVER_PORT_OFFSET}"
-        ));
+    match twice {
+        Some(address) => Err(AddressError::NeededTwice { address, offset: SERVER_PORT_OFFSET }),
+        None => Ok(()),
     }
-    if let Some(address) = needed_twice(hosts, by_address).map(SocketAddr::from) {
-        log::warn!(target: LOG,
-            "--peers: two servers have the address {address}. This server looks them up again while it runs. \
-             If that doesn't help, correct the list or the name server"
-        );
-    }
-    Ok(())
+}
+
+/// Returns an address that two servers need, according to the name server.
+fn shared_address(hosts: &[Host<'_>]) -> Option<SocketAddr> {
+    needed_twice(hosts, |host| host.ip()).map(SocketAddr::from)
 }
 
 /// Returns a place and a port that two servers need. Skips hosts without a `place`.
@@ -289,17 +279,15 @@ fn needed_twice<T: Clone + Ord>(
 }
 
 /// Refuses addresses that other machines can reach, unless the servers have certificates.
-fn check_loopback(addresses: &[SocketAddr], has_certificates: bool) -> Result<(), String> {
+fn check_loopback(addresses: &[SocketAddr], has_certificates: bool) -> Result<(), HostError> {
     match addresses.iter().find(|address| !(has_certificates || address.ip().is_loopback())) {
-        Some(address) => Err(format!(
-            "{address} can be reached from other machines, so the servers need certificates. {MAKE_CERTIFICATES}"
-        )),
+        Some(address) => Err(HostError::NeedsCertificates(*address)),
         None => Ok(()),
     }
 }
 
 /// Returns the address for other servers that belongs to one for clients.
-pub(crate) fn server_address(mut address: SocketAddr) -> Result<SocketAddr, String> {
+pub(crate) fn server_address(mut address: SocketAddr) -> Result<SocketAddr, AddressError> {
     address.set_port(server_port(address.port(), &address)?);
     Ok(address)
 }
@@ -313,17 +301,21 @@ mod tests {
         let host = |&(text, ip): &(&'a str, &str)| {
             let (name, port) = host_and_port(text).unwrap();
             let found = ip.parse().map(|ip| vec![SocketAddr::new(ip, port)]);
-            Host { text, name, port, found: found.map_err(|_| "unknown".into()) }
+            let unknown = AddressError::NotFound { address: text.into(), why: "unknown".into() };
+            Host { text, name, port, found: found.map_err(|_| unknown) }
         };
         servers.iter().map(host).collect()
     }
 
     /// Returns where the first server listens. Its machine has the address 192.0.2.1.
-    fn listen(servers: &[(&str, &str)], has_certificates: bool) -> Result<String, String> {
+    fn listen(servers: &[(&str, &str)], has_certificates: bool) -> Result<String, AddressError> {
         let is_here =
             |it: &SocketAddr| it.ip().is_loopback() || it.ip() == Ipv4Addr::new(192, 0, 2, 1);
-        let found = own_addresses(&hosts(servers), 0, has_certificates, is_here)?;
-        Ok(found[0].ip().to_string())
+        match own_addresses(&hosts(servers), 0, has_certificates, is_here, Warning::to_string) {
+            Ok(found) => Ok(found[0].ip().to_string()),
+            Err(HostError::OwnAddress(error)) => Err(error),
+            Err(other) => panic!("{other:?}"),
+        }
     }
 
     #[test]
@@ -352,12 +344,10 @@ mod tests {
             ("[::1]:7001", "[0::1]:7001", "::1", Some("[::1]:7001")),
             ("LOCALHOST:7001", "127.0.0.1:7001", "127.0.0.1", Some("127.0.0.1:7001")),
         ] {
-            let why = check_distinct(&hosts(&[(first, ip), (second, ip)])).err();
-            assert_eq!(
-                why.as_deref().and_then(|it| it.split(' ').nth(1)),
-                twice,
-                "{first} {second}"
-            );
+            let error = check_distinct(&hosts(&[(first, ip), (second, ip)])).err();
+            let expected =
+                twice.map(|it| AddressError::NeededTwice { address: it.into(), offset: 10_000 });
+            assert_eq!(error, expected, "{first} {second}");
         }
     }
 
@@ -385,7 +375,8 @@ mod tests {
         for (servers, has_certificates) in
             [(vec![("db1:7001", ""), other], false), (vec![("db1:7001", "")], true)]
         {
-            assert!(listen(&servers, has_certificates).unwrap_err().contains("--listen"));
+            let error = listen(&servers, has_certificates).unwrap_err();
+            assert!(matches!(error, AddressError::NotFound { .. }), "{error}");
         }
     }
 }

@@ -3,11 +3,12 @@
 use crate::host::protocol::{Health, SERVES, Server, ServerMessage};
 use kvraft::rsm::{Finished, Seq, Service, SessionId};
 use labrpc::{Context, Instant};
-use runtime::{Output, Reserve};
+use runtime::Output;
+use runtime::internal::Reserve;
 
 pub type Cx<'a, S> = Context<'a, ServerMessage<S>>;
 
-pub type Work<'a, S> = runtime::Work<'a, ServerMessage<S>>;
+pub type Work<'a, S> = runtime::internal::Work<'a, ServerMessage<S>>;
 
 /// A line of `INFO`, such as the Raft term of the server.
 pub struct Figure {
@@ -93,7 +94,7 @@ pub trait Dispatch<S: Service> {
         Vec::new()
     }
 
-    /// See [`runtime::Frontend::work`].
+    /// See [`runtime::internal::Extension::work`].
     fn work(&mut self, _server: &Server<S>, _work: Work<'_, S>) -> bool {
         false
     }

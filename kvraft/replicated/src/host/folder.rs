@@ -14,7 +14,7 @@ pub fn is_for_machine(folder: &Path) -> bool {
     folder.join(MACHINE).exists()
 }
 
-pub fn mark_for_machine(folder: &Path) -> Result<(), String> {
-    runtime::replace_file(&folder.join(MACHINE), "machine format 1\n")
-        .map_err(|error| format!("can't write to {}: {error}", folder.display()))
+pub fn mark_for_machine(folder: &Path) -> Result<(), runtime::Error> {
+    runtime::internal::replace_file(&folder.join(MACHINE), "machine format 1\n")
+        .map_err(|error| format!("can't write to {}: {error}", folder.display()).into())
 }

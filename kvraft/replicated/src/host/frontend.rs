@@ -13,7 +13,8 @@ use crossbeam_channel::never;
 use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
 use raft::Consensus;
-use runtime::{Frontend, Output, Phase, Reserve, Roster, Status};
+use runtime::internal::{Extension, Reserve, Roster};
+use runtime::{Frontend, Output, Phase, Status};
 use std::net::SocketAddr;
 
 /// All clients of a server. `C` is the [`Protocol`] that they speak.
@@ -37,7 +38,7 @@ pub struct GatewayFrontend<C, D = Direct> {
     /// The encoded calls of the gateway since [`take_calls`](Frontend::take_calls) was last called.
     /// `None` if the server isn't recorded.
     calls: Option<Vec<u8>>,
-    warnings: Warnings,
+    pub(super) warnings: Warnings,
     lists: KnownLists,
     farewell: Farewell,
 }
@@ -54,19 +55,23 @@ impl<C> GatewayFrontend<C> {
     /// Creates the frontend of a server without clients. `connect` creates the state for a client
     /// that has just connected.
     pub fn new(connect: impl FnMut() -> C + 'static, figures: Figures) -> Self {
-        Self::without_monitoring(connect, Direct, figures)
+        simulated_frontend(connect, Direct, figures)
     }
 }
 
+/// Creates a frontend that gets no questions about its health.
+pub fn simulated_frontend<C, D>(
+    connect: impl FnMut() -> C + 'static,
+    dispatch: D,
+    figures: Figures,
+) -> GatewayFrontend<C, D> {
+    GatewayFrontend::with_dispatch(connect, dispatch, figures, Questions::new(never()))
+}
+
 impl<C, D> GatewayFrontend<C, D> {
-    /// Creates a frontend that gets no questions about its health.
-    #[doc(hidden)]
-    pub fn without_monitoring(
-        connect: impl FnMut() -> C + 'static,
-        dispatch: D,
-        figures: Figures,
-    ) -> Self {
-        Self::with_dispatch(connect, dispatch, figures, Questions::new(never()))
+    #[doc(hidden)] // TEMPORARY
+    pub fn without_monitoring(connect: impl FnMut() -> C + 'static, d: D, f: Figures) -> Self {
+        simulated_frontend(connect, d, f)
     }
 
     pub(crate) fn with_dispatch(
@@ -340,10 +345,6 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
         }
     }
 
-    fn work(&mut self, server: &Server<S>, work: Work<'_, S>) -> bool {
-        self.dispatch.work(server, work)
-    }
-
     fn wants_input(&self, client: usize) -> bool {
         match &self.clients[client] {
             Some(Client { connection, .. }) => connection.wants_input(),
@@ -407,13 +408,6 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
         self.dispatch.next_output()
     }
 
-    fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
-        self.lists.update(
-            [server.server().members(), server.server().committed_members()],
-            &self.figures.servers,
-        )
-    }
-
     fn on_phase(&mut self, phase: Phase) {
         if matches!(phase, Phase::Removed | Phase::Stopping) {
             self.dispatch.stop();
@@ -425,21 +419,12 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
                 self.with_output.extend(0..self.clients.len());
             }
             Phase::Stopping => self.farewell.due = Some(Instant::ZERO),
+            _ => {}
         }
     }
 
-    fn reserve(&self) -> Reserve {
-        self.dispatch.reserve()
-    }
-
-    fn is_link(&self, client: usize) -> bool {
-        self.clients[client].is_none()
-    }
-
-    fn set_surplus(&mut self, client: usize) {
-        if let Some(Client { connection, .. }) = &mut self.clients[client] {
-            connection.set_surplus();
-        }
+    fn extension(&mut self) -> Option<&mut dyn Extension<Server<S>>> {
+        Some(self)
     }
 
     fn too_many_clients(&self) -> &'static [u8] {
@@ -460,6 +445,33 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
                 connection.finish(Err(NoAnswer::NoMajority));
                 self.with_output.push(number);
             }
+        }
+    }
+}
+
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {
+    fn work(&mut self, server: &Server<S>, work: Work<'_, S>) -> bool {
+        self.dispatch.work(server, work)
+    }
+
+    fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
+        self.lists.update(
+            [server.server().members(), server.server().committed_members()],
+            &self.figures.servers,
+        )
+    }
+
+    fn reserve(&self) -> Reserve {
+        self.dispatch.reserve()
+    }
+
+    fn is_link(&self, client: usize) -> bool {
+        self.clients[client].is_none()
+    }
+
+    fn set_surplus(&mut self, client: usize) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.set_surplus();
         }
     }
 }

@@ -3,7 +3,7 @@
 use crate::host::dispatch::Kind::{Counter, Gauge, Text};
 use crate::host::dispatch::{Dispatch, Figure, figure};
 use crate::host::figures::{Figures, mean};
-use crate::host::members::{self, Member};
+use crate::host::members::{self, Description, Member};
 use crate::host::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 use kvraft::rsm::{Service, Wish};
 use labgob::Bytes;
@@ -119,7 +119,7 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
 
     fn members(&self, arguments: &[&str]) -> String {
         match members::parse_wish(arguments, &self.figures.servers) {
-            _ if arguments.is_empty() => members::describe(self.server, self.figures),
+            _ if arguments.is_empty() => Description::of(self.server, self.figures).to_string(),
             Ok((token, wish)) => {
                 self.wish.set(Some((token, wish)));
                 members::describe_verdict(self.server.verdict(token))

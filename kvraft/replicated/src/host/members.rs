@@ -6,8 +6,9 @@ use crate::host::protocol::Server;
 use kvraft::rsm::{Newcomer, Service, Verdict, Wish, is_same_address};
 use labrpc::NodeId;
 use raft::Members;
-use runtime::Roster;
-use std::fmt::Write;
+use runtime::internal::Roster;
+use std::collections::BTreeMap;
+use std::fmt;
 
 /// The log target, by which users filter.
 const LOG: &str = "replicated::members";
@@ -48,34 +49,108 @@ impl Member {
         };
         list.servers.iter().map(member).collect()
     }
+}
 
-    /// Reads a line of the answer to `MEMBERS`.
-    pub(crate) fn parse(line: &str) -> Option<Self> {
-        let [role @ ("voter" | "learner"), id, address] = line.split(' ').collect::<Vec<_>>()[..]
-        else {
-            return None;
+/// The answer to `MEMBERS` without arguments. Servers have their numbers from 1.
+///
+/// ```text
+/// cluster 00c0ffee00c0ffee db1:17001 db2:17001
+/// voter 1 db1:7001
+/// voter 2 db2:7001
+/// learner 3 db3:7001
+/// replaces 3 2
+/// highest 3
+/// ```
+pub(crate) struct Description {
+    /// The id of the cluster.
+    pub id: u64,
+    /// The servers with which the cluster has begun, with their ports for each other.
+    pub founders: Vec<String>,
+    pub members: Vec<Member>,
+    /// For each server that was added as a replacement, the server that it replaces.
+    pub replaces: BTreeMap<usize, usize>,
+    /// The highest number that a committed membership has given.
+    highest: usize,
+}
+
+impl Description {
+    pub fn of<S: Service>(server: &Server<S>, figures: &Figures) -> Self {
+        let (latest, committed) = (server.server().members(), server.server().committed_members());
+        let mut replaces = BTreeMap::new();
+        for member in latest.iter().flat_map(|it| &it.servers) {
+            if let Some(old) = Newcomer::of(member).and_then(|it| it.replaces) {
+                replaces.insert(number(member.id), number(old));
+            }
+        }
+        Self {
+            id: figures.cluster,
+            founders: figures.names.clone(),
+            members: Member::all(latest, &figures.servers),
+            replaces,
+            highest: committed.map_or(figures.servers.len(), |it| number(it.highest)),
+        }
+    }
+
+    /// Returns `None` if the text doesn't name a cluster. Skips lines that a later version adds.
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut lines = text.lines();
+        let mut words = lines.next()?.split(' ').skip(1);
+        let mut description = Self {
+            id: u64::from_str_radix(words.next()?, 16).ok()?,
+            founders: words.map(String::from).collect(),
+            members: Vec::new(),
+            replaces: BTreeMap::new(),
+            highest: 0,
         };
-        Some(Self { id: id.parse().ok()?, address: address.into(), is_voter: role == "voter" })
+        for line in lines {
+            description.parse_line(line);
+        }
+        Some(description)
+    }
+
+    fn parse_line(&mut self, line: &str) {
+        let words: Vec<_> = line.split(' ').collect();
+        let Some(Ok(id)) = words.get(1).map(|it| it.parse()) else { return };
+        match words[..] {
+            [role @ ("voter" | "learner"), _, address] => {
+                self.members.push(Member {
+                    id,
+                    address: address.into(),
+                    is_voter: role == "voter",
+                });
+            }
+            ["replaces", _, old] => {
+                if let Ok(old) = old.parse() {
+                    self.replaces.insert(id, old);
+                }
+            }
+            ["highest", _] => self.highest = id,
+            _ => {}
+        }
+    }
+
+    /// Returns whether a server was a member once. Numbers are never given twice.
+    pub fn has_removed(&self, id: usize) -> bool {
+        id <= self.highest && self.members.iter().all(|member| member.id != id)
     }
 }
 
-/// Returns the answer to `MEMBERS` without arguments.
-pub fn describe<S: Service>(server: &Server<S>, figures: &Figures) -> String {
-    let mut text = format!("cluster {:016x} {}\n", figures.cluster, figures.names.join(" "));
-    for Member { id, address, is_voter } in Member::all(server.server().members(), &figures.servers)
-    {
-        let _ = writeln!(text, "{} {id} {address}", if is_voter { "voter" } else { "learner" });
-    }
-    for member in server.server().members().iter().flat_map(|it| &it.servers) {
-        if let Some(old) = Newcomer::of(member).and_then(|it| it.replaces) {
-            let _ = writeln!(text, "replaces {} {}", member.id.index() + 1, old.index() + 1);
+impl fmt::Display for Description {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "cluster {:016x} {}", self.id, self.founders.join(" "))?;
+        for Member { id, address, is_voter } in &self.members {
+            writeln!(f, "{} {id} {address}", if *is_voter { "voter" } else { "learner" })?;
         }
+        for (new, old) in &self.replaces {
+            writeln!(f, "replaces {new} {old}")?;
+        }
+        writeln!(f, "highest {}", self.highest)
     }
-    let highest = server
-        .server()
-        .committed_members()
-        .map_or(figures.servers.len(), |it| it.highest.index() + 1);
-    format!("{text}highest {highest}\n")
+}
+
+/// Returns the number by which people know a server.
+fn number(id: NodeId) -> usize {
+    id.index() + 1
 }
 
 /// Reads the arguments of `MEMBERS`, and returns the wish with its token.
@@ -92,7 +167,7 @@ pub fn parse_wish(words: &[&str], founders: &[String]) -> Result<(u64, Wish), St
                 && address.is_ascii()
                 && host_and_port(address).is_ok() =>
         {
-            server_name(address)?;
+            server_name(address).map_err(|error| error.to_string())?;
             let founder = founders
                 .iter()
                 .position(|it| is_same_address(it, address))
@@ -125,7 +200,7 @@ pub fn describe_verdict(verdict: Option<&Verdict>) -> String {
 pub struct KnownLists([Option<Members>; 2]);
 
 impl KnownLists {
-    /// See [`runtime::Frontend::new_roster`].
+    /// See [`runtime::internal::Extension::new_roster`].
     pub fn update(&mut self, lists: [Option<&Members>; 2], founders: &[String]) -> Option<Roster> {
         if lists == self.0.each_ref().map(Option::as_ref) {
             return None;

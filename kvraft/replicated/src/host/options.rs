@@ -1,11 +1,13 @@
 //! The options of a server, and their checks.
 
-use crate::host::addresses::{Addresses, client_name, only_here, server_address};
+use crate::host::addresses::{Addresses, Explain, client_name, only_here, server_address};
+use crate::host::error::HostError;
 use kvraft::rsm::{Config, Reads, is_same_address};
-use runtime::{Certificates, Identity, JournalOptions};
+use runtime::internal::Identity;
+use runtime::{Certificates, JournalOptions};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::ops::RangeInclusive;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// After a snapshot, the log keeps its latest entries for followers that are a little behind: one
@@ -18,8 +20,7 @@ const GREETING_TIME: Duration = Duration::from_millis(1200);
 const ELECTION_TIMEOUTS: RangeInclusive<Duration> =
     Duration::from_millis(50)..=Duration::from_secs(60);
 
-/// The options of a server. `kvraft serve --help` explains each, and errors name them as it does.
-#[expect(missing_docs, reason = "the help explains them")]
+/// The options of a server. `kvraft serve --help` explains each.
 pub struct Options {
     /// This server's index in `peers`.
     pub me: u16,
@@ -47,36 +48,36 @@ pub struct Options {
 type MoreAddresses = [Vec<SocketAddr>; 2];
 
 impl Options {
-    /// Takes the number and the first servers from a folder whose list has changed. The options must only name the same server.
-    pub fn follow_folder(&mut self) -> Result<(), String> {
+    /// Takes the number and the first servers from a data directory whose membership has changed.
+    /// The options must only name the same server.
+    pub(crate) fn follow_folder(&mut self) -> Result<(), HostError> {
         let Some(own) = Identity::read(&self.data).filter(|it| it.standing.has_list) else {
             return Ok(());
         };
         let address = client_name(own.address());
         let is_own = |it: &String| is_same_address(it, &address);
         let founders: Vec<_> = own.founders.iter().map(|it| client_name(it)).collect();
+        // Users may keep the options of the first start, or list the present servers. In such a
+        // list, the place of a server needn't be its number.
         let is_listed = self.peers == founders || self.peers.iter().any(is_own);
-        if !(self.me == own.me && is_listed
-            || self.peers.get(usize::from(self.me)).is_some_and(is_own))
-        {
-            return Err(format!(
-                "{} belongs to server {} at {address}, but --id and --peers name another. A new address needs a new folder from 'kvraft add'",
-                self.data.display(),
-                own.me + 1
-            ));
+        let is_named_by_number = self.me == own.me && is_listed;
+        let is_named_by_place = self.peers.get(usize::from(self.me)).is_some_and(is_own);
+        if !is_named_by_number && !is_named_by_place {
+            let folder = self.data.clone();
+            return Err(HostError::OtherServer { folder, id: own.me + 1, address });
         }
-        (self.me, self.peers) = (own.me, founders);
+        self.me = own.me;
+        self.peers = founders;
         Ok(())
     }
 
     /// Returns the addresses, and the number of the certificate's files.
-    fn find_place(&self) -> Result<(Addresses, u16), String> {
+    fn find_place(&self, explain: Explain) -> Result<(Addresses, u16), HostError> {
         let find = |peers: &[String], me| {
-            Addresses::find(peers, me, self.listen.as_ref(), self.certificates.is_some())
+            Addresses::find(peers, me, self.listen.as_ref(), self.certificates.is_some(), explain)
         };
-        let Some(own) = Identity::read(&self.data)
-            .filter(|it| it.me == self.me && it.standing.address.is_some())
-        else {
+        let is_added = |it: &Identity| it.me == self.me && it.standing.address.is_some();
+        let Some(own) = Identity::read(&self.data).filter(is_added) else {
             return Ok((find(&self.peers, self.me.into())?, self.me));
         };
         let address = client_name(own.address());
@@ -84,22 +85,25 @@ impl Options {
         let alone = [address];
         let Addresses { listen, .. } = match founder {
             Some(founder) => find(&self.peers, founder)?,
-            // The first servers show whether other machines take part, but this one may have the port of one that is gone.
+            // The first servers show whether other machines take part, but this server may have
+            // the port of a server that is gone.
             None => find(&[&alone, &self.peers[..]].concat(), 0).or_else(|_| find(&alone, 0))?,
         };
         // The runtime looks up the host names.
-        let servers = own
-            .founders
-            .iter()
-            .map(|it| it.parse().unwrap_or_else(|_| (Ipv4Addr::UNSPECIFIED, 0).into()))
-            .collect();
-        let mut numbers =
-            [self.me].into_iter().chain(founder.map(|it| it as u16)).chain(0..self.me.max(100));
-        let has_key =
-            |folder: &Path, number: u16| folder.join(format!("server-{}.key", number + 1)).exists();
-        let files =
-            self.certificates.as_ref().and_then(|folder| numbers.find(|it| has_key(folder, *it)));
-        Ok((Addresses { servers, names: own.founders, listen }, files.unwrap_or(self.me)))
+        let unknown = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+        let servers = own.founders.iter().map(|it| it.parse().unwrap_or(unknown)).collect();
+        let files = self.certificate_of_added(founder);
+        Ok((Addresses { servers, names: own.founders, listen }, files))
+    }
+
+    /// Returns the number of the certificate's files for a server that was added. Such a server
+    /// may show any certificate of its cluster. It prefers its own, and then that of the `founder`
+    /// at its address, whose host name is in the certificate.
+    fn certificate_of_added(&self, founder: Option<usize>) -> u16 {
+        let Some(folder) = &self.certificates else { return self.me };
+        let has_key = |number: &u16| folder.join(format!("server-{}.key", number + 1)).exists();
+        let preferred = [self.me].into_iter().chain(founder.map(|it| it as u16));
+        preferred.chain(0..self.me.max(100)).find(has_key).unwrap_or(self.me)
     }
 
     /// Checks the options, and returns those for the runtime. `checks_password` is
@@ -107,30 +111,25 @@ impl Options {
     pub fn for_runtime(
         &self,
         checks_password: bool,
-    ) -> Result<(runtime::Options, MoreAddresses), String> {
+        explain: Explain,
+    ) -> Result<(runtime::Options, MoreAddresses), HostError> {
         let Self { me, peers, through, certificates, .. } = self;
         if !ELECTION_TIMEOUTS.contains(&self.election_timeout) {
-            let (time, (least, most)) = (self.election_timeout, ELECTION_TIMEOUTS.into_inner());
-            return Err(format!(
-                "--election-timeout is {time:?}, but must be from {least:?} to {most:?}"
-            ));
+            let time = self.election_timeout;
+            return Err(HostError::ElectionTimeout { time, allowed: ELECTION_TIMEOUTS });
         }
         if !through.is_empty() && through.len() != peers.len() {
-            return Err(format!(
-                "--through has {} addresses, and --peers {}",
-                through.len(),
-                peers.len()
-            ));
+            return Err(HostError::Proxies { proxies: through.len(), servers: peers.len() });
         }
-        let (Addresses { servers, names, listen }, files) = self.find_place()?;
-        let why = "there is no password: add --password-file FILE, or set KVRAFT_PASSWORD";
-        let mut clients = match self.password {
-            _ if !checks_password => only_here(&listen, "this service has no passwords"),
-            None if self.has_machine => only_here(&listen, "there is no `Builder::password`"),
-            None => only_here(&listen, why),
-            Some(_) => listen.clone(),
+        let (Addresses { servers, names, listen }, files) = self.find_place(explain)?;
+        let mut clients = if checks_password && self.password.is_some() {
+            listen.clone()
+        } else {
+            only_here(&listen, checks_password, explain)
         };
-        let mut listen = listen.into_iter().map(server_address).collect::<Result<Vec<_>, _>>()?;
+        let listen: Result<Vec<_>, _> = listen.into_iter().map(server_address).collect();
+        let mut listen = listen.map_err(HostError::Listen)?;
+        let certificates = certificates.as_ref().map(|it| Certificates::load(it, files));
         let options = runtime::Options {
             me: *me,
             servers: if through.is_empty() { servers } else { through.clone() },
@@ -138,10 +137,7 @@ impl Options {
             listen: listen.remove(0),
             clients: clients.remove(0),
             max_clients: self.max_clients,
-            certificates: certificates
-                .as_ref()
-                .map(|it| Certificates::load(it, files))
-                .transpose()?,
+            certificates: certificates.transpose().map_err(runtime::Error::from)?,
             folder: self.data.clone(),
             journal: JournalOptions { segment_bytes: self.segment_bytes },
             recording: None,

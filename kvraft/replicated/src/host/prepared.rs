@@ -1,6 +1,7 @@
 //! Opens the sockets and the folder of a server, and runs it.
 
 use crate::host::dispatch::{Cx, Dispatch};
+use crate::host::error::{HostError, Wording};
 use crate::host::figures::Figures;
 use crate::host::folder::{is_for_machine, mark_for_machine};
 use crate::host::frontend::GatewayFrontend;
@@ -12,6 +13,7 @@ use crate::host::protocol::Protocol;
 use kvraft::recorded::Setup;
 use kvraft::rsm::Service;
 use kvraft::rsm::checks::check_state;
+use runtime::internal::has_no_data;
 use runtime::{Node, RecordingOptions};
 use std::sync::Arc;
 
@@ -24,6 +26,7 @@ pub struct Prepared {
     pub figures: Figures,
     /// Its number, from 0.
     pub(crate) me: u16,
+    pub(crate) wording: Wording,
     questions: Questions,
     is_recorded: bool,
     monitoring: Vec<Monitoring>,
@@ -31,14 +34,23 @@ pub struct Prepared {
 
 impl Prepared {
     /// Opens the sockets and the folder of a server whose clients speak `C`.
-    pub fn new<S: Service, C: Protocol<S>>(mut options: Options) -> Result<Self, String> {
+    pub fn new<S: Service, C: Protocol<S>>(
+        mut options: Options,
+        wording: Wording,
+    ) -> Result<Self, HostError> {
         options.follow_folder()?;
         let setup = Setup::of::<S>(options.peers.len() as u16, options.config(), options.max_data);
-        Self::open(options, setup, C::CHECKS_PASSWORD)
+        Self::open(options, setup, C::CHECKS_PASSWORD, wording)
     }
 
-    fn open(options: Options, setup: Setup, checks_password: bool) -> Result<Self, String> {
-        let (mut runtime, [servers, clients]) = options.for_runtime(checks_password)?;
+    fn open(
+        options: Options,
+        setup: Setup,
+        checks_password: bool,
+        wording: Wording,
+    ) -> Result<Self, HostError> {
+        let (mut runtime, [servers, clients]) =
+            options.for_runtime(checks_password, wording.warning)?;
         runtime.recording = options.record.clone().map(|(limit, program)| RecordingOptions {
             limit,
             program,
@@ -46,7 +58,7 @@ impl Prepared {
         });
         let (port, certificates) = (runtime.clients.port(), runtime.certificates.clone());
         let names = runtime.names.clone();
-        let mut node = Node::new(runtime).map_err(|error| error.to_string())?;
+        let mut node = Node::new(runtime)?;
         check_interface(&options, &node)?;
         node.also_listen(&servers, &clients);
         node.limit_unsent(options.max_output);
@@ -61,7 +73,16 @@ impl Prepared {
         (figures.servers, figures.election_timeout) = (options.peers, options.election_timeout);
         figures.names = names;
         let is_recorded = options.record.is_some();
-        Ok(Self { me: options.me, node, setup, figures, questions, is_recorded, monitoring })
+        Ok(Self {
+            me: options.me,
+            node,
+            setup,
+            figures,
+            wording,
+            questions,
+            is_recorded,
+            monitoring,
+        })
     }
 
     /// Runs the server on this thread, until it is stopped. `clients` creates the state for a client that has just
@@ -70,7 +91,7 @@ impl Prepared {
         self,
         service: S,
         clients: (impl FnMut() -> C + 'static, impl Dispatch<S>),
-    ) -> Result<(), String> {
+    ) -> Result<(), HostError> {
         check_service(&service)?;
         self.run_in(None, service, clients)
     }
@@ -81,18 +102,27 @@ impl Prepared {
         program: Option<&mut dyn Program<S>>,
         service: S,
         (connect, dispatch): (impl FnMut() -> C + 'static, impl Dispatch<S>),
-    ) -> Result<(), String> {
+    ) -> Result<(), HostError> {
         // The port for monitoring is closed at the end.
-        let Self { node, setup, figures, questions, is_recorded, monitoring: _monitoring, .. } =
-            self;
+        let Self {
+            node,
+            setup,
+            figures,
+            wording,
+            questions,
+            is_recorded,
+            monitoring: _monitoring,
+            ..
+        } = self;
         let mut clients = GatewayFrontend::with_dispatch(connect, dispatch, figures, questions);
+        clients.warnings.explain = Some(wording.warning);
         if is_recorded {
             clients = clients.with_recording();
         }
         let (stopper, mut result) = (node.stopper(), Ok(()));
-        let on_failure = &mut |reason: &str| {
+        let on_failure = &mut |error| {
             if result.is_ok() {
-                result = Err(reason.into());
+                result = Err(error);
                 stopper.stop();
             }
         };
@@ -108,24 +138,21 @@ impl Prepared {
 }
 
 /// Refuses the folder of a `Service` for a `Machine`, and the reverse. Each would misread the other's entries, and then trim them.
-fn check_interface(Options { data, has_machine, .. }: &Options, node: &Node) -> Result<(), String> {
-    let owner = match (is_for_machine(data), has_machine) {
-        (false, true) if node.is_empty() => return mark_for_machine(data),
-        (false, true) => "a `Service` or of `kvraft serve`",
-        (true, false) => "a `replicated::Machine`",
-        _ => return Ok(()),
-    };
-    Err(format!(
-        "{} has the data of {owner}, which this program can't read. Use another folder",
-        data.display()
-    ))
+fn check_interface(
+    Options { data, has_machine, .. }: &Options,
+    node: &Node,
+) -> Result<(), HostError> {
+    match (is_for_machine(data), has_machine) {
+        (false, true) if has_no_data(node) => Ok(mark_for_machine(data)?),
+        (false, true) => Err(HostError::FolderOfService(data.clone())),
+        (true, false) => Err(HostError::FolderOfMachine(data.clone())),
+        _ => Ok(()),
+    }
 }
 
 /// Checks that a service can load its initial state.
-pub(crate) fn check_service<S: Service>(service: &S) -> Result<(), String> {
-    check_state(service).map_err(|why| {
-        format!("the service can't load the state that it saves: {why}. Correct `save` and `load`, or use `replicated::Machine`")
-    })
+pub(crate) fn check_service<S: Service>(service: &S) -> Result<(), HostError> {
+    check_state(service).map_err(|why| HostError::InvalidService(why.to_string()))
 }
 
 /// Runs a node. This function depends only on the service, so that a second protocol doesn't compile the runtime again.
@@ -134,7 +161,7 @@ fn run_node<S: Service>(
     setup: &Setup,
     service: S,
     frontend: WithProgram<'_, S>,
-) -> Result<(), String> {
+) -> Result<(), HostError> {
     let boot = |cx: &mut Cx<'_, S>| setup.boot(cx, service);
-    node.run(boot, frontend).map_err(|error| error.to_string())
+    Ok(node.run(boot, frontend)?)
 }

@@ -1,12 +1,13 @@
 //! Joins the clients of a server with the program in which it runs.
 
 use crate::host::calls::Callable;
-use crate::host::dispatch::{Cx, Work};
-use crate::host::health::REMOVED;
+use crate::host::dispatch::Cx;
+use crate::host::error::HostError;
 use crate::host::protocol::Server;
 use kvraft::rsm::Service;
 use labrpc::Instant;
-use runtime::{Frontend, Output, Phase, Reserve, Roster, Status};
+use runtime::internal::Extension;
+use runtime::{Frontend, Output, Phase, Status};
 use std::net::SocketAddr;
 
 /// The requests of a program, on the thread of its server. The methods are those of a [`Frontend`]. When it is dropped,
@@ -38,7 +39,7 @@ pub(crate) struct WithProgram<'a, S: Service> {
     pub clients: &'a mut dyn Callable<S>,
     pub program: Option<&'a mut dyn Program<S>>,
     /// Takes the reason why the server of a program has stopped by itself.
-    pub on_failure: &'a mut dyn FnMut(&str),
+    pub on_failure: &'a mut dyn FnMut(HostError),
 }
 
 impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
@@ -48,9 +49,7 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
         };
         program.advance(self.clients, server, cx, status);
         if let Some(reason) = server.server().stop_reason() {
-            (self.on_failure)(&format!(
-                "this program can't read the data of its cluster ({reason}). Start one that can: nothing is lost"
-            ));
+            (self.on_failure)(HostError::Unreadable(reason.to_string()));
         }
     }
 
@@ -81,7 +80,7 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
     fn on_phase(&mut self, phase: Phase) {
         self.clients.on_phase(phase);
         if phase == Phase::Removed && self.program.is_some() {
-            (self.on_failure)(REMOVED);
+            (self.on_failure)(HostError::Removed);
         }
     }
 
@@ -101,10 +100,6 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
 
     fn end_input(&mut self, client: usize) {
         self.clients.end_input(client);
-    }
-
-    fn work(&mut self, server: &Server<S>, work: Work<'_, S>) -> bool {
-        self.clients.work(server, work)
     }
 
     fn wants_input(&self, client: usize) -> bool {
@@ -135,20 +130,8 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
         self.clients.forgetful(server)
     }
 
-    fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
-        self.clients.new_roster(server)
-    }
-
-    fn reserve(&self) -> Reserve {
-        self.clients.reserve()
-    }
-
-    fn is_link(&self, client: usize) -> bool {
-        self.clients.is_link(client)
-    }
-
-    fn set_surplus(&mut self, client: usize) {
-        self.clients.set_surplus(client);
+    fn extension(&mut self) -> Option<&mut dyn Extension<Server<S>>> {
+        self.clients.extension()
     }
 
     fn too_many_clients(&self) -> &'static [u8] {

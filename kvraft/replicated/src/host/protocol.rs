@@ -49,7 +49,7 @@ pub trait Protocol<S: Service> {
         0
     }
 
-    /// Returns a random place among the keys. `RANDOMKEY` draws one of the keys after it.
+    /// Returns a random place among the keys of this server's own replica.
     #[doc(hidden)]
     fn random_key(_service: &S, _rng: &mut Rng) -> Option<Bytes> {
         None
@@ -73,14 +73,15 @@ pub trait Protocol<S: Service> {
     #[doc(hidden)]
     fn set_number(&mut self, _number: usize) {}
 
-    /// Returns whether requests are left only because other clients must have their turn. It wants no input then.
-    #[doc(hidden)]
+    /// Returns whether [`next_command`](Self::next_command) has left requests only so that other
+    /// clients get their turn. [`wants_input`](Self::wants_input) must then be false. The server
+    /// serves the others, and calls [`receive`](Self::receive) without bytes.
     fn is_yielding(&self) -> bool {
         false
     }
 
-    /// Learns that the client will send nothing more.
-    #[doc(hidden)]
+    /// Learns that the client will send nothing more, and may have gone. A request that could wait
+    /// for long should end. By default, does nothing.
     fn end_input(&mut self) {}
 
     /// Takes bytes from the client.
@@ -114,14 +115,15 @@ pub trait Protocol<S: Service> {
         self.finish(Err(NoAnswer::NoMajority));
     }
 
-    /// Refuses that operation because it can't be decoded.
-    #[doc(hidden)]
+    /// Refuses the operation that [`next_command`](Self::next_command) returned last, because it
+    /// can't be decoded after it was encoded. Nothing was done, and repeating it doesn't help. By
+    /// default, calls [`refuse`](Self::refuse).
     fn refuse_undecodable(&mut self) {
         self.refuse();
     }
 
-    /// Writes an error that says why the server closes the connection. By default, the client learns nothing.
-    #[doc(hidden)]
+    /// Writes an error that says why the server closes the connection, for example because it was
+    /// removed from its cluster. By default, the client learns nothing.
     fn tell(&mut self, _why: &str) {}
 
     /// Returns the bytes for the client. The caller removes those that it has sent.

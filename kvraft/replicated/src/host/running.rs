@@ -2,6 +2,7 @@
 
 use crate::host::calls::{Callable, Calls, Failure, MAX_OPERATION, is_decodable};
 use crate::host::dispatch::{Cx, Dispatch};
+use crate::host::error::HostError;
 use crate::host::inbox::{Inbox, Permit};
 use crate::host::prepared::{Prepared, check_service};
 use crate::host::program::Program;
@@ -88,14 +89,15 @@ where
         prepared: Prepared,
         service: S,
         protocol: impl FnOnce() -> (F, D) + Send + 'static,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, HostError> {
         check_service(&service)?;
         let stopper = prepared.node.stopper();
         let inbox = Arc::new(Inbox::new(stopper.clone()));
         let mut program =
             ServiceProgram { inbox: Arc::clone(&inbox), calls: Calls::with_gateway_timeout() };
+        let explain = prepared.wording.error;
         let run = move || prepared.run_in(Some(&mut program), service, protocol());
-        Ok(Self { inbox, thread: ServerThread::start(stopper, run, |_| {})? })
+        Ok(Self { inbox, thread: ServerThread::start(stopper, explain, run, |_| {})? })
     }
 }
 
@@ -136,7 +138,7 @@ impl<S: Service> Running<S> {
     }
 
     /// Stops the server.
-    pub fn stop(&self) -> Result<(), String> {
+    pub fn stop(&self) -> Result<(), HostError> {
         self.thread.stop()
     }
 }

@@ -1,5 +1,6 @@
 //! The thread on which a server runs in a program.
 
+use super::error::HostError;
 use kvraft::rsm::checks::panic_text;
 use runtime::Stopper;
 use std::cell::Cell;
@@ -21,32 +22,33 @@ thread_local! {
 /// Stops its server when it is dropped.
 pub struct ServerThread {
     stopper: Stopper,
-    handle: Mutex<Option<JoinHandle<Result<(), String>>>>,
+    handle: Mutex<Option<JoinHandle<Result<(), HostError>>>>,
 }
 
 impl ServerThread {
-    /// Calls `run`, and then `on_end` with its result, or with the message of its panic.
+    /// Calls `run`, and then `on_end` with its result, or with the message of its panic. `explain`
+    /// puts an error into words for the log.
     pub fn start(
         stopper: Stopper,
-        run: impl FnOnce() -> Result<(), String> + Send + 'static,
-        on_end: impl FnOnce(&Result<(), String>) + Send + 'static,
-    ) -> Result<Self, String> {
-        let handle =
-            thread::Builder::new().name("kvraft".into()).stack_size(STACK_BYTES).spawn(move || {
-                IS_SERVER.set(true);
-                let result = catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
-                    let text = panic_text(&*panic);
-                    Err(format!(
-                        "the server has panicked: {text}. The log of this program says more"
-                    ))
-                });
-                // The program may not ask for the reason.
-                let result = result
-                    .inspect_err(|why| log::error!(target: LOG, "a server has stopped: {why}"));
-                on_end(&result);
-                result
-            });
-        let handle = handle.map_err(|error| format!("can't start a thread: {error}"))?;
+        explain: fn(&HostError) -> String,
+        run: impl FnOnce() -> Result<(), HostError> + Send + 'static,
+        on_end: impl FnOnce(&Result<(), HostError>) + Send + 'static,
+    ) -> Result<Self, HostError> {
+        let body = move || {
+            IS_SERVER.set(true);
+            let result = catch_unwind(AssertUnwindSafe(run))
+                .unwrap_or_else(|panic| Err(HostError::Panicked(panic_text(&*panic).into())));
+            // The program may not ask for the reason.
+            if let Err(error) = &result {
+                log::error!(target: LOG, "a server has stopped: {}", explain(error));
+            }
+            on_end(&result);
+            result
+        };
+        let builder = thread::Builder::new().name("kvraft".into()).stack_size(STACK_BYTES);
+        let handle = builder
+            .spawn(body)
+            .map_err(|error| runtime::Error::from(format!("can't start a thread: {error}")))?;
         Ok(Self { stopper, handle: Mutex::new(Some(handle)) })
     }
 
@@ -55,7 +57,7 @@ impl ServerThread {
     }
 
     /// Stops the server. The first call waits for that, and returns the result.
-    pub fn stop(&self) -> Result<(), String> {
+    pub fn stop(&self) -> Result<(), HostError> {
         self.stopper.stop();
         // A closure of the program may own the last handle of its server.
         #[expect(clippy::disallowed_methods, reason = "a thread can't wait for itself")]

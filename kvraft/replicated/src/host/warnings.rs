@@ -1,6 +1,7 @@
 //! Logs the troubles of a server, each once.
 
 use crate::host::dispatch::Cx;
+use crate::host::error::Warning;
 use crate::host::protocol::{Protocol, Server};
 use kvraft::rsm::Service;
 use labrpc::{Instant, NodeId};
@@ -15,6 +16,8 @@ const WARNING_PAUSE: Duration = Duration::from_secs(60);
 /// What the log says already.
 #[derive(Default)]
 pub struct Warnings {
+    /// Adds the advice of the program to a warning.
+    pub explain: Option<fn(&Warning) -> String>,
     /// Whether the log says that the server [has stopped](kvraft::rsm::Server::has_stopped).
     has_logged_stop: bool,
     /// Whether the server could not vote at the last step, because it had [lost its disk](raft::prepare_to_rejoin).
@@ -83,15 +86,18 @@ impl Warnings {
         }
         let size = C::data_size(server.service().service());
         let reason = if let Some((size, limit)) = size.filter(|(size, limit)| size >= limit) {
-            format!("the data has {size} bytes, and --max-data is {limit}. Delete keys")
+            self.explain.unwrap_or(Warning::to_string)(&Warning::DataFull { size, limit })
         } else if server.is_behind(&*cx.disk) {
             let bytes = cx.disk.raft_state_bytes();
-            format!("the log has {bytes} bytes. Clients write faster than the disk can save")
+            format!(
+                "writes are refused: the log has {bytes} bytes. Clients write faster than the \
+                 disk can save"
+            )
         } else {
             return;
         };
         if Some(cx.now) >= self.next_warning {
-            log::warn!(target: LOG, "writes are refused: {reason}");
+            log::warn!(target: LOG, "{reason}");
         }
         self.next_warning = Some(cx.now + WARNING_PAUSE);
     }

@@ -1,4 +1,8 @@
-//! Changes the servers of a running cluster, from any program.
+//! Changes the membership of a running cluster, with the command `MEMBERS`.
+//!
+//! A server never waits before it answers that command. It passes the request to the leader, and
+//! answers with the last outcome that it has heard. So this client polls. It repeats the request
+//! with the same random token, by which any leader knows a request that has taken effect already.
 
 #![expect(
     clippy::disallowed_types,
@@ -6,69 +10,37 @@
     reason = "this client waits for real servers"
 )]
 
-use crate::host::addresses::{check_new_address, client_name, server_name};
+use super::client::Client;
+use super::error::{AdminError, Delay, Unusable, system_error};
+use crate::host::addresses::{client_name, find_here, need_same_port, server_name};
 use crate::host::folder::JOURNAL;
-use crate::host::members::Member;
-use crate::operator::client::Client;
-use crate::replica::error::ServerError;
+use crate::host::members::{Description, Member};
 use kvraft::rsm::is_same_address;
-use runtime::{Identity, Journal, fill_new_folder};
-use std::io::ErrorKind;
+use runtime::Journal;
+use runtime::internal::{Identity, try_fill_new_folder};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// The pause between two questions.
+/// The pause between two polls.
 const PAUSE: Duration = Duration::from_millis(40);
 
-/// After this many questions, the next server is asked: this one may be cut off.
-const QUESTIONS: usize = 25;
+/// After this many polls, the next server is asked, because the present one may be cut off.
+const POLLS_PER_SERVER: usize = 25;
 
-const NO_LEADER: &str = "no leader answers: no majority is up, or the leader's program is too old. If the majority is gone for \
-    good, use 'kvraft backup --folder'";
-
-/// Adds and removes the servers of a running cluster. It does what `kvraft add`, `remove` and `lead` do.
-///
-/// Its methods block, and can be repeated after an error.
-///
-/// ```no_run
-/// let admin = replicated::Admin::new(["127.0.0.1:7001", "127.0.0.1:7002"]);
-/// let id = admin.add("127.0.0.1:7004", "data-4", Some(3))?;
-/// // Now start `Replica::builder(id, ["127.0.0.1:7004"]).data("data-4")`. It takes the place of server 3 by itself.
-/// # Ok::<_, replicated::ServerError>(())
-/// ```
-#[must_use]
-pub struct Admin {
+/// Does the work of an [`Admin`](crate::Admin), which documents the options and the methods.
+pub struct MembershipClient {
     servers: Vec<String>,
-    cluster: Option<u64>,
-    certificates: Option<PathBuf>,
-    password: Option<String>,
-    timeout: Duration,
-    on_wait: Box<dyn Fn(&str) + Send + Sync>,
+    /// If there is an id, the servers of all other clusters are refused.
+    pub cluster: Option<u64>,
+    pub certificates: Option<PathBuf>,
+    pub password: Option<String>,
+    pub timeout: Duration,
+    pub on_wait: Box<dyn Fn(&Delay) + Send + Sync>,
 }
 
-/// What a server answers to `MEMBERS`.
-struct Description {
-    /// The id of the cluster, and its first servers.
-    name: (u64, Vec<String>),
-    members: Vec<Member>,
-    text: String,
-}
-
-impl Description {
-    /// Returns the number in the line that begins with these words.
-    fn number(&self, words: &str) -> Option<usize> {
-        self.text.lines().find_map(|it| it.strip_prefix(words)?.strip_prefix(' ')?.parse().ok())
-    }
-
-    fn has_removed(&self, id: usize) -> bool {
-        Some(id) <= self.number("highest") && self.members.iter().all(|it| it.id != id)
-    }
-}
-
-impl Admin {
-    /// Names some servers of the cluster. One member that runs is enough.
-    pub fn new(servers: impl IntoIterator<Item: ToString>) -> Self {
-        let servers = servers.into_iter().map(|it| it.to_string().trim().into()).collect();
+impl MembershipClient {
+    pub fn new(servers: Vec<String>) -> Self {
         Self {
             servers,
             cluster: None,
@@ -79,203 +51,191 @@ impl Admin {
         }
     }
 
-    /// Refuses the servers of all clusters but the one with this id.
-    #[doc(hidden)]
-    pub fn only_cluster(self, id: u64) -> Self {
-        Self { cluster: Some(id), ..self }
+    pub fn members(&self) -> Result<Vec<Member>, AdminError> {
+        Ok(self.describe()?.members)
     }
 
-    /// Uses TLS. The folder needs only `authority.crt`.
-    pub fn certificates(self, folder: impl Into<PathBuf>) -> Self {
-        Self { certificates: Some(folder.into()), ..self }
-    }
-
-    /// Logs in with the [password](crate::Builder::password) of the servers. Without one, they answer only on their own machine.
-    pub fn password(self, password: impl Into<String>) -> Self {
-        Self { password: Some(password.into()), ..self }
-    }
-
-    /// Sets how long a change may wait until it is possible. The default is 15 s.
-    pub fn timeout(self, timeout: Duration) -> Self {
-        Self { timeout, ..self }
-    }
-
-    /// Calls a function with the reason, about once a second while a change waits.
-    pub fn on_wait(self, on_wait: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        Self { on_wait: Box::new(on_wait), ..self }
-    }
-
-    /// Returns the servers, as the first one that answers knows them.
-    pub fn members(&self) -> Result<Vec<Member>, ServerError> {
-        self.describe().map(|it| it.members).map_err(ServerError)
-    }
-
-    /// Prepares an empty folder for a new server at this address, and returns its number. Once it runs and has caught up, it
-    /// votes, and the server that it `replaces` is removed, be that alive or dead. A server with the same address is replaced in any case.
-    ///
-    /// If the folder is already that of a server at this address, only returns its number.
     pub fn add(
         &self,
         address: &str,
-        folder: impl AsRef<Path>,
+        folder: &Path,
         replaces: Option<usize>,
-    ) -> Result<usize, ServerError> {
-        let (folder, address) = (folder.as_ref(), address.trim());
-        let name = server_name(address).map_err(ServerError)?;
-        if let Some(own) = Identity::read(folder).filter(|it| is_same_address(it.address(), &name))
+    ) -> Result<usize, AdminError> {
+        let address = address.trim();
+        let name = server_name(address).map_err(AdminError::Address)?;
+        if let Some(own) = Identity::read(folder)
+            && is_same_address(own.address(), &name)
         {
-            return self
-                .check_prepared(&own, replaces)
-                .map_err(|why| ServerError(format!("{} {why}", folder.display())));
+            return self.check_prepared(folder, &own, replaces);
         }
-        let mut id = 0;
-        let fill = |folder: &Path| {
+        try_fill_new_folder(folder, |folder| {
             let cluster = self.describe()?;
-            let members: Vec<_> = cluster.members.iter().map(|it| (it.id, &*it.address)).collect();
-            check_new_address(address, &members, self.certificates.is_some())?;
-            let mut journal = Journal::open(folder, JOURNAL).map_err(|error| error.to_string())?;
-            journal.sync().map_err(|error| error.to_string())?;
-            // The server may be started as soon as the folder has its number.
+            self.check_new_address(address, &cluster.members)?;
+            // The journal comes first, so that a disk that fails leaves the cluster unchanged. It
+            // is closed again, because the server may start as soon as it has its identity.
+            let mut journal = Journal::open(folder, JOURNAL).map_err(system_error)?;
+            journal.sync().map_err(system_error)?;
             drop(journal);
-            let arguments: Vec<_> =
-                [address.into()].into_iter().chain(replaces.map(|it| it.to_string())).collect();
-            id = self.pursue(&cluster, "ADD", &arguments)?;
-            let identity = Identity::added(cluster.name.0, cluster.name.1, id - 1, name);
-            identity
-                .write(folder)
-                .map_err(|error| format!("can't write to {}: {error}", folder.display()))
-        };
-        fill_new_folder(folder, fill).map(|()| id.into()).map_err(ServerError)
+            let mut arguments = vec![address.to_string()];
+            arguments.extend(replaces.map(|old| old.to_string()));
+            let id = self.request(&cluster, "ADD", &arguments)?;
+            let identity = Identity::added(cluster.id, cluster.founders, id - 1, name);
+            identity.write(folder).map_err(|error| {
+                system_error(format_args!("can't write to {}: {error}", folder.display()))
+            })?;
+            Ok(id.into())
+        })
     }
 
-    /// Returns the number of a folder's server, unless that is known to be of no use. The cluster may be down, and wait for it.
-    fn check_prepared(&self, own: &Identity, replaces: Option<usize>) -> Result<usize, String> {
-        let (id, cluster) = (usize::from(own.me) + 1, self.describe().ok());
-        let is_replaced = |old| {
-            cluster.as_ref().is_some_and(|it| it.number(&format!("replaces {id}")) == Some(old))
-        };
-        if cluster.as_ref().is_some_and(|it| it.name.0 != own.cluster()) {
-            Err("belongs to another cluster: name an empty folder".into())
-        } else if own.standing.is_removed
-            || own.standing.is_old_copy
-            || replaces == Some(id)
-            || cluster.as_ref().is_some_and(|it| it.has_removed(id))
-        {
-            Err(format!(
-                "is the old folder of server {id} at {}: name an empty one",
-                client_name(own.address())
-            ))
-        } else if let Some(old) = replaces.filter(|it| !is_replaced(*it)) {
-            Err(format!(
-                "is the folder of server {id}, but the cluster doesn't confirm that it replaces server {old}. If it has never run, empty the folder, and repeat this. Otherwise remove server {old}"
-            ))
-        } else {
-            Ok(id)
+    pub fn remove(&self, id: usize) -> Result<(), AdminError> {
+        self.request(&self.describe()?, "REMOVE", &[id.to_string()])?;
+        Ok(())
+    }
+
+    pub fn lead(&self, id: usize) -> Result<(), AdminError> {
+        self.request(&self.describe()?, "LEAD", &[id.to_string()])?;
+        Ok(())
+    }
+
+    /// Refuses the address of a new server if the others could never use it.
+    fn check_new_address(&self, address: &str, members: &[Member]) -> Result<(), AdminError> {
+        if address.parse().is_ok_and(|it: SocketAddr| it.ip().is_unspecified()) {
+            return Err(AdminError::UnspecifiedAddress);
         }
+        for member in members {
+            let is_replaced = is_same_address(&member.address, address);
+            if !is_replaced
+                && need_same_port(&member.address, address).map_err(AdminError::Address)?
+            {
+                return Err(AdminError::SamePort {
+                    id: member.id,
+                    address: member.address.clone(),
+                });
+            }
+        }
+        // With certificates, the name may be found only once its server runs.
+        if self.certificates.is_none() {
+            let found = find_here(address).map_err(AdminError::Address)?[0];
+            if !found.ip().is_loopback() {
+                return Err(AdminError::NeedsCertificates(found));
+            }
+        }
+        Ok(())
     }
 
-    /// Removes a server, alive or dead, if enough others are up. A leader hands over first. A `Replica` ends when it learns of that.
-    pub fn remove(&self, id: usize) -> Result<(), ServerError> {
-        self.change("REMOVE", id)
+    /// Returns the number of a data directory's server, unless that server is known to be of no
+    /// use. No answer of the cluster is needed: it may be down, and wait for this very server.
+    fn check_prepared(
+        &self,
+        folder: &Path,
+        own: &Identity,
+        replaces: Option<usize>,
+    ) -> Result<usize, AdminError> {
+        let (id, folder) = (usize::from(own.me) + 1, folder.to_path_buf());
+        let cluster = self.describe().ok();
+        let cluster = cluster.as_ref();
+        if cluster.is_some_and(|it| it.id != own.cluster()) {
+            return Err(AdminError::OtherCluster(folder));
+        }
+        let is_removed = own.standing.is_removed || cluster.is_some_and(|it| it.has_removed(id));
+        if is_removed || own.standing.is_old_copy || replaces == Some(id) {
+            return Err(AdminError::OldFolder { folder, id, address: client_name(own.address()) });
+        }
+        if let Some(old) = replaces
+            && cluster.and_then(|it| it.replaces.get(&id)) != Some(&old)
+        {
+            return Err(AdminError::NotReplacing { folder, id, old });
+        }
+        Ok(id)
     }
 
-    /// Lets a server lead, without an election timeout.
-    pub fn lead(&self, id: usize) -> Result<(), ServerError> {
-        self.change("LEAD", id)
-    }
-
-    fn change(&self, verb: &str, id: usize) -> Result<(), ServerError> {
-        self.describe()
-            .and_then(|it| self.pursue(&it, verb, &[id.to_string()]))
-            .map(drop)
-            .map_err(ServerError)
-    }
-
-    fn describe(&self) -> Result<Description, String> {
-        let mut errors = Vec::new();
+    /// Returns the cluster, as the first server that answers knows it.
+    fn describe(&self) -> Result<Description, AdminError> {
+        let mut failures = Vec::new();
         for server in &self.servers {
             match self.connect(server) {
                 Ok((_, description)) => return Ok(description),
-                Err(why) => errors.push(format!("{server}: {why}")),
+                Err(why) => failures.push((server.clone(), why)),
             }
         }
-        Err(format!("none of the named servers can be used. {}", errors.join("; ")))
+        Err(AdminError::NoUsableServer(failures))
     }
 
-    fn connect(&self, server: &str) -> Result<(Client, Description), String> {
-        let client =
-            Client::connect(server, self.certificates.as_deref(), self.password.as_deref());
-        let mut client = client.map_err(|error| error.to_string())?;
+    fn connect(&self, server: &str) -> Result<(Client, Description), Unusable> {
+        let (certificates, password) = (self.certificates.as_deref(), self.password.as_deref());
+        let mut client =
+            Client::connect(server, certificates, password).map_err(Unusable::Client)?;
         let text = ask(&mut client, &["MEMBERS"])?;
-        let mut words = text.lines().next().unwrap_or_default().split(' ').skip(1);
-        let id = words
-            .next()
-            .and_then(|it| u64::from_str_radix(it, 16).ok())
-            .ok_or("it doesn't name its cluster")?;
-        if self.cluster.is_some_and(|it| it != id) {
-            return Err("it runs another cluster, with other folders".into());
+        let description = Description::parse(&text).ok_or(Unusable::NoClusterId)?;
+        if self.cluster.is_some_and(|id| id != description.id) {
+            return Err(Unusable::OtherCluster);
         }
-        let members = text.lines().filter_map(Member::parse).collect();
-        let name = (id, words.map(String::from).collect());
-        Ok((client, Description { name, members, text }))
+        Ok((client, description))
     }
 
-    /// Repeats a wish until it is done. Returns the number of its server.
-    fn pursue(
+    /// Repeats a request until it is done. Returns the number of the server that it is about.
+    fn request(
         &self,
         cluster: &Description,
         verb: &str,
         arguments: &[String],
-    ) -> Result<u16, String> {
-        let token =
-            getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?.to_string();
-        let command: Vec<_> = ["MEMBERS", verb, &token]
-            .into_iter()
-            .chain(arguments.iter().map(String::as_str))
-            .collect();
-        let (began, mut why) = (Instant::now(), NO_LEADER.to_string());
-        // The named server may be the one that is removed.
-        let servers = self.servers.iter().chain(cluster.members.iter().map(|it| &it.address));
-        for server in servers.cycle().take_while(|_| began.elapsed() < self.timeout.max(PAUSE)) {
-            let Some((mut client, _)) =
-                self.connect(server).ok().filter(|it| it.1.name.0 == cluster.name.0)
-            else {
-                std::thread::sleep(PAUSE);
-                continue;
-            };
-            for question in 1..=QUESTIONS {
-                let Ok(answer) = ask(&mut client, &command) else { break };
-                match answer.split_once(' ') {
-                    Some(("done", id)) => {
-                        return id
-                            .parse()
-                            .ok()
-                            .filter(|it| *it > 0)
-                            .ok_or_else(|| format!("{server} answers {answer:?}"));
+    ) -> Result<u16, AdminError> {
+        let token = getrandom::u64()
+            .map_err(|error| system_error(format_args!("no random numbers: {error}")))?
+            .to_string();
+        let mut command = vec!["MEMBERS", verb, &token];
+        command.extend(arguments.iter().map(String::as_str));
+        let began = Instant::now();
+        let mut delay = Delay::NoLeader;
+        // The named server may be the one that is removed, so all members are asked in turn.
+        let members = cluster.members.iter().map(|member| &member.address);
+        for server in self.servers.iter().chain(members).cycle() {
+            if began.elapsed() >= self.timeout.max(PAUSE) {
+                break;
+            }
+            match self.connect(server) {
+                Ok((client, description)) if description.id == cluster.id => {
+                    if let Some(id) = self.poll(server, client, &command, &mut delay)? {
+                        return Ok(id);
                     }
-                    Some(("refused", why)) => return Err(why.into()),
-                    Some((_, reason)) => why = reason.into(),
-                    None => {}
                 }
-                std::thread::sleep(PAUSE);
-                if question == QUESTIONS {
-                    (self.on_wait)(&why);
-                }
+                _ => std::thread::sleep(PAUSE),
             }
         }
-        Err(format!("not confirmed within {:?}: {why}", self.timeout))
+        Err(AdminError::TimedOut { timeout: self.timeout, last: delay })
+    }
+
+    /// Repeats a request at one server, for about a second. Returns `None` if the request isn't
+    /// done by then. `delay` gets the last reason that the leader has named.
+    fn poll(
+        &self,
+        server: &str,
+        mut client: Client,
+        command: &[&str],
+        delay: &mut Delay,
+    ) -> Result<Option<u16>, AdminError> {
+        for _ in 0..POLLS_PER_SERVER {
+            let Ok(answer) = ask(&mut client, command) else { return Ok(None) };
+            match answer.split_once(' ') {
+                Some(("done", id)) => {
+                    let Ok(id @ 1..) = id.parse() else {
+                        return Err(AdminError::InvalidAnswer { server: server.into(), answer });
+                    };
+                    return Ok(Some(id));
+                }
+                Some(("refused", reason)) => return Err(AdminError::Refused(reason.into())),
+                Some((_, reason)) => *delay = Delay::Leader(reason.into()),
+                // The server has heard nothing from the leader yet.
+                None => {}
+            }
+            std::thread::sleep(PAUSE);
+        }
+        (self.on_wait)(delay);
+        Ok(None)
     }
 }
 
-fn ask(client: &mut Client, command: &[&str]) -> Result<String, String> {
-    match client.command(command) {
-        Ok(answer) => Ok(String::from_utf8_lossy(&answer.unwrap_or_default()).into()),
-        Err(error) if error.to_string().starts_with("-ERR unknown command") => {
-            Err("its program can't change the servers: update it".into())
-        }
-        Err(error) if error.kind() == ErrorKind::WouldBlock => {
-            Err("no answer within a second".into())
-        }
-        Err(error) => Err(error.to_string()),
-    }
+fn ask(client: &mut Client, command: &[&str]) -> Result<String, Unusable> {
+    let answer = client.command(command).map_err(Unusable::Client)?;
+    Ok(String::from_utf8_lossy(&answer.unwrap_or_default()).into())
 }

@@ -3,13 +3,13 @@
 //! It begins with a header. The parts of the saved state follow, each after its length (8 bytes, little-endian). A length
 //! of zero ends the parts. The last 4 bytes are the CRC-32 of everything before.
 
-pub use crate::operator::stopped::backup_folders; // TEMPORARY
-
+use super::error::{BackupError, RestoreError, system_error};
 use crc32fast::Hasher;
 use kvraft::rsm::{Restore, Service, level_of_state};
 use labrpc::Persister;
 use raft::Index;
-use runtime::{Journal, JournalOptions, fill_new_folder, mark_rejoining, mark_restored};
+use runtime::internal::try_fill_new_folder;
+use runtime::{Journal, JournalOptions, mark_rejoining, mark_restored};
 use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -21,13 +21,13 @@ const HEADER: &[u8; 16] = b"kvraft backup 1\n";
 /// The start if the state needs a later version than the first: that one refuses the file, and says why.
 const LATER_HEADER: &[u8; 16] = b"kvraft backup 2\n";
 
-/// The start of a file with the backups of several clusters, which [`restore`] refuses.
+/// The start of a file with the backups of several clusters, which [`fill_folder`] refuses.
 pub const SEVERAL_HEADER: &[u8; 16] = b"kvraft backup 3\n";
 
 /// The maximum length of a part, in bytes.
 const MAX_PART: u64 = 1 << 30;
 
-/// [`restore`] reads no further while more parts than this are being written to the disk.
+/// [`fill_folder`] reads no further while more parts than this are being written to the disk.
 const MAX_IN_PROGRESS: usize = 8;
 
 /// A reader or writer that keeps a checksum of its bytes.
@@ -115,33 +115,30 @@ impl<W: Write> BackupWriter<W> {
     }
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is the argument of `map_err`")]
-pub fn damaged(error: io::Error) -> String {
-    format!("it is damaged or incomplete ({error})")
-}
-
 /// Creates the file of a backup, which gets its name when `write` has filled it.
 pub fn create_backup<T>(
     path: &Path,
-    write: impl FnOnce(&mut File) -> Result<T, String>,
-) -> Result<T, String> {
+    write: impl FnOnce(&mut File) -> Result<T, BackupError>,
+) -> Result<T, BackupError> {
     if path.exists() {
-        return Err(format!("{} exists: choose another file", path.display()));
+        return Err(BackupError::Exists(path.into()));
     }
     // Without a slash at the end.
     let mut unfinished = path.components().collect::<PathBuf>().into_os_string();
     unfinished.push(".unfinished");
     let unfinished = Path::new(&unfinished);
-    let result = create_secret(unfinished).and_then(|mut file| {
-        let value = write(&mut file).map_err(io::Error::other)?;
-        file.sync_all().map(|()| value)
-    });
-    result.and_then(|value| runtime::rename_durably(unfinished, path).map(|()| value)).map_err(
-        |error| {
-            let _ = std::fs::remove_file(unfinished);
-            format!("the backup {} is not finished: {error}", path.display())
-        },
-    )
+    let write_and_rename = || {
+        let mut file = create_secret(unfinished)?;
+        let value = write(&mut file)?;
+        file.sync_all()?;
+        drop(file);
+        runtime::rename_durably(unfinished, path)?;
+        Ok(value)
+    };
+    write_and_rename().map_err(|cause| {
+        let _ = std::fs::remove_file(unfinished);
+        BackupError::Unfinished { file: path.into(), cause: Box::new(cause) }
+    })
 }
 
 /// Creates a file that other users can't read.
@@ -152,88 +149,110 @@ fn create_secret(path: &Path) -> io::Result<File> {
     options.write(true).create(true).truncate(true).open(path)
 }
 
+/// Returns a function that puts the reason why a file can't be restored into a sentence.
 pub fn cannot_restore(file: &Path) -> impl Fn(String) -> String {
     move |why| format!("can't restore {}: {why}", file.display())
 }
 
-/// Prepares the folder of a server of a new cluster from a backup. The folder must be empty or missing. Do this with the
-/// same file for all servers, before they start. `service` must be in its initial state.
-///
-/// The program `kvraft` restores only the key/value store. A service of your own needs a program that calls this.
-///
-/// # Errors
-/// If the backup is damaged or of another service, or if the folder isn't empty or can't be written.
-pub fn restore<S: Service>(file: &Path, folder: &Path, service: S) -> Result<(), String> {
-    fill_new_folder(folder, |folder| fill(file, 0, folder, service, JournalOptions::default()))
-        .map_err(cannot_restore(file))
+/// Prepares the empty or missing data directory of a server of a new cluster from a backup.
+/// `service` must be in its initial state.
+pub fn restore_folder<S: Service>(
+    file: &Path,
+    folder: &Path,
+    service: S,
+) -> Result<(), RestoreError> {
+    try_fill_new_folder(folder, |folder| {
+        fill_folder(file, 0, folder, service, JournalOptions::default())
+    })
 }
 
-/// Fills a folder from the backup that begins at `start` in a file.
-pub fn fill<S: Service>(
+/// Fills a data directory from the backup that begins at `start` in a file.
+pub fn fill_folder<S: Service>(
     file: &Path,
     start: u64,
     folder: &Path,
     service: S,
     options: JournalOptions,
-) -> Result<(), String> {
-    let mut file = File::open(file).map_err(|error| error.to_string())?;
+) -> Result<(), RestoreError> {
+    use RestoreError::Incomplete;
+    let mut file = File::open(file).map_err(RestoreError::CannotOpen)?;
+    // A pipe can't seek, not even to its start.
     if start > 0 {
-        file.seek(SeekFrom::Start(start)).map_err(damaged)?;
+        file.seek(SeekFrom::Start(start)).map_err(Incomplete)?;
     }
     let mut file = Checked { inner: BufReader::new(file), checksum: Hasher::new() };
-    let header = file.read(HEADER.len() as u64).map_err(damaged)?;
+    let header = file.read(HEADER.len() as u64).map_err(Incomplete)?;
     if header == SEVERAL_HEADER {
-        return Err(
-            "it has several groups: use 'kvraft restore', with a file instead of a pipe".into()
-        );
+        return Err(RestoreError::SeveralGroups);
     }
-    if ![HEADER, LATER_HEADER].iter().any(|it| header == it[..]) {
-        return Err("it isn't a backup, or another version of kvraft made it".into());
+    if header != HEADER && header != LATER_HEADER {
+        return Err(RestoreError::UnknownFormat);
     }
-    let up_to = Index::new(file.number().map_err(damaged)?);
-    let mut journal = Journal::open(folder, options).map_err(|error| error.to_string())?;
+    let up_to = Index::new(file.number().map_err(Incomplete)?);
+    let mut journal = Journal::open(folder, options).map_err(system_error)?;
     let mut restore = Restore::new(service);
     loop {
-        let length = file.number().map_err(damaged)?;
+        let length = file.number().map_err(Incomplete)?;
         if length == 0 {
             break;
         }
         if length > MAX_PART {
-            return Err("it is damaged".into());
+            return Err(RestoreError::PartTooLong);
         }
-        let part = file.read(length).map_err(damaged)?;
-        restore
-            .add(&mut journal, &part)
-            .map_err(|error| format!("it is damaged, or of another service: {error}"))?;
+        let part = file.read(length).map_err(Incomplete)?;
+        let added = restore.add(&mut journal, &part);
+        added.map_err(|error| RestoreError::InvalidPart(error.to_string()))?;
         while journal.parts_in_progress() > MAX_IN_PROGRESS {
             #[expect(clippy::disallowed_methods, reason = "this program waits for the disk")]
             std::thread::sleep(Duration::from_millis(1));
         }
     }
     let checksum = file.checksum.clone().finalize();
-    if file.read(4).map_err(damaged)? != checksum.to_le_bytes() {
-        return Err("its checksum is wrong: it is damaged".into());
+    if file.read(4).map_err(Incomplete)? != checksum.to_le_bytes() {
+        return Err(RestoreError::WrongChecksum);
     }
-    restore.finish(&mut journal, up_to).map_err(|error| format!("it is damaged: {error}"))?;
-    journal.sync().map_err(|error| error.to_string())?;
-    mark_restored(folder, checksum).map_err(|error| error.to_string())
+    let finished = restore.finish(&mut journal, up_to);
+    finished.map_err(|error| RestoreError::InvalidState(error.to_string()))?;
+    journal.sync().map_err(system_error)?;
+    mark_restored(folder, checksum).map_err(system_error)?;
+    Ok(())
 }
 
-/// Prepares an empty folder for a server that has lost its own. All other servers must have kept theirs: see
-/// [`raft::prepare_to_rejoin`]. They refuse the old folder from then on.
-///
-/// # Errors
-/// If the folder can't be written.
-pub fn prepare_to_rejoin(folder: &Path) -> Result<(), String> {
-    prepare_journal_to_rejoin(folder, JournalOptions::default())
-}
-
-pub(crate) fn prepare_journal_to_rejoin(
-    folder: &Path,
-    options: JournalOptions,
-) -> Result<(), String> {
-    let journal = Journal::open(folder, options);
-    let mut journal = journal.map_err(|error| error.to_string())?;
+/// Prepares an empty data directory for a server that has lost its own: see
+/// [`raft::prepare_to_rejoin`].
+pub fn fill_to_rejoin(folder: &Path, options: JournalOptions) -> Result<(), runtime::Error> {
+    let mut journal = Journal::open(folder, options).map_err(system_error)?;
     raft::prepare_to_rejoin(&mut journal);
-    journal.sync().and_then(|()| mark_rejoining(folder)).map_err(|error| error.to_string())
+    journal.sync().map_err(system_error)?;
+    mark_rejoining(folder).map_err(system_error)
+}
+
+// TEMPORARY from here to the end
+
+pub fn damaged(error: io::Error) -> String {
+    RestoreError::Incomplete(error).to_string()
+}
+
+pub fn fill<S: Service>(
+    f: &Path,
+    at: u64,
+    to: &Path,
+    s: S,
+    o: JournalOptions,
+) -> Result<(), String> {
+    fill_folder(f, at, to, s, o).map_err(|error| error.to_string())
+}
+
+/// Restores a backup.
+pub fn restore<S: Service>(file: &Path, folder: &Path, service: S) -> Result<(), String> {
+    restore_folder(file, folder, service).map_err(|it| cannot_restore(file)(it.to_string()))
+}
+
+/// Makes a backup.
+pub fn backup_folders<S: Service>(
+    file: &Path,
+    folders: &[impl AsRef<Path>],
+    service: S,
+) -> Result<bool, String> {
+    super::stopped::save_cluster(file, folders, service, false).map_err(|it| it.to_string())
 }

@@ -2,7 +2,9 @@
 
 #![expect(clippy::disallowed_types, reason = "this client speaks with real servers")]
 
+use crate::host::health::REMOVED;
 use crate::resp::Writer;
+use std::fmt;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::path::Path;
@@ -12,6 +14,82 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 pub const CLOSED: &str = "the server has closed the connection";
+
+/// Why a command has no result.
+#[derive(Debug)]
+pub enum ClientError {
+    /// The server uses TLS, and this client doesn't.
+    UsesTls,
+    NeedsPassword,
+    TooManyClients,
+    /// The server has been removed from its cluster.
+    Removed,
+    /// The server's program doesn't know the command, and has answered with this line.
+    UnknownCommand(String),
+    /// The server has answered with this line, which is another error, or no RESP at all.
+    Other(String),
+    /// This client can't read its certificates, for this reason.
+    Certificates(String),
+    Io(io::Error),
+}
+
+impl ClientError {
+    /// Decodes a line that is no result. Three errors have only the code `ERR`. Servers of all
+    /// versions send the same line for each, so these lines are part of the protocol.
+    pub fn from_line(line: &str) -> Self {
+        // This byte begins a TLS alert.
+        if line.starts_with('\x15') {
+            return Self::UsesTls;
+        }
+        match line.split_once(' ') {
+            Some(("-NOAUTH", _)) => Self::NeedsPassword,
+            Some(("-ERR", "max number of clients reached")) => Self::TooManyClients,
+            Some(("-ERR", REMOVED)) => Self::Removed,
+            Some(("-ERR", rest)) if rest.starts_with("unknown command") => {
+                Self::UnknownCommand(line.into())
+            }
+            _ => Self::Other(line.into()),
+        }
+    }
+
+    /// Returns the line of an error reply that has no variant of its own, with its `-`.
+    pub fn error_reply(&self) -> Option<&str> {
+        match self {
+            Self::UnknownCommand(line) | Self::Other(line) if line.starts_with('-') => Some(line),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the server may run, but can't be used in this way. Waiting doesn't help.
+    pub fn is_refusal(&self) -> bool {
+        match self {
+            // TLS reports its errors as invalid data. The network causes neither of these kinds.
+            Self::Io(error) => matches!(error.kind(), ErrorKind::InvalidData | ErrorKind::Other),
+            _ => true,
+        }
+    }
+}
+
+impl fmt::Display for ClientError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::UsesTls => "it uses TLS",
+            Self::NeedsPassword => "it needs a password",
+            Self::TooManyClients => "it has as many clients as it allows",
+            Self::Removed => REMOVED,
+            Self::UnknownCommand(text) | Self::Other(text) | Self::Certificates(text) => text,
+            Self::Io(error) => return error.fmt(f),
+        })
+    }
+}
+
+impl std::error::Error for ClientError {}
+
+impl From<io::Error> for ClientError {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
+    }
+}
 
 pub trait Socket: Read + Write {}
 impl<T: Read + Write> Socket for T {}
@@ -27,7 +105,7 @@ impl Client {
         server: &str,
         certificates: Option<&Path>,
         password: Option<&str>,
-    ) -> io::Result<Self> {
+    ) -> Result<Self, ClientError> {
         Self::with_timeout(server, certificates, password, TIMEOUT)
     }
 
@@ -37,12 +115,12 @@ impl Client {
         certificates: Option<&Path>,
         password: Option<&str>,
         timeout: Duration,
-    ) -> io::Result<Self> {
+    ) -> Result<Self, ClientError> {
         let socket = open(server, timeout)?;
         let socket: Box<dyn Socket> = match certificates {
-            Some(folder) => {
-                Box::new(runtime::connect_client(folder, socket).map_err(io::Error::other)?)
-            }
+            Some(folder) => Box::new(
+                runtime::connect_client(folder, socket).map_err(ClientError::Certificates)?,
+            ),
             None => Box::new(socket),
         };
         let mut client = Self { socket: BufReader::new(socket) };
@@ -53,8 +131,9 @@ impl Client {
     }
 
     /// Sends a command. Returns the text, number or bytes in the answer, or `None` if the answer is null.
-    pub fn command(&mut self, words: &[&str]) -> io::Result<Option<Vec<u8>>> {
-        self.send(words).and_then(|()| self.answer())
+    pub fn command(&mut self, words: &[&str]) -> Result<Option<Vec<u8>>, ClientError> {
+        self.send(words)?;
+        self.answer()
     }
 
     pub fn send(&mut self, words: &[&str]) -> io::Result<()> {
@@ -63,36 +142,26 @@ impl Client {
         self.socket.get_mut().write_all(&command.output)
     }
 
-    pub fn answer(&mut self) -> io::Result<Option<Vec<u8>>> {
+    pub fn answer(&mut self) -> Result<Option<Vec<u8>>, ClientError> {
         let mut line = String::new();
         if self.socket.read_line(&mut line)? == 0 {
-            return Err(io::Error::new(ErrorKind::UnexpectedEof, CLOSED));
+            return Err(io::Error::new(ErrorKind::UnexpectedEof, CLOSED).into());
         }
         let line = line.trim_end();
         let Some(length) = line.strip_prefix('$') else {
             return match line.strip_prefix(['+', ':']) {
                 Some(status) => Ok(Some(status.into())),
-                None => Err(io::Error::other(match line {
-                    // This byte begins a TLS alert.
-                    line if line.starts_with('\x15') => "it uses TLS: add --certificates FOLDER",
-                    line if line.starts_with("-NOAUTH") => {
-                        "it needs a password: add --password-file FILE"
-                    }
-                    "-ERR max number of clients reached" => {
-                        "it has as many clients as --max-clients allows: close one, or raise the limit"
-                    }
-                    line => line,
-                })),
+                None => Err(ClientError::from_line(line)),
             };
         };
         if length == "-1" {
             return Ok(None);
         }
-        let length: u64 = length.parse().map_err(io::Error::other)?;
+        let length: u64 = length.parse().map_err(|_| ClientError::from_line(line))?;
         let mut bytes = Vec::new();
         self.socket.by_ref().take(length + 2).read_to_end(&mut bytes)?;
         if bytes.len() as u64 != length + 2 {
-            return Err(ErrorKind::UnexpectedEof.into());
+            return Err(ClientError::Io(ErrorKind::UnexpectedEof.into()));
         }
         bytes.truncate(length as usize);
         Ok(Some(bytes))

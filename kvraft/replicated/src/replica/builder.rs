@@ -1,30 +1,24 @@
 //! The options of a `Replica`, and the preparation of its folder.
 
 use super::Replica;
+use super::advice;
 use super::error::ServerError;
 use super::machine::Machine;
 use super::port::OperatorPort;
 use super::service::MachineService;
-use crate::host::addresses::MAKE_CERTIFICATES;
 use crate::host::calls::TIMEOUT;
 use crate::host::folder::{JOURNAL, mark_for_machine};
 use crate::host::options::Options;
 use crate::host::prepared::Prepared;
-use crate::operator::backup::{cannot_restore, fill, prepare_journal_to_rejoin};
+use crate::operator::backup::{fill_folder, fill_to_rejoin};
 use crate::operator::stopped::save_cluster;
-use runtime::{Identity, fill_new_folder};
+use runtime::internal::{Identity, try_fill_new_folder};
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// A longer timeout means "never", and would overflow the clock.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
-
-const CERTIFICATES: &str = if cfg!(feature = "tls") {
-    "Make them with `replicated::create_certificates`, and pass their folder to `Builder::certificates`"
-} else {
-    "Turn on the feature `tls` of `replicated` in Cargo.toml, and use `Builder::certificates`"
-};
 
 /// The options of a server: see [`Replica::builder`].
 #[must_use = "`start` starts the server"]
@@ -115,8 +109,9 @@ impl<M: Machine> Builder<M> {
         self.check().map_err(ServerError)?;
         let service = MachineService::new(initial).map_err(ServerError)?;
         let password = self.options.password.clone();
-        let prepared = Prepared::new::<MachineService<M>, OperatorPort>(self.options);
-        let prepared = prepared.map_err(|why| for_programs(&why))?;
+        let prepared =
+            Prepared::new::<MachineService<M>, OperatorPort>(self.options, advice::WORDING);
+        let prepared = prepared.map_err(|error| advice::host(&error))?;
         Replica::start(prepared, service, self.timeout, password)
     }
 
@@ -148,23 +143,6 @@ impl<M: Machine> Builder<M> {
     }
 }
 
-/// Replaces the options of `kvraft serve` in a message by those of a [`Builder`].
-pub(super) fn for_programs(why: &str) -> ServerError {
-    let words = [
-        (MAKE_CERTIFICATES, CERTIFICATES),
-        ("kvraft rejoin --help", "replicated::rejoin"),
-        ("kvraft rejoin", "replicated::rejoin"),
-        ("kvraft add", "Admin::add"),
-        ("kvraft restore", "replicated::restore"),
-        ("--peers", "`peers`"),
-        ("--id", "`id`"),
-        ("--data", "`data`"),
-        ("--listen", "`listen`"),
-        ("--election-timeout", "`election_timeout`"),
-    ];
-    ServerError(words.iter().fold(why.into(), |why, (flag, word)| why.replace(flag, word)))
-}
-
 /// Fills the empty folder of a server of a new cluster with the file of `kvraft backup`. Do this for all servers before they start.
 pub fn restore<M: Machine>(
     backup: impl AsRef<Path>,
@@ -172,10 +150,11 @@ pub fn restore<M: Machine>(
     initial: M,
 ) -> Result<(), ServerError> {
     let (file, service) = (backup.as_ref(), MachineService::new(initial).map_err(ServerError)?);
-    let filled = fill_new_folder(folder.as_ref(), |folder| {
-        fill(file, 0, folder, service, JOURNAL).and_then(|()| mark_for_machine(folder))
+    let filled = try_fill_new_folder(folder.as_ref(), |folder| {
+        fill_folder(file, 0, folder, service, JOURNAL)?;
+        Ok(mark_for_machine(folder)?)
     });
-    filled.map_err(cannot_restore(file)).map_err(ServerError)
+    filled.map_err(|error| advice::restore(file, &error))
 }
 
 /// Makes a backup from the folders of stopped servers, as when a majority is gone for good. Returns whether they are a
@@ -186,14 +165,14 @@ pub fn backup_folders<M: Machine>(
     initial: M,
 ) -> Result<bool, ServerError> {
     let service = MachineService::new(initial).map_err(ServerError)?;
-    save_cluster(backup.as_ref(), folders, service, true).map_err(ServerError)
+    save_cluster(backup.as_ref(), folders, service, true).map_err(|error| advice::backup(&error))
 }
 
 /// Prepares an empty folder for a server that has lost its own, as `kvraft rejoin` does. Then start the server while all
 /// others run. They refuse the old folder from then on.
 pub fn rejoin(folder: impl AsRef<Path>) -> Result<(), ServerError> {
     let folder = folder.as_ref();
-    fill_new_folder(folder, |folder| prepare_journal_to_rejoin(folder, JOURNAL))
+    try_fill_new_folder(folder, |folder| fill_to_rejoin(folder, JOURNAL))
         .map_err(|why| ServerError(format!("can't prepare {}: {why}", folder.display())))
 }
 

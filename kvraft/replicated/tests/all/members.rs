@@ -1,8 +1,9 @@
 //! A program changes its servers.
 
-use crate::cluster::{Cluster, LONG, get};
+use crate::cluster::{Cluster, LONG, get, until};
 use crate::flags::{Flags, Op};
-use replicated::{Admin, Replica};
+use replicated::{Admin, Replica, ServerError};
+use std::time::Duration;
 
 #[test]
 fn a_server_is_replaced_and_its_successor_is_saved() {
@@ -33,4 +34,42 @@ fn a_server_is_replaced_and_its_successor_is_saved() {
     );
     replicated::restore(new.path(0), restored.path(1), Flags::default()).unwrap();
     assert_eq!(get(restored.start(1).call(Op::Count)), 3);
+}
+
+/// A program that uses `Admin` has no flags, and may have no program `kvraft` either.
+#[test]
+fn the_errors_of_admin_name_functions_of_the_library() {
+    let mut errors = Vec::new();
+    let plain = Cluster::new(1);
+    let server = plain.builder(1).password("secret").start(Flags::default()).unwrap();
+    get(server.call(Op::Count));
+    errors.push((Admin::new(&plain.peers).remove(1).unwrap_err(), "`Admin::password`"));
+    // The address is refused before anything connects to it.
+    let added =
+        Admin::new(&plain.peers).password("secret").add("192.0.2.1:7001", plain.path(2), None);
+    errors.push((added.unwrap_err(), "`Admin::certificates`"));
+
+    let encrypted = Cluster::new(1);
+    replicated::create_certificates(encrypted.path(0), 1).unwrap();
+    let builder = encrypted.builder(1).certificates(encrypted.path(0));
+    let server = builder.start(Flags::default()).unwrap();
+    get(server.call(Op::Count));
+    errors.push((Admin::new(&encrypted.peers).remove(1).unwrap_err(), "`Admin::certificates`"));
+
+    let halved = Cluster::new(2);
+    let [first, second] = [1, 2].map(|id| halved.start(id));
+    get(first.call(Op::Count));
+    drop(second);
+    let admin = Admin::new(&halved.peers).timeout(Duration::ZERO);
+    let has_no_leader = |error: &ServerError| error.to_string().contains("no leader answers");
+    errors.push((
+        until(|| admin.lead(2).err().filter(has_no_leader)),
+        "`replicated::backup_folders`",
+    ));
+
+    errors.retain(|(error, advice)| {
+        let text = error.to_string();
+        !text.contains(advice) || text.contains("--") || text.contains("'kvraft")
+    });
+    assert!(errors.is_empty(), "{errors:#?}");
 }

@@ -3,18 +3,19 @@
 
 mod folders;
 
-use crate::admin;
 use crate::client::{Answer, Client, Info, Servers, has_groups, number, role};
 use crate::output::{Progress, print_line, warn};
 use crate::status::is_outdated;
+use crate::{admin, advice};
 use kvraft::store::Store;
 use kvraft_server::access::Access;
 use kvraft_server::serve::prepare_to_rejoin;
 use kvraft_server::{BackupWriter, GroupsWriter, groups_in_backup, restore_group};
 use replicated::operator::backup::create_backup;
+use replicated::operator::client::ClientError;
 use runtime::fill_new_folder;
 use std::fs::{self, File};
-use std::io::{self, BufWriter, ErrorKind, IsTerminal, Seek, SeekFrom};
+use std::io::{self, BufWriter, IsTerminal, Seek, SeekFrom};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -64,13 +65,13 @@ pub struct Rejoin {
 
 pub fn backup(Backup { file, folder, servers }: &Backup) -> Result<(), String> {
     if folder.is_empty() {
-        create_backup(file, |file| save_store(file, servers).map_err(|error| error.to_string()))?;
+        create_backup(file, |file| Ok(save_store(file, servers)?))
+            .map_err(|error| advice::backup(&error))?;
     } else {
         let mut progress = Progress::default();
         progress.show("reads the folders, and applies the latest log");
-        let is_whole = create_backup(file, |file| {
-            folders::save(file, folder).map_err(|error| error.to_string())
-        })?;
+        let is_whole = create_backup(file, |file| folders::save(file, folder))
+            .map_err(|error| advice::backup(&error))?;
         drop(progress);
         warn(if is_whole {
             "These folders are a majority, so the backup has all writes that were answered before their servers stopped."
@@ -170,7 +171,7 @@ fn choose_server(
     }
     if commit.is_none()
         && let Some((info, mut client)) =
-            answers.iter().find_map(|(_, info, _)| servers.ask_leader(info).ok())
+            answers.iter().find_map(|(_, info, _)| servers.ask_leader(info))
     {
         commit = acknowledged(&info, &mut client);
         answers.push(("the leader".into(), info, client));
@@ -198,17 +199,19 @@ fn acknowledged(info: &Info, client: &mut Client) -> Option<u64> {
     // A deposed leader passes the read to the new leader. If this server leads in the same term before
     // and after the read, it has done the read itself, so a majority has confirmed that it leads.
     let has_no_slots = number(info, "served_slots") == Some(0);
-    match if has_no_slots { Err(ErrorKind::Other.into()) } else { client.command(&["DBSIZE"]) } {
-        Ok(_) => {}
+    let has_read = !has_no_slots
+        && match client.command(&["DBSIZE"]) {
+            Ok(_) => true,
+            Err(ClientError::Io(_)) => return None,
+            Err(_) => false,
+        };
+    if !has_read {
         // It may be another service, of which this program knows no read, or a group that gets no reads. But a leader that
         // hears from no majority steps down within two election timeouts. All acknowledged writes are in the log of this one.
-        Err(error) if error.kind() == ErrorKind::Other => {
-            let timeout = Duration::from_millis(number(info, "election_timeout_ms").unwrap_or(0));
-            #[expect(clippy::disallowed_methods, reason = "this program waits for another")]
-            std::thread::sleep(STEPS_DOWN.max(3 * timeout));
-            return client.info().ok().filter(still_leads).and_then(|_| number(info, "last_index"));
-        }
-        Err(_) => return None,
+        let timeout = Duration::from_millis(number(info, "election_timeout_ms").unwrap_or(0));
+        #[expect(clippy::disallowed_methods, reason = "this program waits for another")]
+        std::thread::sleep(STEPS_DOWN.max(3 * timeout));
+        return client.info().ok().filter(still_leads).and_then(|_| number(info, "last_index"));
     }
     let after = client.info().ok()?;
     still_leads(&after).then(|| number(&after, "commit_index"))?
@@ -224,9 +227,8 @@ fn wait_for_state(client: &mut Client, commit: u64) -> Result<Info, String> {
             return Ok(info);
         }
         if applied.is_some_and(|applied| applied >= commit)
-            && let Err(error) = client.command(&["BGSAVE"])
             // The server refuses while it saves a state. Then the loop tries again.
-            && error.kind() != ErrorKind::Other
+            && let Err(ClientError::Io(error)) = client.command(&["BGSAVE"])
         {
             return Err(error.to_string());
         }
@@ -249,7 +251,8 @@ fn write(file: &mut File, client: &mut Client, info: &Info) -> io::Result<bool> 
     let id = field("snapshot_id")?.to_string();
     for part in 0..field("snapshot_parts")? {
         let command = ["SNAPSHOTPART", &id, &part.to_string(), "GROUP"];
-        let Some(part) = client.command(&command[..3 + usize::from(has_groups(info))])? else {
+        let part = client.command(&command[..3 + usize::from(has_groups(info))]);
+        let Some(part) = part.map_err(|error| io::Error::other(advice::client(&error)))? else {
             return Ok(false);
         };
         file.add(&part)?;

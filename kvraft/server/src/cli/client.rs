@@ -1,13 +1,15 @@
 //! A client for commands that ask servers, such as `kvraft status`.
 
+use crate::advice;
 use kvraft_groups::admin::NoReply;
 use kvraft_groups::{Ask, Reply, Request};
 use kvraft_server::access::Access;
 use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
 use kvraft_server::serve::words;
 use replicated::host::health::REMOVED;
-use replicated::operator::client::{CLOSED, Client as Connection};
+use replicated::operator::client::{CLOSED, Client as Connection, ClientError};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io::{self, BufRead, ErrorKind, Write};
 use std::path::Path;
 use std::thread;
@@ -93,17 +95,17 @@ impl Servers {
     }
 
     /// Asks the leader for its state. `info` is the state of a server, which names the leader.
-    pub fn ask_leader(&self, info: &Info) -> Answer {
-        let leader = info.get("leader_address").filter(|it| !it.is_empty());
-        self.ask_one(leader.ok_or("it knows no leader")?, self.access.password()?.as_deref())
+    pub fn ask_leader(&self, info: &Info) -> Option<(Info, Client)> {
+        let leader = info.get("leader_address").filter(|it| !it.is_empty())?;
+        self.ask_one(leader, self.access.password().ok()?.as_deref()).ok()
     }
 }
 
 /// The state of a server and the connection to it, or why it doesn't answer.
-pub type Answer = Result<(Info, Client), String>;
+pub type Answer = Result<(Info, Client), Failure>;
 
 /// The address of a server, with its state or the reason why it doesn't answer.
-pub type State = (String, Result<Info, String>);
+pub type State = (String, Result<Info, Failure>);
 
 /// What a server answers to `INFO`.
 pub type Info = BTreeMap<String, String>;
@@ -154,31 +156,27 @@ impl Client {
         server: &str,
         certificates: Option<&Path>,
         password: Option<&str>,
-    ) -> Result<Self, NoReply> {
-        Connection::connect(server, certificates, password)
-            .map(Self)
-            .map_err(|error| describe(&error))
+    ) -> Result<Self, Failure> {
+        Connection::connect(server, certificates, password).map(Self).map_err(Failure::of)
     }
 
-    pub fn info(&mut self) -> Result<Info, String> {
-        let text = self.command(&["INFO"]).map_err(|error| describe(&error))?.unwrap_or_default();
+    pub fn info(&mut self) -> Result<Info, Failure> {
+        let text = self.command(&["INFO"]).map_err(Failure::of)?.unwrap_or_default();
         Ok(parse_info(&text))
     }
 
     /// Checks that a client of this server can read in all slots. `DBSIZE` goes through all of them.
     pub fn read_all_slots(&mut self) -> Result<(), String> {
-        self.0
-            .send(&["DBSIZE"])
-            .and_then(|()| self.wait(LONG_WAITS))
-            .and_then(|()| self.0.answer())
-            .map(drop)
-            .map_err(|error| {
-                let text = error.to_string();
-                match text.strip_prefix('-').and_then(|text| text.split(' ').next()) {
-                    Some(code) => format!("its clients get {code} for a count of all keys"),
-                    None => describe(&error).into(),
-                }
-            })
+        let mut count_keys = || {
+            self.0.send(&["DBSIZE"])?;
+            self.wait(LONG_WAITS)?;
+            self.0.answer()
+        };
+        let Err(error) = count_keys() else { return Ok(()) };
+        match error.error_reply().and_then(|line| line[1..].split(' ').next()) {
+            Some(code) => Err(format!("its clients get {code} for a count of all keys")),
+            None => Err(Failure::of(error).into()),
+        }
     }
 
     /// Waits for input, for this many timeouts at most.
@@ -194,11 +192,10 @@ impl Client {
 
     /// Turns the connection into a [link], for [`request`](Self::request).
     pub fn into_link(mut self) -> Result<Self, NoReply> {
-        match self.command(&[link::COMMAND]) {
-            Err(error) if error.to_string().starts_with('-') => {
-                Err(NoReply::Refusal(link::explain(&error.to_string())))
-            }
-            result => result.map(|_| self).map_err(|error| describe(&error)),
+        let Err(error) = self.command(&[link::COMMAND]) else { return Ok(self) };
+        match error.error_reply() {
+            Some(line) => Err(NoReply::Refusal(link::explain(line))),
+            None => Err(Failure::of(error).into()),
         }
     }
 
@@ -206,14 +203,14 @@ impl Client {
     pub fn request(&mut self, request: &Request) -> Result<Reply, NoReply> {
         let (mut bytes, mut frames) = (Vec::new(), Frames::default());
         write_frame(request, &mut bytes);
-        self.0.socket.get_mut().write_all(&bytes).map_err(|error| describe(&error))?;
+        self.0.socket.get_mut().write_all(&bytes).map_err(Failure::of)?;
         let waits =
             if matches!(request.ask, Ask::Survey | Ask::Sizes { .. }) { 1 } else { LONG_WAITS };
         loop {
             if let Some(reply) = frames.next(MAX_FRAME).map_err(NoReply::Refusal)? {
                 return Ok(reply);
             }
-            self.wait(waits).map_err(|error| describe(&error))?;
+            self.wait(waits).map_err(Failure::of)?;
             let bytes = self.0.socket.buffer();
             if bytes.is_empty() {
                 return Err(NoReply::Silence(CLOSED.into()));
@@ -223,21 +220,65 @@ impl Client {
         }
     }
 
-    pub fn command(&mut self, words: &[&str]) -> io::Result<Option<Vec<u8>>> {
+    pub fn command(&mut self, words: &[&str]) -> Result<Option<Vec<u8>>, ClientError> {
         self.0.command(words)
     }
 }
 
-/// Describes an error. Those of the kinds `Other` and `InvalidData` come from this file and from TLS, never from the network.
-fn describe(error: &io::Error) -> NoReply {
-    match error.kind() {
-        ErrorKind::Other if error.to_string().contains(REMOVED) => NoReply::Refusal(REMOVED.into()),
-        ErrorKind::Other | ErrorKind::InvalidData => {
-            NoReply::Refusal(format!("no answer: {error}"))
+/// Why a server hasn't answered a command.
+#[derive(Clone, Debug)]
+pub enum Failure {
+    /// Nothing shows that the server runs.
+    Silence(String),
+    /// The server may run, but this program can't use it.
+    Refusal(String),
+    Removed,
+}
+
+impl Failure {
+    fn of(error: impl Into<ClientError>) -> Self {
+        let error = error.into();
+        match &error {
+            ClientError::Removed => Self::Removed,
+            _ if error.is_refusal() => {
+                Self::Refusal(format!("no answer: {}", advice::client(&error)))
+            }
+            ClientError::Io(error) if error.kind() == ErrorKind::WouldBlock => {
+                Self::Silence("no answer within a second".into())
+            }
+            ClientError::Io(error) if error.kind() == ErrorKind::TimedOut => {
+                Self::Silence("no answer in time".into())
+            }
+            _ => Self::Silence(format!("no answer: {error}")),
         }
-        ErrorKind::WouldBlock => NoReply::Silence("no answer within a second".into()),
-        ErrorKind::TimedOut => NoReply::Silence("no answer in time".into()),
-        _ => NoReply::Silence(format!("no answer: {error}")),
+    }
+
+    pub fn text(&self) -> &str {
+        match self {
+            Self::Silence(text) | Self::Refusal(text) => text,
+            Self::Removed => REMOVED,
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.text())
+    }
+}
+
+impl From<Failure> for String {
+    fn from(failure: Failure) -> Self {
+        failure.to_string()
+    }
+}
+
+impl From<Failure> for NoReply {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Silence(text) => Self::Silence(text),
+            refusal => Self::Refusal(refusal.into()),
+        }
     }
 }
 
@@ -258,7 +299,11 @@ mod tests {
                 socket.shutdown(std::net::Shutdown::Write).unwrap();
                 io::copy(&mut socket, &mut io::sink()).ok();
             });
-            Client::connect(&address, None, None).and_then(Client::into_link).err().unwrap()
+            Client::connect(&address, None, None)
+                .map_err(NoReply::from)
+                .and_then(Client::into_link)
+                .err()
+                .unwrap()
         })
     }
 

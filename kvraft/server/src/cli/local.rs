@@ -10,7 +10,7 @@ use folders::{DEFAULT_DATA, changed_list, is_free};
 use kvraft::store::group::{Membership, Plan};
 use kvraft_server::access::Access;
 use kvraft_server::serve::{Record, on_stop};
-use runtime::Identity;
+use runtime::internal::Identity;
 use std::env;
 use std::fs::{self, File};
 use std::net::TcpListener;

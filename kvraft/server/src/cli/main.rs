@@ -1,6 +1,7 @@
 //! The program `kvraft`: a replicated key/value store that speaks the Redis protocol.
 
 mod admin;
+mod advice;
 mod backup;
 mod certificates;
 mod client;
@@ -43,11 +44,11 @@ enum Command {
     /// Show the leader, how far each server is, and the groups with their slots
     #[command(after_help = status::EXIT_STATUS)]
     Status(status::Status),
-    /// Prepare the folder of a new server, which joins the cluster or replaces one of its servers
+    /// Prepare the data directory of a new server, which joins the cluster or replaces a member
     Add(members::Add),
-    /// Remove a server from its cluster, alive or dead
+    /// Remove a server from the cluster's membership, alive or dead
     Remove(members::Chosen),
-    /// Let another server lead
+    /// Transfer the leadership to another server
     Lead(members::Chosen),
     /// Add a group to the store, and move its share of the keys there
     ///
@@ -64,20 +65,20 @@ enum Command {
     ///
     /// One of the servers of each group saves its state, if possible not the leader.
     Backup(backup::Backup),
-    /// Prepare the folders of a new cluster from a backup
+    /// Prepare the data directories of a new cluster from a backup
     Restore(backup::Restore),
-    /// Copy the keys of a running Redis into a cluster, with their types and time limits
+    /// Copy the keys of a running Redis into a cluster, with their types and TTLs
     ///
     /// Redis is only read. Stop its clients first: the keys are copied one after the other. The options for TLS and the password are
     /// those of the cluster.
     #[command(after_help = import::EXIT_STATUS)]
     Import(import::Import),
-    /// Prepare a new folder for a server that has lost its own
+    /// Prepare a new data directory for a server that has lost its own
     ///
     /// All other servers must have kept their folders, and the cluster needs three servers or more. Start the server
     /// with the new folder while all others run. The old folder is useless from then on. Once the servers have changed, use 'kvraft add' instead.
     Rejoin(backup::Rejoin),
-    /// Make the certificates for servers on several machines
+    /// Make a certificate authority (CA) and the TLS certificates for servers on several machines
     Certificates(certificates::Certificates),
 }
 

@@ -1,13 +1,14 @@
-//! `kvraft add`, `remove` and `lead` change the servers of a cluster while it serves.
+//! `kvraft add`, `remove` and `lead` change the membership of a cluster while it serves.
 
+use crate::advice;
 use crate::client::DEFAULT_SERVERS;
-use crate::local::folders::{DEFAULT_DATA, next_place};
+use crate::local::folders::{DEFAULT_DATA, NewServer, next_place};
 use crate::output::{print_line, warn};
 use kvraft_server::access::Access;
 use kvraft_server::serve::words;
-use replicated::Admin;
+use replicated::operator::MembershipClient;
 use std::path::PathBuf;
-use std::sync::Mutex;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 #[derive(clap::Args)]
@@ -28,7 +29,7 @@ pub struct Add {
     /// The address of the new server, for clients. Without it, the cluster that 'kvraft' runs on this machine gets a server
     #[arg(value_name = "HOST:PORT", requires = "folder")]
     address: Option<String>,
-    /// A new or empty folder for its data
+    /// Its data directory, which must be new or empty
     folder: Option<PathBuf>,
     /// The data of the cluster on this machine. It names the servers, in place of --cluster
     #[arg(long, value_name = "FOLDER", default_value = DEFAULT_DATA, conflicts_with = "address")]
@@ -50,41 +51,53 @@ pub struct Chosen {
 }
 
 impl Cluster {
-    fn admin(&self) -> Result<Admin, String> {
-        self.configure(Admin::new(words(&self.servers)))
+    fn client(&self) -> Result<MembershipClient, String> {
+        self.configure(MembershipClient::new(words(&self.servers)))
     }
 
-    fn configure(&self, admin: Admin) -> Result<Admin, String> {
+    fn configure(&self, mut client: MembershipClient) -> Result<MembershipClient, String> {
+        client.timeout = self.wait;
+        client.certificates.clone_from(&self.access.certificates);
+        client.password = self.access.password()?;
+        // The reason comes once a second, but is shown only when it changes.
         let shown = Mutex::new(String::new());
-        let mut admin = admin.timeout(self.wait).on_wait(move |why| {
-            if shown.lock().is_ok_and(|mut it| std::mem::replace(&mut *it, why.into()) != why) {
-                warn(&format!("waits: {why}"));
+        client.on_wait = Box::new(move |delay| {
+            let reason = advice::delay(delay);
+            let mut shown = shown.lock().unwrap_or_else(PoisonError::into_inner);
+            if *shown != reason {
+                warn(&format!("waits: {reason}"));
+                *shown = reason;
             }
         });
-        if let Some(folder) = &self.access.certificates {
-            admin = admin.certificates(folder);
-        }
-        Ok(self.access.password()?.into_iter().fold(admin, Admin::password))
+        Ok(client)
     }
+}
+
+/// Returns the options for TLS and the password, as the user has written them.
+fn access_options(Access { certificates, password_file }: &Access) -> String {
+    let mut options = String::new();
+    for (name, path) in [("certificates", certificates), ("password-file", password_file)] {
+        if let Some(path) = path {
+            options = format!("{options} --{name} {}", path.display());
+        }
+    }
+    options
 }
 
 pub fn add(Add { address, folder, data, replaces, cluster }: &Add) -> Result<(), String> {
     let is_local = address.is_none();
-    let (admin, address, folder) = match address.clone().zip(folder.clone()) {
-        Some((address, folder)) => (Admin::new(words(&cluster.servers)), address, folder),
-        None => next_place(data)?,
+    let NewServer { cluster: client, address, folder } = match (address, folder) {
+        (Some(address), Some(folder)) => NewServer {
+            cluster: MembershipClient::new(words(&cluster.servers)),
+            address: address.clone(),
+            folder: folder.clone(),
+        },
+        _ => next_place(data)?,
     };
-    let number = cluster
-        .configure(admin)?
-        .add(&address, &folder, *replaces)
-        .map_err(|why| format!("can't add {address}: {why}"))?;
-    let folder = folder.display();
-    let Access { certificates, password_file } = &cluster.access;
-    let options = [("certificates", certificates), ("password-file", password_file)];
-    let access: String = options
-        .iter()
-        .filter_map(|(name, path)| Some(format!(" --{name} {}", path.as_ref()?.display())))
-        .collect();
+    let added = cluster.configure(client)?.add(&address, &folder, *replaces);
+    let number =
+        added.map_err(|error| format!("can't add {address}: {}", advice::admin(&error)))?;
+    let (folder, access) = (folder.display(), access_options(&cluster.access));
     print_line!("{folder} is the folder of server {number} at {address}.")?;
     if is_local {
         print_line!("The running 'kvraft' starts it.")?;
@@ -100,19 +113,15 @@ pub fn add(Add { address, folder, data, replaces, cluster }: &Add) -> Result<(),
 }
 
 pub fn remove(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
-    cluster
-        .admin()?
-        .remove(*number)
-        .map_err(|why| format!("can't remove server {number}: {why}"))?;
+    let result = cluster.client()?.remove(*number);
+    result.map_err(|error| format!("can't remove server {number}: {}", advice::admin(&error)))?;
     print_line!(
         "Server {number} is removed. Stop it and disable its service, and only then delete its folder."
     )
 }
 
 pub fn lead(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
-    cluster
-        .admin()?
-        .lead(*number)
-        .map_err(|why| format!("can't let server {number} lead: {why}"))?;
+    let result = cluster.client()?.lead(*number);
+    result.map_err(|error| format!("can't let server {number} lead: {}", advice::admin(&error)))?;
     print_line!("Server {number} leads.")
 }

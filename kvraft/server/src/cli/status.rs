@@ -6,12 +6,11 @@ mod slots;
 mod table;
 
 use crate::admin::{self, Admin};
-use crate::client::{Info, Servers, State, has_groups, is_cut_off, number, role};
+use crate::client::{Failure, Info, Servers, State, has_groups, is_cut_off, number, role};
 use crate::output::{print_line, warn};
 use groups::Groups;
 use kvraft::store::group::Group;
 use kvraft_groups::admin::Overview;
-use replicated::host::health::REMOVED;
 use serde::Serialize;
 use slots::LargeSlot;
 use std::collections::BTreeMap;
@@ -322,7 +321,7 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
 fn check_answered(states: &[State]) -> Result<(), &'static str> {
     if infos(states).next().is_some() {
         Ok(())
-    } else if states.iter().any(|it| it.1.as_ref().is_err_and(|why| why == REMOVED)) {
+    } else if states.iter().any(|it| matches!(it.1, Err(Failure::Removed))) {
         Err("no server has shown its state. Name one that hasn't been removed")
     } else {
         Err("no server has shown its state. Start a cluster with 'kvraft', or name its \
@@ -347,7 +346,7 @@ fn missing(states: &[State], leader: Option<&Info>, last: Option<u64>) -> Vec<Mi
     let last_term = infos(states).filter_map(|info| number(info, "term")).max();
     let find = |(server, info): &State| {
         let why = match info {
-            Err(why) => why,
+            Err(why) => why.text(),
             Ok(info) => match role(info) {
                 "stopped" => "it has stopped: see its log",
                 _ if leader.is_some_and(|leader| is_outdated(info, leader)) => OUTDATED,
@@ -380,7 +379,7 @@ fn infos(states: &[State]) -> impl Iterator<Item = &Info> {
 fn leader(servers: &Servers, states: &[State]) -> Option<Info> {
     let leads = |info: &Info| role(info) == "leader";
     let named = infos(states).filter(|info| leads(info)).max_by_key(|info| number(info, "term"));
-    let ask = |info| Some(servers.ask_leader(info).ok()?.0);
+    let ask = |info| Some(servers.ask_leader(info)?.0);
     named.cloned().or_else(|| infos(states).filter_map(ask).find(leads))
 }
 

@@ -1,7 +1,8 @@
 //! What a node needs from the protocol of its clients.
 
+use super::extension::Extension;
 use crate::options::Status;
-use labrpc::{Context, Instant, NodeId, Persister, Process};
+use labrpc::{Context, Instant, Process};
 use std::net::SocketAddr;
 
 /// Speaks with the clients of a node: turns what they send into calls of the process, and the
@@ -42,15 +43,8 @@ pub trait Frontend<P: Process> {
     /// process has handled messages or its timer, and after clients have sent something.
     fn advance(&mut self, process: &mut P, cx: &mut Context<'_, P::Message>, status: &Status);
 
-    /// Does work that only reads the process, and may take seconds. Returns whether there was any. If so,
-    /// [`advance`](Frontend::advance) follows before the process takes another step.
-    #[doc(hidden)]
-    fn work(&mut self, _process: &P, _work: Work<'_, P::Message>) -> bool {
-        false
-    }
-
-    /// A client will send nothing more. It may have gone.
-    #[doc(hidden)]
+    /// A client will send nothing more, and may have gone. A frontend whose requests can wait for
+    /// long should end those of this client. By default, does nothing.
     fn end_input(&mut self, _client: usize) {}
 
     /// Returns when to call [`advance`](Frontend::advance) even if nothing happens. By default, there is no such time.
@@ -58,8 +52,9 @@ pub trait Frontend<P: Process> {
         None
     }
 
-    /// Takes the place of [`advance`](Frontend::advance) while a new cluster waits for its servers. Returns when to call it again.
-    #[doc(hidden)]
+    /// Takes the place of [`advance`](Frontend::advance) while a new cluster waits for its servers.
+    /// There is no process yet, but a frontend can let requests of its program time out. Returns
+    /// when to call it again at the latest.
     fn before_boot(&mut self, _now: Instant) -> Option<Instant> {
         None
     }
@@ -93,22 +88,6 @@ pub trait Frontend<P: Process> {
     /// no answer.
     fn too_many_clients(&self) -> &'static [u8];
 
-    /// Returns how many links don't count as clients.
-    #[doc(hidden)]
-    fn reserve(&self) -> Reserve {
-        Reserve::default()
-    }
-
-    /// Returns whether a connection has become a link.
-    #[doc(hidden)]
-    fn is_link(&self, _client: usize) -> bool {
-        false
-    }
-
-    /// A connection that has just been opened must do nothing but become a link. Otherwise the runtime closes it soon.
-    #[doc(hidden)]
-    fn set_surplus(&mut self, _client: usize) {}
-
     /// Returns whether every request has been answered. A node that stops waits for this, but only
     /// a few seconds.
     fn is_idle(&self) -> bool;
@@ -117,24 +96,19 @@ pub trait Frontend<P: Process> {
     /// it can't wait any longer, and then sends the answers.
     fn give_up(&mut self) {}
 
-    /// Returns the servers of the cluster, if they have changed since the last call.
+    /// Learns that the node has entered a phase of its life. By default, does nothing.
+    fn on_phase(&mut self, _phase: Phase) {}
+
+    /// Returns the hooks that only the frontend of this workspace has.
     #[doc(hidden)]
-    fn new_roster(&mut self, _process: &P) -> Option<crate::Roster> {
+    fn extension(&mut self) -> Option<&mut dyn Extension<P>> {
         None
     }
 
-    /// Learns what has happened to the node.
-    #[doc(hidden)]
-    fn on_phase(&mut self, _phase: Phase) {}
-}
-
-/// What a frontend gets for its [work](Frontend::work).
-#[doc(hidden)]
-pub struct Work<'a, M> {
-    pub now: Instant,
-    pub disk: &'a dyn Persister,
-    /// Sends a message at once, so it must depend on no write.
-    pub send: &'a mut dyn FnMut(NodeId, M),
+    #[doc(hidden)] // TEMPORARY
+    fn work(&mut self, process: &P, work: crate::internal::Work<'_, P::Message>) -> bool {
+        self.extension().is_some_and(|it| it.work(process, work))
+    }
 }
 
 /// Something to send to a client.
@@ -152,20 +126,9 @@ pub struct Output<'a> {
     pub has_more: bool,
 }
 
-/// The places for *links*: connections from servers of other clusters. While one is free, a node with too many clients still accepts
-/// some [surplus](Frontend::set_surplus) connections.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Reserve {
-    /// The number of places.
-    pub links: usize,
-    /// The number of open links, which can be higher.
-    pub used: usize,
-}
-
 /// A step in the life of a node.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Phase {
     /// Its process has started in the cluster with this id.
     Booted(u64),

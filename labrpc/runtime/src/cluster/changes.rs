@@ -3,7 +3,8 @@
 //! Servers go on introducing themselves with the first list, which names the cluster. Each connects to the members of its latest list,
 //! and back to all servers that greet it. So one that was down learns of new members, and a removed one of its removal.
 
-use super::{Cluster, Hello, Membership};
+use super::{Cluster, Hello, Membership, errors};
+use crate::error::Error;
 use crate::lookup::are_same_servers;
 use std::fs;
 
@@ -49,7 +50,7 @@ impl Cluster {
     }
 
     /// Handles the news of a server of this cluster. Returns an error if this one must end.
-    pub fn on_news(&mut self, hello: &Hello) -> Result<(), String> {
+    pub fn on_news(&mut self, hello: &Hello) -> Result<(), Error> {
         match hello.news {
             Some(_) if self.membership == Membership::None => return Err(self.needs_add(hello)),
             _ if hello.membership.id() != self.id() => return Ok(()),
@@ -58,15 +59,13 @@ impl Cluster {
             _ => return Ok(()),
         }
         self.standing.has_list = true;
-        self.save(self.membership).and_then(|()| self.check_no_copy())
+        self.save(self.membership)?;
+        self.check_no_copy()
     }
 
-    pub(super) fn check_no_copy(&self) -> Result<(), String> {
+    pub(super) fn check_no_copy(&self) -> Result<(), Error> {
         if self.standing.is_old_copy {
-            return Err(format!(
-                "{} is an old copy, which lacks what this server had acknowledged. Delete it, and replace the server with 'kvraft add'",
-                self.folder().display()
-            ));
+            return Err(errors::old_copy(self.folder()));
         }
         Ok(())
     }
@@ -75,7 +74,7 @@ impl Cluster {
     ///
     /// 1. The only founder starts while its disk isn't mounted, and founds another cluster.
     /// 2. It answers a write. The disk returns, and the write is lost.
-    pub fn check_not_founded_again(&self, hello: &Hello) -> Result<(), String> {
+    pub fn check_not_founded_again(&self, hello: &Hello) -> Result<(), Error> {
         if self.servers.len() == 1
             && are_same_servers(&hello.servers, &self.servers)
             && !self.standing.has_list
@@ -89,18 +88,14 @@ impl Cluster {
         Ok(())
     }
 
-    fn needs_add(&self, hello: &Hello) -> String {
-        if self.restored.is_some() {
-            return format!(
-                "server {} of an earlier cluster at these addresses still runs, perhaps after it was removed. Stop it, and \
-                 start this server again",
-                u32::from(hello.from) + 1
-            );
+    fn needs_add(&self, hello: &Hello) -> Error {
+        if self.restored.is_none() {
+            return errors::not_added(self.folder());
         }
-        format!(
-            "the cluster exists already and has changed its servers, but the folder of this server is new. If its disk isn't \
-             mounted or the folder was moved, put it back at {}. Otherwise, empty it, and prepare it with 'kvraft add'",
-            self.folder().display()
-        )
+        Error::from(format!(
+            "server {} of an earlier cluster at these addresses still runs, perhaps after it was \
+             removed. Stop it, and start this server again",
+            u32::from(hello.from) + 1
+        ))
     }
 }

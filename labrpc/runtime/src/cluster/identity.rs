@@ -2,6 +2,7 @@
 
 use super::{FILE, Membership};
 use crate::encodings::LISTED;
+use crate::error::Error;
 use crate::journal::replace_file;
 use std::path::Path;
 use std::{fs, io};
@@ -51,7 +52,7 @@ impl Identity {
     }
 
     /// Returns an error if the folder has the file, but [`read`](Self::read) fails.
-    pub fn check(folder: &Path) -> Result<(), String> {
+    pub fn check(folder: &Path) -> Result<(), Error> {
         super::check_ready(folder)?;
         let file = folder.join(FILE);
         let result = match fs::read_to_string(&file) {
@@ -59,7 +60,7 @@ impl Identity {
             Err(error) => Err(error.to_string()),
             Ok(text) => Self::parse(&text).map(drop),
         };
-        result.map_err(|why| format!("can't read {}: {why}", file.display()))
+        result.map_err(|why| format!("can't read {}: {why}", file.display()).into())
     }
 
     /// Writes the file durably. The journal must exist.

@@ -7,14 +7,15 @@
 //! A service manager may have started a server with the empty folder. That leaves a journal without batches, and no file
 //! `cluster`. Such a server has never voted or taken an entry, so its files count as nothing.
 
-use super::{FILE, Identity};
+use super::{FILE, Identity, errors};
+use crate::error::Error;
 use crate::journal::{create_folder, is_journal_file, is_unused_file, lock_folder};
 use crate::journal::{rename_durably, replace_file};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The contents of the file `cluster` until the folder is ready.
+/// The contents of the file `cluster` until the folder is ready. All versions compare these bytes.
 const NOT_READY: &str = "This folder isn't ready. Run 'kvraft restore' or 'kvraft rejoin' again.\n";
 
 /// File systems create this folder in their root.
@@ -33,30 +34,38 @@ pub fn fill_new_folder(
     folder: &Path,
     fill: impl FnOnce(&Path) -> Result<(), String>,
 ) -> Result<(), String> {
-    let failed = |error: io::Error| format!("can't write to {}: {error}", folder.display());
+    try_fill_new_folder(folder, |folder| fill(folder).map_err(Error::from))
+        .map_err(|error| error.to_string())
+}
+
+/// Does what [`fill_new_folder`] does, with the caller's types for the result and for errors.
+pub fn try_fill_new_folder<T, E: From<Error>>(
+    folder: &Path,
+    fill: impl FnOnce(&Path) -> Result<T, E>,
+) -> Result<T, E> {
+    let failed = |error: io::Error| {
+        E::from(Error::from(format!("can't write to {}: {error}", folder.display())))
+    };
     let is_missing = !folder.exists();
     create_folder(folder).map_err(failed)?;
     let marker = folder.join(FILE);
     // A crash may leave this file. The server replaces it when it joins its cluster.
     let unused = marker.with_extension("new");
-    let lock = lock_if_new(folder)?;
+    let lock = lock_if_new(folder).map_err(Error::from)?;
     if !is_not_ready(folder) {
         replace_file(&marker, NOT_READY).map_err(failed)?;
     }
     // If the locked file were deleted, a server could lock another one with its name.
     let cleared = clear(folder, &[FILE, "lock"]);
     drop(lock);
-    let result = cleared
-        .map_err(failed)
-        .and_then(|()| fill(folder))
+    let result = cleared.map_err(failed).and_then(|()| {
+        let value = fill(folder)?;
         // The folder of an added server has its file `cluster` from the start.
-        .and_then(|()| {
-            if Identity::read(folder).is_some() {
-                Ok(())
-            } else {
-                rename_durably(&marker, &unused).map_err(failed)
-            }
-        });
+        if Identity::read(folder).is_none() {
+            rename_durably(&marker, &unused).map_err(failed)?;
+        }
+        Ok(value)
+    });
     if result.is_ok() {
         let _ = fs::remove_file(&unused);
     } else {
@@ -108,13 +117,9 @@ fn is_not_ready(folder: &Path) -> bool {
 }
 
 /// Refuses a folder that is being filled, or whose filling was interrupted.
-pub(crate) fn check_ready(folder: &Path) -> Result<(), String> {
+pub(crate) fn check_ready(folder: &Path) -> Result<(), Error> {
     if is_not_ready(folder) {
-        return Err(format!(
-            "'kvraft add', 'kvraft restore' or 'kvraft rejoin' was interrupted. Run it again with the same folder \
-             (according to {})",
-            folder.join(FILE).display()
-        ));
+        return Err(errors::not_ready(&folder.join(FILE)));
     }
     Ok(())
 }

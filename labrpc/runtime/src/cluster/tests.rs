@@ -1,4 +1,5 @@
 use super::*;
+use crate::error::Remedy;
 use crate::journal::power_cuts::{Recorded, Recorder, new_folder};
 use crate::journal::{Journal, Options};
 use labrpc::{Persister, Rng};
@@ -41,6 +42,7 @@ fn prepared() -> TempDir {
 
 /// Lets these servers talk to each other until nothing changes.
 fn talk(clusters: &mut [&mut Cluster]) -> Result<(), String> {
+    let text = |error: Error| error.to_string();
     let mut has_changed = true;
     while has_changed {
         has_changed = false;
@@ -48,8 +50,9 @@ fn talk(clusters: &mut [&mut Cluster]) -> Result<(), String> {
             for from in (0..clusters.len()).filter(|&from| from != to) {
                 let hello = clusters[from].hello(clusters[to].me);
                 clusters[to].check(&hello)?;
-                clusters[to].check_own_folder(&hello)?;
-                has_changed |= clusters[to].on_hello(hello.from, hello.membership, || 7)?;
+                clusters[to].check_own_folder(&hello).map_err(text)?;
+                has_changed |=
+                    clusters[to].on_hello(hello.from, hello.membership, || 7).map_err(text)?;
             }
         }
     }
@@ -140,7 +143,7 @@ fn an_old_copy_of_a_folder_is_refused_by_all() {
     b.check(&a.hello(1)).unwrap();
     for server in [&mut a, &mut b, &mut load(&folders[1], 1)] {
         assert!(server.check(&old.hello(0)).unwrap_err().contains("another folder"));
-        let why = old.check_own_folder(&server.hello(2)).unwrap_err();
+        let why = old.check_own_folder(&server.hello(2)).unwrap_err().to_string();
         assert!(why.contains("old copy"), "{why}");
     }
 }
@@ -177,7 +180,8 @@ fn a_power_cut_leaves_no_folder_that_looks_ready() {
                 continue;
             }
             Err(why) => {
-                assert!(why.contains("was interrupted"), "{why}");
+                assert!(why.to_string().contains("was interrupted"), "{why}");
+                assert_eq!(why.remedy(), Some(&Remedy::PrepareAgain));
                 assert!(!needs_journal(folder.path()));
                 interrupted += 1;
             }
@@ -270,7 +274,7 @@ fn a_folder_takes_host_names_in_any_spelling() {
     let load = |list: [&str; 3]| Cluster::load(folders[0].path(), 0, &list.map(String::from), || 6);
     assert!(load(["A:1", "b.:1", "c:1"]).is_ok());
     for other in ["c:2", "c.lan:1", "cc:1"] {
-        assert!(load(["a:1", "b:1", other]).unwrap_err().contains("can't be changed"));
+        assert!(load(["a:1", "b:1", other]).unwrap_err().to_string().contains("can't be changed"));
     }
 }
 
@@ -281,7 +285,8 @@ fn a_server_that_has_lost_its_folder_stays_out() {
         let other = &servers[(lost + 1) % 3];
         let mut back = load(&TempDir::new().unwrap(), lost as u16);
         let why = back.on_hello(other.me, other.membership, || 9).unwrap_err();
-        assert!(why.contains("exists already"), "{why}");
+        assert!(why.to_string().contains("exists already"), "{why}");
+        assert_eq!(why.remedy(), Some(&Remedy::Rejoin(back.folder().into())));
         assert_eq!(back.membership, Membership::None);
     }
 }
@@ -303,7 +308,7 @@ fn a_prepared_folder_replaces_a_lost_one_for_good() {
         // Neither side accepts the old folder again.
         let why = a.check(&old.hello(0)).unwrap_err();
         assert!(why.contains("another folder"), "{why}");
-        let why = old.check_own_folder(&new.hello(2)).unwrap_err();
+        let why = old.check_own_folder(&new.hello(2)).unwrap_err().to_string();
         assert!(why.contains("old folder"), "{why}");
         old = load(&folder, 2);
     }
@@ -375,7 +380,7 @@ fn refuses_another_list_another_number_and_another_cluster() {
     assert!(one.is_complete(), "a single server needs no other");
     let error = |me, servers: &[&str]| {
         let servers: Vec<String> = servers.iter().map(ToString::to_string).collect();
-        Cluster::load(folder.path(), me, &servers, || 6).unwrap_err()
+        Cluster::load(folder.path(), me, &servers, || 6).unwrap_err().to_string()
     };
     assert!(error(0, &LIST).contains("can't be changed"));
     assert!(error(1, &["a:1"]).contains("belongs to server 1"));

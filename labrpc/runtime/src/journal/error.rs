@@ -53,7 +53,7 @@ impl fmt::Display for JournalError {
                 f,
                 "{} is damaged at byte {offset}: {reason}. Starting could lose data that was \
                  confirmed to clients. If files were moved or changed, undo that. Otherwise the \
-                 server needs a new folder: see 'kvraft rejoin --help'",
+                 server needs a new folder",
                 file.display()
             ),
             Self::Io(error) => error.fmt(f),

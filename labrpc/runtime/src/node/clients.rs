@@ -40,8 +40,10 @@ where
                     continue;
                 }
             }
-            if place == Place::Surplus {
-                self.frontend.set_surplus(client);
+            if place == Place::Surplus
+                && let Some(extension) = self.frontend.extension()
+            {
+                extension.set_surplus(client);
             }
         }
     }

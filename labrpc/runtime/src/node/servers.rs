@@ -3,9 +3,9 @@
 use super::{Running, is_empty, token};
 use crate::clients::{Frontend, Phase};
 use crate::cluster::{Hello, Roster};
+use crate::error::Error;
 use crate::frame::Kind;
 use crate::incoming::{self, Incoming};
-use crate::options::Error;
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use labrpc::recording::{Input, Slice};
@@ -139,7 +139,7 @@ where
 
     /// Returns the list of servers if it has changed. Call this before the sync.
     pub(super) fn new_roster(&mut self) -> Option<Roster> {
-        let roster = self.process.as_ref().and_then(|it| self.frontend.new_roster(it));
+        let roster = self.process.as_ref().and_then(|it| self.frontend.extension()?.new_roster(it));
         // A full disk must not stop its own replacement. An earlier program then fails at the list itself.
         if roster.is_some()
             && let Err(why) = self.cluster.mark_listed()

@@ -2,23 +2,25 @@
 
 use super::{Monitoring, Pages};
 use crate::host::addresses::find_here;
+use crate::host::error::{AddressError, HostError};
 use std::net::SocketAddr;
 
 /// Opens the ports at an address. `pages` has the password for clients. `checks_password` is
 /// [`Protocol::CHECKS_PASSWORD`](crate::host::Protocol).
 pub(crate) fn start(
-    address: &String,
+    address: &str,
     checks_password: bool,
     pages: &Pages,
-) -> Result<Vec<Monitoring>, String> {
-    let found = find_here("--metrics", address)?;
+) -> Result<Vec<Monitoring>, HostError> {
+    let found = find_here(address).map_err(HostError::Metrics)?;
     let has_certificates = pages.certificates.is_some();
     let password = password(pages.password.as_deref(), has_certificates, checks_password, &found)?;
     let start = |address: SocketAddr| {
         // Programs on this machine need no password.
         let password = password.filter(|_| !address.ip().is_loopback()).map(String::from);
-        Monitoring::start(address, Pages { password, ..pages.clone() })
-            .map_err(|error| format!("--metrics: can't listen on {address}: {error}"))
+        Monitoring::start(address, Pages { password, ..pages.clone() }).map_err(|error| {
+            HostError::Metrics(AddressError::CannotListen { address, why: error.to_string() })
+        })
     };
     found.into_iter().map(start).collect()
 }
@@ -29,20 +31,12 @@ fn password<'a>(
     has_certificates: bool,
     checks_password: bool,
     found: &[SocketAddr],
-) -> Result<Option<&'a str>, String> {
+) -> Result<Option<&'a str>, HostError> {
     let Some(open) = found.iter().find(|it| !it.ip().is_loopback()) else { return Ok(None) };
-    let why = if checks_password {
-        if password.is_some() && has_certificates {
-            return Ok(password);
-        }
-        "the figures need certificates and a password: add --certificates FOLDER and --password-file \
-         FILE, or use"
-    } else {
-        "the figures need a password, but this service has none. Use"
-    };
-    Err(format!(
-        "--metrics: other machines can reach {open}, so {why} an address such as 127.0.0.1"
-    ))
+    if checks_password && password.is_some() && has_certificates {
+        return Ok(password);
+    }
+    Err(HostError::OpenMetrics { address: *open, checks_password })
 }
 
 #[cfg(test)]
@@ -58,14 +52,15 @@ mod tests {
             (with_all, "[::1]:1", true, Ok(None)),
             (with_all, "192.0.2.1:1", true, Ok(Some("secret"))),
             (with_all, "0.0.0.0:1", true, Ok(Some("secret"))),
-            (no_certificates, "192.0.2.1:1", true, Err("add --certificates FOLDER")),
-            (no_password, "[::]:1", true, Err("add --certificates FOLDER")),
+            (no_certificates, "192.0.2.1:1", true, Err("need certificates and a password")),
+            (no_password, "[::]:1", true, Err("need certificates and a password")),
             (with_all, "192.0.2.1:1", false, Err("this service has none")),
         ] {
             let found = password(access.0, access.1, checks_password, &[address.parse().unwrap()]);
             match (&found, expected) {
                 (Ok(found), Ok(expected)) => assert_eq!(*found, expected),
-                (Err(why), Err(part)) if why.contains(part) && why.contains(address) => {}
+                (Err(why), Err(part))
+                    if [part, address].iter().all(|it| why.to_string().contains(it)) => {}
                 _ => panic!("{found:?} with {address} {access:?}"),
             }
         }

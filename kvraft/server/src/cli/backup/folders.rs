@@ -6,28 +6,26 @@ use kvraft::store::Store;
 use kvraft::store::group::{GroupId, Membership, Standing};
 use kvraft_groups::is_fulfilled;
 use kvraft_server::GroupsWriter;
-use replicated::operator::LatestFolder;
+use replicated::operator::{BackupError, LatestFolder};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
 /// Writes the backup. Returns whether the folders are a majority of each cluster.
-pub fn save(file: &mut File, named: &[PathBuf]) -> io::Result<bool> {
+pub fn save(file: &mut File, named: &[PathBuf]) -> Result<bool, BackupError> {
     let folders: Vec<_> = named.iter().flat_map(|it| servers_in(it)).collect();
-    let clusters = LatestFolder::of_each_cluster(&folders, false).map_err(io::Error::other)?;
+    let clusters = LatestFolder::of_each_cluster(&folders, false)?;
     let (count, has_majority) = (clusters.len(), clusters.iter().all(|it| it.has_majority));
     // Only one state is in memory at a time.
     let load = |mut latest: LatestFolder| {
-        latest
-            .state(Store::large(usize::MAX))
-            .map(|state| (latest, state))
-            .map_err(io::Error::other)
+        latest.state(Store::large(usize::MAX)).map(|state| (latest, state))
     };
     let mut states = clusters.into_iter().map(load);
     let (first, state) = states.next().expect("there is a folder")?;
     if count == 1 && state.service().membership().is_none() {
-        return first.save(state, file).map(|()| has_majority);
+        first.save(state, file)?;
+        return Ok(has_majority);
     }
     let (mut writer, mut groups) = (GroupsWriter::new(file, count)?, BTreeMap::new());
     for next in [Ok((first, state))].into_iter().chain(states) {
@@ -48,7 +46,8 @@ pub fn save(file: &mut File, named: &[PathBuf]) -> io::Result<bool> {
         writer.add(group.number, |file| latest.save(state, file))?;
         groups.insert(own.me(), own);
     }
-    check_at_rest(&groups).map(|()| has_majority).map_err(io::Error::other)
+    check_at_rest(&groups).map_err(io::Error::other)?;
+    Ok(has_majority)
 }
 
 /// Returns the folders of the servers in one such as `kvraft-data`, or else that folder.

@@ -6,7 +6,7 @@ use super::tls;
 use super::wire::{Command, Reply, command, exchange};
 use crate::client::{Info, number};
 use crate::output::warn;
-use replicated::operator::client::Client;
+use replicated::operator::client::{Client, ClientError};
 use std::fmt::Display;
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ impl Source {
     pub fn connect(address: Address) -> Result<Self, String> {
         let Address { server, user, password, database, has_tls } = &address;
         let client = if *has_tls {
-            tls::connect(server, TIMEOUT)
+            tls::connect(server, TIMEOUT).map_err(ClientError::Io)
         } else {
             Client::with_timeout(server, None, None, TIMEOUT)
         };
@@ -54,7 +54,13 @@ impl Source {
     pub fn pipeline(&mut self, commands: &[Command]) -> Result<Vec<Reply>, String> {
         let replies = exchange(&mut self.client, commands);
         self.has_answered |= replies.is_ok();
-        replies.map_err(|error| self.failure(error))
+        replies.map_err(|error| {
+            if tls::demands_certificate(&error) {
+                self.failure(format_args!("{error}{}", tls::NEEDS_TUNNEL))
+            } else {
+                self.failure(error)
+            }
+        })
     }
 
     pub fn ask(&mut self, command: Command) -> Result<Reply, String> {
@@ -69,7 +75,6 @@ impl Source {
             Some("MOVED" | "ASK") => {
                 ". Import each master of this Redis Cluster, while no slots move"
             }
-            _ if why.contains("CertificateRequired") => tls::NEEDS_TUNNEL,
             _ if !self.has_answered && !self.address.has_tls => ". If it uses TLS, write rediss://",
             _ => "",
         };
@@ -77,9 +82,10 @@ impl Source {
     }
 
     fn info(&mut self) -> Result<Info, String> {
-        match self.pipeline(&[command!["INFO"]])?.remove(0) {
-            Reply::Error(error) if error.starts_with("NOAUTH") => Err(self.failure(error)),
-            reply => Ok(reply.info()),
+        let reply = self.pipeline(&[command!["INFO"]])?.remove(0);
+        match &reply {
+            Reply::Error(error) if reply.code() == Some("NOAUTH") => Err(self.failure(error)),
+            _ => Ok(reply.info()),
         }
     }
 

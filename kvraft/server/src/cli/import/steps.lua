@@ -1,25 +1,31 @@
 -- Runs steps that build collections under the temporary name KEYS[1].
 -- ARGV: whether that key must exist, whether to replace keys, then each step as a count and its words.
 -- Returns 1 or 0 for each step, whether it took effect, and then whether the temporary key exists.
-local draft, results, at = KEYS[1], {}, 3
-if redis.call('EXISTS', draft) ~= tonumber(ARGV[1]) then
-  return redis.error_reply('ERR the temporary key of the import has expired or was deleted')
-end
-while at <= #ARGV do
-  local last, name, result = at + ARGV[at], ARGV[at + 1], 1
-  if name == 'finish' then
-    local key, millis = ARGV[at + 2], ARGV[at + 3]
-    if millis == '' then redis.call('PERSIST', draft) else redis.call('PEXPIRE', draft, millis) end
-    if redis.call(ARGV[2] == '1' and 'RENAME' or 'RENAMENX', draft, key) == 0 then
-      redis.call('DEL', draft)
-      result = 0
-    end
-  else
-    local reply = redis.call(unpack(ARGV, at + 1, last))
-    if name == 'XCLAIM' then result = #reply end
+-- Its errors have the code IMPORT, because the steps before them have taken effect.
+local function run_steps()
+  local draft, results, at = KEYS[1], {}, 3
+  if redis.call('EXISTS', draft) ~= tonumber(ARGV[1]) then
+    error({err = 'the temporary key of the import has expired or was deleted'})
   end
-  results[#results + 1], at = result, last + 1
+  while at <= #ARGV do
+    local last, name, result = at + ARGV[at], ARGV[at + 1], 1
+    if name == 'finish' then
+      local key, millis = ARGV[at + 2], ARGV[at + 3]
+      if millis == '' then redis.call('PERSIST', draft) else redis.call('PEXPIRE', draft, millis) end
+      if redis.call(ARGV[2] == '1' and 'RENAME' or 'RENAMENX', draft, key) == 0 then
+        redis.call('DEL', draft)
+        result = 0
+      end
+    else
+      local reply = redis.call(unpack(ARGV, at + 1, last))
+      if name == 'XCLAIM' then result = #reply end
+    end
+    results[#results + 1], at = result, last + 1
+  end
+  -- An import that is killed leaves nothing behind for long.
+  results[#results + 1] = redis.call('EXPIRE', draft, 3600)
+  return results
 end
--- An import that is killed leaves nothing behind for long.
-results[#results + 1] = redis.call('EXPIRE', draft, 3600)
-return results
+local is_done, result = pcall(run_steps)
+if is_done then return result end
+return redis.error_reply('IMPORT ' .. tostring(result))

@@ -6,12 +6,13 @@
 use super::Import;
 use super::report::{DELETED_ENTRY, Report};
 use super::wire::{Command, Reply, command, exchange, size};
-use crate::client::has_groups;
+use crate::advice;
+use crate::client::{has_groups, number};
 use kvraft_server::serve::words;
-use replicated::host::health::REMOVED;
-use replicated::operator::client::Client;
+use replicated::operator::client::{Client, ClientError};
+use std::io::ErrorKind;
+use std::mem;
 use std::time::{Duration, Instant};
-use std::{io, mem};
 
 /// A batch is sent when it has this many bytes or words. Other clients wait while it runs.
 pub const BATCH_BYTES: usize = 1 << 20;
@@ -21,14 +22,24 @@ const BATCH_WORDS: usize = 2_000;
 const TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Parts of the errors that another server or a later attempt may not give.
-const TRANSIENT: [&str; 5] = [
-    "UNKNOWN outcome: no majority",
-    "NOMAJORITY ",
-    "LOADING ",
-    "Repeat the command later",
-    REMOVED,
-];
+/// Why commands have no results.
+enum Failure {
+    /// The cluster has answered with this error, which a later attempt would give too.
+    Refused(Reply),
+    /// No server could be used in time. Has the last server, and what was wrong with it.
+    Unusable { server: String, why: String },
+}
+
+impl From<Failure> for String {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Refused(reply) => {
+                format!("the cluster answers: {}", reply.error().unwrap_or_default())
+            }
+            Failure::Unusable { server, why } => format!("can't use the cluster: {server}: {why}"),
+        }
+    }
+}
 
 pub struct Target<'a> {
     pub options: &'a Import,
@@ -86,42 +97,72 @@ impl<'a> Target<'a> {
 
     /// Repeats commands until all have an outcome. Fails if one is refused.
     pub fn pipeline(&mut self, commands: &[Command]) -> Result<Vec<Reply>, String> {
+        Ok(self.repeat(commands)?)
+    }
+
+    fn repeat(&mut self, commands: &[Command]) -> Result<Vec<Reply>, Failure> {
         let (start, mut refusals) = (Instant::now(), 0);
         loop {
             let why = match self.attempt(commands) {
-                Ok(replies) => match replies.iter().find_map(Reply::error) {
-                    None => return Ok(replies),
-                    Some(error) if TRANSIENT.iter().any(|it| error.contains(it)) => error.into(),
-                    Some(error) => return Err(format!("the cluster answers: {error}")),
-                },
+                Ok(mut replies) => {
+                    let Some(at) = replies.iter().position(|it| it.error().is_some()) else {
+                        return Ok(replies);
+                    };
+                    let reply = replies.swap_remove(at);
+                    if !self.may_pass(&reply) {
+                        return Err(Failure::Refused(reply));
+                    }
+                    reply.error().unwrap_or_default().into()
+                }
                 Err(error) => {
                     // Waiting doesn't help against a wrong password or certificate.
-                    let is_refusal =
-                        matches!(error.kind(), io::ErrorKind::Other | io::ErrorKind::InvalidData);
-                    refusals = if is_refusal { refusals + 1 } else { 0 };
-                    let hangs =
-                        matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut);
+                    refusals = if error.is_refusal() { refusals + 1 } else { 0 };
+                    let hangs = matches!(&error, ClientError::Io(error)
+                        if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut));
                     if hangs && self.client.is_some() && commands.iter().any(|it| it[0] == b"SET") {
                         self.report.warnings.push(format!(
                             "{} hung, and may still store some strings again. Restart it before clients write.",
                             self.servers[0]
                         ));
                     }
-                    error.to_string()
+                    advice::client(&error)
                 }
             };
             self.client = None;
             if start.elapsed() > self.options.wait || refusals == self.servers.len() {
-                return Err(format!("can't use the cluster: {}: {why}", self.servers[0]));
+                return Err(Failure::Unusable { server: self.servers[0].clone(), why });
             }
             self.servers.rotate_left(1);
             std::thread::sleep(PAUSE);
         }
     }
 
-    fn attempt(&mut self, commands: &[Command]) -> io::Result<Vec<Reply>> {
+    /// Returns whether another server or a later attempt may not give this error.
+    fn may_pass(&mut self, reply: &Reply) -> bool {
+        match reply.code() {
+            Some("UNKNOWN" | "NOMAJORITY" | "LOADING") => true,
+            // A server also says that while its clients send too much at a time.
+            Some("OOM") => !self.is_full(),
+            _ => {
+                let line = format!("-{}", reply.error().unwrap_or_default());
+                matches!(ClientError::from_line(&line), ClientError::Removed)
+            }
+        }
+    }
+
+    /// Returns whether the present server says that its store or its disk is full.
+    fn is_full(&mut self) -> bool {
+        let Ok(replies) = self.attempt(&[command!["INFO"]]) else { return false };
+        let info = replies[0].info();
+        let sizes = number(&info, "data_bytes").zip(number(&info, "max_data_bytes"));
+        // A batch is refused if it would exceed the limit.
+        sizes.is_some_and(|(size, limit)| size + BATCH_BYTES as u64 >= limit)
+            || number(&info, "disk_has_room") == Some(0)
+    }
+
+    fn attempt(&mut self, commands: &[Command]) -> Result<Vec<Reply>, ClientError> {
         if let Some(client) = &mut self.client {
-            return exchange(client, commands);
+            return Ok(exchange(client, commands)?);
         }
         let certificates = self.options.access.certificates.as_deref();
         let mut client = Client::with_timeout(
@@ -132,7 +173,7 @@ impl<'a> Target<'a> {
         )?;
         // Its error says if a password or TLS is missing.
         client.command(&["PING"])?;
-        exchange(self.client.insert(client), commands)
+        Ok(exchange(self.client.insert(client), commands)?)
     }
 
     pub fn set(&mut self, key: &[u8], value: &[u8], millis: Option<String>) -> Result<(), String> {
@@ -188,9 +229,10 @@ impl<'a> Target<'a> {
             script.push(step.len().to_string().into());
             script.extend_from_slice(step);
         }
-        let results = match self.pipeline(&[script]) {
-            // A busy leader has run out of time.
-            Err(why) if why.contains("smaller pieces") && steps.len() > 1 => {
+        let results = match self.repeat(&[script]) {
+            // The script gives its own errors another code. So the server has refused it as a
+            // whole, and nothing was done: usually, a busy leader has run out of time.
+            Err(Failure::Refused(reply)) if reply.code() == Some("ERR") && steps.len() > 1 => {
                 return steps.chunks(steps.len().div_ceil(2)).try_for_each(|it| self.run_steps(it));
             }
             replies => replies?.remove(0),

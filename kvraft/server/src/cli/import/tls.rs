@@ -2,7 +2,10 @@
 
 use replicated::operator::client::{Client, open};
 use rustls::pki_types::ServerName;
-use rustls::{CertificateError, ClientConfig, ClientConnection, Error, RootCertStore, StreamOwned};
+use rustls::{
+    AlertDescription, CertificateError, ClientConfig, ClientConnection, Error, RootCertStore,
+    StreamOwned,
+};
 use std::io::{self, BufReader};
 use std::time::Duration;
 
@@ -47,17 +50,31 @@ fn config() -> Result<ClientConfig, String> {
     Ok(builder.with_root_certificates(authorities).with_no_client_auth())
 }
 
+/// Returns whether the source has ended the connection for lack of a client certificate. With TLS
+/// 1.3, that shows only after the handshake.
+pub fn demands_certificate(error: &io::Error) -> bool {
+    let error = error.get_ref().and_then(|it| it.downcast_ref());
+    matches!(error, Some(Error::AlertReceived(AlertDescription::CertificateRequired)))
+}
+
 fn explain(error: &io::Error) -> String {
     use CertificateError::{BadSignature, Other, UnknownIssuer};
     match error.get_ref().and_then(|it| it.downcast_ref()) {
         Some(Error::InvalidCertificate(UnknownIssuer | BadSignature)) => {
             format!("an unknown authority has signed its certificate. {NAME_AUTHORITY}")
         }
-        Some(Error::InvalidCertificate(Other(why))) if why.to_string().contains("CaUsedAsEndEntity") => {
-            "its certificate is that of an authority (CA:TRUE). Give it one with CA:FALSE, or connect through a tunnel such as stunnel".into()
+        // rustls has no variant for the usual cause: a self-signed certificate with CA:TRUE.
+        Some(Error::InvalidCertificate(Other(why))) => format!(
+            "its certificate is refused ({why}). If that is the certificate of an authority \
+             (CA:TRUE), give the source one with CA:FALSE, or connect through a tunnel such as \
+             stunnel"
+        ),
+        Some(Error::AlertReceived(alert)) => {
+            format!("it refuses the handshake ({alert:?}){NEEDS_TUNNEL}")
         }
-        Some(Error::AlertReceived(alert)) => format!("it refuses the handshake ({alert:?}){NEEDS_TUNNEL}"),
-        Some(Error::InvalidMessage(_)) | None => "it doesn't answer with TLS. If it has none, write redis://".into(),
+        Some(Error::InvalidMessage(_)) | None => {
+            "it doesn't answer with TLS. If it has none, write redis://".into()
+        }
         Some(error) => error.to_string(),
     }
 }

@@ -54,6 +54,11 @@ impl Reply {
         if let Self::Error(error) = self { Some(error) } else { None }
     }
 
+    /// Returns the code of an error, which is its first word.
+    pub fn code(&self) -> Option<&str> {
+        self.error()?.split(' ').next()
+    }
+
     pub fn info(&self) -> Info {
         parse_info(self.bytes())
     }

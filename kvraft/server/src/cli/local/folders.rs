@@ -1,9 +1,9 @@
 //! The numbered folders in which the cluster on this machine keeps its servers.
 
 use super::Local;
-use replicated::Admin;
 use replicated::host::{client_name, host_and_port, server_name};
-use runtime::Identity;
+use replicated::operator::MembershipClient;
+use runtime::internal::Identity;
 use std::fs;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -68,8 +68,15 @@ pub fn is_free(address: &str) -> bool {
         && server_name(address).is_ok_and(|it| TcpListener::bind(it).is_ok())
 }
 
+/// A cluster, and the place of a server that is to be added.
+pub struct NewServer {
+    pub cluster: MembershipClient,
+    pub address: String,
+    pub folder: PathBuf,
+}
+
 /// Returns the cluster in a folder, and an address and a folder for one more server.
-pub fn next_place(data: &Path) -> Result<(Admin, String, PathBuf), String> {
+pub fn next_place(data: &Path) -> Result<NewServer, String> {
     let all = numbered(data);
     let servers: Vec<_> = all.iter().map(|it| client_name(it.1.address())).collect();
     let ports = servers.iter().filter_map(|it| Some(host_and_port(it).ok()?.1));
@@ -81,11 +88,10 @@ pub fn next_place(data: &Path) -> Result<(Admin, String, PathBuf), String> {
     })?;
     let mut addresses = (port..u16::MAX).skip(1).map(|port| format!("127.0.0.1:{port}"));
     let address = addresses.find(|it| is_free(it)).ok_or("no port is free")?;
-    Ok((
-        Admin::new(servers).only_cluster(all[0].1.cluster()),
-        address,
-        data.join(number.saturating_add(1).to_string()),
-    ))
+    let mut cluster = MembershipClient::new(servers);
+    // Another cluster may have taken the ports of this one.
+    cluster.cluster = Some(all[0].1.cluster());
+    Ok(NewServer { cluster, address, folder: data.join(number.saturating_add(1).to_string()) })
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! The servers in `kvraft status`.
 
 use super::members::id_of;
-use crate::client::{Info, State, number, role};
+use crate::client::{Failure, Info, State, number, role};
 use crate::output::print_line;
 use serde::Serialize;
 
@@ -11,7 +11,13 @@ pub fn rows(group: Option<u32>, states: &[State]) -> impl Iterator<Item = Row<'_
     let commit = commits.max().unwrap_or_default();
     states.iter().map(move |state @ (server, info)| {
         let figures = info.as_ref().ok().map(|info| Figures::new(info, commit));
-        Row { group, server_id: id_of(state, states), server, error: info.as_ref().err(), figures }
+        Row {
+            group,
+            server_id: id_of(state, states),
+            server,
+            error: info.as_ref().err().map(Failure::text),
+            figures,
+        }
     })
 }
 
@@ -25,7 +31,7 @@ pub struct Row<'a> {
     server_id: Option<u64>,
     server: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<&'a String>,
+    error: Option<&'a str>,
     #[serde(flatten)]
     figures: Option<Figures<'a>>,
 }
@@ -73,7 +79,7 @@ pub fn print(rows: &[Row<'_>]) -> Result<(), String> {
         let id =
             format!("{:1$}", server_id.map(|it| it.to_string()).unwrap_or_default(), title.len());
         let Some(it) = figures else {
-            print_line!("{group}{id}{server:<22} {}", error.map_or("", String::as_str))?;
+            print_line!("{group}{id}{server:<22} {}", error.unwrap_or_default())?;
             continue;
         };
         print_line!(

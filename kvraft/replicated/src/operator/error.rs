@@ -1,0 +1,283 @@
+//! Why a command of the operator fails.
+//!
+//! The texts here name no option and no command, because the library and the command line have
+//! different ones. Each of the two adds its own advice.
+
+use super::client::ClientError;
+use crate::host::error::{AddressError, HostError};
+use runtime::JournalError;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+use std::{fmt, io};
+
+/// Why a membership change isn't confirmed.
+#[derive(Debug)]
+pub enum AdminError {
+    /// Has each named address, and why its server is of no use. The text lacks this list.
+    NoUsableServer(Vec<(String, Unusable)>),
+    /// The leader refuses the change.
+    Refused(String),
+    /// The change may still happen.
+    TimedOut {
+        timeout: Duration,
+        last: Delay,
+    },
+    InvalidAnswer {
+        server: String,
+        answer: String,
+    },
+    /// The new address is invalid.
+    Address(AddressError),
+    /// The new address stands for all addresses of a machine.
+    UnspecifiedAddress,
+    /// The new address needs a port of this member, but isn't written as the member's address.
+    SamePort {
+        id: usize,
+        address: String,
+    },
+    /// Other machines could reach the new address without TLS.
+    NeedsCertificates(SocketAddr),
+    /// The data directory has the new address, but belongs to another cluster.
+    OtherCluster(PathBuf),
+    /// The data directory has the new address, but its server can't take part again.
+    OldFolder {
+        folder: PathBuf,
+        id: usize,
+        address: String,
+    },
+    /// The data directory is prepared already, but not as the replacement of the server `old`.
+    NotReplacing {
+        folder: PathBuf,
+        id: usize,
+        old: usize,
+    },
+    /// The data directory can't be written, or the system fails in another way.
+    System(runtime::Error),
+}
+
+impl fmt::Display for AdminError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoUsableServer(_) => f.write_str("none of the named servers can be used"),
+            Self::Refused(reason) => reason.fmt(f),
+            Self::TimedOut { timeout, last } => {
+                write!(f, "not confirmed within {timeout:?}: {last}")
+            }
+            Self::InvalidAnswer { server, answer } => write!(f, "{server} answers {answer:?}"),
+            Self::Address(error) => write!(f, "the new server: {error}"),
+            Self::UnspecifiedAddress => {
+                f.write_str("name the address at which the others reach the new server")
+            }
+            Self::SamePort { id, address } => write!(
+                f,
+                "server {id} needs the same port. To replace it, write its address as {address}"
+            ),
+            Self::NeedsCertificates(address) => HostError::NeedsCertificates(*address).fmt(f),
+            Self::OtherCluster(folder) => {
+                write!(f, "{} belongs to another cluster: name an empty folder", folder.display())
+            }
+            Self::OldFolder { folder, id, address } => write!(
+                f,
+                "{} is the old folder of server {id} at {address}: name an empty one",
+                folder.display()
+            ),
+            Self::NotReplacing { folder, id, old } => write!(
+                f,
+                "{} is the folder of server {id}, but the cluster doesn't confirm that it \
+                 replaces server {old}. If it has never run, empty the folder, and repeat this. \
+                 Otherwise remove server {old}",
+                folder.display()
+            ),
+            Self::System(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for AdminError {}
+
+impl From<runtime::Error> for AdminError {
+    fn from(error: runtime::Error) -> Self {
+        Self::System(error)
+    }
+}
+
+/// Why a server is of no use for a membership change.
+#[derive(Debug)]
+pub enum Unusable {
+    Client(ClientError),
+    /// Its answer lacks the id of its cluster.
+    NoClusterId,
+    OtherCluster,
+}
+
+impl fmt::Display for Unusable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Client(ClientError::UnknownCommand(_)) => {
+                f.write_str("its program can't change the servers: update it")
+            }
+            Self::Client(ClientError::Io(error)) if error.kind() == io::ErrorKind::WouldBlock => {
+                f.write_str("no answer within a second")
+            }
+            Self::Client(error) => error.fmt(f),
+            Self::NoClusterId => f.write_str("it doesn't name its cluster"),
+            Self::OtherCluster => f.write_str("it runs another cluster, with other folders"),
+        }
+    }
+}
+
+/// What a membership change waits for.
+#[derive(Debug)]
+pub enum Delay {
+    NoLeader,
+    /// The leader has named this reason.
+    Leader(String),
+}
+
+impl fmt::Display for Delay {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoLeader => f.write_str(
+                "no leader answers: no majority is up, or the leader's program is too old",
+            ),
+            Self::Leader(reason) => reason.fmt(f),
+        }
+    }
+}
+
+/// Why a backup can't be made.
+#[derive(Debug)]
+pub enum BackupError {
+    Exists(PathBuf),
+    /// The file was begun, and is deleted again.
+    Unfinished {
+        file: PathBuf,
+        cause: Box<Self>,
+    },
+    NoFolders,
+    NotAFolder(PathBuf),
+    /// The data directory is of a `Machine`, but the program has a `Service`.
+    FolderOfMachine(PathBuf),
+    /// The data directory is of a `Service`, but the program has a `Machine`.
+    FolderOfService(PathBuf),
+    /// The cluster is one of several groups, so it has only a part of the data.
+    FoldersOfGroup,
+    DifferentClusters(PathBuf, PathBuf),
+    NoData(PathBuf),
+    Journal {
+        folder: PathBuf,
+        error: JournalError,
+    },
+    /// The snapshot or the log can't be applied, for this reason.
+    InvalidState {
+        folder: PathBuf,
+        why: String,
+    },
+    Io(io::Error),
+}
+
+impl BackupError {
+    /// Returns the innermost error, with which the text ends.
+    pub fn first_cause(&self) -> &Self {
+        match self {
+            Self::Unfinished { cause, .. } => cause.first_cause(),
+            _ => self,
+        }
+    }
+}
+
+impl fmt::Display for BackupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Exists(file) => write!(f, "{} exists: choose another file", file.display()),
+            Self::Unfinished { file, cause } => {
+                write!(f, "the backup {} is not finished: {cause}", file.display())
+            }
+            Self::NoFolders => f.write_str("name a folder"),
+            Self::NotAFolder(folder) => write!(
+                f,
+                "{}: it isn't the data folder of a server, or this user can't read it",
+                folder.display()
+            ),
+            Self::FolderOfMachine(folder) => write!(
+                f,
+                "{}: it is of a `replicated::Machine`: use `replicated::backup_folders` in its \
+                 program",
+                folder.display()
+            ),
+            Self::FolderOfService(folder) => {
+                write!(f, "{}: it isn't of a `replicated::Machine`", folder.display())
+            }
+            Self::FoldersOfGroup => f.write_str("these folders are of a group"),
+            Self::DifferentClusters(one, other) => {
+                write!(f, "{} and {} belong to different clusters", one.display(), other.display())
+            }
+            Self::NoData(folder) => {
+                write!(f, "{} has no data yet: name other folders", folder.display())
+            }
+            Self::Journal { folder, error } => write!(f, "{}: {error}", folder.display()),
+            Self::InvalidState { folder, why } => write!(f, "{}: {why}", folder.display()),
+            Self::Io(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for BackupError {}
+
+impl From<io::Error> for BackupError {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
+    }
+}
+
+/// Why a backup can't be restored. The text calls the file "it".
+#[derive(Debug)]
+pub enum RestoreError {
+    CannotOpen(io::Error),
+    /// The file ends early, or can't be read to its end.
+    Incomplete(io::Error),
+    UnknownFormat,
+    /// The file has one backup for each group of a store.
+    SeveralGroups,
+    /// The length of a part is impossible.
+    PartTooLong,
+    /// The service can't load a part, for this reason.
+    InvalidPart(String),
+    /// The parts make no complete state, for this reason.
+    InvalidState(String),
+    WrongChecksum,
+    /// The data directory isn't empty, is in use or can't be written.
+    Folder(runtime::Error),
+}
+
+impl fmt::Display for RestoreError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::CannotOpen(error) => error.fmt(f),
+            Self::Incomplete(error) => write!(f, "it is damaged or incomplete ({error})"),
+            Self::UnknownFormat => {
+                f.write_str("it isn't a backup, or another version of kvraft made it")
+            }
+            Self::SeveralGroups => f.write_str("it has several groups"),
+            Self::PartTooLong => f.write_str("it is damaged"),
+            Self::InvalidPart(why) => write!(f, "it is damaged, or of another service: {why}"),
+            Self::InvalidState(why) => write!(f, "it is damaged: {why}"),
+            Self::WrongChecksum => f.write_str("its checksum is wrong: it is damaged"),
+            Self::Folder(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for RestoreError {}
+
+impl From<runtime::Error> for RestoreError {
+    fn from(error: runtime::Error) -> Self {
+        Self::Folder(error)
+    }
+}
+
+/// Returns a failure of the disk or the system, for which there is no remedy.
+pub(super) fn system_error(error: impl fmt::Display) -> runtime::Error {
+    error.to_string().into()
+}

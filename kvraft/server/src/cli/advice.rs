@@ -1,0 +1,60 @@
+//! Puts the errors of the operator's commands into words, with the options and commands that help.
+
+use replicated::operator::client::ClientError;
+use replicated::operator::{AdminError, BackupError, Delay, Unusable};
+use runtime::JournalError;
+
+pub fn client(error: &ClientError) -> String {
+    match error {
+        ClientError::UsesTls => format!("{error}: add --certificates FOLDER"),
+        ClientError::NeedsPassword => format!("{error}: add --password-file FILE"),
+        ClientError::TooManyClients => {
+            "it has as many clients as --max-clients allows: close one, or raise the limit".into()
+        }
+        _ => error.to_string(),
+    }
+}
+
+pub fn admin(error: &AdminError) -> String {
+    match error {
+        AdminError::NoUsableServer(failures) => {
+            let explain = |(server, why): &(String, _)| format!("{server}: {}", unusable(why));
+            let reasons: Vec<_> = failures.iter().map(explain).collect();
+            format!("{error}. {}", reasons.join("; "))
+        }
+        AdminError::TimedOut { last, .. } => format!("{error}{}", for_delay(last)),
+        AdminError::NeedsCertificates(_) => format!(
+            "{error}. Make them with 'kvraft certificates --peers … --out FOLDER', copy them to \
+             the servers, and add --certificates FOLDER"
+        ),
+        _ => error.to_string(),
+    }
+}
+
+fn unusable(why: &Unusable) -> String {
+    use ClientError::{NeedsPassword, TooManyClients, UsesTls};
+    match why {
+        Unusable::Client(error @ (UsesTls | NeedsPassword | TooManyClients)) => client(error),
+        _ => why.to_string(),
+    }
+}
+
+pub fn delay(delay: &Delay) -> String {
+    format!("{delay}{}", for_delay(delay))
+}
+
+fn for_delay(delay: &Delay) -> &'static str {
+    match delay {
+        Delay::NoLeader => ". If the majority is gone for good, use 'kvraft backup --folder'",
+        Delay::Leader(_) => "",
+    }
+}
+
+pub fn backup(error: &BackupError) -> String {
+    match error.first_cause() {
+        BackupError::Journal { error: JournalError::Damaged { .. }, .. } => format!(
+            "{error}: see 'kvraft rejoin --help'. For the backup, name only the other folders"
+        ),
+        _ => error.to_string(),
+    }
+}

@@ -1,0 +1,44 @@
+//! The hooks of a frontend for scripts, membership changes and links between clusters.
+
+use crate::cluster::Roster;
+use labrpc::{Instant, NodeId, Persister, Process};
+
+/// What the frontend of `replicated` does beyond a [`Frontend`](crate::Frontend).
+pub trait Extension<P: Process> {
+    /// Does work that only reads the process, and may take seconds. Returns whether there was any.
+    /// If so, [`advance`](crate::Frontend::advance) follows before the process takes another step.
+    fn work(&mut self, process: &P, work: Work<'_, P::Message>) -> bool;
+
+    /// Returns the servers of the cluster, if they have changed since the last call.
+    fn new_roster(&mut self, process: &P) -> Option<Roster>;
+
+    /// Returns how many links don't count as clients.
+    fn reserve(&self) -> Reserve;
+
+    /// Returns whether a connection has become a link.
+    fn is_link(&self, client: usize) -> bool;
+
+    /// A connection that has just been opened must do nothing but become a link. Otherwise the
+    /// runtime closes it soon.
+    fn set_surplus(&mut self, client: usize);
+}
+
+/// What a frontend gets for its [work](Extension::work).
+pub struct Work<'a, M> {
+    /// The time at which the work begins.
+    pub now: Instant,
+    /// The disk of the process, only for reading.
+    pub disk: &'a dyn Persister,
+    /// Sends a message at once, so it must depend on no write.
+    pub send: &'a mut dyn FnMut(NodeId, M),
+}
+
+/// The places for *links*: connections from servers of other clusters. While a place is free, a
+/// node with too many clients still accepts some [surplus](Extension::set_surplus) connections.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reserve {
+    /// The number of places.
+    pub links: usize,
+    /// The number of open links, which can be higher.
+    pub used: usize,
+}

@@ -1,0 +1,102 @@
+//! The reasons to refuse a data directory that have a [`Remedy`].
+//!
+//! `has_list` says whether the membership has ever changed. From then on, a server can't rejoin
+//! with a new directory, but must be replaced.
+
+use crate::error::{Error, Remedy};
+use crate::journal::JournalError;
+use std::path::Path;
+
+pub(super) fn old_folder(folder: &Path, has_list: bool) -> Error {
+    let problem = format!(
+        "{} is an old folder of this server, or the server has run with an old copy of it, which \
+         lacked what the server had acknowledged. If there is another folder, start the server \
+         with that",
+        folder.display()
+    );
+    otherwise_replace(&problem, folder, has_list)
+}
+
+pub(crate) fn missing_log(folder: &Path, has_list: bool) -> Error {
+    let problem = format!(
+        "{} belongs to a cluster, but the log of this server is missing. Without it, the server \
+         could undo writes that were acknowledged. If files were moved, put them back",
+        folder.display()
+    );
+    otherwise_replace(&problem, folder, has_list)
+}
+
+fn otherwise_replace(problem: &str, folder: &Path, has_list: bool) -> Error {
+    let (step, remedy) = if has_list {
+        ("replace the server", Remedy::AddServer)
+    } else {
+        ("prepare it to rejoin the cluster", Remedy::Rejoin(folder.into()))
+    };
+    let text = format!("{problem}. Otherwise, delete {}, and {step}", folder.display());
+    Error::with_remedy(text, remedy)
+}
+
+pub(crate) fn unusable_journal(error: &JournalError, has_list: bool) -> Error {
+    if !matches!(error, JournalError::Damaged { .. }) {
+        return error.to_string().into();
+    }
+    let remedy = if has_list { Remedy::AddServer } else { Remedy::RejoinElsewhere };
+    Error::with_remedy(format!("{error}. Prepare an empty folder"), remedy)
+}
+
+/// The data directory is empty, but the cluster of this many first servers is complete.
+pub(super) fn lost_folder(folder: &Path, cluster: u64, servers: usize) -> Error {
+    let problem = format!(
+        "the cluster {cluster:016x} exists already, but the folder of this server is empty. \
+         Without its votes and its log, it could undo writes that were acknowledged. If its disk \
+         isn't mounted or the folder was moved, put it back at {}",
+        folder.display()
+    );
+    if servers < 3 {
+        let step = "begin a new cluster with a backup: a cluster of two can't replace a folder";
+        return format!("{problem}. Otherwise, {step}").into();
+    }
+    let step = "if all other servers have their folders, prepare it to rejoin the cluster";
+    Error::with_remedy(format!("{problem}. Otherwise, {step}"), Remedy::Rejoin(folder.into()))
+}
+
+/// The data directory is empty, and the membership of the cluster has changed.
+pub(super) fn not_added(folder: &Path) -> Error {
+    let text = format!(
+        "the cluster exists already and has changed its servers, but the folder of this server is \
+         new. If its disk isn't mounted or the folder was moved, put it back at {}. Otherwise, \
+         the server must be added again: empty the folder, and prepare it",
+        folder.display()
+    );
+    Error::with_remedy(text, Remedy::AddServer)
+}
+
+pub(super) fn old_copy(folder: &Path) -> Error {
+    let text = format!(
+        "{} is an old copy, which lacks what this server had acknowledged. Delete it, and replace \
+         the server",
+        folder.display()
+    );
+    Error::with_remedy(text, Remedy::AddServer)
+}
+
+pub(super) fn other_servers(file: &Path, founders: &[String], given: &[String]) -> Error {
+    let text = format!(
+        "this folder belongs to the cluster of {} (according to {}), and the servers given are {} \
+         (with their ports for each other). The servers can't be changed in this way: change the \
+         membership",
+        founders.join(" "),
+        file.display(),
+        given.join(" ")
+    );
+    Error::with_remedy(text, Remedy::AddServer)
+}
+
+pub(super) fn not_ready(file: &Path) -> Error {
+    let text = format!(
+        "the preparation of this folder was interrupted (according to {}). Prepare the same \
+         folder again",
+        file.display()
+    );
+    Error::with_remedy(text, Remedy::PrepareAgain)
+}

@@ -1,0 +1,55 @@
+//! Why a node can't run, and what its operator can do about it.
+
+use std::fmt;
+use std::path::PathBuf;
+
+/// Why a node could not start, or had to stop.
+///
+/// The runtime doesn't know the commands of the program around it. If the operator needs one of
+/// them, the error has a [`Remedy`], and its text ends with that step, as in "Otherwise, replace
+/// the server". The program can append how its users do that: " with 'my-server add'".
+#[derive(Debug)]
+pub struct Error {
+    text: String,
+    remedy: Option<Remedy>,
+}
+
+/// What the operator must do before a server can run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Remedy {
+    /// Prepare this data directory to [rejoin](crate::mark_rejoining) the cluster.
+    Rejoin(PathBuf),
+    /// Prepare another data directory to rejoin the cluster, because the present one is damaged.
+    RejoinElsewhere,
+    /// Add a server with a membership change.
+    AddServer,
+    /// Repeat the interrupted [preparation](crate::fill_new_folder) of the data directory.
+    PrepareAgain,
+}
+
+impl Error {
+    /// Creates an error whose `text` ends with the remedy.
+    pub(crate) fn with_remedy(text: String, remedy: Remedy) -> Self {
+        Self { text, remedy: Some(remedy) }
+    }
+
+    /// Returns the step for which the operator needs a command of the program, if there is one.
+    pub fn remedy(&self) -> Option<&Remedy> {
+        self.remedy.as_ref()
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl From<String> for Error {
+    fn from(text: String) -> Self {
+        Self { text, remedy: None }
+    }
+}
