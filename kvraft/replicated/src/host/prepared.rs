@@ -29,6 +29,7 @@ pub struct Prepared {
     pub(crate) wording: Wording,
     questions: Questions,
     is_recorded: bool,
+    has_machine: bool,
     monitoring: Vec<Monitoring>,
 }
 
@@ -72,7 +73,8 @@ impl Prepared {
         let mut figures = Figures::new(port, pages.figures);
         (figures.servers, figures.election_timeout) = (options.peers, options.election_timeout);
         figures.names = names;
-        let is_recorded = options.record.is_some();
+        let (is_recorded, has_machine) = (options.record.is_some(), options.has_machine);
+        assert!(!(is_recorded && has_machine), "a replay would not embed the server");
         Ok(Self {
             me: options.me,
             node,
@@ -81,6 +83,7 @@ impl Prepared {
             wording,
             questions,
             is_recorded,
+            has_machine,
             monitoring,
         })
     }
@@ -111,6 +114,7 @@ impl Prepared {
             wording,
             questions,
             is_recorded,
+            has_machine,
             monitoring: _monitoring,
             ..
         } = self;
@@ -130,6 +134,7 @@ impl Prepared {
         run_node(
             node,
             &setup,
+            has_machine,
             service,
             WithProgram { clients: &mut clients, program, on_failure },
         )?;
@@ -159,9 +164,16 @@ pub(crate) fn check_service<S: Service>(service: &S) -> Result<(), HostError> {
 fn run_node<S: Service>(
     node: Node,
     setup: &Setup,
+    has_machine: bool,
     service: S,
     frontend: WithProgram<'_, S>,
 ) -> Result<(), HostError> {
-    let boot = |cx: &mut Cx<'_, S>| setup.boot(cx, service);
+    let boot = |cx: &mut Cx<'_, S>| {
+        let mut server = setup.boot(cx, service);
+        if has_machine {
+            server.embed();
+        }
+        server
+    };
     Ok(node.run(boot, frontend)?)
 }

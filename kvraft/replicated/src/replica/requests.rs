@@ -125,7 +125,6 @@ impl<M: Machine> Requests<M> {
         cx: &mut Cx<'_, MachineService<M>>,
         status: &runtime::Status,
     ) {
-        server.embed();
         self.calls.advance(clients, server, cx, status);
         let replica = server.server();
         self.has_ended = replica.has_stopped();

@@ -31,8 +31,10 @@ impl<M: Machine> Node<M> {
         let builder =
             Builder::<M>::new(id, Vec::new()).election_timeout(Duration::from_millis(200));
         let config = builder.log_limit(2_000).options.config();
+        let mut server = Setup::of::<MachineService<M>>(SERVERS, config, 0).boot(cx, service);
+        server.embed();
         Self {
-            server: Setup::of::<MachineService<M>>(SERVERS, config, 0).boot(cx, service),
+            server,
             clients: GatewayFrontend::new(
                 || OperatorPort::new(None),
                 Figures::new(0, Published::default()),
