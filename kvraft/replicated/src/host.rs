@@ -12,7 +12,7 @@
 //! | `program` | joins the clients of a server with its program |
 //! | `frontend` | connects the clients of a server with its gateway |
 //! | `calls`, `inbox`, `thread` | pass the calls of a program to its server |
-//! | `farewell` | transfers the leadership before a server stops |
+//! | `transfer` | transfers the leadership before a server stops |
 //! | `warnings` | logs the troubles of a server |
 //! | `info` | the answer to `INFO`, and the metrics |
 //! | `members` | the membership, and the command `MEMBERS` |
@@ -32,7 +32,6 @@ pub(crate) mod addresses;
 pub(crate) mod calls;
 pub mod dispatch;
 pub(crate) mod error;
-mod farewell;
 pub(crate) mod figures;
 pub(crate) mod folder;
 pub(crate) mod frontend;
@@ -49,6 +48,7 @@ pub(crate) mod program;
 pub(crate) mod protocol;
 mod running;
 pub(crate) mod thread;
+mod transfer;
 mod warnings;
 
 pub use addresses::{client_name, host_and_port, server_name};

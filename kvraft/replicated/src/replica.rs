@@ -4,7 +4,7 @@ pub(crate) mod admin;
 mod advice;
 pub(crate) mod builder;
 mod cbor;
-mod chores;
+mod commits;
 pub(crate) mod error;
 pub(crate) mod machine;
 pub(crate) mod pending;
@@ -13,6 +13,7 @@ pub(crate) mod reads;
 pub(crate) mod request_id;
 pub(crate) mod requests;
 pub(crate) mod service;
+mod snapshots;
 pub(crate) mod status;
 
 use crate::host::calls::Callable;
@@ -29,11 +30,11 @@ use labrpc::Instant;
 use machine::Machine;
 use pending::{Pending, watcher};
 use port::OperatorPort;
-use reads::Kind;
+use reads::ReadKind;
 use request_id::RequestId;
 use requests::{Request, Requests};
 use service::{MachineService, Op};
-use status::{Board, Status};
+use status::{SharedStatus, Status};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,7 +53,7 @@ pub struct Replica<M: Machine> {
 /// What the program shares with the server's thread.
 struct Shared<M: Machine> {
     inbox: Inbox<Request<M>>,
-    board: Board,
+    status: SharedStatus,
     metrics: Published,
 }
 
@@ -78,7 +79,7 @@ impl<M: Machine> Replica<M> {
             .with_founders(&prepared.figures.servers);
         let shared = Arc::new(Shared {
             inbox: Inbox::new(stopper.clone()),
-            board: Board::new(requests.status.clone()),
+            status: SharedStatus::new(requests.status.clone()),
             metrics: prepared.figures.published.clone(),
         });
         let mut program = MachineProgram { shared: Arc::clone(&shared), requests };
@@ -87,14 +88,22 @@ impl<M: Machine> Replica<M> {
         let ending = Arc::clone(&shared);
         let thread = ServerThread::start(stopper, advice::WORDING.error, run, move |result| {
             *ending.metrics.lock() = None;
-            ending.inbox.close().into_iter().for_each(Request::refuse);
-            ending.board.end(result.as_ref().copied().map_err(advice::host));
+            for request in ending.inbox.close() {
+                request.refuse();
+            }
+            ending.status.end(result.as_ref().copied().map_err(advice::host));
         });
         let server =
             Self { shared, thread: Arc::new(thread.map_err(|error| advice::host(&error))?) };
-        let started =
-            server.wait_for_status(|it| it.ended.clone().or(it.has_started.then_some(Ok(()))));
-        started.wait().unwrap_or(Ok(())).map(|()| server)
+        // Loading the snapshot can fail, and the caller of `start` should get that error.
+        let started = server.wait_for_status(|status| match &status.ended {
+            Some(result) => Some(result.clone()),
+            None => status.has_started.then_some(Ok(())),
+        });
+        if let Ok(Err(error)) = started.wait() {
+            return Err(error);
+        }
+        Ok(server)
     }
 
     /// Does an operation, at most once. It has a reply when a majority has it on disk. Until the
@@ -134,7 +143,7 @@ impl<M: Machine> Replica<M> {
         &self,
         read: impl FnOnce(&M) -> T + Send + 'static,
     ) -> Pending<T> {
-        self.read_as(Kind::Linearizable, read)
+        self.read_as(ReadKind::Linearizable, read)
     }
 
     /// Reads this server's state at once, also without a majority. It may lack recent operations, even this server's own calls.
@@ -143,7 +152,7 @@ impl<M: Machine> Replica<M> {
         &self,
         read: impl FnOnce(&M) -> T + Send + 'static,
     ) -> Pending<T> {
-        self.read_as(Kind::Local, read)
+        self.read_as(ReadKind::Local, read)
     }
 
     /// Waits until `condition` returns something, without a timeout. It sees the state as [`read`](Replica::read) does, and
@@ -154,12 +163,12 @@ impl<M: Machine> Replica<M> {
         &self,
         condition: impl FnMut(&M) -> Option<T> + Send + 'static,
     ) -> Pending<T> {
-        self.send(0, |permit| Request::read(Kind::Condition, condition, permit))
+        self.send(0, |permit| Request::read(ReadKind::Condition, condition, permit))
     }
 
     /// Returns who leads, how far this server is, and whether it has ended.
     pub fn status(&self) -> Status {
-        self.shared.board.status()
+        self.shared.status.get()
     }
 
     /// Waits until `condition` returns something for the status, now or after a change, without a timeout. If it returns
@@ -169,11 +178,11 @@ impl<M: Machine> Replica<M> {
         condition: impl FnMut(&Status) -> Option<T> + Send + 'static,
     ) -> Pending<T> {
         let (watcher, pending) = watcher(condition);
-        self.shared.board.watch(watcher);
+        self.shared.status.watch(watcher);
         pending
     }
 
-    /// Returns figures of the last second, in the text format of Prometheus. The text is empty while a new cluster waits for its
+    /// Returns the metrics of the last second, in the text format of Prometheus. The text is empty while a new cluster waits for its
     /// servers, and when this one has ended.
     pub fn metrics(&self) -> String {
         self.shared.metrics.lock().clone().unwrap_or_default()
@@ -198,22 +207,27 @@ impl<M: Machine> Replica<M> {
 
     fn read_as<T: Send + 'static>(
         &self,
-        kind: Kind,
+        kind: ReadKind,
         read: impl FnOnce(&M) -> T + Send + 'static,
     ) -> Pending<T> {
+        // A watcher can look many times, but this one has its result at the first.
         let mut read = Some(read);
         self.send(0, |permit| Request::read(kind, move |it| Some(read.take()?(it)), permit))
     }
 
+    /// Passes a request of this size to the server's thread, unless too many wait.
     fn send<T>(
         &self,
         bytes: usize,
         make: impl FnOnce(Permit) -> (Request<M>, Pending<T>),
     ) -> Pending<T> {
-        let Some((request, pending)) = self.shared.inbox.permit(bytes).map(make) else {
+        let Some(permit) = self.shared.inbox.permit(bytes) else {
             return Pending::failed(Error::Busy);
         };
-        self.shared.inbox.send(request).unwrap_or_else(Request::refuse);
+        let (request, pending) = make(permit);
+        if let Err(request) = self.shared.inbox.send(request) {
+            request.refuse();
+        }
         pending
     }
 }
@@ -254,7 +268,7 @@ impl<M: Machine> Program<MachineService<M>> for MachineProgram<M> {
     }
 
     fn on_synced(&mut self) {
-        self.shared.board.publish(&self.requests.status);
+        self.shared.status.publish(&self.requests.status);
         self.requests.on_synced();
     }
 

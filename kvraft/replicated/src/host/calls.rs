@@ -65,9 +65,10 @@ pub(crate) fn is_decodable<S: Service>(op: &S::Op) -> bool {
 /// Why a call has no outcome.
 #[derive(Clone, Copy)]
 pub(crate) enum Failure {
-    Call(CallError),
+    /// This server has ended the call.
+    Local(CallError),
     /// The leader has answered this.
-    Answer(NoAnswer),
+    Leader(NoAnswer),
 }
 
 pub(crate) type CallResult<T> = Result<Outcome<T>, Failure>;
@@ -140,8 +141,8 @@ impl<S: Service, C> Calls<S, C> {
         clients.advance_with(server, cx, status, &mut |session, result| {
             let UnderWay { caller, since, no_answer } = self.take(session);
             let result = result.map_err(|why| match why {
-                NoAnswer::NoMajority => Failure::Call(no_answer),
-                why => Failure::Answer(why),
+                NoAnswer::NoMajority => Failure::Local(no_answer),
+                why => Failure::Leader(why),
             });
             self.finished.push((caller, result));
             since
@@ -163,7 +164,7 @@ impl<S: Service, C> Calls<S, C> {
                         self.timed.push_back((since, session));
                     }
                 }
-                Err(why) => self.finished.push((caller, Err(Failure::Call(why)))),
+                Err(why) => self.finished.push((caller, Err(Failure::Local(why)))),
             }
         }
     }
@@ -177,7 +178,7 @@ impl<S: Service, C> Calls<S, C> {
     pub fn expire_queued(&mut self, now: Instant, limit: Duration) -> Option<Instant> {
         let late = self.queue.partition_point(|it| it.since + limit <= now);
         let late = self.queue.drain(..late);
-        self.finished.extend(late.map(|it| (it.caller, Err(Failure::Call(CallError::NotDone)))));
+        self.finished.extend(late.map(|it| (it.caller, Err(Failure::Local(CallError::NotDone)))));
         Some(self.queue.front()?.since + limit)
     }
 
@@ -197,7 +198,7 @@ impl<S: Service, C> Calls<S, C> {
                 let is_unsent = !self.has_gateway_timeout && server.is_unsent(session);
                 let why = if is_unsent { CallError::NotDone } else { no_answer };
                 clients.cancel_call(server, session);
-                self.finished.push((caller, Err(Failure::Call(why))));
+                self.finished.push((caller, Err(Failure::Local(why))));
             }
             self.timed.pop_front();
         }
@@ -219,6 +220,6 @@ impl<S: Service, C> Calls<S, C> {
     pub fn give_up(&mut self) {
         let under_way = self.by_session.drain(..).flatten().map(|it| (it.caller, it.no_answer));
         let all = under_way.chain(self.queue.drain(..).map(|it| (it.caller, CallError::Stopped)));
-        self.finished.extend(all.map(|(caller, why)| (caller, Err(Failure::Call(why)))));
+        self.finished.extend(all.map(|(caller, why)| (caller, Err(Failure::Local(why)))));
     }
 }

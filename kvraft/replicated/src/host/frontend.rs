@@ -2,12 +2,12 @@
 
 use crate::host::calls::{Callable, OnCalled, is_decodable};
 use crate::host::dispatch::{Cx, Direct, Dispatch, Work};
-use crate::host::farewell::Farewell;
 use crate::host::figures::Figures;
 use crate::host::health::{Questions, REMOVED};
 use crate::host::info::{Effect, NodeView};
-use crate::host::members::KnownLists;
+use crate::host::members::KnownMembers;
 use crate::host::protocol::{CallError, Protocol, Server};
+use crate::host::transfer::LeadershipTransfer;
 use crate::host::warnings::Warnings;
 use crossbeam_channel::never;
 use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
@@ -39,8 +39,8 @@ pub struct GatewayFrontend<C, D = Direct> {
     /// `None` if the server isn't recorded.
     calls: Option<Vec<u8>>,
     pub(super) warnings: Warnings,
-    lists: KnownLists,
-    farewell: Farewell,
+    members: KnownMembers,
+    transfer: LeadershipTransfer,
 }
 
 struct Client<C> {
@@ -93,8 +93,8 @@ impl<C, D> GatewayFrontend<C, D> {
             health,
             calls: None,
             warnings: Warnings::default(),
-            lists: KnownLists::default(),
-            farewell: Farewell::default(),
+            members: KnownMembers::default(),
+            transfer: LeadershipTransfer::default(),
         }
     }
 
@@ -189,9 +189,9 @@ impl<C, D> GatewayFrontend<C, D> {
             }
             command = connection.next_command(&view);
         }
-        let (effect, wish) = view.into_effects();
-        if let Some((token, wish)) = wish {
-            server.wish(cx, token, wish);
+        let (effect, change) = view.into_effects();
+        if let Some((token, request)) = change {
+            server.wish(cx, token, request);
         }
         match effect {
             Some(Effect::Save) => server.save(cx),
@@ -275,7 +275,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
             server.start(cx, session, read);
             self.health.on_read(session, cx.now);
         }
-        self.farewell.advance(server, cx, status.connected_servers > 0);
+        self.transfer.advance(server, cx, status.connected_servers > 0);
         if server.server().has_shrunk(cx.now, &*cx.disk) {
             server.save(cx);
         }
@@ -375,7 +375,12 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
     fn next_wakeup(&self) -> Option<Instant> {
         // A server that is alone and idle has no other reason to wake up.
         let figures = self.figures.has_readers().then_some(self.figures.publish_at);
-        self.dispatch.next_wakeup().into_iter().chain(figures).chain(self.farewell.due).min()
+        self.dispatch
+            .next_wakeup()
+            .into_iter()
+            .chain(figures)
+            .chain(self.transfer.next_wakeup())
+            .min()
     }
 
     fn take_calls(&mut self, calls: &mut Vec<u8>) {
@@ -418,7 +423,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
                 self.health.is_removed = true;
                 self.with_output.extend(0..self.clients.len());
             }
-            Phase::Stopping => self.farewell.due = Some(Instant::ZERO),
+            Phase::Stopping => self.transfer.begin(),
             _ => {}
         }
     }
@@ -434,7 +439,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
     fn is_idle(&self) -> bool {
         self.in_progress == usize::from(self.health.is_reading())
             && self.dispatch.is_idle()
-            && self.farewell.due.is_none()
+            && self.transfer.next_wakeup().is_none()
     }
 
     fn give_up(&mut self) {
@@ -455,10 +460,8 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for Gatewa
     }
 
     fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
-        self.lists.update(
-            [server.server().members(), server.server().committed_members()],
-            &self.figures.servers,
-        )
+        let (latest, committed) = (server.server().members(), server.server().committed_members());
+        self.members.update(latest, committed, &self.figures.servers)
     }
 
     fn reserve(&self) -> Reserve {

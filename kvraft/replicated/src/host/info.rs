@@ -26,7 +26,8 @@ pub(crate) struct NodeView<'a, S: Service> {
     disk: &'a dyn Persister,
     /// A cell, because clients ask through a shared reference: see [`NodeInfo::save`].
     effect: Cell<Option<Effect>>,
-    wish: Cell<Option<(u64, Wish)>>,
+    /// A membership change that a client has requested, with its token.
+    change: Cell<Option<(u64, Wish)>>,
     /// See [`Protocol::data_size`].
     data_size: fn(&S) -> Option<(usize, usize)>,
     /// See [`Protocol::keys`] and [`Protocol::expiring_keys`].
@@ -65,7 +66,7 @@ impl<'a, S: Service> NodeView<'a, S> {
             me: cx.me,
             disk: &*cx.disk,
             effect: Cell::new(None),
-            wish: Cell::new(None),
+            change: Cell::new(None),
             data_size: C::data_size,
             keys: [C::keys, C::expiring_keys],
             random_key: C::random_key,
@@ -75,7 +76,7 @@ impl<'a, S: Service> NodeView<'a, S> {
 
     /// Returns what the server must do for the commands that have used this view.
     pub fn into_effects(self) -> (Option<Effect>, Option<(u64, Wish)>) {
-        (self.effect.into_inner(), self.wish.into_inner())
+        (self.effect.into_inner(), self.change.into_inner())
     }
 }
 
@@ -118,11 +119,14 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
     }
 
     fn members(&self, arguments: &[&str]) -> String {
-        match members::parse_wish(arguments, &self.figures.servers) {
-            _ if arguments.is_empty() => Description::of(self.server, self.figures).to_string(),
-            Ok((token, wish)) => {
-                self.wish.set(Some((token, wish)));
-                members::describe_verdict(self.server.verdict(token))
+        if arguments.is_empty() {
+            return Description::of(self.server, self.figures).to_string();
+        }
+        match members::parse_request(arguments, &self.figures.servers) {
+            Ok((token, request)) => {
+                // The outcome is that of an earlier poll: the request leaves after this answer.
+                self.change.set(Some((token, request)));
+                members::describe_outcome(self.server.verdict(token))
             }
             Err(why) => format!("refused {why}"),
         }
@@ -286,34 +290,39 @@ impl<S: Service> NodeView<'_, S> {
         ].into_iter().chain(self.about_changes(&members)).collect()
     }
 
-    /// Returns the lines that only a cluster with a changed list has.
-    fn about_changes(&self, members: &[Member]) -> impl Iterator<Item = Figure> {
+    /// Returns the lines that a cluster has only once its membership has changed.
+    fn about_changes(&self, members: &[Member]) -> Vec<Figure> {
         let (server, me) = (self.server.server(), self.me.index() + 1);
-        let is_learner =
-            !members.is_empty() && !members.iter().any(|it| it.id == me && it.is_voter);
-        let all = server.members().map(|_| {
-            members
-                .iter()
-                .map(|it| format!("{}={}", it.id, it.address))
-                .collect::<Vec<_>>()
-                .join(",")
-        });
-        let obstacle = |it: &Member| {
-            Some(format!("{}={}", it.id, server.obstacle(NodeId::new(it.id as u16 - 1))?))
-        };
-        let learners = members
-            .iter()
-            .filter(|it| !it.is_voter)
-            .map(|it| it.address.clone())
-            .reduce(|all, it| all + "," + &it);
-        let waits = members.iter().filter_map(obstacle).reduce(|all, it| all + ";" + &it);
-        let lines = [
-            ("learner", (is_learner || all.is_some()).then(|| u8::from(is_learner).to_string())),
-            ("members", all),
-            ("learners", learners),
-            ("changes_wait", waits),
-        ];
-        lines.into_iter().filter_map(|(name, text)| Some(figure(name, Text, text?, "")))
+        let has_changed = server.members().is_some();
+        // A new server is in no membership that it knows, until it has the log.
+        let is_voter = members.iter().any(|it| it.id == me && it.is_voter);
+        let is_learner = !members.is_empty() && !is_voter;
+        let mut all = Vec::new();
+        let mut learners = Vec::new();
+        let mut waits = Vec::new();
+        for Member { id, address, is_voter } in members {
+            if has_changed {
+                all.push(format!("{id}={address}"));
+            }
+            if !is_voter {
+                learners.push(address.clone());
+            }
+            if let Some(reason) = server.obstacle(NodeId::new((id - 1) as u16)) {
+                waits.push(format!("{id}={reason}"));
+            }
+        }
+        let mut figures = Vec::new();
+        if is_learner || has_changed {
+            figures.push(figure("learner", Text, u8::from(is_learner), ""));
+        }
+        for (name, items, separator) in
+            [("members", all, ","), ("learners", learners, ","), ("changes_wait", waits, ";")]
+        {
+            if !items.is_empty() {
+                figures.push(figure(name, Text, items.join(separator), ""));
+            }
+        }
+        figures
     }
 
     #[rustfmt::skip]

@@ -1,4 +1,4 @@
-//! The list of servers as people and programs see it, and the command `MEMBERS`.
+//! The membership as people and programs see it, and the command `MEMBERS`.
 
 use crate::host::addresses::{host_and_port, server_name};
 use crate::host::figures::Figures;
@@ -16,6 +16,9 @@ const LOG: &str = "replicated::members";
 const USAGE: &str =
     "use MEMBERS [ADD token host:port [number] | REMOVE token number | LEAD token number]";
 
+/// The length of the longest host name, a colon and a port.
+const MAX_ADDRESS: usize = 253 + 1 + 5;
+
 /// A server of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -29,25 +32,24 @@ pub struct Member {
 }
 
 impl Member {
-    /// Returns the servers of a list, or the `founders` if there is none.
-    pub(crate) fn all(list: Option<&Members>, founders: &[String]) -> Vec<Self> {
-        let Some(list) = list else {
-            return (1..)
-                .zip(founders.iter().cloned())
-                .map(|(id, address)| Self { id, address, is_voter: true })
-                .collect();
+    /// Returns the servers of a membership. Until the first change, the log has none, and the
+    /// `founders` are the voters.
+    pub(crate) fn all(membership: Option<&Members>, founders: &[String]) -> Vec<Self> {
+        let Some(membership) = membership else {
+            let voter =
+                |(id, address): (_, &String)| Self { id, address: address.clone(), is_voter: true };
+            return (1..).zip(founders).map(voter).collect();
         };
-        let member = |it: &raft::Member| {
-            let address = Newcomer::of(it)
-                .map(|it| it.address)
-                .or_else(|| founders.get(it.id.index()).cloned());
-            Self {
-                id: it.id.index() + 1,
-                address: address.unwrap_or_default(),
-                is_voter: it.is_voter,
-            }
+        membership.servers.iter().map(|member| Self::of(member, founders)).collect()
+    }
+
+    fn of(member: &raft::Member, founders: &[String]) -> Self {
+        // The log has the addresses only of servers that were added.
+        let address = match Newcomer::of(member) {
+            Some(added) => added.address,
+            None => founders.get(member.id.index()).cloned().unwrap_or_default(),
         };
-        list.servers.iter().map(member).collect()
+        Self { id: number(member.id), address, is_voter: member.is_voter }
     }
 }
 
@@ -153,86 +155,97 @@ fn number(id: NodeId) -> usize {
     id.index() + 1
 }
 
-/// Reads the arguments of `MEMBERS`, and returns the wish with its token.
-pub fn parse_wish(words: &[&str], founders: &[String]) -> Result<(u64, Wish), String> {
+/// Parses the arguments of `MEMBERS`. Returns the token by which the client repeats its request,
+/// and the request. An error is the reason for the answer `refused`.
+pub fn parse_request(words: &[&str], founders: &[String]) -> Result<(u64, Wish), String> {
     let [verb, token, rest @ ..] = words else { return Err(USAGE.into()) };
-    let id = |text: &&str| {
-        let id = text.parse::<u16>().ok().and_then(|it| it.checked_sub(1));
-        id.map(NodeId::new).ok_or("the number of a server is from 1 to 65535")
-    };
-    let wish = match (verb.to_ascii_lowercase().as_str(), rest) {
-        ("add", [address, replaces @ ..])
-            if replaces.len() < 2
-                && address.len() < 260
-                && address.is_ascii()
-                && host_and_port(address).is_ok() =>
-        {
-            server_name(address).map_err(|error| error.to_string())?;
-            let founder = founders
-                .iter()
-                .position(|it| is_same_address(it, address))
-                .map(|it| NodeId::new(it as u16));
-            Wish::Add {
-                address: address.to_string(),
-                replaces: replaces.first().map(id).transpose()?,
-                founder,
-            }
-        }
-        ("remove", [number]) => Wish::Remove(id(number)?),
-        ("lead", [number]) => Wish::Lead(id(number)?),
+    let request = match (verb.to_ascii_lowercase().as_str(), rest) {
+        ("add", [address]) => parse_add(address, None, founders)?,
+        ("add", [address, replaces]) => parse_add(address, Some(replaces), founders)?,
+        ("remove", [server]) => Wish::Remove(parse_number(server)?),
+        ("lead", [server]) => Wish::Lead(parse_number(server)?),
         _ => return Err(USAGE.into()),
     };
-    Ok((token.parse().map_err(|_| USAGE)?, wish))
+    Ok((token.parse().map_err(|_| USAGE)?, request))
 }
 
-/// Returns the answer to `MEMBERS` with a wish.
-pub fn describe_verdict(verdict: Option<&Verdict>) -> String {
-    match verdict {
-        Some(Verdict::Done(id)) => format!("done {}", id.index() + 1),
+fn parse_add(address: &str, replaces: Option<&str>, founders: &[String]) -> Result<Wish, String> {
+    if address.len() > MAX_ADDRESS || !address.is_ascii() || host_and_port(address).is_err() {
+        return Err(USAGE.into());
+    }
+    server_name(address).map_err(|error| error.to_string())?;
+    // The leader finds the addresses of added servers in its log, but not those of the founders.
+    let founder = founders.iter().position(|it| is_same_address(it, address));
+    Ok(Wish::Add {
+        address: address.into(),
+        replaces: replaces.map(parse_number).transpose()?,
+        founder: founder.map(|index| NodeId::new(index as u16)),
+    })
+}
+
+fn parse_number(text: &str) -> Result<NodeId, &'static str> {
+    match text.parse::<u16>() {
+        Ok(number @ 1..) => Ok(NodeId::new(number - 1)),
+        _ => Err("the number of a server is from 1 to 65535"),
+    }
+}
+
+/// Returns the answer to `MEMBERS` with a request.
+pub fn describe_outcome(outcome: Option<&Verdict>) -> String {
+    match outcome {
+        Some(Verdict::Done(id)) => format!("done {}", number(*id)),
         Some(Verdict::Refused(why)) => format!("refused {why}"),
         Some(Verdict::Waits(why)) => format!("waits {why}"),
         None => "unanswered".into(),
     }
 }
 
-/// The latest list and the committed one, as the runtime knows them.
+/// The memberships of which the runtime was last told.
 #[derive(Default)]
-pub struct KnownLists([Option<Members>; 2]);
+pub struct KnownMembers {
+    /// The runtime connects to these servers, because Raft uses a membership before it is
+    /// committed.
+    latest: Option<Members>,
+    /// Only this membership may tell a server that it is removed. The latest can be overwritten.
+    committed: Option<Members>,
+}
 
-impl KnownLists {
-    /// See [`runtime::internal::Extension::new_roster`].
-    pub fn update(&mut self, lists: [Option<&Members>; 2], founders: &[String]) -> Option<Roster> {
-        if lists == self.0.each_ref().map(Option::as_ref) {
+impl KnownMembers {
+    /// Returns a roster for the runtime if one of the two memberships has changed.
+    pub fn update(
+        &mut self,
+        latest: Option<&Members>,
+        committed: Option<&Members>,
+        founders: &[String],
+    ) -> Option<Roster> {
+        let has_new_servers = latest != self.latest.as_ref();
+        if !has_new_servers && committed == self.committed.as_ref() {
             return None;
         }
-        let [latest, committed] = lists;
+        self.latest = latest.cloned();
+        self.committed = committed.cloned();
         let members = Member::all(latest, founders);
-        if latest != self.0[0].as_ref() {
-            let text = |it: &Member| {
-                format!(
-                    "{} at {}{}",
-                    it.id,
-                    it.address,
-                    if it.is_voter { "" } else { " (learner)" }
-                )
-            };
-            log::info!(target: LOG,
-                "the servers are {}",
-                members.iter().map(text).collect::<Vec<_>>().join(", ")
-            );
+        if has_new_servers {
+            log_members(&members);
         }
-        self.0 = lists.map(Option::<&_>::cloned);
-        Some(Roster {
-            members: members
-                .iter()
-                .map(|it| (it.id as u16 - 1, server_name(&it.address).unwrap_or_default()))
-                .collect(),
-            committed: committed
-                .iter()
-                .flat_map(|it| &it.servers)
-                .map(|it| it.id.index() as u16)
-                .collect(),
-            highest: committed.map(|it| it.highest.index() as u16),
-        })
+        let mut roster = Roster::default();
+        for member in &members {
+            let name = server_name(&member.address).unwrap_or_default();
+            roster.members.push(((member.id - 1) as u16, name));
+        }
+        if let Some(committed) = committed {
+            roster.committed = committed.servers.iter().map(|it| it.id.index() as u16).collect();
+            roster.highest = Some(committed.highest.index() as u16);
+        }
+        Some(roster)
     }
+}
+
+fn log_members(members: &[Member]) {
+    let describe = |Member { id, address, is_voter }: &Member| {
+        let role = if *is_voter { "" } else { " (learner)" };
+        format!("{id} at {address}{role}")
+    };
+    let servers: Vec<_> = members.iter().map(describe).collect();
+    log::info!(target: LOG, "the servers are {}", servers.join(", "));
 }

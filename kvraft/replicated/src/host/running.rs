@@ -17,11 +17,16 @@ use std::time::Duration;
 
 /// A server on a thread of its own, which stops when this value is dropped. `kvraft_server::Running` documents its functions.
 pub struct Running<S: Service> {
-    inbox: Arc<Inbox<Call<S>>>,
+    inbox: Arc<Inbox<Submission<S>>>,
     thread: ServerThread,
 }
 
-type Call<S> = (<S as Service>::Op, Caller<<S as Service>::Reply>, Permit);
+/// An operation on its way to the server's thread.
+struct Submission<S: Service> {
+    op: S::Op,
+    caller: Caller<S::Reply>,
+    permit: Permit,
+}
 
 /// Where the answer to a call goes.
 enum Caller<T> {
@@ -127,7 +132,7 @@ impl<S: Service> Running<S> {
         let Some(permit) = self.inbox.permit(bytes) else {
             return caller.answer(Err(CallError::Busy));
         };
-        if let Err((_, caller, _)) = self.inbox.send((op, caller, permit)) {
+        if let Err(Submission { caller, .. }) = self.inbox.send(Submission { op, caller, permit }) {
             caller.answer(Err(CallError::Stopped));
         }
     }
@@ -145,7 +150,7 @@ impl<S: Service> Running<S> {
 
 /// The server's side of a [`Running`].
 struct ServiceProgram<S: Service> {
-    inbox: Arc<Inbox<Call<S>>>,
+    inbox: Arc<Inbox<Submission<S>>>,
     calls: Calls<S, (Caller<S::Reply>, Permit)>,
 }
 
@@ -157,7 +162,7 @@ impl<S: Service> Program<S> for ServiceProgram<S> {
         cx: &mut Cx<'_, S>,
         status: &Status,
     ) {
-        for (op, caller, permit) in self.inbox.take() {
+        for Submission { op, caller, permit } in self.inbox.take() {
             self.calls.add(op, None, (caller, permit), cx.now);
         }
         self.calls.advance(clients, server, cx, status);
@@ -171,11 +176,11 @@ impl<S: Service> Program<S> for ServiceProgram<S> {
     fn on_synced(&mut self) {
         for ((caller, _), result) in self.calls.finished.drain(..) {
             caller.answer(result.map_err(|failure| match failure {
-                Failure::Call(error) => error,
-                Failure::Answer(NoAnswer::UNDECODABLE) if S::checks_encoding() => {
+                Failure::Local(error) => error,
+                Failure::Leader(NoAnswer::UNDECODABLE) if S::checks_encoding() => {
                     CallError::BadReply
                 }
-                Failure::Answer(_) => CallError::Unknown,
+                Failure::Leader(_) => CallError::Unknown,
             }));
         }
     }
@@ -195,7 +200,7 @@ impl<S: Service> Drop for ServiceProgram<S> {
         self.calls.finished.clear();
         self.calls.give_up();
         self.on_synced();
-        for (_, caller, _) in self.inbox.close() {
+        for Submission { caller, .. } in self.inbox.close() {
             caller.answer(Err(CallError::Stopped));
         }
     }

@@ -53,7 +53,7 @@ impl<M: Machine> Builder<M> {
         Self { id, options, timeout: TIMEOUT, machine: PhantomData }
     }
 
-    /// Sets this server's own folder, which is created if it is missing. The default for server 1 is `replica-1`.
+    /// Sets this server's data directory, which is created if it is missing. The default for server 1 is `replica-1`.
     pub fn data(mut self, folder: impl Into<PathBuf>) -> Self {
         self.options.data = folder.into();
         self
@@ -118,6 +118,7 @@ impl<M: Machine> Builder<M> {
     fn check(&self) -> Result<(), String> {
         let Self { id, options: Options { peers, log_limit, password, .. }, .. } = self;
         let count = peers.len();
+        // A server that was added may have a higher number than there are peers.
         let is_added = Identity::read(&self.options.data)
             .is_some_and(|it| it.standing.has_list && usize::from(it.me) + 1 == *id);
         if !(1..=count).contains(id) && !is_added {

@@ -52,6 +52,7 @@ impl<T> Pending<T> {
     /// In a closure that runs on a server's thread, which would wait for itself.
     pub fn wait_timeout(&mut self, limit: Duration) -> Option<Result<T, Error>> {
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
+        // The clock is read only if the result isn't there at once.
         let mut began = None;
         loop {
             if let Poll::Ready(result) = Pin::new(&mut *self).poll(&mut Context::from_waker(&waker))
@@ -62,9 +63,9 @@ impl<T> Pending<T> {
                 limit.is_zero() || !IS_SERVER.get(),
                 "code that runs on a server's thread must not wait for a request"
             );
-            thread::park_timeout(
-                limit.checked_sub(began.get_or_insert_with(Instant::now).elapsed())?,
-            );
+            let waited = began.get_or_insert_with(Instant::now).elapsed();
+            let left = limit.checked_sub(waited)?;
+            thread::park_timeout(left);
         }
     }
 }
@@ -73,6 +74,7 @@ impl<T> Future for Pending<T> {
     type Output = Result<T, Error>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        // A promise is dropped without a result if its server ends before the sync.
         Pin::new(&mut self.0).poll(cx).map(|it| it.unwrap_or(Err(Error::Unknown)))
     }
 }
@@ -110,6 +112,7 @@ pub fn watcher<V, T: Send + 'static>(
     (Box::new(Closure { look, result: None, promise: Some(promise) }), pending)
 }
 
+/// A closure, and its result until the server may send that.
 struct Closure<F, T> {
     look: F,
     result: Option<Result<T, Error>>,
@@ -118,14 +121,21 @@ struct Closure<F, T> {
 
 impl<F, T> Closure<F, T> {
     fn send(&mut self, result: Result<T, Error>) {
-        let _ = self.promise.take().map(|it| it.send(result));
+        if let Some(promise) = self.promise.take() {
+            // The program may have dropped its side.
+            let _ = promise.send(result);
+        }
     }
 }
 
 impl<V, T: Send, F: FnMut(&V) -> Option<T> + Send> Watcher<V> for Closure<F, T> {
     fn look(&mut self, value: &V) -> bool {
-        let result = catch_unwind(AssertUnwindSafe(|| (self.look)(value)));
-        self.result = result.map_err(|it| Error::Panicked(panic_text(&*it).into())).transpose();
+        // The closure can't change the value, so the server can go on after a panic.
+        self.result = match catch_unwind(AssertUnwindSafe(|| (self.look)(value))) {
+            Ok(None) => None,
+            Ok(Some(found)) => Some(Ok(found)),
+            Err(panic) => Some(Err(Error::Panicked(panic_text(&*panic).into()))),
+        };
         self.result.is_some()
     }
 

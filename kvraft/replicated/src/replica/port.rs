@@ -19,8 +19,13 @@ pub struct OperatorPort {
 
 impl OperatorPort {
     pub fn new(password: Option<String>) -> Self {
-        let (parser, writer) = Default::default();
-        Self { parser, writer, is_stranger: password.is_some(), password, is_closing: false }
+        Self {
+            parser: Parser::default(),
+            writer: Writer::default(),
+            is_stranger: password.is_some(),
+            password,
+            is_closing: false,
+        }
     }
 }
 
@@ -53,7 +58,9 @@ impl<S: Service> Protocol<S> for OperatorPort {
             };
             match &command[0].to_ascii_lowercase()[..] {
                 b"auth" => {
-                    self.is_stranger &= !inspector::auth(command, self.password.as_deref(), writer);
+                    if inspector::auth(command, self.password.as_deref(), writer) {
+                        self.is_stranger = false;
+                    }
                 }
                 _ if self.is_stranger => writer.error(NO_LOGIN),
                 b"ping" => writer.status("PONG"),

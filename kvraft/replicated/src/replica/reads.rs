@@ -1,7 +1,8 @@
 //! Runs the closures that read the state.
 //!
-//! A read asks the leader for the index of its latest operation, which a majority confirms. It then waits until its own server
-//! has applied that index (the dissertation, section 6.4). Reads that arrive together share the question.
+//! A read asks the leader for the index of its latest operation, which a majority confirms. It then
+//! waits until its own server has applied that index (`ReadIndex`: the dissertation, section 6.4).
+//! Reads that arrive together share the question.
 //!
 //! A wait for a condition begins in the same way. Otherwise it could see the past:
 //!
@@ -12,23 +13,32 @@
 use super::pending::Watcher;
 use crate::host::inbox::Permit;
 use labrpc::Instant;
-use std::mem;
 use std::time::Duration;
 
 /// How often waits that the program has dropped are removed, and failed questions repeated.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum ReadKind {
+    /// Sees whatever state this server has.
     Local,
+    /// Sees all operations that were answered before it began.
     Linearizable,
+    /// Begins as a linearizable read, and looks again after each change until it has a result.
     Condition,
 }
 
 pub struct Read<V> {
-    pub kind: Kind,
+    pub kind: ReadKind,
     pub watcher: Box<dyn Watcher<V>>,
     pub _permit: Permit,
+}
+
+impl<V> Read<V> {
+    /// Runs the closure, unless the program has dropped the read. Returns whether the read is over.
+    fn run(&mut self, state: &V) -> bool {
+        !self.watcher.is_wanted() || self.watcher.look(state)
+    }
 }
 
 /// Reads that have arrived together.
@@ -37,14 +47,28 @@ pub struct Batch<V> {
     deadline: Instant,
 }
 
+/// A batch that may see the state as soon as this server has applied `index`.
+struct Confirmed<V> {
+    index: u64,
+    batch: Batch<V>,
+}
+
+/// All reads of a server, except the batches whose question is under way.
+///
+/// ```text
+/// new ──► (question) ──► confirmed ──► finished
+///  ▲          │           │     │         ▲
+///  └─ failed ◄┴───────────┘     └► unmet ─┘
+/// ```
+///
+/// Only conditions become `failed` or `unmet`. Any other read that fails is `finished`.
 pub struct Reads<V> {
     new: Vec<Read<V>>,
-    /// Each batch waits until an index is applied.
-    behind: Vec<(u64, Batch<V>)>,
-    /// Conditions that the state with this count of changes doesn't meet.
+    confirmed: Vec<Confirmed<V>>,
+    /// Conditions that the state with this count of `changes` doesn't meet.
     unmet: Vec<Read<V>>,
     changes: u64,
-    /// Conditions whose question had no answer.
+    /// Conditions whose question had no answer. They have no timeout, so they ask again.
     failed: Vec<Read<V>>,
     sweep_at: Instant,
     /// A server that is alone applies an entry before it is durable, so results wait for the sync.
@@ -53,15 +77,14 @@ pub struct Reads<V> {
 
 impl<V> Reads<V> {
     pub fn new() -> Self {
-        let [new, unmet, failed, finished] = Default::default();
         Self {
-            new,
-            behind: Vec::new(),
-            unmet,
+            new: Vec::new(),
+            confirmed: Vec::new(),
+            unmet: Vec::new(),
             changes: 0,
-            failed,
+            failed: Vec::new(),
             sweep_at: Instant::ZERO,
-            finished,
+            finished: Vec::new(),
         }
     }
 
@@ -79,49 +102,67 @@ impl<V> Reads<V> {
         if self.new.is_empty() {
             return None;
         }
-        let (local, others) = self.new.drain(..).partition(|it| it.kind == Kind::Local);
-        let batch =
-            |reads: Vec<_>| (!reads.is_empty()).then(|| Batch { reads, deadline: now + timeout });
-        self.behind.extend(batch(local).map(|it| (0, it)));
-        batch(others)
+        let deadline = now + timeout;
+        let (local, others): (Vec<_>, Vec<_>) =
+            self.new.drain(..).partition(|it| it.kind == ReadKind::Local);
+        if !local.is_empty() {
+            // Any index will do, but the server may still have to load its state.
+            self.confirmed.push(Confirmed { index: 0, batch: Batch { reads: local, deadline } });
+        }
+        if others.is_empty() { None } else { Some(Batch { reads: others, deadline }) }
     }
 
-    /// Takes the leader's index, if it has answered.
-    pub fn on_answer(&mut self, batch: Batch<V>, index: Option<u64>) {
-        if let Some(index) = index {
-            return self.behind.push((index, batch));
-        }
+    /// Takes the leader's answer to the question of a batch.
+    pub fn on_index(&mut self, batch: Batch<V>, index: u64) {
+        self.confirmed.push(Confirmed { index, batch });
+    }
+
+    /// Takes a batch that has got no index, or not the state with that index, in time.
+    pub fn on_failure(&mut self, batch: Batch<V>) {
         for read in batch.reads {
-            if read.kind == Kind::Condition { &mut self.failed } else { &mut self.finished }
-                .push(read);
+            if read.kind == ReadKind::Condition {
+                self.failed.push(read);
+            } else {
+                self.finished.push(read);
+            }
         }
     }
 
-    /// Shows the state after the entry `applied` to the reads that may see it.
+    /// Shows the state after the entry `applied` to the reads that may see it. `changes` grows
+    /// whenever the state may have changed.
     pub fn show(&mut self, state: &V, applied: u64, changes: u64) {
-        let is_done = |read: &mut Read<V>| !read.watcher.is_wanted() || read.watcher.look(state);
-        if mem::replace(&mut self.changes, changes) != changes {
-            self.finished.extend(self.unmet.extract_if(.., is_done));
+        if changes != self.changes {
+            self.changes = changes;
+            self.finished.extend(self.unmet.extract_if(.., |read| read.run(state)));
         }
-        for mut read in self.behind.extract_if(.., |it| it.0 <= applied).flat_map(|it| it.1.reads) {
-            if is_done(&mut read) { &mut self.finished } else { &mut self.unmet }.push(read);
+        for Confirmed { batch, .. } in self.confirmed.extract_if(.., |it| it.index <= applied) {
+            for mut read in batch.reads {
+                if read.run(state) {
+                    self.finished.push(read);
+                } else {
+                    self.unmet.push(read);
+                }
+            }
         }
     }
 
     /// Ends the reads for which this server hasn't caught up in time.
     pub fn expire(&mut self, now: Instant) {
-        let late: Vec<_> = self.behind.extract_if(.., |it| it.1.deadline <= now).collect();
-        for (_, batch) in late {
-            self.on_answer(batch, None);
+        let late: Vec<_> = self.confirmed.extract_if(.., |it| it.batch.deadline <= now).collect();
+        for Confirmed { batch, .. } in late {
+            self.on_failure(batch);
         }
     }
 
+    /// Sends the results. All writes so far must be durable.
     pub fn on_synced(&mut self) {
-        self.finished.drain(..).for_each(|it| it.watcher.finish());
+        for read in self.finished.drain(..) {
+            read.watcher.finish();
+        }
     }
 
     pub fn next_wakeup(&self) -> Option<Instant> {
-        let sweep = (!self.failed.is_empty()).then_some(self.sweep_at);
-        self.behind.iter().map(|it| it.1.deadline).chain(sweep).min()
+        let retry = if self.failed.is_empty() { None } else { Some(self.sweep_at) };
+        self.confirmed.iter().map(|it| it.batch.deadline).chain(retry).min()
     }
 }

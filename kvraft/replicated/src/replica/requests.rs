@@ -1,14 +1,19 @@
-//! The server's side of a `Replica`. It has no clock, thread or socket, so simulated servers run it too.
+//! The server's side of a `Replica`. It has no clock, thread or socket, so simulated servers run it
+//! too.
+//!
+//! A driver calls [`Requests::add`] and [`Requests::advance`] in each step, and
+//! [`Requests::on_synced`] when the writes of its steps are durable. No answer leaves before that.
 
-use super::chores::{Announcer, Saver};
+use super::commits::CommitAnnouncer;
 use super::error::Error;
 use super::machine::Machine;
 use super::pending::{Pending, Promise, watcher};
-use super::reads::{Batch, Kind, Read, Reads};
+use super::reads::{Batch, Read, ReadKind, Reads};
 use super::request_id::RequestId;
 use super::service::{MachineService, Op, Reply};
+use super::snapshots::SnapshotTimer;
 use super::status::Status;
-use crate::host::calls::{Callable, Calls, Failure};
+use crate::host::calls::{CallResult, Callable, Calls, Failure};
 use crate::host::dispatch::Cx;
 use crate::host::inbox::Permit;
 use crate::host::members::Member;
@@ -22,18 +27,18 @@ type State<M> = Once<MachineService<M>>;
 
 /// What a program asks of its server.
 pub enum Request<M: Machine> {
-    Call { op: Op, id: Option<RequestId>, promise: Promise<M::Reply>, permit: Permit },
+    Operation { op: Op, id: Option<RequestId>, promise: Promise<M::Reply>, permit: Permit },
     Read(Read<State<M>>),
 }
 
 impl<M: Machine> Request<M> {
     pub fn call(op: Op, id: Option<RequestId>, permit: Permit) -> (Self, Pending<M::Reply>) {
         let (promise, pending) = Pending::new();
-        (Self::Call { op, id, promise, permit }, pending)
+        (Self::Operation { op, id, promise, permit }, pending)
     }
 
     pub fn read<T: Send + 'static>(
-        kind: Kind,
+        kind: ReadKind,
         mut look: impl FnMut(&M) -> Option<T> + Send + 'static,
         permit: Permit,
     ) -> (Self, Pending<T>) {
@@ -46,37 +51,50 @@ impl<M: Machine> Request<M> {
         let client = ClientId::new(random);
         let (watcher, pending) =
             watcher(move |it: &State<M>| Some(RequestId(SessionId { client, since: it.writes() })));
-        (Self::Read(Read { kind: Kind::Linearizable, watcher, _permit: permit }), pending)
+        (Self::Read(Read { kind: ReadKind::Linearizable, watcher, _permit: permit }), pending)
     }
 
     /// Answers that the server has ended.
     pub fn refuse(self) {
-        if let Self::Call { promise, .. } = self {
+        if let Self::Operation { promise, .. } = self {
             let _ = promise.send(Err(Error::Stopped));
         }
     }
 }
 
-enum Caller<M: Machine> {
-    Call { promise: Promise<M::Reply>, has_id: bool, _permit: Permit },
+/// Who waits for the result of a call to the leader.
+enum Waiter<M: Machine> {
+    Operation { promise: Promise<M::Reply>, has_id: bool, _permit: Permit },
     Reads(Batch<State<M>>),
 }
 
-type Unsent<T> = (Promise<T>, Result<T, Error>);
+/// An answer that is sent after the next sync of the disk.
+struct Unsent<T> {
+    promise: Promise<T>,
+    result: Result<T, Error>,
+}
+
+/// An entry that this server has appended as the leader of `term`. Once it is applied, so are all
+/// operations of earlier leaders.
+#[derive(Default)]
+struct OwnEntry {
+    term: Term,
+    index: Index,
+}
 
 pub struct Requests<M: Machine> {
-    calls: Calls<MachineService<M>, Caller<M>>,
+    calls: Calls<MachineService<M>, Waiter<M>>,
     reads: Reads<State<M>>,
-    /// Answers that are sent after the next sync of the disk.
     unsent: Vec<Unsent<M::Reply>>,
-    /// The term in which this server last led, and an entry of that term.
-    led: (Term, Index),
-    announcer: Announcer,
-    saver: Saver,
+    /// Of the last term in which this server led.
+    own_entry: OwnEntry,
+    commits: CommitAnnouncer,
+    snapshots: SnapshotTimer,
     has_ended: bool,
-    /// The first servers, and the version of the list in the status.
+    /// The servers with which the cluster has begun.
     founders: Vec<String>,
-    version: u64,
+    /// The version of the membership in the status.
+    members_version: u64,
     pub status: Status,
 }
 
@@ -86,19 +104,19 @@ impl<M: Machine> Requests<M> {
             calls: Calls::new(timeout),
             reads: Reads::new(),
             unsent: Vec::new(),
-            led: Default::default(),
-            announcer: Announcer::default(),
-            saver: Saver::default(),
+            own_entry: OwnEntry::default(),
+            commits: CommitAnnouncer::default(),
+            snapshots: SnapshotTimer::default(),
             has_ended: false,
             founders: Vec::new(),
-            version: 0,
+            members_version: 0,
             status: Status { id, ..Status::default() },
         }
     }
 
     pub fn with_founders(mut self, founders: &[String]) -> Self {
-        (self.founders, self.status.members) =
-            (founders.to_vec(), Member::all(None, founders).into());
+        self.founders = founders.to_vec();
+        self.status.members = Member::all(None, founders).into();
         self
     }
 
@@ -106,15 +124,18 @@ impl<M: Machine> Requests<M> {
     pub fn add(&mut self, requests: impl IntoIterator<Item = Request<M>>, now: Instant) {
         for request in requests {
             match request {
-                Request::Call { op, id, promise, permit } => {
-                    let caller = Caller::Call { promise, has_id: id.is_some(), _permit: permit };
-                    self.calls.add(op, id.map(|it| (it.0, Seq::new(1))), caller, now);
+                Request::Operation { op, id, promise, permit } => {
+                    let waiter =
+                        Waiter::Operation { promise, has_id: id.is_some(), _permit: permit };
+                    // Each id is a session of its own, with a single operation.
+                    let once = id.map(|RequestId(session)| (session, Seq::new(1)));
+                    self.calls.add(op, once, waiter, now);
                 }
                 Request::Read(read) => self.reads.add(read),
             }
         }
         if let Some(batch) = self.reads.next_batch(now, self.calls.timeout) {
-            self.calls.add(Op::ReadIndex, None, Caller::Reads(batch), now);
+            self.calls.add(Op::ReadIndex, None, Waiter::Reads(batch), now);
         }
     }
 
@@ -134,8 +155,8 @@ impl<M: Machine> Requests<M> {
             self.reads.show(replica.service(), replica.applied().get(), changes);
         }
         self.reads.expire(cx.now);
-        self.announcer.advance(server, cx);
-        self.saver.advance(server, cx, changes);
+        self.commits.advance(server, cx);
+        self.snapshots.advance(server, cx, changes);
         self.update_status(server);
     }
 
@@ -149,51 +170,61 @@ impl<M: Machine> Requests<M> {
     }
 
     fn take_results(&mut self) {
-        for (caller, result) in self.calls.finished.drain(..) {
-            match (caller, result.map(|(Outcome::Done(it) | Outcome::Refused(it))| it)) {
-                (Caller::Reads(batch), Ok(Reply::Index(index))) => {
-                    self.reads.on_answer(batch, Some(index));
-                }
-                // Reads that are dropped say that the server has ended.
-                (Caller::Reads(_), _) if self.has_ended => {}
-                (Caller::Reads(batch), _) => self.reads.on_answer(batch, None),
-                (Caller::Call { promise, has_id, .. }, result) => {
-                    let result = result.map_err(|failure| match failure {
-                        Failure::Call(CallError::NotDone) if !self.has_ended => Error::Unavailable,
-                        Failure::Call(CallError::NotDone | CallError::Stopped) => Error::Stopped,
-                        Failure::Answer(NoAnswer::Forgotten) if has_id => Error::Forgotten,
-                        _ => Error::Unknown,
-                    });
-                    self.unsent.push((promise, result.and_then(Reply::decode::<M>)));
+        for (waiter, result) in self.calls.finished.drain(..) {
+            match waiter {
+                Waiter::Reads(batch) => match result {
+                    Ok(
+                        Outcome::Done(Reply::Index(index)) | Outcome::Refused(Reply::Index(index)),
+                    ) => {
+                        self.reads.on_index(batch, index);
+                    }
+                    // Reads that are dropped say that the server has ended.
+                    _ if self.has_ended => drop(batch),
+                    _ => self.reads.on_failure(batch),
+                },
+                Waiter::Operation { promise, has_id, .. } => {
+                    let result = decode_result::<M>(result, has_id, self.has_ended);
+                    self.unsent.push(Unsent { promise, result });
                 }
             }
         }
     }
 
     fn update_status(&mut self, server: &Server<MachineService<M>>) {
-        let (replica, status) = (server.server(), &mut self.status);
+        let replica = server.server();
+        let status = &mut self.status;
         if replica.has_stopped() {
-            return status.leading_term = None;
+            status.leading_term = None;
+            return;
         }
         let raft = replica.raft().status();
-        if raft.is_leader && self.led.0 < raft.term && raft.last.term == raft.term {
-            self.led = (raft.term, raft.last.index);
+        let is_new_leader = raft.is_leader && self.own_entry.term < raft.term;
+        if is_new_leader && raft.last.term == raft.term {
+            self.own_entry = OwnEntry { term: raft.term, index: raft.last.index };
         }
-        let has_applied = |term: &Term| *term == self.led.0 && replica.applied() >= self.led.1;
-        status.leading_term = replica.leading_term().filter(has_applied).map(Term::get);
+        // A task that runs only on the leader must not begin with a state that lacks operations.
+        let is_up_to_date = replica.leading_term() == Some(self.own_entry.term)
+            && replica.applied() >= self.own_entry.index;
+        status.leading_term = is_up_to_date.then_some(self.own_entry.term.get());
         status.leader = replica.raft().live_leader().map(|it| it.index() + 1);
-        (status.term, status.applied) = (raft.term.get(), replica.applied().get());
-        if let Some(list) = replica.committed_members().filter(|it| it.version > self.version) {
-            (self.version, status.members) =
-                (list.version, Member::all(Some(list), &self.founders).into());
+        status.term = raft.term.get();
+        status.applied = replica.applied().get();
+        if let Some(members) = replica.committed_members()
+            && members.version > self.members_version
+        {
+            self.members_version = members.version;
+            status.members = Member::all(Some(members), &self.founders).into();
         }
         status.snapshot_error = replica.snapshot_error().map(String::from);
-        status.has_started |= !replica.is_loading() || replica.has_lost_state();
+        // A server that has lost its state gets no further without the others.
+        if !replica.is_loading() || replica.has_lost_state() {
+            status.has_started = true;
+        }
     }
 
     /// Sends the answers. All writes so far must be durable.
     pub fn on_synced(&mut self) {
-        for (promise, result) in self.unsent.drain(..) {
+        for Unsent { promise, result } in self.unsent.drain(..) {
             // The program may have dropped its side.
             let _ = promise.send(result);
         }
@@ -204,14 +235,30 @@ impl<M: Machine> Requests<M> {
         let all = [
             self.calls.next_wakeup(),
             self.reads.next_wakeup(),
-            self.announcer.due,
-            self.saver.due,
+            self.commits.next_wakeup(),
+            self.snapshots.next_wakeup(),
         ];
         all.into_iter().flatten().min()
     }
 
     pub fn is_idle(&self) -> bool {
         self.calls.is_idle()
+    }
+}
+
+/// Returns what the program gets for an operation. An error must say "nothing was done" only if
+/// that is certain.
+fn decode_result<M: Machine>(
+    result: CallResult<Reply>,
+    has_id: bool,
+    has_ended: bool,
+) -> Result<M::Reply, Error> {
+    match result {
+        Ok(Outcome::Done(reply) | Outcome::Refused(reply)) => reply.decode::<M>(),
+        Err(Failure::Local(CallError::NotDone)) if !has_ended => Err(Error::Unavailable),
+        Err(Failure::Local(CallError::NotDone | CallError::Stopped)) => Err(Error::Stopped),
+        Err(Failure::Leader(NoAnswer::Forgotten)) if has_id => Err(Error::Forgotten),
+        Err(_) => Err(Error::Unknown),
     }
 }
 
@@ -222,6 +269,7 @@ impl<M: Machine> Drop for Requests<M> {
         self.calls.finished.clear();
         self.calls.give_up();
         self.take_results();
+        // Reads that are dropped say that the server has ended.
         self.reads = Reads::new();
         self.on_synced();
     }

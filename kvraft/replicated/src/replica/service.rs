@@ -148,6 +148,8 @@ impl<M: Machine> MachineService<M> {
         }
     }
 
+    /// Moves the clock to the stamp of an entry, and lets the machine handle a deadline that has
+    /// come.
     fn advance(&mut self, stamp: Stamp) -> At {
         let at = At::new(self.index, self.clock.advance(stamp));
         if self.deadline.is_some_and(|it| it <= at.now) {
@@ -184,6 +186,7 @@ impl<M: Machine> Service for MachineService<M> {
         Outcome::Done(match op {
             Op::ReadIndex => Reply::Index(self.index),
             Op::Tick(stamp) => Reply::Index(self.advance(*stamp).index),
+            // The leader that puts an operation into the log stamps it with its term.
             Op::Apply { stamp, term: Some(term), .. } if *term != stamp.term().get() => {
                 Reply::NotLeader
             }
@@ -194,8 +197,12 @@ impl<M: Machine> Service for MachineService<M> {
                     self.on_change();
                     encode(&reply).map_or_else(Reply::BadReply, Reply::Applied)
                 }
-                // The leader could decode it, so other servers apply it.
-                Err(why) => Reply::BadOperation(self.fault.insert(why).clone()),
+                // The leader could decode it, so other servers apply it. This server's state would
+                // differ from theirs, so the fault stops it.
+                Err(why) => {
+                    self.fault = Some(why.clone());
+                    Reply::BadOperation(why)
+                }
             },
         })
     }
@@ -227,9 +234,12 @@ impl<M: Machine> Service for MachineService<M> {
     }
 
     fn time_left(&self, now: Stamp) -> Option<Duration> {
-        let (deadline, told) = (self.deadline?, self.clock.now());
-        let pause = if deadline > told { deadline.saturating_sub(told) } else { EXPIRE_PAUSE };
-        Some(pause.min(TICK_INTERVAL).saturating_sub(self.clock.at(now).saturating_sub(told)))
+        let deadline = self.deadline?;
+        // The machine knows only the time of the last entry. The next tick counts from there.
+        let logged = self.clock.now();
+        let pause = if deadline > logged { deadline.saturating_sub(logged) } else { EXPIRE_PAUSE };
+        let elapsed = self.clock.at(now).saturating_sub(logged);
+        Some(pause.min(TICK_INTERVAL).saturating_sub(elapsed))
     }
 
     fn tick() -> Option<Op> {
@@ -250,7 +260,8 @@ impl<M: Machine> Service for MachineService<M> {
 
     fn without_room(&self, op: &Op) -> Option<Reply> {
         let Op::Apply { op, .. } = op else { return None };
-        (!M::frees_space(&decode_op::<M>(op).ok()?)).then_some(Reply::NoRoom)
+        let op = decode_op::<M>(op).ok()?;
+        if M::frees_space(&op) { None } else { Some(Reply::NoRoom) }
     }
 
     fn refuses(&self, op: &Op) -> Option<Reply> {

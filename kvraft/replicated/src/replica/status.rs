@@ -34,28 +34,30 @@ pub struct Status {
 }
 
 /// The latest status, and the closures that wait for another one.
-pub struct Board {
+pub struct SharedStatus {
     status: Mutex<Status>,
     /// The closures run without the other lock, because they may ask for the status.
     watchers: Mutex<Vec<Box<dyn Watcher<Status>>>>,
 }
 
-impl Board {
+impl SharedStatus {
     pub fn new(status: Status) -> Self {
         Self { status: Mutex::new(status), watchers: Mutex::default() }
     }
 
-    pub fn status(&self) -> Status {
+    pub fn get(&self) -> Status {
         lock(&self.status).clone()
     }
 
+    /// Shows the status to a watcher now, and after each change until it has a result.
     pub fn watch(&self, mut watcher: Box<dyn Watcher<Status>>) {
         let mut watchers = lock(&self.watchers);
-        let status = self.status();
+        let status = self.get();
         if watcher.look(&status) {
             watcher.finish();
         } else if status.ended.is_none() {
-            // The status of an idle server doesn't change, so nothing else would drop these.
+            // The status of an idle server doesn't change, so nothing else would drop the watchers
+            // that the program has given up. Doubling the room keeps the cost of that constant.
             if watchers.len() == watchers.capacity() {
                 watchers.retain(|it| it.is_wanted());
                 let kept = watchers.len();
@@ -72,16 +74,22 @@ impl Board {
         lock(&self.status).clone_from(status);
         let is_done = |it: &mut Box<dyn Watcher<Status>>| !it.is_wanted() || it.look(status);
         let done: Vec<_> = lock(&self.watchers).extract_if(.., is_done).collect();
-        done.into_iter().for_each(Watcher::finish);
+        // Without the lock, because a result wakes a task, which may begin to watch again.
+        for watcher in done {
+            watcher.finish();
+        }
     }
 
+    /// Publishes the last status, and ends all waits.
     pub fn end(&self, result: Result<(), ServerError>) {
         self.publish(&Status {
             leader: None,
             leading_term: None,
             ended: Some(result),
-            ..self.status()
+            ..self.get()
         });
-        let _others = std::mem::take(&mut *lock(&self.watchers));
+        // The other watchers answer `Error::Stopped` when they are dropped, again without the lock.
+        let others = std::mem::take(&mut *lock(&self.watchers));
+        drop(others);
     }
 }

@@ -7,7 +7,7 @@ use super::node::{Node, SERVERS};
 use super::observed::{History, Observed};
 use super::{Next, Simulation, Testable, Totals};
 use crate::host::inbox::Permit;
-use crate::replica::reads::Kind;
+use crate::replica::reads::ReadKind;
 use crate::replica::requests::Request;
 use crate::replica::service::{MachineService, Op};
 use crate::{Error, Pending, RequestId};
@@ -227,8 +227,11 @@ impl<'a, M: Testable> Run<'a, M> {
                 client.stage = Stage::Calls(pending);
                 request
             } else if client.rng.chance(1, 4) {
-                let kind =
-                    if client.rng.chance(1, 4) { Kind::Condition } else { Kind::Linearizable };
+                let kind = if client.rng.chance(1, 4) {
+                    ReadKind::Condition
+                } else {
+                    ReadKind::Linearizable
+                };
                 let (request, pending) =
                     Request::read(kind, |it: &Observed<M>| Some(it.index), permit);
                 (client.stage, client.seen_before) = (Stage::Reads(pending), self.seen);
