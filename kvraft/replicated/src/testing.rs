@@ -135,19 +135,22 @@ impl<M: Testable> Simulation<M> {
     }
 
     /// Looks for a run with fewer faults that fails in the same way, and describes it.
-    fn explain(&self, seed: u64, plan: Plan, why: &str) -> String {
+    fn explain(&self, seed: u64, plan: Plan, failure: &run::Failure) -> String {
+        let why = &failure.text;
         let run =
             |plan: &Plan, seed, trace| Run::new(self, seed, Totals::default()).run(plan, trace);
         let fails = |plan: &Plan, seed| {
-            run(plan, seed, Trace::off()).1.is_err_and(|it| it.lines().next() == why.lines().next())
+            run(plan, seed, Trace::off())
+                .1
+                .is_err_and(|it| it.text.lines().next() == why.lines().next())
         };
         let (plan, seed) = match Plan::new(Vec::new()) {
             none if fails(&none, seed) => (none, seed),
             // Each run would print the panic.
-            _ if why.starts_with(run::PANIC) => (plan, seed),
+            _ if failure.is_panic => (plan, seed),
             _ => plan.shrink(seed, 3, fails),
         };
-        let (world, Err(why)) = run(&plan, seed, Trace::all()) else {
+        let (world, Err(run::Failure { text: why, .. })) = run(&plan, seed, Trace::all()) else {
             return format!(
                 "{why}\nIt doesn't fail each time, so the machine or a client isn't deterministic."
             );

@@ -18,7 +18,12 @@ use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-pub const PANIC: &str = "a panic";
+/// Why a run has failed.
+pub struct Failure {
+    /// Its first line says what kind of failure it is.
+    pub text: String,
+    pub is_panic: bool,
+}
 
 const END_OF_FAULTS: SimTime = SimTime::from_nanos(20_000_000_000);
 const MAX_REST: Duration = Duration::from_secs(600);
@@ -93,20 +98,22 @@ impl<'a, M: Testable> Run<'a, M> {
         }
     }
 
-    pub fn run(mut self, plan: &Plan, trace: Trace) -> (Servers<M>, Result<Totals, String>) {
+    pub fn run(mut self, plan: &Plan, trace: Trace) -> (Servers<M>, Result<Totals, Failure>) {
         let mut world = World::new(self.seed, Network::reliable());
         world.explain_panics(false);
         world.set_trace(trace);
         world.count_notes();
         let result = catch_unwind(AssertUnwindSafe(|| self.run_phases(&mut world, plan)));
+        let is_panic = result.is_err();
         let result =
-            result.unwrap_or_else(|panic| Err(format!("{PANIC}\n{}", panic_text(&*panic))));
+            result.unwrap_or_else(|panic| Err(format!("a panic\n{}", panic_text(&*panic))));
         let loads = world
             .notes()
             .filter(|it| ["loaded snapshot", "replaced state by snapshot"].contains(&it.0));
         self.totals.snapshots += loads.map(|it| it.1).sum::<u64>();
         self.totals.expiries += self.history.expiries();
-        (world, result.map(|()| self.totals).map_err(|why| self.history.explain(why)))
+        let failure = |why| Failure { text: self.history.explain(why), is_panic };
+        (world, result.map(|()| self.totals).map_err(failure))
     }
 
     fn run_phases(&mut self, world: &mut Servers<M>, plan: &Plan) -> Result<(), String> {
