@@ -2,7 +2,7 @@
 
 use crate::host::dispatch::Cx;
 use crate::host::protocol::{CallError, Server};
-use kvraft::rsm::checks::check_value;
+use kvraft::rsm::internal::check_value;
 use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
 use runtime::{Frontend, Status};

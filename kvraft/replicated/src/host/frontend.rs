@@ -191,7 +191,7 @@ impl<C, D> GatewayFrontend<C, D> {
         }
         let (effect, change) = view.into_effects();
         if let Some((token, request)) = change {
-            server.wish(cx, token, request);
+            server.request_change(cx, token, request);
         }
         match effect {
             Some(Effect::Save) => server.save(cx),

@@ -5,7 +5,8 @@ use crate::host::dispatch::{Dispatch, Figure, figure};
 use crate::host::figures::{Figures, mean};
 use crate::host::members::{self, Description, Member};
 use crate::host::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
-use kvraft::rsm::{Service, Wish};
+use kvraft::rsm::Service;
+use kvraft::rsm::internal::ChangeRequest;
 use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Persister, Rng};
 use raft::Consensus;
@@ -27,7 +28,7 @@ pub(crate) struct NodeView<'a, S: Service> {
     /// A cell, because clients ask through a shared reference: see [`NodeInfo::save`].
     effect: Cell<Option<Effect>>,
     /// A membership change that a client has requested, with its token.
-    change: Cell<Option<(u64, Wish)>>,
+    change: Cell<Option<(u64, ChangeRequest)>>,
     /// See [`Protocol::data_size`].
     data_size: fn(&S) -> Option<(usize, usize)>,
     /// See [`Protocol::keys`] and [`Protocol::expiring_keys`].
@@ -75,7 +76,7 @@ impl<'a, S: Service> NodeView<'a, S> {
     }
 
     /// Returns what the server must do for the commands that have used this view.
-    pub fn into_effects(self) -> (Option<Effect>, Option<(u64, Wish)>) {
+    pub fn into_effects(self) -> (Option<Effect>, Option<(u64, ChangeRequest)>) {
         (self.effect.into_inner(), self.change.into_inner())
     }
 }
@@ -126,7 +127,7 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
             Ok((token, request)) => {
                 // The outcome is that of an earlier poll: the request leaves after this answer.
                 self.change.set(Some((token, request)));
-                members::describe_outcome(self.server.verdict(token))
+                members::describe_outcome(self.server.change_outcome(token))
             }
             Err(why) => format!("refused {why}"),
         }
@@ -307,8 +308,8 @@ impl<S: Service> NodeView<'_, S> {
             if !is_voter {
                 learners.push(address.clone());
             }
-            if let Some(reason) = server.obstacle(NodeId::new((id - 1) as u16)) {
-                waits.push(format!("{id}={reason}"));
+            if let Some(reason) = server.wait_reason(NodeId::new((id - 1) as u16)) {
+                waits.push(format!("{id}={}", reason.encode()));
             }
         }
         let mut figures = Vec::new();

@@ -3,7 +3,8 @@
 use crate::host::addresses::{host_and_port, server_name};
 use crate::host::figures::Figures;
 use crate::host::protocol::Server;
-use kvraft::rsm::{Newcomer, Service, Verdict, Wish, is_same_address};
+use kvraft::rsm::Service;
+use kvraft::rsm::internal::{AddedServer, ChangeOutcome, ChangeRequest, is_same_address};
 use labrpc::NodeId;
 use raft::Members;
 use runtime::internal::Roster;
@@ -45,7 +46,7 @@ impl Member {
 
     fn of(member: &raft::Member, founders: &[String]) -> Self {
         // The log has the addresses only of servers that were added.
-        let address = match Newcomer::of(member) {
+        let address = match AddedServer::of(member) {
             Some(added) => added.address,
             None => founders.get(member.id.index()).cloned().unwrap_or_default(),
         };
@@ -80,7 +81,7 @@ impl Description {
         let (latest, committed) = (server.server().members(), server.server().committed_members());
         let mut replaces = BTreeMap::new();
         for member in latest.iter().flat_map(|it| &it.servers) {
-            if let Some(old) = Newcomer::of(member).and_then(|it| it.replaces) {
+            if let Some(old) = AddedServer::of(member).and_then(|it| it.replaces) {
                 replaces.insert(number(member.id), number(old));
             }
         }
@@ -157,26 +158,30 @@ fn number(id: NodeId) -> usize {
 
 /// Parses the arguments of `MEMBERS`. Returns the token by which the client repeats its request,
 /// and the request. An error is the reason for the answer `refused`.
-pub fn parse_request(words: &[&str], founders: &[String]) -> Result<(u64, Wish), String> {
+pub fn parse_request(words: &[&str], founders: &[String]) -> Result<(u64, ChangeRequest), String> {
     let [verb, token, rest @ ..] = words else { return Err(USAGE.into()) };
     let request = match (verb.to_ascii_lowercase().as_str(), rest) {
         ("add", [address]) => parse_add(address, None, founders)?,
         ("add", [address, replaces]) => parse_add(address, Some(replaces), founders)?,
-        ("remove", [server]) => Wish::Remove(parse_number(server)?),
-        ("lead", [server]) => Wish::Lead(parse_number(server)?),
+        ("remove", [server]) => ChangeRequest::Remove(parse_number(server)?),
+        ("lead", [server]) => ChangeRequest::Lead(parse_number(server)?),
         _ => return Err(USAGE.into()),
     };
     Ok((token.parse().map_err(|_| USAGE)?, request))
 }
 
-fn parse_add(address: &str, replaces: Option<&str>, founders: &[String]) -> Result<Wish, String> {
+fn parse_add(
+    address: &str,
+    replaces: Option<&str>,
+    founders: &[String],
+) -> Result<ChangeRequest, String> {
     if address.len() > MAX_ADDRESS || !address.is_ascii() || host_and_port(address).is_err() {
         return Err(USAGE.into());
     }
     server_name(address).map_err(|error| error.to_string())?;
     // The leader finds the addresses of added servers in its log, but not those of the founders.
     let founder = founders.iter().position(|it| is_same_address(it, address));
-    Ok(Wish::Add {
+    Ok(ChangeRequest::Add {
         address: address.into(),
         replaces: replaces.map(parse_number).transpose()?,
         founder: founder.map(|index| NodeId::new(index as u16)),
@@ -191,11 +196,11 @@ fn parse_number(text: &str) -> Result<NodeId, &'static str> {
 }
 
 /// Returns the answer to `MEMBERS` with a request.
-pub fn describe_outcome(outcome: Option<&Verdict>) -> String {
+pub fn describe_outcome(outcome: Option<&ChangeOutcome>) -> String {
     match outcome {
-        Some(Verdict::Done(id)) => format!("done {}", number(*id)),
-        Some(Verdict::Refused(why)) => format!("refused {why}"),
-        Some(Verdict::Waits(why)) => format!("waits {why}"),
+        Some(ChangeOutcome::Done(id)) => format!("done {}", number(*id)),
+        Some(ChangeOutcome::Refused(reason)) => format!("refused {}", reason.encode()),
+        Some(ChangeOutcome::Waits(reason)) => format!("waits {}", reason.encode()),
         None => "unanswered".into(),
     }
 }

@@ -2,7 +2,8 @@
 
 use crate::host::addresses::{Addresses, Explain, client_name, only_here, server_address};
 use crate::host::error::HostError;
-use kvraft::rsm::{Config, Reads, is_same_address};
+use kvraft::rsm::internal::is_same_address;
+use kvraft::rsm::{Config, Reads};
 use runtime::internal::Identity;
 use runtime::{Certificates, JournalOptions};
 use std::net::{Ipv4Addr, SocketAddr};

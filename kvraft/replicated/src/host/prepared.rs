@@ -12,7 +12,7 @@ use crate::host::program::{Program, WithProgram};
 use crate::host::protocol::Protocol;
 use kvraft::recorded::Setup;
 use kvraft::rsm::Service;
-use kvraft::rsm::checks::check_state;
+use kvraft::rsm::internal::check_state;
 use runtime::internal::has_no_data;
 use runtime::{Node, RecordingOptions};
 use std::sync::Arc;

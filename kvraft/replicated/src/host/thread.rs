@@ -1,7 +1,7 @@
 //! The thread on which a server runs in a program.
 
 use super::error::HostError;
-use kvraft::rsm::checks::panic_text;
+use kvraft::rsm::internal::panic_text;
 use runtime::Stopper;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -3,7 +3,8 @@
 
 use super::dispatch::Cx;
 use super::protocol::Server;
-use kvraft::rsm::{Service, Wish};
+use kvraft::rsm::Service;
+use kvraft::rsm::internal::ChangeRequest;
 use labrpc::Instant;
 use std::time::Duration;
 
@@ -49,7 +50,7 @@ impl LeadershipTransfer {
         let deadline = *self.deadline.get_or_insert(cx.now + LIMIT);
         if cx.now < deadline {
             // No client asks for the outcome, so any token will do.
-            server.wish(cx, 0, Wish::StepDown(cx.me));
+            server.request_change(cx, 0, ChangeRequest::StepDown(cx.me));
             self.next_attempt = Some(cx.now + RETRY_INTERVAL);
         }
     }

@@ -15,7 +15,7 @@ use super::error::{AdminError, Delay, Unusable, system_error};
 use crate::host::addresses::{client_name, find_here, need_same_port, server_name};
 use crate::host::folder::JOURNAL;
 use crate::host::members::{Description, Member};
-use kvraft::rsm::is_same_address;
+use kvraft::rsm::internal::{RefusalReason, WaitReason, is_same_address};
 use runtime::Journal;
 use runtime::internal::{Identity, try_fill_new_folder};
 use std::net::SocketAddr;
@@ -223,8 +223,10 @@ impl MembershipClient {
                     };
                     return Ok(Some(id));
                 }
-                Some(("refused", reason)) => return Err(AdminError::Refused(reason.into())),
-                Some((_, reason)) => *delay = Delay::Leader(reason.into()),
+                Some(("refused", reason)) => {
+                    return Err(AdminError::Refused(RefusalReason::decode(reason)));
+                }
+                Some((_, reason)) => *delay = Delay::Leader(WaitReason::decode(reason)),
                 // The server has heard nothing from the leader yet.
                 None => {}
             }

@@ -5,6 +5,7 @@
 
 use super::client::ClientError;
 use crate::host::error::{AddressError, HostError};
+use kvraft::rsm::internal::{RefusalReason, WaitReason};
 use runtime::JournalError;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -17,7 +18,7 @@ pub enum AdminError {
     /// Has each named address, and why its server is of no use. The text lacks this list.
     NoUsableServer(Vec<(String, Unusable)>),
     /// The leader refuses the change.
-    Refused(String),
+    Refused(RefusalReason),
     /// The change may still happen.
     TimedOut {
         timeout: Duration,
@@ -132,7 +133,7 @@ impl fmt::Display for Unusable {
 pub enum Delay {
     NoLeader,
     /// The leader has named this reason.
-    Leader(String),
+    Leader(WaitReason),
 }
 
 impl fmt::Display for Delay {

@@ -6,7 +6,8 @@
 use super::backup::{BackupWriter, create_backup};
 use super::error::BackupError;
 use crate::host::folder::{JOURNAL, is_for_machine};
-use kvraft::rsm::{Once, Service, Survivor};
+use kvraft::rsm::internal::OfflineReplica;
+use kvraft::rsm::{Once, Service};
 use labrpc::NodeId;
 use raft::{Consensus, LogId, Members};
 use runtime::Journal;
@@ -24,7 +25,7 @@ pub struct LatestFolder {
 struct Folder {
     path: PathBuf,
     identity: Identity,
-    replica: Survivor<Journal>,
+    replica: OfflineReplica<Journal>,
 }
 
 impl LatestFolder {
@@ -103,7 +104,7 @@ impl Folder {
         }
         let journal = Journal::open(path, JOURNAL)
             .map_err(|error| BackupError::Journal { folder: path.into(), error })?;
-        let replica = Survivor::new(NodeId::new(identity.me), journal);
+        let replica = OfflineReplica::new(NodeId::new(identity.me), journal);
         Ok(Self { path: path.into(), identity, replica })
     }
 

@@ -5,7 +5,7 @@
 use super::{Invariant, Testable};
 use crate::replica::service::MachineService;
 use crate::{At, Machine};
-use kvraft::rsm::checks::panic_text;
+use kvraft::rsm::internal::panic_text;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeMap;

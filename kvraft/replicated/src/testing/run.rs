@@ -11,7 +11,7 @@ use crate::replica::reads::ReadKind;
 use crate::replica::requests::Request;
 use crate::replica::service::{MachineService, Op};
 use crate::{Error, Pending, RequestId};
-use kvraft::rsm::checks::panic_text;
+use kvraft::rsm::internal::panic_text;
 use labrpc::{FaultKind, FaultSchedule, Network, NodeId, Plan, Rng, SimTime, Trace, World};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;

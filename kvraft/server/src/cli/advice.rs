@@ -1,8 +1,11 @@
 //! Puts the errors of the operator's commands into words, with the options and commands that help.
 
+use kvraft::rsm::internal::{RefusalReason, WaitReason};
 use replicated::operator::client::ClientError;
 use replicated::operator::{AdminError, BackupError, Delay, Unusable};
 use runtime::JournalError;
+
+const MOVE_GROUP: &str = ". To take it to other machines, use 'kvraft join' and 'kvraft leave'";
 
 pub fn client(error: &ClientError) -> String {
     match error {
@@ -22,6 +25,7 @@ pub fn admin(error: &AdminError) -> String {
             let reasons: Vec<_> = failures.iter().map(explain).collect();
             format!("{error}. {}", reasons.join("; "))
         }
+        AdminError::Refused(RefusalReason::FixedAddresses) => format!("{error}{MOVE_GROUP}"),
         AdminError::TimedOut { last, .. } => format!("{error}{}", for_delay(last)),
         AdminError::NeedsCertificates(_) => format!(
             "{error}. Make them with 'kvraft certificates --peers … --out FOLDER', copy them to \
@@ -46,6 +50,7 @@ pub fn delay(delay: &Delay) -> String {
 fn for_delay(delay: &Delay) -> &'static str {
     match delay {
         Delay::NoLeader => ". If the majority is gone for good, use 'kvraft backup --folder'",
+        Delay::Leader(WaitReason::FixedAddresses) => MOVE_GROUP,
         Delay::Leader(_) => "",
     }
 }
