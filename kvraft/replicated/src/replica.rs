@@ -182,8 +182,8 @@ impl<M: Machine> Replica<M> {
         pending
     }
 
-    /// Returns the metrics of the last second, in the text format of Prometheus. The text is empty while a new cluster waits for its
-    /// servers, and when this one has ended.
+    /// Returns the metrics of the last second, in the text format of Prometheus. The text is empty
+    /// while a new cluster waits for its servers, and when this one has ended.
     pub fn metrics(&self) -> String {
         self.shared.metrics.lock().clone().unwrap_or_default()
     }

@@ -48,7 +48,7 @@ pub struct Serve {
     /// This server's data directory
     #[arg(long, value_name = "FOLDER", default_value = "kvraft-data")]
     data: PathBuf,
-    /// Address for monitoring, which serves metrics at /metrics in the format of Prometheus, and /health.
+    /// Address for monitoring, which serves /metrics in the format of Prometheus, and /health.
     ///
     /// GET /health is answered with status 200 if this server can serve clients now, and otherwise with 503 and the
     /// reason. Other machines can use an address such as 0.0.0.0:9001 if the server has certificates and a password.

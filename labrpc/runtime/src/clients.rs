@@ -25,7 +25,8 @@ pub(crate) const READ_AT_ONCE: usize = 256 << 10;
 /// How long a client may take to log in when there are too many clients.
 const LOGIN_LIMIT: Duration = Duration::from_secs(3);
 
-/// How many [surplus](Extension::set_surplus) connections there can be, and how long each may take to become a link.
+/// How many [surplus](Extension::set_surplus) connections there can be, and how long each may
+/// take to become a link.
 const MAX_SURPLUS: usize = 16;
 const SURPLUS_LIMIT: Duration = Duration::from_secs(1);
 

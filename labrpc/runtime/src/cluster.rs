@@ -407,7 +407,8 @@ impl Cluster {
         let folder = self.folder().display();
         let Some(id) = cluster else {
             return Err(format!(
-                "{folder} was prepared to rejoin a cluster, but the cluster is new: delete the folder"
+                "{folder} was prepared to rejoin a cluster, but the cluster is new: delete the \
+                 folder"
             ));
         };
         if self.servers.len() < 3 || self.others_heard().flatten().any(|it| it.id() != Some(id)) {

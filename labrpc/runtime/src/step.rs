@@ -104,7 +104,8 @@ impl<M: Wire> StepState<M> {
         result
     }
 
-    /// Lets the frontend [work](crate::internal::Extension::work). Adds the servers whose connections break to `lost`.
+    /// Lets the frontend [work](crate::internal::Extension::work). Adds the servers whose
+    /// connections break to `lost`.
     pub fn work(
         &self,
         now: Instant,

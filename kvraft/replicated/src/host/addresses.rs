@@ -261,13 +261,13 @@ fn check_distinct(hosts: &[Host<'_>]) -> Result<(), AddressError> {
 
 /// Returns an address that two servers need, according to the name server.
 fn shared_address(hosts: &[Host<'_>]) -> Option<SocketAddr> {
-    needed_twice(hosts, |host| host.ip()).map(SocketAddr::from)
+    needed_twice(hosts, Host::ip).map(SocketAddr::from)
 }
 
 /// Returns a place and a port that two servers need. Skips hosts without a `place`.
-fn needed_twice<T: Clone + Ord>(
-    hosts: &[Host<'_>],
-    place: impl Fn(&Host<'_>) -> Option<T>,
+fn needed_twice<'a, T: Clone + Ord>(
+    hosts: &[Host<'a>],
+    place: impl Fn(&Host<'a>) -> Option<T>,
 ) -> Option<(T, u16)> {
     let mut all = Vec::new();
     for host in hosts {

@@ -157,7 +157,7 @@ fn check_interface(
 
 /// Checks that a service can load its initial state.
 pub(crate) fn check_service<S: Service>(service: &S) -> Result<(), HostError> {
-    check_state(service).map_err(|why| HostError::InvalidService(why.to_string()))
+    check_state(service).map_err(HostError::InvalidService)
 }
 
 /// Runs a node. This function depends only on the service, so that a second protocol doesn't compile the runtime again.

@@ -53,7 +53,8 @@ impl<M: Machine> Builder<M> {
         Self { id, options, timeout: TIMEOUT, machine: PhantomData }
     }
 
-    /// Sets this server's data directory, which is created if it is missing. The default for server 1 is `replica-1`.
+    /// Sets this server's data directory, which is created if it is missing. The default for server
+    /// 1 is `replica-1`.
     pub fn data(mut self, folder: impl Into<PathBuf>) -> Self {
         self.options.data = folder.into();
         self

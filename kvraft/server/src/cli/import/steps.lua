@@ -11,7 +11,11 @@ local function run_steps()
     local last, name, result = at + ARGV[at], ARGV[at + 1], 1
     if name == 'finish' then
       local key, millis = ARGV[at + 2], ARGV[at + 3]
-      if millis == '' then redis.call('PERSIST', draft) else redis.call('PEXPIRE', draft, millis) end
+      if millis == '' then
+        redis.call('PERSIST', draft)
+      else
+        redis.call('PEXPIRE', draft, millis)
+      end
       if redis.call(ARGV[2] == '1' and 'RENAME' or 'RENAMENX', draft, key) == 0 then
         redis.call('DEL', draft)
         result = 0
