@@ -35,7 +35,9 @@ pub fn host(error: &HostError) -> ServerError {
             }
             Some(Remedy::AddServer) => format!("{error} with `Admin::add`"),
             Some(Remedy::PrepareAgain) => {
-                format!("{error} with `Admin::add`, `replicated::restore` or `replicated::rejoin`")
+                format!(
+                    "{error}, using `Admin::add`, `replicated::restore` or `replicated::rejoin`"
+                )
             }
             _ => error.to_string(),
         },

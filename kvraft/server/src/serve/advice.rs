@@ -38,14 +38,14 @@ pub(crate) fn explain(error: &HostError) -> String {
 pub(super) fn explain_runtime(error: &runtime::Error) -> String {
     match error.remedy() {
         Some(Remedy::Rejoin(folder)) => {
-            format!("{error} with 'kvraft rejoin {}'", folder.display())
+            format!("{error}: run 'kvraft rejoin {}'", folder.display())
         }
         Some(Remedy::RejoinElsewhere) => {
             format!("{error} with 'kvraft rejoin': see 'kvraft rejoin --help'")
         }
         Some(Remedy::AddServer) => format!("{error} with 'kvraft add'"),
         Some(Remedy::PrepareAgain) => {
-            format!("{error} with 'kvraft add', 'kvraft restore' or 'kvraft rejoin'")
+            format!("{error}, using 'kvraft add', 'kvraft restore' or 'kvraft rejoin'")
         }
         _ => error.to_string(),
     }

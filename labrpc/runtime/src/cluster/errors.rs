@@ -94,8 +94,8 @@ pub(super) fn other_servers(file: &Path, founders: &[String], given: &[String]) 
 
 pub(super) fn not_ready(file: &Path) -> Error {
     let text = format!(
-        "the preparation of this folder was interrupted (according to {}). Prepare the same \
-         folder again",
+        "according to {}, the preparation of this folder was interrupted. Run it again with the \
+         same folder",
         file.display()
     );
     Error::with_remedy(text, Remedy::PrepareAgain)
