@@ -24,7 +24,6 @@ use crate::host::prepared::Prepared;
 use crate::host::program::Program;
 use crate::host::protocol::Server;
 use crate::host::thread::ServerThread;
-use builder::Builder;
 use error::{Error, ServerError};
 use labrpc::Instant;
 use machine::Machine;
@@ -59,15 +58,6 @@ struct Shared<M: Machine> {
 
 #[expect(clippy::needless_pass_by_value, reason = "callers make an operation for each call")]
 impl<M: Machine> Replica<M> {
-    /// Begins the options of a server. `peers` has a `host:port` for each server, this one included, in the same order
-    /// everywhere. `id` is this server's place there, from 1. A server that was [added](crate::Admin::add) needs only its number, and its own address.
-    ///
-    /// A server uses its port, and the one that is higher by 10000. A new cluster begins when all of its servers run. From
-    /// then on, a majority is enough.
-    pub fn builder(id: usize, peers: impl IntoIterator<Item: ToString>) -> Builder<M> {
-        Builder::new(id, peers.into_iter().map(|it| it.to_string().trim().into()).collect())
-    }
-
     fn start(
         prepared: Prepared,
         service: MachineService<M>,
@@ -107,7 +97,7 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Does an operation, at most once. It has a reply when a majority has it on disk. Until the
-    /// [timeout](Builder::timeout), the server repeats it at each new leader.
+    /// [timeout](crate::Builder::timeout), the server repeats it at each new leader.
     ///
     /// Calls that are under way together can be done in any order.
     pub fn call(&self, op: M::Op) -> Pending<M::Reply> {

@@ -29,6 +29,18 @@ pub struct Builder<M> {
     machine: PhantomData<fn() -> M>,
 }
 
+impl<M: Machine> Replica<M> {
+    /// Begins the options of a server. `peers` has a `host:port` for each server, this one
+    /// included, in the same order everywhere. `id` is this server's place there, from 1. A server
+    /// that was [added](crate::Admin::add) needs only its number, and its own address.
+    ///
+    /// A server uses its port, and the one that is higher by 10000. A new cluster begins when all
+    /// of its servers run. From then on, a majority (quorum) is enough.
+    pub fn builder(id: usize, peers: impl IntoIterator<Item: ToString>) -> Builder<M> {
+        Builder::new(id, peers.into_iter().map(|it| it.to_string().trim().into()).collect())
+    }
+}
+
 impl<M: Machine> Builder<M> {
     pub(crate) fn new(id: usize, peers: Vec<String>) -> Self {
         let options = Options {
