@@ -1,4 +1,4 @@
-//! Arguments and errors of the Rust functions that scripts call.
+//! Arguments and errors of *native functions*: the Rust functions that scripts call.
 //!
 //! `mlua` raises every error of such a function as userdata. So the value that the script should
 //! see waits in [`State`], and each place that catches an error exchanges the two.
@@ -9,22 +9,24 @@ use std::{
     rc::Rc,
 };
 
+use labgob::Bytes;
 use mlua::{
     BorrowedBytes, Error, Function, IntoLuaMulti, Lua, LuaString, MultiValue, Table, Value,
 };
 
 use super::{
-    Stop,
+    Commands, Stop,
     limits::{Limits, VALUE},
     numbers,
-    redis::Exchange,
 };
 
 /// The most results of a function. `mlua` can hold 8,000 values at a time, and needs some itself.
 pub(super) const MAX_VALUES: usize = 7900;
 
-pub(super) type Outcome<T = ()> = Result<T, Box<Fault>>;
+/// The result of a native function. The box keeps it small, and so the frames of deep recursions.
+pub(super) type NativeResult<T = ()> = Result<T, Box<Fault>>;
 
+/// Why a native function fails.
 pub(super) enum Fault {
     /// A message that gets the caller's line as its prefix.
     Message(Vec<u8>),
@@ -32,6 +34,7 @@ pub(super) enum Fault {
     Argument(usize, String),
     /// A value that is raised unchanged.
     Value(Value),
+    /// The script must end, and can't catch this.
     Stop(Stop),
 }
 
@@ -54,15 +57,15 @@ impl From<Error> for Box<Fault> {
     }
 }
 
-pub(super) fn fail<T>(message: impl Into<Vec<u8>>) -> Outcome<T> {
+pub(super) fn fail<T>(message: impl Into<Vec<u8>>) -> NativeResult<T> {
     Err(Fault::Message(message.into()).into())
 }
 
-pub(super) fn bad_argument<T>(number: usize, problem: impl Into<String>) -> Outcome<T> {
+pub(super) fn bad_argument<T>(number: usize, problem: impl Into<String>) -> NativeResult<T> {
     Err(Fault::Argument(number, problem.into()).into())
 }
 
-pub(super) fn throw<T>(value: Value) -> Outcome<T> {
+pub(super) fn throw<T>(value: Value) -> NativeResult<T> {
     Err(Fault::Value(value).into())
 }
 
@@ -92,30 +95,58 @@ pub(super) struct Helpers {
     pub matches: Function,
 }
 
-/// What the Rust functions of one interpreter share.
+/// A script's current command and its reply. All commands of a run share the buffers.
+#[derive(Default)]
+pub(super) struct CommandBuffers {
+    pub words: Vec<Bytes>,
+    pub reply: Vec<u8>,
+    /// The script's choice with `redis.setresp`, which is independent of its client's.
+    pub is_resp3: bool,
+}
+
+impl CommandBuffers {
+    /// Runs the command in `words`, and replaces `reply`. Returns false if the script must end.
+    pub fn run(&mut self, commands: &mut dyn Commands) -> bool {
+        self.reply.clear();
+        let may_continue = commands.call(&self.words, self.is_resp3, &mut self.reply);
+        self.words.clear();
+        may_continue
+    }
+}
+
+/// A read-only view of a table.
+pub(super) struct View {
+    /// The address of the empty table that scripts see.
+    pub address: *const c_void,
+    pub contents: Table,
+}
+
+/// What the native functions of one interpreter share.
 #[derive(Default)]
 pub(super) struct State {
     pub limits: Limits,
-    pub exchange: RefCell<Exchange>,
+    pub buffers: RefCell<CommandBuffers>,
+    /// The state of `math.random`.
     pub random: Cell<u64>,
     pub helpers: OnceCell<Helpers>,
-    /// The address of each read-only view, and the table that it shows.
-    pub views: RefCell<Vec<(*const c_void, Table)>>,
+    pub views: RefCell<Vec<View>>,
+    /// The value of the error that a native function has raised, until it is caught.
     pub thrown: Cell<Option<Value>>,
     /// The line of the error that ended the script.
     pub failed_line: Cell<Option<usize>>,
 }
 
-/// One call from Lua to Rust. Arguments are numbered from 1.
-pub(super) struct Call<'a> {
+/// One call of a native function. As in Lua, its arguments are numbered from 1.
+pub(super) struct NativeCall<'a> {
     pub lua: &'a Lua,
     pub state: &'a Rc<State>,
     pub arguments: &'a [Value],
 }
 
-type Body<R> = Box<dyn Fn(&Call) -> Outcome<R>>;
+type Body<R> = Box<dyn Fn(&NativeCall) -> NativeResult<R>>;
 
-impl<'a> Call<'a> {
+impl<'a> NativeCall<'a> {
+    /// Returns a call without arguments, for Rust code that no script has called.
     pub fn new(lua: &'a Lua, state: &'a Rc<State>) -> Self {
         Self { lua, state, arguments: &[] }
     }
@@ -125,7 +156,7 @@ impl<'a> Call<'a> {
         &self,
         library: &Table,
         name: &str,
-        body: impl Fn(&Call) -> Outcome<R> + 'static,
+        body: impl Fn(&NativeCall) -> NativeResult<R> + 'static,
     ) -> mlua::Result<()> {
         // With the box, mlua's generic code is compiled once for each type of result.
         library.raw_set(name, self.function(Box::new(body))?)
@@ -134,7 +165,7 @@ impl<'a> Call<'a> {
     fn function<R: IntoLuaMulti + 'static>(&self, body: Body<R>) -> mlua::Result<Function> {
         let state = Rc::clone(self.state);
         self.lua.create_function(move |lua, arguments: MultiValue| {
-            let call = Call { lua, state: &state, arguments: &arguments.into_vec() };
+            let call = NativeCall { lua, state: &state, arguments: &arguments.into_vec() };
             call.guard(|| body(&call)).map_err(|fault| call.raise(*fault))
         })
     }
@@ -143,38 +174,49 @@ impl<'a> Call<'a> {
         self.state.helpers.get().expect("the prelude runs before any script")
     }
 
+    /// Returns an argument, or nil if it is missing.
     pub fn value(&self, number: usize) -> &Value {
         self.arguments.get(number - 1).unwrap_or(&Value::Nil)
     }
 
-    pub fn expected<T>(&self, number: usize, kind: &str) -> Outcome<T> {
+    /// Fails because an argument isn't of this type.
+    pub fn expected<T>(&self, number: usize, kind: &str) -> NativeResult<T> {
         let found = self.arguments.get(number - 1).map_or("no value", type_name);
         bad_argument(number, format!("{kind} expected, got {found}"))
     }
 
-    pub fn table(&self, number: usize) -> Outcome<&Table> {
-        self.value(number).as_table().map_or_else(|| self.expected(number, "table"), Ok)
+    pub fn table(&self, number: usize) -> NativeResult<&Table> {
+        match self.value(number) {
+            Value::Table(table) => Ok(table),
+            _ => self.expected(number, "table"),
+        }
     }
 
-    pub fn bytes(&self, number: usize) -> Outcome<BorrowedBytes> {
-        self.to_bytes(self.value(number))?.map_or_else(|| self.expected(number, "string"), Ok)
+    pub fn bytes(&self, number: usize) -> NativeResult<BorrowedBytes> {
+        match self.to_bytes(self.value(number))? {
+            Some(bytes) => Ok(bytes),
+            None => self.expected(number, "string"),
+        }
     }
 
-    pub fn number(&self, number: usize) -> Outcome<f64> {
-        self.to_number(self.value(number))?.map_or_else(|| self.expected(number, "number"), Ok)
+    pub fn number(&self, number: usize) -> NativeResult<f64> {
+        match self.to_number(self.value(number))? {
+            Some(value) => Ok(value),
+            None => self.expected(number, "number"),
+        }
     }
 
     /// Returns an argument as C's `int`, which keeps the low 32 bits.
-    pub fn int(&self, number: usize) -> Outcome<i64> {
+    pub fn int(&self, number: usize) -> NativeResult<i64> {
         Ok((numbers::truncate(self.number(number)?) as i32).into())
     }
 
-    pub fn int_or(&self, number: usize, default: i64) -> Outcome<i64> {
+    pub fn int_or(&self, number: usize, default: i64) -> NativeResult<i64> {
         if self.value(number).is_nil() { Ok(default) } else { self.int(number) }
     }
 
     /// Returns the text of a string or a number.
-    pub fn to_bytes(&self, value: &Value) -> Outcome<Option<BorrowedBytes>> {
+    pub fn to_bytes(&self, value: &Value) -> NativeResult<Option<BorrowedBytes>> {
         Ok(match value {
             Value::String(text) => Some(text.as_bytes()),
             other => self.lua.coerce_string(other.clone())?.as_ref().map(LuaString::as_bytes),
@@ -182,19 +224,20 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the value of a number or a numeric string.
-    pub fn to_number(&self, value: &Value) -> Outcome<Option<f64>> {
+    pub fn to_number(&self, value: &Value) -> NativeResult<Option<f64>> {
         let Value::String(text) = value else { return Ok(numbers::of(value)) };
         self.spend(text.as_bytes().len())?;
         Ok(self.lua.coerce_number(value.clone())?)
     }
 
-    pub fn string(&self, bytes: &[u8]) -> Outcome<Value> {
+    /// Creates a string in Lua, and counts the work.
+    pub fn string(&self, bytes: &[u8]) -> NativeResult<Value> {
         self.spend(VALUE + bytes.len())?;
         Ok(Value::String(self.lua.create_string(bytes)?))
     }
 
     /// Calls a function, and passes its error on unchanged. Returns its first result.
-    pub fn invoke(&self, function: &Function, arguments: &[Value]) -> Outcome<Option<Value>> {
+    pub fn invoke(&self, function: &Function, arguments: &[Value]) -> NativeResult<Option<Value>> {
         self.step()?;
         let arguments: mlua::Variadic<_> = arguments.iter().collect();
         let (is_ok, mut results): (bool, MultiValue) =
@@ -204,7 +247,7 @@ impl<'a> Call<'a> {
     }
 
     /// Calls a function of Lua's own library, and words its errors as if the script had called it.
-    pub fn forward(&self, original: &Function, arguments: &[Value]) -> Outcome<MultiValue> {
+    pub fn forward(&self, original: &Function, arguments: &[Value]) -> NativeResult<MultiValue> {
         let fault = match self.invoke(original, arguments) {
             Ok(result) => return Ok(result.into_iter().collect()),
             Err(fault) => fault,
@@ -224,7 +267,7 @@ impl<'a> Call<'a> {
     }
 
     /// Returns the value that a script should see for an error. Fails if the script must end.
-    pub fn caught(&self, error: Value) -> Outcome<Value> {
+    pub fn caught(&self, error: Value) -> NativeResult<Value> {
         let limits = &self.state.limits;
         if let Some(stop) = limits.stop.get() {
             return Err(stop.into());
@@ -237,7 +280,10 @@ impl<'a> Call<'a> {
                     limits.hidden.set(limits.hidden.get() + traceback.len());
                     self.spend(traceback.len())?;
                 }
-                Ok(thrown.map_or_else(|| self.error_value(*Box::<Fault>::from(*error)), Ok)?)
+                match thrown {
+                    Some(value) => Ok(value),
+                    None => Ok(self.error_value(*Box::<Fault>::from(*error))?),
+                }
             }
             other => Ok(other),
         }
@@ -259,6 +305,7 @@ impl<'a> Call<'a> {
             Fault::Message(message) => message,
             Fault::Argument(number, problem) => self.describe_argument(number, &problem).into(),
         };
+        // The line is that of the nearest caller outside the prelude.
         let caller = (1..4).find(|&level| self.line_in("=prelude", level).is_none());
         let line = caller.and_then(|level| self.line_in("@user_script", level));
         let prefix = line.map(|line| format!("user_script:{line}: ")).unwrap_or_default();
@@ -270,10 +317,13 @@ impl<'a> Call<'a> {
         let describe = |frame: &mlua::debug::Debug| {
             let names = frame.names();
             let name = names.name.as_deref().unwrap_or("?");
-            match (names.name_what == Some("method"), number) {
-                (true, 0 | 1) => format!("calling '{name}' on bad self ({problem})"),
-                (true, _) => format!("bad argument #{} to '{name}' ({problem})", number - 1),
-                (false, _) => format!("bad argument #{number} to '{name}' ({problem})"),
+            // In `text:find(...)`, Lua doesn't count `text` as an argument.
+            if names.name_what != Some("method") {
+                format!("bad argument #{number} to '{name}' ({problem})")
+            } else if number > 1 {
+                format!("bad argument #{} to '{name}' ({problem})", number - 1)
+            } else {
+                format!("calling '{name}' on bad self ({problem})")
             }
         };
         self.lua.inspect_stack(0, describe).unwrap_or_default()
@@ -282,7 +332,8 @@ impl<'a> Call<'a> {
     /// Returns the current line of the function at a level of the stack, if it is from `source`.
     pub fn line_in(&self, source: &str, level: usize) -> Option<usize> {
         self.lua.inspect_stack(level, |frame| {
-            frame.current_line().filter(|_| frame.source().source.as_deref() == Some(source))
+            let line = frame.current_line()?;
+            if frame.source().source.as_deref() == Some(source) { Some(line) } else { None }
         })?
     }
 }

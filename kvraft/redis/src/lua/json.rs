@@ -8,7 +8,7 @@ use std::{cell::Cell, ops::RangeInclusive, rc::Rc};
 
 use mlua::{Table, Value};
 
-use super::call::{Call, Outcome, bad_argument};
+use super::call::{NativeCall, NativeResult, bad_argument};
 
 const MAX_INT: i64 = i32::MAX as i64;
 
@@ -57,11 +57,11 @@ enum Field<'a> {
     SwitchOrNull(&'a mut Switch),
 }
 
-pub(super) fn library(call: &Call, settings: &Rc<Cell<Settings>>) -> mlua::Result<Table> {
+pub(super) fn library(call: &NativeCall, settings: &Rc<Cell<Settings>>) -> mlua::Result<Table> {
     let table = call.lua.create_table_from([("_NAME", "cjson"), ("_VERSION", "2.1.0")])?;
     table.set("null", Value::NULL)?;
     call.define(&table, "new", |call| Ok(Value::Table(library(call, &Rc::default())?)))?;
-    let converter = |name, convert: fn(&Call, Settings) -> Outcome<Value>| {
+    let converter = |name, convert: fn(&NativeCall, Settings) -> NativeResult<Value>| {
         let settings = Rc::clone(settings);
         call.define(&table, name, move |call| match call.arguments {
             [_] => convert(call, settings.get()),
@@ -79,7 +79,7 @@ pub(super) fn library(call: &Call, settings: &Rc<Cell<Settings>>) -> mlua::Resul
             if call.arguments.len() > fields.len() {
                 return bad_argument(fields.len() + 1, "found too many arguments");
             }
-            let values: Outcome<mlua::MultiValue> =
+            let values: NativeResult<mlua::MultiValue> =
                 (1..).zip(fields).map(|(number, field)| update(call, number, field)).collect();
             settings.set(changed);
             values
@@ -102,7 +102,7 @@ pub(super) fn library(call: &Call, settings: &Rc<Cell<Settings>>) -> mlua::Resul
 }
 
 /// Sets a field to an argument, unless that is nil. Returns the field's value.
-fn update(call: &Call, number: usize, field: Field) -> Outcome<Value> {
+fn update(call: &NativeCall, number: usize, field: Field) -> NativeResult<Value> {
     let (switch, may_be_null) = match field {
         Field::Switch(switch) => (switch, false),
         Field::SwitchOrNull(switch) => (switch, true),

@@ -10,7 +10,7 @@ use mlua::Function;
 
 use super::{
     Stop,
-    call::{Call, Outcome},
+    call::{NativeCall, NativeResult},
 };
 
 /// The most bytes that a script adds to Lua's heap. Buffers in Rust get half as much,
@@ -27,12 +27,22 @@ const SLICE: usize = 4096;
 /// The work of passing one value between Lua and Rust.
 pub(super) const VALUE: usize = 32;
 
+/// What a script can ask of the store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StoreRequest {
+    /// Runs the command in the buffers.
+    RunCommand,
+    CheckTime,
+}
+
 /// What the running script has used.
 #[derive(Default)]
 pub(super) struct Limits {
     /// Calls `Commands::call` if its argument is true, and `Commands::has_time` otherwise.
     pub store: RefCell<Option<Function>>,
+    /// Why the script must end. It stays set, so catching the error doesn't help the script.
     pub stop: Cell<Option<Stop>>,
+    /// The panic of a native function, which goes on when Lua has returned.
     pub panic: Cell<Option<Box<dyn Any + Send>>>,
     /// Bytes in the buffers of Rust functions that wait for a callback.
     pub held: Cell<usize>,
@@ -41,8 +51,10 @@ pub(super) struct Limits {
     /// Lines that it has written to the server's log.
     pub logged: Cell<usize>,
     pub max_heap: Cell<usize>,
+    /// The size of the heap at which garbage is collected.
     collect_at: Cell<usize>,
     stack_base: Cell<usize>,
+    /// The work since the clock was read.
     work: Cell<usize>,
 }
 
@@ -62,9 +74,9 @@ fn stack_address() -> usize {
     (&raw const local).addr()
 }
 
-impl Call<'_> {
+impl NativeCall<'_> {
     /// Runs `work` unless the script must end. Keeps a panic for later, so that Lua can't catch it.
-    pub fn guard<T>(&self, work: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
+    pub fn guard<T>(&self, work: impl FnOnce() -> NativeResult<T>) -> NativeResult<T> {
         let limits = &self.state.limits;
         if let Some(stop) = limits.stop.get() {
             return Err(stop.into());
@@ -77,18 +89,18 @@ impl Call<'_> {
 
     /// Counts work, and fails if the script must end. Every loop and recursion must call this.
     #[inline]
-    pub fn spend(&self, work: usize) -> Outcome {
+    pub fn spend(&self, work: usize) -> NativeResult {
         let total = self.state.limits.work.get() + work;
         self.state.limits.work.set(total);
         if total < SLICE { Ok(()) } else { self.check() }
     }
 
     /// Counts work of unknown size, which only the size of the heap bounds.
-    pub fn step(&self) -> Outcome {
+    pub fn step(&self) -> NativeResult {
         self.spend(SLICE / 6 + self.lua.used_memory() / 2048)
     }
 
-    fn check(&self) -> Outcome {
+    fn check(&self) -> NativeResult {
         let limits = &self.state.limits;
         limits.work.set(0);
         // Lua 5.1 doesn't collect garbage when an allocation fails.
@@ -98,18 +110,19 @@ impl Call<'_> {
             let heap = self.lua.used_memory();
             limits.collect_at.set(heap.midpoint(limits.max_heap.get()).max(heap + MAX_MEMORY / 8));
         }
-        if self.lua.used_memory() > limits.max_heap.get()
-            || stack_address().abs_diff(limits.stack_base.get()) > MAX_STACK
-        {
+        let stack_size = stack_address().abs_diff(limits.stack_base.get());
+        if self.lua.used_memory() > limits.max_heap.get() || stack_size > MAX_STACK {
             return Err(Stop::Memory.into());
         }
-        self.ask_store(false)
+        self.ask_store(StoreRequest::CheckTime)
     }
 
-    /// Runs `build` without the allocator's limit, under which `mlua` makes a protected call for each value. `build` must run
-    /// no Lua code, and must [count](Self::spend) its work, because that checks the heap.
-    pub fn in_bulk<T>(&self, build: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
-        // On a full stack, the collector's call of a finalizer raises an error, so the calls must be protected.
+    /// Runs `build` without the allocator's limit, under which `mlua` makes a protected call for
+    /// each value. `build` must run no Lua code, and must [count](Self::spend) its work, because
+    /// that checks the heap.
+    pub fn in_bulk<T>(&self, build: impl FnOnce() -> NativeResult<T>) -> NativeResult<T> {
+        // On a full stack, the collector's call of a finalizer raises an error, so the calls must
+        // be protected.
         if self.lua.inspect_stack(SHALLOW, |_| ()).is_some() {
             return build();
         }
@@ -119,8 +132,9 @@ impl Call<'_> {
         if self.lua.used_memory() > limit { Err(Stop::Memory.into()) } else { result }
     }
 
-    /// Lets the store do the prepared command, or check the time.
-    pub fn ask_store(&self, is_command: bool) -> Outcome {
+    /// Fails if the store says that the script must end.
+    pub fn ask_store(&self, request: StoreRequest) -> NativeResult {
+        let is_command = request == StoreRequest::RunCommand;
         match &*self.state.limits.store.borrow() {
             Some(store) if store.call(is_command)? => Ok(()),
             _ => Err(Stop::Told.into()),
@@ -128,7 +142,7 @@ impl Call<'_> {
     }
 
     /// Fails unless a buffer may have this many bytes.
-    pub fn allow(&self, bytes: usize) -> Outcome {
+    pub fn allow(&self, bytes: usize) -> NativeResult {
         if bytes.saturating_add(self.state.limits.held.get()) > MAX_MEMORY / 2 {
             return Err(Stop::Memory.into());
         }
@@ -136,7 +150,7 @@ impl Call<'_> {
     }
 
     /// Extends a buffer within the limits.
-    pub fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> Outcome {
+    pub fn append(&self, buffer: &mut Vec<u8>, bytes: &[u8]) -> NativeResult {
         self.allow(buffer.len() + bytes.len())?;
         buffer.extend_from_slice(bytes);
         self.spend(bytes.len() + 4)

@@ -10,7 +10,7 @@ use mlua::{
 
 use super::{
     Commands, Stop,
-    call::{Call, Fault, Helpers, Outcome, State, fail, until_nul},
+    call::{Fault, Helpers, NativeCall, NativeResult, State, fail, until_nul},
     json,
     limits::HOOK_INTERVAL,
     msgpack, numbers, redis,
@@ -25,6 +25,7 @@ const MAX_IDLE_HEAP: usize = 48 << 20;
 const BASE: &str = "_VERSION assert error gcinfo getmetatable ipairs next pairs pcall rawequal \
                     rawget rawset select setmetatable tonumber tostring type unpack xpcall";
 
+/// One run of a compiled script.
 pub(super) struct Request<'a> {
     pub name: &'a [u8],
     pub compiled: &'a RegistryKey,
@@ -34,6 +35,7 @@ pub(super) struct Request<'a> {
     pub seed: u64,
 }
 
+/// A Lua state with the sandbox.
 pub(super) struct Machine {
     lua: Lua,
     /// A second interpreter, which runs no Lua code. Its scope lends the borrowed [`Commands`] to
@@ -45,6 +47,7 @@ pub(super) struct Machine {
     /// The read-only view of `globals`.
     environment: Table,
     xpcall: Function,
+    /// The handler for `xpcall`. It notes the line of an error while the stack still has it.
     note_line: Function,
 }
 
@@ -56,8 +59,9 @@ impl Machine {
     fn build() -> mlua::Result<Self> {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
         let lender = Lua::new_with(StdLib::NONE, LuaOptions::new())?;
-        let (state, json) = (Rc::default(), Rc::default());
-        let call = Call::new(&lua, &state);
+        let state: Rc<State> = Rc::default();
+        let json: Rc<Cell<json::Settings>> = Rc::default();
+        let call = NativeCall::new(&lua, &state);
         let xpcall = lua.globals().get("xpcall")?;
         run_prelude(&call)?;
         let globals = globals(&call, &json)?;
@@ -66,14 +70,14 @@ impl Machine {
 
         let shared = Rc::clone(&state);
         let note_line = lua.create_function(move |lua, error: Value| {
-            let call = Call::new(lua, &shared);
+            let call = NativeCall::new(lua, &shared);
             shared.failed_line.set((1..10).find_map(|level| call.line_in("@user_script", level)));
             Ok(error)
         })?;
         let shared = Rc::clone(&state);
         let triggers = HookTriggers::new().every_nth_instruction(HOOK_INTERVAL);
         lua.set_global_hook(triggers, move |lua, _| {
-            let call = Call::new(lua, &shared);
+            let call = NativeCall::new(lua, &shared);
             // A script that could catch a failure of the hook could avoid the clock.
             match call.guard(|| call.step()) {
                 Ok(()) => Ok(VmState::Continue),
@@ -84,7 +88,8 @@ impl Machine {
     }
 
     pub fn compile(&self, text: &[u8]) -> Result<RegistryKey, String> {
-        let chunk = self.lua.load(source::split(text).1).set_name("@user_script");
+        let (_, code) = source::split(text);
+        let chunk = self.lua.load(code).set_name("@user_script");
         let chunk = chunk.set_mode(ChunkMode::Text).set_environment(self.environment.clone());
         // The collector could free the chunk's name while the parser uses it (CVE-2025-49844).
         self.lua.gc_stop();
@@ -101,10 +106,11 @@ impl Machine {
 
     /// Collects garbage if the heap is large. Returns false if that doesn't free enough.
     pub fn make_room(&self) -> bool {
-        self.lua.used_memory() <= MAX_IDLE_HEAP || {
-            self.lua.expire_registry_values();
-            self.lua.gc_collect().is_ok() && self.lua.used_memory() <= MAX_IDLE_HEAP / 2
+        if self.lua.used_memory() <= MAX_IDLE_HEAP {
+            return true;
         }
+        self.lua.expire_registry_values();
+        self.lua.gc_collect().is_ok() && self.lua.used_memory() <= MAX_IDLE_HEAP / 2
     }
 
     pub fn run(
@@ -113,13 +119,14 @@ impl Machine {
         commands: &mut dyn Commands,
         reply: &mut Vec<u8>,
     ) -> Result<(), Stop> {
-        let State { limits, exchange, random, .. } = &*self.state;
-        self.json.take();
+        let State { limits, buffers, random, .. } = &*self.state;
+        // No script sees the settings of an earlier one.
+        self.json.set(json::Settings::default());
         random.set(numbers::scramble(request.seed));
         let result = self.lender.scope(|scope| {
             let store = scope.create_function_mut(|_, is_command: bool| {
                 Ok(if is_command {
-                    exchange.borrow_mut().run(commands)
+                    buffers.borrow_mut().run(commands)
                 } else {
                     commands.has_time()
                 })
@@ -127,20 +134,22 @@ impl Machine {
             limits.begin(store, self.lua.used_memory());
             Ok(self.evaluate(request, reply))
         });
-        exchange.take();
+        // Nothing of this run may reach the next.
+        buffers.take();
         self.state.thrown.take();
         self.state.failed_line.take();
         if let Some(payload) = limits.panic.take() {
             panic::resume_unwind(payload);
         }
-        match limits.stop.take() {
-            Some(stop) => Err(stop),
-            None => result.map_err(|_| Stop::Memory)?.map_err(|fault| as_stop(&fault)),
+        if let Some(stop) = limits.stop.take() {
+            return Err(stop);
         }
+        let Ok(evaluated) = result else { return Err(Stop::Memory) };
+        evaluated.map_err(|fault| as_stop(&fault))
     }
 
-    fn evaluate(&self, request: &Request, reply: &mut Vec<u8>) -> Outcome {
-        let call = Call::new(&self.lua, &self.state);
+    fn evaluate(&self, request: &Request, reply: &mut Vec<u8>) -> NativeResult {
+        let call = NativeCall::new(&self.lua, &self.state);
         for (name, words) in [("KEYS", request.keys), ("ARGV", request.arguments)] {
             let list = self.lua.create_table_with_capacity(words.len(), 0)?;
             for (at, word) in words.iter().enumerate() {
@@ -174,7 +183,7 @@ fn as_stop(fault: &Fault) -> Stop {
     if let Fault::Stop(stop) = fault { *stop } else { Stop::Memory }
 }
 
-fn describe_error(call: &Call, error: &Value) -> Outcome<Vec<u8>> {
+fn describe_error(call: &NativeCall, error: &Value) -> NativeResult<Vec<u8>> {
     if let Value::Table(table) = error {
         let text = call.to_bytes(&table.raw_get("err")?)?;
         return Ok(until_nul(text.as_deref().unwrap_or(b"ERR unknown error")).to_vec());
@@ -185,7 +194,7 @@ fn describe_error(call: &Call, error: &Value) -> Outcome<Vec<u8>> {
     })
 }
 
-fn run_prelude(call: &Call) -> mlua::Result<()> {
+fn run_prelude(call: &NativeCall) -> mlua::Result<()> {
     let rust = call.lua.create_table()?;
     call.define(&rust, "caught", |call| call.caught(call.value(1).clone()))?;
     call.define(&rust, "next_match", strings::next_match)?;
@@ -204,7 +213,7 @@ fn run_prelude(call: &Call) -> mlua::Result<()> {
     Ok(())
 }
 
-fn globals(call: &Call, json: &Rc<Cell<json::Settings>>) -> mlua::Result<Table> {
+fn globals(call: &NativeCall, json: &Rc<Cell<json::Settings>>) -> mlua::Result<Table> {
     let globals = call.lua.create_table()?;
     for name in BASE.split(' ') {
         globals.set(name, call.lua.globals().get::<Value>(name)?)?;
@@ -222,6 +231,7 @@ fn globals(call: &Call, json: &Rc<Cell<json::Settings>>) -> mlua::Result<Table> 
     ] {
         globals.set(name, tables::view(call, library)?)?;
     }
+    // All strings share one metatable, so a change to it would outlast the script.
     let of_strings: Table = globals.get::<Function>("getmetatable")?.call("")?;
     let shown = call.lua.create_table_from([("__index", globals.get::<Table>("string")?)])?;
     of_strings.set("__metatable", tables::view(call, shown)?)?;
@@ -232,7 +242,7 @@ fn globals(call: &Call, json: &Rc<Cell<json::Settings>>) -> mlua::Result<Table> 
     Ok(globals)
 }
 
-fn missing_global(call: &Call) -> Outcome {
+fn missing_global(call: &NativeCall) -> NativeResult {
     let Some(name) = call.to_bytes(call.value(2))? else {
         return fail("Second argument to luaProtectedTableError must be a string or number");
     };

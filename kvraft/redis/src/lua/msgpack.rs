@@ -7,7 +7,7 @@ use rmp::{
 };
 
 use super::{
-    call::{Call, MAX_VALUES, Outcome, bad_argument, fail, throw},
+    call::{MAX_VALUES, NativeCall, NativeResult, bad_argument, fail, throw},
     limits::VALUE,
     tables::array_shape,
 };
@@ -16,7 +16,7 @@ use super::{
 const MAX_PACK_DEPTH: usize = 16;
 const MAX_UNPACK_DEPTH: usize = 250;
 
-pub(super) fn library(call: &Call) -> mlua::Result<Table> {
+pub(super) fn library(call: &NativeCall) -> mlua::Result<Table> {
     let about = [("_NAME", "cmsgpack"), ("_VERSION", "lua-cmsgpack 0.4.0")];
     let library = call.lua.create_table_from(about)?;
     call.define(&library, "pack", |call| {
@@ -24,7 +24,9 @@ pub(super) fn library(call: &Call) -> mlua::Result<Table> {
             return bad_argument(0, "MessagePack pack needs input.");
         }
         let mut out = ByteBuf::new();
-        call.arguments.iter().try_for_each(|value| pack(call, value, 0, &mut out))?;
+        for value in call.arguments {
+            pack(call, value, 0, &mut out)?;
+        }
         call.string(out.as_slice())
     })?;
     call.define(&library, "unpack", |call| unpack(call, 0, 0))?;
@@ -33,7 +35,7 @@ pub(super) fn library(call: &Call) -> mlua::Result<Table> {
     Ok(library)
 }
 
-fn pack(call: &Call, value: &Value, depth: usize, out: &mut ByteBuf) -> Outcome {
+fn pack(call: &NativeCall, value: &Value, depth: usize, out: &mut ByteBuf) -> NativeResult {
     call.spend(VALUE)?;
     call.allow(out.as_slice().len())?;
     // Writing to a `ByteBuf` can't fail.
@@ -59,13 +61,18 @@ fn pack(call: &Call, value: &Value, depth: usize, out: &mut ByteBuf) -> Outcome 
     Ok(())
 }
 
-fn pack_table(call: &Call, table: &Table, depth: usize, out: &mut ByteBuf) -> Outcome {
-    if let Some((count, _)) = array_shape(call, table)?.filter(|(count, highest)| count == highest)
+fn pack_table(call: &NativeCall, table: &Table, depth: usize, out: &mut ByteBuf) -> NativeResult {
+    if let Some(shape) = array_shape(call, table)?
+        && shape.count == shape.highest
     {
-        _ = encode::write_array_len(out, count.cast_unsigned() as u32);
-        return (1..=count).try_for_each(|at| pack(call, &table.raw_get(at)?, depth, out));
+        _ = encode::write_array_len(out, shape.count.cast_unsigned() as u32);
+        for at in 1..=shape.count {
+            pack(call, &table.raw_get(at)?, depth, out)?;
+        }
+        return Ok(());
     }
-    let (start, mut count) = (out.as_slice().len(), 0);
+    let start = out.as_slice().len();
+    let mut count = 0;
     for pair in table.pairs() {
         let (key, value) = pair?;
         pack(call, &key, depth, out)?;
@@ -79,8 +86,9 @@ fn pack_table(call: &Call, table: &Table, depth: usize, out: &mut ByteBuf) -> Ou
     call.spend(length)
 }
 
-/// Returns the next offset and up to `limit` values. If both numbers are 0, returns just all values.
-fn unpack(call: &Call, limit: i64, offset: i64) -> Outcome<MultiValue> {
+/// Returns the next offset and up to `limit` values. If both numbers are 0, returns all values
+/// without an offset.
+fn unpack(call: &NativeCall, limit: i64, offset: i64) -> NativeResult<MultiValue> {
     let bytes = call.bytes(1)?;
     let length = bytes.len();
     let (Ok(limit), Ok(offset)) = (usize::try_from(limit), usize::try_from(offset)) else {
@@ -93,7 +101,8 @@ fn unpack(call: &Call, limit: i64, offset: i64) -> Outcome<MultiValue> {
         return fail(format!("Start offset {offset} greater than input length {length}."));
     };
     let wants_all = limit == 0 && offset == 0;
-    let (mut reader, mut values) = (Reader { call, rest }, MultiValue::new());
+    let mut reader = Reader { call, rest };
+    let mut values = MultiValue::new();
     while !reader.rest.is_empty() && (wants_all || values.len() < limit) {
         if values.len() == MAX_VALUES {
             return too_many();
@@ -107,22 +116,31 @@ fn unpack(call: &Call, limit: i64, offset: i64) -> Outcome<MultiValue> {
     Ok(values)
 }
 
-fn too_many<T>() -> Outcome<T> {
+fn too_many<T>() -> NativeResult<T> {
     fail("stack overflow (too many return values at once; use unpack_one or unpack_limit instead.)")
 }
 
+#[derive(Clone, Copy)]
+enum Container {
+    Array,
+    Map,
+}
+
 struct Reader<'a> {
-    call: &'a Call<'a>,
+    call: &'a NativeCall<'a>,
     rest: &'a [u8],
 }
 
 impl<'a> Reader<'a> {
-    fn take(&mut self, length: u64) -> Outcome<&'a [u8]> {
-        self.rest.split_off(..length as usize).map_or_else(|| fail("Missing bytes in input."), Ok)
+    fn take(&mut self, length: u64) -> NativeResult<&'a [u8]> {
+        match self.rest.split_off(..length as usize) {
+            Some(bytes) => Ok(bytes),
+            None => fail("Missing bytes in input."),
+        }
     }
 
     /// Reads a marker, and the number or length that belongs to it.
-    fn header(&mut self) -> Outcome<(Marker, u64)> {
+    fn header(&mut self) -> NativeResult<(Marker, u64)> {
         use Marker as M;
         let marker = M::from_u8(self.take(1)?[0]);
         let width = match marker {
@@ -138,7 +156,7 @@ impl<'a> Reader<'a> {
         Ok((marker, self.take(width)?.iter().fold(0, |bits, &byte| (bits << 8) | u64::from(byte))))
     }
 
-    fn value(&mut self, depth: usize) -> Outcome<Value> {
+    fn value(&mut self, depth: usize) -> NativeResult<Value> {
         use Marker as M;
         self.call.spend(VALUE)?;
         let (marker, bits) = self.header()?;
@@ -157,13 +175,17 @@ impl<'a> Reader<'a> {
             M::FixStr(_) | M::Str8 | M::Str16 | M::Str32 => {
                 return self.call.string(self.take(bits)?);
             }
-            M::FixArray(_) | M::Array16 | M::Array32 => return self.table(bits, false, depth + 1),
-            M::FixMap(_) | M::Map16 | M::Map32 => return self.table(bits, true, depth + 1),
+            M::FixArray(_) | M::Array16 | M::Array32 => {
+                return self.table(bits, Container::Array, depth + 1);
+            }
+            M::FixMap(_) | M::Map16 | M::Map32 => {
+                return self.table(bits, Container::Map, depth + 1);
+            }
             _ => return fail("Bad data format in input."),
         })
     }
 
-    fn table(&mut self, count: u64, has_keys: bool, depth: usize) -> Outcome<Value> {
+    fn table(&mut self, count: u64, container: Container, depth: usize) -> NativeResult<Value> {
         if depth > MAX_UNPACK_DEPTH {
             return too_many();
         }
@@ -171,7 +193,10 @@ impl<'a> Reader<'a> {
         // Reserving room would give another order of keys than in Redis.
         let table = self.call.lua.create_table()?;
         for at in 1..=count {
-            let key = if has_keys { self.value(depth)? } else { Value::Number(at as f64) };
+            let key = match container {
+                Container::Array => Value::Number(at as f64),
+                Container::Map => self.value(depth)?,
+            };
             let value = self.value(depth)?;
             if key.is_nil() || key.as_number().is_some_and(f64::is_nan) {
                 let problem =

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use mlua::{Table, Value};
 
-use super::call::{Call, Outcome, bad_argument, fail};
+use super::call::{NativeCall, NativeResult, bad_argument, fail};
 use crate::draft::reply::format_double;
 
 /// Returns the value of a number. Lua 5.1 has only floats, but `mlua` shows whole ones as integers.
@@ -39,7 +39,9 @@ pub(super) fn exact(number: f64) -> String {
 
 /// Formats a number as C's `%g` does, with 1 to 14 digits.
 pub(super) fn rounded(number: f64, digits: usize) -> String {
-    if number != 0.0 && number.fract() == 0.0 && number.abs() < 10_u64.pow(digits as u32) as f64 {
+    let is_short_integer = number.fract() == 0.0 && number.abs() < 10_u64.pow(digits as u32) as f64;
+    // Zero takes the long way, which keeps its sign.
+    if is_short_integer && number != 0.0 {
         return truncate(number).to_string();
     }
     let scientific = format!("{number:.*e}", digits - 1);
@@ -56,7 +58,7 @@ pub(super) fn scramble(seed: u64) -> u64 {
     (0..3).fold(seed, |bits, _| (bits ^ (bits >> 29)).wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
-pub(super) fn math_library(call: &Call) -> mlua::Result<Table> {
+pub(super) fn math_library(call: &NativeCall) -> mlua::Result<Table> {
     let library: Table = call.lua.globals().get("math")?;
     call.define(&library, "random", random)?;
     call.define(&library, "randomseed", |call| {
@@ -66,17 +68,21 @@ pub(super) fn math_library(call: &Call) -> mlua::Result<Table> {
     // Each of thousands of arguments can be a numeric string of many megabytes.
     for (name, wanted) in [("max", Ordering::Greater), ("min", Ordering::Less)] {
         call.define(&library, name, move |call| {
-            (2..=call.arguments.len()).try_fold(call.number(1)?, |best, at| {
+            let mut best = call.number(1)?;
+            for at in 2..=call.arguments.len() {
                 let next = call.number(at)?;
-                Ok(if next.partial_cmp(&best) == Some(wanted) { next } else { best })
-            })
+                if next.partial_cmp(&best) == Some(wanted) {
+                    best = next;
+                }
+            }
+            Ok(best)
         })?;
     }
     Ok(library)
 }
 
 /// Draws from POSIX's `lrand48`, so that a seed gives the same numbers as in Redis.
-fn random(call: &Call) -> Outcome<f64> {
+fn random(call: &NativeCall) -> NativeResult<f64> {
     const MAX: u64 = (1 << 31) - 1;
     let state = call.state.random.get().wrapping_mul(0x5_deec_e66d).wrapping_add(11);
     call.state.random.set(state);
@@ -94,19 +100,23 @@ fn random(call: &Call) -> Outcome<f64> {
 }
 
 /// Returns an argument modulo 2^32. The addition rounds it into the low bits of the mantissa.
-fn bits(call: &Call, number: usize) -> Outcome<i32> {
+fn bits(call: &NativeCall, number: usize) -> NativeResult<i32> {
     Ok((call.number(number)? + (3_u64 << 51) as f64).to_bits() as i32)
 }
 
-pub(super) fn bit_library(call: &Call) -> mlua::Result<Table> {
+pub(super) fn bit_library(call: &NativeCall) -> mlua::Result<Table> {
     let library = call.lua.create_table()?;
     call.define(&library, "tobit", |call| bits(call, 1))?;
     call.define(&library, "bnot", |call| Ok(!bits(call, 1)?))?;
     call.define(&library, "bswap", |call| Ok(bits(call, 1)?.swap_bytes()))?;
     let fold = |name, combine: fn(i32, i32) -> i32| {
         call.define(&library, name, move |call| {
-            let mut others = (2..=call.arguments.len()).rev();
-            others.try_fold(bits(call, 1)?, |result, at| Ok(combine(result, bits(call, at)?)))
+            let mut result = bits(call, 1)?;
+            // The order decides which invalid argument an error names.
+            for at in (2..=call.arguments.len()).rev() {
+                result = combine(result, bits(call, at)?);
+            }
+            Ok(result)
         })
     };
     fold("band", |a, b| a & b)?;

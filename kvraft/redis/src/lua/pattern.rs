@@ -6,11 +6,26 @@ use std::ops::Range;
 
 use mlua::Value;
 
-use super::call::{Call, Outcome, fail, until_nul};
+use super::call::{NativeCall, NativeResult, fail, until_nul};
 
 const MAX_CAPTURES: usize = 32;
 const MAX_CHOICES: usize = 10_000;
 
+/// What a `^` at the beginning of a pattern means. In `gmatch` it is an ordinary byte.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Caret {
+    Anchors,
+    IsLiteral,
+}
+
+#[derive(Clone, Copy)]
+struct Capture {
+    start: usize,
+    /// `None` until it ends. The capture of a position, `()`, never has an end.
+    end: Option<usize>,
+}
+
+/// How far a match has got. Restoring a cursor undoes all later steps.
 #[derive(Clone, Copy, Default)]
 struct Cursor {
     text: usize,
@@ -30,28 +45,38 @@ enum Choice {
 }
 
 pub(super) struct Matcher<'a> {
-    call: &'a Call<'a>,
+    call: &'a NativeCall<'a>,
     text: &'a [u8],
     pattern: &'a [u8],
     pub is_anchored: bool,
     start: usize,
     at: Cursor,
-    /// The start and end of each capture. The capture of a position has no end.
-    captures: Vec<(usize, Option<usize>)>,
+    /// Only the first `at.captures` belong to the current attempt.
+    captures: Vec<Capture>,
+    /// Where to go on if the current attempt fails. This stack replaces Lua's recursion.
     choices: Vec<(Cursor, Choice)>,
 }
 
 impl<'a> Matcher<'a> {
-    pub fn new(call: &'a Call, text: &'a [u8], pattern: &'a [u8], may_anchor: bool) -> Self {
-        let is_anchored = may_anchor && pattern.starts_with(b"^");
-        let pattern = until_nul(&pattern[is_anchored.into()..]);
-        let (at, captures, choices) = Default::default();
-        Self { call, text, pattern, is_anchored, start: 0, at, captures, choices }
+    pub fn new(call: &'a NativeCall, text: &'a [u8], pattern: &'a [u8], caret: Caret) -> Self {
+        let is_anchored = caret == Caret::Anchors && pattern.starts_with(b"^");
+        let pattern = until_nul(if is_anchored { &pattern[1..] } else { pattern });
+        Self {
+            call,
+            text,
+            pattern,
+            is_anchored,
+            start: 0,
+            at: Cursor::default(),
+            captures: Vec::new(),
+            choices: Vec::new(),
+        }
     }
 
     /// Returns the first match that begins at `from` or later.
-    pub fn find(&mut self, from: usize) -> Outcome<Option<Range<usize>>> {
-        for start in from..=if self.is_anchored { from } else { self.text.len() } {
+    pub fn find(&mut self, from: usize) -> NativeResult<Option<Range<usize>>> {
+        let last_start = if self.is_anchored { from } else { self.text.len() };
+        for start in from..=last_start {
             self.start = start;
             self.at = Cursor { text: start, ..Cursor::default() };
             self.choices.clear();
@@ -69,17 +94,17 @@ impl<'a> Matcher<'a> {
     }
 
     /// Returns a capture of the last match. Without captures, the whole match counts as the first.
-    pub fn capture(&self, index: usize) -> Outcome<Value> {
+    pub fn capture(&self, index: usize) -> NativeResult<Value> {
         match self.captures[..self.at.captures].get(index) {
             None if index == 0 => self.call.string(&self.text[self.start..self.at.text]),
             None => fail("invalid capture index"),
             Some(_) if self.is_open(index) => fail("unfinished capture"),
-            Some(&(start, Some(end))) => self.call.string(&self.text[start..end]),
-            Some(&(start, None)) => Ok(Value::Number((start + 1) as f64)),
+            Some(&Capture { start, end: Some(end) }) => self.call.string(&self.text[start..end]),
+            Some(&Capture { start, end: None }) => Ok(Value::Number((start + 1) as f64)),
         }
     }
 
-    pub fn captures(&self, at_least: usize) -> Outcome<Vec<Value>> {
+    pub fn captures(&self, at_least: usize) -> NativeResult<Vec<Value>> {
         (0..self.at.captures.max(at_least)).map(|index| self.capture(index)).collect()
     }
 
@@ -88,16 +113,25 @@ impl<'a> Matcher<'a> {
     }
 
     /// Tries to match the next part of the pattern.
-    fn advance(&mut self) -> Outcome<bool> {
+    fn advance(&mut self) -> NativeResult<bool> {
+        // The part's length in the pattern, and if it matches, its length in the text.
         let (width, matched) = match self.pattern[self.at.pattern..] {
-            [b'(', b')', ..] => (2, self.begin_capture(false).map(|()| Some(0))?),
-            [b'(', ..] => (1, self.begin_capture(true).map(|()| Some(0))?),
+            [b'(', b')', ..] => {
+                self.add_capture()?;
+                (2, Some(0))
+            }
+            [b'(', ..] => {
+                let index = self.add_capture()?;
+                self.at.open |= 1 << index;
+                (1, Some(0))
+            }
             [b')', ..] => {
+                // The highest bit is the innermost open capture.
                 let Some(index) = self.at.open.checked_ilog2() else {
                     return fail("invalid pattern capture");
                 };
                 self.at.open ^= 1 << index;
-                self.captures[index as usize].1 = Some(self.at.text);
+                self.captures[index as usize].end = Some(self.at.text);
                 (1, Some(0))
             }
             [b'$'] => (1, (self.at.text == self.text.len()).then_some(0)),
@@ -114,43 +148,51 @@ impl<'a> Matcher<'a> {
             _ => return self.repeat(),
         };
         self.at.pattern += width;
-        self.at.text += matched.unwrap_or(0);
-        Ok(matched.is_some())
+        let Some(length) = matched else { return Ok(false) };
+        self.at.text += length;
+        Ok(true)
     }
 
-    fn begin_capture(&mut self, is_open: bool) -> Outcome {
+    /// Adds a capture that starts here, and returns its index.
+    fn add_capture(&mut self) -> NativeResult<usize> {
         if self.at.captures == MAX_CAPTURES {
             return fail("too many captures");
         }
-        self.captures.truncate(self.at.captures);
-        self.captures.push((self.at.text, None));
-        self.at.open |= u32::from(is_open) << self.at.captures;
+        let index = self.at.captures;
+        self.captures.truncate(index);
+        self.captures.push(Capture { start: self.at.text, end: None });
         self.at.captures += 1;
-        Ok(())
+        Ok(index)
     }
 
-    fn balanced(&self, open: u8, close: u8) -> Outcome<Option<usize>> {
+    /// Matches `%b`. Returns the length of the text up to the matching closing byte.
+    fn balanced(&self, open: u8, close: u8) -> NativeResult<Option<usize>> {
         let Some(rest) = self.text[self.at.text..].strip_prefix(&[open]) else { return Ok(None) };
         let mut depth = 1;
         let inside = rest.iter().position(|&byte| {
-            depth += if byte == close { -1 } else { i32::from(byte == open) };
+            if byte == close {
+                depth -= 1;
+            } else if byte == open {
+                depth += 1;
+            }
             depth == 0
         });
         self.call.spend(inside.unwrap_or(rest.len()))?;
         Ok(inside.map(|length| length + 2))
     }
 
-    fn copy_of(&self, index: usize) -> Outcome<Option<usize>> {
+    /// Matches a back reference such as `%1`, and returns its length.
+    fn copy_of(&self, index: usize) -> NativeResult<Option<usize>> {
         if index >= self.at.captures || self.is_open(index) {
             return fail("invalid capture index");
         }
-        let (start, Some(end)) = self.captures[index] else { return Ok(None) };
+        let Capture { start, end: Some(end) } = self.captures[index] else { return Ok(None) };
         self.call.spend(end - start)?;
         Ok(self.text[self.at.text..].starts_with(&self.text[start..end]).then_some(end - start))
     }
 
     /// Returns the byte, class or set at a position in the pattern.
-    fn item(&self, at: usize) -> Outcome<&'a [u8]> {
+    fn item(&self, at: usize) -> NativeResult<&'a [u8]> {
         let rest = &self.pattern[at..];
         let mut end = match rest {
             [b'%'] => return fail("malformed pattern (ends with '%')"),
@@ -169,7 +211,8 @@ impl<'a> Matcher<'a> {
         fail("malformed pattern (missing ']')")
     }
 
-    fn take(&mut self, item: &[u8]) -> Outcome<bool> {
+    /// Advances by one byte if the item accepts it. Returns whether it did.
+    fn take(&mut self, item: &[u8]) -> NativeResult<bool> {
         self.call.spend(item.len())?;
         let is_taken = self.text.get(self.at.text).is_some_and(|&byte| accepts(item, byte));
         self.at.text += usize::from(is_taken);
@@ -177,7 +220,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Matches an item as often as its suffix says.
-    fn repeat(&mut self) -> Outcome<bool> {
+    fn repeat(&mut self) -> NativeResult<bool> {
         let before = self.at;
         let item = self.item(before.pattern)?;
         self.at.pattern += item.len();
@@ -192,7 +235,12 @@ impl<'a> Matcher<'a> {
             self.choices.push((self.at, Choice::More(before.pattern)));
             return Ok(true);
         }
-        while self.take(item)? && suffix != b'?' {}
+        // The other suffixes take as much as they can, and give it back byte by byte.
+        if suffix == b'?' {
+            self.take(item)?;
+        } else {
+            while self.take(item)? {}
+        }
         let least = before.text + usize::from(suffix == b'+');
         if self.at.text > least {
             self.choices.push((self.at, Choice::Fewer(least)));
@@ -201,7 +249,7 @@ impl<'a> Matcher<'a> {
     }
 
     /// Takes the latest choice that is left. Returns false if there is none.
-    fn backtrack(&mut self) -> Outcome<bool> {
+    fn backtrack(&mut self) -> NativeResult<bool> {
         while let Some((cursor, choice)) = self.choices.pop() {
             self.at = cursor;
             match choice {
@@ -256,5 +304,6 @@ fn is_in_class(class: u8, byte: u8) -> bool {
         b'z' => byte == 0,
         _ => return class == byte,
     };
+    // An upper-case letter means the complement.
     is_member == class.is_ascii_lowercase()
 }

@@ -5,9 +5,8 @@ use mlua::{Table, Value};
 use sha1_smol::Sha1;
 
 use super::{
-    Commands,
-    call::{Call, Outcome, throw, until_nul},
-    limits::VALUE,
+    call::{NativeCall, NativeResult, throw, until_nul},
+    limits::{StoreRequest, VALUE},
     numbers,
     resp::{self, error_table, tagged},
 };
@@ -27,25 +26,7 @@ const CONSTANTS: [(&str, i32); 10] = [
     ("REDIS_VERSION_NUM", 0x07_02_00),
 ];
 
-/// A script's command and its reply. All commands of a run share the buffers.
-#[derive(Default)]
-pub(super) struct Exchange {
-    words: Vec<Bytes>,
-    reply: Vec<u8>,
-    /// The script's choice with `redis.setresp`, which is independent of its client's.
-    pub is_resp3: bool,
-}
-
-impl Exchange {
-    pub fn run(&mut self, commands: &mut dyn Commands) -> bool {
-        self.reply.clear();
-        let may_continue = commands.call(&self.words, self.is_resp3, &mut self.reply);
-        self.words.clear();
-        may_continue
-    }
-}
-
-pub(super) fn library(call: &Call) -> mlua::Result<Table> {
+pub(super) fn library(call: &NativeCall) -> mlua::Result<Table> {
     let library = call.lua.create_table_from(CONSTANTS)?;
     library.set("REDIS_VERSION", "7.2.0")?;
     call.define(&library, "call", |call| command(call, throw))?;
@@ -67,7 +48,7 @@ pub(super) fn library(call: &Call) -> mlua::Result<Table> {
         let version @ (2 | 3) = only_number(call, "setresp")? else {
             return refuse(call, "RESP version must be 2 or 3.");
         };
-        call.state.exchange.borrow_mut().is_resp3 = version == 3;
+        call.state.buffers.borrow_mut().is_resp3 = version == 3;
         Ok(())
     })?;
     // Replicas must not differ, so every write is replicated whatever the script asks for.
@@ -90,18 +71,20 @@ pub(super) fn library(call: &Call) -> mlua::Result<Table> {
     Ok(library)
 }
 
-fn refuse<T>(call: &Call, problem: &str) -> Outcome<T> {
+fn refuse<T>(call: &NativeCall, problem: &str) -> NativeResult<T> {
     throw(error_table(call, format!("ERR {problem}").as_bytes())?)
 }
 
-fn only_number(call: &Call, name: &str) -> Outcome<i64> {
+/// Returns the only argument of the function `name`. Anything but a number counts as 0.
+fn only_number(call: &NativeCall, name: &str) -> NativeResult<i64> {
     match call.arguments {
         [value] => Ok(call.to_number(value)?.map_or(0, numbers::truncate)),
         _ => refuse(call, &format!("redis.{name}() requires one argument.")),
     }
 }
 
-fn invalid_command(call: &Call) -> Option<&'static [u8]> {
+/// Returns the error for arguments that can't be the words of a command.
+fn invalid_command(call: &NativeCall) -> Option<&'static [u8]> {
     let is_word =
         |value| matches!(value, &(Value::String(_) | Value::Integer(_) | Value::Number(_)));
     if call.arguments.is_empty() {
@@ -113,17 +96,19 @@ fn invalid_command(call: &Call) -> Option<&'static [u8]> {
     }
 }
 
-fn command(call: &Call, on_error: fn(Value) -> Outcome<Value>) -> Outcome<Value> {
+/// Does `redis.call` and `redis.pcall`. `on_error` raises an error reply, or returns it.
+fn command(call: &NativeCall, on_error: fn(Value) -> NativeResult<Value>) -> NativeResult<Value> {
     if let Some(problem) = invalid_command(call) {
         return on_error(error_table(call, problem)?);
     }
-    let mut exchange = call.state.exchange.borrow_mut();
-    exchange.words.clear();
+    let mut buffers = call.state.buffers.borrow_mut();
+    buffers.words.clear();
     let mut bytes = 0;
     for argument in call.arguments {
         let word = match argument {
             Value::String(text) => Bytes::from(&*text.as_bytes()),
             other => match numbers::of(other) {
+                // This also drops the sign of -0.
                 None | Some(0.0) => "0".into(),
                 Some(number) => numbers::exact(number).as_str().into(),
             },
@@ -131,16 +116,17 @@ fn command(call: &Call, on_error: fn(Value) -> Outcome<Value>) -> Outcome<Value>
         bytes += word.len();
         call.allow(bytes)?;
         call.spend(VALUE + word.len())?;
-        exchange.words.push(word);
+        buffers.words.push(word);
     }
-    drop(exchange);
-    call.ask_store(true)?;
-    let reply = &call.state.exchange.borrow().reply;
+    // The store borrows the buffers again.
+    drop(buffers);
+    call.ask_store(StoreRequest::RunCommand)?;
+    let reply = &call.state.buffers.borrow().reply;
     let value = call.in_bulk(|| resp::read(call, &mut &reply[..]))?;
     if reply.starts_with(b"-") { on_error(value) } else { Ok(value) }
 }
 
-fn sha1hex(call: &Call) -> Outcome<Value> {
+fn sha1hex(call: &NativeCall) -> NativeResult<Value> {
     let [value] = call.arguments else { return refuse(call, "wrong number of arguments") };
     let mut hash = Sha1::new();
     for chunk in call.to_bytes(value)?.as_deref().unwrap_or_default().chunks(1 << 16) {
@@ -150,7 +136,7 @@ fn sha1hex(call: &Call) -> Outcome<Value> {
     call.string(hash.digest().to_string().as_bytes())
 }
 
-fn log(call: &Call) -> Outcome {
+fn log(call: &NativeCall) -> NativeResult {
     const MAX_LINE: usize = 1024;
     const MAX_LINES: usize = 100;
     if call.arguments.len() < 2 {
@@ -171,7 +157,11 @@ fn log(call: &Call) -> Outcome {
         }
     }
     let logged = &call.state.limits.logged;
-    match logged.replace(logged.get() + usize::from(log::log_enabled!(level))) {
+    let earlier_lines = logged.get();
+    if log::log_enabled!(level) {
+        logged.set(earlier_lines + 1);
+    }
+    match earlier_lines {
         ..MAX_LINES => log::log!(level, "script:{}", line.escape_ascii()),
         MAX_LINES => log::log!(level, "script: its lines after the first {MAX_LINES} are left out"),
         _ => {}

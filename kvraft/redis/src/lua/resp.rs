@@ -6,7 +6,7 @@ use mlua::{Table, Value};
 
 use super::{
     Stop,
-    call::{Call, Outcome, fail, until_nul},
+    call::{NativeCall, NativeResult, fail, until_nul},
     limits::VALUE,
     numbers,
 };
@@ -16,12 +16,12 @@ const MAX_REPLY: usize = 16 << 20;
 const MAX_DEPTH: usize = 250;
 
 /// Returns a table with one field.
-pub(super) fn tagged(call: &Call, tag: &str, value: Value) -> Outcome<Value> {
+pub(super) fn tagged(call: &NativeCall, tag: &str, value: Value) -> NativeResult<Value> {
     Ok(Value::Table(call.lua.create_table_from([(tag, value)])?))
 }
 
 /// Returns the table for an error. A single word gets the code `ERR`.
-pub(super) fn error_table(call: &Call, text: &[u8]) -> Outcome<Value> {
+pub(super) fn error_table(call: &NativeCall, text: &[u8]) -> NativeResult<Value> {
     let (code, message) = match memchr::memchr(b' ', text) {
         Some(space) => text.split_at(space + 1),
         None => (&b"ERR "[..], text),
@@ -38,21 +38,24 @@ fn trim_end(text: &[u8]) -> &[u8] {
     &text[..text.iter().rposition(|&byte| !is_line_break(byte)).map_or(0, |last| last + 1)]
 }
 
-fn valid<T>(part: Option<T>) -> Outcome<T> {
-    part.map_or_else(|| fail("the reply of a command is invalid; please report this bug"), Ok)
+fn valid<T>(part: Option<T>) -> NativeResult<T> {
+    match part {
+        Some(part) => Ok(part),
+        None => fail("the reply of a command is invalid; please report this bug"),
+    }
 }
 
-fn parse<T: FromStr>(line: &[u8]) -> Outcome<T> {
+fn parse<T: FromStr>(line: &[u8]) -> NativeResult<T> {
     valid(str::from_utf8(line).ok().and_then(|line| line.parse().ok()))
 }
 
 /// Takes `length` bytes and a line break.
-fn take<'a>(input: &mut &'a [u8], length: usize) -> Outcome<&'a [u8]> {
+fn take<'a>(input: &mut &'a [u8], length: usize) -> NativeResult<&'a [u8]> {
     Ok(&valid(input.split_off(..length.saturating_add(2)))?[..length])
 }
 
 /// Takes the reply of a command from `input`.
-pub(super) fn read(call: &Call, input: &mut &[u8]) -> Outcome<Value> {
+pub(super) fn read(call: &NativeCall, input: &mut &[u8]) -> NativeResult<Value> {
     call.spend(VALUE)?;
     let length = valid(input.iter().position(|&byte| byte == b'\r'))?;
     let (&kind, line) = valid(take(input, length)?.split_first())?;
@@ -98,18 +101,18 @@ pub(super) fn read(call: &Call, input: &mut &[u8]) -> Outcome<Value> {
 
 /// Writes the reply of a script. It ignores metatables, so it runs no Lua code.
 pub(super) struct Writer<'a> {
-    call: &'a Call<'a>,
+    call: &'a NativeCall<'a>,
     is_resp3: bool,
     out: &'a mut Vec<u8>,
     max_length: usize,
 }
 
 impl<'a> Writer<'a> {
-    pub fn new(call: &'a Call, is_resp3: bool, out: &'a mut Vec<u8>) -> Self {
+    pub fn new(call: &'a NativeCall, is_resp3: bool, out: &'a mut Vec<u8>) -> Self {
         Self { call, is_resp3, max_length: out.len() + MAX_REPLY, out }
     }
 
-    fn put(&mut self, bytes: &[u8]) -> Outcome {
+    fn put(&mut self, bytes: &[u8]) -> NativeResult {
         if self.out.len() + bytes.len() > self.max_length {
             return Err(Stop::Reply.into());
         }
@@ -118,12 +121,12 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes a line. Line breaks in the text become spaces.
-    pub fn line(&mut self, kind: u8, text: &[u8]) -> Outcome {
+    pub fn line(&mut self, kind: u8, text: &[u8]) -> NativeResult {
         self.put(&[kind])?;
         self.end_line(text)
     }
 
-    fn end_line(&mut self, text: &[u8]) -> Outcome {
+    fn end_line(&mut self, text: &[u8]) -> NativeResult {
         let start = self.out.len();
         self.put(text)?;
         for byte in self.out[start..].iter_mut().filter(|byte| is_line_break(**byte)) {
@@ -132,14 +135,14 @@ impl<'a> Writer<'a> {
         self.put(b"\r\n")
     }
 
-    fn bulk(&mut self, kind: u8, bytes: &[u8]) -> Outcome {
+    fn bulk(&mut self, kind: u8, bytes: &[u8]) -> NativeResult {
         self.line(kind, bytes.len().to_string().as_bytes())?;
         self.put(bytes)?;
         self.put(b"\r\n")
     }
 
     /// Writes a number of a kind that RESP2 sends as a string.
-    fn numeral(&mut self, kind: u8, text: &[u8]) -> Outcome {
+    fn numeral(&mut self, kind: u8, text: &[u8]) -> NativeResult {
         if self.is_resp3 {
             return self.line(kind, text);
         }
@@ -147,14 +150,15 @@ impl<'a> Writer<'a> {
         self.end_line(text)
     }
 
-    pub fn value(&mut self, value: &Value, depth: usize) -> Outcome {
+    pub fn value(&mut self, value: &Value, depth: usize) -> NativeResult {
         if depth > MAX_DEPTH {
             return self.line(b'-', b"ERR reached lua stack limit");
         }
         if let Some(number) = numbers::of(value) {
             return self.line(b':', numbers::truncate(number).to_string().as_bytes());
         }
-        let has_booleans = self.call.state.exchange.borrow().is_resp3;
+        // Booleans keep their meaning only for a script that has chosen RESP3.
+        let has_booleans = self.call.state.buffers.borrow().is_resp3;
         match value {
             Value::String(text) => self.bulk(b'$', &text.as_bytes()),
             Value::Table(table) if self.scalar(table)? => Ok(()),
@@ -169,7 +173,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes a table that stands for a single value. Returns false for other tables.
-    fn scalar(&mut self, table: &Table) -> Outcome<bool> {
+    fn scalar(&mut self, table: &Table) -> NativeResult<bool> {
         self.call.step()?;
         if let Value::String(text) = table.raw_get("err")? {
             self.line(b'-', trim_end(until_nul(&text.as_bytes())))?;
@@ -196,13 +200,15 @@ impl<'a> Writer<'a> {
         Ok(true)
     }
 
-    fn collection(&mut self, table: &Table, depth: usize) -> Outcome {
+    /// Writes a table as a map, a set or an array.
+    fn collection(&mut self, table: &Table, depth: usize) -> NativeResult {
         let start = self.out.len();
         let (kind, count) = if let Value::Table(map) = table.raw_get("map")? {
-            let count = self.entries(&map, true, depth)?;
+            let count = self.map_entries(&map, depth)?;
             if self.is_resp3 { (b'%', count) } else { (b'*', 2 * count) }
         } else if let Value::Table(set) = table.raw_get("set")? {
-            (if self.is_resp3 { b'~' } else { b'*' }, self.entries(&set, false, depth)?)
+            let count = self.set_members(&set, depth)?;
+            if self.is_resp3 { (b'~', count) } else { (b'*', count) }
         } else {
             let mut count = 0;
             for element in table.sequence_values() {
@@ -218,14 +224,26 @@ impl<'a> Writer<'a> {
         self.call.spend(length)
     }
 
-    fn entries(&mut self, table: &Table, has_values: bool, depth: usize) -> Outcome<usize> {
-        table.pairs().try_fold(0, |count, pair| {
+    /// Writes the keys and values of a table, and returns the number of pairs.
+    fn map_entries(&mut self, table: &Table, depth: usize) -> NativeResult<usize> {
+        let mut count = 0;
+        for pair in table.pairs() {
             let (key, value) = pair?;
             self.value(&key, depth)?;
-            if has_values {
-                self.value(&value, depth)?;
-            }
-            Ok(count + 1)
-        })
+            self.value(&value, depth)?;
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    /// Writes the keys of a table, and returns their number.
+    fn set_members(&mut self, table: &Table, depth: usize) -> NativeResult<usize> {
+        let mut count = 0;
+        for pair in table.pairs::<Value, Value>() {
+            let (key, _) = pair?;
+            self.value(&key, depth)?;
+            count += 1;
+        }
+        Ok(count)
     }
 }

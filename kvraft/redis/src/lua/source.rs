@@ -11,7 +11,8 @@ pub(super) fn check_size(text: &[u8]) -> Result<(), String> {
     let length = text.len();
     if length > MAX_SCRIPT {
         return Err(format!(
-            "ERR the script has {length} bytes, and the limit is {MAX_SCRIPT}; pass data as arguments"
+            "ERR the script has {length} bytes, and the limit is {MAX_SCRIPT}; \
+             pass data as arguments"
         ));
     }
     let branches = text
@@ -20,7 +21,8 @@ pub(super) fn check_size(text: &[u8]) -> Result<(), String> {
         .count();
     if branches > MAX_BRANCHES {
         return Err(format!(
-            "ERR the script has {branches} branches ({}), and the limit is {MAX_BRANCHES}; split it",
+            "ERR the script has {branches} branches ({}), and the limit is {MAX_BRANCHES}; \
+             split it",
             BRANCHES.join(", ")
         ));
     }
@@ -29,8 +31,10 @@ pub(super) fn check_size(text: &[u8]) -> Result<(), String> {
 
 /// Returns the `#!` line, if any, and the code. The code keeps the line break, for line numbers.
 pub(super) fn split(text: &[u8]) -> (&[u8], &[u8]) {
-    let has_shebang = text.starts_with(b"#!");
-    text.split_at(if has_shebang { memchr::memchr(b'\n', text).unwrap_or(text.len()) } else { 0 })
+    if !text.starts_with(b"#!") {
+        return (b"", text);
+    }
+    text.split_at(memchr::memchr(b'\n', text).unwrap_or(text.len()))
 }
 
 /// Checks the `#!` line, and returns whether it has the flag `no-writes`.
@@ -43,7 +47,8 @@ pub(super) fn is_read_only(text: &[u8]) -> Result<bool, String> {
     if code.is_empty() {
         return Err("ERR Invalid script shebang".into());
     }
-    if (line.len() - unquoted.len()) % 2 == 1 {
+    let quotes = line.len() - unquoted.len();
+    if quotes % 2 == 1 {
         return Err("ERR Invalid engine in script shebang".into());
     }
     if engine != "#!lua" {
@@ -54,7 +59,10 @@ pub(super) fn is_read_only(text: &[u8]) -> Result<bool, String> {
         let Some(flags) = word.strip_prefix("flags=") else {
             return Err(format!("ERR Unknown lua shebang option: {word}"));
         };
-        for flag in flags.split(',').filter(|_| !flags.is_empty()) {
+        if flags.is_empty() {
+            continue;
+        }
+        for flag in flags.split(',') {
             match flag {
                 "no-writes" => is_read_only = true,
                 "allow-oom" | "allow-stale" | "no-cluster" | "allow-cross-slot-keys" => {}

@@ -3,13 +3,13 @@
 use mlua::{MultiValue, Table, Value};
 
 use super::{
-    call::{Call, MAX_VALUES, Outcome, bad_argument, fail, until_nul},
+    call::{MAX_VALUES, NativeCall, NativeResult, bad_argument, fail, until_nul},
     numbers,
 };
 
 const MAX_INTEGER_SIZE: usize = 32;
 
-pub(super) fn library(call: &Call) -> mlua::Result<Table> {
+pub(super) fn library(call: &NativeCall) -> mlua::Result<Table> {
     let library = call.lua.create_table()?;
     call.define(&library, "pack", pack)?;
     call.define(&library, "unpack", unpack)?;
@@ -25,18 +25,18 @@ struct Field {
 }
 
 struct Format<'a> {
-    call: &'a Call<'a>,
+    call: &'a NativeCall<'a>,
     rest: &'a [u8],
     is_big_endian: bool,
     alignment: usize,
 }
 
 impl<'a> Format<'a> {
-    fn new(call: &'a Call, text: &'a [u8]) -> Self {
+    fn new(call: &'a NativeCall, text: &'a [u8]) -> Self {
         Self { call, rest: until_nul(text), is_big_endian: false, alignment: 1 }
     }
 
-    fn number_or(&mut self, default: usize) -> Outcome<usize> {
+    fn number_or(&mut self, default: usize) -> NativeResult<usize> {
         let mut number = None;
         while let [digit @ b'0'..=b'9', rest @ ..] = self.rest {
             self.rest = rest;
@@ -49,7 +49,7 @@ impl<'a> Format<'a> {
     }
 
     /// Returns the next field, which follows `offset` bytes of data.
-    fn next(&mut self, offset: usize) -> Outcome<Option<Field>> {
+    fn next(&mut self, offset: usize) -> NativeResult<Option<Field>> {
         while let Some(&letter) = self.rest.split_off_first() {
             self.call.spend(4)?;
             let size = match letter {
@@ -70,13 +70,15 @@ impl<'a> Format<'a> {
                     "integral size {size} is larger than limit of {MAX_INTEGER_SIZE}"
                 ));
             }
+            // A number is aligned to its size, but at most to the alignment. Text isn't aligned.
             let mask = if letter == b'c' { 0 } else { size.clamp(1, self.alignment) - 1 };
-            return Ok(Some(Field { letter, size, padding: (mask + 1 - (offset & mask)) & mask }));
+            let padding = (mask + 1 - (offset & mask)) & mask;
+            return Ok(Some(Field { letter, size, padding }));
         }
         Ok(None)
     }
 
-    fn configure(&mut self, letter: u8) -> Outcome {
+    fn configure(&mut self, letter: u8) -> NativeResult {
         match letter {
             b' ' => {}
             b'<' | b'>' => self.is_big_endian = letter == b'>',
@@ -90,7 +92,7 @@ impl<'a> Format<'a> {
     }
 
     #[expect(clippy::cast_sign_loss, reason = "negative numbers have their own case")]
-    fn write_number(&self, field: &Field, number: f64, out: &mut Vec<u8>) -> Outcome {
+    fn write_number(&self, field: &Field, number: f64, out: &mut Vec<u8>) -> NativeResult {
         let bits = match field.letter {
             b'f' => (number as f32).to_bits().into(),
             b'd' => number.to_bits(),
@@ -114,19 +116,24 @@ impl<'a> Format<'a> {
             b'f' => f32::from_bits(bits as u32).into(),
             b'd' => f64::from_bits(bits),
             b'A'..=b'Z' => bits as f64,
+            // The two shifts extend the sign.
             _ => ((bits << unused).cast_signed() >> unused) as f64,
         }
     }
 }
 
-fn pack(call: &Call) -> Outcome<Value> {
+fn pack(call: &NativeCall) -> NativeResult<Value> {
     let text = call.bytes(1)?;
     // Redis reports a missing value as nil.
-    let call = &Call { arguments: &[call.arguments, &[Value::Nil]].concat(), ..*call };
-    let (mut format, mut out, mut argument) = (Format::new(call, &text), Vec::new(), 1);
+    let call = &NativeCall { arguments: &[call.arguments, &[Value::Nil]].concat(), ..*call };
+    let mut format = Format::new(call, &text);
+    let mut out = Vec::new();
+    let mut argument = 1;
     while let Some(field) = format.next(out.len())? {
         out.resize(out.len() + field.padding, 0);
-        argument += usize::from(field.letter != b'x');
+        if field.letter != b'x' {
+            argument += 1;
+        }
         match field.letter {
             b'x' => call.append(&mut out, &[0])?,
             b'c' | b's' => {
@@ -135,7 +142,9 @@ fn pack(call: &Call) -> Outcome<Value> {
                     return bad_argument(argument + 1, "string too short");
                 }
                 call.append(&mut out, if field.size == 0 { &bytes } else { &bytes[..field.size] })?;
-                out.extend((field.letter == b's').then_some(0));
+                if field.letter == b's' {
+                    out.push(0);
+                }
             }
             _ => format.write_number(&field, call.number(argument)?, &mut out)?,
         }
@@ -143,16 +152,17 @@ fn pack(call: &Call) -> Outcome<Value> {
     call.string(&out)
 }
 
-fn unpack(call: &Call) -> Outcome<MultiValue> {
+fn unpack(call: &NativeCall) -> NativeResult<MultiValue> {
     let (text, data) = (call.bytes(1)?, call.bytes(2)?);
     let Some(mut at) = (call.int_or(3, 1)?.cast_unsigned() as usize).checked_sub(1) else {
         return bad_argument(3, "offset must be 1 or greater");
     };
-    let take = |at: usize, size| {
-        let bytes = data.get(at..).and_then(|rest| rest.get(..size));
-        bytes.map_or_else(|| bad_argument(2, "data string too short"), Ok)
+    let take = |at: usize, size| match data.get(at..).and_then(|rest| rest.get(..size)) {
+        Some(bytes) => Ok(bytes),
+        None => bad_argument(2, "data string too short"),
     };
-    let (mut format, mut values) = (Format::new(call, &text), MultiValue::new());
+    let mut format = Format::new(call, &text);
+    let mut values = MultiValue::new();
     while let Some(Field { letter, mut size, padding }) = format.next(at)? {
         at = at.saturating_add(padding);
         let bytes = take(at, size)?;
@@ -184,9 +194,10 @@ fn unpack(call: &Call) -> Outcome<MultiValue> {
     Ok(values)
 }
 
-fn size(call: &Call) -> Outcome<f64> {
+fn size(call: &NativeCall) -> NativeResult<f64> {
     let text = call.bytes(1)?;
-    let (mut format, mut total) = (Format::new(call, &text), 0);
+    let mut format = Format::new(call, &text);
+    let mut total = 0;
     while let Some(Field { letter, size, padding }) = format.next(total)? {
         match (letter, size) {
             (b's', _) => return bad_argument(1, "option 's' has no fixed size"),

@@ -3,29 +3,32 @@
 use mlua::{Function, MultiValue, Table, Value};
 
 use super::{
-    call::{Call, MAX_VALUES, Outcome, fail, throw, type_name},
+    call::{MAX_VALUES, NativeCall, NativeResult, View, fail, throw, type_name},
     limits::VALUE,
 };
 
 const READ_ONLY: &str = "Attempt to modify a readonly table";
 
 /// Returns an empty table that shows the fields of `contents`, and refuses changes.
-pub(super) fn view(call: &Call, contents: Table) -> mlua::Result<Table> {
+pub(super) fn view(call: &NativeCall, contents: Table) -> mlua::Result<Table> {
     let view = call.lua.create_table()?;
     let metatable = call.lua.create_table_from([("__index", &contents), ("__metatable", &view)])?;
     call.define(&metatable, "__newindex", |_| fail::<()>(READ_ONLY))?;
     view.set_metatable(Some(metatable))?;
-    call.state.views.borrow_mut().push((view.to_pointer(), contents));
+    call.state.views.borrow_mut().push(View { address: view.to_pointer(), contents });
     Ok(view)
 }
 
-fn contents_of(call: &Call, view: &Table) -> Option<Table> {
-    let address = view.to_pointer();
-    call.state.views.borrow().iter().find(|view| view.0 == address).map(|view| view.1.clone())
+/// Returns what a table shows, if it is a view.
+fn contents_of(call: &NativeCall, table: &Table) -> Option<Table> {
+    let address = table.to_pointer();
+    let views = call.state.views.borrow();
+    let view = views.iter().find(|view| view.address == address)?;
+    Some(view.contents.clone())
 }
 
 /// Returns the first argument, unless it is a view.
-fn writable<'a>(call: &'a Call) -> Outcome<&'a Table> {
+fn writable<'a>(call: &'a NativeCall) -> NativeResult<&'a Table> {
     let table = call.table(1)?;
     match contents_of(call, table) {
         Some(_) => throw(call.string(READ_ONLY.as_bytes())?),
@@ -34,7 +37,7 @@ fn writable<'a>(call: &'a Call) -> Outcome<&'a Table> {
 }
 
 /// Replaces the global functions that bypass metatables.
-pub(super) fn guard_base(call: &Call, globals: &Table) -> mlua::Result<()> {
+pub(super) fn guard_base(call: &NativeCall, globals: &Table) -> mlua::Result<()> {
     for name in ["rawset", "setmetatable"] {
         let original: Function = globals.get(name)?;
         call.define(globals, name, move |call| {
@@ -50,7 +53,7 @@ pub(super) fn guard_base(call: &Call, globals: &Table) -> mlua::Result<()> {
     call.define(globals, "unpack", unpack)
 }
 
-pub(super) fn library(call: &Call) -> mlua::Result<Table> {
+pub(super) fn library(call: &NativeCall) -> mlua::Result<Table> {
     let library: Table = call.lua.globals().get("table")?;
     call.define(&library, "concat", concat)?;
     call.define(&library, "insert", insert)?;
@@ -59,7 +62,8 @@ pub(super) fn library(call: &Call) -> mlua::Result<Table> {
         let original: Function = library.get(name)?;
         call.define(&library, name, move |call| {
             call.table(1)?;
-            if !(call.value(2).is_function() || name == "sort" && call.value(2).is_nil()) {
+            let has_default_order = name == "sort" && call.value(2).is_nil();
+            if !call.value(2).is_function() && !has_default_order {
                 return call.expected(2, "function");
             }
             let callback = call.invoke(&call.helpers().interruptible, &call.arguments[1..])?;
@@ -73,27 +77,42 @@ fn length(list: &Table) -> i64 {
     (list.raw_len() as u64).cast_signed()
 }
 
-/// Returns the number of keys and the highest, if all keys are positive integers.
-pub(super) fn array_shape(call: &Call, table: &Table) -> Outcome<Option<(i64, i64)>> {
+/// The keys of a table that has only positive integers as keys.
+#[derive(Clone, Copy, Default)]
+pub(super) struct ArrayShape {
+    pub count: i64,
+    /// Above `count` if the array has holes.
+    pub highest: i64,
+}
+
+/// Returns `None` if a key isn't a positive integer.
+pub(super) fn array_shape(call: &NativeCall, table: &Table) -> NativeResult<Option<ArrayShape>> {
     call.step()?;
-    let mut shape = Some((0, 0));
+    let mut shape = ArrayShape::default();
+    let mut is_array = true;
     let mut progress = Ok(());
     let walk = table.for_each(|key: Value, _: bool| {
-        let index = key.as_integer().filter(|&index| index > 0);
-        shape = shape.zip(index).map(|((count, highest), index)| (count + 1, index.max(highest)));
+        match key.as_integer() {
+            Some(index) if index > 0 => {
+                shape.count += 1;
+                shape.highest = shape.highest.max(index);
+            }
+            _ => is_array = false,
+        }
         progress = call.spend(VALUE);
         // Only an error ends the walk early.
-        if shape.is_some() && progress.is_ok() { Ok(()) } else { Err(mlua::Error::runtime("")) }
+        if is_array && progress.is_ok() { Ok(()) } else { Err(mlua::Error::runtime("")) }
     });
     progress?;
-    if shape.is_some() {
-        walk?;
+    if !is_array {
+        return Ok(None);
     }
-    Ok(shape)
+    walk?;
+    Ok(Some(shape))
 }
 
 /// Replaces Lua's `unpack`, in which the size of the range can overflow (CVE-2025-46817).
-fn unpack(call: &Call) -> Outcome<MultiValue> {
+fn unpack(call: &NativeCall) -> NativeResult<MultiValue> {
     let list = call.table(1)?;
     let (first, last) = (call.int_or(2, 1)?, call.int_or(3, length(list))?);
     let count = usize::try_from(last - first + 1).unwrap_or(0);
@@ -108,7 +127,7 @@ fn unpack(call: &Call) -> Outcome<MultiValue> {
     Ok(values)
 }
 
-fn concat(call: &Call) -> Outcome<Value> {
+fn concat(call: &NativeCall) -> NativeResult<Value> {
     let separator = if call.value(2).is_nil() { None } else { Some(call.bytes(2)?) };
     let list = call.table(1)?;
     let (first, last) = (call.int_or(3, 1)?, call.int_or(4, length(list))?);
@@ -129,7 +148,7 @@ fn concat(call: &Call) -> Outcome<Value> {
 
 /// Replaces each element from `first` to `last` by its neighbour. Even in a small table, the range
 /// can have billions of positions.
-fn shift(call: &Call, first: i64, last: i64, step: i64) -> Outcome {
+fn shift(call: &NativeCall, first: i64, last: i64, step: i64) -> NativeResult {
     if (last - first) * step >= 0 {
         let [first, last, step] = [first, last, step].map(Value::Integer);
         call.invoke(&call.helpers().shift, &[call.value(1).clone(), first, last, step])?;
@@ -137,7 +156,7 @@ fn shift(call: &Call, first: i64, last: i64, step: i64) -> Outcome {
     Ok(())
 }
 
-fn insert(call: &Call) -> Outcome {
+fn insert(call: &NativeCall) -> NativeResult {
     let list = writable(call)?;
     let end = length(list) + 1;
     let (at, value) = match call.arguments {
@@ -149,7 +168,7 @@ fn insert(call: &Call) -> Outcome {
     Ok(list.raw_set(at, value)?)
 }
 
-fn remove(call: &Call) -> Outcome<MultiValue> {
+fn remove(call: &NativeCall) -> NativeResult<MultiValue> {
     let list = call.table(1)?;
     let last = length(list);
     let at = call.int_or(2, last)?;

@@ -4,11 +4,11 @@ use mlua::{Table, Value};
 
 use super::{Settings, Switch};
 use crate::lua::{
-    call::{Call, Outcome, fail, until_nul},
+    call::{NativeCall, NativeResult, fail, until_nul},
     limits::VALUE,
 };
 
-pub(super) fn decode(call: &Call, settings: Settings) -> Outcome<Value> {
+pub(super) fn decode(call: &NativeCall, settings: Settings) -> NativeResult<Value> {
     let text = call.bytes(1)?;
     if matches!(*text, [0, _, ..] | [_, 0, ..]) {
         return fail("JSON parser does not support UTF-16 or UTF-32");
@@ -24,7 +24,7 @@ type Scanned<T> = Result<T, &'static str>;
 
 /// Its recursive methods are short, because 1,000 levels of them must fit on the stack.
 struct Decoder<'a> {
-    call: &'a Call<'a>,
+    call: &'a NativeCall<'a>,
     settings: Settings,
     text: &'a [u8],
     at: usize,
@@ -40,17 +40,21 @@ impl Decoder<'_> {
         self.text.get(self.at).copied()
     }
 
+    /// Skips the next byte if it is `mark`, and returns whether it was.
     fn skip(&mut self, mark: u8) -> bool {
         let is_next = self.peek() == Some(mark);
-        self.at += usize::from(is_next);
+        if is_next {
+            self.at += 1;
+        }
         is_next
     }
 
-    fn expect(&mut self, mark: u8, wanted: &str) -> Outcome {
+    fn expect(&mut self, mark: u8, wanted: &str) -> NativeResult {
         if self.skip(mark) { Ok(()) } else { self.unexpected(wanted) }
     }
 
-    fn unexpected<T>(&mut self, wanted: &str) -> Outcome<T> {
+    /// Fails with the name that `cjson` has for the next token.
+    fn unexpected<T>(&mut self, wanted: &str) -> NativeResult<T> {
         let start = self.at;
         let found = match self.scalar(wanted)? {
             Value::String(_) => "T_STRING",
@@ -61,7 +65,7 @@ impl Decoder<'_> {
         mismatch(wanted, found, start)
     }
 
-    fn value(&mut self, depth: i64) -> Outcome<Value> {
+    fn value(&mut self, depth: i64) -> NativeResult<Value> {
         let (close, wanted) = match self.peek() {
             Some(b'[') => (b']', "comma or array end"),
             Some(b'{') => (b'}', "comma or object end"),
@@ -80,7 +84,7 @@ impl Decoder<'_> {
         Ok(Value::Table(table))
     }
 
-    fn open(&mut self, depth: i64) -> Outcome<Table> {
+    fn open(&mut self, depth: i64) -> NativeResult<Table> {
         self.at += 1;
         if depth > self.settings.decode_depth {
             let at = self.at;
@@ -92,7 +96,7 @@ impl Decoder<'_> {
         Ok(self.call.lua.create_table()?)
     }
 
-    fn key(&mut self) -> Outcome<Value> {
+    fn key(&mut self) -> NativeResult<Value> {
         const WANTED: &str = "object key string";
         let key =
             if self.peek() == Some(b'"') { self.scalar(WANTED) } else { self.unexpected(WANTED) }?;
@@ -100,7 +104,7 @@ impl Decoder<'_> {
         Ok(key)
     }
 
-    fn scalar(&mut self, wanted: &str) -> Outcome<Value> {
+    fn scalar(&mut self, wanted: &str) -> NativeResult<Value> {
         self.call.spend(VALUE)?;
         let rest = &self.text[self.at..];
         let mut word = |length, value| {
@@ -159,7 +163,7 @@ impl Decoder<'_> {
     }
 }
 
-fn mismatch<T>(wanted: &str, found: &str, at: usize) -> Outcome<T> {
+fn mismatch<T>(wanted: &str, found: &str, at: usize) -> NativeResult<T> {
     fail(format!("Expected {wanted} but found {found} at character {}", at + 1))
 }
 
@@ -173,7 +177,7 @@ fn unicode(text: &[u8]) -> Option<(char, usize)> {
     Some((letter, 6 * letter.len_utf16()))
 }
 
-fn parse_number(call: &Call, text: &[u8]) -> Outcome<Value> {
+fn parse_number(call: &NativeCall, text: &[u8]) -> NativeResult<Value> {
     let number = match str::from_utf8(text).ok().and_then(|text| text.parse().ok()) {
         // Rust doesn't parse hexadecimal floats.
         None => call.to_number(&call.string(text)?)?,
@@ -192,23 +196,37 @@ fn number_length(text: &[u8], is_lenient: bool) -> Scanned<usize> {
     let word = ["infinity", "inf", "nan"].into_iter().find(has).map(str::len);
     let is_c_only =
         text[0] == b'+' || word.is_some() || matches!(rest, [b'0', b'0'..=b'9' | b'x' | b'X', ..]);
-    if !(matches!(text[0], b'-' | b'0'..=b'9') || is_c_only && is_lenient) {
+    let is_number = matches!(text[0], b'-' | b'0'..=b'9') || (is_c_only && is_lenient);
+    if !is_number {
         return Err("invalid token");
     }
-    let hex = || Some(2 + float_length(rest.get(2..).filter(|_| has(&"0x"))?, 16, b'p')?);
-    match word.or_else(hex).or_else(|| float_length(rest, 10, b'e')) {
+    let length = if word.is_some() {
+        word
+    } else if has(&"0x")
+        && let Some(hex) = float_length(&rest[2..], 16, b'p')
+    {
+        Some(2 + hex)
+    } else {
+        float_length(rest, 10, b'e')
+    };
+    match length {
         Some(length) if is_lenient || !is_c_only => Ok(sign + length),
         _ => Err("invalid number"),
     }
 }
 
+/// Returns the length of `digits[.digits][exponent]` at the start of `text`.
 fn float_length(text: &[u8], radix: u32, exponent_mark: u8) -> Option<usize> {
     let skip_digits = |from: usize, radix| {
         from + text[from..].iter().take_while(|&&byte| char::from(byte).is_digit(radix)).count()
     };
     let whole = skip_digits(0, radix);
     let point = usize::from(text.get(whole) == Some(&b'.'));
-    let end = Some(skip_digits(whole + point, radix)).filter(|&end| end > point)?;
+    let end = skip_digits(whole + point, radix);
+    let has_digits = end > point;
+    if !has_digits {
+        return None;
+    }
     Some(match text[end..] {
         [mark, b'0'..=b'9', ..] | [mark, b'+' | b'-', b'0'..=b'9', ..]
             if mark.eq_ignore_ascii_case(&exponent_mark) =>

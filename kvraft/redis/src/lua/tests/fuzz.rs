@@ -57,7 +57,10 @@ proptest! {
     #[test]
     fn patterns_match_as_in_lua(
         text in joined("a|a|b|1| |(|)|]|\0", 10),
-        pattern in joined("a|b|.|%a|%S|%z|*|+|-|?|(|)|(.)|(a*)|%1|[|]|[^a]|[a-c]|^|$|%|%b()|%f[a]", 7),
+        pattern in joined(
+            "a|b|.|%a|%S|%z|*|+|-|?|(|)|(.)|(a*)|%1|[|]|[^a]|[a-c]|^|$|%|%b()|%f[a]",
+            7,
+        ),
     ) {
         let lua = Lua::new();
         lua.globals().set("ARGV", [&*text, &*pattern]).unwrap();
@@ -72,12 +75,16 @@ proptest! {
         text in joined(r#"[|]|{|}|,|:|"|"a"|\|\n|\u|\ud83d|\ude00|é|1|25|0x|.|e|-|inf|null| "#, 5),
     ) {
         let text = frame.replace('@', &text);
-        prop_assert_eq!(run(ROUND_TRIP, &[b"cjson", b"decode", b"encode", text.as_bytes()]), ":1\r\n");
+        let reply = run(ROUND_TRIP, &[b"cjson", b"decode", b"encode", text.as_bytes()]);
+        prop_assert_eq!(reply, ":1\r\n");
     }
 
     #[test]
     fn msgpack_is_refused_or_survives(
-        bytes in vec(prop_oneof![any::<u8>(), 0..3_u8, 0x80..0x83_u8, 0x90..0x93_u8, 0xc0..0xe0_u8], 0..14),
+        bytes in vec(
+            prop_oneof![any::<u8>(), 0..3_u8, 0x80..0x83_u8, 0x90..0x93_u8, 0xc0..0xe0_u8],
+            0..14,
+        ),
     ) {
         prop_assert_eq!(run(ROUND_TRIP, &[b"cmsgpack", b"unpack", b"pack", &bytes]), ":1\r\n");
     }
@@ -93,7 +100,8 @@ proptest! {
             local is_fixed, size = pcall(struct.size, ARGV[1])
             if not is_fixed then return true end
             if not values[1] then return size > #ARGV[2] end
-            return values[#values] == size + 1 and #struct.pack(ARGV[1], unpack(values, 2)) == size";
+            return values[#values] == size + 1
+                and #struct.pack(ARGV[1], unpack(values, 2)) == size";
         prop_assert_eq!(run(text, &[format.as_bytes(), &data]), ":1\r\n");
     }
 }

@@ -80,7 +80,8 @@ fn memory_is_limited() {
         string.format(('%d'):rep(7000), unpack(copies(big(' ') .. 1)))
         string.char(unpack(copies(big(' ') .. 1)))
         string.gsub(big('a'), '.', {a = big('b')})
-        local s = big('aaaa') local function f() ('ab'):gsub('.', function(c) return c == 'a' and s or f() end) end f()
+        local s = big('aaaa') local function f() \
+            ('ab'):gsub('.', function(c) return c == 'a' and s or f() end) end f()
         redis.call(unpack(copies(big('a'))))
         cjson.encode(copies(big('a')))
         cmsgpack.pack(copies(big('a')))
