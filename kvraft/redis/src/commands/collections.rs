@@ -2,11 +2,18 @@
 //!
 //! Replicas keep a collection as rows of bytes, and only these modules know what the rows mean.
 //! The layout of each type is a stored format: a new layout needs a new kind in `draft/db.rs`.
+//!
+//! To add a command, write an entry in the `COMMANDS` of its type, and a function. The function
+//! gets all words, so `words[0]` is the name, and their number fits the entry's arity. An error
+//! doesn't undo what the function has changed, so check everything before the first change. Check
+//! in the same order as Redis, because the first problem decides which error the client gets.
 
 mod bits;
 mod fields;
 mod hashes;
 mod lists;
+mod merge_sort;
+mod places;
 mod sets;
 mod sort;
 mod sorted_sets;

@@ -59,17 +59,34 @@ pub fn is_null(reply: &[u8]) -> bool {
 }
 
 /// A [`Writer`] that fails when the reply is too long.
+///
+/// The methods that begin an array, a set or a map can't fail. They return `self`, so that the
+/// first element can follow in the same line.
 #[derive(Default)]
 pub struct Out(pub Writer);
 
 impl Out {
+    pub fn is_resp3(&self) -> bool {
+        self.0.is_resp3
+    }
+
+    /// Returns an empty reply in the same protocol, for elements whose number isn't known yet.
+    pub fn new_part(&self) -> Self {
+        Self(Writer { output: Vec::new(), is_resp3: self.is_resp3() })
+    }
+
+    /// Appends a [part](Self::new_part).
+    pub fn append(&mut self, mut part: Self) {
+        self.0.output.append(&mut part.0.output);
+    }
+
     fn with(&mut self, write: impl FnOnce(&mut Writer)) -> Done {
         write(&mut self.0);
         ensure(self.0.output.len() <= MAX_COMMAND, Limit::REPLY)
     }
 
     pub fn status(&mut self, text: &str) -> Done {
-        self.with(|it| it.status(text))
+        self.with(|writer| writer.status(text))
     }
 
     pub fn ok(&mut self) -> Done {
@@ -77,15 +94,15 @@ impl Out {
     }
 
     pub fn integer(&mut self, number: impl Into<i64>) -> Done {
-        self.with(|it| it.integer(number.into()))
+        self.with(|writer| writer.integer(number.into()))
     }
 
     pub fn count(&mut self, number: usize) -> Done {
-        self.with(|it| it.count(number))
+        self.with(|writer| writer.count(number))
     }
 
     pub fn bulk(&mut self, bytes: impl AsRef<[u8]>) -> Done {
-        self.with(|it| it.bulk(bytes.as_ref()))
+        self.with(|writer| writer.bulk(bytes.as_ref()))
     }
 
     pub fn null(&mut self) -> Done {
@@ -127,26 +144,31 @@ impl Out {
 
     /// Begins an array of [pairs](Self::pair), which is flat in RESP2.
     pub fn pairs(&mut self, count: usize) -> &mut Self {
-        self.array(if self.0.is_resp3 { count } else { 2 * count })
+        self.array(if self.is_resp3() { count } else { 2 * count })
     }
 
+    /// Begins a pair, whose two elements follow.
     pub fn pair(&mut self) -> &mut Self {
-        if self.0.is_resp3 { self.array(2) } else { self }
+        if self.is_resp3() { self.array(2) } else { self }
     }
 
     /// Writes elements without a length.
     pub fn each(&mut self, elements: impl IntoIterator<Item: AsRef<[u8]>>) -> Done {
-        elements.into_iter().try_for_each(|it| self.bulk(it))
+        for element in elements {
+            self.bulk(element)?;
+        }
+        Ok(())
     }
 
+    /// Writes an array of strings.
     pub fn bulks(&mut self, elements: impl ExactSizeIterator<Item: AsRef<[u8]>>) -> Done {
         self.array(elements.len()).each(elements)
     }
 
     pub fn double(&mut self, number: f64) -> Done {
         let text = format_double(number);
-        if self.0.is_resp3 {
-            self.with(|it| it.output.extend([b",", text.as_bytes(), b"\r\n"].concat()))
+        if self.is_resp3() {
+            self.with(|writer| writer.output.extend([b",", text.as_bytes(), b"\r\n"].concat()))
         } else {
             self.bulk(text)
         }
@@ -155,14 +177,18 @@ impl Out {
 
 /// Returns the shortest text for a number, with an exponent where Redis has one.
 pub(crate) fn format_double(number: f64) -> String {
-    if number.fract() == 0.0 && number.abs() <= (i64::MAX / 2) as f64 {
+    let is_integer = number.fract() == 0.0 && number.abs() <= (i64::MAX / 2) as f64;
+    if is_integer {
         return (number as i64).to_string();
     }
     let scientific = format!("{number:e}");
+    // Infinity has no exponent.
     let Some((mantissa, exponent)) = scientific.split_once('e') else { return scientific };
     let exponent: i32 = exponent.parse().expect("Rust has written it");
-    let zeros = exponent + 1 - mantissa.bytes().filter(u8::is_ascii_digit).count() as i32;
-    if (-6..8).contains(&zeros) || exponent.abs() < 4 {
+    let digits = mantissa.bytes().filter(u8::is_ascii_digit).count() as i32;
+    // The power of ten of the last digit: 2 for 1500, and -2 for 0.15.
+    let last_power = exponent + 1 - digits;
+    if (-6..8).contains(&last_power) || exponent.abs() < 4 {
         number.to_string()
     } else {
         format!("{mantissa}e{exponent:+}")

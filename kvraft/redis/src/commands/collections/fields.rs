@@ -1,101 +1,152 @@
-//! Rows that map names to values: the fields of hashes, and the members of sets and of sorted sets.
+//! Rows that map names to values: the fields of hashes, and the members of sets and sorted sets.
 //!
 //! | bytes of a row | contents |
 //! |---|---|
-//! | 4 | 31 bits of the name's CRC-32, big-endian |
-//! | 3 | the length of the name |
-//! | the rest | the name and the value |
+//! | 4 | the upper 31 bits of the name's CRC-32, big-endian |
+//! | 3 | the length of the name, big-endian |
+//! | the rest | the name, then the value |
 //!
-//! The rows are sorted. So a checksum is a cursor that holds on every server, whatever changes. Small collections keep the order in which
-//! their names were added, because programs have come to rely on that in Redis.
+//! The first byte is below 128, so a sorted set can keep other rows after these. The length comes
+//! before the name, so the beginning of a row up to its value matches no other name.
+//!
+//! The rows have one of two orders, and the key's stored kind says which:
+//!
+//! - **Sorted** by their bytes, and so by checksum. A lookup is a binary search. A checksum is also
+//!   a cursor for `HSCAN` that is valid on every server, whatever is added or removed.
+//! - **Unsorted**: in the order in which the names were added, because programs rely on that order
+//!   in Redis's small collections. For the same reason, a set of only integers is in numeric order.
+//!   A lookup reads all rows.
+//!
+//! A hash or a set begins unsorted. It is sorted once, when it outgrows [`SMALL_ROWS`] or
+//! [`SMALL_SIZE`], and stays sorted if it shrinks. The rows of a sorted set are always sorted.
 
-use crate::draft::db::{Db, Type, UNSORTED, find_sorted, row_range};
-use crate::draft::reply::{Done, Limit, Out, ensure};
-use crate::draft::words::{Options, SYNTAX_ERROR, has_flag, integer, pattern, symmetric};
-use kvraft::store::MAX_COMMAND;
+pub mod random;
+pub mod scanning;
+
+use super::places::Place;
+use crate::draft::db::{Db, Type, UNSORTED};
+use crate::draft::reply::Done;
 use kvraft::store::calls::Rows;
 use labgob::Bytes;
 use replicated::resp::parse_integer;
-use std::collections::BTreeMap;
-use std::mem;
 
+/// The bytes of a row before its name.
 const HEAD: usize = 7;
 
-/// Up to this many rows, and this size, a collection is small.
+/// The most rows of a small collection.
 pub const SMALL_ROWS: usize = 128;
+/// The most bytes of a small collection.
 const SMALL_SIZE: usize = 64 << 10;
 
-pub fn row(name: &[u8], value: &[u8]) -> Vec<u8> {
-    let (checksum, length) = (crc32fast::hash(name) >> 1, name.len() as u32);
-    [&checksum.to_be_bytes(), &length.to_be_bytes()[1..], name, value].concat()
+/// What a row contains.
+#[derive(Clone, Copy)]
+pub struct Field<'a> {
+    pub name: &'a [u8],
+    pub value: &'a [u8],
 }
 
-/// Returns the name and the value.
-pub fn split(row: &[u8]) -> (&[u8], &[u8]) {
-    row[HEAD..].split_at(u32::from_be_bytes([0, row[4], row[5], row[6]]) as usize)
-}
+impl<'a> Field<'a> {
+    pub fn without_value(name: &'a [u8]) -> Self {
+        Self { name, value: b"" }
+    }
 
-pub fn name(row: &[u8]) -> &[u8] {
-    split(row).0
+    pub fn from_row(row: &'a [u8]) -> Self {
+        let length = u32::from_be_bytes([0, row[4], row[5], row[6]]);
+        let (name, value) = row[HEAD..].split_at(length as usize);
+        Self { name, value }
+    }
+
+    pub fn to_row(self) -> Vec<u8> {
+        let checksum = (crc32fast::hash(self.name) >> 1).to_be_bytes();
+        let length = (self.name.len() as u32).to_be_bytes();
+        [&checksum, &length[1..], self.name, self.value].concat()
+    }
 }
 
 fn checksum(row: &[u8]) -> u64 {
     u32::from_be_bytes([row[0], row[1], row[2], row[3]]).into()
 }
 
-/// The names and values of a key.
+fn sorted_kind(of: Type) -> u8 {
+    of as u8
+}
+
+fn unsorted_kind(of: Type) -> u8 {
+    of as u8 | UNSORTED
+}
+
+/// The names and values of a key. A missing key has none, and counts as unsorted.
 #[derive(Clone, Copy)]
 pub struct Fields<'a> {
     pub rows: &'a Rows,
-    /// A sorted set has more rows after these.
+    /// The number of fields. A sorted set has as many other rows after them.
     pub len: usize,
-    pub is_sorted: bool,
-    pub of: Type,
+    is_sorted: bool,
+    of: Type,
 }
 
 impl<'a> Fields<'a> {
+    /// Fails if the key has another type.
     pub fn of(db: &'a Db<'_>, key: &[u8], of: Type) -> Done<Self> {
         let (rows, is_sorted) = db.collection(key, of)?;
-        Ok(Self {
-            rows,
-            len: if of == Type::SortedSet { rows.len() / 2 } else { rows.len() },
-            is_sorted,
-            of,
-        })
+        let len = if of == Type::SortedSet { rows.len() / 2 } else { rows.len() };
+        Ok(Self { rows, len, is_sorted, of })
     }
 
     fn kind(self) -> u8 {
-        self.of as u8 | if self.is_sorted { 0 } else { UNSORTED }
+        if self.is_sorted { sorted_kind(self.of) } else { unsorted_kind(self.of) }
     }
 
-    /// Returns the place of the row with the same name as this one, or where it belongs.
-    pub fn find(self, like: &[u8]) -> Result<usize, usize> {
-        let prefix = &like[..HEAD + name(like).len()];
+    /// Searches for the row with this name.
+    pub fn find(self, name: &[u8]) -> Place {
+        self.find_prefix(&Field::without_value(name).to_row())
+    }
+
+    /// Searches for a row, given its head and its name.
+    fn find_prefix(self, prefix: &[u8]) -> Place {
         if self.is_sorted {
-            return find_sorted(self.rows, prefix);
+            return Place::in_sorted(self.rows, prefix);
         }
-        self.rows
-            .iter()
-            .position(|row| row[3] == prefix[3] && row.starts_with(prefix))
-            .ok_or(self.len)
+        // One byte of the checksum rules out most rows, and is cheaper to compare than the prefix.
+        match self.rows.iter().position(|row| row[3] == prefix[3] && row.starts_with(prefix)) {
+            Some(at) => Place::Found(at),
+            None => Place::Missing(self.len),
+        }
     }
 
-    pub fn at(self, at: usize) -> (&'a [u8], &'a [u8]) {
-        split(self.rows.get(at).expect("the place has a row"))
+    /// Returns the field at a place. Panics if there is none.
+    pub fn at(self, at: usize) -> Field<'a> {
+        Field::from_row(self.rows.get(at).expect("the place has a row"))
     }
 
+    /// Returns the value of a name.
     pub fn get(self, name: &[u8]) -> Option<&'a [u8]> {
-        Some(self.at(self.find(&row(name, b"")).ok()?).1)
+        let at = self.find(name).found()?;
+        Some(self.at(at).value)
     }
 
-    pub fn iter(self) -> impl ExactSizeIterator<Item = (&'a [u8], &'a [u8])> {
-        self.rows.range(0..self.len).map(split)
+    pub fn contains(self, name: &[u8]) -> bool {
+        self.find(name).is_found()
     }
 
-    /// Returns the place of a new member if the set is small and has only integers. Redis keeps these in order.
-    fn place_among_integers(self, name: &[u8]) -> Option<usize> {
-        let new = parse_integer(name).filter(|_| self.of == Type::Set && !self.is_sorted)?;
-        self.iter().map(|it| Some(usize::from(parse_integer(it.0)? < new))).sum()
+    pub fn iter(self) -> impl ExactSizeIterator<Item = Field<'a>> {
+        self.rows.range(0..self.len).map(Field::from_row)
+    }
+
+    pub fn names(self) -> impl ExactSizeIterator<Item = &'a [u8]> {
+        self.iter().map(|field| field.name)
+    }
+
+    /// Returns where a new member belongs in numeric order. `None` unless all are integers.
+    fn place_among_integers(self, member: &[u8]) -> Option<Place> {
+        let new = parse_integer(member)?;
+        let mut smaller = 0;
+        for name in self.names() {
+            if parse_integer(name)? < new {
+                smaller += 1;
+            }
+        }
+        Some(Place::Missing(smaller))
     }
 }
 
@@ -104,40 +155,85 @@ pub fn put<'a>(
     db: &mut Db<'_>,
     key: &Bytes,
     of: Type,
-    pairs: impl Iterator<Item = (&'a [u8], &'a [u8])>,
+    fields: impl Iterator<Item = Field<'a>>,
 ) -> Done<usize> {
-    // The new fields of a small hash share one effect.
-    let (before, mut tail) = (db.rows(key, of)?.len(), Vec::<Bytes>::new());
-    for (new, value) in pairs {
-        let (row, fields) = (Bytes::from(row(new, value)), Fields::of(db, key, of)?);
-        db.work(row.len())?;
-        let mut found = fields.find(&row);
-        if found.is_ok() && of == Type::Set {
-            continue;
-        }
-        let size = fields.rows.size() + row.len() + tail.iter().map(|it| it.len()).sum::<usize>();
-        let mut kind = fields.kind();
-        if !fields.is_sorted
-            && (size > SMALL_SIZE || found.is_err() && fields.len + tail.len() >= SMALL_ROWS)
-        {
-            let mut all: Vec<_> =
-                fields.rows.iter().map(Bytes::from).chain(mem::take(&mut tail)).collect();
-            all.sort_unstable();
-            kind = of as u8;
-            db.splice(key, kind, 0..fields.len, all)?;
-            found = Fields::of(db, key, of)?.find(&row);
-        } else if !fields.is_sorted && found.is_err() && of == Type::Hash {
-            let at = tail.iter().position(|it| name(it) == new).ok_or(tail.len());
-            tail.splice(row_range(at), [row]);
-            continue;
-        } else if let Some(at) = fields.place_among_integers(new) {
-            found = Err(at);
-        }
-        db.splice(key, kind, row_range(found), vec![row])?;
+    let old_len = db.rows(key, of)?.len();
+    let mut writer = FieldWriter { key, of, appended: Vec::new() };
+    for field in fields {
+        writer.put(db, field)?;
     }
-    let len = db.rows(key, of)?.len();
-    let added = len + tail.len() - before;
-    db.splice(key, of as u8 | UNSORTED, len..len, tail).map(|()| added)
+    Ok(writer.finish(db)? - old_len)
+}
+
+/// Writes the fields of one command.
+struct FieldWriter<'a> {
+    key: &'a Bytes,
+    of: Type,
+    /// New rows for the end of an unsorted hash. They wait here so that they share one effect.
+    appended: Vec<Bytes>,
+}
+
+impl FieldWriter<'_> {
+    fn put(&mut self, db: &mut Db<'_>, field: Field<'_>) -> Done {
+        let row = Bytes::from(field.to_row());
+        let prefix = &row[..HEAD + field.name.len()];
+        let fields = Fields::of(db, self.key, self.of)?;
+        db.work(row.len())?;
+        let mut place = fields.find_prefix(prefix);
+        if self.of == Type::Set && place.is_found() {
+            return Ok(());
+        }
+
+        if fields.is_sorted {
+            return db.splice(self.key, sorted_kind(self.of), place.range(), vec![row]);
+        }
+        if self.outgrows_small(fields, &row, place) {
+            self.sort_rows(db)?;
+            place = Fields::of(db, self.key, self.of)?.find_prefix(prefix);
+            return db.splice(self.key, sorted_kind(self.of), place.range(), vec![row]);
+        }
+        if self.of == Type::Set {
+            place = fields.place_among_integers(field.name).unwrap_or(place);
+        } else if !place.is_found() {
+            self.append(field.name, row);
+            return Ok(());
+        }
+        db.splice(self.key, unsorted_kind(self.of), place.range(), vec![row])
+    }
+
+    /// Returns whether an unsorted collection is too large with this row.
+    fn outgrows_small(&self, fields: Fields<'_>, row: &[u8], place: Place) -> bool {
+        let appended_size: usize = self.appended.iter().map(|row| row.len()).sum();
+        let is_too_large = fields.rows.size() + appended_size + row.len() > SMALL_SIZE;
+        let is_full = fields.len + self.appended.len() >= SMALL_ROWS;
+        is_too_large || (is_full && !place.is_found())
+    }
+
+    /// Replaces the unsorted rows, including the appended ones, with sorted rows.
+    fn sort_rows(&mut self, db: &mut Db<'_>) -> Done {
+        let old = db.rows(self.key, self.of)?;
+        let mut rows: Vec<Bytes> = old.iter().map(Bytes::from).collect();
+        rows.append(&mut self.appended);
+        rows.sort_unstable();
+        db.splice(self.key, sorted_kind(self.of), 0..old.len(), rows)
+    }
+
+    fn append(&mut self, name: &[u8], row: Bytes) {
+        // A command can name a field twice. The last value counts.
+        match self.appended.iter_mut().find(|earlier| Field::from_row(earlier).name == name) {
+            Some(earlier) => *earlier = row,
+            None => self.appended.push(row),
+        }
+    }
+
+    /// Writes the appended rows, and returns the number of all rows.
+    fn finish(self, db: &mut Db<'_>) -> Done<usize> {
+        let end = db.rows(self.key, self.of)?.len();
+        let new_len = end + self.appended.len();
+        // A sorted collection has no appended rows, and an empty splice changes no kind.
+        db.splice(self.key, unsorted_kind(self.of), end..end, self.appended)?;
+        Ok(new_len)
+    }
 }
 
 /// Removes fields of a hash, or members of a set. Returns how many there were.
@@ -146,96 +242,9 @@ pub fn remove(db: &mut Db<'_>, key: &Bytes, of: Type, names: &[Bytes]) -> Done<u
     for name in names {
         let fields = Fields::of(db, key, of)?;
         db.work(name.len())?;
-        let old = row_range(fields.find(&row(name, b"")));
+        let old = fields.find(name).range();
         removed += old.len();
         db.consume(key, fields.kind(), old)?;
     }
     Ok(removed)
-}
-
-/// A name and its value.
-type Pair<'a> = (&'a [u8], &'a [u8]);
-
-/// Does `HSCAN` and its relatives: writes the next cursor, and returns what matches.
-pub fn scan<'a>(db: &'a Db<'_>, words: &[Bytes], out: &mut Out, of: Type) -> Done<Vec<Pair<'a>>> {
-    let cursor = str::from_utf8(&words[2])
-        .ok()
-        .and_then(|it| it.parse::<u64>().ok())
-        .ok_or("ERR invalid cursor")?;
-    let fields = Fields::of(db, &words[1], of)?;
-    let (mut options, mut filter, mut count) = (Options(&words[3..]), None, 10);
-    while let Some(option) = options.name().filter(|_| fields.len > 0) {
-        match (&*option, options.value()?) {
-            (b"match", value) => filter = Some(pattern(value)?),
-            (b"count", value) => {
-                count = Some(integer(value)?).filter(|it| *it > 0).ok_or(SYNTAX_ERROR)?;
-            }
-            _ => return Err(SYNTAX_ERROR.into()),
-        }
-    }
-    let is_small =
-        !fields.is_sorted || fields.len <= SMALL_ROWS && fields.rows.size() <= SMALL_SIZE;
-    let start =
-        if is_small { 0 } else { fields.rows.partition_point(|row| checksum(row) < cursor) };
-    let (mut found, mut next, mut previous, mut bytes) = (Vec::new(), 0, None, 0);
-    for (row, number) in fields.rows.range(start..fields.len).zip(0..) {
-        bytes += row.len();
-        let is_full = !is_small && (number >= count || bytes > MAX_COMMAND / 4);
-        if previous.replace(checksum(row)).is_some_and(|it| is_full && it != checksum(row)) {
-            next = checksum(row);
-            break;
-        }
-        db.work(filter.as_ref().map_or(0, |it| it.cost(name(row))))?;
-        found.extend(filter.as_ref().is_none_or(|it| it.matches(name(row))).then(|| split(row)));
-    }
-    out.array(2).bulk(next.to_string()).map(|()| found)
-}
-
-/// Returns random places: different ones, unless the count is negative.
-pub fn draw(db: &Db<'_>, len: usize, count: i64) -> Done<Vec<usize>> {
-    let wanted =
-        if count < 0 && len > 0 { count.unsigned_abs() as usize } else { len.min(count as usize) };
-    ensure(wanted < MAX_COMMAND / "$0\r\n\r\n".len(), Limit::REPLY)?;
-    if count >= len as i64 {
-        return Ok((0..len).collect());
-    }
-    // It shuffles all places, but stores only those that have moved.
-    let (mut rng, mut moved) = (db.host.rng(), BTreeMap::new());
-    let next = |first: usize| {
-        db.work(0)?;
-        if count < 0 {
-            return Ok(rng.below(len as u64) as usize);
-        }
-        let other = rng.between(first as u64..len as u64) as usize;
-        Ok(moved.insert(other, *moved.get(&first).unwrap_or(&first)).unwrap_or(other))
-    };
-    (0..wanted).map(next).collect()
-}
-
-/// Does `HRANDFIELD` and its relatives. With the option `flag`, `write` adds each value.
-pub fn random(
-    db: &Db<'_>,
-    words: &[Bytes],
-    out: &mut Out,
-    of: Type,
-    flag: &str,
-    write: fn(&mut Out, &[u8]) -> Done,
-) -> Done {
-    let Some(count) = words.get(2) else {
-        let fields = Fields::of(db, &words[1], of)?;
-        return out.maybe(draw(db, fields.len, 1)?.first().map(|at| fields.at(*at).0), Out::bulk);
-    };
-    let (count, has_values) = (symmetric(count)?, has_flag(&words[3..], flag)?);
-    ensure(!has_values || count.abs() <= i64::MAX / 2, "ERR value is out of range")?;
-    let fields = Fields::of(db, &words[1], of)?;
-    let places = draw(db, fields.len, count)?;
-    _ = if has_values { out.pairs(places.len()) } else { out.array(places.len()) };
-    places.into_iter().map(|at| fields.at(at)).try_for_each(|(name, value)| {
-        db.work(0)?;
-        if has_values {
-            out.pair().bulk(name).and_then(|()| write(out, value))
-        } else {
-            out.bulk(name)
-        }
-    })
 }

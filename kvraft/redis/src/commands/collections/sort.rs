@@ -1,60 +1,75 @@
-//! The command `SORT`.
+//! The commands `SORT` and `SORT_RO`.
 
-use super::fields::{self, Fields};
-use super::sorted_sets::Scores;
-use crate::draft::db::{Db, Type, check_storable, directed, part_of};
+use super::fields::Fields;
+use super::merge_sort::sort_by;
+use super::places::Direction::{Backward, Forward};
+use super::sorted_sets::layout::Scores;
+use crate::draft::db::{Db, Type, check_storable};
 use crate::draft::reply::{Done, Limit, Out, ensure};
-use crate::draft::words::{Options, SYNTAX_ERROR, lenient_float};
+use crate::draft::words::{Options, lenient_float};
 use crate::entry::{Entry, read, write};
+use crate::errors::SYNTAX_ERROR;
 use labgob::Bytes;
-use std::cmp::Ordering;
 
 const MAX_ELEMENTS: usize = 1_000_000;
 const TOO_MANY: Limit = Limit("sorts or gets more than 1000000 elements");
+const NOT_A_NUMBER: &str = "ERR One or more scores can't be converted into double";
 
-#[rustfmt::skip]
+/// The pattern that means the element itself.
+const ITSELF: &[u8] = b"#";
+
 pub const COMMANDS: &[Entry] = &[
-    write("sort", -2, "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA] [STORE destination]", |d, w, o| sort(d, w, o, true)),
-    read("sort_ro", -2, "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA]", |d, w, o| sort(d, w, o, false)).any_key(),
+    write(
+        "sort",
+        -2,
+        "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA] \
+         [STORE destination]",
+        |db, words, out| sort(db, words, out, Store::Allowed),
+    ),
+    read(
+        "sort_ro",
+        -2,
+        "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA]",
+        |db, words, out| sort(db, words, out, Store::Refused),
+    )
+    .any_key(),
 ];
 
-/// Sorts stably. Unlike the sorts of the standard library, it can stop when the time is over.
-pub fn sort_by<T: Copy>(
-    db: &Db<'_>,
-    items: &mut [T],
-    compare: impl Fn(&T, &T) -> Ordering + Copy,
-) -> Done {
-    if items.len() < 2 {
-        return Ok(());
-    }
-    let mut copy = items.to_vec();
-    let (left, right) = copy.split_at_mut(items.len() / 2);
-    sort_by(db, left, compare)?;
-    sort_by(db, right, compare)?;
-    let (mut left, mut right) = (left.iter().peekable(), right.iter().peekable());
-    for item in items {
-        db.work(0)?;
-        let next = left
-            .next_if(|a| right.peek().is_none_or(|b| compare(a, b).is_le()))
-            .or_else(|| right.next());
-        *item = *next.expect("the halves have all items");
-    }
-    Ok(())
+/// Whether a command has the option `STORE`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Store {
+    Allowed,
+    Refused,
 }
 
+/// The options of `SORT`.
 #[derive(Default)]
 struct Query<'a> {
-    by: Option<&'a Bytes>,
-    get: Vec<&'a Bytes>,
-    store: Option<&'a Bytes>,
+    /// The pattern that finds the weight of each element.
+    by: Option<&'a [u8]>,
+    /// The patterns whose values replace each element in the result.
+    get: Vec<&'a [u8]>,
+    destination: Option<&'a Bytes>,
+    /// The offset and the count.
     limit: Option<(i64, i64)>,
     is_descending: bool,
+    /// Whether weights are compared as text, instead of as numbers.
     is_alpha: bool,
+    /// Whether a `BY` pattern lacks a `*`, which turns sorting off.
     keeps_order: bool,
 }
 
+/// What an element is sorted by. The fields are compared in this order.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+struct Weight<'a> {
+    /// Always 0 with `ALPHA`.
+    number: f64,
+    /// With `ALPHA`, the value of the pattern. Otherwise the element, which breaks ties.
+    text: Option<&'a [u8]>,
+}
+
 impl<'a> Query<'a> {
-    fn parse(mut options: Options<'a>, may_store: bool) -> Done<Self> {
+    fn parse(mut options: Options<'a>, store: Store) -> Done<Self> {
         let mut query = Self::default();
         while let Some(name) = options.name() {
             match &*name {
@@ -62,92 +77,129 @@ impl<'a> Query<'a> {
                 b"desc" => query.is_descending = true,
                 b"alpha" => query.is_alpha = true,
                 b"limit" => query.limit = Some(options.two_integers()?),
-                b"store" if may_store => query.store = Some(options.value()?),
+                b"store" if store == Store::Allowed => query.destination = Some(options.value()?),
                 b"get" => query.get.push(options.value()?),
-                b"by" => query.keeps_order |= !query.by.insert(options.value()?).contains(&b'*'),
+                b"by" => {
+                    let pattern = options.value()?;
+                    query.by = Some(pattern);
+                    query.keeps_order |= !pattern.contains(&b'*');
+                }
                 _ => return Err(SYNTAX_ERROR.into()),
             }
         }
         Ok(query)
     }
 
+    /// Returns the elements of a list, a set or a sorted set, before any sorting.
+    fn elements<'d>(&self, db: &'d Db<'_>, key: &[u8]) -> Done<Vec<&'d [u8]>> {
+        let direction = if self.keeps_order && self.is_descending { Backward } else { Forward };
+        match db.type_of(key) {
+            Some(Type::Set) => collect_limited(Fields::of(db, key, Type::Set)?.names()),
+            Some(Type::SortedSet) => {
+                let set = Scores::of(db, key)?;
+                collect_limited(set.range(0..set.len(), direction).map(|scored| scored.member))
+            }
+            _ => collect_limited(direction.walk(db.rows(key, Type::List)?.iter())),
+        }
+    }
+
+    fn weight<'d>(&self, db: &'d Db<'_>, element: &'d [u8]) -> Done<Weight<'d>> {
+        let value = look_up(db, self.by.unwrap_or(ITSELF), element)?;
+        let text = value.unwrap_or_default();
+        let weight = if self.is_alpha {
+            Weight { number: 0.0, text: value }
+        } else {
+            Weight { number: lenient_float(text).ok_or(NOT_A_NUMBER)?, text: Some(element) }
+        };
+        db.work(text.len())?;
+        Ok(weight)
+    }
+
     fn sorted<'d>(&self, db: &'d Db<'_>, elements: Vec<&'d [u8]>) -> Done<Vec<&'d [u8]>> {
         let mut weighted = Vec::with_capacity(elements.len());
         for element in elements {
-            let weight = look_up(db, self.by.map_or(b"#", |it| it), element)?;
-            let key = if self.is_alpha {
-                (0.0, weight)
-            } else {
-                let number = lenient_float(weight.unwrap_or_default());
-                (
-                    number.ok_or("ERR One or more scores can't be converted into double")?,
-                    Some(element),
-                )
-            };
-            db.work(weight.map_or(0, <[u8]>::len))?;
-            weighted.push((key, element));
+            weighted.push((self.weight(db, element)?, element));
         }
-        sort_by(db, &mut weighted, |a, b| {
-            let order = a.0.partial_cmp(&b.0).expect("no weight is NaN");
+        sort_by(db, &mut weighted, |(a, _), (b, _)| {
+            let order = a.partial_cmp(b).expect("no weight is NaN");
             if self.is_descending { order.reverse() } else { order }
         })?;
-        Ok(weighted.into_iter().map(|it| it.1).collect())
+        Ok(weighted.into_iter().map(|(_, element)| element).collect())
+    }
+
+    /// Applies `LIMIT` and `GET` to the sorted elements.
+    fn results<'d>(&self, db: &'d Db<'_>, elements: &[&'d [u8]]) -> Done<Vec<Option<&'d [u8]>>> {
+        // A negative offset skips nothing, and a negative count takes all.
+        let (offset, count) = self.limit.unwrap_or((0, -1));
+        let offset = usize::try_from(offset).unwrap_or(0);
+        let count = usize::try_from(count).unwrap_or(usize::MAX);
+        let chosen = &elements[Forward.part(0..elements.len(), offset, count)];
+        ensure(chosen.len() * self.get.len() <= MAX_ELEMENTS, TOO_MANY)?;
+        let mut results = Vec::new();
+        for &element in chosen {
+            if self.get.is_empty() {
+                results.push(Some(element));
+            }
+            for pattern in &self.get {
+                results.push(look_up(db, pattern, element)?);
+            }
+        }
+        Ok(results)
     }
 }
 
-/// Returns what a pattern such as `user:*->name` means for an element.
+fn collect_limited<'a>(elements: impl ExactSizeIterator<Item = &'a [u8]>) -> Done<Vec<&'a [u8]>> {
+    ensure(elements.len() <= MAX_ELEMENTS, TOO_MANY)?;
+    Ok(elements.collect())
+}
+
+/// Returns what a pattern means for an element. For the element `7`, `age:*` is the string at the
+/// key `age:7`, and `user:*->name` is the field `name` of the hash `user:7`. A key of another type
+/// counts as missing.
 fn look_up<'a>(db: &'a Db<'_>, pattern: &[u8], element: &'a [u8]) -> Done<Option<&'a [u8]>> {
     db.work(pattern.len() + element.len())?;
-    let Some(star) = pattern.iter().position(|it| *it == b'*') else {
-        return Ok((pattern == b"#").then_some(element));
+    if pattern == ITSELF {
+        return Ok(Some(element));
+    }
+    let Some(star) = pattern.iter().position(|byte| *byte == b'*') else { return Ok(None) };
+    let (before, after) = (&pattern[..star], &pattern[star + 1..]);
+    // An arrow counts only if at least one byte follows it.
+    let Some(arrow) = after.windows(3).position(|bytes| bytes.starts_with(b"->")) else {
+        let key = [before, element, after].concat();
+        return Ok(db.string(&key).unwrap_or(None));
     };
-    let rest = &pattern[star + 1..];
-    let arrow = rest.windows(3).position(|it| it.starts_with(b"->"));
-    let key = [&pattern[..star], element, &rest[..arrow.unwrap_or(rest.len())]].concat();
-    Ok(match arrow {
-        Some(arrow) => {
-            Fields::of(db, &key, Type::Hash).ok().and_then(|it| it.get(&rest[arrow + 2..]))
-        }
-        None => db.string(&key).ok().flatten(),
-    })
+    let key = [before, element, &after[..arrow]].concat();
+    let Ok(hash) = Fields::of(db, &key, Type::Hash) else { return Ok(None) };
+    Ok(hash.get(&after[arrow + 2..]))
 }
 
-fn sort(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, may_store: bool) -> Done {
-    let (mut query, key) = (Query::parse(Options(&words[2..]), may_store)?, &words[1]);
-    let is_reverse = query.keeps_order && query.is_descending;
-    let all: Box<dyn ExactSizeIterator<Item = &[u8]>> = match db.type_of(key) {
-        Some(Type::Set) => {
-            // In Redis, what is stored or seen by a script doesn't depend on the order of a set.
-            if query.keeps_order && (query.store.is_some() || db.is_in_script()) {
-                (query.keeps_order, query.is_alpha, query.by) = (false, true, None);
-            }
-            Box::new(db.rows(key, Type::Set)?.iter().map(fields::name))
-        }
-        Some(Type::SortedSet) => {
-            let set = Scores::of(db, key)?;
-            Box::new(set.range(0..set.len(), is_reverse).map(|it| it.0))
-        }
-        _ => Box::new(directed(db.rows(key, Type::List)?.iter(), is_reverse)),
-    };
-    ensure(all.len() <= MAX_ELEMENTS, TOO_MANY)?;
-    let all = if query.keeps_order { all.collect() } else { query.sorted(db, all.collect())? };
-    let (offset, count) = query.limit.unwrap_or((0, -1));
-    let chosen = &all[part_of(0..all.len(), offset.max(0) as usize, count as usize, false)];
-    ensure(chosen.len() * query.get.len() <= MAX_ELEMENTS, TOO_MANY)?;
-    let mut results = Vec::new();
-    for element in chosen {
-        results.extend(query.get.is_empty().then_some(Some(*element)));
-        for pattern in &query.get {
-            results.push(look_up(db, pattern, element)?);
-        }
+/// Does `SORT` and `SORT_RO`.
+fn sort(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, store: Store) -> Done {
+    let key = &words[1];
+    let mut query = Query::parse(Options(&words[2..]), store)?;
+    // In Redis, what is stored or seen by a script doesn't depend on the order of a set.
+    let needs_fixed_order = query.destination.is_some() || db.is_in_script();
+    if query.keeps_order && needs_fixed_order && db.type_of(key) == Some(Type::Set) {
+        query = Query { by: None, is_alpha: true, keeps_order: false, ..query };
     }
-    let Some(destination) = query.store else {
+
+    let mut elements = query.elements(db, key)?;
+    if !query.keeps_order {
+        elements = query.sorted(db, elements)?;
+    }
+    let results = query.results(db, &elements)?;
+
+    let Some(destination) = query.destination else {
         out.array(results.len());
-        return results.into_iter().try_for_each(|it| out.maybe(it, Out::bulk));
+        for result in results {
+            out.maybe(result, Out::bulk)?;
+        }
+        return Ok(());
     };
-    let elements = results.iter().map(|it| it.unwrap_or_default());
-    check_storable(elements.clone())?;
-    let rows: Vec<_> = elements.map(Bytes::from).collect();
+    // A list can't contain null, so a missing value becomes an empty element.
+    let stored = results.iter().map(|result| result.unwrap_or_default());
+    check_storable(stored.clone())?;
+    let rows: Vec<Bytes> = stored.map(Bytes::from).collect();
     out.count(rows.len())?;
     db.delete(destination)?;
     db.splice(destination, Type::List as u8, 0..0, rows)

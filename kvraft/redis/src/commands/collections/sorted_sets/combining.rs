@@ -1,108 +1,162 @@
 //! Unions, intersections and differences. The members of a plain set have the score 1.
 
-use super::{Scored, decode, encode, replace, rows_of, write_members};
-use crate::commands::collections::fields::Fields;
-use crate::commands::collections::sets::{Operation, limit};
-use crate::commands::collections::sort::sort_by;
+use super::layout::{Scored, decode_score, encode_score, rows_of};
+use super::results::{Target, store_rows, write_members};
+use crate::commands::collections::fields::{Field, Fields};
+use crate::commands::collections::merge_sort::sort_by;
+use crate::commands::collections::sets::{Operation, parse_limit};
 use crate::draft::db::{Db, Type};
 use crate::draft::reply::{Done, Out};
-use crate::draft::words::{Options, SYNTAX_ERROR, float, integer, lower, shown};
+use crate::draft::words::{Options, float, integer, one_of};
+use crate::errors::{SYNTAX_ERROR, shown};
 use labgob::Bytes;
 use std::collections::BTreeMap;
 
-/// Reads `count key ...`, which begins at this word.
-fn inputs<'a, 'w>(
-    db: &'a Db<'_>,
-    words: &'w [Bytes],
-    first: usize,
-) -> Done<(Vec<Fields<'a>>, Options<'w>)> {
-    let (count, mut rest) = (integer(&words[first])?, Options(&words[first + 1..]));
-    if count < 1 {
-        return Err(format!(
-            "ERR at least 1 input key is needed for '{}' command",
-            shown(&lower(&words[0]))
-        )
-        .into());
-    }
-    let set = |key: &Bytes| {
-        Fields::of(db, key, Type::SortedSet).or_else(|_| Fields::of(db, key, Type::Set))
-    };
-    Ok((rest.values(count as usize)?.iter().map(set).collect::<Done<_>>()?, rest))
+/// How the scores of a member in several sets become one.
+#[derive(Clone, Copy)]
+enum Aggregate {
+    Sum,
+    Min,
+    Max,
 }
 
+const AGGREGATES: &[(&str, Aggregate)] =
+    &[("sum", Aggregate::Sum), ("min", Aggregate::Min), ("max", Aggregate::Max)];
+
+impl Aggregate {
+    fn apply(self, total: f64, score: f64) -> f64 {
+        match self {
+            Self::Sum => zero_if_nan(total + score),
+            Self::Min => total.min(score),
+            Self::Max => total.max(score),
+        }
+    }
+}
+
+/// Redis counts `inf - inf` and `0 * inf` as 0.
 fn zero_if_nan(number: f64) -> f64 {
     if number.is_nan() { 0.0 } else { number }
 }
 
-/// Returns the members of the result in any order, and whether their scores are wanted.
-fn combine<'a>(
+/// Reads `count key ...`, and returns the sets or sorted sets of these keys.
+fn read_sets<'a>(
     db: &'a Db<'_>,
-    words: &[Bytes],
+    command: &[u8],
+    options: &mut Options<'_>,
+) -> Done<Vec<Fields<'a>>> {
+    let count = integer(options.value()?)?;
+    if count < 1 {
+        let name = shown(command).to_ascii_lowercase();
+        return Err(format!("ERR at least 1 input key is needed for '{name}' command").into());
+    }
+    let mut sets = Vec::new();
+    for key in options.values(count as usize)? {
+        let of = if db.type_of(key) == Some(Type::Set) { Type::Set } else { Type::SortedSet };
+        sets.push(Fields::of(db, key, of)?);
+    }
+    Ok(sets)
+}
+
+/// A command that combines sets.
+struct Combination<'a> {
     operation: Operation,
-    is_stored: bool,
-) -> Done<(Vec<Scored<'a>>, bool)> {
-    let (sets, mut options) = inputs(db, words, 1 + usize::from(is_stored))?;
-    let sum: fn(f64, f64) -> f64 = |a, b| zero_if_nan(a + b);
-    let (mut weights, mut aggregate, mut has_scores) = (vec![1.0; sets.len()], sum, false);
-    while let Some(name) = options.name() {
-        match (&*name, operation != Operation::Difference) {
-            (b"weights", true) => {
-                let all: Option<_> =
-                    options.values(sets.len())?.iter().map(|it| float(it)).collect();
-                weights = all.ok_or("ERR weight value is not a float")?;
+    sets: Vec<Fields<'a>>,
+    /// The factor for the scores of each set.
+    weights: Vec<f64>,
+    aggregate: Aggregate,
+    with_scores: bool,
+}
+
+impl<'a> Combination<'a> {
+    fn parse(db: &'a Db<'_>, words: &[Bytes], operation: Operation, target: Target) -> Done<Self> {
+        let mut options = match target {
+            Target::Reply => Options(&words[1..]),
+            Target::Key => Options(&words[2..]),
+        };
+        let sets = read_sets(db, &words[0], &mut options)?;
+        let mut weights = vec![1.0; sets.len()];
+        let mut aggregate = Aggregate::Sum;
+        let mut with_scores = false;
+        let merges_scores = operation != Operation::Difference;
+        while let Some(name) = options.name() {
+            match &*name {
+                b"weights" if merges_scores => {
+                    for (weight, word) in weights.iter_mut().zip(options.values(sets.len())?) {
+                        *weight = float(word).ok_or("ERR weight value is not a float")?;
+                    }
+                }
+                b"aggregate" if merges_scores => aggregate = one_of(options.value()?, AGGREGATES)?,
+                b"withscores" if target == Target::Reply => with_scores = true,
+                _ => return Err(SYNTAX_ERROR.into()),
             }
-            (b"aggregate", true) => {
-                aggregate = match &*lower(options.value()?) {
-                    b"sum" => sum,
-                    b"min" => f64::min,
-                    b"max" => f64::max,
-                    _ => return Err(SYNTAX_ERROR.into()),
+        }
+        Ok(Self { operation, sets, weights, aggregate, with_scores })
+    }
+
+    /// Returns the members of the result, in the order of their names.
+    fn members(&self, db: &Db<'_>) -> Done<Vec<Scored<'a>>> {
+        // A sum of floats depends on its order, and Redis begins with the smallest set.
+        let mut weighted: Vec<_> = self.sets.iter().zip(&self.weights).collect();
+        weighted.sort_by_key(|(set, _)| set.len);
+
+        let mut totals = BTreeMap::new();
+        if self.operation == Operation::Union {
+            for (set, &weight) in weighted {
+                for field in set.iter() {
+                    self.add_score(&mut totals, field, weight);
+                    db.work(field.name.len())?;
                 }
             }
-            (b"withscores", _) if !is_stored => has_scores = true,
-            _ => return Err(SYNTAX_ERROR.into()),
-        }
-    }
-    // Sums depend on the order, and Redis begins with the smallest set.
-    let mut weighted: Vec<_> = sets.iter().copied().zip(weights).collect();
-    weighted.sort_by_key(|it| it.0.len);
-    let mut scores = BTreeMap::new();
-    let mut add = |member: &'a [u8], value: &[u8], weight: f64| {
-        let score = weight * if value.is_empty() { 1.0 } else { decode(value) };
-        let later = if operation == Operation::Union { zero_if_nan(score) } else { score };
-        scores
-            .entry(member)
-            .and_modify(|it| *it = aggregate(*it, later))
-            .or_insert(zero_if_nan(score));
-        db.work(member.len())
-    };
-    if operation == Operation::Union {
-        for (set, weight) in weighted {
-            set.iter().try_for_each(|(member, value)| add(member, value, weight))?;
-        }
-    } else {
-        for member in operation.members(db, sets, usize::MAX)? {
-            for (set, weight) in &weighted {
-                set.get(member)
-                    .map_or_else(|| db.work(member.len()), |value| add(member, value, *weight))?;
+        } else {
+            for name in self.operation.members(db, self.sets.clone(), usize::MAX)? {
+                for &(set, &weight) in &weighted {
+                    if let Some(value) = set.get(name) {
+                        self.add_score(&mut totals, Field { name, value }, weight);
+                    }
+                    db.work(name.len())?;
+                }
             }
         }
+        Ok(totals.into_iter().map(|(member, score)| Scored { member, score }).collect())
     }
-    Ok((scores.into_iter().collect(), has_scores))
+
+    /// Merges a member's score in one set into its total.
+    fn add_score(&self, totals: &mut BTreeMap<&'a [u8], f64>, field: Field<'a>, weight: f64) {
+        let unweighted = if field.value.is_empty() { 1.0 } else { decode_score(field.value) };
+        let mut score = weight * unweighted;
+        // In an intersection, Redis replaces a NaN only in a member's first score.
+        if self.operation == Operation::Union {
+            score = zero_if_nan(score);
+        }
+        totals
+            .entry(field.name)
+            .and_modify(|total| *total = self.aggregate.apply(*total, score))
+            .or_insert(zero_if_nan(score));
+    }
 }
 
+/// Does `ZUNION`, `ZINTER` and `ZDIFF`.
 pub fn list(db: &Db<'_>, words: &[Bytes], out: &mut Out, operation: Operation) -> Done {
-    let (mut members, has_scores) = combine(db, words, operation, false)?;
-    sort_by(db, &mut members, |a, b| (encode(a.1), a.0).cmp(&(encode(b.1), b.0)))?;
-    write_members(out, members.into_iter(), has_scores)
+    let combination = Combination::parse(db, words, operation, Target::Reply)?;
+    let mut members = combination.members(db)?;
+    sort_by(db, &mut members, |a, b| {
+        let by_score = encode_score(a.score).cmp(&encode_score(b.score));
+        by_score.then_with(|| a.member.cmp(b.member))
+    })?;
+    write_members(out, members.into_iter(), combination.with_scores)
 }
 
+/// Does `ZUNIONSTORE`, `ZINTERSTORE` and `ZDIFFSTORE`.
 pub fn store(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, operation: Operation) -> Done {
-    let rows = rows_of(&combine(db, words, operation, true)?.0)?;
-    replace(db, &words[1], out, rows)
+    let members = Combination::parse(db, words, operation, Target::Key)?.members(db)?;
+    let rows = rows_of(&members)?;
+    store_rows(db, &words[1], out, rows)
 }
 
-pub fn count(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
-    let (sets, options) = inputs(db, words, 1)?;
-    out.count(Operation::Intersection.members(db, sets, limit(options)?)?.len())
+/// Does `ZINTERCARD`.
+pub fn count_common(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+    let mut options = Options(&words[1..]);
+    let sets = read_sets(db, &words[0], &mut options)?;
+    let common = Operation::Intersection.members(db, sets, parse_limit(options)?)?;
+    out.count(common.len())
 }

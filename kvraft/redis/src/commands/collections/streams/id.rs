@@ -1,74 +1,132 @@
 //! The ids of entries.
 
-use crate::draft::reply::{Done, Out};
+use crate::draft::reply::Done;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 const INVALID: &str = "ERR Invalid stream ID specified as stream command argument";
 
-/// Milliseconds since 1970, and a number within the millisecond.
+/// The id of an entry, which clients write as `millis-sequence`.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Id(pub u64, pub u64);
+pub struct Id {
+    /// Milliseconds since 1970.
+    pub millis: u64,
+    /// A number within that millisecond.
+    pub sequence: u64,
+}
 
 impl Id {
-    pub const MIN: Self = Self(0, 0);
-    pub const MAX: Self = Self(u64::MAX, u64::MAX);
+    pub const MIN: Self = Self { millis: 0, sequence: 0 };
+    pub const MAX: Self = Self { millis: u64::MAX, sequence: u64::MAX };
+    /// The number of bytes that [`encode`](Self::encode) returns.
+    pub const SIZE: usize = 16;
 
+    /// Parses an id. A missing sequence number is 0.
     pub fn parse(word: &[u8]) -> Done<Self> {
-        Self::parse_with(word, 0)
+        Self::parse_with_default(word, 0)
     }
 
-    /// Parses an id whose second number may be missing.
-    fn parse_with(word: &[u8], default: u64) -> Done<Self> {
-        let parse = || {
-            let mut numbers = str::from_utf8(word)
-                .ok()?
-                .splitn(2, '-')
-                .map(|it| it.trim_ascii_start().parse().ok());
-            Some(Self(numbers.next()??, numbers.next().unwrap_or(Some(default))?))
-        };
-        Ok(parse().ok_or(INVALID)?)
+    pub fn parse_all(words: &[impl AsRef<[u8]>]) -> Done<Vec<Self>> {
+        words.iter().map(|word| Self::parse(word.as_ref())).collect()
     }
 
-    /// Parses the first id of a range, or the last one.
-    pub fn parse_bound(word: &[u8], is_last: bool) -> Done<Self> {
-        Ok(match (word, is_last) {
-            (b"-", _) => Self::MIN,
-            (b"+", _) => Self::MAX,
-            ([b'(', id @ ..], false) => {
-                Self::parse(id)?.plus(1).ok_or("ERR invalid start ID for the interval")?
-            }
-            ([b'(', id @ ..], true) => Self::parse_with(id, u64::MAX)?
-                .plus(-1)
-                .ok_or("ERR invalid end ID for the interval")?,
-            (id, _) => Self::parse_with(id, if is_last { u64::MAX } else { 0 })?,
+    fn parse_with_default(word: &[u8], sequence: u64) -> Done<Self> {
+        let number = |text: &str| text.trim_ascii_start().parse::<u64>().map_err(|_| INVALID);
+        let text = str::from_utf8(word).map_err(|_| INVALID)?;
+        Ok(match text.split_once('-') {
+            Some((millis, given)) => Self { millis: number(millis)?, sequence: number(given)? },
+            None => Self { millis: number(text)?, sequence },
         })
     }
 
-    pub fn plus(self, steps: i128) -> Option<Self> {
-        Some(Self::decode(
-            &u128::from_be_bytes(self.encode()).checked_add_signed(steps)?.to_be_bytes(),
-        ))
+    /// Parses the first id of a range. A `(` before an id excludes it.
+    pub fn parse_first(word: &[u8]) -> Done<Self> {
+        match word {
+            b"-" => Ok(Self::MIN),
+            b"+" => Ok(Self::MAX),
+            [b'(', id @ ..] => {
+                let excluded = Self::parse(id)?;
+                Ok(excluded.next().ok_or("ERR invalid start ID for the interval")?)
+            }
+            id => Self::parse(id),
+        }
     }
 
-    pub fn encode(self) -> [u8; 16] {
-        (u128::from(self.0) << 64 | u128::from(self.1)).to_be_bytes()
+    /// Parses the last id of a range. Without a sequence number, it is the last of its millisecond.
+    pub fn parse_last(word: &[u8]) -> Done<Self> {
+        match word {
+            b"-" => Ok(Self::MIN),
+            b"+" => Ok(Self::MAX),
+            [b'(', id @ ..] => {
+                let excluded = Self::parse_with_default(id, u64::MAX)?;
+                Ok(excluded.previous().ok_or("ERR invalid end ID for the interval")?)
+            }
+            id => Self::parse_with_default(id, u64::MAX),
+        }
     }
 
+    pub fn next(self) -> Option<Self> {
+        self.to_number().checked_add(1).map(Self::from_number)
+    }
+
+    fn previous(self) -> Option<Self> {
+        self.to_number().checked_sub(1).map(Self::from_number)
+    }
+
+    /// Returns bytes that have the same order as the ids.
+    pub fn encode(self) -> [u8; Self::SIZE] {
+        self.to_number().to_be_bytes()
+    }
+
+    /// Returns the id at the beginning of these bytes.
     pub fn decode(bytes: &[u8]) -> Self {
-        let number = u128::from_be_bytes(*bytes.first_chunk().expect("an id has 16 bytes"));
-        Self((number >> 64) as u64, number as u64)
+        Self::from_number(u128::from_be_bytes(*bytes.first_chunk().expect("an id has 16 bytes")))
+    }
+
+    fn to_number(self) -> u128 {
+        (u128::from(self.millis) << 64) | u128::from(self.sequence)
+    }
+
+    fn from_number(number: u128) -> Self {
+        Self { millis: (number >> 64) as u64, sequence: number as u64 }
     }
 }
 
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}-{}", self.0, self.1)
+        write!(f, "{}-{}", self.millis, self.sequence)
     }
 }
 
-impl Out {
-    pub fn id(&mut self, id: Id) -> Done {
-        self.bulk(id.to_string())
+/// The id that `XADD` asks for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum WantedId {
+    /// `*`
+    Any,
+    /// `millis-*`
+    InMillisecond(u64),
+    Exactly(Id),
+}
+
+impl WantedId {
+    pub fn parse(word: &[u8]) -> Done<Self> {
+        match word {
+            b"*" => Ok(Self::Any),
+            [millis @ .., b'-', b'*'] if !millis.contains(&b'-') => {
+                Ok(Self::InMillisecond(Id::parse(millis)?.millis))
+            }
+            id => Ok(Self::Exactly(Id::parse(id)?)),
+        }
+    }
+
+    /// Returns the id of the new entry. It is below `lowest` only if the client asks for that.
+    pub fn choose(self, lowest: Id, now_ms: u64) -> Id {
+        match self {
+            // The clock may be behind the last id, for example on a new leader.
+            Self::Any => lowest.max(Id { millis: now_ms, sequence: 0 }),
+            Self::InMillisecond(millis) if millis == lowest.millis => lowest,
+            Self::InMillisecond(millis) => Id { millis, sequence: 0 },
+            Self::Exactly(id) => id,
+        }
     }
 }

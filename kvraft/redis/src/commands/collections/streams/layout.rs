@@ -1,18 +1,23 @@
-//! The rows of a stream. They are sorted, and each has a [`Path`] and a value in the encoding of `labgob`.
+//! The rows of a stream. They are sorted by their bytes. Each consists of a [`Path`], and of a
+//! value in the encoding of `labgob`.
 //!
 //! | path | value |
 //! |---|---|
 //! | 0, id | the fields and values of an entry |
-//! | 1 | the [`Header`]. It follows the entries, so one effect adds an entry and changes it |
+//! | 1 | the [`Header`] |
 //! | 2, group | a [`Group`] |
 //! | 3, group, consumer | a [`Consumer`] |
 //! | 4, group, id | a [`Delivery`] that isn't acknowledged |
-//! | 5, group, consumer, id | nothing: it finds the deliveries of a consumer |
+//! | 5, group, consumer, id | nothing: these rows are an index of each consumer's deliveries |
+//!
+//! The entries come first, so the place of an entry's row is its position in the stream. The header
+//! follows the newest entry, so one effect adds an entry and updates the header. The header also
+//! keeps an empty stream alive, because a key without rows doesn't exist.
 
 use super::id::Id;
-use crate::draft::db::{Db, Type, find_sorted, row_range};
-use crate::draft::reply::{Done, Out};
-use kvraft::store::MAX_COMMAND;
+use crate::commands::collections::places::Place;
+use crate::draft::db::{Db, Type};
+use crate::draft::reply::Done;
 use kvraft::store::calls::Rows;
 use labgob::Bytes;
 use serde::de::DeserializeOwned;
@@ -21,23 +26,30 @@ use std::ops::Range;
 
 pub const KIND: u8 = Type::Stream as u8;
 
-pub const ENTRIES: u8 = 0;
-pub const HEADER: u8 = 1;
-pub const GROUPS: u8 = 2;
-pub const CONSUMERS: u8 = 3;
-pub const DELIVERIES: u8 = 4;
-pub const OWNED: u8 = 5;
+// The first byte of each path.
+const ENTRIES: u8 = 0;
+const HEADER: u8 = 1;
+const GROUPS: u8 = 2;
+const CONSUMERS: u8 = 3;
+const DELIVERIES: u8 = 4;
+const OWNED: u8 = 5;
+
+const END_OF_NAME: [u8; 2] = [0, 0];
+const ZERO_IN_NAME: [u8; 2] = [0, 1];
 
 #[derive(Clone, Copy, Default, Serialize, Deserialize)]
 pub struct Header {
-    /// New ids are higher than this one, also if the next leader's clock is behind.
+    /// New ids are higher than this one, even if the next leader's clock is behind.
     pub last: Id,
+    /// The highest id that `XDEL` has removed. Trimming doesn't change it.
     pub max_deleted: Id,
+    /// How many entries were ever added.
     pub added: i64,
 }
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct Group {
+    /// The group has delivered the entries up to this id.
     pub last: Id,
     /// How many entries were added up to `last`, if that is known.
     pub read: Option<i64>,
@@ -45,6 +57,7 @@ pub struct Group {
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct Consumer {
+    /// When it last asked for entries.
     pub seen_ms: i64,
     /// When it last got an entry.
     pub active_ms: Option<i64>,
@@ -52,100 +65,223 @@ pub struct Consumer {
 
 #[derive(Serialize, Deserialize)]
 pub struct Delivery {
+    /// The consumer that owns the entry.
     pub consumer: Bytes,
+    /// When the entry was last delivered.
     pub time_ms: i64,
+    /// How often the entry was delivered.
     pub count: i64,
 }
 
-/// The beginning of a row. In a name, 1 follows each 0, and two zeros end it. So paths have the order of their names.
+impl Delivery {
+    /// Returns the time since the delivery, or 0 if an earlier leader's clock was ahead.
+    pub fn idle_ms(&self, now_ms: i64) -> i64 {
+        (now_ms - self.time_ms).max(0)
+    }
+}
+
+/// The beginning of one row, or of several.
 pub struct Path(Vec<u8>);
 
-pub fn path(section: u8, names: &[&[u8]]) -> Path {
-    let mut bytes = vec![section];
-    for name in names {
-        for byte in *name {
-            bytes.push(*byte);
-            bytes.extend((*byte == 0).then_some(1));
-        }
-        bytes.extend([0, 0]);
+impl Path {
+    pub fn entry(id: Id) -> Self {
+        Self(vec![ENTRIES]).with_id(id)
     }
-    Path(bytes)
+
+    pub fn header() -> Self {
+        Self(vec![HEADER])
+    }
+
+    pub fn groups() -> Self {
+        Self(vec![GROUPS])
+    }
+
+    pub fn group(group: &[u8]) -> Self {
+        Self::groups().with_name(group)
+    }
+
+    pub fn consumers(group: &[u8]) -> Self {
+        Self(vec![CONSUMERS]).with_name(group)
+    }
+
+    pub fn consumer(group: &[u8], consumer: &[u8]) -> Self {
+        Self::consumers(group).with_name(consumer)
+    }
+
+    pub fn deliveries(group: &[u8]) -> Self {
+        Self(vec![DELIVERIES]).with_name(group)
+    }
+
+    /// Returns the path of the index for all consumers of a group.
+    pub fn owners(group: &[u8]) -> Self {
+        Self(vec![OWNED]).with_name(group)
+    }
+
+    pub fn owned(group: &[u8], consumer: &[u8]) -> Self {
+        Self::owners(group).with_name(consumer)
+    }
+
+    /// Returns the path that the ids of a group's deliveries follow, or those of one consumer.
+    pub fn pending(group: &[u8], consumer: Option<&[u8]>) -> Self {
+        match consumer {
+            Some(consumer) => Self::owned(group, consumer),
+            None => Self::deliveries(group),
+        }
+    }
+
+    pub fn with_id(&self, id: Id) -> Self {
+        Self([&self.0[..], &id.encode()].concat())
+    }
+
+    /// Appends a name. It has an end mark instead of a length, so that paths sort like their names,
+    /// and the path of one name is never the beginning of the path of another.
+    fn with_name(mut self, name: &[u8]) -> Self {
+        for &byte in name {
+            if byte == 0 {
+                self.0.extend(ZERO_IN_NAME);
+            } else {
+                self.0.push(byte);
+            }
+        }
+        self.0.extend(END_OF_NAME);
+        self
+    }
+
+    /// Returns the row with this path and this value.
+    pub fn row(mut self, value: &impl Serialize) -> Bytes {
+        labgob::encode_into(value, &mut self.0);
+        self.0.into()
+    }
+
+    /// Adds the row with this path, or replaces its value.
+    pub fn put(self, db: &mut Db<'_>, key: &Bytes, value: &impl Serialize) -> Done {
+        let old = Place::in_sorted(Stream::of(db, key)?.rows, &self.0);
+        db.splice(key, KIND, old.range(), vec![self.row(value)])
+    }
+
+    /// Removes all rows that begin with this path, and returns their number.
+    pub fn remove(&self, db: &mut Db<'_>, key: &Bytes) -> Done<usize> {
+        db.work(self.0.len())?;
+        let old = Stream::of(db, key)?.places(self);
+        let count = old.len();
+        db.splice(key, KIND, old, Vec::new())?;
+        Ok(count)
+    }
+}
+
+/// Returns the name at the beginning of these bytes, and the bytes after it.
+fn split_name(mut bytes: &[u8]) -> (Vec<u8>, &[u8]) {
+    let mut name = Vec::new();
+    while !bytes.starts_with(&END_OF_NAME) {
+        name.push(bytes[0]);
+        let length = if bytes[0] == 0 { ZERO_IN_NAME.len() } else { 1 };
+        bytes = &bytes[length..];
+    }
+    (name, &bytes[END_OF_NAME.len()..])
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> T {
     labgob::decode(bytes).expect("the row has the layout of a stream")
 }
 
-impl Path {
-    pub fn with(&self, id: Id) -> Self {
-        Self([&self.0[..], &id.encode()].concat())
+/// The row of an entry.
+#[derive(Clone, Copy)]
+pub struct EntryRow<'a>(&'a [u8]);
+
+impl<'a> EntryRow<'a> {
+    pub fn id(self) -> Id {
+        Id::decode(&self.0[1..])
     }
 
-    pub fn row(mut self, value: &impl Serialize) -> Bytes {
-        labgob::encode_into(value, &mut self.0);
-        self.0.into()
+    pub fn size(self) -> usize {
+        self.0.len()
     }
 
-    pub fn put(self, db: &mut Db<'_>, key: &Bytes, value: &impl Serialize) -> Done {
-        let old = row_range(find_sorted(Stream::of(db, key)?.0, &self.0));
-        db.splice(key, KIND, old, vec![self.row(value)])
+    /// Returns the fields and their values, alternating.
+    pub fn words(self) -> Vec<Bytes> {
+        decode(self.value())
     }
 
-    /// Removes all rows that begin with it, and returns their number.
-    pub fn remove(&self, db: &mut Db<'_>, key: &Bytes) -> Done<usize> {
-        db.work(self.0.len())?;
-        let old = Stream::of(db, key)?.places(self);
-        db.splice(key, KIND, old.clone(), Vec::new()).map(|()| old.len())
+    /// Returns the number of [words](Self::words), without decoding them.
+    pub fn word_count(self) -> usize {
+        labgob::decode_prefix::<usize>(self.value()).map_or(0, |(count, _)| count)
+    }
+
+    fn value(self) -> &'a [u8] {
+        &self.0[1 + Id::SIZE..]
     }
 }
 
-/// The stream of a key. A missing one has no entries and no groups.
+/// The stream of a key. A missing key has no entries and no groups.
 #[derive(Clone, Copy)]
-pub struct Stream<'a>(pub &'a Rows);
+pub struct Stream<'a> {
+    rows: &'a Rows,
+}
 
 impl<'a> Stream<'a> {
+    /// Fails if the key has another type.
     pub fn of(db: &'a Db<'_>, key: &[u8]) -> Done<Self> {
-        db.rows(key, Type::Stream).map(Self)
+        Ok(Self { rows: db.rows(key, Type::Stream)? })
     }
 
     pub fn exists(self) -> bool {
-        !self.0.is_empty()
+        !self.rows.is_empty()
     }
 
-    /// Returns the number of entries. They are the first rows.
+    /// Returns the number of entries.
     pub fn len(self) -> usize {
-        self.0.count_below(&[HEADER])
+        self.rows.count_below(&[HEADER])
     }
 
     pub fn header(self) -> Header {
-        self.0.get(self.len()).map(|row| decode(&row[1..])).unwrap_or_default()
+        match self.rows.get(self.len()) {
+            Some(row) => decode(&row[1..]),
+            None => Header::default(),
+        }
     }
 
-    pub fn get<T: DeserializeOwned>(self, path: &Path) -> Option<T> {
-        Some(decode(&self.0.get(find_sorted(self.0, &path.0).ok()?)?[path.0.len()..]))
+    fn row(self, path: &Path) -> Option<&'a [u8]> {
+        let at = Place::in_sorted(self.rows, &path.0).found()?;
+        self.rows.get(at)
+    }
+
+    fn value<T: DeserializeOwned>(self, path: &Path) -> Option<T> {
+        Some(decode(&self.row(path)?[path.0.len()..]))
+    }
+
+    pub fn entry(self, id: Id) -> Option<EntryRow<'a>> {
+        self.row(&Path::entry(id)).map(EntryRow)
     }
 
     pub fn group(self, name: &[u8]) -> Option<Group> {
-        self.get(&path(GROUPS, &[name]))
+        self.value(&Path::group(name))
+    }
+
+    pub fn consumer(self, group: &[u8], name: &[u8]) -> Option<Consumer> {
+        self.value(&Path::consumer(group, name))
     }
 
     pub fn delivery(self, group: &[u8], id: Id) -> Option<Delivery> {
-        self.get(&path(DELIVERIES, &[group]).with(id))
+        self.value(&Path::deliveries(group).with_id(id))
     }
 
-    /// Returns the row of an entry.
-    pub fn entry(self, id: Id) -> Option<&'a [u8]> {
-        self.0.get(find_sorted(self.0, &path(ENTRIES, &[]).with(id).0).ok()?)
+    pub fn first_entry(self) -> Option<EntryRow<'a>> {
+        self.rows.get(0).filter(|row| row[0] == ENTRIES).map(EntryRow)
     }
 
-    /// Returns the id of the entry at a place.
-    pub fn id_at(self, at: usize) -> Option<Id> {
-        self.0.get(at)?.strip_prefix(&[ENTRIES]).map(Id::decode)
+    pub fn last_entry(self) -> Option<EntryRow<'a>> {
+        self.rows.get(self.len().checked_sub(1)?).map(EntryRow)
     }
 
+    pub fn has_entries_after(self, id: Id) -> bool {
+        self.last_entry().is_some_and(|last| last.id() > id)
+    }
+
+    /// Returns the places of the rows from one path to another, including all that begin with it.
     fn span(self, Path(first): &Path, Path(last): &Path) -> Range<usize> {
-        let start = self.0.count_below(first);
-        start..start.max(self.0.partition_point(|row| *row < **last || row.starts_with(last)))
+        let start = self.rows.count_below(first);
+        let end = self.rows.partition_point(|row| row < last.as_slice() || row.starts_with(last));
+        start..end.max(start)
     }
 
     /// Returns the places of the rows that begin with a path.
@@ -154,12 +290,19 @@ impl<'a> Stream<'a> {
     }
 
     /// Returns the places of the entries from one id to another.
-    pub fn entries(self, first: Id, last: Id) -> Range<usize> {
-        let path = path(ENTRIES, &[]);
-        self.span(&path.with(first), &path.with(last))
+    pub fn places_between(self, first: Id, last: Id) -> Range<usize> {
+        self.span(&Path::entry(first), &Path::entry(last))
     }
 
-    /// Iterates over the ids that follow a path, from one to another.
+    /// Iterates over the entries at these places.
+    pub fn entries(
+        self,
+        places: Range<usize>,
+    ) -> impl DoubleEndedIterator<Item = EntryRow<'a>> + ExactSizeIterator {
+        self.rows.range(places).map(EntryRow)
+    }
+
+    /// Iterates over the ids that follow a path, from one id to another.
     pub fn ids(
         self,
         path: &Path,
@@ -167,85 +310,78 @@ impl<'a> Stream<'a> {
         last: Id,
     ) -> impl DoubleEndedIterator<Item = Id> + ExactSizeIterator + use<'a> {
         let length = path.0.len();
-        self.0
-            .range(self.span(&path.with(first), &path.with(last)))
-            .map(move |row| Id::decode(&row[length..]))
+        let places = self.span(&path.with_id(first), &path.with_id(last));
+        self.rows.range(places).map(move |row| Id::decode(&row[length..]))
     }
 
-    /// Iterates over the names that follow a path, with their values.
-    pub fn named<T: DeserializeOwned>(
+    /// Iterates over the groups with their names.
+    pub fn groups(self) -> impl ExactSizeIterator<Item = (Vec<u8>, Group)> + use<'a> {
+        self.named(&Path::groups())
+    }
+
+    /// Iterates over the consumers of a group with their names.
+    pub fn consumers(
+        self,
+        group: &[u8],
+    ) -> impl ExactSizeIterator<Item = (Vec<u8>, Consumer)> + use<'a> {
+        self.named(&Path::consumers(group))
+    }
+
+    fn named<T: DeserializeOwned>(
         self,
         path: &Path,
     ) -> impl ExactSizeIterator<Item = (Vec<u8>, T)> + use<'a, T> {
         let length = path.0.len();
-        self.0.range(self.places(path)).map(move |row| {
-            let (mut name, mut rest) = (Vec::new(), &row[length..]);
-            while !rest.starts_with(&[0, 0]) {
-                name.push(rest[0]);
-                rest = &rest[if rest[0] == 0 { 2 } else { 1 }..];
-            }
-            (name, decode(&rest[2..]))
+        self.rows.range(self.places(path)).map(move |row| {
+            let (name, value) = split_name(&row[length..]);
+            (name, decode(value))
         })
     }
+}
 
+/// The counts behind `entries-read` and `lag`. The rows could always give a count, but these follow
+/// the rules of Redis, which gives up where entries were deleted.
+impl Stream<'_> {
     /// Returns whether the stream still has all entries from this id on.
-    pub fn is_whole_from(self, id: Id) -> bool {
-        self.id_at(0).is_some_and(|first| first <= id && self.header().max_deleted < id)
-    }
-
-    /// Returns how many entries a group hasn't got yet. Like Redis, it gives up where entries were deleted.
-    pub fn lag(self, Group { last, read }: Group) -> Option<i64> {
-        if self.len() == 0 {
-            return Some(0);
-        }
-        Some(
-            self.header().added
-                - read.filter(|_| self.is_whole_from(last)).or_else(|| self.added_up_to(last))?,
-        )
+    fn is_whole_from(self, id: Id) -> bool {
+        self.first_entry().is_some_and(|first| first.id() <= id && self.header().max_deleted < id)
     }
 
     /// Returns how many entries were added up to an id, if the ends of the stream tell that.
-    pub fn added_up_to(self, id: Id) -> Option<i64> {
-        let (Header { last, max_deleted, added }, first) = (self.header(), self.id_at(0));
-        if added == 0 || id == last || first.is_none() && id < last {
+    fn added_up_to(self, id: Id) -> Option<i64> {
+        let Header { last, max_deleted, added } = self.header();
+        if added == 0 || id == last {
             return Some(added);
         }
-        let first = first.filter(|first| max_deleted < *first && id <= *first)?;
-        Some(added - self.len() as i64 + i64::from(id == first))
-    }
-}
-
-/// Decides how many entries a reader gets. If their reply were too long, it would never get past them.
-pub struct Portion {
-    size: usize,
-    limit: usize,
-}
-
-impl Portion {
-    /// Returns the portion of one of this many streams in a reply.
-    pub fn among(streams: usize) -> Self {
-        Self { size: 0, limit: (MAX_COMMAND - MAX_COMMAND / 8) / streams }
+        let Some(first) = self.first_entry().map(EntryRow::id) else {
+            return if id < last { Some(added) } else { None };
+        };
+        let has_gaps = max_deleted >= first;
+        if has_gaps || id > first {
+            return None;
+        }
+        let before_first = added - self.len() as i64;
+        Some(if id == first { before_first + 1 } else { before_first })
     }
 
-    /// Returns whether another entry fits. The first one always does.
-    pub fn takes(&mut self, row: Option<&[u8]>) -> bool {
-        // In RESP, each word is longer by its frame, and an id counts as four.
-        const FRAME: usize = 12;
-        let words = |row: &[u8]| labgob::decode_prefix::<usize>(&row[17..]).map_or(0, |it| it.0);
-        let is_first = self.size == 0;
-        self.size += 4 * FRAME + row.map_or(0, |row| row.len() + FRAME * words(row));
-        is_first || self.size < self.limit
-    }
-}
-
-impl Out {
-    pub fn entry(&mut self, row: &[u8]) -> Done {
-        self.array(2).id(Id::decode(&row[1..]))?;
-        self.bulks(decode::<Vec<Bytes>>(&row[17..]).iter())
+    /// Returns how many entries a group hasn't got yet, if that is known.
+    pub fn lag(self, group: Group) -> Option<i64> {
+        if self.len() == 0 {
+            return Some(0);
+        }
+        let read = match group.read {
+            Some(read) if self.is_whole_from(group.last) => read,
+            _ => self.added_up_to(group.last)?,
+        };
+        Some(self.header().added - read)
     }
 
-    pub fn entries<'a>(&mut self, mut rows: impl ExactSizeIterator<Item = &'a [u8]>) -> Done {
-        self.array(rows.len());
-        rows.try_for_each(|row| self.entry(row))
+    /// Returns a group after it has delivered its next entry, which has this id.
+    pub fn advance(self, group: Group, id: Id) -> Group {
+        let read = match group.read {
+            Some(read) if self.is_whole_from(group.last) => Some(read.saturating_add(1)),
+            _ => self.added_up_to(id),
+        };
+        Group { last: id, read }
     }
 }

@@ -1,100 +1,293 @@
 //! `XREAD` and `XREADGROUP`.
+//!
+//! With `BLOCK`, they still answer null here if they find nothing. Their [`Wait`] tells the
+//! client's server when to try again.
 
-use super::groups::{Reader, no_group};
+use super::consumers::Reader;
+use super::errors::no_group;
 use super::id::Id;
-use super::layout::{GROUPS, OWNED, Portion, Stream, path};
-use crate::draft::db::{Db, MAX_CHANGES, Type, part_of};
-use crate::draft::reply::{Done, Out, ensure};
+use super::layout::{EntryRow, Path, Stream};
+use super::replies::ReplyBudget;
+use crate::draft::db::{Db, MAX_CHANGES, Type};
+use crate::draft::reply::{Done, Error, Out, ensure};
 use crate::draft::waiting::{Wait, timeout_ms};
-use crate::draft::words::{Options, SYNTAX_ERROR, all_if_zero, integer, integer_or, is};
+use crate::draft::words::{Options, all_if_zero, integer, integer_or, is};
+use crate::errors::SYNTAX_ERROR;
 use labgob::Bytes;
-use replicated::resp::Writer;
 use std::ops::Range;
 use std::time::Duration;
 
-const LAST_IN_GROUP: &str = "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history of this consumer by \
-    specifying a proper ID, or use the > ID to get new messages. The $ ID would just return an empty result set.";
-const NEW_WITHOUT_GROUP: &str = "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.";
+const LAST_IN_GROUP: &str = "ERR The $ ID is meaningless in the context of XREADGROUP: you want to \
+    read the history of this consumer by specifying a proper ID, or use the > ID to get new \
+    messages. The $ ID would just return an empty result set.";
+const NEW_WITHOUT_GROUP: &str = "ERR The > ID can be specified only when calling XREADGROUP using \
+    the GROUP <group> <consumer> option.";
+const GROUP_IN_XREAD: &str =
+    "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.";
+const NOACK_IN_XREAD: &str =
+    "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.";
+const INVALID_TIMEOUT: &str = "ERR timeout is not an integer or out of range";
 
-/// How many entries one read in a group delivers, at most. Each takes up to three changes, and more would be refused for ever.
+/// The most entries that one read in a group delivers. Each takes up to three changes, and a read
+/// that exceeds the limit on changes would fail on every retry.
 const MAX_DELIVERED: usize = MAX_CHANGES / 4;
 
+/// The values of the option `GROUP`.
+#[derive(Clone, Copy)]
+struct GroupOption<'a> {
+    group: &'a Bytes,
+    consumer: &'a Bytes,
+}
+
+/// The arguments of both commands.
 #[derive(Default)]
 struct Query<'a> {
     keys: &'a [Bytes],
+    /// One for each key.
     ids: &'a [Bytes],
-    /// The group and the consumer.
-    reader: Option<&'a [Bytes]>,
+    in_group: Option<GroupOption<'a>>,
+    /// The most entries from each stream.
     count: usize,
     blocks: bool,
     timeout: Option<Duration>,
-    is_acknowledged: bool,
+    /// `NOACK`: the entries count as acknowledged at once, so they get no deliveries.
+    skips_deliveries: bool,
+}
+
+/// What a command reads from one stream.
+#[derive(Clone, Copy)]
+enum Source<'a> {
+    /// The entries after an id, without a group.
+    After(Id),
+    /// The entries that the reader's group hasn't delivered yet.
+    Undelivered(Reader<'a>),
+    /// The entries after an id that the reader has got, but hasn't acknowledged.
+    Pending(Reader<'a>, Id),
 }
 
 impl<'a> Query<'a> {
     fn parse(words: &'a [Bytes]) -> Done<Self> {
-        let (mut query, mut options, has_group) =
-            (Self::default(), Options(&words[1..]), is(&words[0], "xreadgroup"));
+        let needs_group = is(&words[0], "xreadgroup");
+        let mut query = Self::default();
+        let mut options = Options(&words[1..]);
         loop {
             match &*options.name().ok_or(SYNTAX_ERROR)? {
                 b"count" => query.count = integer(options.value()?)?.max(0) as usize,
                 b"block" => {
-                    let millis = integer_or(
-                        options.value()?,
-                        "ERR timeout is not an integer or out of range",
-                    )?;
-                    (query.blocks, query.timeout) = (true, timeout_ms(millis)?);
+                    query.blocks = true;
+                    query.timeout = timeout_ms(integer_or(options.value()?, INVALID_TIMEOUT)?)?;
                 }
                 b"group" => {
-                    query.reader = Some(options.values(2)?);
-                    ensure(
-                        has_group,
-                        "ERR The GROUP option is only supported by XREADGROUP. You called XREAD instead.",
-                    )?;
+                    let names = options.values(2)?;
+                    ensure(needs_group, GROUP_IN_XREAD)?;
+                    query.in_group = Some(GroupOption { group: &names[0], consumer: &names[1] });
                 }
                 b"noack" => {
-                    query.is_acknowledged = true;
-                    ensure(
-                        has_group,
-                        "ERR The NOACK option is only supported by XREADGROUP. You called XREAD instead.",
-                    )?;
+                    ensure(needs_group, NOACK_IN_XREAD)?;
+                    query.skips_deliveries = true;
                 }
-                b"streams" if !options.0.is_empty() => break,
+                b"streams" if !options.is_empty() => break,
                 _ => return Err(SYNTAX_ERROR.into()),
             }
         }
-        if !options.0.len().is_multiple_of(2) {
-            let (name, sign) = if has_group { ("xreadgroup", '>') } else { ("xread", '$') };
-            return Err(format!("ERR Unbalanced '{name}' list of streams: for each stream key an ID or '{sign}' must be specified.").into());
+        let rest = options.remaining();
+        if !rest.len().is_multiple_of(2) {
+            return Err(if needs_group {
+                unbalanced("xreadgroup", '>')
+            } else {
+                unbalanced("xread", '$')
+            });
         }
-        ensure(has_group == query.reader.is_some(), "ERR Missing GROUP option for XREADGROUP")?;
-        (query.keys, query.ids) = options.0.split_at(options.0.len() / 2);
-        Ok(Self { count: all_if_zero(query.count), ..query })
+        if needs_group && query.in_group.is_none() {
+            return Err("ERR Missing GROUP option for XREADGROUP".into());
+        }
+        let (keys, ids) = rest.split_at(rest.len() / 2);
+        Ok(Self { keys, ids, count: all_if_zero(query.count), ..query })
     }
 
-    /// Returns the id after which to read a stream, or `None` for what the group hasn't got yet.
-    fn start(&self, db: &Db<'_>, key: &[u8], id: &[u8]) -> Done<Option<Id>> {
-        db.work(self.reader.map_or(0, |it| it[0].len()))?;
-        let stream = Stream::of(db, key)?;
-        match (self.reader, id) {
-            (Some([group, _]), _) if stream.group(group).is_none() => {
-                Err((no_group(key, group) + " in XREADGROUP with GROUP option").into())
-            }
-            (Some(_), b"$") => Err(LAST_IN_GROUP.into()),
-            (Some(_), b">") => Ok(None),
-            (None, b"$") => Ok(Some(stream.header().last)),
-            (None, b">") => Err(NEW_WITHOUT_GROUP.into()),
-            (_, id) => Id::parse(id).map(Some),
+    /// Returns what a key and its id ask for.
+    fn source(&self, db: &Db<'_>, key: &'a Bytes, id: &[u8]) -> Done<Source<'a>> {
+        let Some(GroupOption { group, consumer }) = self.in_group else {
+            db.work(0)?;
+            let stream = Stream::of(db, key)?;
+            return match id {
+                b"$" => Ok(Source::After(stream.header().last)),
+                b">" => Err(NEW_WITHOUT_GROUP.into()),
+                id => Ok(Source::After(Id::parse(id)?)),
+            };
+        };
+        db.work(group.len())?;
+        if Stream::of(db, key)?.group(group).is_none() {
+            return Err(format!("{} in XREADGROUP with GROUP option", no_group(key, group)).into());
         }
+        let reader = Reader { key, group, consumer };
+        match id {
+            b"$" => Err(LAST_IN_GROUP.into()),
+            b">" => Ok(Source::Undelivered(reader)),
+            id => Ok(Source::Pending(reader, Id::parse(id)?)),
+        }
+    }
+
+    /// Returns the most entries to read from each stream.
+    fn max_entries(&self) -> usize {
+        match self.in_group {
+            Some(_) => self.count.min(MAX_DELIVERED.div_ceil(self.keys.len())),
+            None => self.count,
+        }
+    }
+
+    /// Returns the places of the entries after an id that the reply has room for.
+    fn places_after(&self, stream: Stream<'_>, id: Id) -> Range<usize> {
+        let Some(first) = id.next() else { return 0..0 };
+        let all = stream.places_between(first, Id::MAX);
+        let mut budget = ReplyBudget::among(self.keys.len());
+        let mut end = all.start;
+        for entry in stream.entries(all.clone()).take(self.max_entries()) {
+            if !budget.admit(Some(entry)) {
+                break;
+            }
+            end += 1;
+        }
+        all.start..end
+    }
+
+    /// Writes the entries after an id, if there are any. Returns whether it has written the stream.
+    fn read_after(&self, db: &Db<'_>, key: &[u8], id: Id, out: &mut Out) -> Done<bool> {
+        let stream = Stream::of(db, key)?;
+        let places = self.places_after(stream, id);
+        if places.is_empty() {
+            return Ok(false);
+        }
+        begin_stream(out, key)?;
+        out.entries(stream.entries(places))?;
+        Ok(true)
+    }
+
+    /// Delivers the group's next entries, if there are any. Returns whether it has written the
+    /// stream.
+    fn read_undelivered(&self, db: &mut Db<'_>, reader: Reader<'_>, out: &mut Out) -> Done<bool> {
+        let stream = Stream::of(db, reader.key)?;
+        let mut group = reader.find_group(db)?;
+        let places = self.places_after(stream, group.last);
+        if places.is_empty() {
+            reader.mark_seen(db)?;
+            return Ok(false);
+        }
+        begin_stream(out, reader.key)?;
+        out.entries(stream.entries(places.clone()))?;
+
+        let ids: Vec<Id> = stream.entries(places).map(EntryRow::id).collect();
+        for &id in &ids {
+            group = stream.advance(group, id);
+        }
+        Path::group(reader.group).put(db, reader.key, &group)?;
+        if self.skips_deliveries {
+            reader.mark_seen(db)?;
+        } else {
+            for id in ids {
+                reader.deliver(db, id, db.now_ms(), 1)?;
+            }
+            reader.mark_active(db)?;
+        }
+        Ok(true)
+    }
+
+    /// Delivers the reader's pending entries again. Writes the stream even if there are none.
+    fn read_pending(&self, db: &mut Db<'_>, reader: Reader<'_>, after: Id, out: &mut Out) -> Done {
+        let stream = Stream::of(db, reader.key)?;
+        let owned = stream.ids(&Path::owned(reader.group, reader.consumer), after, Id::MAX);
+        let mut budget = ReplyBudget::among(self.keys.len());
+        let mut ids = Vec::new();
+        for id in owned.filter(|id| *id > after).take(self.max_entries()) {
+            if !budget.admit(stream.entry(id)) {
+                break;
+            }
+            ids.push(id);
+        }
+
+        begin_stream(out, reader.key)?;
+        out.array(ids.len());
+        for id in ids {
+            let stream = Stream::of(db, reader.key)?;
+            if let Some(entry) = stream.entry(id)
+                && let Some(delivery) = stream.delivery(reader.group, id)
+            {
+                out.entry(entry)?;
+                reader.deliver(db, id, db.now_ms(), delivery.count.saturating_add(1))?;
+            } else {
+                // The entry was deleted, but its delivery stays until it is acknowledged.
+                db.work(reader.group.len())?;
+                out.array(2).id(id)?;
+                out.null_array()?;
+            }
+        }
+        reader.mark_seen(db)
     }
 }
 
+fn unbalanced(command: &str, special_id: char) -> Error {
+    let rule = format!("for each stream key an ID or '{special_id}' must be specified");
+    format!("ERR Unbalanced '{command}' list of streams: {rule}.").into()
+}
+
+/// Begins the reply for one stream: a key of a map in RESP3, and a pair in RESP2.
+fn begin_stream(out: &mut Out, key: &[u8]) -> Done {
+    if !out.is_resp3() {
+        out.array(2);
+    }
+    out.bulk(key)
+}
+
+/// Does `XREAD` and `XREADGROUP`.
+pub fn read(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+    let query = Query::parse(words)?;
+    // An invalid key or id must fail the command before its first change.
+    let mut sources = Vec::with_capacity(query.keys.len());
+    for (key, id) in query.keys.iter().zip(query.ids) {
+        sources.push(query.source(db, key, id)?);
+    }
+    // A worker may read in a full store, although its deliveries need room.
+    if query.in_group.is_some() {
+        db.spent.has_consumed = true;
+    }
+
+    let mut body = out.new_part();
+    let mut streams = 0;
+    for (key, source) in query.keys.iter().zip(sources) {
+        let is_written = match source {
+            Source::After(id) => query.read_after(db, key, id, &mut body)?,
+            Source::Undelivered(reader) => query.read_undelivered(db, reader, &mut body)?,
+            Source::Pending(reader, after) => {
+                query.read_pending(db, reader, after, &mut body)?;
+                true
+            }
+        };
+        if is_written {
+            streams += 1;
+        }
+    }
+    if streams == 0 {
+        return out.null_array();
+    }
+    if out.is_resp3() {
+        out.map(streams);
+    } else {
+        out.array(streams);
+    }
+    out.append(body);
+    Ok(())
+}
+
+/// Returns what `XREAD` and `XREADGROUP` wait for, if they have the option `BLOCK`.
 pub fn wait(words: &[Bytes]) -> Option<Wait> {
-    let Query { keys, timeout, reader, .. } = Query::parse(words).ok().filter(|it| it.blocks)?;
+    let query = Query::parse(words).ok()?;
+    if !query.blocks {
+        return None;
+    }
     Some(Wait {
-        keys: keys.to_vec(),
-        timeout,
-        group: reader.map(|it| it[0].clone()),
+        keys: query.keys.to_vec(),
+        timeout: query.timeout,
+        group: query.in_group.map(|option| option.group.clone()),
         of: Type::Stream,
         put_back: None,
         may_wake,
@@ -102,139 +295,29 @@ pub fn wait(words: &[Bytes]) -> Option<Wait> {
     })
 }
 
-/// A reader in a group also learns that its stream is gone.
 fn may_wake(db: &Db<'_>, key: &[u8], wait: &Wait) -> bool {
-    match &wait.group {
-        Some(group) => !has_got_all(db, key, group),
-        None => db.type_of(key) == Some(Type::Stream),
-    }
+    let Some(group) = &wait.group else { return db.type_of(key) == Some(Type::Stream) };
+    // A reader in a group also wakes to get an error if its stream or its group is gone.
+    let Ok(stream) = Stream::of(db, key) else { return true };
+    let Some(group) = stream.group(group) else { return true };
+    stream.has_entries_after(group.last)
 }
 
-/// Returns whether a group exists, and has got all entries.
-fn has_got_all(db: &Db<'_>, key: &[u8], group: &[u8]) -> bool {
-    let Ok(stream) = Stream::of(db, key) else { return false };
-    stream
-        .group(group)
-        .is_some_and(|it| Some(it.last) >= stream.id_at(stream.len().saturating_sub(1)))
-}
-
-/// Replaces each `$` of `XREAD` with the last id of its stream.
+/// Replaces each `$` of `XREAD` with the last id of its stream. Otherwise each retry would skip the
+/// entries that it has waited for.
 fn fix_start(db: &Db<'_>, words: &mut [Bytes]) {
-    let count =
-        if is(&words[0], "xread") { Query::parse(words).map_or(0, |it| it.ids.len()) } else { 0 };
-    for at in words.len() - count..words.len() {
-        if let (b"$", Ok(stream)) = (&*words[at], Stream::of(db, &words[at - count])) {
-            words[at] = stream.header().last.to_string().as_str().into();
+    if !is(&words[0], "xread") {
+        return;
+    }
+    let Ok(query) = Query::parse(words) else { return };
+    let count = query.ids.len();
+    let first_key = words.len() - 2 * count;
+    let (keys, ids) = words[first_key..].split_at_mut(count);
+    for (key, id) in keys.iter().zip(ids) {
+        if is(id, "$")
+            && let Ok(stream) = Stream::of(db, key)
+        {
+            *id = stream.header().last.to_string().as_str().into();
         }
     }
-}
-
-fn entries_after(stream: Stream<'_>, id: Id, count: usize, portion: &mut Portion) -> Range<usize> {
-    let all = id.plus(1).map_or(0..0, |first| stream.entries(first, Id::MAX));
-    let taken = stream.0.range(all.clone()).take(count).take_while(|row| portion.takes(Some(row)));
-    part_of(all, 0, taken.count(), false)
-}
-
-/// Begins the part of the reply for one stream.
-fn begin<'a>(out: &'a mut Out, key: &[u8]) -> Done<&'a mut Out> {
-    if out.0.is_resp3 { &mut *out } else { out.array(2) }.bulk(key)?;
-    Ok(out)
-}
-
-pub fn read(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
-    let query = Query::parse(words)?;
-    let starts: Vec<_> = query
-        .keys
-        .iter()
-        .zip(query.ids)
-        .map(|(key, id)| query.start(db, key, id))
-        .collect::<Done<_>>()?;
-    let (mut body, mut streams) = (Out(Writer { output: Vec::new(), is_resp3: out.0.is_resp3 }), 0);
-    for (key, start) in query.keys.iter().zip(starts) {
-        let (written, portion) = (body.0.output.len(), &mut Portion::among(query.keys.len()));
-        if let Some([group, consumer]) = query.reader {
-            let (reader, count) = (
-                Reader { key, group, consumer },
-                query.count.min(MAX_DELIVERED.div_ceil(query.keys.len())),
-            );
-            db.spent.has_consumed = true;
-            match start {
-                Some(after) => {
-                    read_again(db, reader, after, count, portion, begin(&mut body, key)?)?;
-                }
-                None => read_new(db, reader, query.is_acknowledged, count, portion, &mut body)?,
-            }
-        } else {
-            let stream = Stream::of(db, key)?;
-            let places = entries_after(stream, start.unwrap_or_default(), query.count, portion);
-            if !places.is_empty() {
-                begin(&mut body, key)?.entries(stream.0.range(places))?;
-            }
-        }
-        streams += usize::from(body.0.output.len() > written);
-    }
-    if streams == 0 {
-        return out.null_array();
-    }
-    let out = if out.0.is_resp3 { out.map(streams) } else { out.array(streams) };
-    out.0.output.append(&mut body.0.output);
-    Ok(())
-}
-
-fn read_new(
-    db: &mut Db<'_>,
-    reader: Reader<'_>,
-    is_acknowledged: bool,
-    count: usize,
-    portion: &mut Portion,
-    out: &mut Out,
-) -> Done {
-    let stream = Stream::of(db, reader.key)?;
-    let mut group = reader.group(db)?;
-    let places = entries_after(stream, group.last, count, portion);
-    if places.is_empty() {
-        return reader.touch(db, false);
-    }
-    begin(out, reader.key)?.entries(stream.0.range(places.clone()))?;
-    let ids: Vec<Id> = places.filter_map(|at| stream.id_at(at)).collect();
-    for &id in &ids {
-        let counted = group
-            .read
-            .filter(|_| stream.is_whole_from(group.last))
-            .map(|read| read.saturating_add(1));
-        (group.last, group.read) = (id, counted.or_else(|| stream.added_up_to(id)));
-    }
-    path(GROUPS, &[reader.group]).put(db, reader.key, &group)?;
-    for id in ids.into_iter().filter(|_| !is_acknowledged) {
-        reader.deliver(db, id, db.now_ms(), 1)?;
-    }
-    reader.touch(db, !is_acknowledged)
-}
-
-/// Writes the entries that a consumer has got, but hasn't acknowledged.
-fn read_again(
-    db: &mut Db<'_>,
-    reader: Reader<'_>,
-    after: Id,
-    count: usize,
-    portion: &mut Portion,
-    out: &mut Out,
-) -> Done {
-    let stream = Stream::of(db, reader.key)?;
-    let owned = stream.ids(&path(OWNED, &[reader.group, reader.consumer]), after, Id::MAX);
-    let owned = owned.filter(|id| *id > after).take(count);
-    let ids: Vec<Id> = owned.take_while(|id| portion.takes(stream.entry(*id))).collect();
-    out.array(ids.len());
-    for id in ids {
-        let stream = Stream::of(db, reader.key)?;
-        if let Some((row, delivery)) = stream.entry(id).zip(stream.delivery(reader.group, id)) {
-            out.entry(row)?;
-            reader.deliver(db, id, db.now_ms(), delivery.count.saturating_add(1))?;
-        } else {
-            db.work(reader.group.len())?;
-            out.array(2).id(id)?;
-            out.null_array()?;
-        }
-    }
-    reader.touch(db, false)
 }

@@ -1,0 +1,88 @@
+//! Changes consumers and their deliveries. A delivery has two rows, which these functions keep in
+//! step: one under its group, and one in the index of its consumer.
+
+use super::errors::no_group;
+use super::id::Id;
+use super::layout::{Consumer, Delivery, Group, Path, Stream};
+use crate::draft::db::{Db, MAX_CHANGES};
+use crate::draft::reply::Done;
+use labgob::Bytes;
+
+/// The names of a consumer, its group and its stream. None of them needs to exist.
+#[derive(Clone, Copy)]
+pub struct Reader<'a> {
+    pub key: &'a Bytes,
+    pub group: &'a Bytes,
+    pub consumer: &'a Bytes,
+}
+
+impl<'a> Reader<'a> {
+    /// Takes the names from `key group consumer ...`.
+    pub fn new(words: &'a [Bytes]) -> Self {
+        Self { key: &words[0], group: &words[1], consumer: &words[2] }
+    }
+
+    /// Fails if the group doesn't exist.
+    pub fn find_group(self, db: &Db<'_>) -> Done<Group> {
+        let group = Stream::of(db, self.key)?.group(self.group);
+        Ok(group.ok_or_else(|| no_group(self.key, self.group))?)
+    }
+
+    pub fn find_consumer(self, db: &Db<'_>) -> Done<Option<Consumer>> {
+        Ok(Stream::of(db, self.key)?.consumer(self.group, self.consumer))
+    }
+
+    /// Notes that the consumer has asked for entries. Creates the consumer if it is new.
+    pub fn mark_seen(self, db: &mut Db<'_>) -> Done {
+        let active_ms = self.find_consumer(db)?.and_then(|consumer| consumer.active_ms);
+        self.put(db, Consumer { seen_ms: db.now_ms(), active_ms })
+    }
+
+    /// Notes that the consumer has got entries to own. Creates the consumer if it is new.
+    pub fn mark_active(self, db: &mut Db<'_>) -> Done {
+        let now_ms = db.now_ms();
+        self.put(db, Consumer { seen_ms: now_ms, active_ms: Some(now_ms) })
+    }
+
+    fn put(self, db: &mut Db<'_>, consumer: Consumer) -> Done {
+        Path::consumer(self.group, self.consumer).put(db, self.key, &consumer)
+    }
+
+    /// Makes the consumer the owner of an entry, which has then been delivered `count` times.
+    pub fn deliver(self, db: &mut Db<'_>, id: Id, time_ms: i64, count: i64) -> Done {
+        let Self { key, group, consumer } = self;
+        let owner = Stream::of(db, key)?.delivery(group, id).map(|delivery| delivery.consumer);
+        if owner.as_ref() != Some(consumer) {
+            if let Some(owner) = owner {
+                Path::owned(group, &owner).with_id(id).remove(db, key)?;
+            }
+            Path::owned(group, consumer).with_id(id).put(db, key, &())?;
+        }
+        let delivery = Delivery { consumer: consumer.clone(), time_ms, count };
+        Path::deliveries(group).with_id(id).put(db, key, &delivery)
+    }
+
+    /// Deletes the consumer with its deliveries, and returns their number.
+    pub fn delete(self, db: &mut Db<'_>) -> Done<usize> {
+        let Self { key, group, consumer } = self;
+        let owned = Path::owned(group, consumer);
+        // Each id takes a change. If there are more, the command fails at its limit anyway.
+        let ids: Vec<Id> =
+            Stream::of(db, key)?.ids(&owned, Id::MIN, Id::MAX).take(MAX_CHANGES).collect();
+        for id in ids {
+            Path::deliveries(group).with_id(id).remove(db, key)?;
+        }
+        Path::consumer(group, consumer).remove(db, key)?;
+        owned.remove(db, key)
+    }
+}
+
+/// Removes the delivery of an entry. Returns whether there was one.
+pub fn remove_delivery(db: &mut Db<'_>, key: &Bytes, group: &[u8], id: Id) -> Done<bool> {
+    if let Some(delivery) = Stream::of(db, key)?.delivery(group, id) {
+        db.spent.has_consumed = true;
+        Path::owned(group, &delivery.consumer).with_id(id).remove(db, key)?;
+    }
+    let removed = Path::deliveries(group).with_id(id).remove(db, key)?;
+    Ok(removed > 0)
+}
