@@ -321,8 +321,8 @@ fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result
                     match jobs.recv_timeout(RETRY) {
                         // This can make room, so it comes first. What the old set still waits for is
                         // useless now.
-                        Ok(job @ (Job::Delete { set: old } | Job::Reuse(old, _))) => {
-                            let _ = match job {
+                        Ok(ref job @ (Job::Delete { set: old } | Job::Reuse(old, _))) => {
+                            let _ = match *job {
                                 Job::Reuse(_, new) => folder.rename(Kind::Parts, old, new),
                                 _ => folder.remove(Kind::Parts, old),
                             };
