@@ -5,11 +5,12 @@
 //! their values stand for something else. The types of the meanings stand beside the code that uses
 //! them.
 //!
-//! **This list is closed.** A new message or response is a new kind of [`Envelope`].
+//! **This list is closed.** A new message, command or response is a new kind of [`Envelope`].
 //!
 //! | meaning | encoding |
 //! |---|---|
 //! | an [`Envelope`] as a message | a part of the set `u64::MAX - 2`, whose number is the kind |
+//! | an [`Envelope`] as a command | a `Scan` with the limit 0 |
 //! | an [`Envelope`] as a response | a page of keys that begins with the empty key twice |
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`Control`] | a part of the set `u64::MAX - 1` |

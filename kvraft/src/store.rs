@@ -30,6 +30,7 @@ mod command;
 pub mod group;
 #[doc(hidden)]
 pub mod internal;
+mod offer;
 mod properties;
 mod response;
 mod rows;
@@ -40,6 +41,7 @@ use calls::ExecutorLink;
 use group::{GroupOp, Stage, UNANSWERED};
 use labgob::Bytes;
 use labgob::internal::NO_NUMBER;
+use offer::Offer;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use values::{Head, ResponseBudget};
@@ -221,6 +223,11 @@ impl Service for Store {
     #[inline]
     fn runs_at_leader(command: &Command) -> bool {
         command.has_call()
+    }
+
+    #[inline]
+    fn runs_at_leader_from(&self, command: &Command) -> Option<u16> {
+        (self.executor.is_present && Offer::is_in(command)).then_some(calls::LEVEL)
     }
 
     #[inline]

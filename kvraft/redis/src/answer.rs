@@ -12,8 +12,8 @@ use replicated::resp::{Arguments, Copied, Parsed, Parser, Writer};
 use std::fmt::Write;
 use std::time::Duration;
 
-/// The maximum number of steps for matching the keys of a command or a transaction. Only the last key may exceed it.
-/// The server does nothing else during these steps.
+/// The maximum number of steps for matching the keys of a command or a transaction. Only the last
+/// key may exceed it. The server does nothing else during these steps.
 const MAX_MATCHING: usize = 4 << 20;
 
 const TOO_MUCH_MATCHING: &str =
@@ -27,34 +27,36 @@ const TOO_MANY_KEYS: &str = "ERR too many keys match: use SCAN, which returns th
 // Client libraries (go-redis, redis-rs, redis-py) repeat a command on their own after errors such
 // as LOADING, TRYAGAIN, READONLY, CLUSTERDOWN, MASTERDOWN and NOREPLICAS. A write could then be
 // done twice. So the errors below have codes after which no library repeats a command.
-pub(crate) const UNKNOWN_OUTCOME: &str = "UNKNOWN outcome: no majority of the servers answered in time, and \
-    the write may still take effect";
+pub(crate) const UNKNOWN_OUTCOME: &str = "UNKNOWN outcome: no majority of the servers answered in \
+    time, and the write may still take effect";
 pub(crate) const NO_MAJORITY: &str =
     "NOMAJORITY no majority of the servers answered in time: read again later";
-pub(crate) const UNKNOWN_IN_GROUPS: &str = "UNKNOWN outcome: no majority of the servers answered in time, and \
-    the write may still take effect. A group may be down or have no known address, or a slot is still on its way: see \
+pub(crate) const UNKNOWN_IN_GROUPS: &str = "UNKNOWN outcome: no majority of the servers answered \
+    in time, and the write may still take effect. A group may be down or have no known address, or \
+    a slot is still on its way: see 'kvraft status'";
+pub(crate) const NO_GROUP: &str = "NOMAJORITY no majority of the servers answered in time: read \
+    again later. A group may be down or have no known address, or a slot is still on its way: see \
     'kvraft status'";
-pub(crate) const NO_GROUP: &str = "NOMAJORITY no majority of the servers answered in time: read again later. A \
-    group may be down or have no known address, or a slot is still on its way: see 'kvraft status'";
-pub(crate) const OLD_VERSION: &str = "UNKNOWN outcome: no majority of the servers answered in time, or one has an \
-    earlier version, which doesn't know this command, or can't write to its data folder, or the store has just run \
-    full. 'kvraft status' shows the versions";
-pub(crate) const SUPERSEDED: &str = "ERR the session has already done a command with a higher number: give \
-    each new command a higher one";
-pub(crate) const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes, and this one may \
-    have been done. Read the data to find out";
+pub(crate) const OLD_VERSION: &str = "UNKNOWN outcome: no majority of the servers answered in \
+    time, or one has an earlier version, which doesn't know this command, or can't write to its \
+    data folder, or the store has just run full. 'kvraft status' shows the versions";
+pub(crate) const SUPERSEDED: &str = "ERR the session has already done a command with a higher \
+    number: give each new command a higher one";
+pub(crate) const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes, and \
+    this one may have been done. Read the data to find out";
 const NONE_CLEARED: &str =
     "NOMAJORITY not all groups answered in time, so no key was deleted: see 'kvraft status'";
-const SOME_CLEARED: &str = "UNKNOWN outcome: a group stopped answering, and the keys of others may be deleted already. \
-    Repeat the command when 'kvraft status' shows all groups";
+const SOME_CLEARED: &str = "UNKNOWN outcome: a group stopped answering, and the keys of others may \
+    be deleted already. Repeat the command when 'kvraft status' shows all groups";
 const DISK_FULL: &str = "OOM command not allowed: the disks of the servers are nearly full, or too \
-    slow for so many writes. Make room on them, write less, or delete keys, at most 2 MiB in one command";
-const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data. Delete keys to \
-    make room, or start the servers with a higher limit";
+    slow for so many writes. Make room on them, write less, or delete keys, at most 2 MiB in one \
+    command";
+const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data. Delete keys \
+    to make room, or start the servers with a higher limit";
 
 /// The answer to a command that exceeds [`Shared::max_command`], but not [`MAX_COMMAND`].
-pub(crate) const CROWDED: &str = "OOM command not allowed: the clients of this server have sent too \
-    much at a time. Repeat the command later, or at another server";
+pub(crate) const CROWDED: &str = "OOM command not allowed: the clients of this server have sent \
+    too much at a time. Repeat the command later, or at another server";
 
 /// Appends the commands of the store that do a client's command.
 pub(crate) type Build = fn(Arguments<'_>, &Shared, &mut Vec<Command>) -> Built;
@@ -69,26 +71,29 @@ pub(crate) enum Answer {
     /// The first of two responses is the answer.
     First,
     /// The answer is one of two lines. The second one says that the store has found or set a value.
-    Either([&'static str; 2]),
+    OneOf([&'static str; 2]),
     /// Several responses are the elements of an array.
     Array(usize),
     /// The answer is the sum of several responses.
     Sum(usize),
     /// The answer is `OK` if all of several values are stored.
     AllStored(usize),
-    /// The answer is a page of keys, without those that don't match the pattern. The client has sent
-    /// this cursor.
+    /// The answer is a page of keys, without those that don't match the pattern. The client has
+    /// sent this cursor.
     Keys(u64, Option<Box<Pattern>>),
-    /// The answer is all keys that match the pattern. These have been found so far, and have this size.
+    /// The answer is all keys that match the pattern. These have been found so far, and have this
+    /// size.
     AllKeys(Box<Pattern>, Vec<Bytes>, usize),
-    /// The answer is one of the keys that follow a random one. These have been found so far. `may_wrap` tells whether the first
-    /// keys come after the last ones, and is `None` until the random one is drawn.
+    /// The answer is one of the keys that follow a random one. These have been found so far.
+    /// `may_wrap` tells whether the first keys come after the last ones, and is `None` until the
+    /// random one is drawn.
     RandomKey { found: Vec<Bytes>, may_wrap: Option<bool> },
     /// The answer is `OK` when all groups have deleted their keys.
     Cleared { has_begun: bool },
     /// The answer is a number that may have a fraction.
     Float,
-    /// The answer is the part of a value between two places, which count from the end if they are negative.
+    /// The answer is the part of a value between two places, which count from the end if they are
+    /// negative.
     Range((i64, i64)),
     /// The answer is 1 if a condition was met, so that the store did something.
     IsDone,
@@ -100,60 +105,95 @@ pub(crate) enum Answer {
     Script(Reply),
     /// The leader has written the answer. It may ask for this text of a script first.
     Call(Option<Bytes>),
-    /// The answer is the number of this server's subscribers, unless the leader has written an error.
+    /// The answer is the number of this server's subscribers, unless the leader has written an
+    /// error.
     Published(usize),
     /// The answer is a page of keys that the leader has chosen. The client has sent this cursor.
     KeysOfType(u64),
+    /// The first response tells whether the leader has accepted an offer to run the command.
+    Offered(Box<Offered>),
     /// An answer that is the same in both protocols.
     Written(Vec<u8>),
     /// The answer is an empty page, which is the last page.
     NoKeys,
     /// The answer is an error, because the arguments are invalid.
     Refused(String),
-    /// A command of a transaction that needs no store. The connection runs it before the store does the others.
+    /// A command of a transaction that needs no store. The connection runs it before the store does
+    /// the others.
     Queued(Box<Copied>),
     /// The answer of a command that needs no store, and the protocol from then on.
     Known(Writer),
 }
 
-/// What the commands for an answer need from the store.
+/// The two ways to answer a command that was sent in both its forms.
+pub(crate) struct Offered {
+    pub by_leader: Answer,
+    pub plain: Answer,
+}
+
+impl Offered {
+    /// Returns the answer that applies, and its responses.
+    fn choose<'a>(&self, responses: &'a [Response]) -> (&Answer, &'a [Response]) {
+        match responses {
+            [Response::Value(Some(_)), ..] => (&self.by_leader, &responses[..1]),
+            // The whole request has failed.
+            [Response::Failed(_)] => (&self.plain, responses),
+            _ => (&self.plain, responses.get(1..).unwrap_or_default()),
+        }
+    }
+}
+
+/// What an answer needs from the store.
+#[derive(Clone, Copy)]
+pub(crate) struct Needs {
+    pub responses: usize,
+    pub guarantee: Guarantee,
+}
+
+/// What a store with a single group always gives, and one with several groups may not.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Needs {
-    Nothing,
-    /// The store must do them at one moment, so with groups, their keys must be in one slot.
+pub(crate) enum Guarantee {
+    None,
+    /// The store must do the commands at one moment, so with groups, their keys must be in one
+    /// slot.
     OneMoment,
-    /// The store must not get groups before the response. That changes the order of the keys, and groups run no calls.
+    /// The store must not get groups before the response. That changes the order of the keys, and
+    /// groups run no calls.
     SameOrder,
 }
 
 impl Answer {
-    /// Returns how many responses of the store the answer needs, and what else.
-    pub fn needs(&self) -> (usize, Needs) {
-        match self {
+    pub fn needs(&self) -> Needs {
+        let (responses, guarantee) = match self {
             Self::Response
-            | Self::Either(_)
+            | Self::OneOf(_)
             | Self::RandomKey { .. }
             | Self::Cleared { .. }
             | Self::Float
             | Self::Range(_)
-            | Self::TimeLeft { .. } => (1, Needs::Nothing),
-            Self::First => (2, Needs::Nothing),
-            Self::Watch(keys) => (keys.len(), Needs::Nothing),
-            Self::Array(count) | Self::Sum(count) => (*count, Needs::Nothing),
+            | Self::TimeLeft { .. } => (1, Guarantee::None),
+            Self::First => (2, Guarantee::None),
+            Self::Watch(keys) => (keys.len(), Guarantee::None),
+            Self::Array(count) | Self::Sum(count) => (*count, Guarantee::None),
             Self::Keys(..)
             | Self::AllKeys(..)
             | Self::KeysOfType(_)
             | Self::Call(_)
-            | Self::Published(_) => (1, Needs::SameOrder),
-            Self::IsDone => (1, Needs::OneMoment),
-            Self::AllStored(count) => (*count, Needs::OneMoment),
-            Self::Script(reply) => (reply.responses, Needs::OneMoment),
+            | Self::Published(_) => (1, Guarantee::SameOrder),
+            Self::Offered(offered) => {
+                let plain = offered.plain.needs();
+                (1 + plain.responses, plain.guarantee)
+            }
+            Self::IsDone => (1, Guarantee::OneMoment),
+            Self::AllStored(count) => (*count, Guarantee::OneMoment),
+            Self::Script(reply) => (reply.responses, Guarantee::OneMoment),
             Self::NoKeys
             | Self::Written(_)
             | Self::Refused(_)
             | Self::Queued(_)
-            | Self::Known(_) => (0, Needs::Nothing),
-        }
+            | Self::Known(_) => (0, Guarantee::None),
+        };
+        Needs { responses, guarantee }
     }
 
     /// Completes the only command for the answer, just before it is sent.
@@ -220,8 +260,9 @@ impl Answer {
         } else if matches!(self, Self::Sum(_)) && responses.contains(&Response::Integer(1)) {
             text.push_str(". The keys of other groups are deleted");
         } else if matches!((self, responses), (Self::First, [_, Response::Integer(1)])) {
-            // The store does the second command of `GETEX` even if the value doesn't fit into the response.
-            text.push_str(". The key has its new time limit");
+            // The store does the second command of `GETEX` even if the value doesn't fit into the
+            // response.
+            text.push_str(". The key has its new TTL");
         }
         text
     }
@@ -242,6 +283,10 @@ impl Answer {
         shared: &Shared,
         steps: &mut usize,
     ) {
+        if let Self::Offered(offered) = self {
+            let (answer, responses) = offered.choose(responses);
+            return answer.write(responses, writer, shared, steps);
+        }
         if let Some(failure) = responses.iter().find_map(failure_of) {
             return writer.error(&self.explain(failure, responses));
         }
@@ -265,8 +310,8 @@ impl Answer {
             | (Self::First, [response, _]) => {
                 write_response(response, writer);
             }
-            (Self::Either([line, _]), [Response::Integer(0) | Response::Value(None)])
-            | (Self::Either([_, line]), [Response::Integer(1) | Response::Stored]) => {
+            (Self::OneOf([line, _]), [Response::Integer(0) | Response::Value(None)])
+            | (Self::OneOf([_, line]), [Response::Integer(1) | Response::Stored]) => {
                 writer.output.extend_from_slice(line.as_bytes());
             }
             (Self::Array(count), _) if responses.len() == *count => {
@@ -343,21 +388,27 @@ fn part_of(value: &[u8], (start, end): (i64, i64)) -> &[u8] {
     value.get(start..end).unwrap_or_default()
 }
 
-/// Returns the keys of a page for which there is [time](MAX_MATCHING), and the last of them if others follow.
+/// Returns the keys of a page for which there is [time](MAX_MATCHING), and the last of them if
+/// others follow.
 fn cut_page<'a>(
     keys: &'a [Bytes],
     is_last: bool,
     pattern: Option<&Pattern>,
     steps: &mut usize,
 ) -> (&'a [Bytes], Option<&'a Bytes>) {
-    let compared = keys.iter().take_while(|key| {
-        let has_time = pattern.is_none() || *steps <= MAX_MATCHING;
-        *steps += pattern.map_or(0, |pattern| pattern.cost(key));
-        has_time
-    });
-    let compared = &keys[..compared.count()];
-    let last = compared.last().filter(|_| !is_last || compared.len() < keys.len());
-    (compared, last)
+    let mut count = keys.len();
+    if let Some(pattern) = pattern {
+        for (number, key) in keys.iter().enumerate() {
+            if *steps > MAX_MATCHING {
+                count = number;
+                break;
+            }
+            *steps += pattern.cost(key);
+        }
+    }
+    let compared = &keys[..count];
+    let has_more = !is_last || count < keys.len();
+    (compared, if has_more { compared.last() } else { None })
 }
 
 /// Writes the cursor that follows `from`, and the keys that match.
@@ -385,7 +436,7 @@ fn write_chosen_keys(from: u64, reply: &[u8], writer: &mut Writer, shared: &Shar
     let Ok(Parsed::Command(words)) = parser.peek(true, MAX_COMMAND) else {
         return writer.error(UNEXPECTED);
     };
-    let last = words.get(1).filter(|_| words[0] == *b"more").map(Bytes::from);
+    let last = if words[0] == *b"more" { words.get(1).map(Bytes::from) } else { None };
     writer.array(2);
     writer.bulk(shared.cursors.borrow_mut().advance(from, last.as_ref()).to_string().as_bytes());
     writer.bulks(&words.from(2).collect::<Vec<_>>());
@@ -414,8 +465,8 @@ pub(crate) fn describe(failure: Failure) -> String {
         Failure::NotAnInteger => NOT_AN_INTEGER.into(),
         Failure::Overflow => OVERFLOW.into(),
         Failure::TooLarge => format!(
-            "ERR too large: a value can have {MAX_VALUE} bytes, the answer to a write {MAX_SESSIONS}, and \
-             that to a read {MAX_COMMAND}"
+            "ERR too large: a value can have {MAX_VALUE} bytes, the answer to a write \
+             {MAX_SESSIONS}, and that to a read {MAX_COMMAND}"
         ),
         Failure::Full => STORE_FULL.into(),
         Failure::NoRoom => DISK_FULL.into(),

@@ -19,10 +19,10 @@ pub mod requirements;
 pub mod transaction;
 pub mod watched;
 
-use crate::answer::{Answer, Built, Needs};
+use crate::answer::{Answer, Built, Guarantee};
 use crate::mailbox::Once;
-use crate::shared::Shared;
-use item::{Answers, Item};
+use crate::shared::{Shared, has_command_for_all_keys};
+use item::{Answers, Item, withdraw_offers};
 use kvraft::rsm::{NoAnswer, Stamp};
 use kvraft::store::{Command, MAX_COMMAND, Response};
 use labgob::Bytes;
@@ -54,21 +54,27 @@ pub(crate) struct Batch {
     is_open: Vec<bool>,
     /// How much [room](requirements::Extra::size) the commands take.
     size: usize,
-    /// The size of the arguments that the client has sent, of the gaps that the store may fill, and of `known`.
+    /// The size of the arguments that the client has sent, of the gaps that the store may fill, and
+    /// of `known`.
     pub input: usize,
     /// The size of the answers that need no store.
     known: usize,
-    /// Whether an answer changes the connection, so that commands without the store must wait for it: that to `WATCH`, or to `HELLO`
-    /// in a transaction.
+    /// Whether an answer changes the connection, so that commands without the store must wait for
+    /// it: that to `WATCH`, or to `HELLO` in a transaction.
     changes_connection: bool,
-    /// The session and the number of a command that the client has sent with `ONCE`. It is alone in its batch.
+    /// The session and the number of a command that the client has sent with `ONCE`. It is alone in
+    /// its batch.
     pub once: Once,
+    /// Whether that command is `GETDEL` or `GETEX`, whose earlier copy may have taken another path.
+    pub once_has_two_forms: bool,
     /// Whether the commands were made for a store with groups.
     has_groups: bool,
     /// Whether an item may keep others out of its request. Plain reads don't.
     may_split: bool,
     /// Whether an item has a call.
     has_call: bool,
+    /// Whether an item has an offer.
+    has_offer: bool,
     /// Whether the first request has begun. The batch takes no more then.
     pub has_begun: bool,
     sent: Option<Sent>,
@@ -83,7 +89,7 @@ enum Sent {
     /// It returns the lengths of these values.
     Lengths(BTreeSet<Bytes>),
     /// It does the open commands of the unanswered items before `end`. There are `count` of them.
-    Items { end: usize, count: usize, needs_update: bool },
+    Items { end: usize, count: usize, needs_upgrade: bool },
 }
 
 impl Batch {
@@ -102,7 +108,8 @@ impl Batch {
         self.is_empty() || self.once.is_none() && self.size + size <= MAX_COMMAND
     }
 
-    /// Returns whether a command that needs no store can run before the batch, and [wait](Self::add_known) in it.
+    /// Returns whether a command that needs no store can run before the batch, and
+    /// [wait](Self::add_known) in it.
     pub fn takes_known(&self) -> bool {
         self.once.is_none() && !self.changes_connection && self.known < MAX_KNOWN
     }
@@ -122,7 +129,7 @@ impl Batch {
         self.size += extra.size(arguments);
         let mut built = build(&mut self.commands);
         if let Ok(answer) = &built
-            && (answer.needs().1 == Needs::OneMoment || self.once.is_some())
+            && (answer.needs().guarantee == Guarantee::OneMoment || self.once.is_some())
             && let Err(error) = shared.check_together(&[], &self.commands[start..])
         {
             built = Err(error.into());
@@ -138,10 +145,9 @@ impl Batch {
             }
         };
         self.changes_connection |= matches!(answer, Answer::Watch(_));
-        // A command for all keys visits the groups in several steps, so it goes alone. Otherwise one group might refuse
-        // the commands before it while another does those after it.
-        let is_walk =
-            shared.has_groups() && self.commands[start..].iter().any(Command::is_for_all_keys);
+        // A command for all keys visits the groups in several steps, so it goes alone. Otherwise
+        // one group might refuse the commands before it while another does those after it.
+        let is_walk = shared.has_groups() && has_command_for_all_keys(&self.commands[start..]);
         let sharing = if is_walk { Sharing::Alone } else { sharing };
         let item = self.push(Answers::One(answer), is_write, sharing, shared);
         if extra.has_time_of_day {
@@ -153,15 +159,21 @@ impl Batch {
     /// Adds a transaction. The store does it only if the watched keys still have these versions.
     pub fn add_transaction(
         &mut self,
-        Transaction { mut commands, answers, size, input, is_write, has_local, dated }: Transaction,
+        transaction: Transaction,
         versions: Vec<(Bytes, i64)>,
         shared: &Shared,
     ) {
-        (self.size, self.input) = (self.size + size, self.input + input);
+        let Transaction { mut commands, answers, size, input, is_write, has_local, dated } =
+            transaction;
+        self.size += size;
+        self.input += input;
         self.changes_connection |= has_local;
+        if shared.has_groups() {
+            withdraw_offers(&mut commands);
+        }
         let has_call = commands.iter().any(Command::has_call);
         if versions.is_empty() && !has_call {
-            let is_alone = commands.iter().any(Command::is_for_all_keys);
+            let is_alone = has_command_for_all_keys(&commands);
             let sharing = if is_alone { Sharing::Alone } else { Sharing::Any };
             self.commands.append(&mut commands);
             self.push(Answers::Transaction(answers), is_write, sharing, shared);
@@ -201,6 +213,8 @@ impl Batch {
         let places = self.items.last().map_or(0, |last| last.places.end)..self.commands.len();
         let has_call = self.commands.get(places.start).is_some_and(Command::has_call);
         self.has_call |= has_call;
+        let has_offer = answers.all().iter().any(|answer| matches!(answer, Answer::Offered(_)));
+        self.has_offer |= has_offer;
         self.may_split |= is_write || has_call || sharing == Sharing::Alone;
         self.has_groups = shared.has_groups();
         self.items.push(Item {
@@ -208,6 +222,7 @@ impl Batch {
             places,
             is_write,
             has_call,
+            has_offer,
             sharing,
             error: None,
             dated: Vec::new(),
@@ -215,7 +230,8 @@ impl Batch {
         self.items.last_mut().expect("it is there")
     }
 
-    /// Writes the answers up to the first item that still needs the store. Returns how many commands they are for.
+    /// Writes the answers up to the first item that still needs the store. Returns how many
+    /// commands they are for.
     pub fn answer(&mut self, writer: &mut Writer, watched: &mut Watched, shared: &Shared) -> usize {
         if !self.has_begun {
             self.responses.resize(self.commands.len(), Response::Stored);
@@ -243,13 +259,14 @@ impl Batch {
     /// Ends the items that groups can't do as they were made.
     fn on_first_join(&mut self, shared: &Shared) {
         self.has_groups = true;
+        withdraw_offers(&mut self.commands);
         for number in self.answered..self.items.len() {
             let is_pending = self.is_pending(&self.items[number]);
             let item = &mut self.items[number];
             let commands = &self.commands[item.places.clone()];
-            if item.needs(Needs::SameOrder) {
+            if item.needs(Guarantee::SameOrder) {
                 item.give_up(NoAnswer::NoMajority, false, shared);
-            } else if is_pending && item.needs(Needs::OneMoment) {
+            } else if is_pending && item.needs(Guarantee::OneMoment) {
                 item.error = shared.check_together(&[], commands).err();
             }
         }

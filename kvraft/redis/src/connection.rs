@@ -12,12 +12,13 @@ use crate::batch::Batch;
 use crate::batch::transaction::Transaction;
 use crate::batch::watched::Watched;
 use crate::engine::Engine;
-use crate::mailbox::Address;
+use crate::mailbox::SharedMailbox;
 use replicated::resp::{Parser, Writer};
 use std::mem;
 use std::rc::Rc;
 
-/// How many bytes of answers a client gets before others have their turn. Its next commands wait until then.
+/// How many bytes of answers a client gets before others have their turn. Its next commands wait
+/// until then.
 const MAX_OUTPUT: usize = 1 << 20;
 
 /// One client: turns its requests into commands for the store, and the responses into answers.
@@ -57,12 +58,14 @@ pub struct Connection {
     /// The commands since `MULTI`.
     pub(crate) transaction: Option<Transaction>,
     pub(crate) watched: Watched,
-    /// Whether a command since `MULTI` was refused, so that `EXEC` must refuse the whole transaction.
+    /// Whether a command since `MULTI` was refused, so that `EXEC` must refuse the whole
+    /// transaction.
     pub(crate) is_aborted: bool,
     pub(crate) is_authenticated: bool,
     /// Whether to close the connection once the output is sent.
     pub(crate) is_closing: bool,
-    /// Whether the server has too many clients, and has accepted this one only in case it is another group.
+    /// Whether the server has too many clients, and has accepted this one only in case it is
+    /// another group.
     pub(crate) is_surplus: bool,
     pub(crate) id: usize,
     /// The number by which the runtime knows the connection.
@@ -71,11 +74,12 @@ pub struct Connection {
     /// `None` if the server has no driver. The connection knows only strings then.
     pub(crate) engine: Option<Rc<Engine>>,
     /// `None` until the client waits or subscribes.
-    pub(crate) mailbox: Option<Address>,
+    pub(crate) mailbox: Option<SharedMailbox>,
     pub(crate) has_input_ended: bool,
     /// Whether its latest command was so slow that other clients must have their turn.
     pub(crate) is_yielding: bool,
-    /// Whether the client may have created a collection, even if this server doesn't know of one yet.
+    /// Whether the client may have created a collection, even if this server doesn't know of one
+    /// yet.
     pub(crate) has_written_call: bool,
     /// How much this client adds to the input of all clients.
     input: usize,
@@ -164,7 +168,8 @@ impl Connection {
         is_next
     }
 
-    /// Refuses a command, and closes the connection. Returns `false` if that must wait until the batch is answered.
+    /// Refuses a command, and closes the connection. Returns `false` if that must wait until the
+    /// batch is answered.
     pub(crate) fn refuse_and_close(&mut self, error: &str) -> bool {
         self.is_closing = self.batch.is_empty() && self.refuse_command(error);
         self.is_closing

@@ -4,12 +4,12 @@ use kvraft::store::OVERHEAD;
 use labgob::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 
-/// The maximum total size of the keys, with [`OVERHEAD`] bytes more for each. Only clients that have
-/// stopped in the middle of a scan fill it.
+/// The maximum total size of the keys, with [`OVERHEAD`] bytes more for each. Only clients that
+/// have stopped in the middle of a scan fill it.
 const MAX_SIZE: usize = 64 << 20;
 
-/// The same for cursors whose clients have gone further. A client that has lost an answer repeats its
-/// call, and this is enough for the calls of some seconds.
+/// The same for cursors whose clients have gone further. A client that has lost an answer repeats
+/// its call, and this is enough for the calls of some seconds.
 const MAX_PASSED: usize = 16 << 20;
 
 /// How many first cursors are given again.
@@ -22,8 +22,9 @@ const MAX_FIRST: usize = 16;
 /// another connection.
 ///
 /// The table is bounded, but a scan that goes on never loses its place because of other scans. If a
-/// client continues with a cursor, it doesn't need the one before, so a scan takes two entries, however
-/// long it is. Abandoned scans remain, until there are hundreds of thousands. Then the oldest are forgotten.
+/// client continues with a cursor, it doesn't need the one before, so a scan takes two entries,
+/// however long it is. Abandoned scans remain, until there are hundreds of thousands. Then the
+/// oldest are forgotten.
 #[derive(Debug)]
 pub struct Cursors {
     /// The number of the next cursor.
@@ -58,8 +59,8 @@ impl Cursors {
     /// then miss keys without noticing.
     pub fn new(random: u64) -> Self {
         Self {
-            // JavaScript clients can't represent numbers above 2^53. The number 0 is taken: it means
-            // the start and the end of a scan.
+            // JavaScript clients can't represent numbers above 2^53. The number 0 is taken: it
+            // means the start and the end of a scan.
             next: 1 + (random >> 12),
             known: BTreeMap::new(),
             size: 0,
@@ -88,8 +89,9 @@ impl Cursors {
         number
     }
 
-    /// Returns the next cursor of a client that has continued with the cursor `from`. `last` is the last
-    /// key of its page, or `None` if no keys follow: then the next cursor is 0, the end of the scan.
+    /// Returns the next cursor of a client that has continued with the cursor `from`. `last` is the
+    /// last key of its page, or `None` if no keys follow: then the next cursor is 0, the end of the
+    /// scan.
     pub fn advance(&mut self, from: u64, last: Option<&Bytes>) -> u64 {
         // The client has `from`, so it doesn't need the cursor before. It needs `from` again if it
         // loses this answer.

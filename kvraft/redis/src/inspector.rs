@@ -9,8 +9,8 @@ use replicated::resp::Parser;
 use std::net::SocketAddr;
 use std::rc::Rc;
 
-/// A client that asks about a server, such as `kvraft status`, `kvraft backup` or an exporter for Redis. Commands for keys
-/// are refused.
+/// A client that asks about a server, such as `kvraft status`, `kvraft backup` or an exporter for
+/// Redis. Commands for keys are refused.
 pub struct Inspector(Connection);
 
 impl Inspector {

@@ -7,9 +7,10 @@
 //! | path | example | what happens |
 //! |---|---|---|
 //! | local | `PING` | the connection answers |
-//! | store | `SET` | it becomes commands of the store, which are logged, and applied by each replica |
-//! | leader | `LPUSH`, `EVAL` | the leader runs it once, on a draft of the store, and logs its effects |
+//! | store | `SET` | it becomes commands of the store, which each replica applies |
+//! | leader | `LPUSH`, `EVAL` | the leader runs it on a draft of the store, and logs its effects |
 //!
+//! For a few commands, such as `GETDEL`, the leader makes the last choice between two paths.
 //! Only the first two paths work with groups, and without the feature `types`.
 //!
 //! Each module uses only modules below it. The exception is a script, whose commands are looked

@@ -23,9 +23,6 @@ pub(crate) type WaiterId = u64;
 /// A mailbox, as its connection and the hub hold it.
 pub(crate) type SharedMailbox = Rc<RefCell<Mailbox>>;
 
-// TEMPORARY: `connection.rs` uses this name.
-pub(crate) type Address = SharedMailbox;
-
 /// What a client can subscribe to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TopicKind {

@@ -1,10 +1,12 @@
-//! Responses of the store that mean something else than they say. Their encoding is released, so they get no variants.
+//! Responses of the store that mean something else than they say. Their encoding is released, so
+//! they get no variants.
 
 use kvraft::store::Response;
 use kvraft::store::group::UNANSWERED;
 use std::slice;
 
-/// Returns whether no group has answered a command. It may have been done, although the response is a failure.
+/// Returns whether no group has answered a command. It may have been done, although the response is
+/// a failure.
 pub(crate) fn is_unanswered(response: &Response) -> bool {
     *response == UNANSWERED
 }

@@ -14,6 +14,8 @@ pub enum Path {
     Store,
     /// The leader runs it on a draft, and logs the effects.
     Leader,
+    /// It goes to the store, with an offer to the leader to run it instead.
+    Either,
 }
 
 /// The path of a command, and what that means for a later `kvraft join`.
@@ -38,7 +40,15 @@ pub struct Situation<'a> {
 /// Returns the path of a command whose number of words is right.
 ///
 /// A write on the leader's path raises the level of the cluster, after which older programs can't
-/// take part. So a command takes its plain form wherever that is right.
+/// take part. So a command takes its plain form wherever that is right. A server that knows of no
+/// collections can't tell whether it is:
+///
+/// 1. Server 3 is cut off. Meanwhile the cluster's first `RPUSH q a` is answered.
+/// 2. A client of server 3 sends `GETDEL q`, whose plain form is `Get` and `Delete`.
+/// 3. The link returns. `Get` fails, but `Delete` removes the list.
+///
+/// Only the leader knows whether a collection can come before a command in the log. So in this
+/// case, it gets both forms.
 #[inline]
 pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>) -> Choice {
     let anywhere = |path| Choice { path, needs_single_group: false };
@@ -52,13 +62,9 @@ pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>)
             single_group(Path::Leader)
         }
         Route::Store => anywhere(Path::Store),
-        Route::ByLevel(depends_on_type) => {
-            if depends_on_type(arguments) && (situation.is_level_used)() {
-                anywhere(Path::Leader)
-            } else {
-                anywhere(Path::Store)
-            }
-        }
+        Route::ByLevel(depends_on_type) if !depends_on_type(arguments) => anywhere(Path::Store),
+        Route::ByLevel(_) if (situation.is_level_used)() => anywhere(Path::Leader),
+        Route::ByLevel(_) => anywhere(Path::Either),
         Route::ByScript(kind_of) => match kind_of(arguments, &situation.scripts.borrow()) {
             ScriptKind::Lua => single_group(Path::Leader),
             ScriptKind::Unknown if (situation.is_level_used)() => single_group(Path::Leader),

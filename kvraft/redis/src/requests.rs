@@ -29,14 +29,16 @@ use routed::Routed;
 use std::mem;
 use std::net::SocketAddr;
 
-/// While a command is in progress, the server stops reading after this many bytes of later commands.
+/// While a command is in progress, the server stops reading after this many bytes of later
+/// commands.
 const MAX_INPUT: usize = 1 << 20;
 
-/// How many commands of a client the store does together, at most. The server does nothing else meanwhile.
+/// How many commands of a client the store does together, at most. The server does nothing else
+/// meanwhile.
 const MAX_BATCH: usize = 10_000;
 
-/// The answer to a command that this server can't pass on, because it has no data yet. Client libraries repeat
-/// commands after this error.
+/// The answer to a command that this server can't pass on, because it has no data yet. Client
+/// libraries repeat commands after this error.
 const LOADING: &str =
     "LOADING this server has no data yet, and has done nothing: try again, or another server";
 
@@ -110,7 +112,8 @@ impl Connection {
         is_handled
     }
 
-    /// Handles a command after `MULTI`. Returns `false` if it must wait until the batch is answered.
+    /// Handles a command after `MULTI`. Returns `false` if it must wait until the batch is
+    /// answered.
     fn handle_in_transaction(&mut self, command: &Routed<'_>, node: &dyn NodeInfo) -> bool {
         if !self.batch.takes_known() {
             return false;
@@ -130,8 +133,8 @@ impl Connection {
         true
     }
 
-    /// Returns whether the transaction can join the batch. Its local commands run at `EXEC`, so they
-    /// must not overtake earlier commands.
+    /// Returns whether the transaction can join the batch. Its local commands run at `EXEC`, so
+    /// they must not overtake earlier commands.
     fn may_exec(&self) -> bool {
         let transaction = self.transaction.as_ref().expect("MULTI has come before");
         self.batch.is_empty() || (!transaction.has_local && self.batch.takes(transaction.size))
@@ -290,7 +293,8 @@ impl Protocol<Store> for Connection {
         self.is_yielding = false;
         while !self.batch.is_waiting() && self.accepts_commands() {
             if !self.batch.has_begun {
-                // The parser is moved out meanwhile, because the arguments of a command borrow its bytes.
+                // The parser is moved out meanwhile, because the arguments of a command borrow its
+                // bytes.
                 let mut parser = mem::take(&mut self.parser);
                 self.read_commands(&mut parser, node);
                 self.parser = parser;

@@ -4,6 +4,7 @@ use crate::cursors::Cursors;
 use crate::scripts::cache::ScriptCache;
 use kvraft::rsm::ClientId;
 use kvraft::slots::slot_of;
+use kvraft::store::calls::Offer;
 use kvraft::store::{Command, MAX_COMMAND};
 use labgob::Bytes;
 use labrpc::Rng;
@@ -19,10 +20,14 @@ pub const MAX_ALL_INPUT: usize = 512 << 20;
 /// The maximum size of a command while the input of all clients takes more memory than that.
 const MAX_CROWDED_COMMAND: usize = 64 << 10;
 
-const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. This store has several \
-    groups: give keys that change together the same hash tag, as in {user-7}:name";
-const ALL_KEYS: &str = "CROSSSLOT this store has several groups, so DBSIZE, SCAN and FLUSHDB are not \
-    possible in a transaction, or with ONCE";
+const CROSS_SLOT: &str = "CROSSSLOT Keys in request don't hash to the same slot. This store has \
+    several groups: give keys that change together the same hash tag, as in {user-7}:name";
+const ALL_KEYS: &str = "CROSSSLOT this store has several groups, so DBSIZE, SCAN and FLUSHDB are \
+    not possible in a transaction, or with ONCE";
+
+pub(crate) fn has_command_for_all_keys(commands: &[Command]) -> bool {
+    commands.iter().any(|command| command.is_for_all_keys() && !Offer::is_one(command))
+}
 
 /// What `CLIENT LIST` shows of a connection.
 #[derive(Default)]
@@ -91,7 +96,8 @@ impl Shared {
         self.max_input.set(bytes);
     }
 
-    /// Sets what returns the time since 1970, for commands such as `EXPIREAT`. Without it, it is always 1970.
+    /// Sets what returns the time since 1970, for commands such as `EXPIREAT`. Without it, it is
+    /// always 1970.
     pub fn set_time_of_day(&self, clock: fn() -> Duration) {
         self.time_of_day.set(clock);
     }
@@ -104,8 +110,8 @@ impl Shared {
         self.has_groups.get()
     }
 
-    /// Checks that the store can compare watched keys and do commands at one moment, and returns the text of an error otherwise.
-    /// Counts those that several groups can't.
+    /// Checks that the store can compare watched keys and do commands at one moment, and returns
+    /// the text of an error otherwise. Counts those that several groups can't.
     pub(crate) fn check_together(
         &self,
         watched: &[(Bytes, i64)],
@@ -114,14 +120,14 @@ impl Shared {
         let mut first = None;
         let mut is_same = |slot| *first.get_or_insert(slot) == slot;
         let is_one_slot = watched.iter().all(|(key, _)| is_same(slot_of(key)))
-            && commands.iter().all(|command| command.all_slots(&mut is_same));
+            && commands.iter().all(|it| Offer::is_one(it) || it.all_slots(&mut is_same));
         if !is_one_slot {
             self.add_to(&self.cross_slot);
         }
         if is_one_slot || !self.has_groups() {
             return Ok(());
         }
-        Err(if commands.iter().any(Command::is_for_all_keys) { ALL_KEYS } else { CROSS_SLOT })
+        Err(if has_command_for_all_keys(commands) { ALL_KEYS } else { CROSS_SLOT })
     }
 
     /// Counts a command that a store with groups would refuse, whatever its keys are.

@@ -34,7 +34,8 @@ impl Times {
         })
     }
 
-    /// Returns what the value of an option means, such as that of `EX`. The name must be in upper case.
+    /// Returns what the value of an option means, such as that of `EX`. The name must be in upper
+    /// case.
     fn from_option(name: &[u8]) -> Option<Self> {
         match name {
             b"EX" => Some(EX),
@@ -82,7 +83,8 @@ pub enum ExpiryOption<'a> {
 }
 
 impl<'a> ExpiryOption<'a> {
-    /// Reads an option, whose name must be in upper case. `without_time` names the one that has no value.
+    /// Reads an option, whose name must be in upper case. `without_time` names the one that has no
+    /// value.
     pub fn read(
         &mut self,
         name: &[u8],

@@ -1,12 +1,28 @@
 //! The [meanings](super) that are encoded in the store's responses and operations.
 
+use super::ENVELOPES;
 use crate::rsm::internal::Envelope;
 use crate::slots::{SLOTS, Slot};
 use crate::store::group::{GroupOp, IndexProgress, Receipt, Refusal, Walked};
-use crate::store::{Failure, Response};
+use crate::store::{Command, Failure, Response};
 use labgob::Bytes;
 
 impl Envelope {
+    /// Returns the command that carries this envelope to the leader.
+    pub fn into_command(self) -> Command {
+        // No real scan asks for no keys.
+        let after = labgob::encode(&(ENVELOPES, self.kind, self.body));
+        Command::Scan { after: Some(after.into()), limit: 0 }
+    }
+
+    /// Returns the envelope that a command carries, if it carries one.
+    #[inline]
+    pub fn from_command(command: &Command) -> Option<Self> {
+        let Command::Scan { after: Some(after), limit: 0 } = command else { return None };
+        let Ok((ENVELOPES, kind, body)) = labgob::decode(after) else { return None };
+        Some(Self { kind, body })
+    }
+
     /// Returns the response that carries this envelope.
     pub fn into_response(self) -> Response {
         // No real page has a key twice.

@@ -1,10 +1,11 @@
-//! The one way to add a kind of message or of response.
+//! The one way to add a kind of message or response, or a command that old leaders may ignore.
 
 use labgob::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A message between servers, or a response of the store, whose kind was added after version 0.4.0.
+/// A message between servers, or a command or response of the store, whose kind was added after
+/// version 0.4.0.
 ///
 /// [`Message`](super::Message) and `store::Response` can't get variants, so an envelope travels in
 /// a spare value of each: see `encodings.rs`.
@@ -15,20 +16,20 @@ use serde::de::DeserializeOwned;
 ///   sync.
 /// - **A response answers only a command of the level that added its kind.** The asking server
 ///   needs an answer, so it can't ignore one.
+/// - **A command can go to any leader.** One that doesn't know the kind takes it for a read of no
+///   keys. A command that must not be ignored is a new variant of `store::Command`, with a level.
 ///
 /// # Kinds
 ///
-/// Messages and responses share one sequence of numbers, from 1. A released number keeps its body's
+/// All envelopes share one sequence of numbers, from 1. A released number keeps its body's
 /// type for ever: a changed body is a new kind. To add a kind, give it the next number as a
 /// constant of this type, with its level in the documentation. Handle a message in
 /// `Server::on_message`.
 ///
-/// This version has no kinds.
-///
 /// ```
 /// use kvraft::rsm::internal::Envelope;
 ///
-/// const GREETING: u32 = 1;
+/// const GREETING: u32 = 1_000;
 /// let message = Envelope::new(GREETING, &"hello").into_message();
 ///
 /// let envelope = Envelope::from_message(&message).unwrap();
@@ -45,6 +46,9 @@ pub struct Envelope {
 }
 
 impl Envelope {
+    /// A command that offers a call to the leader: see `store/offer.rs`. It needs no level.
+    pub const OFFER: u32 = 1;
+
     /// Encodes a body.
     pub fn new(kind: u32, body: &impl Serialize) -> Self {
         Self { kind, body: labgob::encode(body).into() }

@@ -284,6 +284,13 @@ pub trait Service: Clone + Debug {
         false
     }
 
+    /// Returns a level if the operation must [run at the leader](Service::runs_at_leader) as soon as
+    /// the log may have entries of that level. Until then, it is logged as it is.
+    #[doc(hidden)]
+    fn runs_at_leader_from(&self, _op: &Self::Op) -> Option<u16> {
+        None
+    }
+
     /// Returns the addresses that the servers must keep, because other clusters know only these.
     #[doc(hidden)]
     fn fixed_addresses(&self) -> Option<&[String]> {

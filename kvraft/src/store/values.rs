@@ -14,6 +14,7 @@ mod value;
 mod versions;
 
 use super::calls::{Call, Mode};
+use super::offer::Offer;
 use super::properties::Scope;
 use super::rows::Garbage;
 use super::{
@@ -139,6 +140,9 @@ impl Values {
             |key: &Bytes| self.deadlines.get(key).is_some_and(|it| deadlines.contains(&it));
         if let Command::Call(Call { words, mode, .. }) = command {
             return *mode == Mode::ReadAnyKey || words.iter().any(is_meant);
+        }
+        if let Some(offer) = Offer::from_command(command) {
+            return self.sees_deadline(&Command::Call(offer.call), deadlines);
         }
         let scope = command.scope();
         matches!(scope, Scope::AllKeys(_)) && command.is_read()

@@ -3,7 +3,7 @@
 use super::item::{Answers, Item, for_each_call};
 use super::packing::{self, Facts, Lengths, Request};
 use super::{Batch, Sent};
-use crate::answer::failure_of;
+use crate::answer::{Answer, Offered, failure_of};
 use crate::meaning::is_unanswered;
 use crate::shared::Shared;
 use kvraft::rsm::NoAnswer;
@@ -12,7 +12,7 @@ use kvraft::store::{Access, Command, Failure, Response};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
 use std::collections::BTreeSet;
-use std::{mem, slice};
+use std::slice;
 
 impl Batch {
     pub(super) fn is_pending(&self, item: &Item) -> bool {
@@ -24,54 +24,67 @@ impl Batch {
         (first..).zip(&self.items[first..]).filter(|(_, item)| self.is_pending(item))
     }
 
-    /// Begins the next request, and returns what to ask the store. The first unanswered item must need it.
+    /// Begins the next request, and returns it. The first unanswered item must need the store.
     pub fn begin_request(
         &mut self,
         node: &dyn NodeInfo,
         shared: &Shared,
         is_resp3: bool,
     ) -> Command {
-        let (first, level) = (self.answered, node.level());
-        let (mut end, is_first) = (self.items.len(), !mem::replace(&mut self.has_begun, true));
+        let first = self.answered;
+        let level = node.level();
+        let is_first_request = !self.has_begun;
+        self.has_begun = true;
+
+        let mut end = self.items.len();
         if self.may_split && first + 1 < end {
-            let keys = if is_first { self.returned_keys() } else { Vec::new() };
-            let lengths = (!keys.is_empty()).then(Lengths::new);
-            let facts = Facts {
-                lengths: lengths.as_ref().or(self.lengths.as_ref()),
-                level,
-                is_full: self.is_full,
-            };
-            end = self.end_of_request(first, facts);
-            if !keys.is_empty() && self.needs_lengths(facts) {
-                let keys: BTreeSet<Bytes> = keys.into_iter().cloned().collect();
-                let lengths = keys.iter().map(|key| Command::Length { key: key.clone() }).collect();
-                self.sent = Some(Sent::Lengths(keys));
-                return Command::All(lengths);
+            if is_first_request && let Some(request) = self.maybe_ask_for_lengths(level) {
+                return request;
             }
-            self.lengths = lengths.or(self.lengths.take());
+            let facts = Facts { lengths: self.lengths.as_ref(), level, is_full: self.is_full };
+            end = self.end_of_request(first, facts);
         }
-        if !is_first {
+        if !is_first_request {
             for item in &mut self.items[first..end] {
                 item.catch_up(&mut self.commands, shared);
             }
         }
         if self.once.is_some() {
-            // A request for the text would use up the number.
+            // If the leader had to ask for the text, that would use up the number.
             self.items[first].add_scripts(&mut self.commands);
         }
+
         let (mut command, count) = self.command(end, node, shared);
-        if self.has_call && is_resp3 {
+        if is_resp3 && (self.has_call || self.has_offer) {
             for_each_call(slice::from_mut(&mut command), &mut |call| call.is_resp3 = true);
         }
         if let Some(lengths) = &mut self.lengths {
             packing::grow(lengths, &command);
         }
-        self.sent = Some(Sent::Items { end, count, needs_update: command.level() > level });
+        self.sent = Some(Sent::Items { end, count, needs_upgrade: command.level() > level });
         command
     }
 
-    /// Returns whether it pays to ask for the lengths, which is a request too. It does for `GET a`, `SET b`, `GET c`, which take three
-    /// requests without them, and doesn't for `GET a`, `SET b`.
+    /// Returns a request for the lengths of the values that the batch returns, if that saves
+    /// others. Otherwise, these lengths count as unknown.
+    fn maybe_ask_for_lengths(&mut self, level: u16) -> Option<Command> {
+        let keys = self.returned_keys();
+        if keys.is_empty() {
+            return None;
+        }
+        let unknown = Lengths::new();
+        if !self.needs_lengths(Facts { lengths: Some(&unknown), level, is_full: self.is_full }) {
+            self.lengths = Some(unknown);
+            return None;
+        }
+        let keys: BTreeSet<Bytes> = keys.into_iter().cloned().collect();
+        let request = keys.iter().map(|key| Command::Length { key: key.clone() }).collect();
+        self.sent = Some(Sent::Lengths(keys));
+        Some(Command::All(request))
+    }
+
+    /// Returns whether it pays to ask for the lengths, which is a request too. It does for `GET a`,
+    /// `SET b`, `GET c`, which take three requests without them, and doesn't for `GET a`, `SET b`.
     fn needs_lengths(&self, facts: Facts<'_>) -> bool {
         let after_two =
             |facts| self.end_of_request(self.end_of_request(self.answered, facts), facts);
@@ -85,7 +98,9 @@ impl Batch {
             for (_, item) in self.pending(self.answered) {
                 for command in &self.commands[item.places.clone()] {
                     command.visit_values(&mut |key, access| {
-                        keys.extend(matches!(access, Access::Returns).then_some(key));
+                        if matches!(access, Access::Returns) {
+                            keys.push(key);
+                        }
                     });
                 }
             }
@@ -96,10 +111,12 @@ impl Batch {
     /// Returns the first item that doesn't belong to the request that begins with this one.
     fn end_of_request(&self, first: usize, facts: Facts<'_>) -> usize {
         let mut request = Request::default();
-        let mut rest = self.pending(first);
-        let next =
-            rest.find(|(_, item)| !request.add(item, &self.commands[item.places.clone()], facts));
-        next.map_or(self.items.len(), |(number, _)| number)
+        for (number, item) in self.pending(first) {
+            if !request.add(item, &self.commands[item.places.clone()], facts) {
+                return number;
+            }
+        }
+        self.items.len()
     }
 
     /// Returns one command for the open commands of the items before `end`, and their number.
@@ -124,12 +141,16 @@ impl Batch {
 
     /// Takes the result of the request under way.
     pub fn finish_request(&mut self, mut result: Result<Response, NoAnswer>, shared: &Shared) {
-        let (mut end, mut count, needs_update) =
+        let (mut end, mut count, needs_upgrade) =
             match self.sent.take().expect("no command is under way") {
                 Sent::Lengths(keys) => return self.take_lengths(keys, result, shared),
-                Sent::Items { end, count, needs_update } => (end, count, needs_update),
+                Sent::Items { end, count, needs_upgrade } => (end, count, needs_upgrade),
             };
-        if self.has_call
+        if self.once_has_two_forms
+            && let Ok(response) = &result
+        {
+            count = self.adopt_form_of(response);
+        } else if self.has_call
             && let Ok(response) = &mut result
         {
             (end, count) = self.shorten(end, count, response);
@@ -142,6 +163,7 @@ impl Batch {
         let is_plain = |it: &Response| !matches!(it, Response::Failed(_) | Response::All(_));
         let mut again = Vec::new();
         match result {
+            // The first two arms are the usual cases, in which nothing has to be repeated.
             Ok(response) if is_whole && count == 1 && is_plain(&response) => {
                 self.responses[places.start] = response;
             }
@@ -157,7 +179,9 @@ impl Batch {
                     // It is a single command, or has failed as a whole.
                     response => vec![response; count],
                 };
-                self.take_responses(end, responses, |item| item.give_up(why, needs_update, shared));
+                self.take_responses(end, responses, |item| {
+                    item.give_up(why, needs_upgrade, shared)
+                });
                 again = self.choose_repeats(end);
             }
         }
@@ -165,17 +189,53 @@ impl Batch {
         for at in again {
             self.is_open[at] = true;
         }
-        if let Item { answers: Answers::One(answer), places, error: None, .. } =
-            &mut self.items[self.answered]
-            && let [response] = &self.responses[places.clone()]
+        self.maybe_ask_for_next_page();
+    }
+
+    /// Lets the only item expect the form that its response has. Returns its number of commands.
+    ///
+    /// 1. A server that knows of no collections sends `ONCE … GETDEL` in both forms. It is done.
+    /// 2. The client repeats it at another server, which sends only the call.
+    /// 3. The store remembers the first response, which has three parts instead of one.
+    fn adopt_form_of(&mut self, response: &Response) -> usize {
+        // The store remembers no response to a read, such as the plain form of `GETEX key`.
+        if self.commands.iter().all(Command::is_read) {
+            return self.commands.len();
+        }
+        let answer = match response {
+            Response::Value(Some(_)) => Answer::Call(None),
+            Response::All(parts) if parts.len() == 2 => Answer::First,
+            Response::All(parts) if parts.len() == 3 => {
+                let both = Offered { by_leader: Answer::Call(None), plain: Answer::First };
+                Answer::Offered(Box::new(both))
+            }
+            _ => return self.commands.len(),
+        };
+        let count = answer.needs().responses;
+        self.items[0].answers = Answers::One(answer);
+        self.items[0].places = 0..count;
+        // Nothing is sent again, so only the number of the commands matters.
+        self.commands.resize(count, Command::Count);
+        self.responses.resize(count, Response::Stored);
+        self.is_open.resize(count, true);
+        count
+    }
+
+    /// Opens the first item again if its answer needs another page, as that to `KEYS` does.
+    fn maybe_ask_for_next_page(&mut self) {
+        let item = &mut self.items[self.answered];
+        if item.error.is_none()
+            && let Answers::One(answer) = &mut item.answers
+            && let [response] = &self.responses[item.places.clone()]
             && let Some(next) = answer.next_page(response)
         {
-            (self.commands[places.start], self.is_open[places.start]) = (next, true);
+            self.commands[item.places.start] = next;
+            self.is_open[item.places.start] = true;
         }
     }
 
-    /// Returns the end of the items that the leader has run, and the number of their commands. Changes the response as if only
-    /// these had been sent.
+    /// Returns the end of the items that the leader has run, and the number of their commands.
+    /// Changes the response as if only these had been sent.
     fn shorten(&mut self, end: usize, sent: usize, response: &mut Response) -> (usize, usize) {
         let responses = match &*response {
             one if sent == 1 => slice::from_ref(one),
@@ -204,8 +264,8 @@ impl Batch {
         (next, count)
     }
 
-    /// A command whose value can't be measured fails at once, and so do all if a cluster on its own doesn't answer. Otherwise
-    /// they would wait as long again.
+    /// A command whose value can't be measured fails at once, and so do all if a cluster on its own
+    /// doesn't answer. Otherwise they would wait as long again.
     fn take_lengths(
         &mut self,
         keys: BTreeSet<Bytes>,
@@ -260,7 +320,8 @@ impl Batch {
         if request.len() < 2 {
             return Vec::new();
         }
-        // A store with a fixed limit also fails single commands for lack of room, but only those that need some.
+        // A store with a fixed limit also fails single commands for lack of room, but only those
+        // that need some.
         if request.iter().flat_map(|item| self.refused(item)).all(|at| self.commands[at].stores()) {
             return self.crowded_out(&request[1..], end);
         }
@@ -280,8 +341,8 @@ impl Batch {
         })
     }
 
-    /// Returns the places of the reads from the first one on that didn't fit into the response. A read can't be sent again if a
-    /// write follows it.
+    /// Returns the places of the reads from the first one on that didn't fit into the response. A
+    /// read can't be sent again if a write follows it.
     fn crowded_out(&self, items: &[&Item], end: usize) -> Vec<usize> {
         let write = self.items[self.answered..end].iter().rfind(|item| item.is_write);
         let reads =
@@ -295,7 +356,9 @@ impl Batch {
 
     /// Returns the places of the refused commands that need no room, or come after a deletion.
     fn refused_for_others(&self, request: &[&Item]) -> Vec<usize> {
-        let (mut again, mut has_freed, mut is_any_final) = (Vec::new(), false, false);
+        let mut again = Vec::new();
+        let mut has_freed = false;
+        let mut is_any_final = false;
         for item in request.iter().filter(|item| self.refused(item).next().is_some()) {
             let stores = self.commands[item.places.clone()].iter().any(Command::stores);
             if stores && !has_freed {
@@ -305,7 +368,8 @@ impl Batch {
                 has_freed |= item.is_write;
             }
         }
-        // After the first refusal, requests are shorter. If this one was so already, the same would happen again.
+        // After the first refusal, requests are shorter. If this one was so already, the same would
+        // happen again.
         if self.is_full && !is_any_final { Vec::new() } else { again }
     }
 }

@@ -2,15 +2,15 @@
 
 use super::requirements::Sharing;
 use crate::answer::{
-    Answer, FORGOTTEN, NO_GROUP, NO_MAJORITY, Needs, OLD_VERSION, SUPERSEDED, UNKNOWN_IN_GROUPS,
-    UNKNOWN_OUTCOME,
+    Answer, FORGOTTEN, Guarantee, NO_GROUP, NO_MAJORITY, OLD_VERSION, SUPERSEDED,
+    UNKNOWN_IN_GROUPS, UNKNOWN_OUTCOME,
 };
 use crate::batch::transaction::Dated;
 use crate::batch::watched::Watched;
 use crate::meaning::Condition;
 use crate::shared::Shared;
 use kvraft::rsm::NoAnswer;
-use kvraft::store::calls::Call;
+use kvraft::store::calls::{Call, Offer};
 use kvraft::store::{Command, Expires, Response};
 use replicated::resp::Writer;
 use std::collections::BTreeSet;
@@ -25,6 +25,8 @@ pub(super) struct Item {
     pub is_write: bool,
     /// Whether the leader runs it. Then it has a single command for the store.
     pub has_call: bool,
+    /// Whether the leader may choose to run it.
+    pub has_offer: bool,
     pub sharing: Sharing,
     /// What the client gets in place of the answers.
     pub error: Option<&'static str>,
@@ -36,22 +38,26 @@ pub(super) enum Answers {
     One(Answer),
     /// An array.
     Transaction(Vec<Answer>),
-    /// The same, but the commands are in one `When`, which does nothing if a watched key has changed.
+    /// The same, but the commands are in one `When`, which does nothing if a watched key has
+    /// changed.
     Conditional(Vec<Answer>),
 }
 
-impl Item {
-    fn all_answers(&self) -> &[Answer] {
-        match &self.answers {
-            Answers::One(answer) => slice::from_ref(answer),
-            Answers::Transaction(answers) | Answers::Conditional(answers) => answers,
+impl Answers {
+    pub fn all(&self) -> &[Answer] {
+        match self {
+            Self::One(answer) => slice::from_ref(answer),
+            Self::Transaction(answers) | Self::Conditional(answers) => answers,
         }
     }
+}
 
+impl Item {
     /// Returns whether the item needs this from the store.
-    pub fn needs(&self, need: Needs) -> bool {
-        need == Needs::OneMoment && !matches!(self.answers, Answers::One(_))
-            || self.all_answers().iter().any(|answer| answer.needs().1 == need)
+    pub fn needs(&self, need: Guarantee) -> bool {
+        let is_transaction = !matches!(self.answers, Answers::One(_));
+        (need == Guarantee::OneMoment && is_transaction)
+            || self.answers.all().iter().any(|answer| answer.needs().guarantee == need)
     }
 
     /// Returns how many commands of the client have waited for the store.
@@ -59,7 +65,7 @@ impl Item {
         if matches!(self.answers, Answers::One(Answer::Known(_))) {
             0
         } else {
-            self.all_answers().len()
+            self.answers.all().len()
         }
     }
 
@@ -88,35 +94,35 @@ impl Item {
         }
     }
 
-    /// Replaces the hashes of scripts with their texts, once for each script. Returns whether there were any.
+    /// Replaces the hashes of scripts with their texts, once for each script. Returns whether there
+    /// were any.
     pub fn add_scripts(&self, commands: &mut [Command]) -> bool {
-        let mut texts = self
-            .all_answers()
-            .iter()
-            .filter_map(|it| if let Answer::Call(text) = it { text.as_ref() } else { None });
+        // The answers and the calls have the same order.
+        let mut texts = self.answers.all().iter().filter_map(|answer| match answer {
+            Answer::Call(text) => text.as_ref(),
+            _ => None,
+        });
         let mut added = BTreeSet::new();
-        for_each_call(
-            &mut commands[self.places.clone()],
-            &mut |Call { words, mode, has_script, .. }| {
-                if mem::take(has_script)
-                    && let Some(text) = texts.next()
-                    && added.insert(words[1].clone())
-                {
-                    (words[0], words[1]) =
-                        (if mode.is_read() { "eval_ro" } else { "eval" }.into(), text.clone());
-                }
-            },
-        );
+        for_each_call(&mut commands[self.places.clone()], &mut |call| {
+            if mem::take(&mut call.has_script)
+                && let Some(text) = texts.next()
+                && added.insert(call.words[1].clone())
+            {
+                call.words[0] = if call.mode.is_read() { "eval_ro" } else { "eval" }.into();
+                call.words[1] = text.clone();
+            }
+        });
         !added.is_empty()
     }
 
-    /// Notes that there is no response. `needs_update` tells whether a server may not know the commands.
-    pub fn give_up(&mut self, why: NoAnswer, needs_update: bool, shared: &Shared) {
+    /// Notes that there is no response. `needs_upgrade` tells whether a server may not know the
+    /// commands.
+    pub fn give_up(&mut self, why: NoAnswer, needs_upgrade: bool, shared: &Shared) {
         let own = if let Answers::One(answer) = &self.answers { answer.unanswered() } else { None };
         self.error = own.or(Some(match why {
             NoAnswer::Superseded if self.is_write => SUPERSEDED,
             NoAnswer::Forgotten if self.is_write => FORGOTTEN,
-            _ if needs_update => OLD_VERSION,
+            _ if needs_upgrade => OLD_VERSION,
             _ if self.is_write && shared.has_groups() => UNKNOWN_IN_GROUPS,
             _ if self.is_write => UNKNOWN_OUTCOME,
             _ if shared.has_groups() => NO_GROUP,
@@ -156,12 +162,13 @@ impl Item {
     }
 }
 
-/// Writes the answers of a transaction. If it has failed as a whole, there may be only one response.
+/// Writes the answers of a transaction. If it has failed as a whole, there may be only one
+/// response.
 fn write_array(answers: &[Answer], responses: &[Response], writer: &mut Writer, shared: &Shared) {
     writer.array(answers.len());
     let (mut used, mut steps) = (0, 0);
     for answer in answers {
-        let (count, _) = answer.needs();
+        let count = answer.needs().responses;
         let own =
             if count == 0 { &[] } else { responses.get(used..used + count).unwrap_or(responses) };
         answer.write(own, writer, shared, &mut steps);
@@ -169,12 +176,30 @@ fn write_array(answers: &[Answer], responses: &[Response], writer: &mut Writer, 
     }
 }
 
+/// Changes each call among some commands, also those that are only offered.
 pub(super) fn for_each_call(commands: &mut [Command], change: &mut impl FnMut(&mut Call)) {
     for command in commands {
         match command {
             Command::Call(call) => change(call),
             Command::All(inner) | Command::When { then: inner, .. } => for_each_call(inner, change),
-            _ => {}
+            _ => {
+                if let Some(mut offer) = Offer::from_command(command) {
+                    change(&mut offer.call);
+                    *command = offer.into_command();
+                }
+            }
+        }
+    }
+}
+
+/// Replaces each offer with a read of its command's key, which keeps the places of the responses.
+/// Groups would take an offer for a command on all keys.
+pub(super) fn withdraw_offers(commands: &mut [Command]) {
+    for command in commands {
+        if let Command::When { then, .. } = command {
+            withdraw_offers(then);
+        } else if let Some(offer) = Offer::from_command(command) {
+            *command = Command::Exists { key: offer.call.words[1].clone() };
         }
     }
 }

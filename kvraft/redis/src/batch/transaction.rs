@@ -23,7 +23,8 @@ pub(crate) struct Transaction {
     pub dated: Vec<Dated>,
 }
 
-/// A command [with a time of day](super::requirements::Extra::has_time_of_day), alone or in a transaction.
+/// A command [with a time of day](super::requirements::Extra::has_time_of_day), alone or in a
+/// transaction.
 pub(crate) struct Dated {
     /// The places of its commands for the store, and of its answer, in the transaction.
     pub commands: Range<usize>,

@@ -15,7 +15,8 @@ pub(crate) struct Watched {
 }
 
 impl Watched {
-    /// Adds keys with the store's responses. Returns the text of an error if there are more than the store remembers.
+    /// Adds keys with the store's responses. Returns the text of an error if there are more than
+    /// the store remembers.
     pub fn add(&mut self, keys: &[Bytes], responses: &[Response]) -> Result<(), String> {
         self.has_failed |= responses.len() != keys.len();
         for (key, response) in keys.iter().zip(responses) {
@@ -30,14 +31,16 @@ impl Watched {
             if self.size > MIN_WATCHED {
                 *self = Self { has_failed: true, ..Self::default() };
                 return Err(format!(
-                    "ERR too many watched keys: they can have {MIN_WATCHED} bytes, where each counts {OVERHEAD} more"
+                    "ERR too many watched keys: they can have {MIN_WATCHED} bytes, where each \
+                     counts {OVERHEAD} more"
                 ));
             }
         }
         Ok(())
     }
 
-    /// Returns the keys and their versions. Returns `None` if a `WATCH` has failed, so that a change may be unnoticed.
+    /// Returns the keys and their versions. Returns `None` if a `WATCH` has failed, so that a
+    /// change may be unnoticed.
     pub fn into_versions(self) -> Option<Vec<(Bytes, i64)>> {
         (!self.has_failed).then(|| self.versions.into_iter().collect())
     }

@@ -118,7 +118,8 @@ fn time_of_day(_: Arguments<'_>) -> Extra {
     Extra { has_time_of_day: true, ..Extra::default() }
 }
 
-/// Looks for the options `EXAT` and `PXAT` of `SET` and `GETEX`. One of them is followed by its time.
+/// Looks for the options `EXAT` and `PXAT` of `SET` and `GETEX`. One of them is followed by its
+/// time.
 pub fn time_of_day_if_asked(arguments: Arguments<'_>) -> Extra {
     let is_absolute =
         |at: usize| [b"EXAT", b"PXAT"].iter().any(|it| arguments[at].eq_ignore_ascii_case(*it));

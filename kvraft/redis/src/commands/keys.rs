@@ -86,7 +86,7 @@ fn exists(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built 
 
 fn type_among_strings(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
     to.push(Command::Exists { key: key(&arguments[1])? });
-    Ok(Answer::Either(["+none\r\n", "+string\r\n"]))
+    Ok(Answer::OneOf(["+none\r\n", "+string\r\n"]))
 }
 
 fn type_name(db: &Db<'_>, key: &[u8]) -> &'static str {

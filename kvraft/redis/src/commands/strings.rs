@@ -126,7 +126,7 @@ fn set_new(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built
     let (key, value) = (key(&arguments[1])?, value(&arguments[2])?);
     let only_if = Some(Existing::Missing);
     to.push(Command::Set { key, value, only_if, returns_old: false });
-    Ok(Answer::Either([":0\r\n", ":1\r\n"]))
+    Ok(Answer::OneOf([":0\r\n", ":1\r\n"]))
 }
 
 fn replace(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {

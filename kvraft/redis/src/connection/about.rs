@@ -13,15 +13,17 @@ use replicated::resp::{Arguments, parse_integer};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-/// The maximum length of a connection's name. The server keeps it as long as the client is connected.
+/// The maximum length of a connection's name. The server keeps it as long as the client is
+/// connected.
 const MAX_NAME: usize = 1 << 10;
 
 /// It begins with the words of Redis, by which libraries recognise a server for ordinary clients.
-const NO_CLUSTER: &str = "ERR This instance has cluster support disabled: every server takes every command, and passes it \
-    to the group that has its keys. Use an ordinary client, with the address of any server";
+const NO_CLUSTER: &str = "ERR This instance has cluster support disabled: every server takes every \
+    command, and passes it to the group that has its keys. Use an ordinary client, with the \
+    address of any server";
 
-const ONLY_ONE_GROUP: &str = "ERR this store has several groups, and a backup of this server would lack the keys of the \
-    others. Use 'kvraft backup' of version 0.3.0 or later";
+const ONLY_ONE_GROUP: &str = "ERR this store has several groups, and a backup of this server would \
+    lack the keys of the others. Use 'kvraft backup' of version 0.3.0 or later";
 
 impl Connection {
     pub(crate) fn cluster(&mut self, arguments: Arguments<'_>) {
@@ -161,7 +163,8 @@ impl Connection {
     /// Returns a line for each of these connections.
     fn describe_clients(&self, is_wanted: impl Fn(usize) -> bool) -> String {
         // The server doesn't keep these figures, but redis-py up to version 5 fails without them.
-        const UNCOUNTED: &str = "age=0 idle=0 sub=0 psub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 obl=0 oll=0 omem=0 tot-mem=0";
+        const UNCOUNTED: &str = "age=0 idle=0 sub=0 psub=0 multi=-1 qbuf=0 qbuf-free=0 argv-mem=0 \
+            obl=0 oll=0 omem=0 tot-mem=0";
         let mut text = String::new();
         for (id, Client { address, name, library }) in &*self.shared.clients.borrow() {
             if is_wanted(*id) {
@@ -170,7 +173,8 @@ impl Connection {
                     [name, &library[0], &library[1]].map(|it| String::from_utf8_lossy(it));
                 let _ = writeln!(
                     text,
-                    "id={id} addr={address} name={name} flags=N db=0 {UNCOUNTED} user=default lib-name={library} lib-ver={version}"
+                    "id={id} addr={address} name={name} flags=N db=0 {UNCOUNTED} user=default \
+                     lib-name={library} lib-ver={version}"
                 );
             }
         }

@@ -5,9 +5,9 @@ use replicated::host::REDIS_VERSION;
 use replicated::host::inspector::{auth, check_login};
 use replicated::resp::{Arguments, parse_integer};
 
-const NO_LOGIN_IN_HELLO: &str = "NOAUTH HELLO must be called with the client already authenticated, \
-    otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and \
-    select the RESP protocol version at the same time";
+const NO_LOGIN_IN_HELLO: &str = "NOAUTH HELLO must be called with the client already \
+    authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to \
+    authenticate the client and select the RESP protocol version at the same time";
 
 impl Connection {
     pub(crate) fn auth(&mut self, arguments: Arguments<'_>) {
@@ -70,7 +70,8 @@ impl Connection {
     fn greet(&mut self) {
         let writer = &mut self.writer;
         writer.map(7);
-        // Libraries choose their features by these values, so they are the name and version of Redis.
+        // Libraries choose their features by these values, so they are the name and version of
+        // Redis.
         for (name, value) in [("server", "redis"), ("version", REDIS_VERSION)] {
             writer.bulk(name.as_bytes());
             writer.bulk(value.as_bytes());

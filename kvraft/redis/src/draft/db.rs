@@ -54,7 +54,8 @@ pub struct Spent {
     pub reply_bytes: usize,
     /// Whether it has taken something out, as a worker does.
     pub has_consumed: bool,
-    /// Whether its effects have no limit of their own: it could also have gone to the store directly, or it undoes a pop.
+    /// Whether its effects have no limit of their own: it could also have gone to the store
+    /// directly, or it undoes a pop.
     pub is_exempt: bool,
 }
 
@@ -167,7 +168,8 @@ impl<'a> Db<'a> {
         Ok(self.work(steps)?)
     }
 
-    /// Counts a step that handles this many bytes. Each loop over rows must call this, or write to the reply.
+    /// Counts a step that handles this many bytes. Each loop over rows must call this, or write to
+    /// the reply.
     pub fn work(&self, bytes: usize) -> Result<(), Limit> {
         let work = self.spent.work.get() + bytes + STEP;
         self.spent.work.set(if work < WORK_PER_LOOK { work } else { 0 });
@@ -229,7 +231,8 @@ impl<'a> Db<'a> {
         self.add(Effect::Splice { key: key.clone(), kind, at: old.start, remove: old.len(), rows })
     }
 
-    /// Removes rows as a worker does. A producer that trims a log must not use the room that a full store keeps for workers.
+    /// Removes rows as a worker does. A producer that trims a log must not use the room that a full
+    /// store keeps for workers.
     pub fn consume(&mut self, key: &Bytes, kind: u8, old: Range<usize>) -> Done {
         self.spent.has_consumed |= !old.is_empty();
         self.splice(key, kind, old, Vec::new())
@@ -295,7 +298,8 @@ where
     })
 }
 
-/// Returns `count` of some places, after `skip` of them. Counts from the end if `is_reverse` is set.
+/// Returns `count` of some places, after `skip` of them. Counts from the end if `is_reverse` is
+/// set.
 pub fn part_of(all: Range<usize>, skip: usize, count: usize, is_reverse: bool) -> Range<usize> {
     let skip = skip.min(all.len());
     let count = count.min(all.len() - skip);

@@ -12,7 +12,7 @@ use crate::lua::Interpreter;
 use crate::scripts::cache::Name;
 use crate::table;
 use kvraft::rsm::Round;
-use kvraft::store::calls::{Call, Draft, Effect, Mode};
+use kvraft::store::calls::{Call, Draft, Effect, Mode, Offer};
 use kvraft::store::{Command, Failure, MAX_DELETION, Response, Store};
 use labgob::Bytes;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -91,8 +91,8 @@ struct Outcome {
     response: Response,
     /// How many effects it has added to the draft.
     effects: usize,
-    /// Whether its response is final. If not, a write is refused, and can be repeated under the same
-    /// number.
+    /// Whether its response is final. If not, a write is refused, and can be repeated under the
+    /// same number.
     needs_entry: bool,
 }
 
@@ -217,8 +217,16 @@ impl<'a> Executor<'a> {
         commands: &[Command],
         responses: &mut Vec<Response>,
     ) -> Result<(), Limit> {
-        for command in commands {
-            responses.push(self.run_command(command)?);
+        let mut commands = commands.iter();
+        while let Some(command) = commands.next() {
+            let Some(offer) = Offer::from_command(command) else {
+                responses.push(self.run_command(command)?);
+                continue;
+            };
+            responses.push(self.run_call(&offer.call)?);
+            for _replaced in commands.by_ref().take(offer.replaces) {
+                responses.push(Response::Stored);
+            }
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! A client's command after its path is chosen.
 
-use crate::answer::{Answer, Built};
+use crate::answer::{Answer, Built, Offered};
 use crate::batch::requirements::{Extra, Requirements, Sharing};
 use crate::connection::Connection;
 use crate::engine::Engine;
@@ -8,8 +8,8 @@ use crate::entry::{Entry, InMulti, Local};
 use crate::path::{self, Choice, Path, Situation};
 use crate::shared::Shared;
 use crate::table;
-use kvraft::store::Command;
-use kvraft::store::calls::{Call, LEVEL};
+use kvraft::store::calls::{Call, LEVEL, Offer};
+use kvraft::store::{Command, MAX_KEY, OVERHEAD};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
 use replicated::host::inspector::NO_LOGIN;
@@ -97,6 +97,15 @@ impl Routed<'_> {
                 sharing: plain.sharing,
                 extra: (plain.extra)(self.arguments),
             },
+            (Path::Either, Some(plain)) => {
+                let mut extra = (plain.extra)(self.arguments);
+                // The offer repeats the words. That of `SCAN` has a key in place of the cursor.
+                extra.repeated += self.arguments.size() + OVERHEAD;
+                if plain.sharing == Sharing::Alone {
+                    extra.repeated += MAX_KEY;
+                }
+                Requirements { is_write, sharing: plain.sharing, extra }
+            }
             (Path::Leader, Some(plain)) if plain.sharing == Sharing::Alone => {
                 Requirements { is_write, sharing: Sharing::Alone, extra: Extra::default() }
             }
@@ -114,6 +123,14 @@ impl Routed<'_> {
                 let (call, answer) = self.prepare_call(shared, engine)?;
                 to.push(Command::Call(call));
                 Ok(answer)
+            }
+            Path::Either => {
+                let start = to.len();
+                let plain = (self.entry.plain_form().build)(self.arguments, shared, to)?;
+                let (call, by_leader) = self.prepare_call(shared, engine)?;
+                let offer = Offer { call, replaces: to.len() - start };
+                to.insert(start, offer.into_command());
+                Ok(Answer::Offered(Box::new(Offered { by_leader, plain })))
             }
         }
     }

@@ -5,6 +5,7 @@ use crate::answer::{Answer, CROWDED, describe};
 use crate::batch::transaction::Transaction;
 use crate::batch::watched::Watched;
 use crate::connection::Connection;
+use crate::entry::Route;
 use crate::path::Path;
 use kvraft::rsm::{Seq, SessionId};
 use kvraft::store::{Failure, MAX_COMMAND};
@@ -128,6 +129,7 @@ impl Connection {
         let once = Some((session, Seq::new(number)));
         if !self.maybe_block(&command, once) {
             self.batch.once = once;
+            self.batch.once_has_two_forms = matches!(entry.route, Route::ByLevel(_));
             self.add_to_batch(&command, command.requirements());
         }
         self.note_accepted(&command);

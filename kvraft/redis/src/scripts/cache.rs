@@ -110,8 +110,9 @@ pub fn name_of_words(script: &[u8]) -> Name {
     Name::of(&words(script))
 }
 
-/// Returns the words of a script, and a line break after each: without comments and white space, with one kind of
-/// quotes, and with the names of commands in lower case. Scripts with the same words do the same.
+/// Returns the words of a script, and a line break after each: without comments and white space,
+/// with one kind of quotes, and with the names of commands in lower case. Scripts with the same
+/// words do the same.
 fn words(script: &[u8]) -> Vec<u8> {
     let mut words = Vec::with_capacity(2 * script.len());
     let mut rest = script;

@@ -24,13 +24,14 @@ use replicated::resp::{Arguments, Writer, parse_integer};
 use std::time::Duration;
 use table::{Does, Keys, Lock, LockScript, Returns};
 
-/// How much larger than a script's arguments the commands to the store can be. The lock's token is repeated for each
-/// key, so without a limit, a client could fill the server's memory.
+/// How much larger than a script's arguments the commands to the store can be. The lock's token is
+/// repeated for each key, so without a limit, a client could fill the server's memory.
 pub(crate) const MAX_GROWTH: usize = 8;
 
 const MISSING: &str = "ERR the script needs more keys or arguments";
 
-/// The store can set a deadline and put it off, but has no command that brings it forward by some time.
+/// The store can set a deadline and put it off, but has no command that brings it forward by some
+/// time.
 const NEGATIVE: &str = "ERR a negative time can't be added to a lock. Replace its time instead";
 
 /// How to make the answer to a script from the responses of the store.
@@ -56,7 +57,8 @@ struct LockArguments<'a> {
 }
 
 impl LockScript {
-    /// Appends what `EVAL` or `EVALSHA` with `count` keys asks the store, or returns the text of an error.
+    /// Appends what `EVAL` or `EVALSHA` with `count` keys asks the store, or returns the text of an
+    /// error.
     pub(crate) fn run(
         &self,
         arguments: Arguments<'_>,
@@ -104,7 +106,8 @@ impl LockScript {
 }
 
 impl LockArguments<'_> {
-    /// Returns the command for one case. If the arguments are wrong for it, it only tells whether the case applies.
+    /// Returns the command for one case. If the arguments are wrong for it, it only tells whether
+    /// the case applies.
     fn when(&self, keys: &[Bytes], lock: Lock, does: Does) -> Command {
         let (value, stamp) = (self.token.as_ref().filter(|_| lock != Lock::Free), Stamp::default());
         let expected = keys.iter().map(|key| (key.clone(), value.cloned())).collect();
@@ -154,7 +157,8 @@ impl LockArguments<'_> {
     }
 }
 
-/// Reads a number as Lua does, which also takes `1000.0`, `1e3`, `0x3e8` and white space around them.
+/// Reads a number as Lua does, which also takes `1000.0`, `1e3`, `0x3e8` and white space around
+/// them.
 fn lua_number(text: &[u8]) -> Result<f64, &'static str> {
     let text = str::from_utf8(text.trim_ascii()).map_err(|_| NOT_AN_INTEGER)?;
     let number = match text.strip_prefix("0x") {

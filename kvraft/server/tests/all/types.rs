@@ -151,9 +151,10 @@ fn collections_survive_a_restart_and_a_backup_but_keep_out_groups() {
         expect_soon(machine.port(number), "SCARD s", members);
         machine.client(number).check(CONTENTS);
     }
-    fails(&machine.join(3, 1), "a store with groups can have only strings");
+    let join = format!("{} --force", machine.join(3, 1));
+    fails(&join, "a store with groups can have only strings");
     machine.client(1).check("FLUSHALL => OK");
-    succeeds(&machine.join(3, 1), "");
+    succeeds(&join, "");
     machine.client(1).check(
         "LPUSH l a => …in a store with groups\nSET a 1 => OK\nTYPE a => string\nGETDEL a => 1",
     );
@@ -325,4 +326,31 @@ fn a_new_cluster_takes_every_command_in_a_transaction() {
         Client::new(port).check(&lines);
         stop(server);
     }
+}
+
+#[test]
+fn a_join_does_not_end_lua_or_messages_unasked() {
+    const LOCK: &str = "c3f8721cbb97f72bc19e972846bd7aaf91901658";
+    let machine = Machine::new();
+    let servers = [1, 2].map(|number| machine.start_group(number, &[]));
+    expect_soon(machine.port(1), "SET a 1", "OK");
+    let mut client = machine.client(1);
+    client.check(&format!("TYPE a => string\nEVALSHA {LOCK} 1 a 2 => 0\nGETDEL a => 1"));
+    client.check("SCRIPT FLUSH => OK\nLPUSH l => …wrong number");
+    assert_eq!(client.figure("single_group_commands"), 0, "groups have all of these");
+
+    for (lines, last) in [
+        ("EVAL \"return 1\" 0 => 1", "EVAL"),
+        ("PUBLISH news a => 0", "PUBLISH"),
+        ("RPOP l => nil", "RPOP"),
+        ("MULTI => OK\nGETDEL a => QUEUED\nEXEC => nil", "GETDEL"),
+        ("SUBSCRIBE news => subscribe news 1", "SUBSCRIBE"),
+    ] {
+        client.check(lines);
+        fails(&machine.join(2, 1), &format!("the last one was {last}"));
+    }
+    machine.client(1).check("EVAL \"return 2\" 0 => 2");
+    succeeds(&format!("{} --force", machine.join(2, 1)), "All slots are in their places");
+    machine.client(1).check("EVAL \"return 2\" 0 => …has no Lua");
+    servers.into_iter().for_each(stop);
 }

@@ -124,9 +124,11 @@ impl<S: Service, R: Consensus> Server<S, R> {
             self.waiting.add(WaitsFor::Read(id?), WaitingClient { node, client, seq, read });
             return Ok(());
         }
-        if self.leading_term.is_some() && S::runs_at_leader(&request.op) && !S::is_read(&request.op)
+        if self.leading_term.is_some()
+            && let Some(level) = self.execution_level(&request.op)
+            && !S::is_read(&request.op)
         {
-            if self.is_transferring(cx.now) || !self.may_propose(cx, S::needs(&request.op)) {
+            if self.is_transferring(cx.now) || !self.may_propose(cx, level) {
                 return Err(NotLeader { leader: None });
             }
             self.executions.add_write(Kept { node, request, since: cx.now });
@@ -141,6 +143,16 @@ impl<S: Service, R: Consensus> Server<S, R> {
         let id = self.propose(cx, &CommandRef::Client(&request))?;
         self.waiting.add(WaitsFor::Entry(id), WaitingClient { node, client, seq, read: None });
         Ok(())
+    }
+
+    /// Returns the level of an operation's effects, if it needs an execution.
+    #[inline]
+    pub(super) fn execution_level(&self, op: &S::Op) -> Option<u16> {
+        if S::runs_at_leader(op) {
+            return Some(S::needs(op));
+        }
+        // A server marks its disk before it stores the first entry of a level.
+        self.service.runs_at_leader_from(op).filter(|level| *level <= self.levels.disk())
     }
 
     /// Lets the service add this leader's clock reading to an operation; see [`Service::stamp`].
@@ -259,11 +271,11 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 has_proposed = true;
                 continue;
             }
+            if self.execution_level(&op).is_some() {
+                self.keep_read(cx, Some(self.applied), kept(op));
+                continue;
+            }
             if S::needs(&op) > 0 {
-                if S::runs_at_leader(&op) {
-                    self.keep_read(cx, Some(self.applied), kept(op));
-                    continue;
-                }
                 self.stamp(cx.now, &mut op);
             }
             let answer = match self.read(cx, &op) {

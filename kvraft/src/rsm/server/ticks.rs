@@ -128,7 +128,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         let Request { client, seq, op } = &read.request;
         cx.note("reads after a tick", format_args!("{client:?} {seq:?}"));
         let tick = self.tick(cx);
-        if S::runs_at_leader(op) {
+        if self.execution_level(op).is_some() {
             self.keep_read(cx, tick, read);
         } else {
             self.propose_kept(cx, &read);

@@ -232,6 +232,10 @@ impl<S: Service> Service for Watched<S> {
         S::runs_at_leader(op)
     }
 
+    fn runs_at_leader_from(&self, op: &S::Op) -> Option<u16> {
+        self.service.runs_at_leader_from(op)
+    }
+
     fn fixed_addresses(&self) -> Option<&[String]> {
         self.service.fixed_addresses()
     }

@@ -16,14 +16,13 @@ const LISTS: Templates =
 const POPS: Templates =
     &["BLPOP|BRPOP Q Q|_ B", "BLPOP|BRPOP Q B", "BLMOVE Q Q LEFT|RIGHT LEFT|RIGHT B"];
 
-/// A server that lags knows `GETDEL` for strings only, until the connection has written to a collection.
 #[rustfmt::skip]
 const OPTIONAL: &[Templates] = &[
     POPS,
     &["ZADD Z N N", "ZADD Z N N", "BZPOPMIN Z B", "ZRANGE Z 0 -1"],
     &["XADD X * f V", "XADD X * f V", "XGROUP CREATE X g 0 MKSTREAM", "XREADGROUP GROUP g c BLOCK T STREAMS X >", "XREAD BLOCK T STREAMS X 0|$"],
     &["HINCRBY H 1|2 1", "HDEL|HEXISTS H 1|2", "SADD|SADD|SREM S 1|2|3", "SCARD S"],
-    &["SET|APPEND A V", "APPEND A V", "GET A", "GET|EXISTS|DEL K", "MSETNX K V", "RENAME K K", "SREM S 1;GETDEL|TYPE K"],
+    &["SET|APPEND A V", "APPEND A V", "GET A", "GET|EXISTS|DEL K", "MSETNX K V", "RENAME K K", "GETDEL|TYPE K", "GETEX K PX T"],
     &["PEXPIRE K T", "PEXPIRE Q T", "SET A V PX T", "PTTL|PERSIST K"],
     &["PUBLISH C V", "PUBLISH C V", "PUBLISH C V", "HELLO 3;SUBSCRIBE|SUBSCRIBE|PSUBSCRIBE C", "UNSUBSCRIBE|PUNSUBSCRIBE C"],
 ];

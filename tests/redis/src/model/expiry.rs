@@ -1,6 +1,6 @@
 //! Keys that expire. All times are in milliseconds.
 
-use super::{Call, Done, SYNTAX, Span, integer};
+use super::{Call, Done, STRING, SYNTAX, Span, integer};
 use crate::reply::Reply;
 use crate::words::is;
 use labgob::Bytes;
@@ -143,10 +143,11 @@ pub fn get_and_expire(call: &mut Call, words: &[Bytes]) -> Done {
         [unit, time] => Some(call.positive_expiry(Unit::named(unit).ok_or(SYNTAX)?, time)?),
         _ => return Err(SYNTAX),
     };
+    call.check_kind(key, STRING)?;
     let value = call.read(key);
     // No command of the store reads and expires a key, so this happens even if the value doesn't fit. The error must say so.
     if expiry.is_some_and(|expiry| call.expire(key, expiry)) && value.is_err() {
-        return Err("ERR too large…The key has its new time limit");
+        return Err("ERR too large…The key has its new TTL");
     }
     Ok(value?.into())
 }

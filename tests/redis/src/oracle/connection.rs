@@ -161,9 +161,7 @@ impl<'a> Reader<'a, '_> {
             (b"WATCH", [_, ..]) if is_open => expect_error(request, "ERR WATCH inside MULTI"),
             (b"WATCH", [_, ..]) => self.watch(request),
             (b"GETDEL" | b"KEYS", [_]) | (b"RANDOMKEY", [])
-                if is_open
-                    && (self.facts.case.joined > 1
-                        || request.reply().is_some_and(|it| it.is_error(""))) =>
+                if is_open && self.is_refused_by_groups(request) =>
             {
                 self.refuse(request, NOT_IN_MULTI)
             }
@@ -273,6 +271,14 @@ impl<'a> Reader<'a, '_> {
         }
         self.ops.push(op);
         Ok(())
+    }
+
+    /// Returns whether a command that needs the leader's path must be refused. After a fault, or
+    /// around a join, its server may not know yet that the store has groups.
+    fn is_refused_by_groups(&self, request: &Request) -> bool {
+        let case = self.facts.case;
+        let is_certain = case.joined > 1 && case.is_quiet();
+        is_certain || (case.groups > 1 && request.reply().is_some_and(|it| it.is_error("")))
     }
 
     fn once(&mut self, request: &'a Request) -> Checked {

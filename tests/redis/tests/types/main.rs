@@ -1,6 +1,7 @@
 //! Collections, scripts, waiters and subscribers: random cases, and sequences that these rarely reach. Planted bugs name these tests.
 
 mod gaps;
+mod paths;
 mod rounds;
 mod rows;
 mod waiting;

@@ -71,9 +71,11 @@ pub struct LockScript {
     pub keys: Keys,
     pub cases: &'static [(Lock, Does, Returns)],
     pub otherwise: Returns,
-    /// SHA-1 hashes: those of the [words](super::words), and those of the texts that libraries send.
+    /// SHA-1 hashes: those of the [words](crate::scripts::cache::name_of_words), and those of the texts that libraries
+    /// send.
     hashes: &'static [&'static str],
-    /// The index of the lock's token in `ARGV`. It is the value of a key while a client holds the lock.
+    /// The index of the lock's token in `ARGV`. It is the value of a key while a client holds the
+    /// lock.
     pub token: usize,
     /// The index of the time after which the lock expires, if the script sets it.
     pub time: usize,
@@ -105,8 +107,8 @@ const SCRIPTS: &[LockScript] = &[
         // redis-py 3.5 to 8.2, valkey-py 6.2, coredis 6.9: release
         "bf37469a9aba6708051716a268aba7fecca2f6c5", "c3f8721cbb97f72bc19e972846bd7aaf91901658",
         "ea535b5ce831428455ea063dc10eadacff025884",
-        // The example in the manual of Redis, as sent by redislock 0.9, older versions of redsync, redlock-py 1.0,
-        // pottery 3.0, rslock 0.10, the crate redlock 2.0, redlock-rb 2 and Laravel
+        // The example in the manual of Redis, as sent by redislock 0.9, older versions of redsync,
+        // redlock-py 1.0, pottery 3.0, rslock 0.10, the crate redlock 2.0, redlock-rb 2 and Laravel
         "939c007c4bbdca644a400a35d2b714dd9d4a1019", "cf0e94b2e9ffc7e04395cf88f7583fc309985910",
         "00583931c4e4d483f6233879c133c71ed5393f9d", "4e92fdc63815b3a0a2dd1c1df3694de73607c88d",
         "a4aada0b36710970eedaaaeec4a6b7d8c78c4f80", "daf86bbf8740dd3ca86733367a016364b2110627",
