@@ -252,7 +252,7 @@ mod tests {
                 check(catalogue.find(name).is_some(), format!("there is no scenario `{name}`"));
             }
             for test in &bug.tests {
-                let places = ["", "tests"]
+                let places = ["", "tests", "kvraft"]
                     .map(|it| workspace().join(it).join(test.package.replace('-', "/")));
                 let program = if test.target == "lib" {
                     "src".into()
