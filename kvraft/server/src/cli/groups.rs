@@ -204,29 +204,66 @@ fn check_settled(servers: Vec<String>, access: &Access) -> Result<(), String> {
     }
 }
 
-/// Warns if a second group would refuse what clients have sent lately. There is no way back to one cluster.
+/// Commands of one kind that the clients of a store have sent.
+struct RecentUse<'a> {
+    /// The sum over the servers that have got such a command lately.
+    count: u64,
+    seconds_ago: u64,
+    /// The `INFO` of the server that has got the last one.
+    latest: &'a Info,
+}
+
+/// Reads the metrics `KIND_commands` and `KIND_seconds_ago`. Returns `None` if no server has got
+/// such a command lately.
+fn recent_use<'a>(infos: &[&'a Info], kind: &str) -> Option<RecentUse<'a>> {
+    let mut found: Option<RecentUse<'a>> = None;
+    for &info in infos {
+        let count = number(info, &format!("{kind}_commands")).unwrap_or(0);
+        let Some(seconds_ago) = number(info, &format!("{kind}_seconds_ago")) else { continue };
+        if seconds_ago >= LATELY {
+            continue;
+        }
+        let all = found.get_or_insert(RecentUse { count: 0, seconds_ago, latest: info });
+        all.count += count;
+        if seconds_ago < all.seconds_ago {
+            all.seconds_ago = seconds_ago;
+            all.latest = info;
+        }
+    }
+    found
+}
+
+/// Warns if a second group would refuse what clients have sent lately. There is no way back to one
+/// cluster.
 fn check_commands(servers: &[String], access: &Access, force: bool) -> Result<(), String> {
     let states = Servers::new(servers.to_vec(), access.clone()).states()?;
     let infos = states.iter().filter_map(|(_, info)| info.as_ref().ok());
-    let lately = infos
-        .filter(|info| !has_groups(info))
-        .filter_map(|info| {
-            number(info, "cross_slot_seconds_ago").zip(number(info, "cross_slot_commands"))
-        })
-        .filter(|(ago, _)| *ago < LATELY);
-    let Some((ago, count)) = lately.reduce(|one, other| (one.0.min(other.0), one.1 + other.1))
-    else {
-        return Ok(());
-    };
-    let warning = format!(
-        "clients have sent commands that need keys of several slots at one moment, such as MSET or a transaction: {count} so \
-         far, the last one {ago} s ago. With groups, these fail with CROSSSLOT. Give such keys the same hash tag, as in \
-         {{user-7}}:name"
-    );
-    if !force {
-        return Err(format!("{warning}. Nothing has changed; --force joins nevertheless"));
+    let infos: Vec<&Info> = infos.filter(|info| !has_groups(info)).collect();
+
+    let mut warnings = Vec::new();
+    if let Some(RecentUse { count, seconds_ago, latest }) = recent_use(&infos, "single_group") {
+        let name = latest.get("single_group_last_command").map_or("unknown", String::as_str);
+        warnings.push(format!(
+            "clients use collections, Lua or pub/sub: {count} commands so far, and the last one \
+             was {}, {seconds_ago} s ago. A store with groups has only strings and the scripts of \
+             lock libraries, and a join can't be undone. Move these clients to another cluster first",
+            name.to_ascii_uppercase()
+        ));
     }
-    warn(&format!("kvraft: {warning}"));
+    if let Some(RecentUse { count, seconds_ago, .. }) = recent_use(&infos, "cross_slot") {
+        warnings.push(format!(
+            "clients have sent commands that need keys of several slots at one moment, such as \
+             MSET or a transaction: {count} so far, the last one {seconds_ago} s ago. With groups, \
+             these fail with CROSSSLOT. Give such keys the same hash tag, as in {{user-7}}:name"
+        ));
+    }
+    if !force && !warnings.is_empty() {
+        let warnings = warnings.join(". Also, ");
+        return Err(format!("{warnings}. Nothing has changed; --force joins nevertheless"));
+    }
+    for warning in warnings {
+        warn(&format!("kvraft: {warning}"));
+    }
     Ok(())
 }
 
