@@ -53,8 +53,7 @@ const CHANGE_CALL: u8 = 6;
 const EXECUTION_CALL: u8 = 7;
 pub(crate) const SHORTEN_CALL: u8 = 8;
 
-/// No encoded length and no number of more than eight bits begins with this byte.
-pub(crate) const NO_NUMBER: u8 = 255;
+pub(crate) use labgob::internal::NO_NUMBER;
 
 impl<O: Serialize + DeserializeOwned, T: Serialize + DeserializeOwned> ExecutionResults<O, T> {
     pub(crate) fn write_call(&self, calls: &mut Vec<u8>) {

@@ -51,7 +51,7 @@
 //! Replicas must not read a clock. If something in your service expires, let the leader
 //! [stamp](Service::stamp) the operations, and compare times of the [`ClusterClock`]. The example
 //! `lock` shows a lock with leases, and tests it with clocks that run at different speeds
-//! (`cargo run -p kvraft --example lock`). The guide `docs/PRODUCTION.md` runs that lock as three real
+//! (`cargo run -p kvraft --example lock`). The guide `docs/embed/PRODUCTION.md` runs that lock as three real
 //! servers.
 //!
 //! # Guarantees
@@ -188,8 +188,7 @@
 
 mod actor;
 mod change;
-#[doc(hidden)] // TEMPORARY: make it private
-pub mod checks;
+mod checks;
 mod clerk;
 mod clients;
 mod config;
@@ -228,9 +227,3 @@ pub use server::{Manifest, MessageOf, PartMessage, Server, level_of_state};
 pub use service::{Outcome, Service};
 pub use session::{Lookup, Sessions};
 pub use time::{ClusterClock, Stamp};
-// TEMPORARY
-#[doc(hidden)]
-pub use internal::{
-    AddedServer as Newcomer, ChangeOutcome as Verdict, ChangeRequest as Wish, Execution as Round,
-    ExecutionResults as RoundResults, OfflineReplica as Survivor, is_same_address, operation_in,
-};

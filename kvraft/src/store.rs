@@ -24,8 +24,7 @@
 //! can change meanwhile: the store keeps each old value until its part has been made
 //! (`values/frozen.rs`).
 
-#[doc(hidden)] // TEMPORARY
-pub mod calls;
+mod calls;
 mod command;
 pub mod group;
 #[doc(hidden)]
@@ -47,8 +46,6 @@ use std::time::Duration;
 use values::{Head, ResponseBudget};
 
 pub use command::{Command, Existing, Expires, OldDeadline};
-#[doc(hidden)] // TEMPORARY
-pub use properties::{Access, MAX_DELETION, Walk}; // TEMPORARY
 pub use response::{Failure, Response};
 pub use values::Values;
 

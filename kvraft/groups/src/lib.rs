@@ -49,8 +49,6 @@ mod rpcs;
 mod view;
 mod voters;
 
-#[doc(hidden)] // TEMPORARY
-pub use condition::Condition; // TEMPORARY
 pub use message::{Answer, Ask, Reply, Request, Survey};
 pub use view::is_fulfilled;
 

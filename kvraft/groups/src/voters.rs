@@ -3,7 +3,7 @@
 //! A reply names the leader by its *place* among the addresses in the plan. So the order of the
 //! voters must stay that of the plan, also when a server is replaced and gets a higher id.
 
-use kvraft::rsm::{Newcomer, is_same_address};
+use kvraft::rsm::internal::{AddedServer, is_same_address};
 use kvraft::store::group::Membership;
 use labrpc::NodeId;
 use raft::Members;
@@ -50,7 +50,7 @@ impl Voters {
 
     /// Returns the address in the note of an added server, or that of an initial one.
     fn address_of(&self, member: &raft::Member) -> Option<String> {
-        if let Some(note) = Newcomer::of(member) {
+        if let Some(note) = AddedServer::of(member) {
             return Some(note.address);
         }
         let (_, address) = self.initial.iter().find(|(id, _)| *id == member.id)?;

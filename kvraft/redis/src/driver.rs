@@ -9,7 +9,8 @@ use crate::draft::host::Host;
 use crate::engine::Engine;
 use crate::mailbox::TopicKind;
 use crate::shared::Shared;
-use kvraft::rsm::{Finished, Message, Round, RoundResults};
+use kvraft::rsm::internal::{Execution, ExecutionResults};
+use kvraft::rsm::{Finished, Message};
 use kvraft::store::group::UNANSWERED;
 use kvraft::store::{Command, Response, Store};
 use labrpc::{Instant, NodeId};
@@ -37,7 +38,7 @@ pub struct Driver {
     /// With how many servers the cluster has begun.
     founders: usize,
     /// The results of the latest execution, until the server takes them.
-    results: Option<RoundResults<Command, Response>>,
+    results: Option<ExecutionResults<Command, Response>>,
     /// Whether the server has calls that are ready to run.
     has_execution: bool,
     /// The last applied entry.
@@ -53,14 +54,7 @@ pub struct Driver {
 }
 
 fn heartbeat(term: Term) -> ServerMessage<Store> {
-    let (prev, entries, commit, round) = Default::default();
-    Message::Raft(raft::Message::AppendEntries(AppendEntries {
-        term,
-        prev,
-        entries,
-        commit,
-        round,
-    }))
+    Message::Raft(raft::Message::AppendEntries(AppendEntries::keep_alive(term)))
 }
 
 /// Returns whether a request only asks how far the leader has applied its log.
@@ -89,7 +83,11 @@ impl Driver {
 
     /// Returns the initial state of the store. Without the feature `types`, it refuses calls.
     pub fn store(max_data: usize) -> Store {
-        if cfg!(feature = "types") { Store::with_rounds(max_data) } else { Store::large(max_data) }
+        if cfg!(feature = "types") {
+            Store::with_executor(max_data)
+        } else {
+            Store::large(max_data)
+        }
     }
 
     /// Times commands by the system's clock. With `owns_process`, the process exits if a command
@@ -119,7 +117,7 @@ impl Driver {
     #[inline]
     pub fn work(&mut self, server: &Server<Store>, work: Work<'_, Store>) -> bool {
         let replica = server.server();
-        let Some(execution) = replica.round(work.now, work.disk) else { return false };
+        let Some(execution) = replica.next_execution(work.now, work.disk) else { return false };
         // The replies of the last execution leave first. If they waited for this one and its sync,
         // their clients would miss the next one.
         if !execution.writes.is_empty() && self.answered < replica.applied() {
@@ -136,9 +134,9 @@ impl Driver {
     fn execute(
         &mut self,
         server: &Server<Store>,
-        execution: &Round<'_, Command>,
+        execution: &Execution<'_, Command>,
         work: Work<'_, Store>,
-    ) -> RoundResults<Command, Response> {
+    ) -> ExecutionResults<Command, Response> {
         let began = self.engine.clock.now();
         let send = RefCell::new(work.send);
         let last_heartbeat = Cell::new(began);
@@ -178,7 +176,7 @@ impl Driver {
         self.executions += 1;
         let duration = self.engine.clock.now().saturating_sub(began);
         self.longest_execution = self.longest_execution.max(duration);
-        RoundResults { reads, writes, applied, is_awaited }
+        ExecutionResults { reads, writes, applied, is_awaited }
     }
 
     fn toggle_watchdog(&self) {
@@ -191,7 +189,7 @@ impl Driver {
     #[inline]
     pub fn finish_execution(&mut self, server: &mut Server<Store>, cx: &mut Cx<'_, Store>) {
         if let Some(results) = self.results.take() {
-            server.finish_round(cx, results);
+            server.finish_execution(cx, results);
         }
     }
 
@@ -205,10 +203,10 @@ impl Driver {
         finished: &mut dyn Iterator<Item = Finished<Response>>,
     ) {
         self.reclaimer.advance(server, cx);
-        self.has_execution = server.server().has_round();
+        self.has_execution = server.server().has_execution();
         self.applied = server.server().applied();
         let mut hub = self.engine.hub.borrow_mut();
-        if let Some(news) = server.unrecorded_service().take_news(hub.has_waiters()) {
+        if let Some(news) = server.unrecorded_service().take_notifications(hub.has_waiters()) {
             hub.on_news(*news);
         }
         if hub.is_used() {
@@ -342,8 +340,11 @@ fn store_of(server: &Server<Store>) -> &Store {
 }
 
 /// Refuses calls that were on their way when the store got groups.
-fn refuse(execution: &Round<'_, Command>, applied: Index) -> RoundResults<Command, Response> {
-    RoundResults {
+fn refuse(
+    execution: &Execution<'_, Command>,
+    applied: Index,
+) -> ExecutionResults<Command, Response> {
+    ExecutionResults {
         reads: vec![UNANSWERED; execution.reads.len()],
         writes: vec![Err(UNANSWERED); execution.writes.len()],
         applied,

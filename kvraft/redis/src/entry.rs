@@ -13,7 +13,7 @@ use crate::engine::Engine;
 use crate::errors::{shown, wrong_arity};
 use crate::scripts::cache::ScriptCache;
 use crate::shared::Shared;
-use kvraft::store::calls::{Call, Mode};
+use kvraft::store::internal::calls::{Call, Mode};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
 use replicated::resp::Arguments;

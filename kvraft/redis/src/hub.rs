@@ -33,7 +33,7 @@ use crate::shared::Shared;
 use backlog::Backlog;
 use catch_ups::{CatchUps, SubscriptionChange};
 use kvraft::rsm::{Finished, NoAnswer, Outcome};
-use kvraft::store::calls::News;
+use kvraft::store::internal::calls::Notifications;
 use kvraft::store::{Response, Store};
 use labgob::Bytes;
 use labrpc::Instant;
@@ -143,7 +143,7 @@ impl Hub {
     }
 
     /// Takes the messages and the changed keys that the replica has applied.
-    pub fn on_news(&mut self, news: News) {
+    pub fn on_news(&mut self, news: Notifications) {
         if news.has_gap || self.backlog.is_full() {
             self.drop_messages(
                 "it has loaded a snapshot, or can't deliver messages as fast as they come",

@@ -19,7 +19,7 @@ use crate::path::Path;
 use kvraft::handover::Phase;
 use kvraft::rsm::{NoAnswer, Seq, SessionId};
 use kvraft::slots::slot_of;
-use kvraft::store::calls::Mode;
+use kvraft::store::internal::calls::Mode;
 use kvraft::store::{Command, MAX_COMMAND, Response, Store};
 use labgob::Bytes;
 use labrpc::Rng;

@@ -4,7 +4,7 @@ use crate::cursors::Cursors;
 use crate::scripts::cache::ScriptCache;
 use kvraft::rsm::ClientId;
 use kvraft::slots::slot_of;
-use kvraft::store::calls::Offer;
+use kvraft::store::internal::calls::Offer;
 use kvraft::store::{Command, MAX_COMMAND};
 use labgob::Bytes;
 use labrpc::Rng;

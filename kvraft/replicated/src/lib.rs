@@ -1,6 +1,6 @@
 //! Replicates the state of a program on several servers, with Raft. The disk, the network, snapshots and retries are included.
 //!
-//! Implement [`Machine`] for the state, and start a [`Replica`] in each process. `docs/LIBRARY.md` is the guide.
+//! Implement [`Machine`] for the state, and start a [`Replica`] in each process. `docs/embed/LIBRARY.md` is the guide.
 //!
 //! ```no_run
 #![doc = include_str!("../examples/counter.rs")]
@@ -46,13 +46,4 @@ pub use replica::{
     pending::Pending,
     request_id::{ParseRequestIdError, RequestId},
     status::Status,
-};
-
-#[doc(hidden)] // TEMPORARY
-pub use {
-    host::{
-        Answer, CallError, Figures, GatewayFrontend, NodeInfo, Options, Protocol, Published,
-        REDIS_VERSION, Server, dispatch, health, host_and_port, inspector,
-    },
-    operator::backup,
 };

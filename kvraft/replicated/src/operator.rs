@@ -19,6 +19,5 @@ pub(crate) mod error;
 pub(crate) mod stopped;
 
 pub use admin::MembershipClient;
-pub use backup::backup_folders; // TEMPORARY
 pub use error::{AdminError, BackupError, Delay, RestoreError, Unusable};
 pub use stopped::{LatestFolder, save_cluster};

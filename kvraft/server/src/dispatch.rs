@@ -9,7 +9,8 @@ use kvraft_redis::{Connection, Driver, Shared};
 use labrpc::Instant;
 use replicated::host::dispatch::{Cx, Dispatch, Figure, Work};
 use replicated::host::health::Health;
-use runtime::{Output, Reserve};
+use runtime::Output;
+use runtime::internal::Reserve;
 use std::iter;
 use std::rc::Rc;
 

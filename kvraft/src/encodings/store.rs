@@ -3,7 +3,8 @@
 use super::ENVELOPES;
 use crate::rsm::internal::Envelope;
 use crate::slots::{SLOTS, Slot};
-use crate::store::group::{GroupOp, IndexProgress, Receipt, Refusal, Walked};
+use crate::store::group::{GroupOp, Refusal};
+use crate::store::internal::{IndexProgress, Receipt, Walked};
 use crate::store::{Command, Failure, Response};
 use labgob::Bytes;
 

@@ -9,11 +9,7 @@
 //! So replicas know neither the types of Redis nor Lua, and a corrected command needs no new level.
 //! [`rsm`](crate::rsm) has the rules by which a draft equals the state that its effects meet.
 
-pub use super::offer::Offer; // TEMPORARY
-pub use super::rows::{ROW_OVERHEAD, Rows}; // TEMPORARY
-pub use super::values::{Collection, Draft, Value}; // TEMPORARY
-pub use {MAX_NOTIFICATION_BYTES as MAX_NEWS, Notifications as News}; // TEMPORARY
-
+use super::rows::ROW_OVERHEAD;
 use super::{Expires, OVERHEAD};
 use labgob::Bytes;
 use raft::Index;

@@ -24,8 +24,6 @@ mod plan;
 pub use super::values::KEYS_AT_ONCE;
 pub use membership::{Membership, Whereabouts};
 pub use op::{GroupOp, LEVEL, Parcel, Refusal, Route};
-#[doc(hidden)] // TEMPORARY
-pub use op::{IndexProgress, Receipt, Walked}; // TEMPORARY
 pub use plan::{Group, GroupId, Plan, Standing};
 
 use super::properties::Scope;
@@ -33,6 +31,7 @@ use super::values::ResponseBudget;
 use super::{Command, Response, Store};
 use crate::rsm::{Outcome, Stamp};
 use labgob::Bytes;
+use op::IndexProgress;
 use serde::{Deserialize, Serialize};
 
 /// The response to a command that no group has answered. It may have been done, or may still be done. A

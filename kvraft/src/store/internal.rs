@@ -49,17 +49,6 @@ impl Store {
     pub fn take_notifications(&mut self, wants_keys: bool) -> Option<Box<Notifications>> {
         self.executor.take_notifications(wants_keys)
     }
-
-    // TEMPORARY {
-    pub fn with_rounds(max_data: usize) -> Self {
-        Self::with_executor(max_data)
-    }
-
-    #[inline]
-    pub fn take_news(&mut self, wants_keys: bool) -> Option<Box<Notifications>> {
-        self.take_notifications(wants_keys)
-    }
-    // TEMPORARY }
 }
 
 #[doc(hidden)]

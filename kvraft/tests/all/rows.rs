@@ -1,7 +1,7 @@
 //! Collections in the store: their rows, drafts, and snapshots.
 
 use kvraft::rsm::{Service, Stamp};
-use kvraft::store::calls::{Draft, Effect, ROW_OVERHEAD, Rows, Value};
+use kvraft::store::internal::calls::{Draft, Effect, ROW_OVERHEAD, Rows, Value};
 use kvraft::store::{Command, Expires, Response, Store};
 use labgob::Bytes;
 use labrpc::Rng;

@@ -18,7 +18,7 @@
 //! assert_eq!(report.progress.states, 2_326);
 //! ```
 //!
-//! `docs/EXHAUSTIVE.md` describes the program `exhaustive` and its results. The module [`groups`] explores shards that move,
+//! `docs/internals/EXHAUSTIVE.md` describes the program `exhaustive` and its results. The module [`groups`] explores shards that move,
 //! and `members.rs` servers that come and go.
 //!
 //! | | job | file |

@@ -52,8 +52,7 @@ impl<M: Model> ClientHistory<M> {
     }
 
     /// Records that an operation begins. Returns its id, and its place among all operations.
-    #[doc(hidden)] // TEMPORARY
-    pub fn begin(
+    pub(crate) fn begin(
         &mut self,
         client: u64,
         node: NodeId,
@@ -65,8 +64,7 @@ impl<M: Model> ClientHistory<M> {
     }
 
     /// Records the reply to an operation.
-    #[doc(hidden)] // TEMPORARY
-    pub fn end(&mut self, (id, index): (OperationId, usize), now: SimTime, reply: M::Ret) {
+    pub(crate) fn end(&mut self, (id, index): (OperationId, usize), now: SimTime, reply: M::Ret) {
         self.times[index].ended = Some(now);
         self.history.finish(id, reply);
     }

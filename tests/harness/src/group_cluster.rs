@@ -24,7 +24,8 @@ use crate::run::{Options, Testbed};
 use crate::scenario::Scenario;
 use crate::simulation::{ClusterMonitor, EventCounts, Simulation, StepObserver};
 use clients::Clients;
-use kvraft::rsm::{self, Config, NoAnswer, Reads, Seq, SessionId, Verdict, Wish};
+use kvraft::rsm::internal::{ChangeOutcome, ChangeRequest};
+use kvraft::rsm::{self, Config, NoAnswer, Reads, Seq, SessionId};
 use kvraft::store::{Command, Response};
 use kvraft_groups::internal::Condition;
 use kvraft_groups::{Reply, Request};
@@ -99,7 +100,7 @@ pub(crate) enum ScriptCall {
     Request(Request),
     Condition,
     /// The number is its token.
-    Wish(u64, Wish),
+    Change(u64, ChangeRequest),
 }
 
 /// What the servers, the script and the monitors all see.
@@ -119,8 +120,8 @@ pub(crate) struct Shared {
     unsynced: Vec<(NodeId, Reply)>,
     /// Only a cluster whose servers may change has it.
     pub lists: Option<ListMonitor>,
-    /// By the tokens of their wishes.
-    pub verdicts: LiteMap<u64, Verdict>,
+    /// By the tokens of their changes.
+    pub change_outcomes: LiteMap<u64, ChangeOutcome>,
     /// A server that gets no messages about the list.
     pub ignorant: Option<NodeId>,
 }

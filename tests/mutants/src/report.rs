@@ -141,7 +141,7 @@ fn head(hunt: &Hunt) -> String {
     format!(
         "# What catches each planted bug\n\n`cargo run --release -p mutants -- --markdown` wrote this \
          page, with {} seeds per scenario\nand {fuzz_time} s of CPU time for random cases per bug. \
-         [docs/MUTANTS.md](../../docs/MUTANTS.md) explains it.\n\n\
+         [docs/internals/MUTANTS.md](../../docs/internals/MUTANTS.md) explains it.\n\n\
          | bug | scenario or test | property | CPU s | random case | property | CPU s |{test} Go tests |\n\
          |---|---|---|---|---|---|---|{line}---|",
         hunt.seeds

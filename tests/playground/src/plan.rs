@@ -18,7 +18,7 @@ pub const SERVERS: RangeInclusive<usize> = 3..=7;
 
 /// All that determines a run. Its text has a setting or an action on each line, and times are in milliseconds.
 ///
-/// In a link, `&` ends a line, and `=` or `:` stands for a space. `docs/PLAYGROUND.md` lists all settings and actions.
+/// In a link, `&` ends a line, and `=` or `:` stands for a space. `docs/learn/PLAYGROUND.md` lists all settings and actions.
 ///
 /// ```
 /// let plan: playground::Plan = "

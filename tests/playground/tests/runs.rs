@@ -218,7 +218,7 @@ fn the_built_page_has_the_present_files_and_is_small() {
 
 #[test]
 fn the_program_prints_what_the_manual_quotes() {
-    let manual = read("../../docs/PLAYGROUND.md");
+    let manual = read("../../docs/learn/PLAYGROUND.md");
     let (_, example) = manual.split_once("$ cargo run --release -p playground -- '").unwrap();
     let (link, quoted) = example.split("```").next().unwrap().split_once("'\n").unwrap();
     let folder = tempfile::tempdir().unwrap();

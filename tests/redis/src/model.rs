@@ -1,4 +1,4 @@
-//! What commands do in a single Redis server, with the limits of `docs/CLIENTS.md`. It shares no code with the store.
+//! What commands do in a single Redis server, with the limits of `docs/use/LIMITS.md`. It shares no code with the store.
 //!
 //! Clients don't know when exactly a command was done, so they don't know exact deadlines either. Where that leaves several
 //! results, a command [chooses](Call::choose), and [`outcomes`] tries every choice.

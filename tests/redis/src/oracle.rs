@@ -1,4 +1,4 @@
-//! Checks what clients have seen against the promises of `docs/CLIENTS.md`.
+//! Checks what clients have seen against the promises of `docs/use/CLIENTS.md`.
 //!
 //! | module | job |
 //! |---|---|

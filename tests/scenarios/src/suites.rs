@@ -31,8 +31,6 @@ pub mod part_4x;
 #[cfg(feature = "reference")]
 pub mod part_server;
 
-#[doc(hidden)] // TEMPORARY
-pub use generic::{check_appends, token}; // TEMPORARY
 pub use harness::scenario::{Scenario, ScenarioScript};
 #[cfg(feature = "lab4a")]
 pub use part_4a::scenarios as lab4a;

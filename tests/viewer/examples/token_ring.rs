@@ -1,4 +1,4 @@
-//! The program of the guide `docs/PROTOCOLS.md`: tests a small protocol on a thousand seeds.
+//! The program of the guide `docs/learn/PROTOCOLS.md`: tests a small protocol on a thousand seeds.
 //!
 //! ```console
 //! cargo run -p viewer --example token_ring             # passes

@@ -22,7 +22,7 @@
 //! ```
 //!
 //! The page needs no other files and no network. It shows all texts of the run as text, never as
-//! HTML. `docs/TRACES.md` explains how to read it.
+//! HTML. `docs/learn/TRACES.md` explains how to read it.
 //!
 //! A [`Page`] can also have a title, names for nodes, a failure, the operations of clients, and the
 //! logs of replicated servers. The example `shared_register` has clients and a failure

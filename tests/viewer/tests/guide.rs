@@ -1,10 +1,10 @@
-//! Checks that `docs/PROTOCOLS.md` quotes the example `token_ring` and its output.
+//! Checks that `docs/learn/PROTOCOLS.md` quotes the example `token_ring` and its output.
 
 #[path = "../examples/token_ring.rs"]
 #[allow(dead_code, reason = "the test doesn't call `main`")]
 mod token_ring;
 
-const GUIDE: &str = include_str!("../../../docs/PROTOCOLS.md");
+const GUIDE: &str = include_str!("../../../docs/learn/PROTOCOLS.md");
 
 /// Returns the contents of the guide's blocks in a language.
 fn blocks(language: &str) -> impl Iterator<Item = &str> {

@@ -10,7 +10,7 @@ use crate::batch::watched::Watched;
 use crate::meaning::Condition;
 use crate::shared::Shared;
 use kvraft::rsm::NoAnswer;
-use kvraft::store::calls::{Call, Offer};
+use kvraft::store::internal::calls::{Call, Offer};
 use kvraft::store::{Command, Expires, Response};
 use replicated::resp::Writer;
 use std::collections::BTreeSet;

@@ -2,7 +2,8 @@
 
 use super::item::Item;
 use super::requirements::Sharing;
-use kvraft::store::{Access, Command, MAX_DELETION, OVERHEAD};
+use kvraft::store::internal::{Access, MAX_DELETION};
+use kvraft::store::{Command, OVERHEAD};
 use labgob::Bytes;
 use std::collections::BTreeMap;
 

@@ -15,7 +15,7 @@ use crate::errors::{
 };
 use crate::glob::Pattern;
 use crate::shared::Shared;
-use kvraft::store::calls::{Call, Effect, Value};
+use kvraft::store::internal::calls::{Call, Effect, Value};
 use kvraft::store::{Command, Response};
 use labgob::Bytes;
 use replicated::resp::{Arguments, Copied, parse_integer};

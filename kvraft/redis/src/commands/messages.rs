@@ -8,7 +8,7 @@ use crate::draft::words::integer;
 use crate::engine::Engine;
 use crate::entry::{Entry, InMulti, Route, local, subcommand, write};
 use crate::hub::subscribers::{CHANNELS, MAX_CHANNEL, SHARD_CHANNELS};
-use kvraft::store::calls::{Effect, Message};
+use kvraft::store::internal::calls::{Effect, Message};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
 use replicated::resp::Arguments;

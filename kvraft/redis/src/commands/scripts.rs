@@ -16,7 +16,7 @@ use crate::scripts::locks::table::LockScript;
 use crate::shared::Shared;
 use crate::table;
 use kvraft::store::Command;
-use kvraft::store::calls::Call;
+use kvraft::store::internal::calls::Call;
 use labgob::Bytes;
 use replicated::resp::{Arguments, Writer, parse_integer};
 use std::mem;

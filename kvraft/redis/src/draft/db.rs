@@ -5,7 +5,7 @@ use super::reply::{Done, Error, Limit, Out, ensure};
 use crate::answer::{Answer, Build};
 use crate::errors::WRONG_TYPE;
 use crate::lua::Interpreter;
-use kvraft::store::calls::{Draft, Effect, Rows, Value};
+use kvraft::store::internal::calls::{Draft, Effect, Rows, Value};
 use kvraft::store::{Command, MAX_COMMAND, MAX_VALUE, Response};
 use labgob::Bytes;
 use replicated::resp::Copied;

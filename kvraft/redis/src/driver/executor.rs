@@ -11,9 +11,10 @@ use crate::errors::shown;
 use crate::lua::Interpreter;
 use crate::scripts::cache::Name;
 use crate::table;
-use kvraft::rsm::Round;
-use kvraft::store::calls::{Call, Draft, Effect, Mode, Offer};
-use kvraft::store::{Command, Failure, MAX_DELETION, Response, Store};
+use kvraft::rsm::internal::Execution;
+use kvraft::store::internal::MAX_DELETION;
+use kvraft::store::internal::calls::{Call, Draft, Effect, Mode, Offer};
+use kvraft::store::{Command, Failure, Response, Store};
 use labgob::Bytes;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::slice;
@@ -37,7 +38,7 @@ const PANICKED: &str =
 /// Returns the responses to the first reads of an execution.
 pub fn run_reads(
     store: &Store,
-    execution: &Round<'_, Command>,
+    execution: &Execution<'_, Command>,
     host: &Host<'_>,
     interpreter: &mut Interpreter,
 ) -> Vec<Response> {
@@ -58,7 +59,7 @@ pub fn run_reads(
 /// Returns what to log for the first writes of an execution, or why they are refused.
 pub fn run_writes(
     store: &Store,
-    execution: &Round<'_, Command>,
+    execution: &Execution<'_, Command>,
     host: &Host<'_>,
     interpreter: &mut Interpreter,
 ) -> Vec<Result<Command, Response>> {
@@ -109,7 +110,7 @@ struct Executor<'a> {
 }
 
 impl<'a> Executor<'a> {
-    fn new(db: Db<'a>, store: &Store, execution: &Round<'_, Command>) -> Self {
+    fn new(db: Db<'a>, store: &Store, execution: &Execution<'_, Command>) -> Self {
         let now = db.host.clock();
         Self {
             db,

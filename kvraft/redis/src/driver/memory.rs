@@ -4,7 +4,7 @@
 //! more memory than the collections, and a quiet server would keep it for long.
 
 use kvraft::store::Store;
-use kvraft::store::calls::LEVEL;
+use kvraft::store::internal::calls::LEVEL;
 use labrpc::Instant;
 use replicated::host::Server;
 use replicated::host::dispatch::Cx;

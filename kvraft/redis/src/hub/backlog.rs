@@ -11,7 +11,7 @@ use super::operations::Operations;
 use super::queries::Queries;
 use super::subscribers::{Receiver, Subscribers, write_message};
 use crate::mailbox::Notifier;
-use kvraft::store::calls::{MAX_NEWS, Message};
+use kvraft::store::internal::calls::{MAX_NOTIFICATION_BYTES, Message};
 use raft::Index;
 use std::collections::VecDeque;
 
@@ -41,7 +41,7 @@ impl Backlog {
 
     /// Returns whether messages come faster than the server delivers them.
     pub fn is_full(&self) -> bool {
-        self.bytes > MAX_NEWS
+        self.bytes > MAX_NOTIFICATION_BYTES
     }
 
     /// Drops all messages, and frees their memory.

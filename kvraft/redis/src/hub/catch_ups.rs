@@ -16,7 +16,7 @@ use super::operations::{Next, Operation, OperationKind, OperationResult, Operati
 use crate::mailbox::{Notifier, SharedMailbox, WaiterId};
 use kvraft::rsm::Outcome;
 use kvraft::store::Response;
-use kvraft::store::calls::Mode;
+use kvraft::store::internal::calls::Mode;
 use labrpc::Instant;
 use raft::Index;
 use replicated::resp::Copied;

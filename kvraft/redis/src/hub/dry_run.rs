@@ -6,7 +6,7 @@ use crate::draft::reply::{Out, is_null};
 use crate::draft::waiting::Wait;
 use kvraft::rsm::Stamp;
 use kvraft::store::Values;
-use kvraft::store::calls::Draft;
+use kvraft::store::internal::calls::Draft;
 use labgob::Bytes;
 use std::time::Duration;
 

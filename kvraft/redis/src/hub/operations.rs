@@ -8,7 +8,7 @@
 use crate::mailbox::{Once, WaiterId};
 use crate::shared::Shared;
 use kvraft::rsm::{ClientId, NoAnswer, OnceOp, Outcome, Seq, SessionId};
-use kvraft::store::calls::{Call, Mode};
+use kvraft::store::internal::calls::{Call, Mode};
 use kvraft::store::{Command, Response, Store};
 use labgob::Bytes;
 use labrpc::Instant;

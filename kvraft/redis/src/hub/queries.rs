@@ -11,7 +11,7 @@ use super::operations::{OperationKind, Operations, call};
 use super::subscribers::{Subscribers, after_star};
 use crate::glob::matches;
 use crate::mailbox::{Blocker, Notifier, SharedMailbox, TopicKind};
-use kvraft::store::calls::{Message, Mode};
+use kvraft::store::internal::calls::{Message, Mode};
 use labgob::Bytes;
 use labrpc::Instant;
 use replicated::resp::Writer;

@@ -5,7 +5,7 @@
 
 use crate::glob::matches;
 use crate::mailbox::{ByKind, Mailbox, Notifier, SharedMailbox, SubscriptionCommand, TopicKind};
-use kvraft::store::calls::Message;
+use kvraft::store::internal::calls::Message;
 use labgob::Bytes;
 use replicated::resp::{Arguments, Writer};
 use std::collections::{BTreeMap, VecDeque};

@@ -30,7 +30,7 @@ use crate::draft::host::Host;
 use crate::draft::waiting::Wait;
 use crate::mailbox::{Blocker, Notifier, Once, SharedMailbox, WaiterId};
 use kvraft::rsm::{self, OnceOp, Service};
-use kvraft::store::calls::{Call, Mode};
+use kvraft::store::internal::calls::{Call, Mode};
 use kvraft::store::{Command, Store, Values};
 use labgob::Bytes;
 use labrpc::Instant;

@@ -8,7 +8,7 @@ use crate::entry::{Entry, InMulti, Local};
 use crate::path::{self, Choice, Path, Situation};
 use crate::shared::Shared;
 use crate::table;
-use kvraft::store::calls::{Call, LEVEL, Offer};
+use kvraft::store::internal::calls::{Call, LEVEL, Offer};
 use kvraft::store::{Command, MAX_KEY, OVERHEAD};
 use labgob::Bytes;
 use replicated::host::NodeInfo;

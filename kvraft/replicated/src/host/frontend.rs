@@ -69,11 +69,6 @@ pub fn simulated_frontend<C, D>(
 }
 
 impl<C, D> GatewayFrontend<C, D> {
-    #[doc(hidden)] // TEMPORARY
-    pub fn without_monitoring(connect: impl FnMut() -> C + 'static, d: D, f: Figures) -> Self {
-        simulated_frontend(connect, d, f)
-    }
-
     pub(crate) fn with_dispatch(
         connect: impl FnMut() -> C + 'static,
         dispatch: D,

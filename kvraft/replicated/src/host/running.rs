@@ -122,7 +122,7 @@ impl<S: Service> Running<S> {
     }
 
     fn send(&self, op: S::Op, caller: Caller<S::Reply>) {
-        let bytes = match labgob::try_encoded_len(&op) {
+        let bytes = match labgob::internal::try_encoded_len(&op) {
             Some(bytes) if bytes > MAX_OPERATION => return caller.answer(Err(CallError::TooLong)),
             bytes => bytes.unwrap_or_default(),
         };

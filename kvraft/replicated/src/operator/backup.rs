@@ -226,33 +226,3 @@ pub fn fill_to_rejoin(folder: &Path, options: JournalOptions) -> Result<(), runt
     journal.sync().map_err(system_error)?;
     mark_rejoining(folder).map_err(system_error)
 }
-
-// TEMPORARY from here to the end
-
-pub fn damaged(error: io::Error) -> String {
-    RestoreError::Incomplete(error).to_string()
-}
-
-pub fn fill<S: Service>(
-    f: &Path,
-    at: u64,
-    to: &Path,
-    s: S,
-    o: JournalOptions,
-) -> Result<(), String> {
-    fill_folder(f, at, to, s, o).map_err(|error| error.to_string())
-}
-
-/// Restores a backup.
-pub fn restore<S: Service>(file: &Path, folder: &Path, service: S) -> Result<(), String> {
-    restore_folder(file, folder, service).map_err(|it| cannot_restore(file)(it.to_string()))
-}
-
-/// Makes a backup.
-pub fn backup_folders<S: Service>(
-    file: &Path,
-    folders: &[impl AsRef<Path>],
-    service: S,
-) -> Result<bool, String> {
-    super::stopped::save_cluster(file, folders, service, false).map_err(|it| it.to_string())
-}

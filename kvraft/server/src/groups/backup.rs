@@ -6,7 +6,8 @@
 #[cfg(doc)]
 use crate::{BackupWriter, restore};
 use kvraft::store::Store;
-use replicated::operator::backup::{SEVERAL_HEADER, cannot_restore, damaged, fill};
+use replicated::operator::RestoreError;
+use replicated::operator::backup::{SEVERAL_HEADER, cannot_restore, fill_folder};
 use runtime::fill_new_folder;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -67,7 +68,7 @@ fn find_groups(file: &Path) -> Result<Vec<(u64, u64)>, String> {
         }
         Ok(groups)
     };
-    find().map_err(damaged)
+    find().map_err(|error| RestoreError::Incomplete(error).to_string())
 }
 
 fn read<const N: usize>(mut file: &File) -> io::Result<[u8; N]> {
@@ -93,7 +94,8 @@ pub fn restore_group(file: &Path, group: u64, folder: &Path) -> Result<(), Strin
         let found = find_groups(file)?.into_iter().find(|(number, _)| *number == group);
         let (_, start) = found.ok_or_else(|| format!("it has no group {group}"))?;
         fill_new_folder(folder, |folder| {
-            fill(file, start, folder, Store::default(), runtime::JournalOptions::default())
+            fill_folder(file, start, folder, Store::default(), runtime::JournalOptions::default())
+                .map_err(|error| error.to_string())
         })
     };
     restore().map_err(cannot_restore(file))

@@ -4,14 +4,16 @@ use super::link::{Frames, MAX_FRAME, MAX_OVERHEAD, write_frame};
 use super::outgoing::{News, Outgoing, Sockets};
 use kvraft::handover::Phase;
 use kvraft::store::{Command, Store, group};
-use kvraft_groups::{Answer, Ask, Condition, Member, Request, membership};
+use kvraft_groups::internal::Condition;
+use kvraft_groups::{Answer, Ask, Member, Request, membership};
 use kvraft_redis::{Shared, SharedWithGroups};
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, Index};
 use replicated::host::dispatch::Kind::{Counter, Gauge};
 use replicated::host::dispatch::{Cx, Figure, figure};
 use replicated::host::health::{Health, SERVES};
-use runtime::{Output, Reserve};
+use runtime::Output;
+use runtime::internal::Reserve;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 

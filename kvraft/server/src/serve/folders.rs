@@ -1,7 +1,5 @@
 //! Prepares the data directories of a service's servers, and makes backups from them.
 
-#![allow(dead_code)] // TEMPORARY
-
 use kvraft::rsm::Service;
 use replicated::operator::backup::{cannot_restore, fill_to_rejoin, restore_folder};
 use replicated::operator::{BackupError, RestoreError, save_cluster};

@@ -5,8 +5,8 @@ use crossbeam_channel::unbounded;
 use kvraft::rsm::{Config, Reads};
 use kvraft_server::Server;
 use labrpc::{Network, NodeId, World};
-use replicated::dispatch::Direct;
-use replicated::health::{Health, LIMIT, Questions, SERVES};
+use replicated::host::dispatch::Direct;
+use replicated::host::health::{Health, LIMIT, Questions, SERVES};
 use std::time::Duration;
 
 const SERVERS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];

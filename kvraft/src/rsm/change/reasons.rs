@@ -273,12 +273,6 @@ impl WaitReason {
         let known = candidates.into_iter().find(|reason| reason.encode() == text);
         known.unwrap_or_else(|| Self::Other(text.into()))
     }
-
-    // TEMPORARY
-    #[expect(missing_docs)]
-    pub fn contains(&self, words: &str) -> bool {
-        self.to_string().contains(words)
-    }
 }
 
 /// The errors that [`WaitReason::Raft`] can have. Their sentences name no leader.

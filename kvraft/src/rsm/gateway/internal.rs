@@ -29,16 +29,6 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         Some(outcome)
     }
 
-    // TEMPORARY
-    pub fn wish(&mut self, cx: &mut Cx<'_, S, R>, token: u64, request: ChangeRequest) {
-        self.request_change(cx, token, request);
-    }
-
-    // TEMPORARY
-    pub fn verdict(&self, token: u64) -> Option<&ChangeOutcome> {
-        self.change_outcome(token)
-    }
-
     // ---- the store's server ------------------------------------------------------------------
 
     /// Answers the reads of an [execution](crate::rsm::Server::next_execution), and proposes the
@@ -52,15 +42,6 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
             results.write_call(calls);
         }
         self.server.finish_execution(cx, results);
-    }
-
-    // TEMPORARY
-    pub fn finish_round(
-        &mut self,
-        cx: &mut Cx<'_, S, R>,
-        results: ExecutionResults<S::Op, S::Reply>,
-    ) {
-        self.finish_execution(cx, results);
     }
 
     /// Returns the service, for changes on which no step depends. Recordings lack them.

@@ -30,11 +30,6 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.changes.wait_reason(server)
     }
 
-    // TEMPORARY
-    pub fn obstacle(&self, server: NodeId) -> Option<String> {
-        self.wait_reason(server).map(WaitReason::encode)
-    }
-
     /// Returns the size above which a log is worth [shortening](crate::rsm::Gateway::shorten_log)
     /// while there are few writes.
     pub fn quiet_log_limit(&self) -> usize {
@@ -87,15 +82,5 @@ impl<S: Service, R: Consensus> Server<Once<S>, R> {
             writes: self.writes_to_run(),
             has_room: self.has_room(now, disk),
         })
-    }
-
-    // TEMPORARY
-    pub fn round(&self, now: Instant, disk: &dyn Persister) -> Option<Execution<'_, S::Op>> {
-        self.next_execution(now, disk)
-    }
-
-    // TEMPORARY
-    pub fn has_round(&self) -> bool {
-        self.has_execution()
     }
 }

@@ -104,11 +104,6 @@ pub trait Frontend<P: Process> {
     fn extension(&mut self) -> Option<&mut dyn Extension<P>> {
         None
     }
-
-    #[doc(hidden)] // TEMPORARY
-    fn work(&mut self, process: &P, work: crate::internal::Work<'_, P::Message>) -> bool {
-        self.extension().is_some_and(|it| it.work(process, work))
-    }
 }
 
 /// Something to send to a client.

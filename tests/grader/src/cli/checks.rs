@@ -105,7 +105,7 @@ pub fn check_sandbox(build: &SandboxedBuild, rules: &Rules) -> Result<(), String
 
 fn accept(all_missing: &[String], rules: &Rules) -> Result<(), String> {
     for missing in all_missing {
-        eprintln!("warning: the sandbox is incomplete: {missing}; see docs/GRADING.md");
+        eprintln!("warning: the sandbox is incomplete: {missing}; see docs/learn/GRADING.md");
     }
     if all_missing.is_empty() || rules.seeds.hidden() == 0 || rules.allow(Allow::Unconfined) {
         return Ok(());

@@ -5,7 +5,7 @@ use super::list_monitor::{ListMonitor, ON_MAJORITY};
 use crate::group_cluster::ScriptCall;
 use crate::node::Node;
 use crate::{Outcome, ensure};
-use kvraft::rsm::{Verdict, Wish};
+use kvraft::rsm::internal::{ChangeOutcome, ChangeRequest, WaitReason};
 use labrpc::{Disk, NodeId, Process};
 use raft::Members;
 
@@ -51,27 +51,34 @@ impl GatewayLab {
     }
 
     /// Returns why a new server hasn't taken its place yet, as a leader says.
-    pub fn obstacle(&self, server: NodeId) -> Option<String> {
+    pub fn wait_reason(&self, server: NodeId) -> Option<WaitReason> {
         let simulation = self.simulation();
         let world = simulation.world();
-        world
-            .ids()
-            .find_map(|it| Some(world.node(it)?.any_store_replica()?.obstacle(server)?.into()))
+        world.ids().find_map(|it| world.node(it)?.any_store_replica()?.wait_reason(server).cloned())
     }
 
-    /// Repeats a wish at a server until it is done or refused, or for `most_ms`. Returns the last verdict.
-    pub async fn wish(&self, server: NodeId, wish: &Wish, most_ms: u64) -> Option<Verdict> {
+    /// Repeats a change at a server until it is done or refused, or for `most_ms`. Returns the last outcome.
+    pub async fn request_change(
+        &self,
+        server: NodeId,
+        change: &ChangeRequest,
+        most_ms: u64,
+    ) -> Option<ChangeOutcome> {
         let token = self.below(u64::MAX);
         let shared = self.cluster().0.shared.clone();
         let is_final = || {
-            let call = shared.borrow_mut().enqueue(server, ScriptCall::Wish(token, wish.clone()));
+            let call =
+                shared.borrow_mut().enqueue(server, ScriptCall::Change(token, change.clone()));
             self.world(|world| world.poke(server, Node::on_wakeup));
             let shared = &mut *shared.borrow_mut();
             shared.cancel(call);
-            matches!(shared.verdicts.get(&token), Some(Verdict::Done(_) | Verdict::Refused(_)))
+            matches!(
+                shared.change_outcomes.get(&token),
+                Some(ChangeOutcome::Done(_) | ChangeOutcome::Refused(_))
+            )
         };
         self.poll(PAUSE_MS, most_ms, is_final).await;
-        shared.borrow_mut().verdicts.remove(&token)
+        shared.borrow_mut().change_outcomes.remove(&token)
     }
 
     /// Starts a server whose addition a leader has confirmed.

@@ -5,7 +5,8 @@ use super::{ScriptCall, Settings, Shared};
 use crate::internal::AnyStoreReplica;
 use crate::node::LabServer;
 use crate::simulation::{RecordingRaft, Replica};
-use kvraft::rsm::{self, Gateway, NoAnswer, Once, OnceOp, PartMessage, Server, Service, Verdict};
+use kvraft::rsm::internal::ChangeOutcome;
+use kvraft::rsm::{self, Gateway, NoAnswer, Once, OnceOp, PartMessage, Server, Service};
 use kvraft::store::{Command, Store};
 use kvraft_groups::{Member, Reply, Request};
 use labgob::Bytes;
@@ -150,15 +151,17 @@ impl ServerWithClients {
                 ScriptCall::Request(request) => {
                     self.member.on_request(&mut self.gateway, cx, SCRIPT, request);
                 }
-                ScriptCall::Wish(token, wish) => match self.gateway.verdict(token).cloned() {
-                    Some(last @ (Verdict::Done(_) | Verdict::Refused(_))) => {
-                        _ = shared.verdicts.insert(token, last);
+                ScriptCall::Change(token, change) => {
+                    match self.gateway.change_outcome(token).cloned() {
+                        Some(last @ (ChangeOutcome::Done(_) | ChangeOutcome::Refused(_))) => {
+                            _ = shared.change_outcomes.insert(token, last);
+                        }
+                        waits => {
+                            shared.change_outcomes.extend(waits.map(|it| (token, it)));
+                            self.gateway.request_change(cx, token, change);
+                        }
                     }
-                    waits => {
-                        shared.verdicts.extend(waits.map(|it| (token, it)));
-                        self.gateway.wish(cx, token, wish);
-                    }
-                },
+                }
                 ScriptCall::Condition => shared.condition = Some(self.member.condition(cx.now)),
             }
         }

@@ -67,9 +67,7 @@ fn dead_paths<'a>(page: &Path, text: &'a str) -> Vec<&'a str> {
 #[test]
 fn links_and_paths_lead_somewhere() {
     let mut broken = Vec::new();
-    let mut pages = pages(&root());
-    // TEMPORARY: these two still link to the old places of the manual's pages.
-    pages.retain(|it| !it.ends_with("redis/README.md") && !it.ends_with("RESULTS.md")); // TEMPORARY
+    let pages = pages(&root());
     for page in &pages {
         let text = text(page);
         let links = text.split("](").skip(1).filter_map(|it| Some(it.split_once(')')?.0));

@@ -6,10 +6,11 @@ use crate::history::EPOCH_MS;
 use kvraft::rsm::{self, Once};
 use kvraft::store::Store;
 use kvraft_server::metrics::Published;
-use kvraft_server::{Figures, GatewayFrontend, Server, ServerMessage, StoreDispatch};
+use kvraft_server::{Figures, Server, ServerMessage, StoreDispatch};
 use kvraft_server::{Shared, Sockets};
 use labrpc::{Context, Instant, NodeId, Process};
-use runtime::{Frontend, Output, Status, Work};
+use runtime::internal::Work;
+use runtime::{Frontend, Output, Status};
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -110,7 +111,9 @@ fn step<T>(
 fn work(cx: &mut Cx<'_>, frontend: &mut dyn Frontend<Server>, server: &Server) -> bool {
     let mut heartbeats = BTreeMap::new();
     let send = &mut |to, message| drop(heartbeats.insert(to, message));
-    let has_worked = frontend.work(server, Work { now: cx.now, disk: &*cx.disk, send });
+    let has_worked = frontend
+        .extension()
+        .is_some_and(|it| it.work(server, Work { now: cx.now, disk: &*cx.disk, send }));
     for (to, message) in heartbeats {
         cx.note("heartbeat during a script", format_args!("to {to}"));
         cx.send(to, message);
@@ -147,7 +150,7 @@ impl Node {
         let (first, mut loopback) = (group[0].index(), VecDeque::new());
         let server = step(cx, first, &mut loopback, |cx| {
             let ids: Vec<NodeId> = (0..group.len() as u16).map(NodeId::new).collect();
-            let store = Store::with_rounds(limits.max_data.unwrap_or(1 << 30));
+            let store = Store::with_executor(limits.max_data.unwrap_or(1 << 30));
             let once = match limits.sessions {
                 Some(sessions) => Once::with_min_sessions(store, sessions),
                 None => Once::new(store),
@@ -167,7 +170,7 @@ impl Node {
         let dispatch = StoreDispatch::new(shared, links.clone(), addresses);
         let connect = dispatch.connector();
         let figures = Figures::new(1, Published::default());
-        let frontend = Box::new(GatewayFrontend::without_monitoring(connect, dispatch, figures));
+        let frontend = Box::new(replicated::host::simulated_frontend(connect, dispatch, figures));
         let (status, clients, unread) = Default::default();
         let (size, next_turn) = (group.len(), cx.now);
         let mut node = Self {

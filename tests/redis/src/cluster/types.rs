@@ -4,7 +4,7 @@ use super::{CATCHING_UP, Cluster};
 use crate::history::{Failure, Request};
 use crate::words::TYPED_KEYS;
 use kvraft::rsm::{Service, Stamp};
-use kvraft::store::calls::{Draft, Value};
+use kvraft::store::internal::calls::{Draft, Value};
 use labrpc::NodeId;
 use std::time::Duration;
 

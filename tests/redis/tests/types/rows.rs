@@ -1,7 +1,7 @@
 //! The rows of a single replica.
 
 use kvraft::rsm::Stamp;
-use kvraft::store::calls::Effect;
+use kvraft::store::internal::calls::Effect;
 use kvraft::store::{Command, Response, Values};
 
 fn splice(values: &mut Values, at: usize, remove: usize, rows: &[&str]) {

@@ -1,7 +1,7 @@
 //! Fuzzing of the real server, while an operator adds, replaces and removes servers.
 //!
 //! The servers of a case are *addresses*: a fault hits the latest server there. The first ones have the founders. A removed server goes
-//! on running until its address is needed. The operator's wishes come from the seed.
+//! on running until its address is needed. The operator's changes come from the seed.
 
 use super::draw::{any_scale, pick};
 use super::phases::run_case;
@@ -10,7 +10,7 @@ use crate::suites::part_server::{may_vote, members::voters, replace_disk};
 use harness::gateway_cluster::GatewayLab;
 use harness::run::{Options, Report};
 use harness::{Outcome, ensure};
-use kvraft::rsm::{Newcomer, Verdict, Wish};
+use kvraft::rsm::internal::{AddedServer, ChangeOutcome, ChangeRequest};
 use labrpc::{CrashPoint, Fault, Network, NodeId, Plan, Rng, SimTime};
 use raft::Members;
 use std::cell::{Cell, RefCell};
@@ -19,7 +19,7 @@ use std::rc::Rc;
 /// How often the operator tries to add a server during the faults, at most.
 const ADDITIONS: usize = 8;
 
-/// Late copies of two wishes for one address can replace each other's learners several times.
+/// Late copies of two changes for one address can replace each other's learners several times.
 const SPARE_MACHINES: usize = 48;
 
 /// Draws the settings of a case.
@@ -72,7 +72,7 @@ impl Operator {
         let (lab, case, this) = (&self.lab, &self.case, Rc::clone(&self));
         lab.allow_changes(SPARE_MACHINES);
         server::start_programs(lab, case);
-        let wishes = lab.spawn(async move { this.make_wishes().await });
+        let changes = lab.spawn(async move { this.make_wishes().await });
         for (at, fault) in &case.faults.0 {
             lab.sleep(at.since(lab.now())).await;
             match fault.map_nodes(|place| self.places.borrow()[place.index()]) {
@@ -81,7 +81,7 @@ impl Operator {
                 None => {}
             }
         }
-        wishes.await?;
+        changes.await?;
         self.recover().await
     }
 
@@ -101,8 +101,8 @@ impl Operator {
                     additions += 1;
                     self.add(at, place, (kind < 3).then_some(chosen), most_ms).await?;
                 }
-                (7, _) => drop(lab.wish(at, &Wish::Lead(chosen), most_ms).await),
-                _ => drop(lab.wish(at, &Wish::Remove(chosen), most_ms).await),
+                (7, _) => drop(lab.request_change(at, &ChangeRequest::Lead(chosen), most_ms).await),
+                _ => drop(lab.request_change(at, &ChangeRequest::Remove(chosen), most_ms).await),
             }
         }
         Ok(())
@@ -124,8 +124,9 @@ impl Operator {
         most_ms: u64,
     ) -> Outcome {
         let founder = (place < self.case.servers).then_some(NodeId::new(place as u16));
-        let wish = Wish::Add { address: place.to_string(), replaces, founder };
-        let Some(Verdict::Done(new)) = self.lab.wish(at, &wish, most_ms).await else {
+        let change = ChangeRequest::Add { address: place.to_string(), replaces, founder };
+        let Some(ChangeOutcome::Done(new)) = self.lab.request_change(at, &change, most_ms).await
+        else {
             return Ok(());
         };
         if let Some(old) = self.places.borrow_mut()[place].replace(new) {
@@ -186,7 +187,7 @@ impl Operator {
         lab.end_faults(Network::reliable());
         let running: Vec<_> = lab.world(|it| it.ids()).filter(|it| lab.is_up(*it)).collect();
         server::update_programs(lab, case, &running).await;
-        // A late copy of a wish may still change the list.
+        // A late copy of a change may still change the list.
         lab.sleep(case.network.late_delay.end).await;
         let end = lab.now() + case.recovery_limit();
         while !self.is_settled() {
@@ -196,16 +197,16 @@ impl Operator {
                 lab.count("lost the majority");
                 return Ok(());
             }
-            let (at, mut verdict) = (lab.rng(|rng| pick(rng, &list.servers).id), None);
+            let (at, mut outcome) = (lab.rng(|rng| pick(rng, &list.servers).id), None);
             if let Some(&dead) = dead.first() {
-                verdict = lab.wish(at, &Wish::Remove(dead), 400).await;
+                outcome = lab.request_change(at, &ChangeRequest::Remove(dead), 400).await;
             }
             ensure!(
                 lab.now() < end,
                 "progress",
-                "the changes don't end. The voters are {:?}, the removal of {dead:?} has {verdict:?}, and the obstacles are {:?}",
+                "the changes don't end. The voters are {:?}, the removal of {dead:?} has {outcome:?}, and the reasons are {:?}",
                 voters(lab),
-                list.servers.iter().filter_map(|it| lab.obstacle(it.id)).collect::<Vec<_>>()
+                list.servers.iter().filter_map(|it| lab.wait_reason(it.id)).collect::<Vec<_>>()
             );
             lab.sleep_ms(50).await;
         }
@@ -221,7 +222,7 @@ impl Operator {
     fn is_settled(&self) -> bool {
         let list = self.lab.list();
         let has_place = |member: &raft::Member| {
-            let old = Newcomer::of(member).and_then(|it| it.replaces);
+            let old = AddedServer::of(member).and_then(|it| it.replaces);
             member.is_voter
                 && old.is_none_or(|it| list.has_removed(it))
                 && self.lab.list_of(member.id).map_or(0, |it| it.version) == list.version

@@ -3,8 +3,8 @@
 use harness::ensure;
 use harness::raft_cluster::{RaftImpl, RaftLab, Setup};
 use labrpc::Trace;
-use scenarios::suites::part_2x::has_pre_vote;
-use scenarios::suites::{check_appends, token};
+use scenarios::internal::has_pre_vote;
+use scenarios::internal::{check_appends, token};
 
 #[test]
 fn value_must_contain_each_append_once_and_in_order() {

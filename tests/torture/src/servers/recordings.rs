@@ -45,8 +45,9 @@ impl Servers {
             return Err("the servers have recorded nothing".to_string());
         }
         // After a panic, the data is still there.
-        let run =
-            catch_unwind(|| replay(&recordings, |setup| Store::with_rounds(setup.max_data), None));
+        let run = catch_unwind(|| {
+            replay(&recordings, |setup| Store::with_executor(setup.max_data), None)
+        });
         let run = run.map_err(|_| "the replay panicked")??;
         if run.failure.is_some() { Err(run.lives.join("\n")) } else { Ok(run.steps) }
     }

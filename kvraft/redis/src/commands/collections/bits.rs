@@ -8,7 +8,7 @@ use crate::draft::words::{Options, integer, lower, one_of, places};
 use crate::entry::{Entry, read, write};
 use crate::errors::SYNTAX_ERROR;
 use kvraft::store::Expires;
-use kvraft::store::calls::Effect;
+use kvraft::store::internal::calls::Effect;
 use labgob::Bytes;
 use std::ops::Range;
 

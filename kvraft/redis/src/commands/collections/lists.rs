@@ -13,7 +13,7 @@ use crate::errors::{NO_SUCH_KEY, SYNTAX_ERROR};
 use ends::End::{Left, Right};
 use ends::KIND;
 use kvraft::store::MAX_COMMAND;
-use kvraft::store::calls::Rows;
+use kvraft::store::internal::calls::Rows;
 use labgob::Bytes;
 use std::ops::Range;
 

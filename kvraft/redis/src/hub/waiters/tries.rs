@@ -7,7 +7,7 @@ use crate::hub::operations::{Next, OperationKind, Operations, call};
 use crate::mailbox::{Notifier, WaiterId};
 use kvraft::rsm::{NoAnswer, Outcome};
 use kvraft::store::Response;
-use kvraft::store::calls::Mode;
+use kvraft::store::internal::calls::Mode;
 use labrpc::Instant;
 use replicated::resp::Writer;
 

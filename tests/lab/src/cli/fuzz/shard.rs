@@ -17,7 +17,7 @@ impl Shard {
 
     /// Returns the part for this process in a job array of Slurm, Kubernetes or GitHub Actions, or [`ALL`](Self::ALL)
     /// outside of a job array. The environment must have the job's index and the number of jobs. Kubernetes sets only
-    /// the index and GitHub sets neither: docs/FUZZING.md shows how to set them.
+    /// the index and GitHub sets neither: docs/learn/FUZZING.md shows how to set them.
     pub fn from_environment(get: impl Fn(&str) -> Option<String>) -> Result<Self, String> {
         let number = |name: &str| -> Result<Option<u64>, String> {
             let Some(text) = get(name) else { return Ok(None) };

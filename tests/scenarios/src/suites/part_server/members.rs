@@ -3,7 +3,7 @@
 use super::{discard_entries, leader_first, lose_disk, may_vote, recover};
 use harness::gateway_cluster::{GatewayLab, Workload};
 use harness::{Outcome, ensure, fail};
-use kvraft::rsm::{Verdict, Wish};
+use kvraft::rsm::internal::{ChangeOutcome, ChangeRequest, WaitReason};
 use labrpc::{CrashPoint, Network, NodeId};
 use raft::Term;
 use std::time::Duration;
@@ -45,41 +45,73 @@ pub(crate) fn voters(lab: &GatewayLab) -> Vec<NodeId> {
     lab.list().servers.iter().filter(|it| it.is_voter).map(|it| it.id).collect()
 }
 
-fn addition(lab: &GatewayLab, replaces: Option<NodeId>) -> Wish {
-    Wish::Add { address: lab.below(u64::MAX).to_string(), replaces, founder: None }
+fn addition(lab: &GatewayLab, replaces: Option<NodeId>) -> ChangeRequest {
+    ChangeRequest::Add { address: lab.below(u64::MAX).to_string(), replaces, founder: None }
 }
 
-async fn expect_done(lab: &GatewayLab, at: NodeId, wish: Wish) -> Outcome<NodeId> {
-    match lab.wish(at, &wish, LIMIT_MS).await {
-        Some(Verdict::Done(id)) => Ok(id),
-        other => fail!("progress", "{wish:?} isn't done after {LIMIT_MS} ms: {other:?}"),
+async fn expect_done(lab: &GatewayLab, at: NodeId, change: ChangeRequest) -> Outcome<NodeId> {
+    match lab.request_change(at, &change, LIMIT_MS).await {
+        Some(ChangeOutcome::Done(id)) => Ok(id),
+        other => fail!("progress", "{change:?} isn't done after {LIMIT_MS} ms: {other:?}"),
+    }
+}
+
+/// A [`WaitReason`] that a scenario expects, without its details.
+#[derive(Clone, Copy, Debug)]
+enum Reason {
+    TooFewUp,
+    TooFewWithRoom,
+    SilentVoters,
+    CannotReach,
+    DiskFull,
+    Outdated,
+}
+
+impl Reason {
+    fn fits(self, actual: &WaitReason) -> bool {
+        match self {
+            Self::TooFewUp => matches!(
+                actual,
+                WaitReason::TooFewUp(_) | WaitReason::Raft(raft::ChangeError::NoMajority)
+            ),
+            Self::TooFewWithRoom => matches!(actual, WaitReason::TooFewWithRoom),
+            Self::SilentVoters => matches!(actual, WaitReason::SilentVoters(_)),
+            Self::CannotReach => matches!(actual, WaitReason::CannotReach { .. }),
+            Self::DiskFull => matches!(actual, WaitReason::DiskFull(_)),
+            Self::Outdated => matches!(actual, WaitReason::Outdated(_)),
+        }
     }
 }
 
 /// Checks that a leader doesn't begin a change, and gives this reason.
-async fn expect_wait(lab: &GatewayLab, leader: NodeId, wish: Wish, reason: &str) -> Outcome {
+async fn expect_wait(
+    lab: &GatewayLab,
+    leader: NodeId,
+    change: ChangeRequest,
+    reason: Reason,
+) -> Outcome {
     let before = lab.list_of(leader);
-    let verdict = lab.wish(leader, &wish, TRIAL_MS).await;
+    let outcome = lab.request_change(leader, &change, TRIAL_MS).await;
     ensure!(
         lab.list_of(leader) == before
-            && matches!(&verdict, Some(Verdict::Waits(why)) if why.contains(reason)),
+            && matches!(&outcome, Some(ChangeOutcome::Waits(why)) if reason.fits(why)),
         SAFE,
-        "{wish:?} must wait with `{reason}`, but its verdict is {verdict:?}"
+        "{change:?} must wait with {reason:?}, but its outcome is {outcome:?}"
     );
     Ok(())
 }
 
 /// Checks that a learner isn't promoted, for this reason.
-async fn expect_learner(lab: &GatewayLab, new: NodeId, reason: &str) -> Outcome {
-    let has_reason = || lab.obstacle(new).is_some_and(|why| why.contains(reason));
+async fn expect_learner(lab: &GatewayLab, new: NodeId, reason: Reason) -> Outcome {
+    let has_reason = || lab.wait_reason(new).is_some_and(|why| reason.fits(&why));
     lab.poll(50, LIMIT_MS, has_reason).await;
     lab.sleep_ms(TRIAL_MS).await;
     ensure!(
         !lab.list().is_voter(new) && has_reason(),
         SAFE,
-        "{new} must wait with `{reason}`, but the voters are {:?}, and it waits with {:?}",
+        "{new} must wait with {reason:?}, but the voters are {:?}, and it waits with {:?}",
         voters(lab),
-        lab.obstacle(new)
+        lab.wait_reason(new)
     );
     Ok(())
 }
@@ -91,7 +123,7 @@ async fn expect_voter(lab: &GatewayLab, new: NodeId, replaces: Option<NodeId>) -
         lab.poll(20, LIMIT_MS, has_place).await,
         "progress",
         "{new} hasn't taken its place after {LIMIT_MS} ms: {:?}",
-        lab.obstacle(new)
+        lab.wait_reason(new)
     );
     Ok(())
 }
@@ -123,7 +155,7 @@ pub async fn replacements_server(lab: GatewayLab) -> Outcome {
 pub async fn one_to_five_server(lab: GatewayLab) -> Outcome {
     let [first, second, single] = begin(&lab).await;
     for old in [first, second] {
-        expect_done(&lab, single, Wish::Remove(old)).await?;
+        expect_done(&lab, single, ChangeRequest::Remove(old)).await?;
         crash(&lab, old);
     }
     // A single voter commits before its sync. Its learner has a full disk, and so stays one.
@@ -151,8 +183,8 @@ pub async fn dead_voter_server(lab: GatewayLab) -> Outcome {
     let [old, leader, dead] = begin(&lab).await;
     let fourth = expect_done(&lab, old, addition(&lab, None)).await?;
     crash(&lab, dead);
-    expect_done(&lab, leader, Wish::Lead(leader)).await?;
-    expect_wait(&lab, leader, Wish::Remove(old), "too few voters").await?;
+    expect_done(&lab, leader, ChangeRequest::Lead(leader)).await?;
+    expect_wait(&lab, leader, ChangeRequest::Remove(old), Reason::TooFewUp).await?;
     // Two of four servers are silent, but one of them doesn't count.
     lab.sleep_ms(4_000).await;
     let writes = lab.cluster().clients().writes();
@@ -163,8 +195,8 @@ pub async fn dead_voter_server(lab: GatewayLab) -> Outcome {
         "no write is done while the voter {dead} and the learner {fourth} are down"
     );
     lab.start_new(fourth)?;
-    expect_learner(&lab, fourth, "too few voters").await?;
-    expect_done(&lab, leader, Wish::Remove(fourth)).await?;
+    expect_learner(&lab, fourth, Reason::TooFewUp).await?;
+    expect_done(&lab, leader, ChangeRequest::Remove(fourth)).await?;
     add(&lab, leader, Some(dead)).await?;
     end(&lab).await
 }
@@ -174,10 +206,10 @@ pub async fn unfit_learner_server(lab: GatewayLab) -> Outcome {
     let new = expect_done(&lab, leader, addition(&lab, Some(leader))).await?;
     lab.set_link(new, follower, false);
     lab.start_new(new)?;
-    expect_learner(&lab, new, "gets no answer from").await?;
+    expect_learner(&lab, new, Reason::CannotReach).await?;
     lab.world(|world| world.set_disk_full(new, true));
     lab.set_link(new, follower, true);
-    expect_learner(&lab, new, "full disk").await?;
+    expect_learner(&lab, new, Reason::DiskFull).await?;
     // Its log keeps up, but the disk has no space for a state.
     lab.world(|world| world.poke(new, |_, cx| cx.disk.keep_parts(&[])));
     lab.world(|world| world.fill_disk(new, 0));
@@ -188,10 +220,10 @@ pub async fn unfit_learner_server(lab: GatewayLab) -> Outcome {
     lab.poll(1, LIMIT_MS, || has_state() || lab.list().is_voter(new)).await;
     ensure!(has_state(), SAFE, "{new} has no state, and the voters are {:?}", voters(&lab));
     expect_voter(&lab, new, Some(leader)).await?;
-    expect_done(&lab, new, Wish::Lead(new)).await?;
+    expect_done(&lab, new, ChangeRequest::Lead(new)).await?;
     lab.world(|world| world.set_disk_full(follower, true));
     lab.sleep_ms(1_000).await;
-    expect_wait(&lab, new, Wish::Remove(third), "room on their disks").await?;
+    expect_wait(&lab, new, ChangeRequest::Remove(third), Reason::TooFewWithRoom).await?;
     end(&lab).await
 }
 
@@ -200,17 +232,17 @@ pub async fn cut_off_change_server(lab: GatewayLab) -> Outcome {
     let learner = expect_done(&lab, old, addition(&lab, None)).await?;
     lab.set_link(learner, third, false);
     lab.start_new(learner)?;
-    expect_learner(&lab, learner, "gets no answer from").await?;
+    expect_learner(&lab, learner, Reason::CannotReach).await?;
     lab.world(|world| world.partition(&[vec![old, learner], vec![second, third]]));
     let before = lab.status(old).map(|it| it.last);
-    let mut wishes = [addition(&lab, None), Wish::Remove(third)];
-    lab.rng(|rng| rng.shuffle(&mut wishes));
-    for wish in wishes {
-        let verdict = lab.wish(old, &wish, 160).await;
+    let mut changes = [addition(&lab, None), ChangeRequest::Remove(third)];
+    lab.rng(|rng| rng.shuffle(&mut changes));
+    for change in changes {
+        let outcome = lab.request_change(old, &change, 160).await;
         ensure!(
-            !matches!(verdict, Some(Verdict::Done(_))),
+            !matches!(outcome, Some(ChangeOutcome::Done(_))),
             SAFE,
-            "{wish:?} is done without a majority"
+            "{change:?} is done without a majority"
         );
     }
     ensure!(lab.list_of(old) != Some(lab.list()), "progress", "{old} has begun no change");
@@ -241,7 +273,7 @@ pub async fn missed_changes_server(lab: GatewayLab) -> Outcome {
     discard_entries(&lab, behind, leader).await?;
     for old in [leader, second] {
         let new = add(&lab, fourth, Some(old)).await?;
-        expect_done(&lab, new, Wish::Lead(new)).await?;
+        expect_done(&lab, new, ChangeRequest::Lead(new)).await?;
         send_commands(&lab, 40);
     }
     // The removed servers still have their earlier snapshots.
@@ -275,21 +307,21 @@ pub async fn outdated_voter_server(lab: GatewayLab) -> Outcome {
     restart(&lab, old);
     begin(&lab).await;
     let [leader, other] = [1, 2].map(NodeId::new);
-    expect_done(&lab, leader, Wish::Lead(leader)).await?;
+    expect_done(&lab, leader, ChangeRequest::Lead(leader)).await?;
     lab.set_ignorant(Some(old));
     lab.sleep_ms(1_100).await;
-    expect_wait(&lab, leader, addition(&lab, None), "update its program").await?;
+    expect_wait(&lab, leader, addition(&lab, None), Reason::SilentVoters).await?;
     // It knows lists now, but is down when the log gets its first entry of a later level.
     lab.set_ignorant(None);
     crash(&lab, old);
     lab.sleep_ms(5_000).await;
     super::insist(&lab, leader, super::updates::new_write()).await;
     restart(&lab, old);
-    expect_wait(&lab, leader, Wish::Remove(other), "too few voters").await?;
+    expect_wait(&lab, leader, ChangeRequest::Remove(other), Reason::TooFewUp).await?;
     let new = expect_done(&lab, leader, addition(&lab, Some(old))).await?;
     lab.cluster().set_level(new, 0);
     lab.start_new(new)?;
-    expect_learner(&lab, new, "needs a later version").await?;
+    expect_learner(&lab, new, Reason::Outdated).await?;
     lab.cluster().set_level(new, u16::MAX);
     restart(&lab, new);
     expect_voter(&lab, new, Some(old)).await?;
@@ -299,7 +331,7 @@ pub async fn outdated_voter_server(lab: GatewayLab) -> Outcome {
 async fn expect_hand_over(lab: &GatewayLab, next: NodeId, limit: Duration) -> Outcome {
     let term = || lab.status(next).map(|it| it.term);
     let (began, before) = (lab.now(), term());
-    expect_done(lab, next, Wish::Lead(next)).await?;
+    expect_done(lab, next, ChangeRequest::Lead(next)).await?;
     let time = lab.now().since(began);
     ensure!(
         term() == before.map(Term::next) && time <= limit,
