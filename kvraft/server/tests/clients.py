@@ -98,11 +98,11 @@ def use_redis_py(port, protocol):
         for _ in range(100):
             client.incr(key)
 
-    threads = [threading.Thread(target=count, args=[client]) for client in clients * 2]
+    threads = [threading.Thread(target=count, args=[client], daemon=True) for client in clients * 2]
     for thread in threads:
         thread.start()
     for thread in threads:
-        thread.join()
+        thread.join(360)
     expect(three.get(key), b"600")
 
     # The server also knows the script of a lock with other comments.

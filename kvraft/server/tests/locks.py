@@ -116,7 +116,9 @@ def real_redis():
         command = ["redis-server", "--port", "0", "--unixsocket", "socket", "--save", "", "--databases", "1"]
         with subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as process:
             try:
+                deadline = time.monotonic() + 360
                 while process.poll() is None and not Path(folder, "socket").exists():
+                    assert time.monotonic() < deadline, "Redis doesn't start"
                     time.sleep(0.05)
                 yield redis.Redis(unix_socket_path=f"{folder}/socket")
             finally:

@@ -43,6 +43,15 @@ fn wait_for<T>(mut attempt: impl FnMut() -> Option<T>) -> Option<T> {
     None
 }
 
+/// Waits for another thread, without a pause. Panics at the deadline.
+pub(crate) fn wait_until(mut is_done: impl FnMut() -> bool) {
+    let started = std::time::Instant::now();
+    while !is_done() {
+        assert!(started.elapsed() < LIMIT, "the condition isn't met after {LIMIT:?}");
+        std::thread::yield_now();
+    }
+}
+
 /// Returns the result of a thread, or `None` if it panics or misses the deadline.
 fn result_of<T>(thread: JoinHandle<T>) -> Option<T> {
     wait_for(|| thread.is_finished().then_some(()))?;

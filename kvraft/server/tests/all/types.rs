@@ -187,7 +187,9 @@ fn a_scan_returns_each_member_that_stays() {
     let (mut client, mut cursor, mut found) = (machine.client(1), "0".to_string(), Vec::new());
     let members: Vec<_> = (1000..2000).map(|it| it.to_string()).collect();
     client.check(&format!("SADD s {} => 1000", members.join(" ")));
+    let mut pages = 0..members.len();
     while found.is_empty() || cursor != "0" {
+        assert!(pages.next().is_some(), "the scan doesn't end");
         let page = client.ask(&format!("SSCAN s {cursor} COUNT 40 MATCH 1*"));
         let mut words = page.split_whitespace().map(String::from);
         cursor = words.next().unwrap();

@@ -4,6 +4,7 @@ use super::super::power_cuts::{new_folder, part_contents};
 use super::super::tests::{SMALL, new_journal, recorded_journal};
 use super::super::{Journal, Options};
 use super::HEADER_BYTES;
+use crate::tests::wait_until;
 use labrpc::Persister;
 use std::fs;
 use std::io::ErrorKind;
@@ -31,13 +32,6 @@ fn keep(journal: &mut Journal, sets: &[u64]) {
     journal.keep_parts(sets);
     journal.sync().unwrap();
     journal.parts.wait_for_all().unwrap();
-}
-
-/// Waits for the thread that writes the parts.
-fn wait_until(mut is_done: impl FnMut() -> bool) {
-    while !is_done() {
-        std::thread::yield_now();
-    }
 }
 
 /// Returns how many parts can be read, all of which must be right.

@@ -3,6 +3,7 @@
 use crate::journal::power_cuts::{Recorded, Recorder, new_folder};
 use crate::journal::tests::{SMALL, commit, recorded_journal};
 use crate::journal::{Journal, Options};
+use crate::tests::wait_until;
 use labrpc::{Persister, Rng};
 use std::fs;
 
@@ -55,12 +56,6 @@ fn idle(journal: &mut Journal) {
         journal.sync().unwrap();
         journal.spare.wait().unwrap();
         journal.parts.wait_for_all().unwrap();
-    }
-}
-
-fn wait_until(mut is_done: impl FnMut() -> bool) {
-    while !is_done() {
-        std::thread::yield_now();
     }
 }
 
