@@ -275,34 +275,3 @@ pub fn check_storable<'a>(elements: impl ExactSizeIterator<Item = &'a [u8]>) -> 
     ensure(elements.len() <= MAX_CHANGES, Limit::CHANGES)?;
     ensure(elements.map(<[u8]>::len).sum::<usize>() <= MAX_EFFECTS, Limit::EFFECTS)
 }
-
-/// Returns the place of the sorted row that begins with these bytes, or where it belongs.
-pub fn find_sorted(rows: &Rows, prefix: &[u8]) -> Result<usize, usize> {
-    let at = rows.count_below(prefix);
-    if rows.get(at).is_some_and(|row| row.starts_with(prefix)) { Ok(at) } else { Err(at) }
-}
-
-/// Returns the place of a row that was found, or an empty range where it belongs.
-pub fn row_range(found: Result<usize, usize>) -> Range<usize> {
-    let (Ok(at) | Err(at)) = found;
-    at..at + usize::from(found.is_ok())
-}
-
-/// Iterates forwards or backwards.
-pub fn directed<I>(mut items: I, is_reverse: bool) -> impl ExactSizeIterator<Item = I::Item>
-where
-    I: DoubleEndedIterator + ExactSizeIterator,
-{
-    (0..items.len()).map(move |_| {
-        if is_reverse { items.next_back() } else { items.next() }.expect("it has this length")
-    })
-}
-
-/// Returns `count` of some places, after `skip` of them. Counts from the end if `is_reverse` is
-/// set.
-pub fn part_of(all: Range<usize>, skip: usize, count: usize, is_reverse: bool) -> Range<usize> {
-    let skip = skip.min(all.len());
-    let count = count.min(all.len() - skip);
-    let start = if is_reverse { all.end - skip - count } else { all.start + skip };
-    start..start + count
-}
