@@ -1,4 +1,5 @@
-//! Assigns shards to groups evenly. The shard master and the store with groups both use this function.
+//! Assigns shards to groups evenly. The shard master and the store with groups both use this
+//! function.
 //!
 //! It follows these rules, each checked by a property test of `shardmaster`:
 //!
@@ -11,7 +12,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Reassigns shards to groups. The larger shares go to the groups that had the most shards and, among equals, to the lowest.
+/// Reassigns shards to groups. The larger shares go to the groups that had the most shards and,
+/// among equals, to the lowest.
 pub fn balance<G: Copy + Ord>(shards: &[Option<G>], groups: &BTreeSet<G>) -> Vec<Option<G>> {
     if groups.is_empty() {
         return vec![None; shards.len()];

@@ -1,9 +1,10 @@
 //! The rules by which a shard goes from one group to another, whatever has decided the move.
 //!
-//! Lab 4B and the [groups of the store](crate::store::group) both follow them. Each move of a shard has a higher number than
-//! the last one. In the lab, it is that of the configuration.
+//! Lab 4B and the [groups of the store](crate::store::group) both follow them. Each move of a shard
+//! has a higher number than the last one. In the lab, it is that of the configuration.
 //!
-//! 1. The old owner freezes the shard, and sends it with this number until the new owner confirms it.
+//! 1. The old owner freezes the shard, and sends it with this number until the new owner confirms
+//!    it.
 //! 2. The new owner installs it once: [`Place::on_install`].
 //! 3. After the confirmation, the old owner deletes its copy: [`Place::may_drop`].
 //!
@@ -33,7 +34,8 @@ pub enum Phase {
 /// What a group knows of a shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Place<N> {
-    /// The group has finished its part in all moves with lower numbers, and begun none with a higher one.
+    /// The group has finished its part in all moves with lower numbers, and begun none with a
+    /// higher one.
     pub number: N,
     /// `None` if the group neither owns the shard nor has its contents.
     pub phase: Option<Phase>,
@@ -42,8 +44,9 @@ pub struct Place<N> {
 /// What a request to install a shard means to a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Install {
-    /// The group installs the shard, and confirms that when it is committed. A higher number wins even over a shard
-    /// that the group still serves: no correct group sends that, and lab 4B answers it with `Behind`.
+    /// The group installs the shard, and confirms that when it is committed. A higher number wins
+    /// even over a shard that the group still serves: no correct group sends that, and lab 4B
+    /// answers it with `Behind`.
     New,
     /// The group has installed it before, and only confirms that.
     Repeated,
@@ -66,8 +69,8 @@ impl<N: Copy + Ord> Place<N> {
         }
     }
 
-    /// Returns whether the group can delete its copy, now that the move with this number is confirmed. A late drop must
-    /// not delete a shard that is leaving again:
+    /// Returns whether the group can delete its copy, now that the move with this number is
+    /// confirmed. A late drop must not delete a shard that is leaving again:
     ///
     /// 1. two successive leaders propose to drop the shard;
     /// 2. between the two entries, the shard comes back and leaves again.

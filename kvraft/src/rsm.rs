@@ -43,16 +43,16 @@
 //!
 //! # Your own service
 //!
-//! Implement [`Service`]. The function `harness::service::test_service` tests it on many seeds, with
-//! faults, and its documentation has a complete example. The test uses the service itself as the
-//! reference model, so you need not write one. For a test with faults or clients of your own, add
-//! [`Clients`] to a simulated world.
+//! Implement [`Service`]. The function `harness::service::test_service` tests it on many seeds,
+//! with faults, and its documentation has a complete example. The test uses the service itself as
+//! the reference model, so you need not write one. For a test with faults or clients of your own,
+//! add [`Clients`] to a simulated world.
 //!
 //! Replicas must not read a clock. If something in your service expires, let the leader
 //! [stamp](Service::stamp) the operations, and compare times of the [`ClusterClock`]. The example
 //! `lock` shows a lock with leases, and tests it with clocks that run at different speeds
-//! (`cargo run -p kvraft --example lock`). The guide `docs/embed/PRODUCTION.md` runs that lock as three real
-//! servers.
+//! (`cargo run -p kvraft --example lock`). The guide `docs/embed/PRODUCTION.md` runs that lock as
+//! three real servers.
 //!
 //! # Guarantees
 //!
@@ -175,16 +175,17 @@
 //!   (dissertation, 6.3). Use several clerks instead.
 //! - *Reads with leases*, which need no messages but rely on clocks (dissertation, 6.4.1), and
 //!   *reads at followers*, which would ask the leader for the read index (dissertation, 6.4).
-//! - *Other servers for a clerk*: it keeps those with which it was created. Only [`Gateway`]s change their list.
+//! - *Other servers for a clerk*: it keeps those with which it was created. Only [`Gateway`]s
+//!   change their list.
 //! - *Batches*: each request gets its own log entry, though Raft sends several entries in one
 //!   message.
-//! - *A limit on waiting clients*: any number can wait for a reply. A leader refuses writes only without room:
-//!   while disks are full, or while its log grows faster than it can save the state in parts
-//!   ([`Service::without_room`]).
-//! - *Incremental snapshots*: each snapshot is the whole state. Without [parts](Config::part_bytes), it is
-//!   encoded in one step. A state with a string longer than [`labgob::LENGTH_LIMIT`], for instance, can be
-//!   encoded but not decoded. It would be lost at the next restart. The service must prevent this, as the
-//!   [store](crate::store#limits) does.
+//! - *A limit on waiting clients*: any number can wait for a reply. A leader refuses writes only
+//!   without room: while disks are full, or while its log grows faster than it can save the state
+//!   in parts ([`Service::without_room`]).
+//! - *Incremental snapshots*: each snapshot is the whole state. Without
+//!   [parts](Config::part_bytes), it is encoded in one step. A state with a string longer than
+//!   [`labgob::LENGTH_LIMIT`], for instance, can be encoded but not decoded. It would be lost at
+//!   the next restart. The service must prevent this, as the [store](crate::store#limits) does.
 
 mod actor;
 mod change;

@@ -1,4 +1,5 @@
-//! The slots of keys, as in Redis Cluster. Groups own whole slots, so keys of the same slot are always together.
+//! The slots of keys, as in Redis Cluster. Groups own whole slots, so keys of the same slot are
+//! always together.
 //!
 //! ```
 //! use kvraft::slots::slot_of;

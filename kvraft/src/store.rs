@@ -20,8 +20,8 @@
 //! All replicas apply the same commands and must refuse the same ones. So the limits are constants,
 //! and a refusal depends on nothing but the log.
 //!
-//! [`Store::large`] has no [`MAX_STATE`], because its snapshots are saved and sent in parts. The values
-//! can change meanwhile: the store keeps each old value until its part has been made
+//! [`Store::large`] has no [`MAX_STATE`], because its snapshots are saved and sent in parts. The
+//! values can change meanwhile: the store keeps each old value until its part has been made
 //! (`values/frozen.rs`).
 
 mod calls;
@@ -69,8 +69,9 @@ pub const MAX_SESSIONS: usize = 12 << 20;
 /// The largest size of a page of keys: 1 MiB, where each key counts as [`OVERHEAD`] bytes more.
 pub const MAX_PAGE: usize = 1 << 20;
 
-/// A [watched](Command::Watch) key that doesn't change keeps its version at least until other such keys, which were watched
-/// later, have this size: 1 MiB, where each key counts as [`OVERHEAD`] bytes more.
+/// A [watched](Command::Watch) key that doesn't change keeps its version at least until other such
+/// keys, which were watched later, have this size: 1 MiB, where each key counts as [`OVERHEAD`]
+/// bytes more.
 pub const MIN_WATCHED: usize = 1 << 20;
 
 /// Each key, command and response counts as this many bytes more than its contents, to cover the
@@ -79,8 +80,8 @@ pub const OVERHEAD: usize = 64;
 
 /// The state of one replica of the store.
 ///
-/// [`save`](Service::save) encodes all of it. `labgob::encode` leaves out when keys expire, which are watched,
-/// collections, and the [groups](group).
+/// [`save`](Service::save) encodes all of it. `labgob::encode` leaves out when keys expire, which
+/// are watched, collections, and the [groups](group).
 ///
 /// ```
 /// use kvraft::rsm::{Outcome, Service};
@@ -108,9 +109,9 @@ pub struct Store {
 }
 
 impl Store {
-    /// Creates a store that can grow beyond [`MAX_STATE`], so its snapshots must be saved in parts. A
-    /// leader refuses writes that need space while keys and values have more than `max_data` bytes.
-    /// This limit may be different on each server.
+    /// Creates a store that can grow beyond [`MAX_STATE`], so its snapshots must be saved in parts.
+    /// A leader refuses writes that need space while keys and values have more than `max_data`
+    /// bytes. This limit may be different on each server.
     pub fn large(max_data: usize) -> Self {
         let values = Values::with_max_size(usize::MAX);
         Self { values, max_data: Some(max_data), ..Self::default() }
@@ -127,7 +128,8 @@ impl Store {
         &self.values
     }
 
-    /// Appends the stage to a saved state. A cluster that is on its own saves what earlier versions did.
+    /// Appends the stage to a saved state. A cluster that is on its own saves what earlier versions
+    /// did.
     fn save_stage(&self, state: &mut Vec<u8>) {
         if self.stage != Stage::Alone {
             labgob::encode_into(&self.stage, state);

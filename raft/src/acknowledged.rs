@@ -1,5 +1,5 @@
-//! What the other servers have acknowledged, to notice if one of them forgets it: then its disk was set back to an
-//! older copy, for example with the image of a virtual machine.
+//! What the other servers have acknowledged, to notice if one of them forgets it: then its disk was
+//! set back to an older copy, for example with the image of a virtual machine.
 
 use crate::types::Index;
 use std::hash::{Hash, Hasher};
@@ -9,7 +9,8 @@ use std::hash::{Hash, Hasher};
 /// All of these values compare equal, because they change nothing that a server does.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Acknowledged {
-    /// The last committed entry that each peer had on its disk, by slot. Peers without an entry can be missing.
+    /// The last committed entry that each peer had on its disk, by slot. Peers without an entry can
+    /// be missing.
     up_to: Vec<Index>,
     /// The peer whose log was too short.
     forgetful: Option<usize>,

@@ -12,7 +12,8 @@ use crate::types::{Config, Index, LogId, Term};
 use crate::validation::InvalidMessage;
 use labrpc::NodeId;
 
-/// A full disk still takes entries of this size. Without the first one of a new leader, nothing could be committed.
+/// A full disk still takes entries of this size. Without the first one of a new leader, nothing
+/// could be committed.
 const MAX_SMALL: usize = 16;
 
 impl AppendEntries {

@@ -336,8 +336,8 @@ pub trait View {
         true
     }
 
-    /// Returns another server that has forgotten entries which it had acknowledged to this one, because its disk was set
-    /// back to an older copy. By default, returns `None`.
+    /// Returns another server that has forgotten entries which it had acknowledged to this one,
+    /// because its disk was set back to an older copy. By default, returns `None`.
     ///
     /// If the network can deliver messages late, the result can be wrong.
     fn forgetful(&self) -> Option<NodeId> {

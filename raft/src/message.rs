@@ -256,8 +256,8 @@ pub struct RejoinReply {
 }
 
 impl Message {
-    /// Returns the sender's term. In a [`PreVoteReply`], that may be the receiver's term. A server that has
-    /// lost its disk is in term 0.
+    /// Returns the sender's term. In a [`PreVoteReply`], that may be the receiver's term. A server
+    /// that has lost its disk is in term 0.
     pub fn term(&self) -> Term {
         match self {
             Self::RequestVote(m) => m.term,

@@ -47,8 +47,8 @@ pub struct Raft {
     role: Role,
 }
 
-/// The three states of figure 4, and two others: pre-candidates exist only with `Config::pre_vote`, and a server
-/// is `Rejoining` after it has lost its disk.
+/// The three states of figure 4, and two others: pre-candidates exist only with `Config::pre_vote`,
+/// and a server is `Rejoining` after it has lost its disk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 enum Role {
     Follower,
@@ -61,8 +61,8 @@ enum Role {
 impl Raft {
     // ---- the transitions of figure 4 ---------------------------------------------------------
 
-    /// "Discovers current leader or new term" (figure 4). Adopts `term` if it is later. A leader can
-    /// also step down within its term.
+    /// "Discovers current leader or new term" (figure 4). Adopts `term` if it is later. A leader
+    /// can also step down within its term.
     fn become_follower(&mut self, cx: &mut Cx<'_>, term: Term) {
         let node = &mut self.node;
         if term > node.term() {

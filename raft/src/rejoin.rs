@@ -1,28 +1,30 @@
 //! A server that has lost its disk takes part again.
 //!
-//! It has forgotten its votes, and entries that it acknowledged. If it simply started again, it could vote twice in a
-//! term, or help to elect a leader that lacks a committed entry. So after [`prepare_to_rejoin`], it comes back in three
-//! steps:
+//! It has forgotten its votes, and entries that it acknowledged. If it simply started again, it
+//! could vote twice in a term, or help to elect a leader that lacks a committed entry. So after
+//! [`prepare_to_rejoin`], it comes back in three steps:
 //!
-//! 1. It asks all other servers for their terms, and ignores everything else until it has all answers. Any server
-//!    that got its vote or acknowledgement had that term already. Only a candidacy of its own can be later, if no other
-//!    server has heard of it.
-//! 2. It goes to the term after the latest of them. So it refuses the messages of all earlier leaders, which may
-//!    count on entries that it no longer has. Its reply to the present leader causes an election.
+//! 1. It asks all other servers for their terms, and ignores everything else until it has all
+//!    answers. Any server that got its vote or acknowledgement had that term already. Only a
+//!    candidacy of its own can be later, if no other server has heard of it.
+//! 2. It goes to the term after the latest of them. So it refuses the messages of all earlier
+//!    leaders, which may count on entries that it no longer has. Its reply to the present leader
+//!    causes an election.
 //! 3. It takes entries, but doesn't vote until its log has an entry of this term or a later one.
 //!
-//! The third step is safe because a leader of such a term has all committed entries, and so has every server
-//! whose log agrees with the leader's up to an entry of that term:
+//! The third step is safe because a leader of such a term has all committed entries, and so has
+//! every server whose log agrees with the leader's up to an entry of that term:
 //!
-//! - An entry that was committed in an earlier term is on a majority. If the lost disk had one of the copies, there is
-//!   one copy less, but the vote of its server is missing too. A majority of votes without that server and a majority
-//!   of copies still have a server in common.
-//! - A late acknowledgement can still complete a majority for an earlier leader. That leader has the entry. The others
-//!   that acknowledged it did so before they voted in a later term, so they refuse candidates without it.
+//! - An entry that was committed in an earlier term is on a majority. If the lost disk had one of
+//!   the copies, there is one copy less, but the vote of its server is missing too. A majority of
+//!   votes without that server and a majority of copies still have a server in common.
+//! - A late acknowledgement can still complete a majority for an earlier leader. That leader has
+//!   the entry. The others that acknowledged it did so before they voted in a later term, so they
+//!   refuse candidates without it.
 //!
-//! So all other servers are needed for a moment, and must have kept their disks. A server that doesn't vote yet
-//! doesn't answer, so two lost servers can't bring each other back. A cluster of two can't elect a leader without the
-//! lost server, so it can't be repaired.
+//! So all other servers are needed for a moment, and must have kept their disks. A server that
+//! doesn't vote yet doesn't answer, so two lost servers can't bring each other back. A cluster of
+//! two can't elect a leader without the lost server, so it can't be repaired.
 
 use crate::message::{Message, Rejoin, RejoinReply};
 use crate::node::{Cx, Node};
@@ -31,8 +33,9 @@ use crate::types::Term;
 use labrpc::{Instant, NodeId, Persister};
 use serde::{Deserialize, Serialize};
 
-/// Prepares an empty disk for a server that has lost its own. The server's cluster must have three servers or
-/// more, and all others must have kept their disks. The old disk must never be used again.
+/// Prepares an empty disk for a server that has lost its own. The server's cluster must have three
+/// servers or more, and all others must have kept their disks. The old disk must never be used
+/// again.
 ///
 /// ```
 /// use labrpc::{ManualDriver, NodeId};
@@ -88,7 +91,8 @@ impl Rejoining {
         }
     }
 
-    /// Handles an answer. When it is the last one, returns the term in which the server takes part again.
+    /// Handles an answer. When it is the last one, returns the term in which the server takes part
+    /// again.
     pub fn on_reply(&mut self, slot: usize, reply: &RejoinReply) -> Option<Term> {
         if reply.number == self.number {
             self.terms[slot] = Some(reply.term);
@@ -99,8 +103,8 @@ impl Rejoining {
 }
 
 impl Node {
-    /// Returns whether this server may vote. After a lost disk, it first needs an entry of its new term or a later
-    /// one.
+    /// Returns whether this server may vote. After a lost disk, it first needs an entry of its new
+    /// term or a later one.
     pub fn may_vote(&self) -> bool {
         match self.hard_state.forgotten {
             Forgotten::Nothing => true,
@@ -109,8 +113,8 @@ impl Node {
         }
     }
 
-    /// Sends this server's term to a server that has lost its disk, unless this server can't vote itself, or the
-    /// servers have changed.
+    /// Sends this server's term to a server that has lost its disk, unless this server can't vote
+    /// itself, or the servers have changed.
     pub fn on_rejoin(&self, cx: &mut Cx<'_>, from: NodeId, request: &Rejoin) {
         if self.may_vote() && self.configurations.latest().is_none() {
             let reply = RejoinReply { term: self.term(), number: request.number };

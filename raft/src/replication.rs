@@ -26,9 +26,9 @@
 //!   discarded the entries that the follower needs. With a `Config::snapshot_tail` above 0, this is
 //!   rare.
 //!
-//! Large entries and snapshots can be on their way for seconds. Meanwhile, heartbeats tell the follower
-//! that the leader is alive. The leader waits longer for the reply, and sends no further entries while
-//! more than `IN_FLIGHT_LIMIT` bytes of them are on their way.
+//! Large entries and snapshots can be on their way for seconds. Meanwhile, heartbeats tell the
+//! follower that the leader is alive. The leader waits longer for the reply, and sends no further
+//! entries while more than `IN_FLIGHT_LIMIT` bytes of them are on their way.
 //!
 //! If a leader has no entries to send, it sends a heartbeat every `Config::heartbeat`: an append
 //! without entries at `matchIndex`, which also carries the commit index. The reply to a heartbeat

@@ -49,7 +49,8 @@ const HIGHEST: u64 = u64::MAX / 4;
 
 impl Node {
     /// Checks everything about a message that doesn't depend on this server's log. Returns the
-    /// sender's slot, which is its position in `peers`. If the servers can change, any server may send requests.
+    /// sender's slot, which is its position in `peers`. If the servers can change, any server may
+    /// send requests.
     pub fn validate(
         &self,
         from: NodeId,

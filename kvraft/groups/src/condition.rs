@@ -8,10 +8,12 @@ use kvraft::store::group::GroupId;
 use labrpc::Instant;
 use std::time::Duration;
 
-/// For how long others must address a cluster without groups, before that counts. For a moment, they also do that while it joins.
+/// For how long others must address a cluster without groups, before that counts. For a moment,
+/// they also do that while it joins.
 const MIN_ADDRESSED: Duration = Duration::from_secs(2);
 
-/// For how long that counts after their last request. They ask the servers in turn, one each second.
+/// For how long that counts after their last request. They ask the servers in turn, one each
+/// second.
 const ADDRESSED_LIFETIME: Duration = Duration::from_secs(10);
 
 /// How often a server asks another one of its group whether it reaches a silent group.
@@ -23,7 +25,8 @@ const OPINION_LIFETIME: Duration = Duration::from_secs(10);
 /// What the clients of a server can expect from its store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Condition {
-    /// The cluster knows no groups, but servers of a store take it for one of theirs. It has probably lost its data.
+    /// The cluster knows no groups, but servers of a store take it for one of theirs. It has
+    /// probably lost its data.
     pub is_taken_for_group: bool,
     /// The groups whose commands fail at once.
     pub silent: Vec<GroupId>,

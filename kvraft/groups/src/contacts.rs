@@ -1,4 +1,5 @@
-//! Chooses the server to which the requests for a group go: its leader, unless only others can be reached.
+//! Chooses the server to which the requests for a group go: its leader, unless only others can be
+//! reached.
 
 use kvraft::store::group::{Group, GroupId};
 use labrpc::Instant;
@@ -49,7 +50,8 @@ impl Contacts {
         group.servers.get(place.checked_rem(group.servers.len())?)
     }
 
-    /// Returns the server to ask for a survey. That is the next one if the last request has no reply.
+    /// Returns the server to ask for a survey. That is the next one if the last request has no
+    /// reply.
     pub fn server_for_survey<'a>(&mut self, now: Instant, group: &'a Group) -> Option<&'a String> {
         let is_asked = self.groups.get(&group.id).is_some_and(|it| it.is_asked);
         if is_asked && !self.server(group).is_some_and(|it| self.is_busy(now, it)) {
@@ -84,7 +86,8 @@ impl Contacts {
         self.avoid(group, address);
     }
 
-    /// Learns from a reply. `leader` is the place of the leader, or `None` if the server is of no use now.
+    /// Learns from a reply. `leader` is the place of the leader, or `None` if the server is of no
+    /// use now.
     pub fn on_reply(&mut self, group: &Group, from: &str, leader: Option<u16>) {
         if self.links.get_mut(from).and_then(|it| it.trouble.take()) == Some(Trouble::Lost) {
             self.returned.push(group.id);

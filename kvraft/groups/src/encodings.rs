@@ -1,4 +1,5 @@
-//! Meanings that are encoded in other values of the messages between groups, because released servers know no others.
+//! Meanings that are encoded in other values of the messages between groups, because released
+//! servers know no others.
 
 use crate::message::Answer;
 use kvraft::rsm::NoAnswer;
@@ -20,7 +21,8 @@ pub(super) fn ping(plan: Plan) -> GroupOp {
     GroupOp::Adopt(plan)
 }
 
-/// Returns a read that shows whether a group has a majority. It names no slot, so no group refuses it.
+/// Returns a read that shows whether a group has a majority. It names no slot, so no group refuses
+/// it.
 pub(super) fn empty_read() -> GroupOp {
     let route = Route { slots: Vec::new(), own_since: None };
     GroupOp::Client { route, command: Command::All(Vec::new()) }
@@ -35,14 +37,16 @@ pub(super) enum Outcome {
     Full(Response),
     /// The operation may have been done, or may still be done.
     Unknown(NoAnswer),
-    /// The slots are elsewhere by now, and the operation can go there: it only reads, or no copy of it has left.
+    /// The slots are elsewhere by now, and the operation can go there: it only reads, or no copy of
+    /// it has left.
     Misrouted,
     /// The server knows no group, and may be loading its data.
     NoGroup,
 }
 
 impl Outcome {
-    /// Decodes an answer. Returns `None` if it comes from another group, or isn't about an operation.
+    /// Decodes an answer. Returns `None` if it comes from another group, or isn't about an
+    /// operation.
     pub fn of(answer: Answer) -> Option<Self> {
         match answer {
             Answer::Done(response) => Some(Self::Done(response)),

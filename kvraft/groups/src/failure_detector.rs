@@ -1,8 +1,9 @@
-//! Finds the groups that don't answer, so that their commands fail at once. Each would otherwise keep the later commands of its
-//! connection waiting, also those for other groups.
+//! Finds the groups that don't answer, so that their commands fail at once. Each would otherwise
+//! keep the later commands of its connection waiting, also those for other groups.
 //!
-//! At the first sign of trouble, a server *checks* the group with a read. The group is *silent* if that has no answer within the
-//! time that a client waits. Then one check follows the other, so the first answer ends the silence.
+//! At the first sign of trouble, a server *checks* the group with a read. The group is *silent* if
+//! that has no answer within the time that a client waits. Then one check follows the other, so the
+//! first answer ends the silence.
 
 use super::encodings::{Outcome, empty_read};
 use super::rpcs::{Caller, Rpcs, deadline};

@@ -1,7 +1,9 @@
-//! The sharded store that real servers run: any server takes every command, while slots move between groups.
+//! The sharded store that real servers run: any server takes every command, while slots move
+//! between groups.
 //!
-//! A group is an ordinary cluster of [gateways](Gateway). To other groups, it is a client. [`kvraft::store::group`] has what
-//! is in its log. This module has what each server does beside that, as one state machine: the [`Member`].
+//! A group is an ordinary cluster of [gateways](Gateway). To other groups, it is a client.
+//! [`kvraft::store::group`] has what is in its log. This module has what each server does beside
+//! that, as one state machine: the [`Member`].
 //!
 //! | module | job |
 //! |---|---|
@@ -17,23 +19,25 @@
 //! | `mover` | lets a leader move slots to where the plan wants them |
 //! | [`admin`] | what operators ask for: join, leave, move, balance |
 //!
-//! Unlike in lab 4B, groups don't go through the same configurations. Each slot moves on its own, so a dead group stops
-//! only its own slots.
+//! Unlike in lab 4B, groups don't go through the same configurations. Each slot moves on its own,
+//! so a dead group stops only its own slots.
 //!
 //! # Exactly once
 //!
 //! Sessions don't travel with their slots. Instead:
 //!
-//! - A request names the number of each slot, and is done only under these numbers: for all its slots, or for none.
-//! - The router repeats a request at the same group until that answers. It turns to another group only after a *final*
-//!   refusal, from a group that knows a higher number and hasn't done the request. It may also turn while no copy
-//!   of the request has been sent.
-//! - Groups forget sessions by their counts of writes ([`Once`]). So a request has the highest count that
-//!   its server has heard of, and a group raises its own to that.
-//! - A client with a session of its own may repeat a write anywhere. A slot refuses such a session if it is older than the
-//!   slot's arrival.
+//! - A request names the number of each slot, and is done only under these numbers: for all its
+//!   slots, or for none.
+//! - The router repeats a request at the same group until that answers. It turns to another group
+//!   only after a *final* refusal, from a group that knows a higher number and hasn't done the
+//!   request. It may also turn while no copy of the request has been sent.
+//! - Groups forget sessions by their counts of writes ([`Once`]). So a request has the highest
+//!   count that its server has heard of, and a group raises its own to that.
+//! - A client with a session of its own may repeat a write anywhere. A slot refuses such a session
+//!   if it is older than the slot's arrival.
 //!
-//! `exhaustive groups` tries every order of events under these rules, and shows what happens without each.
+//! `exhaustive groups` tries every order of events under these rules, and shows what happens
+//! without each.
 
 pub mod admin;
 mod condition;
@@ -74,15 +78,17 @@ type Cx<'a, R> = Context<'a, MessageOf<Once<Store>, R>>;
 /// How many operations of other servers can be under way together.
 const MAX_REQUESTS: usize = 100_000;
 
-/// How far a session can be ahead of all counts of writes that a server has heard of. Groups raise their counts to it. At the
-/// highest number, a slot could no longer tell which sessions are older than its arrival.
+/// How far a session can be ahead of all counts of writes that a server has heard of. Groups raise
+/// their counts to it. At the highest number, a slot could no longer tell which sessions are older
+/// than its arrival.
 const MAX_LEAD: u64 = 1 << 32;
 
-/// What a server does for its store beside its [`Gateway`]. While its cluster is on its own, it only passes commands on.
+/// What a server does for its store beside its [`Gateway`]. While its cluster is on its own, it
+/// only passes commands on.
 ///
-/// The driver calls [`advance`](Member::advance) after each step of the gateway, after all other calls, and at the
-/// [wake-up](Member::next_wakeup). Requests and replies may leave only when the writes of the step are durable. They can be lost,
-/// copied and reordered.
+/// The driver calls [`advance`](Member::advance) after each step of the gateway, after all other
+/// calls, and at the [wake-up](Member::next_wakeup). Requests and replies may leave only when the
+/// writes of the step are durable. They can be lost, copied and reordered.
 pub struct Member {
     voters: Voters,
     view: View,
@@ -91,7 +97,8 @@ pub struct Member {
     health: Health,
     router: Router,
     mover: Mover,
-    /// The sessions of the gateway that do operations of other servers, each with the sender and the id of its request.
+    /// The sessions of the gateway that do operations of other servers, each with the sender and
+    /// the id of its request.
     requests: BTreeMap<usize, (usize, u64)>,
     replies: VecDeque<(usize, Reply)>,
     finished: VecDeque<Finished<Response>>,
@@ -103,7 +110,8 @@ pub fn membership<R: Consensus>(gateway: &Gateway<Store, R>) -> Option<&Membersh
 }
 
 impl Member {
-    /// Creates the state for a server that has just started. `seed` must differ at each start, and on each server.
+    /// Creates the state for a server that has just started. `seed` must differ at each start, and
+    /// on each server.
     pub fn new(servers: Vec<(NodeId, String)>, seed: u64) -> Self {
         let mut rng = Rng::new(seed);
         Self {
@@ -137,12 +145,14 @@ impl Member {
         self.rpcs.forwarded
     }
 
-    /// Starts a client's command in a [session](Gateway::open) of the gateway. `once` is the client's own session, if it has one.
+    /// Starts a client's command in a [session](Gateway::open) of the gateway. `once` is the
+    /// client's own session, if it has one.
     ///
-    /// With groups, the commands in an [`All`](Command::All) are done at one moment only if they have the same
-    /// [slot](Command::slot). Each slot keeps their order. If only some groups answer, the other commands get the response
-    /// [`UNANSWERED`](kvraft::store::group::UNANSWERED). So does a `When`, or a command with `once`, whose keys are in several
-    /// slots.
+    /// With groups, the commands in an [`All`](Command::All) are done at one moment only if they
+    /// have the same [slot](Command::slot). Each slot keeps their order. If only some groups
+    /// answer, the other commands get the response
+    /// [`UNANSWERED`](kvraft::store::group::UNANSWERED). So does a `When`, or a command with
+    /// `once`, whose keys are in several slots.
     pub fn start<R: Consensus>(
         &mut self,
         gateway: &mut Gateway<Store, R>,
@@ -167,7 +177,8 @@ impl Member {
         gateway.close(session) || is_routed || self.finished.len() < finished
     }
 
-    /// Returns the next command that has finished, or an operation that others have started in the gateway.
+    /// Returns the next command that has finished, or an operation that others have started in the
+    /// gateway.
     pub fn next_finished(&mut self) -> Option<Finished<Response>> {
         self.finished.pop_front()
     }
@@ -268,7 +279,8 @@ impl Member {
         }
     }
 
-    /// Handles the news that the connection to a server of another group broke, or could not be made.
+    /// Handles the news that the connection to a server of another group broke, or could not be
+    /// made.
     pub fn on_lost(&mut self, now: Instant, address: &str) {
         self.view.avoid(address, Trouble::Lost);
         self.rpcs.on_lost(now, address, true, &mut self.view);

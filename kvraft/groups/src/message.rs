@@ -1,4 +1,5 @@
-//! What servers of different groups say to each other. The programs of people use the same messages.
+//! What servers of different groups say to each other. The programs of people use the same
+//! messages.
 
 use super::Name;
 use kvraft::handover::Phase;
@@ -31,10 +32,11 @@ pub enum Ask {
     Survey,
     /// Try to connect to the server at this address.
     Reach(String),
-    /// Try for some seconds whether this group has a majority or a server that may be loading, over the links that the
-    /// server has.
+    /// Try for some seconds whether this group has a majority or a server that may be loading, over
+    /// the links that the server has.
     Probe(GroupId),
-    /// Tell how much the replica has, and how much it can take. Version 0.3.0 closes the link instead.
+    /// Tell how much the replica has, and how much it can take. Version 0.3.0 closes the link
+    /// instead.
     #[doc(hidden)]
     Sizes { with_slots: bool },
 }

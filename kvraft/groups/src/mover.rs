@@ -1,7 +1,8 @@
 //! Lets the leader of a group move slots to where the plan wants them.
 //!
-//! The leader has a *lane* for each group, with one operation at a time. So a dead group stops only the moves to itself. The
-//! lane for its own group adopts plans, and deletes what it has given away. All that matters is in the logs: a new leader finds there what to do.
+//! The leader has a *lane* for each group, with one operation at a time. So a dead group stops only
+//! the moves to itself. The lane for its own group adopts plans, and deletes what it has given
+//! away. All that matters is in the logs: a new leader finds there what to do.
 
 use super::encodings::Outcome;
 use super::rpcs::{Caller, Rpcs, deadline};
@@ -22,7 +23,8 @@ use std::time::Duration;
 /// The size of a parcel. Servers do nothing else while they store one.
 const PARCEL_BYTES: usize = 1 << 20;
 
-/// Small slots move together, up to a parcel divided by this. The clients of all of them wait for the move.
+/// Small slots move together, up to a parcel divided by this. The clients of all of them wait for
+/// the move.
 const BATCHES_PER_PARCEL: usize = 4;
 
 /// How long a lane waits when there is nothing to do, or after a refusal.
@@ -35,7 +37,8 @@ pub(super) struct Mover {
     lanes: LiteMap<GroupId, Lane>,
     /// When to look for work. `None` unless this server leads.
     look_at: Option<Instant>,
-    /// When the group last began to give slots away, and their size. The speed of the plan may change while it pauses.
+    /// When the group last began to give slots away, and their size. The speed of the plan may
+    /// change while it pauses.
     given: (Instant, u64),
 }
 
@@ -49,7 +52,8 @@ struct Lane {
     told: u64,
 }
 
-/// What a lane does, or has just done. All but `Idle` and `Tell` is about these slots with this number.
+/// What a lane does, or has just done. All but `Idle` and `Tell` is about these slots with this
+/// number.
 #[derive(Clone, Debug, PartialEq)]
 enum Step {
     Idle,
@@ -147,7 +151,8 @@ impl Mover {
             let Some((step, group, op)) = next else { continue };
             let lane = self.lanes.get_mut(&to).expect("it was there");
             (lane.step, lane.is_busy, lane.seq) = (step, true, lane.seq.next());
-            // The receiver of a parcel raises its count to this one, which is at least that of the parcel.
+            // The receiver of a parcel raises its count to this one, which is at least that of the
+            // parcel.
             let session = SessionId { client: lane.client, since: view.writes };
             let deadline = deadline(cx.now, labgob::encoded_len(&op));
             rpcs.start(
@@ -198,7 +203,8 @@ impl Mover {
             self.given = (since, earlier + size(&slots));
             return Some((Step::Idle, me, GroupOp::Give { slots, number, to }));
         }
-        // A group fetches plans only from those that it knows. They may all be down, or lack addresses after a restore.
+        // A group fetches plans only from those that it knows. They may all be down, or lack
+        // addresses after a restore.
         let known = view.groups.get(&to).map(|it| it.plan().version.max(self.lanes[&to].told));
         if known.is_some_and(|version| version < plan.version) {
             return Some((Step::Tell(plan.version), to, GroupOp::Adopt(plan.clone())));
@@ -212,7 +218,8 @@ impl Mover {
             self.look_at = self.look_at.min(Some(may_give_at));
             return None;
         }
-        // Once the slots are given, they can't return. If the receiver were full or dead, no group would serve them.
+        // Once the slots are given, they can't return. If the receiver were full or dead, no group
+        // would serve them.
         let ready = GroupOp::Ready { version: plan.version, bytes: size(&slots) };
         Some((Step::Ask(slots, number), to, ready))
     }
@@ -223,7 +230,8 @@ impl Mover {
 }
 
 impl Own<'_> {
-    /// Returns the next slots for a group, and their number: one slot, or as many as have `bytes` together.
+    /// Returns the next slots for a group, and their number: one slot, or as many as have `bytes`
+    /// together.
     fn next_slots(self, to: GroupId, bytes: usize) -> Option<(Range<Slot>, u64)> {
         let wished = self.group.plan().wishes.runs().filter(|(_, wish)| **wish == to);
         let mut here = wished.flat_map(|(slots, _)| self.group.slots().within(slots));
@@ -269,19 +277,22 @@ impl Own<'_> {
 
     /// Returns what to do about slots that a lost group had, or was about to get or to give.
     ///
-    /// Once all other groups know of the loss, none gives a slot to the lost group or takes one from it. So the numbers of such
-    /// slots stay as they are, and all groups agree on an heir: the one that knows the highest number. It may still have the keys.
+    /// Once all other groups know of the loss, none gives a slot to the lost group or takes one
+    /// from it. So the numbers of such slots stay as they are, and all groups agree on an heir: the
+    /// one that knows the highest number. It may still have the keys.
     ///
     /// All surveys must have the present plan, not only its era:
     ///
     /// 1. Long after a loss, B gives a slot to C. C gives it to D, and leaves the store.
-    /// 2. B gets the plan without C, but its survey of D is older than the move. It would serve the slot beside D.
+    /// 2. B gets the plan without C, but its survey of D is older than the move. It would serve the
+    ///    slot beside D.
     fn after_loss(self, view: &View) -> Option<GroupOp> {
         let (plan, me) = (self.group.plan(), self.group.me());
         if plan.era() == 0 {
             return None;
         }
-        // The highest number of each slot, whether a living group has it under that number, and the heir.
+        // The highest number of each slot, whether a living group has it under that number, and the
+        // heir.
         let mut latest = BySlot::<Option<(u64, bool, GroupId)>>::default();
         for id in plan.living().map(|it| it.id) {
             let group = view.groups.get(&id).filter(|it| it.plan().version == plan.version)?;
@@ -302,7 +313,8 @@ impl Own<'_> {
         !self.group.is_living() && self.group.slots().runs().any(|(_, it)| it.is(Phase::Serving))
     }
 
-    /// Forgets a copy whose receiver has left or is lost, once a group of the plan knows a later move. No confirmation will come.
+    /// Forgets a copy whose receiver has left or is lost, once a group of the plan knows a later
+    /// move. No confirmation will come.
     fn forget_replaced(self, view: &View) -> Option<GroupOp> {
         let plan = self.group.plan();
         let runs = self.group.slots().runs();

@@ -298,7 +298,8 @@ impl Job {
         self.respond(parts, UNANSWERED);
     }
 
-    /// Takes what a group has done of a command for all keys. Each slot counts once, wherever it is at its turn.
+    /// Takes what a group has done of a command for all keys. Each slot counts once, wherever it is
+    /// at its turn.
     fn on_walked(&mut self, part: usize, response: Response) {
         let Some(Walked { result, next }) = Walked::of(response) else {
             return self.respond(&[part], UNANSWERED);
@@ -311,7 +312,8 @@ impl Job {
                 self.cursor.keys = self.cursor.keys.saturating_add(count);
                 is_last.then_some(Response::Integer(self.cursor.keys))
             }
-            // The last key of a page says where the next one begins, so only the last page may be empty.
+            // The last key of a page says where the next one begins, so only the last page may be
+            // empty.
             Response::Keys { ref keys, .. } => {
                 let wants_none = matches!(part.command, Command::Scan { limit: 0, .. });
                 (is_last || wants_none || !keys.is_empty()).then_some(result)

@@ -1,7 +1,8 @@
-//! Repeats an operation until its group answers. All copies have the same session and number, so it is done once.
+//! Repeats an operation until its group answers. All copies have the same session and number, so it
+//! is done once.
 //!
-//! Copies make an overload worse. So over links that lose nothing unnoticed, no server gets a second copy while it owes an answer,
-//! and no other server gets one while the link makes progress.
+//! Copies make an overload worse. So over links that lose nothing unnoticed, no server gets a
+//! second copy while it owes an answer, and no other server gets one while the link makes progress.
 
 use super::contacts::Trouble;
 use super::encodings::{Outcome, SECOND_OPINION};
@@ -18,15 +19,15 @@ use std::time::Duration;
 /// How long a client waits for a group, as with a [`Gateway`].
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 
-/// How long to wait for a reply before the next server is asked. Each MiB of the operation adds this time once more, here and to
-/// [`ANSWER_LIMIT`].
+/// How long to wait for a reply before the next server is asked. Each MiB of the operation adds
+/// this time once more, here and to [`ANSWER_LIMIT`].
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// How much longer an operation waits while its link makes progress, at most.
 const MAX_EXTENSION: Duration = Duration::from_secs(30);
 
-/// The first and the longest pause before an operation is repeated. A slot usually arrives within milliseconds, so the
-/// pause grows slowly.
+/// The first and the longest pause before an operation is repeated. A slot usually arrives within
+/// milliseconds, so the pause grows slowly.
 const MIN_PAUSE: Duration = Duration::from_millis(1);
 const MAX_PAUSE: Duration = Duration::from_millis(50);
 
@@ -108,7 +109,8 @@ impl Rpc {
 }
 
 impl Rpcs {
-    /// A late reply to an earlier life of this server must not fit. So ids begin at a random number.
+    /// A late reply to an earlier life of this server must not fit. So ids begin at a random
+    /// number.
     pub fn new(random: u64) -> Self {
         Self { last_id: (random >> 2).max(SECOND_OPINION), ..Self::default() }
     }

@@ -21,7 +21,8 @@ const SHORT_INTERVAL: Duration = Duration::from_millis(100);
 pub(super) struct View {
     /// The latest plan of any group.
     pub plan: Option<Plan>,
-    /// The highest count of writes of any group. It never falls: a session must not seem older than it is.
+    /// The highest count of writes of any group. It never falls: a session must not seem older than
+    /// it is.
     pub writes: u64,
     /// The highest known number of each slot, with its owner.
     routes: BySlot<(u64, GroupId)>,
@@ -34,12 +35,13 @@ pub(super) struct View {
     asked_at: Option<Instant>,
     /// Whether something waits for news.
     pub is_urgent: bool,
-    /// False if it is time to look at this server's own replica again. Until then, refusals tell of its changes.
+    /// False if it is time to look at this server's own replica again. Until then, refusals tell of
+    /// its changes.
     is_own_known: bool,
 }
 
-/// Returns whether each group that should have slots has this plan, and serves them. No slot moves from then on, until the plan
-/// changes.
+/// Returns whether each group that should have slots has this plan, and serves them. No slot moves
+/// from then on, until the plan changes.
 pub fn is_fulfilled(plan: &Plan, groups: &BTreeMap<GroupId, Membership>) -> bool {
     is_fulfilled_by(plan, &|id| groups.get(&id))
 }
@@ -97,8 +99,8 @@ impl View {
         self.routes.update(slots, |known| (route > *known).then_some(route));
     }
 
-    /// Returns the number of a slot and its owner. Returns `None` if this server can't send anything there: the group is gone,
-    /// or its count of writes isn't known yet.
+    /// Returns the number of a slot and its owner. Returns `None` if this server can't send
+    /// anything there: the group is gone, or its count of writes isn't known yet.
     pub fn route(&self, slot: Slot) -> Option<(u64, GroupId)> {
         let (number, owner) = *self.routes.get(slot);
         let is_living = self.plan.as_ref()?.group(owner).is_some();
@@ -142,7 +144,8 @@ impl View {
     ///
     /// 1. B is down while C joins, and A gives slots to C.
     /// 2. A is lost. B is back, and gives A up while C is down.
-    /// 3. B has never heard of C. It takes the slots of C for those of A, and serves them without their keys.
+    /// 3. B has never heard of C. It takes the slots of C for those of A, and serves them without
+    ///    their keys.
     pub fn is_known_to_all(&self, plan: &Plan, id: GroupId) -> bool {
         // A group that joins again keeps its id, but not its number.
         let number = |plan: &Plan| plan.group(id).map(|it| it.number);

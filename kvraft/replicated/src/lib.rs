@@ -1,6 +1,8 @@
-//! Replicates the state of a program on several servers, with Raft. The disk, the network, snapshots and retries are included.
+//! Replicates the state of a program on several servers, with Raft. The disk, the network,
+//! snapshots and retries are included.
 //!
-//! Implement [`Machine`] for the state, and start a [`Replica`] in each process. `docs/embed/LIBRARY.md` is the guide.
+//! Implement [`Machine`] for the state, and start a [`Replica`] in each process.
+//! `docs/embed/LIBRARY.md` is the guide.
 //!
 //! ```no_run
 #![doc = include_str!("../examples/counter.rs")]

@@ -40,10 +40,11 @@ use std::time::Duration;
 
 /// A server that runs in this program. Every server takes calls and reads, whether it leads or not.
 ///
-/// Clones share the server, which [stops](Replica::stop) when the last one is dropped. It writes to the program's logger, and
-/// handles no signals.
+/// Clones share the server, which [stops](Replica::stop) when the last one is dropped. It writes to
+/// the program's logger, and handles no signals.
 ///
-/// The closures run on the server's thread, which does nothing else meanwhile. They must be short, and must not wait.
+/// The closures run on the server's thread, which does nothing else meanwhile. They must be short,
+/// and must not wait.
 pub struct Replica<M: Machine> {
     shared: Arc<Shared<M>>,
     thread: Arc<ServerThread>,
@@ -112,23 +113,25 @@ impl<M: Machine> Replica<M> {
         }
     }
 
-    /// Does an operation, unless one with this id is done already: then returns the reply of that one. So after any error,
-    /// the call can be repeated, at any server.
+    /// Does an operation, unless one with this id is done already: then returns the reply of that
+    /// one. So after any error, the call can be repeated, at any server.
     ///
-    /// The servers remember an id at least for 65,536 later calls of any kind, and its reply until theirs have 6 MiB, with 64
-    /// bytes more for each. After that, the result is [`Error::Forgotten`], and nothing is done again.
+    /// The servers remember an id at least for 65,536 later calls of any kind, and its reply until
+    /// theirs have 6 MiB, with 64 bytes more for each. After that, the result is
+    /// [`Error::Forgotten`], and nothing is done again.
     pub fn call_once(&self, id: RequestId, op: M::Op) -> Pending<M::Reply> {
         self.begin(&op, Some(id), None)
     }
 
-    /// Does an operation of a task that runs only on the leader of this [term](Status::leading_term). It is done before any
-    /// later leader begins, or never: then the result is [`Error::NotLeader`].
+    /// Does an operation of a task that runs only on the leader of this
+    /// [term](Status::leading_term). It is done before any later leader begins, or never: then the
+    /// result is [`Error::NotLeader`].
     pub fn call_as_leader(&self, term: u64, op: M::Op) -> Pending<M::Reply> {
         self.begin(&op, None, Some(term))
     }
 
-    /// Reads the state, linearizably: it has all operations that were answered before, at any server. That needs a majority,
-    /// but no write to a disk.
+    /// Reads the state, linearizably: it has all operations that were answered before, at any
+    /// server. That needs a majority, but no write to a disk.
     pub fn read<T: Send + 'static>(
         &self,
         read: impl FnOnce(&M) -> T + Send + 'static,
@@ -136,8 +139,9 @@ impl<M: Machine> Replica<M> {
         self.read_as(ReadKind::Linearizable, read)
     }
 
-    /// Reads this server's state at once, also without a majority. It may lack recent operations, even this server's own calls.
-    /// After a restart, it is that of the last snapshot, until a leader is heard. A new cluster has none before all servers have run.
+    /// Reads this server's state at once, also without a majority. It may lack recent operations,
+    /// even this server's own calls. After a restart, it is that of the last snapshot, until a
+    /// leader is heard. A new cluster has none before all servers have run.
     pub fn read_local<T: Send + 'static>(
         &self,
         read: impl FnOnce(&M) -> T + Send + 'static,
@@ -145,10 +149,11 @@ impl<M: Machine> Replica<M> {
         self.read_as(ReadKind::Local, read)
     }
 
-    /// Waits until `condition` returns something, without a timeout. It sees the state as [`read`](Replica::read) does, and
-    /// again after changes.
+    /// Waits until `condition` returns something, without a timeout. It sees the state as
+    /// [`read`](Replica::read) does, and again after changes.
     ///
-    /// Several operations, or a snapshot, can be one change. So wait for something that lasts, such as a version above 7.
+    /// Several operations, or a snapshot, can be one change. So wait for something that lasts, such
+    /// as a version above 7.
     pub fn wait_until<T: Send + 'static>(
         &self,
         condition: impl FnMut(&M) -> Option<T> + Send + 'static,
@@ -161,8 +166,9 @@ impl<M: Machine> Replica<M> {
         self.shared.status.get()
     }
 
-    /// Waits until `condition` returns something for the status, now or after a change, without a timeout. If it returns
-    /// nothing for a server that has ended, the result is [`Error::Stopped`].
+    /// Waits until `condition` returns something for the status, now or after a change, without a
+    /// timeout. If it returns nothing for a server that has ended, the result is
+    /// [`Error::Stopped`].
     pub fn wait_for_status<T: Send + 'static>(
         &self,
         condition: impl FnMut(&Status) -> Option<T> + Send + 'static,
@@ -178,7 +184,8 @@ impl<M: Machine> Replica<M> {
         self.shared.metrics.lock().clone().unwrap_or_default()
     }
 
-    /// Stops the server, and blocks until its ports and its folder are free. Calls that have begun get four more seconds.
+    /// Stops the server, and blocks until its ports and its folder are free. Calls that have begun
+    /// get four more seconds.
     ///
     /// # Errors
     /// If the server had ended by itself.

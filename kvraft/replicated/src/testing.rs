@@ -1,7 +1,7 @@
 //! Tests a [`Machine`] on three simulated servers. It needs the feature `testing`.
 //!
-//! The servers run the code of a [`Replica`](crate::Replica), with simulated disks, network and clocks. A seed decides every
-//! fault, so a failure can be repeated.
+//! The servers run the code of a [`Replica`](crate::Replica), with simulated disks, network and
+//! clocks. A seed decides every fault, so a failure can be repeated.
 
 mod node;
 mod observed;
@@ -18,9 +18,10 @@ use std::ops::Range;
 
 /// A test of a machine.
 ///
-/// For each seed, clients call operations for 20 simulated seconds. Meanwhile, servers crash, pause and take snapshots,
-/// clocks drift, and messages are lost, late or duplicated. A client repeats its call with a request id until it has the
-/// reply. Then the clients rest until the next [deadline](Machine::deadline), for ten minutes at most, and do 30 more operations.
+/// For each seed, clients call operations for 20 simulated seconds. Meanwhile, servers crash, pause
+/// and take snapshots, clocks drift, and messages are lost, late or duplicated. A client repeats
+/// its call with a request id until it has the reply. Then the clients rest until the next
+/// [deadline](Machine::deadline), for ten minutes at most, and do 30 more operations.
 ///
 /// A run passes if
 ///
@@ -76,7 +77,8 @@ pub struct Totals {
     pub snapshots: u64,
 }
 
-/// A machine whose states and replies can be compared and shown. Deriving these traits implements it.
+/// A machine whose states and replies can be compared and shown. Deriving these traits implements
+/// it.
 pub trait Testable:
     Machine<Op: Debug, Reply: Clone + Debug + PartialEq> + Clone + Debug + PartialEq
 {
@@ -93,8 +95,8 @@ impl<M: Testable> Simulation<M> {
         Self { initial, clients: Vec::new(), invariants: Vec::new() }
     }
 
-    /// Adds clients, each with its own clone of `next`. That gets the reply to the client's last operation, or `None` at first,
-    /// and returns its next operation.
+    /// Adds clients, each with its own clone of `next`. That gets the reply to the client's last
+    /// operation, or `None` at first, and returns its next operation.
     pub fn clients(
         mut self,
         count: usize,
@@ -115,8 +117,8 @@ impl<M: Testable> Simulation<M> {
     /// Makes a run for each seed.
     ///
     /// # Panics
-    /// If a run fails. The message has the reason, the last operations, a few faults that are enough for it, and the path of a
-    /// page that shows the run. Also without clients or seeds.
+    /// If a run fails. The message has the reason, the last operations, a few faults that are
+    /// enough for it, and the path of a page that shows the run. Also without clients or seeds.
     #[track_caller]
     pub fn run(&self, seeds: Range<u64>) -> Totals {
         assert!(

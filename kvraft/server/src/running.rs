@@ -10,9 +10,9 @@ use replicated::host::{Answer, CallError, Protocol};
 
 /// A server of a replicated service that runs in this program, on a thread of its own.
 ///
-/// All threads can call the service through a shared reference, for example in an [`Arc`](std::sync::Arc). Several
-/// servers can run in one program. They use its logger, and leave signals to it. The server stops when this value is
-/// dropped.
+/// All threads can call the service through a shared reference, for example in an
+/// [`Arc`](std::sync::Arc). Several servers can run in one program. They use its logger, and leave
+/// signals to it. The server stops when this value is dropped.
 ///
 /// The example `embedded` runs three servers in one program.
 pub struct Running<S: Service>(replicated::host::Running<S>);
@@ -28,8 +28,8 @@ where
     /// Its port for clients answers `kvraft status` and `kvraft backup`.
     ///
     /// # Errors
-    /// If the server can't start, for example because its folder or a port is in use, or because the service can't
-    /// load what it saves.
+    /// If the server can't start, for example because its folder or a port is in use, or because
+    /// the service can't load what it saves.
     pub fn start(arguments: &Serve, service: S) -> Result<Self, String> {
         let password = arguments.access.password()?;
         let connect = || {
@@ -44,8 +44,8 @@ where
         running.map(Self).map_err(|error| explain(&error))
     }
 
-    /// Starts a server that also has clients of its own. `connect` creates the state for a client that has just
-    /// connected.
+    /// Starts a server that also has clients of its own. `connect` creates the state for a client
+    /// that has just connected.
     ///
     /// # Errors
     /// As [`start`](Running::start).
@@ -76,7 +76,8 @@ impl Running<Store> {
 }
 
 impl<S: Service> Running<S> {
-    /// Does an operation, and waits for its answer. A write has been stored by a majority of the servers then.
+    /// Does an operation, and waits for its answer. A write has been stored by a majority of the
+    /// servers then.
     ///
     /// # Errors
     /// If there is no answer. The operation may have been done nevertheless: see [`CallError`].
@@ -84,7 +85,8 @@ impl<S: Service> Running<S> {
         self.begin(op).wait()
     }
 
-    /// Begins an operation, and returns at once. Operations that are under way together can be done in any order.
+    /// Begins an operation, and returns at once. Operations that are under way together can be done
+    /// in any order.
     pub fn begin(&self, op: S::Op) -> Answer<S::Reply> {
         self.0.begin(op)
     }
@@ -94,8 +96,8 @@ impl<S: Service> Running<S> {
         self.0.begin_outcome(op)
     }
 
-    /// Returns whether the server runs. It ends by itself if its disk fails, if it can't read a snapshot, or if the service
-    /// panics. The log says why.
+    /// Returns whether the server runs. It ends by itself if its disk fails, if it can't read a
+    /// snapshot, or if the service panics. The log says why.
     pub fn is_running(&self) -> bool {
         self.0.is_running()
     }

@@ -32,11 +32,13 @@ use std::time::Duration;
 pub struct Serve {
     /// TOML file with these options.
     ///
-    /// For example, the line 'max-data = 1000' stands for '--max-data 1000'. So does the environment variable
-    /// `KVRAFT_MAX_DATA=1000`. The command line wins over variables, and these win over the file.
+    /// For example, the line 'max-data = 1000' stands for '--max-data 1000'. So does the
+    /// environment variable `KVRAFT_MAX_DATA=1000`. The command line wins over variables, and these
+    /// win over the file.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// This server's number in the list of servers, from 1, or its host name there. A folder that is in use knows it
+    /// This server's number in the list of servers, from 1, or its host name there. A folder that
+    /// is in use knows it
     #[arg(long, value_name = "N")]
     id: Option<String>,
     /// Addresses of all servers, this one included, in the same order everywhere.
@@ -50,9 +52,9 @@ pub struct Serve {
     data: PathBuf,
     /// Address for monitoring, which serves /metrics in the format of Prometheus, and /health.
     ///
-    /// GET /health is answered with status 200 if this server can serve clients now, and otherwise with 503 and the
-    /// reason. Other machines can use an address such as 0.0.0.0:9001 if the server has certificates and a password.
-    /// The metrics then need HTTPS and the password.
+    /// GET /health is answered with status 200 if this server can serve clients now, and otherwise
+    /// with 503 and the reason. Other machines can use an address such as 0.0.0.0:9001 if the
+    /// server has certificates and a password. The metrics then need HTTPS and the password.
     #[arg(long, value_name = "HOST:PORT")]
     metrics: Option<String>,
     /// Take a snapshot when the log exceeds about BYTES, and a quarter of the data
@@ -65,22 +67,26 @@ pub struct Serve {
     log_limit: u64,
     /// Begin an election after the leader has been silent for this long, or up to twice as long.
     ///
-    /// Use the same time on all servers. It should be several times that of a round trip with a sync of the disk.
+    /// Use the same time on all servers. It should be several times that of a round trip with a
+    /// sync of the disk.
     #[arg(long, value_name = "TIME", default_value = "500ms", value_parser = labrpc::parse_time_option)]
     election_timeout: Duration,
-    /// Refuse all but short commands while the commands that clients have sent take more memory than this
+    /// Refuse all but short commands while the commands that clients have sent take more memory
+    /// than this
     #[arg(long, value_name = "BYTES", default_value_t = MAX_ALL_INPUT, value_parser = any_size)]
     max_input: usize,
-    /// Disconnect the client with the most unread answers while those of all clients take more memory than this
+    /// Disconnect the client with the most unread answers while those of all clients take more
+    /// memory than this
     #[arg(long, value_name = "BYTES", default_value_t = 1 << 30, value_parser = any_size)]
     max_output: usize,
     /// Maximum size of all keys and values. Once it is reached, writes that need space are refused.
     ///
-    /// The server needs half as much memory again, and more while clients write faster than its disk
-    /// can save. Sizes can have a unit, as in 4GB or 512MiB.
+    /// The server needs half as much memory again, and more while clients write faster than its
+    /// disk can save. Sizes can have a unit, as in 4GB or 512MiB.
     #[arg(long, value_name = "BYTES", default_value_t = 4 << 30, value_parser = any_size)]
     max_data: usize,
-    /// The size of the parts in which a snapshot is saved and sent. Longer parts would delay commands.
+    /// The size of the parts in which a snapshot is saved and sent. Longer parts would delay
+    /// commands.
     #[arg(long, value_name = "BYTES", default_value_t = 256 << 10, hide = true)]
     part_bytes: usize,
     /// Address at which to listen, if it isn't the one that the others use.
@@ -111,8 +117,8 @@ pub struct Serve {
 pub struct Record {
     /// Record what happens to a server, in its data folder, so that 'lab replay' can show it.
     ///
-    /// Recordings contain all keys and values that clients send. The limit is for all recordings of a
-    /// server: old ones are deleted.
+    /// Recordings contain all keys and values that clients send. The limit is for all recordings of
+    /// a server: old ones are deleted.
     #[arg(
         long,
         value_name = "BYTES",
@@ -124,7 +130,8 @@ pub struct Record {
     pub record: Option<u64>,
 }
 
-/// Reads a number of bytes, which may have a unit: 4GB are 4,000,000,000, and 4GiB are 4,294,967,296.
+/// Reads a number of bytes, which may have a unit: 4GB are 4,000,000,000, and 4GiB are
+/// 4,294,967,296.
 ///
 /// # Errors
 /// If the text is something else, or the number is not in the range.
@@ -147,8 +154,8 @@ pub fn words(list: &[String]) -> Vec<String> {
 }
 
 impl Serve {
-    /// Returns the options of server `number`, from 1, with the default for all others. `peers` are the addresses of all
-    /// servers, and `data` is the folder of this one.
+    /// Returns the options of server `number`, from 1, with the default for all others. `peers` are
+    /// the addresses of all servers, and `data` is the folder of this one.
     ///
     /// ```
     /// use clap::Parser;
@@ -167,7 +174,8 @@ impl Serve {
         Self { id: Some(number.to_string()), peers, data: data.into(), ..defaults }
     }
 
-    /// Returns the index of this server, and the addresses of all. The folder has what the options lack.
+    /// Returns the index of this server, and the addresses of all. The folder has what the options
+    /// lack.
     fn place(&self) -> Result<(u16, Vec<String>), String> {
         let mut peers = words(&self.peers);
         let Some(own) = Identity::read(&self.data) else {
@@ -241,7 +249,8 @@ impl Serve {
         Ok(prepared)
     }
 
-    /// Returns what makes the frontend of the store on the server's thread, and the initial state of the store.
+    /// Returns what makes the frontend of the store on the server's thread, and the initial state
+    /// of the store.
     pub(crate) fn store(
         &self,
         prepared: &mut Prepared,
@@ -283,8 +292,8 @@ pub fn run(arguments: &Serve) -> Result<(), String> {
 /// its input. `service` is the initial state of a new cluster. `connect` creates the state for a
 /// client that has just connected.
 ///
-/// This is for programs that do nothing else. It handles signals, and prints the log unless the program has a logger.
-/// A program with more tasks uses [`Running`](crate::Running).
+/// This is for programs that do nothing else. It handles signals, and prints the log unless the
+/// program has a logger. A program with more tasks uses [`Running`](crate::Running).
 ///
 /// # Errors
 /// If the server can't start, or if its disk fails. The text is meant for the user.
@@ -319,8 +328,8 @@ fn prepare_process<S: Service, C: Protocol<S>>(arguments: &Serve) -> Result<Prep
     Ok(prepared)
 }
 
-/// Returns the index of a server in the list of all. `id` is its number there, from 1, or its host name. That can be
-/// with or without its domain, and in any case.
+/// Returns the index of a server in the list of all. `id` is its number there, from 1, or its host
+/// name. That can be with or without its domain, and in any case.
 fn position(id: &str, peers: &[String]) -> Result<u16, String> {
     let is_host = |peer: &String| {
         let host = plain_host(host_and_port(peer).map_or("", |(host, _)| host));

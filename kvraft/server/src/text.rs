@@ -8,7 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 /// A request, with its line break, has at most this many bytes.
 const MAX_LINE: usize = 64 << 10;
 
-/// How many bytes of answers a client gets before others have their turn. Its next requests wait until then.
+/// How many bytes of answers a client gets before others have their turn. Its next requests wait
+/// until then.
 const MAX_OUTPUT: usize = 64 << 10;
 
 const PANICKED: &str = "the server's program has a bug, which its log shows";
@@ -16,11 +17,12 @@ const PANICKED: &str = "the server's program has a bug, which its log shows";
 /// A client that sends one request per line and gets one answer per line, in the same order.
 ///
 /// Two functions define the requests and the answers. An answer that begins with `error: ` means
-/// that the request was invalid, or that the servers returned no result. If a function panics, this client gets an
-/// error, and the server goes on.
+/// that the request was invalid, or that the servers returned no result. If a function panics, this
+/// client gets an error, and the server goes on.
 ///
-/// `kvraft status` and `kvraft backup` work with such a server too. So a client can't begin with the request `*1`, or with
-/// another digit, followed by CR LF: the server would wait for the rest of a Redis command.
+/// `kvraft status` and `kvraft backup` work with such a server too. So a client can't begin with
+/// the request `*1`, or with another digit, followed by CR LF: the server would wait for the rest
+/// of a Redis command.
 ///
 /// ```
 /// use kvraft::store::{Command, Response, Store};
@@ -53,7 +55,8 @@ pub struct TextProtocol<S: Service> {
     /// How many bytes of the input are handled.
     handled: usize,
     output: Vec<u8>,
-    /// The answer if no majority of the servers answers in time. `None` if no operation is under way.
+    /// The answer if no majority of the servers answers in time. `None` if no operation is under
+    /// way.
     unanswered: Option<&'static str>,
     is_closing: bool,
     /// Whether the client has sent enough to show which protocol it speaks.
@@ -115,7 +118,8 @@ fn survive<T>(call: impl FnOnce() -> T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(call)).ok()
 }
 
-/// Returns whether a client speaks the Redis protocol, as `kvraft status` does. `None` if it hasn't sent enough.
+/// Returns whether a client speaks the Redis protocol, as `kvraft status` does. `None` if it hasn't
+/// sent enough.
 fn speaks_redis(input: &[u8]) -> Option<bool> {
     let is_next = |(byte, expected): (&u8, u8)| match expected {
         b'1' => byte.is_ascii_digit(),

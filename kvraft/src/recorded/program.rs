@@ -10,11 +10,13 @@ use labrpc::{CrashPoint, Fingerprint, Network, NodeId, World};
 use raft::{Consensus, Raft};
 use std::time::Duration;
 
-/// Grows when servers do something else in a rare situation that the hash doesn't cover, such as a slow link.
+/// Grows when servers do something else in a rare situation that the hash doesn't cover, such as a
+/// slow link.
 const REVISION: u32 = 1;
 
-/// Returns the program's version, a hash of its behaviour, its [level](Service::level) and a revision. The hash covers the limits and a short
-/// simulated run, in which three servers elect a leader, do all commands of level 0, and replace the leader.
+/// Returns the program's version, a hash of its behaviour, its [level](Service::level) and a
+/// revision. The hash covers the limits and a short simulated run, in which three servers elect a
+/// leader, do all commands of level 0, and replace the leader.
 ///
 /// ```
 /// assert_eq!(kvraft::recorded::program(), kvraft::recorded::program());

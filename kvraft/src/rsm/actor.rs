@@ -7,8 +7,8 @@ use labrpc::{Context, Instant, NodeId, Process};
 use raft::Consensus;
 
 /// A node of a world that runs a service: a server, a clerk that a test controls, or a client that
-/// runs [by itself](super::Clients). Clerks and clients drop messages that are meant for a server, and
-/// note them in the trace.
+/// runs [by itself](super::Clients). Clerks and clients drop messages that are meant for a server,
+/// and note them in the trace.
 ///
 /// ```
 /// use kvraft::rsm::{Actor, Clerk, ClientId, Config, Outcome, Server};

@@ -100,7 +100,8 @@ impl<S: Service> Clients<S> {
         Ref::map(self.0.borrow(), |calls| calls.all.as_slice())
     }
 
-    /// Returns the number of operations that have returned, [refused](Outcome::Refused) ones included.
+    /// Returns the number of operations that have returned, [refused](Outcome::Refused) ones
+    /// included.
     pub fn completed(&self) -> usize {
         self.0.borrow().completed
     }

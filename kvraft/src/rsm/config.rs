@@ -36,12 +36,12 @@ pub struct Config {
     pub max_raft_state: Option<usize>,
     /// How reads are served.
     pub reads: Reads,
-    /// Servers tell each other when their disks are full. Then a leader without room makes way for a server
-    /// with room, and writes are refused only while a majority has no room. By default, a leader checks only
-    /// its own disk.
+    /// Servers tell each other when their disks are full. Then a leader without room makes way for
+    /// a server with room, and writes are refused only while a majority has no room. By default, a
+    /// leader checks only its own disk.
     pub shares_room: bool,
     /// Saves, sends and loads snapshots in parts of about this many bytes, so that a large state
-    /// doesn't stop the server. All servers need the same setting. `None` treats the state as a whole.
-    /// Ignored if Raft [doesn't show its snapshots](raft::Consensus::SHOWS_SNAPSHOTS).
+    /// doesn't stop the server. All servers need the same setting. `None` treats the state as a
+    /// whole. Ignored if Raft [doesn't show its snapshots](raft::Consensus::SHOWS_SNAPSHOTS).
     pub part_bytes: Option<usize>,
 }

@@ -9,7 +9,8 @@ use raft::Index;
 /// The size of the pieces in which a long first part is stored.
 const PIECE_BYTES: usize = 256 << 10;
 
-/// Makes a saved state the first one of a server that has never run. All servers of the new cluster need the same state.
+/// Makes a saved state the first one of a server that has never run. All servers of the new cluster
+/// need the same state.
 ///
 /// ```
 /// use kvraft::rsm::{Once, Restore, Service};
@@ -38,7 +39,8 @@ impl<S: Service> Restore<S> {
         Self { service: Once::new(service), saved, joiner: Joiner::default() }
     }
 
-    /// Stores the next part of the state. Drops the sessions of the old cluster: see [`Once::without_sessions`].
+    /// Stores the next part of the state. Drops the sessions of the old cluster: see
+    /// [`Once::without_sessions`].
     ///
     /// # Errors
     /// If the first part can't be that of this service.

@@ -284,8 +284,8 @@ pub trait Service: Clone + Debug {
         false
     }
 
-    /// Returns a level if the operation must [run at the leader](Service::runs_at_leader) as soon as
-    /// the log may have entries of that level. Until then, it is logged as it is.
+    /// Returns a level if the operation must [run at the leader](Service::runs_at_leader) as soon
+    /// as the log may have entries of that level. Until then, it is logged as it is.
     #[doc(hidden)]
     fn runs_at_leader_from(&self, _op: &Self::Op) -> Option<u16> {
         None

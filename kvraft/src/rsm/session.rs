@@ -9,8 +9,8 @@
 //! may be in the log but not applied yet. The check that counts happens when an entry is applied.
 //! All servers then reach the same decision.
 //!
-//! The sessions of a [`Gateway`](super::Gateway) are elsewhere, in [`Once`](super::Once), which drops old
-//! ones.
+//! The sessions of a [`Gateway`](super::Gateway) are elsewhere, in [`Once`](super::Once), which
+//! drops old ones.
 //!
 //! A clerk numbers its operations and runs one at a time. So one record per client is enough: the
 //! number and the result of the latest operation that was done. Earlier operations have been

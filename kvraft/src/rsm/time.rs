@@ -100,8 +100,8 @@ impl ClusterClock {
         self.clone().advance(stamp)
     }
 
-    /// Returns the clock for another cluster, which begins with the same state. Its terms begin again, and
-    /// stamps with a lower term than the last one would be ignored.
+    /// Returns the clock for another cluster, which begins with the same state. Its terms begin
+    /// again, and stamps with a lower term than the last one would be ignored.
     ///
     /// ```
     /// use kvraft::rsm::{ClusterClock, Stamp};

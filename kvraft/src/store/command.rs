@@ -16,9 +16,9 @@ use std::time::Duration;
 ///
 /// # Keys that expire
 /// Replicas read no clock. The leader puts a [`Stamp`] into the commands that have a field for it
-/// ([`stamp`](Command::stamp)), and the store takes the time from there. A key is gone for every command as
-/// soon as a write in the log has told the store that its deadline has been reached. `Put` and `Set` remove
-/// the deadline of a key. `Append`, `Add`, `AddFloat` and `Write` keep it.
+/// ([`stamp`](Command::stamp)), and the store takes the time from there. A key is gone for every
+/// command as soon as a write in the log has told the store that its deadline has been reached.
+/// `Put` and `Set` remove the deadline of a key. `Append`, `Add`, `AddFloat` and `Write` keep it.
 ///
 /// The store of lab 4B has none of the commands after [`All`](Command::All).
 ///
@@ -98,19 +98,21 @@ pub enum Command {
     Scan {
         /// Returns only keys after this one. `None` returns keys from the first one on.
         after: Option<Bytes>,
-        /// The largest number of keys in the page. [`MAX_PAGE`] limits its size as well, and it can end early
-        /// among many expired keys.
+        /// The largest number of keys in the page. [`MAX_PAGE`] limits its size as well, and it can
+        /// end early among many expired keys.
         limit: u32,
     },
     /// Does several commands in order, at one moment: [`Response::All`] with the response to each.
     ///
-    /// If a command fails, the others still take effect. The responses together can't be larger than
+    /// If a command fails, the others still take effect. The responses together can't be larger
+    /// than
     /// [`MAX_COMMAND`]: a command whose response doesn't fit fails with [`Failure::TooLarge`]. An
     /// `All` in an `All` fails with [`Failure::Nested`].
     All(Vec<Command>),
     /// Tells the time, and frees expired keys: [`Response::Stored`].
     Tick(Stamp),
-    /// Does what [`Set`](Command::Set) does, with the same responses, and decides when the key expires.
+    /// Does what [`Set`](Command::Set) does, with the same responses, and decides when the key
+    /// expires.
     SetFor {
         /// The key.
         key: Bytes,
@@ -125,8 +127,8 @@ pub enum Command {
         /// The time.
         stamp: Stamp,
     },
-    /// Changes when a key expires. Returns whether it has changed anything, as [`Response::Integer`]: 1 or
-    /// 0.
+    /// Changes when a key expires. Returns whether it has changed anything, as
+    /// [`Response::Integer`]: 1 or 0.
     Expire {
         /// The key.
         key: Bytes,
@@ -137,30 +139,33 @@ pub enum Command {
         /// The time.
         stamp: Stamp,
     },
-    /// Returns after how many milliseconds a key expires, as [`Response::Integer`]: -1 if it never expires,
-    /// and -2 if it has no value.
+    /// Returns after how many milliseconds a key expires, as [`Response::Integer`]: -1 if it never
+    /// expires, and -2 if it has no value.
     TimeLeft {
         /// The key.
         key: Bytes,
         /// The time.
         stamp: Stamp,
     },
-    /// Does several commands as [`All`](Command::All) does, but only if some keys have the expected values
-    /// and versions. Otherwise returns [`Response::Value`] with `None`.
+    /// Does several commands as [`All`](Command::All) does, but only if some keys have the expected
+    /// values and versions. Otherwise returns [`Response::Value`] with `None`.
     ///
-    /// An `All` or a `When` can contain a `When`, but that one contains neither: [`Failure::Nested`].
+    /// An `All` or a `When` can contain a `When`, but that one contains neither:
+    /// [`Failure::Nested`].
     When {
         /// The keys and their expected values. `None` expects that the key has no value.
         expected: Vec<(Bytes, Option<Bytes>)>,
-        /// Keys that must not have changed, each with the response to its [`Watch`](Command::Watch).
+        /// Keys that must not have changed, each with the response to its
+        /// [`Watch`](Command::Watch).
         versions: Vec<(Bytes, i64)>,
         /// The commands.
         then: Vec<Command>,
         /// The time.
         stamp: Stamp,
     },
-    /// Adds to a value that is a number, perhaps with a fraction or an exponent. A missing value counts as 0.
-    /// Returns the new value as [`Response::Value`]: without an exponent, and with 17 decimals at most.
+    /// Adds to a value that is a number, perhaps with a fraction or an exponent. A missing value
+    /// counts as 0. Returns the new value as [`Response::Value`]: without an exponent, and with 17
+    /// decimals at most.
     ///
     /// The sum is computed with 64 bits, so about 15 digits are exact.
     AddFloat {
@@ -169,8 +174,8 @@ pub enum Command {
         /// The number to add, as text.
         amount: Bytes,
     },
-    /// Replaces a part of a value, and makes the value longer if necessary. Zeros fill a gap between the old
-    /// end and the new part. Returns the new length as [`Response::Integer`].
+    /// Replaces a part of a value, and makes the value longer if necessary. Zeros fill a gap
+    /// between the old end and the new part. Returns the new length as [`Response::Integer`].
     Write {
         /// The key.
         key: Bytes,
@@ -181,13 +186,15 @@ pub enum Command {
     },
     /// Deletes all keys: [`Response::Stored`].
     Clear,
-    /// Returns the version of a key, for [`When`](Command::When), as [`Response::Integer`]. The key needn't have a value. It
-    /// loses this version when it is written, deleted, or expires, and [in the long run](super::MIN_WATCHED) also otherwise.
+    /// Returns the version of a key, for [`When`](Command::When), as [`Response::Integer`]. The key
+    /// needn't have a value. It loses this version when it is written, deleted, or expires, and [in
+    /// the long run](super::MIN_WATCHED) also otherwise.
     Watch {
         /// The key.
         key: Bytes,
     },
-    /// Does an operation of a store with [several groups](super::group). No other command can contain it.
+    /// Does an operation of a store with [several groups](super::group). No other command can
+    /// contain it.
     Group {
         /// The operation.
         op: Box<GroupOp>,
@@ -253,7 +260,8 @@ pub enum Expires {
     Later(Duration),
 }
 
-/// A condition of [`Command::Expire`]: what the key's old deadline must be, compared with the new one.
+/// A condition of [`Command::Expire`]: what the key's old deadline must be, compared with the new
+/// one.
 ///
 /// | Redis | condition |
 /// |---|---|

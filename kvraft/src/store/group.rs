@@ -1,7 +1,8 @@
-//! A store whose keys are spread over several groups: what each group has in its log and in its state.
+//! A store whose keys are spread over several groups: what each group has in its log and in its
+//! state.
 //!
-//! A *group* is an ordinary cluster. It owns some of the [slots](crate::slots). Each slot has a number that grows with each
-//! move, and a move is three entries in the logs:
+//! A *group* is an ordinary cluster. It owns some of the [slots](crate::slots). Each slot has a
+//! number that grows with each move, and a move is three entries in the logs:
 //!
 //! ```text
 //!  A: Serving(n) ── Give ──► Leaving(n+1) ── Forget, after B's answer ──► nothing(n+1)
@@ -9,13 +10,15 @@
 //!  B: any lower number ────────┴──► Awaited(n+1) ── the last parcel ──► Serving(n+1)
 //! ```
 //!
-//! - *At most one group serves a slot:* only the group that serves n can create n+1, once, for one receiver.
+//! - *At most one group serves a slot:* only the group that serves n can create n+1, once, for one
+//!   receiver.
 //! - *Nothing is lost:* A forgets its copy only after B has committed the last parcel.
 //!
-//! These are the [rules of lab 4B](crate::handover). The [`Plan`] says where slots should be. It is only a wish: no group
-//! serves a slot because of it.
+//! These are the [rules of lab 4B](crate::handover). The [`Plan`] says where slots should be. It is
+//! only a wish: no group serves a slot because of it.
 //!
-//! `kvraft_groups` sends the operations of this module, and explains why a client's write is done once.
+//! `kvraft_groups` sends the operations of this module, and explains why a client's write is done
+//! once.
 
 mod membership;
 pub(super) mod op;
@@ -34,8 +37,8 @@ use labgob::Bytes;
 use op::IndexProgress;
 use serde::{Deserialize, Serialize};
 
-/// The response to a command that no group has answered. It may have been done, or may still be done. A
-/// [`Failure`](super::Failure) of its own would break programs that match all of them.
+/// The response to a command that no group has answered. It may have been done, or may still be
+/// done. A [`Failure`](super::Failure) of its own would break programs that match all of them.
 pub const UNANSWERED: Response = Response::UNANSWERED;
 
 /// How far a cluster has got in becoming a group.
@@ -59,8 +62,9 @@ impl Store {
         }
     }
 
-    /// Returns whether a command that names no [route](Route) can be done here. A server sends such commands until it has
-    /// learned of the groups. They are done only in slots that have never moved.
+    /// Returns whether a command that names no [route](Route) can be done here. A server sends such
+    /// commands until it has learned of the groups. They are done only in slots that have never
+    /// moved.
     pub(super) fn takes_unrouted(&self, command: &Command) -> bool {
         let Some(membership) = self.membership() else { return true };
         matches!(command.scope(), Scope::NoKey)

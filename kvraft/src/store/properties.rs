@@ -1,4 +1,5 @@
-//! What the store must know of a command before it does it: keys, level, cost, and whether it reads.
+//! What the store must know of a command before it does it: keys, level, cost, and whether it
+//! reads.
 //!
 //! All of this comes from the `match` in [`Command::properties`].
 
@@ -222,7 +223,8 @@ impl Command {
         }
     }
 
-    /// Returns the stamp of the command, or the first one of those that it contains: they are equal.
+    /// Returns the stamp of the command, or the first one of those that it contains: they are
+    /// equal.
     pub(super) fn stamped(&self) -> Option<Stamp> {
         match self.properties() {
             Properties { stamp: None, scope: Scope::Commands { commands, .. }, .. } => {
@@ -232,8 +234,8 @@ impl Command {
         }
     }
 
-    /// Returns whether the command only reads. An [`All`](Command::All) or a [`When`](Command::When) only
-    /// reads if all of its commands do.
+    /// Returns whether the command only reads. An [`All`](Command::All) or a
+    /// [`When`](Command::When) only reads if all of its commands do.
     pub fn is_read(&self) -> bool {
         let Properties { effect, scope, .. } = self.properties();
         effect == Effect::Reads && scope.commands().iter().all(Self::is_read)
@@ -282,7 +284,8 @@ impl Command {
         self.walk().is_some()
     }
 
-    /// Returns whether the slot of each key passes a test. Returns false if the command, or one in it, names no key.
+    /// Returns whether the slot of each key passes a test. Returns false if the command, or one in
+    /// it, names no key.
     pub fn all_slots(&self, test: &mut impl FnMut(Slot) -> bool) -> bool {
         match self.scope() {
             Scope::Key(key) => test(slot_of(key)),
@@ -326,7 +329,8 @@ impl Command {
         }
     }
 
-    /// Returns whether the command may take more space than it frees. A long one does, because it is in the log.
+    /// Returns whether the command may take more space than it frees. A long one does, because it
+    /// is in the log.
     fn needs_room(&self, is_long: bool) -> bool {
         let Properties { effect, scope, .. } = self.properties();
         match (effect, scope) {

@@ -56,7 +56,7 @@ pub enum Failure {
     Full,
     /// An [`All`](Command::All) contains another one.
     Nested,
-    /// The disks of a majority are nearly full. Deleting keys is possible, but not many long ones in one
-    /// command.
+    /// The disks of a majority are nearly full. Deleting keys is possible, but not many long ones
+    /// in one command.
     NoRoom,
 }

@@ -48,7 +48,8 @@ const MAX_GAPS: usize = 16;
 /// Keys and their values, within the [limits](super#limits) of a store. A sharded store has
 /// separate [`Values`] for each shard.
 ///
-/// The encoding has the keys and values, but not when they expire: [`Store::save`](super::Store) adds that.
+/// The encoding has the keys and values, but not when they expire: [`Store::save`](super::Store)
+/// adds that.
 ///
 /// ```
 /// use kvraft::store::{Command, Response, Values};
@@ -73,8 +74,8 @@ pub struct Values {
     size: usize,
     max_size: usize,
     frozen: Option<Frozen>,
-    /// Values that were replaced all at once. To free a million takes a tenth of a second, so each command
-    /// frees a few.
+    /// Values that were replaced all at once. To free a million takes a tenth of a second, so each
+    /// command frees a few.
     replaced: Vec<Replaced>,
     garbage: Garbage,
     /// How many values in `map` are collections.
@@ -111,7 +112,8 @@ impl Values {
         Self::with_max_size(self.max_size)
     }
 
-    /// Returns these keys and values, under the same limit as `self` has. Fails if they exceed a limit.
+    /// Returns these keys and values, under the same limit as `self` has. Fails if they exceed a
+    /// limit.
     pub(super) fn with_map(&self, map: BTreeMap<Bytes, Value>) -> Result<Self, String> {
         let mut values = self.emptied();
         for (key, value) in &map {
@@ -127,8 +129,8 @@ impl Values {
         if self.missing_ticks > 0 { Some(Duration::ZERO) } else { self.deadlines.wait(now) }
     }
 
-    /// Returns whether a command would see a key whose deadline has been reached by `now`, but not by the
-    /// last stamp in the log.
+    /// Returns whether a command would see a key whose deadline has been reached by `now`, but not
+    /// by the last stamp in the log.
     pub(super) fn sees_expired(&self, command: &Command, now: Stamp) -> bool {
         let reached = self.deadlines.reached_by(now);
         reached.is_some_and(|reached| self.sees_deadline(command, &reached))
@@ -212,8 +214,9 @@ impl Values {
         keys.filter(|key| !self.deadlines.is_expired(key))
     }
 
-    /// Passes those of some keys that haven't expired to `take`, until that refuses one. Returns the key at which it has
-    /// stopped. With `may_pause`, it also stops after [some gaps](MAX_GAPS) while many keys have expired.
+    /// Passes those of some keys that haven't expired to `take`, until that refuses one. Returns
+    /// the key at which it has stopped. With `may_pause`, it also stops after [some gaps](MAX_GAPS)
+    /// while many keys have expired.
     fn take_keys<'a>(
         &self,
         mut keys: impl Iterator<Item = &'a Bytes>,
@@ -229,7 +232,8 @@ impl Values {
         })
     }
 
-    /// [Takes](Self::take_keys) keys until there are `limit` of them, or until they fill a [page](MAX_PAGE).
+    /// [Takes](Self::take_keys) keys until there are `limit` of them, or until they fill a
+    /// [page](MAX_PAGE).
     fn page<'a>(
         &self,
         keys: impl Iterator<Item = &'a Bytes>,
@@ -276,7 +280,8 @@ impl Values {
         }
     }
 
-    /// Tells blocks and index the old and the new length of a value, and its deadlines if these differ.
+    /// Tells blocks and index the old and the new length of a value, and its deadlines if these
+    /// differ.
     fn update_tables(
         &mut self,
         key: &Bytes,
@@ -307,8 +312,8 @@ impl Table for Values {
         &self.deadlines.clock
     }
 
-    /// Commands change single keys only through this function. It keeps size, frozen values, versions, deadlines, blocks
-    /// and index in step with them.
+    /// Commands change single keys only through this function. It keeps size, frozen values,
+    /// versions, deadlines, blocks and index in step with them.
     fn change(&mut self, key: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure> {
         let mut entry = self.map.entry(key.clone());
         let old = if let Entry::Occupied(it) = &mut entry { Some(it.get_mut()) } else { None };
@@ -360,8 +365,8 @@ impl Table for Values {
     }
 }
 
-/// Changes the size of a store when the length of a value changes. Fails if that would exceed a limit.
-/// `old` is `None` if the key is new.
+/// Changes the size of a store when the length of a value changes. Fails if that would exceed a
+/// limit. `old` is `None` if the key is new.
 fn resize(
     size: &mut usize,
     max_size: usize,

@@ -19,7 +19,8 @@ use std::time::Duration;
 const RESERVED_FILES: u64 = 64;
 
 /// How many bytes are read from all clients together before the servers get their turn. Without a
-/// common limit, many busy clients could keep a leader from its heartbeats, and it would be deposed.
+/// common limit, many busy clients could keep a leader from its heartbeats, and it would be
+/// deposed.
 pub(crate) const READ_AT_ONCE: usize = 256 << 10;
 
 /// How long a client may take to log in when there are too many clients.
@@ -36,10 +37,11 @@ const SENT_AT_ONCE: usize = 4 << 20;
 /// How many bytes are sent to a client in one turn, however many clients there are.
 const MIN_SENT: usize = 16 << 10;
 
-/// While more than this many bytes of answers wait for a client that reads, its next requests are not handled.
+/// While more than this many bytes of answers wait for a client that reads, its next requests are
+/// not handled.
 ///
-/// If the client doesn't read, they must be handled, or both sides would wait for ever: many libraries send all
-/// commands of a pipeline before they read the first answer.
+/// If the client doesn't read, they must be handled, or both sides would wait for ever: many
+/// libraries send all commands of a pipeline before they read the first answer.
 const UNSENT_LIMIT: usize = 1 << 20;
 
 /// A client that has taken no output for this long doesn't read.
@@ -49,8 +51,8 @@ const READING_PAUSE: Duration = Duration::from_millis(200);
 /// [`Node::limit_unsent`](crate::Node::limit_unsent) changes it.
 const MAX_UNSENT: usize = 1 << 30;
 
-/// If all answers together take too much memory, clients that haven't logged in are disconnected first, if more
-/// than this many bytes wait for them.
+/// If all answers together take too much memory, clients that haven't logged in are disconnected
+/// first, if more than this many bytes wait for them.
 const MAX_UNSENT_TO_STRANGER: usize = 64 << 10;
 
 /// How much memory the frontend keeps for the output of a client.
@@ -103,7 +105,8 @@ pub(crate) struct Clients {
     unread: VecDeque<usize>,
     /// Connections with an event or an answer in this turn, and those that can take more output.
     touched: Vec<usize>,
-    /// When to look for clients that have [stopped reading](UNSENT_LIMIT), and for surplus connections.
+    /// When to look for clients that have [stopped reading](UNSENT_LIMIT), and for surplus
+    /// connections.
     pub next_look: Option<Instant>,
     /// How many bytes of answers may wait for all clients together.
     pub max_unsent: usize,
@@ -136,8 +139,9 @@ impl Clients {
         self.connections.len()
     }
 
-    /// Returns as what one more connection can be served. If there are too many, closes the connections of
-    /// those that don't log in. Otherwise idle connections could keep out all clients.
+    /// Returns as what one more connection can be served. If there are too many, closes the
+    /// connections of those that don't log in. Otherwise idle connections could keep out all
+    /// clients.
     pub fn make_room<P: Process>(
         &mut self,
         frontend: &mut impl Frontend<P>,
@@ -370,7 +374,8 @@ impl Clients {
         self.limit_unsent(frontend, now);
     }
 
-    /// Disconnects the clients that have read the least if the answers for all clients take too much memory.
+    /// Disconnects the clients that have read the least if the answers for all clients take too
+    /// much memory.
     fn limit_unsent<P: Process>(&mut self, frontend: &mut impl Frontend<P>, now: Instant) {
         while self.unsent_bytes > self.max_unsent {
             let unsent = |connection: &Client| connection.stream.unsent();
@@ -381,7 +386,8 @@ impl Clients {
             let rank = |(client, connection): &(usize, &Client)| {
                 let bytes = unsent(connection);
                 let is_stranger = bytes > MAX_UNSENT_TO_STRANGER && frontend.is_stranger(*client);
-                // A client that reads can have the most, because it has just asked for a large value.
+                // A client that reads can have the most, because it has just asked for a large
+                // value.
                 let is_reading = now.since(connection.sent_at) < READING_PAUSE;
                 (is_stranger, bytes > 0 && !is_reading, bytes)
             };
@@ -403,8 +409,8 @@ impl Clients {
     }
 }
 
-/// Returns how many clients can be connected at the same time. Raises the limit on open files as far
-/// as the system allows.
+/// Returns how many clients can be connected at the same time. Raises the limit on open files as
+/// far as the system allows.
 #[cfg(unix)]
 fn client_limit() -> usize {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};

@@ -6,8 +6,8 @@
 //!
 //! 1. When the first server of the list has heard from all others, it draws an id and saves it.
 //! 2. Each other server saves this id when it has heard from all servers.
-//! 3. A server saves that the cluster is *complete* when all others have reported this id, or one has
-//!    reported a complete cluster. Only then does it start to vote and to acknowledge writes.
+//! 3. A server saves that the cluster is *complete* when all others have reported this id, or one
+//!    has reported a complete cluster. Only then does it start to vote and to acknowledge writes.
 //!
 //! An interrupted creation goes on when the servers start again. Later:
 //!
@@ -19,15 +19,16 @@
 //!
 //! The file `cluster` in each folder stores the id and whether the cluster is complete, as text.
 //!
-//! It also has a number for the folder of each server, which is 0 at first. A server with a prepared folder first hears
-//! from all others, and takes a higher number than before. All others save it before they hear anything else from this
-//! server. So they notice if the old folder is used again, and refuse it. They also raise the number if a folder was set
-//! back to an older copy ([`forgetful`](crate::Frontend::forgetful)).
+//! It also has a number for the folder of each server, which is 0 at first. A server with a
+//! prepared folder first hears from all others, and takes a higher number than before. All others
+//! save it before they hear anything else from this server. So they notice if the old folder is
+//! used again, and refuse it. They also raise the number if a folder was set back to an older copy
+//! ([`forgetful`](crate::Frontend::forgetful)).
 //!
-//! A new cluster can begin with a backup. Then each folder has a file `restored`, with a number that
-//! comes from the backup. The upper half of the cluster's id is this number. So servers refuse each other if
-//! their backups differ, or if only one has a backup. The lower half is random, so that two clusters with the
-//! same backup refuse each other too.
+//! A new cluster can begin with a backup. Then each folder has a file `restored`, with a number
+//! that comes from the backup. The upper half of the cluster's id is this number. So servers refuse
+//! each other if their backups differ, or if only one has a backup. The lower half is random, so
+//! that two clusters with the same backup refuse each other too.
 
 mod changes;
 pub(crate) mod errors;
@@ -65,8 +66,8 @@ const RESTORED: u64 = 1 << 63;
 /// The random bits in the id of such a cluster.
 const RANDOM: u64 = u32::MAX as u64;
 
-/// Writes into a new folder that its server begins with a backup. `checksum` is the checksum of the whole
-/// backup.
+/// Writes into a new folder that its server begins with a backup. `checksum` is the checksum of the
+/// whole backup.
 ///
 /// # Errors
 /// If the folder can't be written.
@@ -75,8 +76,8 @@ pub fn mark_restored(folder: &Path, checksum: u32) -> io::Result<()> {
     replace_file(&folder.join(RESTORED_FILE), &format!("{id:016x}\n"))
 }
 
-/// Writes into a new folder that its server may join a cluster that exists already. The journal in this folder must
-/// tell the process that it has lost an earlier one.
+/// Writes into a new folder that its server may join a cluster that exists already. The journal in
+/// this folder must tell the process that it has lost an earlier one.
 ///
 /// # Errors
 /// If the folder can't be written.
@@ -84,7 +85,8 @@ pub fn mark_rejoining(folder: &Path) -> io::Result<()> {
     replace_file(&folder.join(REJOINING_FILE), "")
 }
 
-/// Returns whether a folder has belonged to a server, or was prepared for one. Then it must have a journal.
+/// Returns whether a folder has belonged to a server, or was prepared for one. Then it must have a
+/// journal.
 pub(crate) fn needs_journal(folder: &Path) -> bool {
     check_ready(folder).is_ok()
         && [FILE, REJOINING_FILE].iter().any(|file| folder.join(file).exists())
@@ -245,8 +247,8 @@ impl Cluster {
             .collect()
     }
 
-    /// Checks that another server is of the same cluster, and doesn't use an old folder. Saves the numbers of new
-    /// folders.
+    /// Checks that another server is of the same cluster, and doesn't use an old folder. Saves the
+    /// numbers of new folders.
     pub fn check(&mut self, hello: &Hello) -> Result<(), String> {
         match (hello.membership.id(), self.membership.id()) {
             // A server with a new folder has nothing to say yet.
@@ -275,8 +277,8 @@ impl Cluster {
         if self.folders != before && self.membership != Membership::None {
             let from = usize::from(hello.from);
             if let Err(why) = self.save(self.membership) {
-                // A server with a new folder must wait until this is stored. For news of other servers, this server's
-                // memory is enough, or a full disk would cut it off.
+                // A server with a new folder must wait until this is stored. For news of other
+                // servers, this server's memory is enough, or a full disk would cut it off.
                 if self.folders.get(from) != before.get(from) {
                     self.folders = before;
                     return Err(why);
@@ -286,7 +288,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks that this server has not got another folder since, according to a server of the same cluster.
+    /// Checks that this server has not got another folder since, according to a server of the same
+    /// cluster.
     pub fn check_own_folder(&self, hello: &Hello) -> Result<(), Error> {
         let me = usize::from(self.me);
         let is_old = hello.folders.get(me) > self.folders.get(me);
@@ -296,7 +299,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns whether a server has got another folder than the one with which it introduced itself.
+    /// Returns whether a server has got another folder than the one with which it introduced
+    /// itself.
     pub fn has_later_folder(&self, hello: &Hello) -> bool {
         let from = usize::from(hello.from);
         // A new folder has no number yet.
@@ -304,10 +308,12 @@ impl Cluster {
             || self.old_copies.contains(&hello.from)
     }
 
-    /// Refuses the present folder of another server from now on, as if that server had got another one.
+    /// Refuses the present folder of another server from now on, as if that server had got another
+    /// one.
     ///
     /// # Errors
-    /// If the disk can't store this. Then it holds only until this server ends, unless another one has stored it.
+    /// If the disk can't store this. Then it holds only until this server ends, unless another one
+    /// has stored it.
     pub fn disown(&mut self, server: u16) -> Result<(), String> {
         let Some(number) = self.folders.get_mut(usize::from(server)) else {
             self.old_copies.push(server);
@@ -402,7 +408,8 @@ impl Cluster {
         }
     }
 
-    /// Lets a server with a prepared folder take part in its cluster again. All others have been heard from.
+    /// Lets a server with a prepared folder take part in its cluster again. All others have been
+    /// heard from.
     fn rejoin(&mut self, cluster: Option<u64>, draw: impl FnOnce() -> u64) -> Result<(), String> {
         let folder = self.folder().display();
         let Some(id) = cluster else {

@@ -10,10 +10,11 @@ use std::time::Duration;
 /// The pause before the next attempt on a full disk.
 const RETRY: Duration = Duration::from_millis(200);
 
-/// Syncs the journal. On a full disk, waits for space: nothing may leave this server before its writes are durable. The
-/// process avoids this state, but other programs can fill the disk too.
+/// Syncs the journal. On a full disk, waits for space: nothing may leave this server before its
+/// writes are durable. The process avoids this state, but other programs can fill the disk too.
 ///
-/// Returns false if the node is told to stop while it waits. The last writes are then lost, as in a crash.
+/// Returns false if the node is told to stop while it waits. The last writes are then lost, as in a
+/// crash.
 ///
 /// # Errors
 /// If the disk fails.

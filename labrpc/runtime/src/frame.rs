@@ -16,16 +16,17 @@ const MESSAGE_LIMIT: usize = labgob::LENGTH_LIMIT + (1 << 20);
 /// The largest content of a frame, in bytes. A longer message is sent in parts.
 const FRAME_LIMIT: usize = 64 << 10;
 
-/// While this many bytes of short messages wait for a server, further ones are dropped. The same amount of long messages can wait
-/// for any time.
+/// While this many bytes of short messages wait for a server, further ones are dropped. The same
+/// amount of long messages can wait for any time.
 const QUEUE_LIMIT: usize = 16 << 20;
 
-/// How many bytes of long messages can wait in all, and for how long. Many clients may read a long value at the same time. If
-/// their answers were dropped, each would be made several times.
+/// How many bytes of long messages can wait in all, and for how long. Many clients may read a long
+/// value at the same time. If their answers were dropped, each would be made several times.
 const BURST_LIMIT: usize = 256 << 20;
 const BURST_TIME: Duration = Duration::from_secs(10);
 
-/// The buffer of a long message is used for the next one if it isn't larger than this. A new buffer is copied whenever it grows.
+/// The buffer of a long message is used for the next one if it isn't larger than this. A new buffer
+/// is copied whenever it grows.
 const REUSED: usize = 4 << 20;
 
 const HEADER: usize = 5;
@@ -55,9 +56,9 @@ pub(crate) fn write_frame(kind: Kind, output: &mut Vec<u8>, write: impl FnOnce(&
     output[start + 4] = kind as u8;
 }
 
-/// Messages on their way to another server. Between two parts of a long one, all short ones are sent.
-/// Otherwise no heartbeat would arrive while a slow link carries a large value, and the leader would be
-/// deposed.
+/// Messages on their way to another server. Between two parts of a long one, all short ones are
+/// sent. Otherwise no heartbeat would arrive while a slow link carries a large value, and the
+/// leader would be deposed.
 #[derive(Debug, Default)]
 pub(crate) struct Messages {
     /// The frames of short messages.
@@ -89,7 +90,8 @@ impl Messages {
         }
     }
 
-    /// Drops the rest of a burst that a slow link hasn't carried in time. Call this after messages were added.
+    /// Drops the rest of a burst that a slow link hasn't carried in time. Call this after messages
+    /// were added.
     pub fn expire(&mut self, now: Instant) {
         let mut ahead = 0;
         self.long.retain_mut(|(message, since)| {
@@ -164,8 +166,8 @@ impl FrameReader {
         self.input.extend_from_slice(bytes);
     }
 
-    /// Returns the next frame, or `None` if it hasn't arrived completely. Returns a long message as if
-    /// it had come in one frame.
+    /// Returns the next frame, or `None` if it hasn't arrived completely. Returns a long message as
+    /// if it had come in one frame.
     ///
     /// # Errors
     /// If the other side doesn't speak this protocol in this version.

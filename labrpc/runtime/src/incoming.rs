@@ -98,7 +98,8 @@ impl Incoming {
     }
 }
 
-/// Returns when the next connection must be closed because the other side has not introduced itself.
+/// Returns when the next connection must be closed because the other side has not introduced
+/// itself.
 pub(crate) fn next_expiry(connections: &Slab<Incoming>) -> Option<Instant> {
     unidentified(connections).map(|(_, incoming)| incoming.since + INTRODUCTION_LIMIT).min()
 }

@@ -27,10 +27,12 @@ const MAX_UNSENT: usize = 256 << 20;
 /// How many bytes are read from a link before others get their turn.
 const READ_AT_ONCE: usize = 1 << 20;
 
-/// Connections to the ports for clients of other servers. Each has a small number, which is used again when it has ended.
+/// Connections to the ports for clients of other servers. Each has a small number, which is used
+/// again when it has ended.
 ///
-/// Nothing blocks. When a link has news, the node calls [`Frontend::advance`](crate::Frontend::advance), which calls
-/// [`read`](Links::read). Without certificates, links reach only this machine.
+/// Nothing blocks. When a link has news, the node calls
+/// [`Frontend::advance`](crate::Frontend::advance), which calls [`read`](Links::read). Without
+/// certificates, links reach only this machine.
 pub struct Links {
     registry: Registry,
     events: Receiver<Event>,
@@ -67,7 +69,8 @@ impl Links {
         )
     }
 
-    /// Begins to connect to a host and port, and returns the number of the link. It first sends `greeting`.
+    /// Begins to connect to a host and port, and returns the number of the link. It first sends
+    /// `greeting`.
     pub fn open(&mut self, now: Instant, address: &str, greeting: Vec<u8>) -> usize {
         let (state, untried) = match address.parse() {
             Ok(address) => (State::Idle, vec![address]),
@@ -81,7 +84,8 @@ impl Links {
         self.all.try_remove(link);
     }
 
-    /// Sends bytes over a link from which something has been read. [`read`](Links::read) reports a failure.
+    /// Sends bytes over a link from which something has been read. [`read`](Links::read) reports a
+    /// failure.
     pub fn send(&mut self, link: usize, bytes: &[u8]) {
         let Some(Link { state, .. }) = self.all.get_mut(link) else { return };
         let State::Open(stream) = state else { return };
@@ -120,7 +124,8 @@ impl Links {
                 if certificates.is_none() && !address.ip().is_loopback() {
                     return Err(io::Error::other(OTHER_MACHINE));
                 }
-                // The file is read each time, so that a server needs no restart to trust another cluster.
+                // The file is read each time, so that a server needs no restart to trust another
+                // cluster.
                 let tls = certificates.as_deref().map(to_any_server).transpose();
                 let tls = tls.map_err(io::Error::other)?.map(Into::into);
                 let token = Token(FIRST_TOKEN + number);

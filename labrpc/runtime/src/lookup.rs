@@ -6,7 +6,8 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::Builder;
 use std::time::Duration;
 
-/// A host name that is looked up in a thread, because the resolver of the system may hang for minutes.
+/// A host name that is looked up in a thread, because the resolver of the system may hang for
+/// minutes.
 #[derive(Debug)]
 pub struct Lookup(Receiver<io::Result<Vec<SocketAddr>>>);
 
@@ -23,8 +24,8 @@ impl Lookup {
         Self(found)
     }
 
-    /// Returns the addresses, at least one. Returns `None` if the system needs longer than `limit`. After another
-    /// result, call this no more.
+    /// Returns the addresses, at least one. Returns `None` if the system needs longer than `limit`.
+    /// After another result, call this no more.
     pub fn wait(&self, limit: Duration) -> Option<io::Result<Vec<SocketAddr>>> {
         match self.0.recv_timeout(limit) {
             Err(RecvTimeoutError::Timeout) => None,
@@ -35,7 +36,8 @@ impl Lookup {
     }
 }
 
-/// Returns a host name in the form in which names are compared: in lower case, and without a dot at its end.
+/// Returns a host name in the form in which names are compared: in lower case, and without a dot at
+/// its end.
 pub fn plain_host(host: &str) -> String {
     host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase()
 }

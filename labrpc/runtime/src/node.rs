@@ -32,7 +32,8 @@ use std::time::Duration;
 /// If the timer is due again and again, the node calls it for this long, and then reads messages.
 const TIMER_LIMIT: Duration = Duration::from_millis(2);
 
-/// After work of this length, the node reads messages before it calls the timer. A leader would take the others for dead.
+/// After work of this length, the node reads messages before it calls the timer. A leader would
+/// take the others for dead.
 const LONG_WORK: Duration = Duration::from_millis(20);
 
 /// How long a node that was told to stop waits for answers to its clients.
@@ -103,21 +104,22 @@ impl Node {
         })
     }
 
-    /// Also accepts other servers and clients at these addresses. A host name can have several: `localhost` is often
-    /// `::1` and `127.0.0.1`. If another program uses one of them, only logs that.
+    /// Also accepts other servers and clients at these addresses. A host name can have several:
+    /// `localhost` is often `::1` and `127.0.0.1`. If another program uses one of them, only logs
+    /// that.
     pub fn also_listen(&mut self, servers: &[SocketAddr], clients: &[SocketAddr]) {
         self.listeners.open_if_free(&self.poll, servers);
         self.more_clients.extend(clients);
     }
 
-    /// Sets how many bytes of answers may wait for all clients together, because they don't read them. Beyond
-    /// that, the client with the most of them is disconnected. The default is 1 GiB.
+    /// Sets how many bytes of answers may wait for all clients together, because they don't read
+    /// them. Beyond that, the client with the most of them is disconnected. The default is 1 GiB.
     pub fn limit_unsent(&mut self, bytes: usize) {
         self.clients.max_unsent = bytes;
     }
 
-    /// Lets the frontend connect to other clusters. Their servers must be signed by an authority in the folder `certificates`.
-    /// Links of an earlier call get no more news.
+    /// Lets the frontend connect to other clusters. Their servers must be signed by an authority in
+    /// the folder `certificates`. Links of an earlier call get no more news.
     ///
     /// # Errors
     /// If there are too many open files.
@@ -410,8 +412,8 @@ where
         Ok(())
     }
 
-    /// Makes the writes of all steps durable, and then sends what depends on them. Returns false if the node must
-    /// stop before.
+    /// Makes the writes of all steps durable, and then sends what depends on them. Returns false if
+    /// the node must stop before.
     fn finish_batch(&mut self) -> Result<bool, Error> {
         let clock = self.state.clock;
         if self.state.journal.is_dirty() {

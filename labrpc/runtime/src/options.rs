@@ -13,11 +13,11 @@ use std::time::Duration;
 pub struct Options {
     /// This server's number in `servers`, from 0. It is also its [`NodeId`](labrpc::NodeId).
     pub me: u16,
-    /// The addresses at which the servers reach each other. An unspecified one, such as 0.0.0.0:17001, stands for a
-    /// host in `names` that couldn't be found yet.
+    /// The addresses at which the servers reach each other. An unspecified one, such as
+    /// 0.0.0.0:17001, stands for a host in `names` that couldn't be found yet.
     pub servers: Vec<SocketAddr>,
-    /// The same addresses as the user wrote them, perhaps with host names. All servers need the same
-    /// list, which can't change. The address behind a host name can.
+    /// The same addresses as the user wrote them, perhaps with host names. All servers need the
+    /// same list, which can't change. The address behind a host name can.
     pub names: Vec<String>,
     /// The address at which this server accepts the others. It differs from the one in `servers`
     /// where packets are forwarded, or if the server listens on all addresses of its machine.

@@ -32,8 +32,9 @@ pub(crate) const CONNECT_LIMIT: Duration = Duration::from_secs(3);
 #[cfg(target_os = "linux")]
 const SILENCE_LIMIT: Duration = Duration::from_secs(5);
 
-/// How many bytes the operating system takes before the other side acknowledges them (Linux takes twice as
-/// many). Heartbeats can't overtake these bytes, so even a slow link must send them quickly.
+/// How many bytes the operating system takes before the other side acknowledges them (Linux takes
+/// twice as many). Heartbeats can't overtake these bytes, so even a slow link must send them
+/// quickly.
 #[cfg(unix)]
 const SEND_BUFFER: usize = 200 << 10;
 
@@ -51,8 +52,8 @@ pub(crate) struct Outgoing {
     pause: Duration,
     /// The last reason why there was no connection, so that it is logged only once.
     trouble: String,
-    /// Whether the last connection was closed soon after it opened: perhaps the other server refuses this
-    /// one, or another program has the address.
+    /// Whether the last connection was closed soon after it opened: perhaps the other server
+    /// refuses this one, or another program has the address.
     is_unstable: bool,
 }
 
@@ -119,7 +120,8 @@ impl Outgoing {
     }
 }
 
-/// Chooses one of the addresses of a host, if possible the one after the address that has just failed.
+/// Chooses one of the addresses of a host, if possible the one after the address that has just
+/// failed.
 fn choose(
     mut found: Vec<SocketAddr>,
     failed: Option<SocketAddr>,

@@ -1,7 +1,7 @@
 //! The files in which a node keeps its inputs, so that its run can be repeated.
 //!
-//! While the node runs, the recording continues in one new file after the other, so that old files can be
-//! deleted. Each file begins with the disk and the memory of the process.
+//! While the node runs, the recording continues in one new file after the other, so that old files
+//! can be deleted. Each file begins with the disk and the memory of the process.
 
 #[cfg(test)]
 mod tests;
@@ -22,8 +22,8 @@ const NEXT: &str = "next-recording";
 /// The next file is prepared when the steps in the present one have an eighth of the limit.
 const FILES: u64 = 8;
 
-/// The log is copied to the next file in one step. If the log exceeds `SHORT_LOG` bytes, that file begins
-/// later. While it exceeds `LONG_LOG`, no file begins.
+/// The log is copied to the next file in one step. If the log exceeds `SHORT_LOG` bytes, that file
+/// begins later. While it exceeds `LONG_LOG`, no file begins.
 const SHORT_LOG: usize = 4 << 20;
 const LONG_LOG: usize = 100 << 20;
 
@@ -34,8 +34,8 @@ const DELAY: Duration = Duration::from_millis(100);
 /// How a node records its inputs.
 #[derive(Clone, Debug)]
 pub struct RecordingOptions {
-    /// The largest size of all recordings in the folder together, in bytes. Old ones are deleted, so that the
-    /// latest have at least a third of it.
+    /// The largest size of all recordings in the folder together, in bytes. Old ones are deleted,
+    /// so that the latest have at least a third of it.
     pub limit: u64,
     /// See [`Start::program`].
     pub program: String,
@@ -227,8 +227,8 @@ impl Drop for Run {
     }
 }
 
-/// Makes the next file the latest recording. Deletes old ones until a quarter of the limit is free. Returns the
-/// path, and how much the file may grow.
+/// Makes the next file the latest recording. Deletes old ones until a quarter of the limit is free.
+/// Returns the path, and how much the file may grow.
 fn finish_next(folder: &Path, limit: u64) -> io::Result<(PathBuf, u64)> {
     let next = folder.join(NEXT);
     let number = find(folder)?.last().map_or(1, |(number, ..)| number + 1);
@@ -239,8 +239,8 @@ fn finish_next(folder: &Path, limit: u64) -> io::Result<(PathBuf, u64)> {
     Ok((path, limit.saturating_sub(used)))
 }
 
-/// Deletes the oldest recordings until at most `limit` bytes are left. With `keeps_latest`, never deletes the
-/// latest. Returns the size of those that are left.
+/// Deletes the oldest recordings until at most `limit` bytes are left. With `keeps_latest`, never
+/// deletes the latest. Returns the size of those that are left.
 fn delete_old(folder: &Path, limit: u64, keeps_latest: bool) -> io::Result<u64> {
     let mut old = find(folder)?;
     let mut used = old.iter().map(|(.., bytes)| bytes).sum();

@@ -35,7 +35,8 @@ impl Clock {
 /// Everything that a step of the process needs or produces.
 pub struct StepState<M> {
     me: NodeId,
-    /// Describes this node in the latest file of the recording. Its random numbers must come from this seed.
+    /// Describes this node in the latest file of the recording. Its random numbers must come from
+    /// this seed.
     start: Start,
     pub clock: Clock,
     pub rng: Rng,
@@ -130,8 +131,8 @@ impl<M: Wire> StepState<M> {
         self.recording = Recording::begin(&options.folder, *limit, &self.start, &self.journal);
     }
 
-    /// Goes on with the recording in another file if the present one is long, so that old files can be
-    /// deleted.
+    /// Goes on with the recording in another file if the present one is long, so that old files can
+    /// be deleted.
     pub fn continue_recording<P: Process>(&mut self, frontend: &impl Frontend<P>, process: &P) {
         if !self.recording.is_next_ready(&self.journal) || !self.loopback.is_empty() {
             return;

@@ -30,8 +30,8 @@ impl Stopper {
         self.wake();
     }
 
-    /// Lets the node call [`Frontend::advance`](crate::Frontend::advance) soon, because the frontend has got something from
-    /// another thread.
+    /// Lets the node call [`Frontend::advance`](crate::Frontend::advance) soon, because the
+    /// frontend has got something from another thread.
     pub fn wake(&self) {
         // If this fails, the node notices at its next timer.
         let _ = self.waker.wake();

@@ -8,9 +8,9 @@ use std::io::{self, Read, Write};
 #[cfg(unix)]
 use std::time::Duration;
 
-/// Whether new input is reported after a read that has emptied the socket, as epoll and kqueue do. Elsewhere, above
-/// all on Windows, mio reports nothing until a read has returned `WouldBlock`. With the setting in the last line, it
-/// does the same on Linux, for tests.
+/// Whether new input is reported after a read that has emptied the socket, as epoll and kqueue do.
+/// Elsewhere, above all on Windows, mio reports nothing until a read has returned `WouldBlock`.
+/// With the setting in the last line, it does the same on Linux, for tests.
 #[allow(unexpected_cfgs, reason = "the setting belongs to mio")]
 const REPORTS_AFTER_SHORT_READ: bool = cfg!(all(
     any(
@@ -25,8 +25,8 @@ const REPORTS_AFTER_SHORT_READ: bool = cfg!(all(
     not(mio_unsupported_force_poll_poll)
 ));
 
-/// How much memory an idle connection keeps for output, in bytes. Short output is collected in pieces of
-/// at most this size.
+/// How much memory an idle connection keeps for output, in bytes. Short output is collected in
+/// pieces of at most this size.
 const KEPT: usize = 64 << 10;
 
 /// A connection that never blocks. Output that the socket doesn't take yet is kept.
@@ -88,8 +88,9 @@ impl Stream {
         if self.socket.peer_addr().is_err() {
             return Ok(false);
         }
-        // While nothing listens on a port of this machine, the system may choose the same port for this
-        // side, and connect the socket to itself. The server for that port couldn't start then.
+        // While nothing listens on a port of this machine, the system may choose the same port for
+        // this side, and connect the socket to itself. The server for that port couldn't start
+        // then.
         #[cfg(unix)]
         if self.socket.local_addr()? == self.socket.peer_addr()? {
             // Otherwise the port stays in use for a minute.
@@ -119,7 +120,8 @@ impl Stream {
             };
             match source.read(buffer) {
                 Ok(length) => {
-                    // A short read has emptied the socket. The end of the input is not reported again.
+                    // A short read has emptied the socket. The end of the input is not reported
+                    // again.
                     self.readable = self.tls.is_some()
                         || !REPORTS_AFTER_SHORT_READ
                         || length == buffer.len()
@@ -189,8 +191,8 @@ impl Stream {
         self.flush_some(usize::MAX).map(|_| ())
     }
 
-    /// Sends as much of the output as the socket takes, but not more than `limit` bytes. Returns whether it has
-    /// stopped at the limit.
+    /// Sends as much of the output as the socket takes, but not more than `limit` bytes. Returns
+    /// whether it has stopped at the limit.
     pub fn flush_some(&mut self, mut limit: usize) -> io::Result<bool> {
         loop {
             let rest = self.output.next(limit);
@@ -235,8 +237,8 @@ impl Drop for Stream {
     }
 }
 
-/// Bytes that wait for the socket. They are in several pieces, so that nothing moves when some of them are sent,
-/// and each piece is freed at once.
+/// Bytes that wait for the socket. They are in several pieces, so that nothing moves when some of
+/// them are sent, and each piece is freed at once.
 #[derive(Default)]
 struct Queue {
     /// The piece that is sent now. It is empty only if there are no others.

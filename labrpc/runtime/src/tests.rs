@@ -192,8 +192,8 @@ fn say_hello(hello: &Hello, mut connection: impl Read + Write) -> String {
     refusal(connection)
 }
 
-/// Returns the reason that the other side sends, or else the error that ends the connection. Returns
-/// an empty text if the connection stays open.
+/// Returns the reason that the other side sends, or else the error that ends the connection.
+/// Returns an empty text if the connection stays open.
 fn refusal(mut connection: impl Read) -> String {
     let (mut frames, mut buffer) = (FrameReader::default(), [0; 4096]);
     loop {

@@ -2,9 +2,9 @@
 //!
 //! Each cluster has an *authority* of its own, which signs a certificate for each server. Every
 //! certificate has two names: its server's ([`server_name`]), and one that is the same in all
-//! certificates ([`ANY_SERVER`]). So a server knows which other server it speaks with, in both directions, and a
-//! client that trusts the authority knows that it has reached some server of the cluster. Servers that were added later
-//! need only the common name.
+//! certificates ([`ANY_SERVER`]). So a server knows which other server it speaks with, in both
+//! directions, and a client that trusts the authority knows that it has reached some server of the
+//! cluster. Servers that were added later need only the common name.
 
 pub(crate) use rustls::Connection;
 
@@ -105,8 +105,8 @@ impl Certificates {
         })
     }
 
-    /// Reads the authorities again, because a new server may have its own. The earlier ones count until a restart: running servers
-    /// still show their earlier certificates.
+    /// Reads the authorities again, because a new server may have its own. The earlier ones count
+    /// until a restart: running servers still show their earlier certificates.
     fn trust(&self) -> Trust {
         let mut trust = self.trust.lock().unwrap_or_else(PoisonError::into_inner);
         let mut roots = read_authority(&self.folder).map(|it| it.roots.clone()).unwrap_or_default();
@@ -140,8 +140,8 @@ impl Certificates {
         connection.map(Connection::from).map_err(io::Error::other)
     }
 
-    /// Encrypts a connection that a client has opened, and that isn't served by a [`Node`](crate::Node). The first read
-    /// or write makes the handshake.
+    /// Encrypts a connection that a client has opened, and that isn't served by a
+    /// [`Node`](crate::Node). The first read or write makes the handshake.
     ///
     /// # Errors
     /// If there is no random number.

@@ -18,7 +18,8 @@ pub(super) struct Progress {
     pub state: ProgressState,
 }
 
-/// How a leader brings a follower up to date. The [module documentation](super) explains the states.
+/// How a leader brings a follower up to date. The [module documentation](super) explains the
+/// states.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) enum ProgressState {
     /// The leader has asked whether the logs agree at `prev`, which is `nextIndex` − 1.

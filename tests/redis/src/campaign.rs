@@ -26,7 +26,8 @@ pub fn run(case: &Case) -> Outcome {
     checked(case, Trace::off(), |_| {})
 }
 
-/// Does what [`run`] does. Also returns all commands with their answers, and if `has_trace` is set, the steps of the servers.
+/// Does what [`run`] does. Also returns all commands with their answers, and if `has_trace` is set,
+/// the steps of the servers.
 pub fn run_with_log(case: &Case, has_trace: bool) -> (Outcome, String) {
     let mut log = String::new();
     let outcome = checked(case, if has_trace { Trace::all() } else { Trace::off() }, |run| {
@@ -103,7 +104,8 @@ impl fmt::Display for Summary {
     }
 }
 
-/// Runs the cases of some seeds on `jobs` threads. `report` gets the outcomes in the order of the seeds, and can end the campaign.
+/// Runs the cases of some seeds on `jobs` threads. `report` gets the outcomes in the order of the
+/// seeds, and can end the campaign.
 pub fn campaign(
     seeds: Range<u64>,
     has_types: bool,

@@ -47,7 +47,8 @@ pub struct Limits {
     pub sessions: Option<usize>,
 }
 
-/// What happens to the connections of clients, and to the links between groups. Each number is a chance in 1,000.
+/// What happens to the connections of clients, and to the links between groups. Each number is a
+/// chance in 1,000.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Streams {
@@ -82,7 +83,8 @@ pub struct Pipeline {
     pub is_inline: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ending: Option<Ending>,
-    /// As [text](crate::words::words). `$session` and `$cursor` stand for the latest ones that the client has got.
+    /// As [text](crate::words::words). `$session` and `$cursor` stand for the latest ones that the
+    /// client has got.
     pub commands: Vec<String>,
 }
 

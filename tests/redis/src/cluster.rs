@@ -1,4 +1,5 @@
-//! Runs a case: servers in a [`World`], and around it their connections, their clients and a person who changes groups.
+//! Runs a case: servers in a [`World`], and around it their connections, their clients and a person
+//! who changes groups.
 
 mod admin;
 mod client;
@@ -153,7 +154,8 @@ impl Cluster<'_> {
         self.wait_for(&what, |it| it.clients.iter().all(Client::is_done))
     }
 
-    /// With groups, the oracle knows only bounds for `DBSIZE`. Between two equal lists of keys, it must be exact.
+    /// With groups, the oracle knows only bounds for `DBSIZE`. Between two equal lists of keys, it
+    /// must be exact.
     fn check_count(&self) -> Result<(), Failure> {
         let last = self.clients.last().and_then(|client| client.history.last());
         let Some([.., before, count, after]) = last.map(|it| &it.requests[..]) else {
@@ -231,7 +233,8 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// Takes what servers have sent, once their writes are durable. Breaks the connections of those that have crashed.
+    /// Takes what servers have sent, once their writes are durable. Breaks the connections of those
+    /// that have crashed.
     fn collect(&mut self) {
         let now = self.world.now();
         for (id, known) in self.world.ids().zip(&mut self.lives) {

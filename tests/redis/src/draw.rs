@@ -1,4 +1,5 @@
-//! Makes a case from a seed. Each case has only some kinds of faults and commands, so that these meet more often.
+//! Makes a case from a seed. Each case has only some kinds of faults and commands, so that these
+//! meet more often.
 
 mod commands;
 mod large;
@@ -22,7 +23,8 @@ fn at(millis: u64) -> SimTime {
     SimTime::ZERO + Duration::from_millis(millis)
 }
 
-/// Returns the case for a seed: one with only strings, or one that also has collections, Lua and pub/sub.
+/// Returns the case for a seed: one with only strings, or one that also has collections, Lua and
+/// pub/sub.
 pub fn draw(seed: u64, has_types: bool) -> Case {
     let rng = &mut Rng::stream(seed, [3, 0, 0]);
     let groups = pick(rng, &[1, 1, 1, 2, 2, 2, 3]);
@@ -102,7 +104,8 @@ fn with_types(rng: &mut Rng, mut case: Case, is_quiet: bool) -> Case {
     let bursts = bursts(rng, &case);
     case.clients = types::clients(rng, &case, &bursts);
     if !is_quiet && case.servers == 3 && rng.chance(1, 30) {
-        // This message exceeds the disk's reserve. The server then hears its leader, but takes no entries.
+        // This message exceeds the disk's reserve. The server then hears its leader, but takes no
+        // entries.
         let (at_ms, commands) = (pick(rng, &bursts), vec!["PUBLISH long a^1100000".into()]);
         case.faults.0.push((at(at_ms), Fault::FillDisk { node: NodeId::new(2) }));
         case.faults = Plan::new(case.faults.0);
@@ -168,7 +171,8 @@ fn faults(rng: &mut Rng, case: &Case) -> Plan {
     Plan::new(faults)
 }
 
-/// Lets groups have room and lack it in turns. A write is then refused while a copy from a broken link can still be done.
+/// Lets groups have room and lack it in turns. A write is then refused while a copy from a broken
+/// link can still be done.
 fn disks_fill_often(rng: &mut Rng, case: &Case) -> Plan {
     let (mut faults, period) = (Vec::new(), rng.between(12..40));
     for servers in (0..case.groups).map(|group| case.group(group)) {

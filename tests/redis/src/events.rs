@@ -1,4 +1,5 @@
-//! Counts which answers and refusals occurred. Random cases that never reach one prove nothing about it.
+//! Counts which answers and refusals occurred. Random cases that never reach one prove nothing
+//! about it.
 
 use crate::history::Conversation;
 use crate::model::{COMMANDS, SCRIPTS, Spec, TYPED, lua};

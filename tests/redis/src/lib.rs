@@ -1,5 +1,5 @@
-//! Sends random pipelines of Redis commands to simulated servers under faults, and checks the answers. `README.md` is the
-//! manual.
+//! Sends random pipelines of Redis commands to simulated servers under faults, and checks the
+//! answers. `README.md` is the manual.
 //!
 //! Each module uses only modules below it:
 //!

@@ -11,8 +11,8 @@ use std::{fs, thread};
 
 /// Sends random Redis commands to simulated servers under faults, and checks the answers.
 ///
-/// Exit status: 0 if no case failed, 1 if one failed, 2 for invalid arguments or files, 3 if an event never occurred in
-/// 1,000 cases or more.
+/// Exit status: 0 if no case failed, 1 if one failed, 2 for invalid arguments or files, 3 if an
+/// event never occurred in 1,000 cases or more.
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]
 struct Arguments {

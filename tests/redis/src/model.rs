@@ -1,7 +1,9 @@
-//! What commands do in a single Redis server, with the limits of `docs/use/LIMITS.md`. It shares no code with the store.
+//! What commands do in a single Redis server, with the limits of `docs/use/LIMITS.md`. It shares no
+//! code with the store.
 //!
-//! Clients don't know when exactly a command was done, so they don't know exact deadlines either. Where that leaves several
-//! results, a command [chooses](Call::choose), and [`outcomes`] tries every choice.
+//! Clients don't know when exactly a command was done, so they don't know exact deadlines either.
+//! Where that leaves several results, a command [chooses](Call::choose), and [`outcomes`] tries
+//! every choice.
 
 mod collections;
 mod expiry;
@@ -27,7 +29,8 @@ use std::fmt;
 pub const MAX_KEY: usize = 64 << 10;
 pub const MAX_VALUE: usize = 8 << 20;
 
-/// The values in the answer to a command or a transaction always fit up to this size. The limit depends on whether it writes.
+/// The values in the answer to a command or a transaction always fit up to this size. The limit
+/// depends on whether it writes.
 const SURELY_RETURNED: usize = 11 << 20;
 
 const TOO_LARGE: &str = "ERR too large…16777216";
@@ -103,8 +106,8 @@ pub struct Call {
     returned: usize,
 }
 
-/// Returns the states that an action can lead to, with the answers that the client has got. `keys` are those that it
-/// uses, or `None` for all.
+/// Returns the states that an action can lead to, with the answers that the client has got. `keys`
+/// are those that it uses, or `None` for all.
 pub fn outcomes(state: &State, action: &Action, keys: Option<&[Bytes]>, span: Span) -> Vec<State> {
     let (mut states, mut choices) = (Vec::new(), Vec::new());
     loop {

@@ -72,7 +72,8 @@ impl Reply {
         }
     }
 
-    /// Takes the first answer from `input`. Returns `None` if it is incomplete; `input` is of no use then.
+    /// Takes the first answer from `input`. Returns `None` if it is incomplete; `input` is of no
+    /// use then.
     pub fn parse(input: &mut &[u8], nulls: &mut Nulls) -> Result<Option<Self>, String> {
         let Some(end) = input.windows(2).position(|it| it == b"\r\n") else { return Ok(None) };
         let line = &input[..end];

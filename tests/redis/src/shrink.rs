@@ -8,7 +8,8 @@ use labrpc::Network;
 /// How many runs shrinking takes at most.
 const MAX_RUNS: usize = 3_000;
 
-/// With how many other seeds a smaller case is tried. Any change shifts all later delays, so it may pass by chance.
+/// With how many other seeds a smaller case is tried. Any change shifts all later delays, so it may
+/// pass by chance.
 const OTHER_SEEDS: u64 = 2;
 
 const SIMPLER: &[fn(&mut Case)] = &[

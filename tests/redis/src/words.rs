@@ -5,7 +5,8 @@ use labgob::Bytes;
 /// A command: its name and its arguments.
 pub type Words = Vec<Bytes>;
 
-/// Splits a text at spaces. `''` is the empty word, `%0a` a byte, and `a^9` is `a` with dots up to 9 bytes.
+/// Splits a text at spaces. `''` is the empty word, `%0a` a byte, and `a^9` is `a` with dots up to
+/// 9 bytes.
 pub fn words(text: &str) -> Words {
     text.split(' ').map(word).collect()
 }
@@ -42,7 +43,8 @@ pub fn is(word: &[u8], name: &str) -> bool {
     word.eq_ignore_ascii_case(name.as_bytes())
 }
 
-/// Returns the bytes of a command that begins with `!`. A client sends them as they are, and they must violate the protocol.
+/// Returns the bytes of a command that begins with `!`. A client sends them as they are, and they
+/// must violate the protocol.
 pub fn garbage(words: &[Bytes]) -> Option<&[u8]> {
     words[0].strip_prefix(b"!")
 }
@@ -75,5 +77,6 @@ pub fn encode(words: &[Bytes], is_inline: bool, to: &mut Vec<u8>) {
 /// The keys of most commands. They are in four slots.
 pub const KEYS: [&str; 7] = ["{a}0", "{b}0", "{a}1", "{b}1", "{c}0", "{a}2", "k%20%0d%0a%ff"];
 
-/// The keys of a case with types. They are in one slot, so that groups keep the order of all commands.
+/// The keys of a case with types. They are in one slot, so that groups keep the order of all
+/// commands.
 pub const TYPED_KEYS: [&str; 7] = ["{a}q", "{a}r", "{a}0", "{a}z", "{a}x", "{a}h", "{a}s"];

@@ -14,8 +14,8 @@ const LOG: &str = "kvraft_server::serve::addresses";
 /// The port for other servers is this much higher than the port for clients.
 const SERVER_PORT_OFFSET: u16 = 10_000;
 
-/// How long a server waits at its start until host names are found. Then it goes on without them, and looks them up
-/// again while it runs.
+/// How long a server waits at its start until host names are found. Then it goes on without them,
+/// and looks them up again while it runs.
 const LOOKUP_LIMIT: Duration = Duration::from_secs(3);
 
 /// Puts a warning into words for the log.
@@ -32,8 +32,8 @@ pub(crate) struct Addresses {
 }
 
 impl Addresses {
-    /// Finds the addresses of all servers. `me` is the index of this one, and `listen` the address that its user has
-    /// chosen for it.
+    /// Finds the addresses of all servers. `me` is the index of this one, and `listen` the address
+    /// that its user has chosen for it.
     pub fn find(
         peers: &[String],
         me: usize,
@@ -121,7 +121,8 @@ fn is_here(address: &SocketAddr) -> bool {
     TcpListener::bind(SocketAddr::new(address.ip(), 0)).is_ok()
 }
 
-/// Keeps the addresses that this machine has, unless it has none of them. Without IPv6, `localhost` may be `::1` as well.
+/// Keeps the addresses that this machine has, unless it has none of them. Without IPv6, `localhost`
+/// may be `::1` as well.
 fn here(mut found: Vec<SocketAddr>, is_here: fn(&SocketAddr) -> bool) -> Vec<SocketAddr> {
     if found.iter().any(is_here) {
         found.retain(is_here);
@@ -182,11 +183,13 @@ impl<'a> Host<'a> {
     }
 }
 
-/// Returns where a server listens if its user hasn't chosen an address: at all addresses that its name has here.
+/// Returns where a server listens if its user hasn't chosen an address: at all addresses that its
+/// name has here.
 ///
-/// On Debian and others, the name of a machine is 127.0.1.1 on this machine itself. If other machines take part, that is
-/// never meant. After a container was replaced, its name can have the old address for a while. In both cases, the server
-/// listens on all addresses, so that others reach it as soon as they know the right one.
+/// On Debian and others, the name of a machine is 127.0.1.1 on this machine itself. If other
+/// machines take part, that is never meant. After a container was replaced, its name can have the
+/// old address for a while. In both cases, the server listens on all addresses, so that others
+/// reach it as soon as they know the right one.
 fn own_addresses(
     hosts: &[Host<'_>],
     me: usize,
@@ -219,7 +222,8 @@ fn own_addresses(
     found.map_err(HostError::OwnAddress)
 }
 
-/// Returns what stands for all addresses of this machine: those of IPv4, unless the servers have only others.
+/// Returns what stands for all addresses of this machine: those of IPv4, unless the servers have
+/// only others.
 fn all_addresses(hosts: &[Host<'_>]) -> IpAddr {
     let known = hosts.iter().flat_map(|host| host.found.iter().flatten());
     let mut known = known.filter(|address| !address.ip().is_loopback()).peekable();
@@ -245,8 +249,9 @@ pub(crate) fn only_here(
     local
 }
 
-/// Checks that no two servers need the same port. If only their names have the same address, the name server may be out of
-/// date: a new container can get the address of another one that has ended.
+/// Checks that no two servers need the same port. If only their names have the same address, the
+/// name server may be out of date: a new container can get the address of another one that has
+/// ended.
 fn check_distinct(hosts: &[Host<'_>]) -> Result<(), AddressError> {
     let by_name = |host: &Host<'_>| Some(plain_host(host.name));
     let fixed = |host: &Host<'_>| host.ip().filter(|_| !host.can_move());

@@ -1,4 +1,5 @@
-//! Passes the operations of a program to the gateway of its server, in order, and ends those that take too long.
+//! Passes the operations of a program to the gateway of its server, in order, and ends those that
+//! take too long.
 
 use crate::host::dispatch::Cx;
 use crate::host::protocol::{CallError, Server};
@@ -24,10 +25,12 @@ const PROMPT: Duration = Duration::from_secs(1);
 /// How many calls begin in one step. The server does nothing else meanwhile.
 const MAX_AT_ONCE: usize = 1_000;
 
-/// How many calls are under way together. The others wait, because too many would get no answer in time.
+/// How many calls are under way together. The others wait, because too many would get no answer in
+/// time.
 const MAX_UNDER_WAY: usize = 10_000;
 
-/// Takes the session and the result of an operation that the program has started. Returns when it began.
+/// Takes the session and the result of an operation that the program has started. Returns when it
+/// began.
 pub(crate) type OnCalled<'a, T> = &'a mut dyn FnMut(usize, Result<Outcome<T>, NoAnswer>) -> Instant;
 
 /// A frontend that also takes operations from the program.
@@ -44,7 +47,8 @@ pub(crate) trait Callable<S: Service>: Frontend<Server<S>> {
     /// Stops waiting for an operation, which may still take effect.
     fn cancel_call(&mut self, server: &mut Server<S>, session: usize);
 
-    /// Does what [`Frontend::advance`] does. `on_called` takes the results of [`start_call`](Self::start_call).
+    /// Does what [`Frontend::advance`] does. `on_called` takes the results of
+    /// [`start_call`](Self::start_call).
     fn advance_with(
         &mut self,
         server: &mut Server<S>,
@@ -76,7 +80,8 @@ pub(crate) type CallResult<T> = Result<Outcome<T>, Failure>;
 /// The calls of a program. A `C` says who waits for each.
 pub(crate) struct Calls<S: Service, C> {
     pub timeout: Duration,
-    /// Whether the gateway ends calls that began promptly. It gives more time to long ones, and on a busy link.
+    /// Whether the gateway ends calls that began promptly. It gives more time to long ones, and on
+    /// a busy link.
     has_gateway_timeout: bool,
     queue: VecDeque<Queued<S::Op, C>>,
     by_session: Vec<Option<UnderWay<C>>>,
@@ -131,7 +136,8 @@ impl<S: Service, C> Calls<S, C> {
         cx: &mut Cx<'_, S>,
         status: &Status,
     ) {
-        // Under overload, each call would begin just before its deadline, and end with an unknown outcome.
+        // Under overload, each call would begin just before its deadline, and end with an unknown
+        // outcome.
         self.expire_queued(
             cx.now,
             if self.under_way > 0 { self.timeout / 2 } else { self.timeout },

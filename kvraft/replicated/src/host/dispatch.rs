@@ -32,7 +32,8 @@ pub fn figure(name: &'static str, kind: Kind, value: impl ToString, help: &'stat
     Figure { name, kind, value: value.to_string(), help }
 }
 
-/// Takes the operations of a server's clients to where they are done. By default, that is the server's own gateway.
+/// Takes the operations of a server's clients to where they are done. By default, that is the
+/// server's own gateway.
 pub trait Dispatch<S: Service> {
     /// Starts an operation in a session of the gateway.
     fn start(
@@ -99,8 +100,8 @@ pub trait Dispatch<S: Service> {
         false
     }
 
-    /// Appends the [numbers](crate::host::Protocol::set_number) of the clients that have something to do, although they have got
-    /// neither input nor a result.
+    /// Appends the [numbers](crate::host::Protocol::set_number) of the clients that have something
+    /// to do, although they have got neither input nor a result.
     fn take_woken(&mut self, _clients: &mut Vec<usize>) {}
 
     /// Learns that the server won't serve its clients much longer.
@@ -137,7 +138,8 @@ pub trait Dispatch<S: Service> {
         true
     }
 
-    /// Sends its own requests, and returns the next replies for a link. All writes so far are durable.
+    /// Sends its own requests, and returns the next replies for a link. All writes so far are
+    /// durable.
     fn next_output(&mut self) -> Option<Output<'_>> {
         None
     }

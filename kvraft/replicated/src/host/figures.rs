@@ -66,7 +66,8 @@ impl Figures {
         self.unsent.push((requests, began, now));
     }
 
-    /// Counts the requests whose answers have been sent. `last_sent` is when answers were last sent.
+    /// Counts the requests whose answers have been sent. `last_sent` is when answers were last
+    /// sent.
     pub(crate) fn on_sent(&mut self, last_sent: Instant) {
         if self.unsent.last().is_some_and(|&(_, _, known)| known <= last_sent) {
             for (requests, began, _) in self.unsent.drain(..) {
@@ -157,7 +158,8 @@ impl Latencies {
         self.cumulative().find(is_enough).map_or(Self::limit(self.buckets.len() - 1), |it| it.0)
     }
 
-    /// Returns the limit of each bucket except the last, and how many requests took at most that long.
+    /// Returns the limit of each bucket except the last, and how many requests took at most that
+    /// long.
     pub fn cumulative(&self) -> impl Iterator<Item = (Duration, u64)> {
         let finite = &self.buckets[..self.buckets.len() - 1];
         finite.iter().enumerate().scan(0, |sum, (bucket, count)| {

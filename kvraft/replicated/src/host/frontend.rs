@@ -294,9 +294,9 @@ fn use_session(by_session: &mut Vec<Option<usize>>, session: usize, client: Opti
     by_session[session] = client;
 }
 
-/// Returns whether the gateway can send an operation to the leader. While the server fetches its first state, the
-/// gateway can't number writes, so the client must have a session of its own. It may also know no leader for long,
-/// because the server needs an answer from all others first.
+/// Returns whether the gateway can send an operation to the leader. While the server fetches its
+/// first state, the gateway can't number writes, so the client must have a session of its own. It
+/// may also know no leader for long, because the server needs an answer from all others first.
 fn can_send<S: Service>(
     server: &Server<S>,
     dispatch: &impl Dispatch<S>,

@@ -1,7 +1,7 @@
 //! Whether a server can serve clients now, for `GET /health`.
 //!
-//! Only a read that a majority confirms shows that. Other threads put their questions into an inbox. The server does one
-//! read for all questions that wait, in the same way as for a client.
+//! Only a read that a majority confirms shows that. Other threads put their questions into an
+//! inbox. The server does one read for all questions that wait, in the same way as for a client.
 
 use crate::host::dispatch::Dispatch;
 pub use crate::host::protocol::{Health, SERVES};
@@ -23,8 +23,8 @@ pub const REMOVED: &str = "this server has been removed from its cluster";
 
 type Question = oneshot::Sender<Health>;
 
-/// Returns a function with which other threads ask a server. It waits until the server has done a read, for three seconds at
-/// most.
+/// Returns a function with which other threads ask a server. It waits until the server has done a
+/// read, for three seconds at most.
 pub(crate) fn connect(server: Stopper) -> (impl Fn() -> Health + Send + Sync, Questions) {
     let (questions, inbox) = unbounded();
     let ask = move || {

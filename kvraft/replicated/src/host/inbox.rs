@@ -19,7 +19,8 @@ pub struct Inbox<T> {
     server: Stopper,
 }
 
-/// The place of a request among those that wait, until it is dropped. The default counts for no inbox.
+/// The place of a request among those that wait, until it is dropped. The default counts for no
+/// inbox.
 #[derive(Default)]
 pub struct Permit {
     own: usize,

@@ -35,7 +35,8 @@ pub(crate) struct NodeView<'a, S: Service> {
     keys: [fn(&S) -> usize; 2],
     /// See [`Protocol::random_key`].
     random_key: fn(&S, &mut Rng) -> Option<Bytes>,
-    /// How much memory this process uses. The system needs longer for that than for all other figures.
+    /// How much memory this process uses. The system needs longer for that than for all other
+    /// figures.
     memory: OnceCell<Option<u64>>,
 }
 
@@ -84,7 +85,8 @@ impl<'a, S: Service> NodeView<'a, S> {
 /// A section of `INFO`: its name, and what makes its lines.
 type Section<T> = (&'static str, fn(&T) -> Vec<Figure>);
 
-/// A line that tools for Redis expect. If it is a measurement, the metrics have it under another name.
+/// A line that tools for Redis expect. If it is a measurement, the metrics have it under another
+/// name.
 fn redis(name: &'static str, value: impl ToString) -> Figure {
     figure(name, Text, value, "")
 }
@@ -158,7 +160,8 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
 }
 
 impl<S: Service> NodeView<'_, S> {
-    /// The sections of `INFO`. Only those that a client wants are made, because it can ask for thousands at a time.
+    /// The sections of `INFO`. Only those that a client wants are made, because it can ask for
+    /// thousands at a time.
     const SECTIONS: [Section<Self>; 11] = [
         ("Server", Self::about_server),
         ("Clients", Self::about_clients),
@@ -232,7 +235,8 @@ impl<S: Service> NodeView<'_, S> {
         figures
     }
 
-    /// Redis refuses writes when `used_memory` reaches `maxmemory`. Here, the size of the data matters.
+    /// Redis refuses writes when `used_memory` reaches `maxmemory`. Here, the size of the data
+    /// matters.
     fn about_memory(&self) -> Vec<Figure> {
         let data = (self.data_size)(self.service());
         let data = data
@@ -242,7 +246,8 @@ impl<S: Service> NodeView<'_, S> {
         data.chain(rss).chain([redis("maxmemory_policy", "noeviction")]).collect()
     }
 
-    /// Clients can send writes to any server, so each one describes itself as a primary without replicas.
+    /// Clients can send writes to any server, so each one describes itself as a primary without
+    /// replicas.
     fn about_replication(&self) -> Vec<Figure> {
         vec![
             redis("role", "master"),

@@ -11,7 +11,8 @@ pub const NO_KEYS: &str = "ERR this server has no keys: its service has a protoc
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 
-/// Answers `AUTH`, and returns whether the client has logged in. `expected` is the server's password.
+/// Answers `AUTH`, and returns whether the client has logged in. `expected` is the server's
+/// password.
 pub fn auth(arguments: Arguments<'_>, expected: Option<&str>, writer: &mut Writer) -> bool {
     let login = match arguments.len() {
         2 if expected.is_none() => Err(
@@ -70,7 +71,8 @@ pub fn save(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) 
     }
 }
 
-/// Answers `SNAPSHOTPART id number` with a part of the saved state. `INFO` shows its id, and how many parts it has.
+/// Answers `SNAPSHOTPART id number` with a part of the saved state. `INFO` shows its id, and how
+/// many parts it has.
 pub fn snapshot_part(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) {
     let number = |index| str::from_utf8(&arguments[index]).ok()?.parse::<u64>().ok();
     let (Some(set), Some(number)) = (number(1), number(2)) else {

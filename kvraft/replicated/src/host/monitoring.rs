@@ -1,8 +1,8 @@
-//! Serves a server's figures and its health to monitoring: `GET /metrics`, in the text format of Prometheus, and
-//! `GET /health`.
+//! Serves a server's figures and its health to monitoring: `GET /metrics`, in the text format of
+//! Prometheus, and `GET /health`.
 //!
-//! Each connection has a thread of its own, so it never delays clients. For the figures, it reads a text that the server
-//! [publishes](Published) once a second.
+//! Each connection has a thread of its own, so it never delays clients. For the figures, it reads a
+//! text that the server [publishes](Published) once a second.
 
 #![expect(
     clippy::disallowed_types,
@@ -36,11 +36,12 @@ const LIMIT: Duration = Duration::from_secs(10);
 /// How many bytes are read after the answer.
 const MAX_IGNORED: u64 = 16 << 20;
 
-/// The number of connections at a time. Others wait, because the server needs open files for its journal.
+/// The number of connections at a time. Others wait, because the server needs open files for its
+/// journal.
 const MAX_CONNECTIONS: usize = 16;
 
-/// How long each client has for its request while others wait. Otherwise, clients that send nothing could keep out the
-/// others.
+/// How long each client has for its request while others wait. Otherwise, clients that send nothing
+/// could keep out the others.
 const MIN_TIME: Duration = Duration::from_millis(250);
 
 /// Answers requests at an address until it is dropped.
@@ -141,7 +142,8 @@ fn serve(socket: Arc<TcpStream>, pages: &Pages) -> io::Result<()> {
         }
         _ => answer(&mut client, pages, false)?,
     }
-    // To close a connection with unread input, such as a body, would reset it, and the client could lose the answer.
+    // To close a connection with unread input, such as a body, would reset it, and the client could
+    // lose the answer.
     client.socket.shutdown(Shutdown::Write)?;
     client.since = Instant::now();
     io::copy(&mut client.take(MAX_IGNORED), &mut io::sink()).map(drop)

@@ -15,7 +15,8 @@ use std::time::Duration;
 /// entry for this many bytes of `--log-limit`.
 const LIMIT_PER_KEPT_ENTRY: u64 = 8 << 10;
 
-/// A new server that is alone waits this long for a greeting from a cluster that has grown out of it. Servers connect each second.
+/// A new server that is alone waits this long for a greeting from a cluster that has grown out of
+/// it. Servers connect each second.
 const GREETING_TIME: Duration = Duration::from_millis(1200);
 
 const ELECTION_TIMEOUTS: RangeInclusive<Duration> =
@@ -45,7 +46,8 @@ pub struct Options {
     pub max_clients: usize,
 }
 
-/// The addresses of a server beside the first ones, for servers and for clients. A host name can have several.
+/// The addresses of a server beside the first ones, for servers and for clients. A host name can
+/// have several.
 type MoreAddresses = [Vec<SocketAddr>; 2];
 
 impl Options {
@@ -161,7 +163,8 @@ impl Options {
             pre_vote: true,
             check_quorum: true,
             batching: true,
-            // Server 1 becomes the first leader of a new cluster, as in the examples of the documentation.
+            // Server 1 becomes the first leader of a new cluster, as in the examples of the
+            // documentation.
             first_election_delay: match (me, self.peers.len()) {
                 (0, 1) => GREETING_TIME.saturating_sub(election_timeout),
                 (0, _) => Duration::ZERO,

@@ -88,8 +88,8 @@ impl Prepared {
         })
     }
 
-    /// Runs the server on this thread, until it is stopped. `clients` creates the state for a client that has just
-    /// connected, and takes its operations to where they are done.
+    /// Runs the server on this thread, until it is stopped. `clients` creates the state for a
+    /// client that has just connected, and takes its operations to where they are done.
     pub fn run<S: Service, C: Protocol<S>>(
         self,
         service: S,
@@ -99,7 +99,8 @@ impl Prepared {
         self.run_in(None, service, clients)
     }
 
-    /// Does what [`run`](Self::run) does. In a program, a server ends if it can't take part in its cluster.
+    /// Does what [`run`](Self::run) does. In a program, a server ends if it can't take part in its
+    /// cluster.
     pub(crate) fn run_in<S: Service, C: Protocol<S>>(
         self,
         program: Option<&mut dyn Program<S>>,
@@ -142,7 +143,8 @@ impl Prepared {
     }
 }
 
-/// Refuses the folder of a `Service` for a `Machine`, and the reverse. Each would misread the other's entries, and then trim them.
+/// Refuses the folder of a `Service` for a `Machine`, and the reverse. Each would misread the
+/// other's entries, and then trim them.
 fn check_interface(
     Options { data, has_machine, .. }: &Options,
     node: &Node,
@@ -160,7 +162,8 @@ pub(crate) fn check_service<S: Service>(service: &S) -> Result<(), HostError> {
     check_state(service).map_err(HostError::InvalidService)
 }
 
-/// Runs a node. This function depends only on the service, so that a second protocol doesn't compile the runtime again.
+/// Runs a node. This function depends only on the service, so that a second protocol doesn't
+/// compile the runtime again.
 fn run_node<S: Service>(
     node: Node,
     setup: &Setup,

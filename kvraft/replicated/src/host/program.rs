@@ -10,8 +10,8 @@ use runtime::internal::Extension;
 use runtime::{Frontend, Output, Phase, Status};
 use std::net::SocketAddr;
 
-/// The requests of a program, on the thread of its server. The methods are those of a [`Frontend`]. When it is dropped,
-/// it ends the requests that are left.
+/// The requests of a program, on the thread of its server. The methods are those of a [`Frontend`].
+/// When it is dropped, it ends the requests that are left.
 pub(crate) trait Program<S: Service> {
     /// Must advance the clients, too.
     fn advance(
@@ -34,7 +34,8 @@ pub(crate) trait Program<S: Service> {
 
 /// The frontend of a server: its clients, and its program if that makes calls.
 ///
-/// Both are behind `dyn`, so that the runtime is compiled once for a service, whatever protocols it has.
+/// Both are behind `dyn`, so that the runtime is compiled once for a service, whatever protocols it
+/// has.
 pub(crate) struct WithProgram<'a, S: Service> {
     pub clients: &'a mut dyn Callable<S>,
     pub program: Option<&'a mut dyn Program<S>>,

@@ -39,7 +39,8 @@ pub trait Protocol<S: Service> {
         None
     }
 
-    /// Returns the number of keys, for the section `Keyspace` of `INFO`. By default, there are none.
+    /// Returns the number of keys, for the section `Keyspace` of `INFO`. By default, there are
+    /// none.
     fn keys(_service: &S) -> usize {
         0
     }
@@ -55,7 +56,8 @@ pub trait Protocol<S: Service> {
         None
     }
 
-    /// Learns that the server has too many clients. The connection must become a [link](NodeInfo::link), or be closed.
+    /// Learns that the server has too many clients. The connection must become a
+    /// [link](NodeInfo::link), or be closed.
     #[doc(hidden)]
     fn set_surplus(&mut self) {}
 
@@ -98,8 +100,9 @@ pub trait Protocol<S: Service> {
     /// [`finish`](Self::finish), and when some [`output`](Self::output) has been sent.
     fn next_command(&mut self, node: &dyn NodeInfo) -> Option<S::Op>;
 
-    /// Returns the session and the number that the client has sent with this operation, if any. With
-    /// these, the client can repeat the operation on another connection, and it still takes effect once.
+    /// Returns the session and the number that the client has sent with this operation, if any.
+    /// With these, the client can repeat the operation on another connection, and it still takes
+    /// effect once.
     fn once(&self) -> Option<(SessionId, Seq)> {
         None
     }
@@ -108,9 +111,9 @@ pub trait Protocol<S: Service> {
     /// Returns how many requests of the client are answered with it.
     fn finish(&mut self, result: Result<S::Reply, NoAnswer>) -> usize;
 
-    /// Refuses the operation that [`next_command`](Self::next_command) returned last, because this server has no
-    /// data yet. Nothing was done, so the client can repeat it. By default, the client learns only that there is
-    /// no answer.
+    /// Refuses the operation that [`next_command`](Self::next_command) returned last, because this
+    /// server has no data yet. Nothing was done, so the client can repeat it. By default, the
+    /// client learns only that there is no answer.
     fn refuse(&mut self) {
         self.finish(Err(NoAnswer::NoMajority));
     }
@@ -141,8 +144,9 @@ pub trait NodeInfo {
     /// useful ones. Returns an empty text for an unknown section.
     fn info(&self, section: Option<&str>) -> String;
 
-    /// Returns how many writes this server's replica has applied; see [`Once::writes`](kvraft::rsm::Once::writes).
-    /// Returns `None` while it has [no state](kvraft::rsm::Server::has_state).
+    /// Returns how many writes this server's replica has applied; see
+    /// [`Once::writes`](kvraft::rsm::Once::writes). Returns `None` while it has [no
+    /// state](kvraft::rsm::Server::has_state).
     fn writes(&self) -> Option<u64>;
 
     /// Returns the [level](kvraft::rsm::Service::level) that the servers have begun to use.
@@ -156,8 +160,8 @@ pub trait NodeInfo {
         false
     }
 
-    /// Makes the connection a link from another group, once its output is sent. Returns whether that is
-    /// possible. By default, it never is.
+    /// Makes the connection a link from another group, once its output is sent. Returns whether
+    /// that is possible. By default, it never is.
     fn link(&self) -> bool {
         false
     }
@@ -185,23 +189,27 @@ pub trait NodeInfo {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum CallError {
-    /// Nothing was done, so the call can be repeated: no majority of the servers has answered a read in time, the
-    /// call has waited for too long behind others, or this server has no data yet.
+    /// Nothing was done, so the call can be repeated: no majority of the servers has answered a
+    /// read in time, the call has waited for too long behind others, or this server has no data
+    /// yet.
     NotDone,
-    /// No majority of the servers has answered in time. The write may have been done, or may still be done.
+    /// No majority of the servers has answered in time. The write may have been done, or may still
+    /// be done.
     Unknown,
     /// Nothing was done, because this server has stopped. `Running::stop` returns the reason.
     Stopped,
     /// Nothing was done, because the operation is longer than [`raft::COMMAND_LIMIT`].
     TooLong,
-    /// Nothing was done, because the store has several groups, and the keys of the command are in several
-    /// [slots](kvraft::slots).
+    /// Nothing was done, because the store has several groups, and the keys of the command are in
+    /// several [slots](kvraft::slots).
     CrossSlot,
     /// Nothing was done, because 100,000 calls, or 256 MiB of them, have no answer yet.
     Busy,
-    /// Nothing was done, because the operation can't be decoded after it was encoded. The log has the decoder's error.
+    /// Nothing was done, because the operation can't be decoded after it was encoded. The log has
+    /// the decoder's error.
     BadOperation,
-    /// The leader has a reply that can't be decoded, so it can't send it. Its log has the decoder's error.
+    /// The leader has a reply that can't be decoded, so it can't send it. Its log has the decoder's
+    /// error.
     BadReply,
 }
 

@@ -15,7 +15,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// A server on a thread of its own, which stops when this value is dropped. `kvraft_server::Running` documents its functions.
+/// A server on a thread of its own, which stops when this value is dropped.
+/// `kvraft_server::Running` documents its functions.
 pub struct Running<S: Service> {
     inbox: Arc<Inbox<Submission<S>>>,
     thread: ServerThread,
@@ -48,14 +49,14 @@ impl<T> Caller<T> {
 
 /// The answer to a call, which may not be there yet.
 ///
-/// [`wait`](Answer::wait) blocks the thread. An asynchronous function can use `.await`. If this value is dropped, the
-/// operation goes on.
+/// [`wait`](Answer::wait) blocks the thread. An asynchronous function can use `.await`. If this
+/// value is dropped, the operation goes on.
 #[must_use = "the operation may fail"]
 pub struct Answer<T>(oneshot::Receiver<Result<T, CallError>>);
 
 impl<T> Answer<T> {
-    /// Waits for the answer, which takes some seconds at most. Only a new cluster gives none before all of its servers have
-    /// started.
+    /// Waits for the answer, which takes some seconds at most. Only a new cluster gives none before
+    /// all of its servers have started.
     ///
     /// # Errors
     /// If the operation has no result.
@@ -63,8 +64,8 @@ impl<T> Answer<T> {
         self.0.recv().unwrap_or(Err(CallError::Unknown))
     }
 
-    /// Waits for the answer, but not longer than this. Returns `None` if it isn't there yet. After an answer, don't call this
-    /// again.
+    /// Waits for the answer, but not longer than this. Returns `None` if it isn't there yet. After
+    /// an answer, don't call this again.
     pub fn wait_for(&self, limit: Duration) -> Option<Result<T, CallError>> {
         match self.0.recv_timeout(limit) {
             Ok(answer) => Some(answer),
@@ -89,7 +90,8 @@ where
     S::Op: Send,
     S::Reply: Send,
 {
-    /// Starts a server. `protocol` runs on the server's thread, because what clients share is usually not [`Send`].
+    /// Starts a server. `protocol` runs on the server's thread, because what clients share is
+    /// usually not [`Send`].
     pub fn start<C: Protocol<S>, F: FnMut() -> C + 'static, D: Dispatch<S>>(
         prepared: Prepared,
         service: S,

@@ -20,9 +20,11 @@ pub struct Warnings {
     pub explain: Option<fn(&Warning) -> String>,
     /// Whether the log says that the server [has stopped](kvraft::rsm::Server::has_stopped).
     has_logged_stop: bool,
-    /// Whether the server could not vote at the last step, because it had [lost its disk](raft::prepare_to_rejoin).
+    /// Whether the server could not vote at the last step, because it had [lost its
+    /// disk](raft::prepare_to_rejoin).
     was_rejoining: bool,
-    /// Whether the server [had lost its state](kvraft::rsm::Server::has_lost_state) at the last step.
+    /// Whether the server [had lost its state](kvraft::rsm::Server::has_lost_state) at the last
+    /// step.
     had_lost_state: bool,
     /// The server that [needed an update](kvraft::rsm::Server::outdated) at the last step.
     outdated: Option<NodeId>,

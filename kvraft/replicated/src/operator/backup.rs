@@ -1,7 +1,8 @@
 //! The file that `kvraft backup` writes, and `kvraft restore` reads.
 //!
-//! It begins with a header. The parts of the saved state follow, each after its length (8 bytes, little-endian). A length
-//! of zero ends the parts. The last 4 bytes are the CRC-32 of everything before.
+//! It begins with a header. The parts of the saved state follow, each after its length (8 bytes,
+//! little-endian). A length of zero ends the parts. The last 4 bytes are the CRC-32 of everything
+//! before.
 
 use super::error::{BackupError, RestoreError, system_error};
 use crc32fast::Hasher;
@@ -18,7 +19,8 @@ use std::time::Duration;
 /// The start of the file. After it comes the index of the last log entry that the state covers.
 const HEADER: &[u8; 16] = b"kvraft backup 1\n";
 
-/// The start if the state needs a later version than the first: that one refuses the file, and says why.
+/// The start if the state needs a later version than the first: that one refuses the file, and says
+/// why.
 const LATER_HEADER: &[u8; 16] = b"kvraft backup 2\n";
 
 /// The start of a file with the backups of several clusters, which [`fill_folder`] refuses.
@@ -73,7 +75,8 @@ impl<T: Read> Checked<T> {
 /// ```
 pub struct BackupWriter<W> {
     file: Checked<W>,
-    /// The last log entry that the state covers, until the first part shows what the file must begin with.
+    /// The last log entry that the state covers, until the first part shows what the file must
+    /// begin with.
     up_to: Option<u64>,
 }
 

@@ -100,7 +100,8 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects to a server, with TLS if there is a folder with certificates. Logs in if there is a password.
+    /// Connects to a server, with TLS if there is a folder with certificates. Logs in if there is a
+    /// password.
     pub fn connect(
         server: &str,
         certificates: Option<&Path>,
@@ -130,7 +131,8 @@ impl Client {
         Ok(client)
     }
 
-    /// Sends a command. Returns the text, number or bytes in the answer, or `None` if the answer is null.
+    /// Sends a command. Returns the text, number or bytes in the answer, or `None` if the answer is
+    /// null.
     pub fn command(&mut self, words: &[&str]) -> Result<Option<Vec<u8>>, ClientError> {
         self.send(words)?;
         self.answer()

@@ -78,15 +78,16 @@ impl<M: Machine> Builder<M> {
         self
     }
 
-    /// Begins an election after the leader has been silent for this long, or up to twice as long: from 50 ms to a minute.
-    /// The default is 500 ms. Use the same on all servers, well above the time of a round trip, a sync or a snapshot.
+    /// Begins an election after the leader has been silent for this long, or up to twice as long:
+    /// from 50 ms to a minute. The default is 500 ms. Use the same on all servers, well above the
+    /// time of a round trip, a sync or a snapshot.
     pub fn election_timeout(mut self, timeout: Duration) -> Self {
         self.options.election_timeout = timeout;
         self
     }
 
-    /// Takes a snapshot at the latest when the log exceeds this many bytes, and a quarter of the state: from 64 KiB to 1 GiB.
-    /// The default is 16 MiB.
+    /// Takes a snapshot at the latest when the log exceeds this many bytes, and a quarter of the
+    /// state: from 64 KiB to 1 GiB. The default is 16 MiB.
     pub fn log_limit(mut self, bytes: u64) -> Self {
         self.options.log_limit = bytes;
         self
@@ -98,23 +99,25 @@ impl<M: Machine> Builder<M> {
         self
     }
 
-    /// Uses TLS, with the files of `create_certificates` in this folder. Servers on several machines need that, and it
-    /// needs the feature `tls`.
+    /// Uses TLS, with the files of `create_certificates` in this folder. Servers on several
+    /// machines need that, and it needs the feature `tls`.
     pub fn certificates(mut self, folder: impl Into<PathBuf>) -> Self {
         self.options.certificates = Some(folder.into());
         self
     }
 
-    /// Sets the password for `kvraft status`, `kvraft backup` and an [`Admin`](crate::Admin). Without one, they work for all users of the server's own
-    /// machine, and from no other.
+    /// Sets the password for `kvraft status`, `kvraft backup` and an [`Admin`](crate::Admin).
+    /// Without one, they work for all users of the server's own machine, and from no other.
     pub fn password(mut self, password: impl Into<String>) -> Self {
         self.options.password = Some(password.into());
         self
     }
 
-    /// Starts the server on a thread of its own, and waits until it has loaded its snapshot. It doesn't wait for other servers.
+    /// Starts the server on a thread of its own, and waits until it has loaded its snapshot. It
+    /// doesn't wait for other servers.
     ///
-    /// `initial` is the state before the first operation. It must be the same on all servers, and at each start.
+    /// `initial` is the state before the first operation. It must be the same on all servers, and
+    /// at each start.
     ///
     /// # Errors
     /// If an option is invalid, if a port or the folder is in use, or if the state can't be loaded.
@@ -157,7 +160,8 @@ impl<M: Machine> Builder<M> {
     }
 }
 
-/// Fills the empty folder of a server of a new cluster with the file of `kvraft backup`. Do this for all servers before they start.
+/// Fills the empty folder of a server of a new cluster with the file of `kvraft backup`. Do this
+/// for all servers before they start.
 pub fn restore<M: Machine>(
     backup: impl AsRef<Path>,
     folder: impl AsRef<Path>,
@@ -171,8 +175,9 @@ pub fn restore<M: Machine>(
     filled.map_err(|error| advice::restore(file, &error))
 }
 
-/// Makes a backup from the folders of stopped servers, as when a majority is gone for good. Returns whether they are a
-/// majority. If not, answered operations may be missing. Operations without an answer may be in it.
+/// Makes a backup from the folders of stopped servers, as when a majority is gone for good. Returns
+/// whether they are a majority. If not, answered operations may be missing. Operations without an
+/// answer may be in it.
 pub fn backup_folders<M: Machine>(
     backup: impl AsRef<Path>,
     folders: &[impl AsRef<Path>],
@@ -182,16 +187,16 @@ pub fn backup_folders<M: Machine>(
     save_cluster(backup.as_ref(), folders, service, true).map_err(|error| advice::backup(&error))
 }
 
-/// Prepares an empty folder for a server that has lost its own, as `kvraft rejoin` does. Then start the server while all
-/// others run. They refuse the old folder from then on.
+/// Prepares an empty folder for a server that has lost its own, as `kvraft rejoin` does. Then start
+/// the server while all others run. They refuse the old folder from then on.
 pub fn rejoin(folder: impl AsRef<Path>) -> Result<(), ServerError> {
     let folder = folder.as_ref();
     try_fill_new_folder(folder, |folder| fill_to_rejoin(folder, JOURNAL))
         .map_err(|why| ServerError(format!("can't prepare {}: {why}", folder.display())))
 }
 
-/// Writes the certificates of a new cluster into a folder. Server 1 needs `authority.crt`, `server-1.crt` and the secret
-/// `server-1.key`, and so on. It needs the feature `tls`.
+/// Writes the certificates of a new cluster into a folder. Server 1 needs `authority.crt`,
+/// `server-1.crt` and the secret `server-1.key`, and so on. It needs the feature `tls`.
 ///
 /// # Errors
 /// If a file can't be written, or exists already.

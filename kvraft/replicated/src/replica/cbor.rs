@@ -1,7 +1,9 @@
-//! The encoding of a [`Machine`](crate::Machine), its operations and its replies: a subset of CBOR (RFC 8949). It is frozen.
+//! The encoding of a [`Machine`](crate::Machine), its operations and its replies: a subset of CBOR
+//! (RFC 8949). It is frozen.
 //!
-//! Values have the shape that `serde_json` gives them, so the same types work. But a server that loads a snapshot must get
-//! exactly the state of the others, and the usual mappings to JSON and CBOR turn `Some(None)` and `Some(Value::Null)` into `None`.
+//! Values have the shape that `serde_json` gives them, so the same types work. But a server that
+//! loads a snapshot must get exactly the state of the others, and the usual mappings to JSON and
+//! CBOR turn `Some(None)` and `Some(Value::Null)` into `None`.
 //!
 //! | value | encoding |
 //! |---|---|

@@ -2,18 +2,21 @@
 
 use std::fmt;
 
-/// Why a call or a read has no result. [`may_be_done`](Error::may_be_done) tells whether a call may have had an effect.
+/// Why a call or a read has no result. [`may_be_done`](Error::may_be_done) tells whether a call may
+/// have had an effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Error {
-    /// No majority has answered in time, or this server has ended meanwhile. The operation may be done, or may still be.
-    /// With a [`RequestId`](crate::RequestId), it can be repeated.
+    /// No majority has answered in time, or this server has ended meanwhile. The operation may be
+    /// done, or may still be. With a [`RequestId`](crate::RequestId), it can be repeated.
     Unknown,
-    /// The [`RequestId`](crate::RequestId) is too old, or of another cluster. If an earlier call had it, that may be done.
+    /// The [`RequestId`](crate::RequestId) is too old, or of another cluster. If an earlier call
+    /// had it, that may be done.
     Forgotten,
     /// The operation is done, but its reply is too long, or can't be encoded and decoded.
     BadReply(String),
-    /// This server hasn't reached a majority in time, or has no state yet. Or the leader's program lacks the operation's level.
+    /// This server hasn't reached a majority in time, or has no state yet. Or the leader's program
+    /// lacks the operation's level.
     Unavailable,
     /// 100,000 requests, or 256 MiB of them, wait at this server.
     Busy,

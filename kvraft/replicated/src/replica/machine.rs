@@ -4,11 +4,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
-/// A state, and what each operation does to it. Every server has a copy, and applies the same operations in the same order.
+/// A state, and what each operation does to it. Every server has a copy, and applies the same
+/// operations in the same order.
 ///
-/// So the methods must depend only on their arguments: no clock, random numbers, files or threads, and not the order of a
-/// `HashMap`. They must not panic. Servers apply old operations again after a restart, so a later version of the program must
-/// not change what these do.
+/// So the methods must depend only on their arguments: no clock, random numbers, files or threads,
+/// and not the order of a `HashMap`. They must not panic. Servers apply old operations again after
+/// a restart, so a later version of the program must not change what these do.
 ///
 /// ```
 /// use replicated::{At, Machine};
@@ -59,26 +60,29 @@ pub trait Machine: Serialize + DeserializeOwned + Send + 'static {
     /// Does an operation.
     fn apply(&mut self, op: &Self::Op, at: At) -> Self::Reply;
 
-    /// Returns the earliest [time](At::now) at which something expires. The server asks after each change, so a large
-    /// state should keep its deadlines in order.
+    /// Returns the earliest [time](At::now) at which something expires. The server asks after each
+    /// change, so a large state should keep its deadlines in order.
     fn deadline(&self) -> Option<Duration> {
         None
     }
 
-    /// Handles the deadlines up to and including `at.now`. The servers call this by themselves when the
-    /// [`deadline`](Machine::deadline) has come, before any later operation or [read](crate::Replica::read).
+    /// Handles the deadlines up to and including `at.now`. The servers call this by themselves when
+    /// the [`deadline`](Machine::deadline) has come, before any later operation or
+    /// [read](crate::Replica::read).
     fn expire(&mut self, at: At) {
         let _ = at;
     }
 
-    /// Returns 0 for the operations of the program's first version, 1 for those that the next version has added, and so
-    /// on. An operation is done only when all running servers know its level, so they can be updated one after the other.
+    /// Returns 0 for the operations of the program's first version, 1 for those that the next
+    /// version has added, and so on. An operation is done only when all running servers know its
+    /// level, so they can be updated one after the other.
     fn level(op: &Self::Op) -> u16 {
         let _ = op;
         0
     }
 
-    /// Returns whether an operation makes the state smaller. While disks are full, all others are [refused](crate::Error::NoRoom).
+    /// Returns whether an operation makes the state smaller. While disks are full, all others are
+    /// [refused](crate::Error::NoRoom).
     fn frees_space(op: &Self::Op) -> bool {
         let _ = op;
         false
@@ -89,11 +93,11 @@ pub trait Machine: Serialize + DeserializeOwned + Send + 'static {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct At {
-    /// The place in the log. It is higher for each operation, with gaps, so it can be an id or a fencing token. An
-    /// [expiry](Machine::expire) can have the index of the operation after it.
+    /// The place in the log. It is higher for each operation, with gaps, so it can be an id or a
+    /// fencing token. An [expiry](Machine::expire) can have the index of the operation after it.
     pub index: u64,
-    /// The time of the cluster, which began at zero. It never goes back, and stands still while no server leads. So a
-    /// deadline can come late, but not early.
+    /// The time of the cluster, which began at zero. It never goes back, and stands still while no
+    /// server leads. So a deadline can come late, but not early.
     pub now: Duration,
 }
 

@@ -17,7 +17,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::{Duration, Instant};
 
-/// The result of a request that has begun. Use `.await`, on any runtime, or [`wait`](Pending::wait) without one.
+/// The result of a request that has begun. Use `.await`, on any runtime, or [`wait`](Pending::wait)
+/// without one.
 ///
 /// If it is dropped, an operation goes on, and a wait for a condition ends.
 #[must_use = "the request may fail"]
@@ -46,7 +47,8 @@ impl<T> Pending<T> {
         }
     }
 
-    /// Blocks this thread for at most `limit`. Returns `None` if there is no result yet. A result can be taken once.
+    /// Blocks this thread for at most `limit`. Returns `None` if there is no result yet. A result
+    /// can be taken once.
     ///
     /// # Panics
     /// In a closure that runs on a server's thread, which would wait for itself.
@@ -93,7 +95,8 @@ impl Wake for Unpark {
     }
 }
 
-/// A closure of the program that looks at a value until it has a result. If it is dropped, its server has ended.
+/// A closure of the program that looks at a value until it has a result. If it is dropped, its
+/// server has ended.
 pub trait Watcher<V>: Send {
     /// Returns whether there is a result.
     fn look(&mut self, value: &V) -> bool;

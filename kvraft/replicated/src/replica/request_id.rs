@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// Names one operation, so that it is [done once](crate::Replica::call_once), however often and wherever it is called.
+/// Names one operation, so that it is [done once](crate::Replica::call_once), however often and
+/// wherever it is called.
 ///
 /// As text, also with serde, it has digits, letters and a hyphen.
 ///

@@ -160,7 +160,8 @@ impl<M: Machine> Requests<M> {
         self.update_status(server);
     }
 
-    /// Ends the requests that have waited for too long while a new cluster lacks servers. Returns when the next is due.
+    /// Ends the requests that have waited for too long while a new cluster lacks servers. Returns
+    /// when the next is due.
     pub fn before_boot(&mut self, now: Instant) -> Option<Instant> {
         let due = self.calls.expire_queued(now, self.calls.timeout);
         self.take_results();

@@ -1,7 +1,7 @@
 //! Makes a [`Service`] of a [`Machine`].
 //!
-//! The machine's operations and replies stay encoded on their way. So a server can pass on what it doesn't understand, and
-//! the leader applies exactly what the others decode.
+//! The machine's operations and replies stay encoded on their way. So a server can pass on what it
+//! doesn't understand, and the leader applies exactly what the others decode.
 
 use super::cbor::{self, OP_DEPTH, STATE_DEPTH};
 use super::error::Error;
@@ -98,7 +98,8 @@ enum Header {
         index: u64,
         clock: ClusterClock,
     },
-    /// The machine can't be encoded. The server tries to load each snapshot, so it never stores this.
+    /// The machine can't be encoded. The server tries to load each snapshot, so it never stores
+    /// this.
     Failed(String),
 }
 

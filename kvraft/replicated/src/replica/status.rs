@@ -18,14 +18,17 @@ pub struct Status {
     pub members: Arc<[Member]>,
     /// The latest term that this server knows. Each term has at most one leader.
     pub term: u64,
-    /// The term, if this server leads and has applied an entry of that term, and so all operations of earlier leaders.
+    /// The term, if this server leads and has applied an entry of that term, and so all operations
+    /// of earlier leaders.
     ///
     /// A server that is cut off or frozen learns late that another one leads. So pass the term to
-    /// [`call_as_leader`](crate::Replica::call_as_leader), or to a system that refuses lower terms than it has seen.
+    /// [`call_as_leader`](crate::Replica::call_as_leader), or to a system that refuses lower terms
+    /// than it has seen.
     pub leading_term: Option<u64>,
     /// The [index](crate::At::index) up to which this server has applied the log.
     pub applied: u64,
-    /// Why the state can't be saved and loaded. The server keeps its whole log instead, and refuses writes when that is too long.
+    /// Why the state can't be saved and loaded. The server keeps its whole log instead, and refuses
+    /// writes when that is too long.
     pub snapshot_error: Option<String>,
     /// `Ok` if the server was stopped, and the reason if it has ended by itself.
     pub ended: Option<Result<(), ServerError>>,

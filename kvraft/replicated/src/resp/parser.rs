@@ -245,7 +245,8 @@ impl Parser {
         }
     }
 
-    /// Parses a line such as `*3`. Like the functions below, returns `false` if more input is needed.
+    /// Parses a line such as `*3`. Like the functions below, returns `false` if more input is
+    /// needed.
     fn parse_count(&mut self, is_authenticated: bool) -> Result<bool, ProtocolError> {
         let line = &self.input[self.start..];
         let Some((count, length)) = parse_length(line).or(refuse("too big mbulk count string"))?
@@ -338,8 +339,9 @@ impl Parser {
     }
 }
 
-/// Parses a line such as `*3` or `$8`. Returns the number, or `None` if it is invalid, and the length of
-/// the line. Returns only `None` if the line is incomplete, and an error if it is too long.
+/// Parses a line such as `*3` or `$8`. Returns the number, or `None` if it is invalid, and the
+/// length of the line. Returns only `None` if the line is incomplete, and an error if it is too
+/// long.
 fn parse_length(line: &[u8]) -> Result<Option<(Option<i64>, usize)>, ()> {
     match line.iter().take(MAX_LENGTH_LINE).position(|&byte| byte == b'\r') {
         Some(end) if end + 1 < line.len() => Ok(Some((parse_integer(&line[1..end]), end + 2))),

@@ -163,7 +163,8 @@ impl<'a, M: Testable> History<'a, M> {
         }
     }
 
-    /// Returns whether many changes have left this deadline. A few may, if `expire` works in batches.
+    /// Returns whether many changes have left this deadline. A few may, if `expire` works in
+    /// batches.
     fn is_stuck_at(&self, deadline: Duration) -> bool {
         let has_left =
             |it: &&Change<M>| it.at.now > deadline && it.state.deadline() == Some(deadline);

@@ -1,7 +1,8 @@
 //! One run of a simulation: its faults, and its clients.
 //!
-//! The log gives the order of all operations. So the run is linearizable if nothing that a client sees is earlier in the log than what
-//! any client had seen before its request. That needs no search, and no model of time.
+//! The log gives the order of all operations. So the run is linearizable if nothing that a client
+//! sees is earlier in the log than what any client had seen before its request. That needs no
+//! search, and no model of time.
 
 use super::node::{Node, SERVERS};
 use super::observed::{History, Observed};

@@ -36,7 +36,8 @@ const STEPS_DOWN: Duration = Duration::from_secs(2);
 pub struct Backup {
     /// The file to write. It must not exist
     file: PathBuf,
-    /// Read the folders of stopped servers instead, as when a majority is gone for good. Name the remaining folders of all groups, or their parent, such as kvraft-data
+    /// Read the folders of stopped servers instead, as when a majority is gone for good. Name the
+    /// remaining folders of all groups, or their parent, such as kvraft-data
     #[arg(long, value_name = "FOLDER", num_args = 1.., conflicts_with = "named")]
     folder: Vec<PathBuf>,
     #[command(flatten)]
@@ -47,9 +48,11 @@ pub struct Backup {
 pub struct Restore {
     /// The backup
     file: PathBuf,
-    /// A new or empty folder for the data of each server, such as kvraft-data/1 kvraft-data/2 kvraft-data/3
+    /// A new or empty folder for the data of each server, such as kvraft-data/1 kvraft-data/2
+    /// kvraft-data/3
     ///
-    /// If the backup has several groups, the first group gets the first folders, and each gets as many.
+    /// If the backup has several groups, the first group gets the first folders, and each gets as
+    /// many.
     #[arg(value_name = "FOLDER", required = true)]
     folders: Vec<PathBuf>,
     /// Restore only this group of the backup, into all folders
@@ -95,7 +98,8 @@ fn save_store(file: &mut File, servers: &Servers) -> io::Result<()> {
     }
 }
 
-/// Saves all groups, one after the other. No slot may move meanwhile: it could be in the backups of two groups, or in none.
+/// Saves all groups, one after the other. No slot may move meanwhile: it could be in the backups of
+/// two groups, or in none.
 fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result<()> {
     let mut admin = admin::connect(access).map_err(io::Error::other)?;
     let overview = admin::overview(&mut admin, known).map_err(io::Error::other)?;
@@ -117,7 +121,8 @@ fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result
     Ok(())
 }
 
-/// Appends the state of one cluster to a file. If it is a group, the state must have this version of the plan.
+/// Appends the state of one cluster to a file. If it is a group, the state must have this version
+/// of the plan.
 fn save_cluster(
     file: &mut File,
     servers: &Servers,
@@ -196,8 +201,9 @@ fn acknowledged(info: &Info, client: &mut Client) -> Option<u64> {
     }
     let still_leads =
         |after: &Info| role(after) == "leader" && after.get("term") == info.get("term");
-    // A deposed leader passes the read to the new leader. If this server leads in the same term before
-    // and after the read, it has done the read itself, so a majority has confirmed that it leads.
+    // A deposed leader passes the read to the new leader. If this server leads in the same term
+    // before and after the read, it has done the read itself, so a majority has confirmed that it
+    // leads.
     let has_no_slots = number(info, "served_slots") == Some(0);
     let has_read = !has_no_slots
         && match client.command(&["DBSIZE"]) {
@@ -206,8 +212,9 @@ fn acknowledged(info: &Info, client: &mut Client) -> Option<u64> {
             Err(_) => false,
         };
     if !has_read {
-        // It may be another service, of which this program knows no read, or a group that gets no reads. But a leader that
-        // hears from no majority steps down within two election timeouts. All acknowledged writes are in the log of this one.
+        // It may be another service, of which this program knows no read, or a group that gets no
+        // reads. But a leader that hears from no majority steps down within two election timeouts.
+        // All acknowledged writes are in the log of this one.
         let timeout = Duration::from_millis(number(info, "election_timeout_ms").unwrap_or(0));
         #[expect(clippy::disallowed_methods, reason = "this program waits for another")]
         std::thread::sleep(STEPS_DOWN.max(3 * timeout));

@@ -48,7 +48,8 @@ impl Servers {
         words(if self.store.is_empty() { &self.named } else { &self.store })
     }
 
-    /// Connects to each server in turn, and asks for its state. Returns each address with the result.
+    /// Connects to each server in turn, and asks for its state. Returns each address with the
+    /// result.
     ///
     /// # Errors
     /// If the password can't be read.
@@ -127,7 +128,8 @@ pub fn number(info: &Info, key: &str) -> Option<u64> {
 }
 
 /// Returns the role of a server: `leader`, `follower`, `stopped` if it has left the cluster after
-/// an error, `rejoins` if it has lost its folder and can't vote yet, `learner` if it is new, or `?` if it knows no leader.
+/// an error, `rejoins` if it has lost its folder and can't vote yet, `learner` if it is new, or `?`
+/// if it knows no leader.
 pub fn role(info: &Info) -> &'static str {
     match info.get("leader_id") {
         _ if info.get("stopped").is_some_and(|it| it == "1") => "stopped",
@@ -139,7 +141,8 @@ pub fn role(info: &Info) -> &'static str {
     }
 }
 
-/// Returns whether a server is connected to too few others. Such a follower still names its last leader.
+/// Returns whether a server is connected to too few others. Such a follower still names its last
+/// leader.
 pub fn is_cut_off(info: &Info) -> bool {
     number(info, "connected_servers")
         .zip(number(info, "servers"))
@@ -165,7 +168,8 @@ impl Client {
         Ok(parse_info(&text))
     }
 
-    /// Checks that a client of this server can read in all slots. `DBSIZE` goes through all of them.
+    /// Checks that a client of this server can read in all slots. `DBSIZE` goes through all of
+    /// them.
     pub fn read_all_slots(&mut self) -> Result<(), String> {
         let mut count_keys = || {
             self.0.send(&["DBSIZE"])?;

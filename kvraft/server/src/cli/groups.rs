@@ -1,4 +1,5 @@
-//! `kvraft join`, `leave`, `move` and `balance`: change which groups a store has, and where its slots are.
+//! `kvraft join`, `leave`, `move` and `balance`: change which groups a store has, and where its
+//! slots are.
 
 use crate::admin::{self, Admin, finish, show_servers, wait_for_rest, wished_slots};
 use crate::client::{DEFAULT_SERVERS, Info, Servers, has_groups, number};
@@ -11,7 +12,8 @@ use kvraft_server::access::Access;
 use kvraft_server::serve::{host_and_port, size, words};
 use std::ops::Range;
 
-/// `join` warns of commands for several slots that are younger than this, in seconds: a job may run once a day.
+/// `join` warns of commands for several slots that are younger than this, in seconds: a job may run
+/// once a day.
 const LATELY: u64 = 25 * 3600;
 
 /// The store that a command changes.
@@ -54,7 +56,8 @@ pub struct Leave {
     /// The number of the group, as 'kvraft status' shows it, or several as in 1,2
     #[arg(value_name = "GROUP", value_delimiter = ',', required = true)]
     groups: Vec<u32>,
-    /// The group is gone for good. The others serve its slots again, WITHOUT the keys that only it had
+    /// The group is gone for good. The others serve its slots again, WITHOUT the keys that only it
+    /// had
     #[arg(long)]
     lost: bool,
     #[command(flatten)]
@@ -63,7 +66,8 @@ pub struct Leave {
 
 #[derive(clap::Args)]
 pub struct Move {
-    /// Slots from 0 to 16383, such as 0-99,200. The command CLUSTER KEYSLOT returns the slot of a key
+    /// Slots from 0 to 16383, such as 0-99,200. The command CLUSTER KEYSLOT returns the slot of a
+    /// key
     #[arg(value_delimiter = ',', required = true, value_parser = parse_slots)]
     slots: Vec<Range<Slot>>,
     /// The number of the group that gets them
@@ -140,7 +144,8 @@ fn wait_for_clients(admin: &mut Admin, servers: &[String], store: &Store) -> Res
     Ok(plan)
 }
 
-/// Tells the user what a command has done. `is_kept` tells whether a later plan still has what the command wanted.
+/// Tells the user what a command has done. `is_kept` tells whether a later plan still has what the
+/// command wanted.
 fn report(
     admin: &mut Admin,
     before: &Survey,

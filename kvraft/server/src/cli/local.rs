@@ -1,4 +1,5 @@
-//! `kvraft` without a command: runs a cluster on this machine, or several as the groups of a store, with one process per server.
+//! `kvraft` without a command: runs a cluster on this machine, or several as the groups of a store,
+//! with one process per server.
 
 pub mod folders;
 
@@ -50,7 +51,8 @@ struct Server {
     /// The addresses of its own group. Empty if its folder knows better.
     peers: Vec<String>,
     folder: PathBuf,
-    /// The number in its folder once the cluster runs. A new server can get the folder of a removed one.
+    /// The number in its folder once the cluster runs. A new server can get the folder of a removed
+    /// one.
     id: Option<u16>,
     process: Child,
     /// Whether the user knows that this server has stopped.
@@ -112,7 +114,8 @@ pub fn run(arguments: &Local) -> Result<(), String> {
     for server in servers.iter().filter(|_| groups.len() == 1) {
         print_server(server, if Some(server.number) == leader { "  leader" } else { "" });
     }
-    // The servers go on if their output can't be printed, for example because the terminal is closed.
+    // The servers go on if their output can't be printed, for example because the terminal is
+    // closed.
     let _ = print_line!(
         "data in {}; stop with Ctrl-C; try: redis-cli -p {} set greeting hello",
         arguments.data.display(),
@@ -122,7 +125,8 @@ pub fn run(arguments: &Local) -> Result<(), String> {
     stop_all(servers)
 }
 
-/// Restarts the servers that were killed, and starts those that were added, until the user stops the cluster.
+/// Restarts the servers that were killed, and starts those that were added, until the user stops
+/// the cluster.
 fn supervise(
     arguments: &Local,
     servers: &mut Vec<Server>,
@@ -170,7 +174,8 @@ fn print_server(Server { number, address, process, id, .. }: &Server, role: &str
     let _ = print_line!("server {number}  {address}  pid {}{role}", process.id());
 }
 
-/// Lets the groups join the first one, unless they have done so before. Returns the plan, if the store has groups.
+/// Lets the groups join the first one, unless they have done so before. Returns the plan, if the
+/// store has groups.
 fn join_all(groups: &[&[String]], password: Option<&str>) -> Result<Option<Plan>, String> {
     let mut admin = admin::connect(&Access::default())?;
     for group in &groups[1..] {
@@ -195,7 +200,8 @@ fn join_all(groups: &[&[String]], password: Option<&str>) -> Result<Option<Plan>
     Ok(Some(overview.plan))
 }
 
-/// Checks that the first cluster is a group already, or has no keys. There is no way back from a join.
+/// Checks that the first cluster is a group already, or has no keys. There is no way back from a
+/// join.
 fn check_first(
     admin: &mut Admin,
     servers: &[String],

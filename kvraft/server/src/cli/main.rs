@@ -52,8 +52,8 @@ enum Command {
     Lead(members::Chosen),
     /// Add a group to the store, and move its share of the keys there
     ///
-    /// The group is a new cluster, which runs already. A cluster that has been on its own becomes group 1. A group that is
-    /// still leaving stays.
+    /// The group is a new cluster, which runs already. A cluster that has been on its own becomes
+    /// group 1. A group that is still leaving stays.
     Join(groups::Join),
     /// Move the keys of a group to the others, and remove it from the store
     Leave(groups::Leave),
@@ -69,14 +69,15 @@ enum Command {
     Restore(backup::Restore),
     /// Copy the keys of a running Redis into a cluster, with their types and TTLs
     ///
-    /// Redis is only read. Stop its clients first: the keys are copied one after the other. The options for TLS and the password are
-    /// those of the cluster.
+    /// Redis is only read. Stop its clients first: the keys are copied one after the other. The
+    /// options for TLS and the password are those of the cluster.
     #[command(after_help = import::EXIT_STATUS)]
     Import(import::Import),
     /// Prepare a new data directory for a server that has lost its own
     ///
-    /// All other servers must have kept their folders, and the cluster needs three servers or more. Start the server
-    /// with the new folder while all others run. The old folder is useless from then on. Once the servers have changed, use 'kvraft add' instead.
+    /// All other servers must have kept their folders, and the cluster needs three servers or more.
+    /// Start the server with the new folder while all others run. The old folder is useless from
+    /// then on. Once the servers have changed, use 'kvraft add' instead.
     Rejoin(backup::Rejoin),
     /// Make a certificate authority (CA) and the TLS certificates for servers on several machines
     Certificates(certificates::Certificates),

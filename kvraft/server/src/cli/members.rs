@@ -26,7 +26,8 @@ struct Cluster {
 #[derive(clap::Args)]
 #[command(mut_arg("servers", |it| it.requires("address")))]
 pub struct Add {
-    /// The address of the new server, for clients. Without it, the cluster that 'kvraft' runs on this machine gets a server
+    /// The address of the new server, for clients. Without it, the cluster that 'kvraft' runs on
+    /// this machine gets a server
     #[arg(value_name = "HOST:PORT", requires = "folder")]
     address: Option<String>,
     /// Its data directory, which must be new or empty
@@ -34,7 +35,8 @@ pub struct Add {
     /// The data of the cluster on this machine. It names the servers, in place of --cluster
     #[arg(long, value_name = "FOLDER", default_value = DEFAULT_DATA, conflicts_with = "address")]
     data: PathBuf,
-    /// Remove this server, alive or dead, when the new one has caught up. A server at the same address is replaced in any case
+    /// Remove this server, alive or dead, when the new one has caught up. A server at the same
+    /// address is replaced in any case
     #[arg(long, value_name = "N")]
     replaces: Option<usize>,
     #[command(flatten)]

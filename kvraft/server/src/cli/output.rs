@@ -1,4 +1,5 @@
-//! What the commands print. The macros `println!` and `eprintln!` panic if the reader of the output has gone.
+//! What the commands print. The macros `println!` and `eprintln!` panic if the reader of the output
+//! has gone.
 
 use std::fmt::Arguments;
 use std::io::{self, ErrorKind, IsTerminal, Write};

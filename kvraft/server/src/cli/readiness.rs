@@ -19,7 +19,8 @@ pub fn wait_until_heard(access: &Access, plan: &Plan) -> Result<(), String> {
     wait(access, plan, HEARING_LIMIT, |_| Ok(()))
 }
 
-/// Waits until each server that is up knows where a fulfilled plan has the slots, and reaches all of them.
+/// Waits until each server that is up knows where a fulfilled plan has the slots, and reaches all
+/// of them.
 pub fn wait_until_served(access: &Access, plan: &Plan) -> Result<(), String> {
     wait(access, plan, SERVING_LIMIT, |client| {
         // On the way, the server learns of most moves.
@@ -32,7 +33,8 @@ pub fn wait_until_served(access: &Access, plan: &Plan) -> Result<(), String> {
     })
 }
 
-/// Waits until the servers of groups that have left know the latest plan. They can't be asked: no plan has their addresses.
+/// Waits until the servers of groups that have left know the latest plan. They can't be asked: no
+/// plan has their addresses.
 #[expect(clippy::disallowed_methods, reason = "this program waits for others")]
 pub fn wait_for_former_groups() {
     std::thread::sleep(SPREAD_TIME);

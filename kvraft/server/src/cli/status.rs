@@ -18,7 +18,8 @@ use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-/// The exit status with `--check` or `--wait` if not all servers are up. Clap uses 2 for wrong options.
+/// The exit status with `--check` or `--wait` if not all servers are up. Clap uses 2 for wrong
+/// options.
 const MAJORITY_IS_UP: u8 = 3;
 const MAJORITY_IS_MISSING: u8 = 4;
 
@@ -47,7 +48,8 @@ pub struct Status {
     /// Fail unless all servers are up and follow a leader: see the exit status below
     #[arg(long)]
     check: bool,
-    /// Wait until all servers are up, follow a leader and have all data, but not longer than TIME, such as 30s or 5m
+    /// Wait until all servers are up, follow a leader and have all data, but not longer than TIME,
+    /// such as 30s or 5m
     #[arg(long, value_name = "TIME", value_parser = labrpc::parse_time_option)]
     wait: Option<Duration>,
     /// Also show the largest slots of a store with groups: ten, or as many as in --slots=50
@@ -100,8 +102,9 @@ impl Status {
             states.extend(Servers::new(unnamed, servers.access.clone()).states()?);
             return Ok(Cluster { group, states, missing: Vec::new(), notes, learners });
         }
-        // While clients write, no server has all entries at any moment. So each must have those that the leader had when the
-        // servers were asked before. Its commit index isn't enough: after an election, it is too low.
+        // While clients write, no server has all entries at any moment. So each must have those
+        // that the leader had when the servers were asked before. Its commit index isn't enough:
+        // after an election, it is too low.
         let next = self.wait.and(leader.as_ref()).and_then(|it| number(it, "last_index"));
         let last = next.map(|next| lasts.insert(group, next).unwrap_or(next));
         let mut missing = missing(&states, leader.as_ref(), last);
@@ -111,7 +114,8 @@ impl Status {
         Ok(Cluster { group, states, missing, notes, learners })
     }
 
-    /// Asks the named servers. If their store has groups, asks the servers of all groups too, and returns these instead.
+    /// Asks the named servers. If their store has groups, asks the servers of all groups too, and
+    /// returns these instead.
     fn ask_all(
         &self,
         admin: &mut Admin,
@@ -143,7 +147,8 @@ impl Status {
         Ok((clusters, Some(Store { known, outside, failing, overview })))
     }
 
-    /// Counts the servers of a store as missing whose clients can't read. Returns those of the `others` whose clients can't.
+    /// Counts the servers of a store as missing whose clients can't read. Returns those of the
+    /// `others` whose clients can't.
     fn check_reads(
         &self,
         clusters: &mut [Cluster],
@@ -366,7 +371,8 @@ fn missing(states: &[State], leader: Option<&Info>, last: Option<u64>) -> Vec<Mi
     states.iter().filter_map(find).collect()
 }
 
-/// Returns whether the program of a server is too old for the data of another one. The first release shows no levels.
+/// Returns whether the program of a server is too old for the data of another one. The first
+/// release shows no levels.
 pub fn is_outdated(info: &Info, other: &Info) -> bool {
     number(info, "program_level").unwrap_or(0) < number(other, "folder_level").unwrap_or(0)
 }

@@ -1,7 +1,7 @@
 //! The backup of a store with groups.
 //!
-//! It has a header of its own, and then the number of groups. For each group follow its number, a length, and the backup of
-//! one cluster.
+//! It has a header of its own, and then the number of groups. For each group follow its number, a
+//! length, and the backup of one cluster.
 
 #[cfg(doc)]
 use crate::{BackupWriter, restore};
@@ -45,7 +45,8 @@ impl<'a> GroupsWriter<'a> {
     }
 }
 
-/// Returns the number of each group in a backup, and where its own backup begins. Returns nothing if the store has no groups.
+/// Returns the number of each group in a backup, and where its own backup begins. Returns nothing
+/// if the store has no groups.
 fn find_groups(file: &Path) -> Result<Vec<(u64, u64)>, String> {
     // A pipe can be read only once.
     if !file.is_file() {
@@ -85,7 +86,8 @@ pub fn groups_in_backup(file: &Path) -> Result<Vec<u64>, String> {
     Ok(groups.into_iter().map(|(number, _)| number).collect())
 }
 
-/// Does what [`restore`] does, for a server of one group. The groups find each other when they join again.
+/// Does what [`restore`] does, for a server of one group. The groups find each other when they join
+/// again.
 ///
 /// # Errors
 /// As [`restore`], and if the backup has no such group.

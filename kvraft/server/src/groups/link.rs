@@ -1,8 +1,8 @@
 //! How servers of different groups, and commands such as `kvraft join`, speak with a server.
 //!
-//! They connect to its port for clients, log in, and send the command [`COMMAND`]. After its answer, both sides send only
-//! *frames*: a length (4 bytes, little-endian), and then a [request or a reply](kvraft_groups::Request). Replies can come in
-//! any order.
+//! They connect to its port for clients, log in, and send the command [`COMMAND`]. After its
+//! answer, both sides send only *frames*: a length (4 bytes, little-endian), and then a [request or
+//! a reply](kvraft_groups::Request). Replies can come in any order.
 
 use kvraft::store::MAX_COMMAND;
 use serde::Serialize;
@@ -20,7 +20,8 @@ pub const MAX_FRAME: usize = MAX_COMMAND + MAX_OVERHEAD;
 /// How much memory for input is kept between frames.
 const KEPT_BYTES: usize = 64 << 10;
 
-/// How much memory a frame gets before its bytes are there. A parcel fits, so it is not copied while it grows.
+/// How much memory a frame gets before its bytes are there. A parcel fits, so it is not copied
+/// while it grows.
 const RESERVED_BYTES: usize = 2 << 20;
 
 /// Appends a frame.

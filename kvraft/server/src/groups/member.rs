@@ -1,4 +1,5 @@
-//! Drives the [`Member`] of a server with real connections, so that its cluster can be one of several groups.
+//! Drives the [`Member`] of a server with real connections, so that its cluster can be one of
+//! several groups.
 
 use super::link::{Frames, MAX_FRAME, MAX_OVERHEAD, write_frame};
 use super::outgoing::{News, Outgoing, Sockets};
@@ -22,18 +23,20 @@ const LOG: &str = "kvraft_server::member";
 
 type Server = replicated::host::Server<Store>;
 
-/// How many requests of a link that may have long replies are under way together. The next ones wait until the other side has read
-/// the replies: some bytes of reads could otherwise take gigabytes.
+/// How many requests of a link that may have long replies are under way together. The next ones
+/// wait until the other side has read the replies: some bytes of reads could otherwise take
+/// gigabytes.
 const MAX_LONG: usize = 64;
 
 /// Each this many bytes of a request count as one such request.
 const LONG_BYTES: usize = 256 << 10;
 
-/// How much the unread input of all links can exceed `--max-input`. A parcel must arrive whatever that limit is: no group
-/// serves its slots meanwhile.
+/// How much the unread input of all links can exceed `--max-input`. A parcel must arrive whatever
+/// that limit is: no group serves its slots meanwhile.
 const SPARE_INPUT: usize = 4 * MAX_FRAME;
 
-/// How many links are reserved beside one for each server of the store: for commands, and for groups that have left.
+/// How many links are reserved beside one for each server of the store: for commands, and for
+/// groups that have left.
 const SPARE_LINKS: usize = 32;
 
 const TAKEN_FOR_GROUP: &str = "this cluster knows no groups, but the servers of a store take it for one of theirs. If it has \
@@ -44,8 +47,8 @@ pub struct Groups {
     pub member: Member,
     shared: SharedWithGroups,
     outgoing: Outgoing,
-    /// Links that others have opened. Unlike the number of a connection, their number is never used again, so a late reply can't
-    /// reach the next one.
+    /// Links that others have opened. Unlike the number of a connection, their number is never used
+    /// again, so a late reply can't reach the next one.
     incoming: BTreeMap<usize, Incoming>,
     by_client: BTreeMap<usize, usize>,
     last_link: usize,
@@ -70,7 +73,8 @@ struct Incoming {
     /// How much this link adds to the input of all clients.
     counted: usize,
     heard_at: Option<Instant>,
-    /// The ids of its requests under way that are long or [may have long replies](MAX_LONG), and how much each counts.
+    /// The ids of its requests under way that are long or [may have long replies](MAX_LONG), and
+    /// how much each counts.
     long: Vec<(u64, usize)>,
     /// Whether its next requests wait for these.
     is_held_back: bool,
@@ -115,7 +119,8 @@ fn has_short_response(command: &Command) -> bool {
 }
 
 impl Groups {
-    /// Creates the state for a server that has just started. `servers` are the addresses of its cluster.
+    /// Creates the state for a server that has just started. `servers` are the addresses of its
+    /// cluster.
     pub fn new(shared: Rc<Shared>, links: impl Sockets + 'static, servers: Vec<String>) -> Self {
         let shared = SharedWithGroups::new(shared);
         let servers = (0..).map(NodeId::new).zip(servers).collect();
@@ -135,7 +140,8 @@ impl Groups {
         }
     }
 
-    /// Notes whether the store has groups. After a start, a server whose folder is marked for them learns that only from its log.
+    /// Notes whether the store has groups. After a start, a server whose folder is marked for them
+    /// learns that only from its log.
     fn look_at(&mut self, server: &Server) {
         let replica = server.server();
         let has_caught_up = || {
@@ -194,7 +200,8 @@ impl Groups {
         }
     }
 
-    /// Closes links with long input while all together have too much. The one that has been silent longest goes first.
+    /// Closes links with long input while all together have too much. The one that has been silent
+    /// longest goes first.
     fn limit_input(&mut self) {
         let limit = self.shared.max_input().saturating_add(SPARE_INPUT);
         while self.incoming.values().map(|it| it.counted).sum::<usize>() > limit {
@@ -207,7 +214,8 @@ impl Groups {
     }
 }
 
-/// The methods of [`Dispatch`](replicated::host::dispatch::Dispatch) with the same names pass on to these.
+/// The methods of [`Dispatch`](replicated::host::dispatch::Dispatch) with the same names pass on to
+/// these.
 impl Groups {
     pub fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
         self.now = cx.now;
@@ -251,7 +259,8 @@ impl Groups {
         command.is_for_all_keys() || self.shared.is_atomic(command)
     }
 
-    /// A group that is down for all servers fails no check. Otherwise, a load balancer would take the other groups away too.
+    /// A group that is down for all servers fails no check. Otherwise, a load balancer would take
+    /// the other groups away too.
     pub fn health(&self, server: &Server) -> Health {
         let Condition { is_taken_for_group, is_cut_off, silent, .. } =
             self.member.condition(self.now);

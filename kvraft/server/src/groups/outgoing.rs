@@ -93,7 +93,8 @@ pub struct Outgoing {
 
 struct Link {
     address: String,
-    /// What the server has answered to the greeting so far, and when to give up. `None` once it has accepted the link.
+    /// What the server has answered to the greeting so far, and when to give up. `None` once it has
+    /// accepted the link.
     opening: Option<(Vec<u8>, Instant)>,
     asker: Option<Asker>,
     input: Frames,

@@ -7,9 +7,9 @@ use std::ffi::OsString;
 use std::{env, fs};
 use toml::{Table, Value};
 
-/// Replaces `--config FILE` by the options in this TOML file, and adds those in environment variables such as
-/// `KVRAFT_MAX_DATA`. The command line wins over the variables, and these win over the file. Pass the result to
-/// [`Serve::parse_from`](clap::Parser::parse_from).
+/// Replaces `--config FILE` by the options in this TOML file, and adds those in environment
+/// variables such as `KVRAFT_MAX_DATA`. The command line wins over the variables, and these win
+/// over the file. Pass the result to [`Serve::parse_from`](clap::Parser::parse_from).
 ///
 /// # Errors
 /// If the file can't be read, or contains anything but options.
@@ -20,8 +20,8 @@ pub fn with_config_file(
 }
 
 impl Access {
-    /// Adds these arguments to a command line that lacks them, if they are in `KVRAFT_CERTIFICATES` and
-    /// `KVRAFT_PASSWORD_FILE`.
+    /// Adds these arguments to a command line that lacks them, if they are in `KVRAFT_CERTIFICATES`
+    /// and `KVRAFT_PASSWORD_FILE`.
     pub fn with_variables(arguments: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
         let mut arguments = arguments.into_iter().collect();
         let command = Self::augment_args(Command::new(""));
@@ -139,8 +139,8 @@ fn is_option(argument: &OsString, name: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('='))
 }
 
-/// Returns a TOML value as it follows `--name` on the command line. Returns `None` if it stands for nothing there, as `false`
-/// does.
+/// Returns a TOML value as it follows `--name` on the command line. Returns `None` if it stands for
+/// nothing there, as `false` does.
 fn argument(value: &Value) -> Option<String> {
     let text = |value: &Value| match value {
         Value::String(text) => Some(text.clone()),

@@ -20,7 +20,8 @@ pub(super) fn install() {
         .try_init();
 }
 
-/// Returns a line as `env_logger` writes it with its feature `humantime`, which takes long to compile.
+/// Returns a line as `env_logger` writes it with its feature `humantime`, which takes long to
+/// compile.
 fn line(since_1970: Duration, record: &Record<'_>) -> String {
     let now = OffsetDateTime::UNIX_EPOCH + since_1970;
     let (date, (hour, minute, second)) = (now.date(), now.to_hms());

@@ -10,7 +10,8 @@ use raft::Consensus;
 use std::mem;
 use std::ops::{Deref, DerefMut};
 
-/// A value that isn't serialized with its server. A decoded server lacks it until [`Server::resume`].
+/// A value that isn't serialized with its server. A decoded server lacks it until
+/// [`Server::resume`].
 #[derive(Clone, Debug)]
 pub(super) struct Skipped<T>(Option<T>);
 
@@ -40,9 +41,9 @@ impl<T> DerefMut for Skipped<T> {
 }
 
 impl<S: Service, R: Consensus> Server<S, R> {
-    /// Returns whether the server can be recreated from its memory and its disk. False if the disk may lack
-    /// some of the service's state: without [`Config::part_bytes`], and while parts are saved, loaded or
-    /// fetched. Also false while requests wait for an execution.
+    /// Returns whether the server can be recreated from its memory and its disk. False if the disk
+    /// may lack some of the service's state: without [`Config::part_bytes`], and while parts are
+    /// saved, loaded or fetched. Also false while requests wait for an execution.
     pub(in crate::rsm) fn can_resume(&self) -> bool {
         self.config.part_bytes.is_some()
             && self.parts.is_idle()
@@ -50,8 +51,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
             && !self.has_stopped()
     }
 
-    /// Returns what `Serialize` leaves out; empty until the servers have used or asked for a level or a change. Earlier versions had
-    /// nothing like it.
+    /// Returns what `Serialize` leaves out; empty until the servers have used or asked for a level
+    /// or a change. Earlier versions had nothing like it.
     pub(in crate::rsm) fn rest_of_memory(&self) -> Vec<u8> {
         let urgent = self.executions.urgent().map(|index| labgob::encode(&(NO_NUMBER, index)));
         [urgent.unwrap_or_default(), self.levels_and_changes()].concat()
@@ -83,8 +84,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.raft.resume(rest)
     }
 
-    /// Completes a server that was decoded from its memory: loads the service's state from the disk.
-    /// `service` must be in its initial state.
+    /// Completes a server that was decoded from its memory: loads the service's state from the
+    /// disk. `service` must be in its initial state.
     ///
     /// # Errors
     /// If the memory and the disk don't belong together.

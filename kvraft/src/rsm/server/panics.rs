@@ -6,8 +6,8 @@ use raft::Consensus;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 impl<S: Service, R: Consensus> Server<S, R> {
-    /// Applies a read that is not in the log. If the service panics, a server with a gateway goes on: the client gets no
-    /// answer, and nothing has changed.
+    /// Applies a read that is not in the log. If the service panics, a server with a gateway goes
+    /// on: the client gets no answer, and nothing has changed.
     pub(super) fn read(&mut self, cx: &mut Cx<'_, S, R>, op: &S::Op) -> Option<Outcome<S::Reply>> {
         if !self.survives_reads {
             return Some(self.service.apply(op));
@@ -22,8 +22,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         outcome
     }
 
-    /// Applies an operation that is in the log. If the service panics, so will all other servers, and again after each
-    /// start. So this logs which operation it was.
+    /// Applies an operation that is in the log. If the service panics, so will all other servers,
+    /// and again after each start. So this logs which operation it was.
     pub(super) fn apply_to_service(&mut self, op: &S::Op) -> Outcome<S::Reply> {
         self.service.on_entry(self.applied);
         let outcome = catch_unwind(AssertUnwindSafe(|| self.service.apply(op)));

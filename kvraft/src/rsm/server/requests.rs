@@ -12,8 +12,9 @@ use crate::rsm::{
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, LogId, NotLeader};
 
-/// How many bytes of answers to reads one step makes. The next wake-up goes on. A leader that answers a hundred reads of long
-/// values at once sends no heartbeats for so long that it is deposed.
+/// How many bytes of answers to reads one step makes. The next wake-up goes on. A leader that
+/// answers a hundred reads of long values at once sends no heartbeats for so long that it is
+/// deposed.
 const MAX_READ: usize = 16 << 20;
 
 impl<S: Service, R: Consensus> Server<S, R> {
@@ -21,7 +22,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// session, so it must be safe to apply twice.
     ///
     /// # Errors
-    /// If this server is not the leader, is loading a snapshot, or [has stopped](Server::has_stopped).
+    /// If this server is not the leader, is loading a snapshot, or [has
+    /// stopped](Server::has_stopped).
     pub fn propose_internal(
         &mut self,
         cx: &mut Cx<'_, S, R>,
@@ -162,7 +164,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
     }
 
-    /// Proposes a command. If it is too long for Raft, or for a full disk, refuses it as if this server didn't lead.
+    /// Proposes a command. If it is too long for Raft, or for a full disk, refuses it as if this
+    /// server didn't lead.
     pub(super) fn propose(
         &mut self,
         cx: &mut Cx<'_, S, R>,
@@ -236,8 +239,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
     }
 
-    /// Serves the reads that Raft has confirmed, as soon as their read index has been applied. Returns whether it has
-    /// proposed a read, because that must not see what has expired.
+    /// Serves the reads that Raft has confirmed, as soon as their read index has been applied.
+    /// Returns whether it has proposed a read, because that must not see what has expired.
     pub(super) fn serve_reads(&mut self, cx: &mut Cx<'_, S, R>) -> bool {
         let mut has_proposed = false;
         if self.parts.is_loading() {

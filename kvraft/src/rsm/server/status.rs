@@ -15,15 +15,16 @@ impl<S: Service, R: Consensus> Server<S, R> {
         &mut self.service
     }
 
-    /// Returns whether the service has another state than after the entry [`applied`](Server::applied): while
-    /// the server loads a snapshot [in parts](crate::rsm::Config::part_bytes), and for a moment after a
-    /// snapshot of another server has replaced a damaged one.
+    /// Returns whether the service has another state than after the entry
+    /// [`applied`](Server::applied): while the server loads a snapshot [in
+    /// parts](crate::rsm::Config::part_bytes), and for a moment after a snapshot of another server
+    /// has replaced a damaged one.
     pub fn is_loading(&self) -> bool {
         self.parts.is_loading() || self.parts.replaced.is_some()
     }
 
-    /// Returns false while this server waits for the state of another one, because it has lost its disk or its
-    /// first snapshot, or has just been added.
+    /// Returns false while this server waits for the state of another one, because it has lost its
+    /// disk or its first snapshot, or has just been added.
     pub fn has_state(&self) -> bool {
         if let Some(me) = self.changes.added_as() {
             return self.applied != Index::BEFORE_FIRST
@@ -32,13 +33,14 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.applied != Index::BEFORE_FIRST || self.may_vote() && !self.has_lost_state()
     }
 
-    /// Returns false while this server, which has [lost its disk](raft::prepare_to_rejoin), can't vote yet.
+    /// Returns false while this server, which has [lost its disk](raft::prepare_to_rejoin), can't
+    /// vote yet.
     pub fn may_vote(&self) -> bool {
         self.raft.view().is_none_or(raft::View::may_vote)
     }
 
-    /// Returns the [level](Service::level) that programs need for the disk of this server. It is above 0 before the first
-    /// operation of that level is in the log.
+    /// Returns the [level](Service::level) that programs need for the disk of this server. It is
+    /// above 0 before the first operation of that level is in the log.
     pub fn disk_level(&self) -> u16 {
         self.levels.disk()
     }
@@ -84,8 +86,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.stop_reason.is_some()
     }
 
-    /// Returns why the service couldn't load its latest snapshot. The server has kept the log instead: see
-    /// [`Service::checks_encoding`].
+    /// Returns why the service couldn't load its latest snapshot. The server has kept the log
+    /// instead: see [`Service::checks_encoding`].
     pub fn snapshot_error(&self) -> Option<&str> {
         self.trial.error.as_deref()
     }

@@ -1,8 +1,9 @@
 //! Tells the service the time, so that things expire.
 //!
-//! Only entries in the log tell a service that time has passed. So if something has expired by the leader's clock, the
-//! leader proposes a *tick* before the next operation, and before a read that would still see it. It also does so without clients:
-//! memory must be freed, and after a change of leaders, time goes on from the last tick.
+//! Only entries in the log tell a service that time has passed. So if something has expired by the
+//! leader's clock, the leader proposes a *tick* before the next operation, and before a read that
+//! would still see it. It also does so without clients: memory must be freed, and after a change of
+//! leaders, time goes on from the last tick.
 
 use super::{CommandRef, Cx, Server};
 use crate::rsm::executions::Kept;
@@ -25,8 +26,8 @@ pub struct Ticks {
     /// When the last tick was proposed.
     #[serde(with = "times")]
     told_at: Option<Instant>,
-    /// The last tick, or the last operation that may let something expire. Until it is applied, the state doesn't show what
-    /// expires next.
+    /// The last tick, or the last operation that may let something expire. Until it is applied, the
+    /// state doesn't show what expires next.
     last: Index,
     /// When to propose the next tick, if no operation comes before.
     #[serde(with = "times")]
@@ -41,7 +42,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         self.leading_term.map(|term| Stamp::new(term, now.since(self.leading_since)))
     }
 
-    /// Returns whether more than the time has changed since the latest snapshot, so that a new one may be smaller.
+    /// Returns whether more than the time has changed since the latest snapshot, so that a new one
+    /// may be smaller.
     pub(super) fn has_changed(&self) -> bool {
         self.bytes_since_snapshot > self.ticks.idle_bytes
     }
@@ -135,8 +137,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
     }
 
-    /// Returns whether a confirmed read would see something that has expired. Then the read is done again as an operation
-    /// in the log, after a tick.
+    /// Returns whether a confirmed read would see something that has expired. Then the read is done
+    /// again as an operation in the log, after a tick.
     pub(super) fn sees_expired(&self, op: &S::Op, now: Instant) -> bool {
         self.present_stamp(now).is_some_and(|stamp| self.service.sees_expired(op, stamp))
     }

@@ -22,7 +22,8 @@ type Applied = Result<Response, Refusal>;
 pub struct Whereabouts {
     /// The highest number of the slot that the group has seen, and what it does with the slot.
     pub place: Place<u64>,
-    /// The group that has got the slot with this number. While the slot is awaited, it is the sender.
+    /// The group that has got the slot with this number. While the slot is awaited, it is the
+    /// sender.
     pub group: GroupId,
 }
 
@@ -31,8 +32,8 @@ impl Whereabouts {
         Self { place: Place { number, phase: Some(phase) }, group }
     }
 
-    /// Returns the number of the slot, and the group that serves it under this number, now or soon. `me` is the group that
-    /// knows this.
+    /// Returns the number of the slot, and the group that serves it under this number, now or soon.
+    /// `me` is the group that knows this.
     pub fn route(self, me: GroupId) -> (u64, GroupId) {
         (self.place.number, if self.is(Phase::Awaited) { me } else { self.group })
     }
@@ -82,7 +83,8 @@ impl Membership {
         &self.slots
     }
 
-    /// Returns whether the plan has this group, and doesn't say that it is lost. Otherwise, it serves nothing.
+    /// Returns whether the plan has this group, and doesn't say that it is lost. Otherwise, it
+    /// serves nothing.
     pub fn is_living(&self) -> bool {
         self.plan.group(self.me).is_some()
     }
@@ -105,7 +107,8 @@ impl Membership {
     ///
     /// And only a higher number makes a refusal final:
     ///
-    /// 1. A deposed leader hasn't applied the arrival of a slot. The next leader has, and does an append. Its reply is lost.
+    /// 1. A deposed leader hasn't applied the arrival of a slot. The next leader has, and does an
+    ///    append. Its reply is lost.
     /// 2. The sender asks the deposed leader, which refuses.
     /// 3. The slot moves on. If the sender went to the next owner, the append would be done twice.
     pub(super) fn refusal(&self, route: &Route) -> Option<Refusal> {
@@ -198,7 +201,8 @@ impl Membership {
         stamp: Stamp,
     ) -> Result<(), Refusal> {
         let is_served = |it: &Whereabouts| it.is(Phase::Serving) && it.place.number == number;
-        // Neighbours that leave for the same group would be one run, and the receiver may have only some of them.
+        // Neighbours that leave for the same group would be one run, and the receiver may have only
+        // some of them.
         let is_busy = self.slots.runs().any(|(_, it)| it.is(Phase::Leaving) && it.group == to);
         let is_allowed = self.is_living()
             && to != self.me
@@ -289,7 +293,8 @@ impl Membership {
         if !are_orphans || !self.is_living() || self.leftovers(values).is_some() {
             return Err(Refusal::NotYet);
         }
-        // Until a parcel is stored, awaited slots can have some outdated keys from their last stay here.
+        // Until a parcel is stored, awaited slots can have some outdated keys from their last stay
+        // here.
         let mut unclean = self
             .slots
             .within(slots.clone())
@@ -307,8 +312,8 @@ impl Membership {
         Ok(())
     }
 
-    /// Returns the next keys of the slots that are leaving together with this one: about `bytes` of them, and at least one.
-    /// `writes` is the group's present count.
+    /// Returns the next keys of the slots that are leaving together with this one: about `bytes` of
+    /// them, and at least one. `writes` is the group's present count.
     pub fn parcel(
         &self,
         values: &Values,

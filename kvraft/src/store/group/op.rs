@@ -19,18 +19,21 @@ pub const LEVEL: u16 = 2;
 pub enum GroupOp {
     /// Does a client's command, if the group serves all its slots under the numbers of the route.
     ///
-    /// [`Count`](Command::Count), [`Scan`](Command::Scan) and [`Clear`](Command::Clear) begin at the route's slot, and go on
-    /// while the group serves the next one. They respond with [`Response::All`]: their result, and the first slot that they
-    /// haven't finished. Keys come in the order of their slots.
+    /// [`Count`](Command::Count), [`Scan`](Command::Scan) and [`Clear`](Command::Clear) begin at
+    /// the route's slot, and go on while the group serves the next one. They respond with
+    /// [`Response::All`]: their result, and the first slot that they haven't finished. Keys come in
+    /// the order of their slots.
     Client {
         /// What the sender knows of the slots.
         route: Route,
         /// The command.
         command: Command,
     },
-    /// Adds some keys to the index by slot. Responds with whether it is complete, as [`Response::Integer`]: 1 or 0.
+    /// Adds some keys to the index by slot. Responds with whether it is complete, as
+    /// [`Response::Integer`]: 1 or 0.
     Index,
-    /// Makes a cluster with a complete index the first group of a store. No other operation creates slots.
+    /// Makes a cluster with a complete index the first group of a store. No other operation creates
+    /// slots.
     Found(Plan),
     /// Makes a cluster without keys a group without slots.
     Enter {
@@ -48,7 +51,8 @@ pub enum GroupOp {
     },
     /// Stores a plan that another group has, if it is later.
     Adopt(Plan),
-    /// Changes nothing. Is done only if the group has a majority, the same plan, and room for some slots.
+    /// Changes nothing. Is done only if the group has a majority, the same plan, and room for some
+    /// slots.
     Ready {
         /// The version of the plan.
         version: u64,
@@ -64,22 +68,25 @@ pub enum GroupOp {
         /// Their next owner.
         to: GroupId,
     },
-    /// Stores keys of slots that another group has given away. Unless the group has all of them then, it responds with the
-    /// key after which the next parcel must begin, as [`Response::Value`].
+    /// Stores keys of slots that another group has given away. Unless the group has all of them
+    /// then, it responds with the key after which the next parcel must begin, as
+    /// [`Response::Value`].
     Take(Parcel),
-    /// Stops keeping slots that their next owner has confirmed. Also deletes some keys of all slots that it has forgotten.
+    /// Stops keeping slots that their next owner has confirmed. Also deletes some keys of all slots
+    /// that it has forgotten.
     Forget {
         /// The slots.
         slots: Range<Slot>,
         /// The number with which they have left.
         number: u64,
     },
-    /// Serves slots of a lost group, with the keys that this group has of them. While it has outdated ones, it only deletes
-    /// some of these.
+    /// Serves slots of a lost group, with the keys that this group has of them. While it has
+    /// outdated ones, it only deletes some of these.
     Revive {
         /// The slots.
         slots: Range<Slot>,
-        /// The [era](Plan::era) in which the group was declared lost. It becomes the number of the slots.
+        /// The [era](Plan::era) in which the group was declared lost. It becomes the number of the
+        /// slots.
         era: u64,
     },
 }
@@ -102,8 +109,8 @@ impl From<GroupOp> for Command {
 pub struct Route {
     /// The slots, in order, each with its number.
     pub slots: Vec<(Slot, u64)>,
-    /// [When the session began](crate::rsm::SessionId::since), if the client has one of its own. Such a client may repeat the
-    /// command anywhere, so the numbers prove nothing.
+    /// [When the session began](crate::rsm::SessionId::since), if the client has one of its own.
+    /// Such a client may repeat the command anywhere, so the numbers prove nothing.
     pub own_since: Option<u64>,
 }
 
@@ -116,7 +123,8 @@ pub struct Parcel {
     pub slots: Range<Slot>,
     /// Their new number.
     pub number: u64,
-    /// The key after which the parcel begins. The next leader of the sender may cut parcels at other keys.
+    /// The key after which the parcel begins. The next leader of the sender may cut parcels at
+    /// other keys.
     pub after: Option<Bytes>,
     /// The keys, each with its value, and the time after which it expires.
     pub entries: Vec<(Bytes, Bytes, Option<Duration>)>,
@@ -128,16 +136,18 @@ pub struct Parcel {
     pub last_version: i64,
 }
 
-/// Why a group hasn't done an operation. In a refused outcome, it is encoded as a [`Response::Value`].
+/// Why a group hasn't done an operation. In a refused outcome, it is encoded as a
+/// [`Response::Value`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Refusal {
-    /// The group knows higher numbers than the route has: these slots, with their numbers and owners. So it will never do the
-    /// command under this route.
+    /// The group knows higher numbers than the route has: these slots, with their numbers and
+    /// owners. So it will never do the command under this route.
     Moved(Vec<(Range<Slot>, u64, GroupId)>),
     /// A slot may be on its way, or the server may be behind. The same operation can be done later.
     NotYet,
-    /// A slot has arrived after the client's own session began, and its last owner may have done the command.
+    /// A slot has arrived after the client's own session began, and its last owner may have done
+    /// the command.
     OldSession,
     /// The operation is wrong, for this reason.
     Because(String),

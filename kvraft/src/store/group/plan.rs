@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 /// The lower bits of a plan's version, which count the changes within an [era](Plan::era).
 const CHANGES: u64 = u32::MAX as u64;
 
-/// Names a group. It is random, and stored only in the group's own log. So a cluster that is built anew at the same
-/// addresses is another group, and can't confirm a slot that it never got. The default stands for an unknown group.
+/// Names a group. It is random, and stored only in the group's own log. So a cluster that is built
+/// anew at the same addresses is another group, and can't confirm a slot that it never got. The
+/// default stands for an unknown group.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct GroupId(u64);
 
@@ -23,7 +24,8 @@ impl GroupId {
 
 /// The groups of a store, and where its slots should be.
 ///
-/// Every group has a copy. Only the first group makes the next version, so two plans with the same version are equal.
+/// Every group has a copy. Only the first group makes the next version, so two plans with the same
+/// version are equal.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Plan {
@@ -37,7 +39,8 @@ pub struct Plan {
     pub last_number: u32,
     /// The group that should have each slot.
     pub wishes: BySlot<GroupId>,
-    /// How many bytes each group may give away in a second, as the store counts [sizes](crate::store::Values::size).
+    /// How many bytes each group may give away in a second, as the store counts
+    /// [sizes](crate::store::Values::size).
     pub speed: u64,
 }
 
@@ -103,8 +106,8 @@ impl Plan {
 
     /// Returns the first version since a group was last declared lost.
     ///
-    /// That group may have made plans and moves of which the others know nothing. So the versions of plans, and the numbers
-    /// of its slots, jump beyond all that it can have used.
+    /// That group may have made plans and moves of which the others know nothing. So the versions
+    /// of plans, and the numbers of its slots, jump beyond all that it can have used.
     pub fn era(&self) -> u64 {
         self.version & !CHANGES
     }
@@ -114,8 +117,8 @@ impl Plan {
         (self.version | CHANGES).saturating_add(1)
     }
 
-    /// Prepares the plan for a restored store, which must never speak with the old one. Groups from backups with different
-    /// plans don't fit together either.
+    /// Prepares the plan for a restored store, which must never speak with the old one. Groups from
+    /// backups with different plans don't fit together either.
     pub(super) fn detach(&mut self) {
         let mut store = Fingerprint::default();
         store.word(self.store);

@@ -107,7 +107,8 @@ impl Leaf {
         low
     }
 
-    /// Replaces some rows. Returns false, and changes nothing, if the leaf would be empty or too large.
+    /// Replaces some rows. Returns false, and changes nothing, if the leaf would be empty or too
+    /// large.
     #[inline]
     pub fn splice(&mut self, old: Range<usize>, new: &[Bytes]) -> bool {
         let (before, after) =
@@ -143,8 +144,8 @@ impl Leaf {
         true
     }
 
-    /// Does what [`splice`](Self::splice) does, with any number of leaves. Rows at an end get new leaves, so that a list
-    /// fills its leaves, and a long row isn't copied for its neighbours.
+    /// Does what [`splice`](Self::splice) does, with any number of leaves. Rows at an end get new
+    /// leaves, so that a list fills its leaves, and a long row isn't copied for its neighbours.
     pub fn split(&self, old: Range<usize>, new: &[Bytes]) -> Vec<Self> {
         let new = new.iter().map(|it| &**it);
         if old.end == 0 || old.start == self.len() {

@@ -1,7 +1,8 @@
 //! Skips many expired keys at once.
 //!
-//! Expired keys stay in their map until they are freed. To step over a million of them, one by one, takes longer than an
-//! election. So neighbouring keys form *blocks*, and each block counts its keys by deadline.
+//! Expired keys stay in their map until they are freed. To step over a million of them, one by one,
+//! takes longer than an election. So neighbouring keys form *blocks*, and each block counts its
+//! keys by deadline.
 //!
 //! Where blocks begin depends on how a replica has got its keys. So no response may depend on it.
 
@@ -61,7 +62,8 @@ impl Blocks {
         Self(blocks)
     }
 
-    /// Notes the old and the new deadline of a key. `None` means that it is missing. `map` and `deadlines` have the change.
+    /// Notes the old and the new deadline of a key. `None` means that it is missing. `map` and
+    /// `deadlines` have the change.
     pub fn update<V>(
         &mut self,
         key: &[u8],
@@ -99,8 +101,9 @@ impl Blocks {
         }
     }
 
-    /// Iterates over the keys after this one, without most blocks whose keys have all expired by `now`. Where keys that
-    /// haven't expired end, the next key always follows, wherever blocks begin.
+    /// Iterates over the keys after this one, without most blocks whose keys have all expired by
+    /// `now`. Where keys that haven't expired end, the next key always follows, wherever blocks
+    /// begin.
     pub fn keys<'a, V>(
         &'a self,
         map: &'a BTreeMap<Bytes, V>,

@@ -1,8 +1,9 @@
 //! When keys expire.
 //!
-//! A million keys can expire at the same moment, but a step must stay short. So the keys stay where they are,
-//! commands [skip them](super::blocks), and later writes free a few each ([`Values::free_expired`](super::Values)). Their number
-//! is known at once, because keys are counted by deadline.
+//! A million keys can expire at the same moment, but a step must stay short. So the keys stay where
+//! they are, commands [skip them](super::blocks), and later writes free a few each
+//! ([`Values::free_expired`](super::Values)). Their number is known at once, because keys are
+//! counted by deadline.
 
 use super::blocks::NEVER;
 use crate::rsm::{ClusterClock, Stamp};
@@ -13,14 +14,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// A leader tells the time at least this often while any key has a deadline. A new leader continues from
-/// the last time in the log, so a change of leaders delays deadlines by this time at most.
+/// A leader tells the time at least this often while any key has a deadline. A new leader continues
+/// from the last time in the log, so a change of leaders delays deadlines by this time at most.
 const MAX_SILENCE: Duration = Duration::from_secs(1);
 
 /// The deadlines of keys, in milliseconds of cluster time.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(super) struct Deadlines {
-    /// The clock runs only while there are deadlines. So a state without them doesn't depend on the time.
+    /// The clock runs only while there are deadlines. So a state without them doesn't depend on the
+    /// time.
     pub clock: ClusterClock,
     by_key: BTreeMap<Bytes, u64>,
     by_time: BTreeSet<(u64, Bytes)>,
@@ -122,8 +124,8 @@ impl Deadlines {
         Some(time_left(&self.clock, self.get(key)?, now))
     }
 
-    /// Returns the deadlines that the clock hasn't reached but a stamp has. Returns `None` if no key has such a
-    /// deadline.
+    /// Returns the deadlines that the clock hasn't reached but a stamp has. Returns `None` if no
+    /// key has such a deadline.
     pub fn reached_by(&self, stamp: Stamp) -> Option<RangeInclusive<u64>> {
         let (first, _) = self.ahead.first_key_value()?;
         let now = rounded_down(self.clock.at(stamp));

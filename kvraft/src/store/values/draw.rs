@@ -1,8 +1,9 @@
 //! Draws a random key.
 //!
-//! The map can't find a key by its number. So a *descent* halves the range of keys at the first bit in which they differ, and goes
-//! on in a random half, until one key is left. That finds a key after n halvings with the chance 2^-n. Of several descents, each
-//! wins with the weight 2^n, which makes up for it.
+//! The map can't find a key by its number. So a *descent* halves the range of keys at the first bit
+//! in which they differ, and goes on in a random half, until one key is left. That finds a key
+//! after n halvings with the chance 2^-n. Of several descents, each wins with the weight 2^n, which
+//! makes up for it.
 
 use super::Values;
 use labgob::Bytes;
@@ -15,7 +16,8 @@ const DESCENTS: usize = 16;
 const MAX_WEIGHT: u64 = u64::MAX / DESCENTS as u64;
 
 impl Values {
-    /// Returns a key that may have expired, or `None` if there is none. All are about equally likely.
+    /// Returns a key that may have expired, or `None` if there is none. All are about equally
+    /// likely.
     pub(in crate::store) fn draw_key(&self, rng: &mut Rng) -> Option<&Bytes> {
         let (mut winner, mut total) = (None, 0);
         for _ in 0..DESCENTS {

@@ -1,12 +1,12 @@
 //! Saving a large store in parts, while it changes.
 //!
-//! Copying a gigabyte takes a second, in which a server can do nothing else. So nothing is copied at
-//! first. The parts are taken from the present values, in the order of the keys. If a value changes
-//! before its part is made, [`Frozen`] keeps the old value until then.
+//! Copying a gigabyte takes a second, in which a server can do nothing else. So nothing is copied
+//! at first. The parts are taken from the present values, in the order of the keys. If a value
+//! changes before its part is made, [`Frozen`] keeps the old value until then.
 //!
-//! Keys that have expired are saved too, until they are freed. All replicas free them at the same entries of the
-//! log, also those that have loaded a snapshot. So they agree on the size of the store, and refuse the same
-//! writes.
+//! Keys that have expired are saved too, until they are freed. All replicas free them at the same
+//! entries of the log, also those that have loaded a snapshot. So they agree on the size of the
+//! store, and refuse the same writes.
 
 use super::{
     Blocks, Collection, Edit, OVERHEAD, Replaced, Value, Values, Versions, resize, size_of,
@@ -32,7 +32,8 @@ pub(in crate::store) struct Head {
 pub(super) struct Frozen {
     /// The last key in the parts so far.
     last: Option<Bytes>,
-    /// The old value and deadline of each key after `last` that has changed; `None` if the key was missing.
+    /// The old value and deadline of each key after `last` that has changed; `None` if the key was
+    /// missing.
     old: BTreeMap<Bytes, Option<(Value, Option<u64>)>>,
     /// All other old values, if the store has been cleared.
     pub cleared: Option<Replaced>,
@@ -51,7 +52,8 @@ struct Piece {
     rows: Vec<Bytes>,
 }
 
-/// A collection that is being saved. It is a copy, because a pop would shift the rows between two parts.
+/// A collection that is being saved. It is a copy, because a pop would shift the rows between two
+/// parts.
 #[derive(Clone)]
 struct Cursor {
     key: Bytes,
@@ -90,7 +92,8 @@ impl Frozen {
             && !self.old.contains_key(key)
     }
 
-    /// Keeps the value and deadline that a key had before it changed. Call this only if it [needs](Self::needs) them.
+    /// Keeps the value and deadline that a key had before it changed. Call this only if it
+    /// [needs](Self::needs) them.
     pub fn keep(&mut self, key: &Bytes, old: Option<(Value, Option<u64>)>) {
         self.old.insert(key.clone(), old);
     }
@@ -111,7 +114,8 @@ impl Values {
         old.into_values().flatten().for_each(|(value, _)| value.discard(&mut self.garbage));
     }
 
-    /// Returns the head, or `None` if it has nothing to say. The state then has the encoding of level 0.
+    /// Returns the head, or `None` if it has nothing to say. The state then has the encoding of
+    /// level 0.
     pub(in crate::store) fn head(&self) -> Option<Head> {
         let head = || Head {
             clock: self.deadlines.clock.clone(),
@@ -134,7 +138,8 @@ impl Values {
         self.set_head(head);
     }
 
-    /// Returns what `Serialize` leaves out: the [head](Self::head), if there is one, and the deadlines of all keys.
+    /// Returns what `Serialize` leaves out: the [head](Self::head), if there is one, and the
+    /// deadlines of all keys.
     pub(in crate::store) fn save_rest(&self) -> Vec<u8> {
         let of = |key: &Bytes| self.deadlines.get(key);
         self.head().map_or(Vec::new(), |head| {
@@ -163,8 +168,8 @@ impl Values {
         Ok(rest)
     }
 
-    /// Returns some of the frozen values, encoded for [`load_part`](Self::load_part). A part ends after
-    /// `min_bytes`, and new keys count too. Returns `None` after the last part.
+    /// Returns some of the frozen values, encoded for [`load_part`](Self::load_part). A part ends
+    /// after `min_bytes`, and new keys count too. Returns `None` after the last part.
     pub fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
         let Frozen { last, old, cleared, begun } = self.frozen.as_mut()?;
         let (map, deadlines) = cleared

@@ -1,7 +1,7 @@
 //! Finds the keys of a slot. Only a store with groups has this index.
 //!
-//! To sort a million keys into it takes longer than an election. So entries in the log add a few each, before the slots are
-//! created.
+//! To sort a million keys into it takes longer than an election. So entries in the log add a few
+//! each, before the slots are created.
 
 use super::{Blocks, Deadlines, NEVER, Table, Values, integer, size_of};
 use crate::rsm::Stamp;
@@ -14,7 +14,8 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use std::time::Duration;
 
-/// How many keys one entry in the log deletes or adds to the index, at most. The server does nothing else meanwhile.
+/// How many keys one entry in the log deletes or adds to the index, at most. The server does
+/// nothing else meanwhile.
 pub const KEYS_AT_ONCE: usize = 4_096;
 
 /// How many deadlines one count of keys looks at, before it stops at the end of a slot.
@@ -97,7 +98,8 @@ impl Values {
         }
     }
 
-    /// Adds some of the keys after this one to the index. Returns the last of them, unless no others follow.
+    /// Adds some of the keys after this one to the index. Returns the last of them, unless no
+    /// others follow.
     pub(in crate::store) fn index_some(&mut self, after: Option<&Bytes>) -> Option<Bytes> {
         let index = self.index.get_or_insert_default();
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
@@ -114,8 +116,8 @@ impl Values {
         self.index.iter().flat_map(move |index| index.slots.range(slots.clone()))
     }
 
-    /// Iterates over those of some slots that have keys, and returns the [size](Self::size) of each. Returns nothing unless the
-    /// store has groups.
+    /// Iterates over those of some slots that have keys, and returns the [size](Self::size) of
+    /// each. Returns nothing unless the store has groups.
     pub fn slot_sizes(&self, slots: &Range<Slot>) -> impl Iterator<Item = (Slot, usize)> {
         self.slots(slots).map(|(slot, keys)| (*slot, keys.size))
     }
@@ -128,7 +130,8 @@ impl Values {
         })
     }
 
-    /// Iterates over the keys of some slots that come after a key. Leaves out most that have expired.
+    /// Iterates over the keys of some slots that come after a key. Leaves out most that have
+    /// expired.
     fn keys_in<'a>(
         &'a self,
         slots: &Range<Slot>,
@@ -144,8 +147,8 @@ impl Values {
         })
     }
 
-    /// Returns up to about `bytes` of the keys in some slots, with their values and the time that they have left, and whether they are
-    /// the last ones.
+    /// Returns up to about `bytes` of the keys in some slots, with their values and the time that
+    /// they have left, and whether they are the last ones.
     pub(in crate::store) fn entries(
         &self,
         slots: &Range<Slot>,
@@ -166,7 +169,8 @@ impl Values {
         (entries, next.is_none())
     }
 
-    /// Deletes up to `limit` keys of some slots. Returns the first of these slots that still has keys, or their end.
+    /// Deletes up to `limit` keys of some slots. Returns the first of these slots that still has
+    /// keys, or their end.
     pub(in crate::store) fn delete_slots(&mut self, slots: &Range<Slot>, limit: usize) -> Slot {
         let keys = self.slots(slots).flat_map(|(_, keys)| keys.sizes.keys());
         for key in keys.take(limit).cloned().collect::<Vec<_>>() {

@@ -11,8 +11,8 @@ pub fn parse(value: &[u8]) -> Option<i64> {
 
 /// Adds two numbers that may have fractions.
 ///
-/// The sum has no more decimals than they have. So 0.1 + 0.2 is 0.3, although the sum with 64 bits is
-/// 0.30000000000000004.
+/// The sum has no more decimals than they have. So 0.1 + 0.2 is 0.3, although the sum with 64 bits
+/// is 0.30000000000000004.
 pub fn add_floats(a: &[u8], b: &[u8]) -> Result<String, Failure> {
     let (a, b) = (parse_float(a)?, parse_float(b)?);
     let sum = a + b;

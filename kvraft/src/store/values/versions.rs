@@ -6,8 +6,9 @@
 //! 2. The first client reads 2. The other one lowers the balance to 1.
 //! 3. The first client stores 2 + 1, and the last write of the other one is lost.
 //!
-//! A version for every key would cost memory. So a key gets one when it is watched, and loses it with its next change.
-//! No version is given twice. Old versions are dropped, which is safe: their keys count as changed.
+//! A version for every key would cost memory. So a key gets one when it is watched, and loses it
+//! with its next change. No version is given twice. Old versions are dropped, which is safe: their
+//! keys count as changed.
 
 use super::{Values, size_of};
 use crate::slots::{Slot, slot_of};
@@ -69,7 +70,8 @@ impl Versions {
 
 /// A client may watch a key at one group, and send its transaction to the next owner.
 impl Values {
-    /// Takes away the versions of the keys in some slots. If the slots return, the keys may have changed elsewhere.
+    /// Takes away the versions of the keys in some slots. If the slots return, the keys may have
+    /// changed elsewhere.
     pub(in crate::store) fn unwatch(&mut self, slots: &Range<Slot>) {
         let Versions { newer, older, .. } = &self.versions;
         let keys = newer.keys().chain(older.keys()).filter(|key| slots.contains(&slot_of(key)));
@@ -82,7 +84,8 @@ impl Values {
         self.versions.last
     }
 
-    /// Gives no key a version up to this one, because another group may have given it to the same key.
+    /// Gives no key a version up to this one, because another group may have given it to the same
+    /// key.
     pub(in crate::store) fn skip_versions(&mut self, last: i64) {
         self.versions.last = self.versions.last.max(last);
     }

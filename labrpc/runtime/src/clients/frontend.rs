@@ -28,12 +28,12 @@ pub trait Frontend<P: Process> {
     /// is an answer for the client.
     fn wants_input(&self, client: usize) -> bool;
 
-    /// Returns whether the client still has to log in. If there are too many clients, such connections
-    /// are closed after a while.
+    /// Returns whether the client still has to log in. If there are too many clients, such
+    /// connections are closed after a while.
     fn is_stranger(&self, client: usize) -> bool;
 
-    /// Returns whether every complete request of the client is answered. If the client sends nothing
-    /// more, the runtime then closes the connection.
+    /// Returns whether every complete request of the client is answered. If the client sends
+    /// nothing more, the runtime then closes the connection.
     fn is_answered(&self, client: usize) -> bool;
 
     /// A connection has ended. The process may still be working for it.
@@ -47,7 +47,8 @@ pub trait Frontend<P: Process> {
     /// long should end those of this client. By default, does nothing.
     fn end_input(&mut self, _client: usize) {}
 
-    /// Returns when to call [`advance`](Frontend::advance) even if nothing happens. By default, there is no such time.
+    /// Returns when to call [`advance`](Frontend::advance) even if nothing happens. By default,
+    /// there is no such time.
     fn next_wakeup(&self) -> Option<Instant> {
         None
     }
@@ -59,22 +60,22 @@ pub trait Frontend<P: Process> {
         None
     }
 
-    /// Appends to `calls` how the last [`advance`](Frontend::advance) has changed the process, so that
-    /// a [replay](labrpc::recording) can do the same. Only recorded nodes need this.
+    /// Appends to `calls` how the last [`advance`](Frontend::advance) has changed the process, so
+    /// that a [replay](labrpc::recording) can do the same. Only recorded nodes need this.
     fn take_calls(&mut self, calls: &mut Vec<u8>) {
         let _ = calls;
     }
 
-    /// Returns what the process has in memory, in addition to its disk, so that a recording can
-    /// [go on](labrpc::recording::Input::Resume) in another file. Returns `None` if that isn't possible
+    /// Returns what the process has in memory, in addition to its disk, so that a recording can [go
+    /// on](labrpc::recording::Input::Resume) in another file. Returns `None` if that isn't possible
     /// now. If this always returns `None`, the recording ends when it reaches its limit.
     fn memory(&self, process: &P) -> Option<Vec<u8>> {
         let _ = process;
         None
     }
 
-    /// Returns the number of another server that has forgotten what it had acknowledged, because its folder was set back to an
-    /// older copy. The runtime refuses this folder from then on.
+    /// Returns the number of another server that has forgotten what it had acknowledged, because
+    /// its folder was set back to an older copy. The runtime refuses this folder from then on.
     fn forgetful(&self, process: &P) -> Option<u16> {
         let _ = process;
         None
@@ -84,16 +85,16 @@ pub trait Frontend<P: Process> {
     /// once for each change.
     fn next_output(&mut self) -> Option<Output<'_>>;
 
-    /// Returns the answer to a client that is refused because there are too many. With TLS, the client gets
-    /// no answer.
+    /// Returns the answer to a client that is refused because there are too many. With TLS, the
+    /// client gets no answer.
     fn too_many_clients(&self) -> &'static [u8];
 
     /// Returns whether every request has been answered. A node that stops waits for this, but only
     /// a few seconds.
     fn is_idle(&self) -> bool;
 
-    /// Answers the requests that are still in progress with an error. A node that stops calls this when
-    /// it can't wait any longer, and then sends the answers.
+    /// Answers the requests that are still in progress with an error. A node that stops calls this
+    /// when it can't wait any longer, and then sends the answers.
     fn give_up(&mut self) {}
 
     /// Learns that the node has entered a phase of its life. By default, does nothing.
@@ -116,8 +117,8 @@ pub struct Output<'a> {
     /// Whether to close the connection when everything is sent.
     pub close: bool,
     /// Whether the client has sent requests that are not handled yet, because there was already
-    /// much to send. The runtime calls [`Frontend::receive`] again, without bytes, after it has handled what
-    /// others have sent.
+    /// much to send. The runtime calls [`Frontend::receive`] again, without bytes, after it has
+    /// handled what others have sent.
     pub has_more: bool,
 }
 

@@ -1,7 +1,8 @@
 //! What a cluster needs when its list of servers changes.
 //!
-//! Servers go on introducing themselves with the first list, which names the cluster. Each connects to the members of its latest list,
-//! and back to all servers that greet it. So one that was down learns of new members, and a removed one of its removal.
+//! Servers go on introducing themselves with the first list, which names the cluster. Each connects
+//! to the members of its latest list, and back to all servers that greet it. So one that was down
+//! learns of new members, and a removed one of its removal.
 
 use super::{Cluster, Hello, Membership, errors};
 use crate::error::Error;
@@ -70,7 +71,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends a new cluster of one server, which has no entries yet, if an earlier one at its address has grown:
+    /// Ends a new cluster of one server, which has no entries yet, if an earlier one at its address
+    /// has grown:
     ///
     /// 1. The only founder starts while its disk isn't mounted, and founds another cluster.
     /// 2. It answers a write. The disk returns, and the write is lost.

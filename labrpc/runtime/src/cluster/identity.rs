@@ -46,7 +46,8 @@ impl Identity {
         }
     }
 
-    /// Returns `None` if the folder belongs to no cluster, or can't be read. [`Node::new`](crate::Node::new) says why.
+    /// Returns `None` if the folder belongs to no cluster, or can't be read.
+    /// [`Node::new`](crate::Node::new) says why.
     pub fn read(folder: &Path) -> Option<Self> {
         Self::parse(&fs::read_to_string(folder.join(FILE)).ok()?).ok()
     }
@@ -73,7 +74,8 @@ impl Identity {
         self.membership.id().expect("only a server that has joined saves its state")
     }
 
-    /// Returns whether this folder lacks what its server has acknowledged, as far as it and another one know.
+    /// Returns whether this folder lacks what its server has acknowledged, as far as it and another
+    /// one know.
     pub fn is_outdated(&self, other: &Self) -> bool {
         let me = usize::from(self.me);
         self.standing.is_old_copy || self.folders.get(me) < other.folders.get(me)

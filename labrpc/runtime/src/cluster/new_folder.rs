@@ -1,11 +1,12 @@
 //! Filling the folder of a new server before its first start.
 //!
-//! The folder may be a mount point, so it can't be filled elsewhere and then renamed. Instead, the file `cluster`
-//! says that the folder isn't ready. It is durable before the first other file, and goes in one step after the last one.
-//! A server of any version refuses the folder until then.
+//! The folder may be a mount point, so it can't be filled elsewhere and then renamed. Instead, the
+//! file `cluster` says that the folder isn't ready. It is durable before the first other file, and
+//! goes in one step after the last one. A server of any version refuses the folder until then.
 //!
-//! A service manager may have started a server with the empty folder. That leaves a journal without batches, and no file
-//! `cluster`. Such a server has never voted or taken an entry, so its files count as nothing.
+//! A service manager may have started a server with the empty folder. That leaves a journal without
+//! batches, and no file `cluster`. Such a server has never voted or taken an entry, so its files
+//! count as nothing.
 
 use super::{FILE, Identity, errors};
 use crate::error::Error;
@@ -24,9 +25,9 @@ const LOST_AND_FOUND: &str = "lost+found";
 /// The files beside the journal that can be there after an interrupted attempt.
 const NAMES: [&str; 5] = [FILE, "rejoining", "rejoining.new", "restored", "restored.new"];
 
-/// Fills the data folder of a new server. The folder must be empty or missing, unless an earlier attempt was
-/// interrupted, or a server has started there without ever joining a cluster: then it begins anew. If `fill` fails, the
-/// folder is empty, or missing as before.
+/// Fills the data folder of a new server. The folder must be empty or missing, unless an earlier
+/// attempt was interrupted, or a server has started there without ever joining a cluster: then it
+/// begins anew. If `fill` fails, the folder is empty, or missing as before.
 ///
 /// # Errors
 /// If the folder isn't empty, is in use or can't be written, or if `fill` fails.
@@ -89,7 +90,8 @@ fn lock_if_new(folder: &Path) -> Result<File, String> {
         )),
         Err(error) => Err(format!("can't read {}: {error}", folder.display())),
     };
-    // The first check keeps the file `lock` out of other folders. A server may change the folder until the second one.
+    // The first check keeps the file `lock` out of other folders. A server may change the folder
+    // until the second one.
     check()?;
     let lock = lock_folder(folder).map_err(|error| error.to_string())?;
     check().map(|()| lock)

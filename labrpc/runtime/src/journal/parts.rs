@@ -1,20 +1,22 @@
 //! The parts of large states: see [`Persister::save_part`](labrpc::Persister::save_part).
 //!
-//! Each set of parts has a file, with a frame for each part. A thread writes and deletes these files,
-//! so that steps don't wait for the disk. Before a batch with a new snapshot is written,
+//! Each set of parts has a file, with a frame for each part. A thread writes and deletes these
+//! files, so that steps don't wait for the disk. Before a batch with a new snapshot is written,
 //! [`wait`](PartFiles::wait) makes all parts durable.
 //!
-//! Each frame is synced before the next one is written, so a crash leaves at most one incomplete frame.
-//! Its checksum is wrong, so the part counts as missing. If only the process crashes, the last frame may be
-//! in memory only, so the next start writes it again. A crash can also bring back files of old sets. They
-//! are forgotten again with the next call of [`keep`](PartFiles::keep).
+//! Each frame is synced before the next one is written, so a crash leaves at most one incomplete
+//! frame. Its checksum is wrong, so the part counts as missing. If only the process crashes, the
+//! last frame may be in memory only, so the next start writes it again. A crash can also bring back
+//! files of old sets. They are forgotten again with the next call of [`keep`](PartFiles::keep).
 //!
-//! The largest file that isn't needed any more becomes the next file. So a disk that has become full
-//! still has room for a snapshot, and overwriting is cheaper for the file system. The old frames in it
-//! are invalid, because the id in a header depends on the set. Files are cut when the state becomes smaller.
+//! The largest file that isn't needed any more becomes the next file. So a disk that has become
+//! full still has room for a snapshot, and overwriting is cheaper for the file system. The old
+//! frames in it are invalid, because the id in a header depends on the set. Files are cut when the
+//! state becomes smaller.
 //!
 //! If there is no such old file, or it is too small, and the disk has no space for the rest, then
-//! [`has_room`](PartFiles::has_room) is false. A write on a full disk is repeated until there is space.
+//! [`has_room`](PartFiles::has_room) is false. A write on a full disk is repeated until there is
+//! space.
 
 mod sizes;
 #[cfg(test)]
@@ -78,7 +80,8 @@ struct PartFile {
     ends: Vec<u64>,
     /// The size of the file. A reused file can have old bytes behind the frames.
     bytes: u64,
-    /// Whether a snapshot may name the set: it has got no part since the last snapshot, or since the start.
+    /// Whether a snapshot may name the set: it has got no part since the last snapshot, or since
+    /// the start.
     is_complete: bool,
 }
 
@@ -183,7 +186,8 @@ impl PartFiles {
         file.is_complete = false;
         let length = file.ends.len();
         assert!(number as usize <= length, "part {number} of {set:x} follows {length}");
-        // Zeros end the file's valid frames here, so that the last one is always the one written last.
+        // Zeros end the file's valid frames here, so that the last one is always the one written
+        // last.
         self.write(set, number, part, HEADER_BYTES);
     }
 
@@ -222,15 +226,16 @@ impl PartFiles {
         Some(Place { set, number, at, bytes: end - at - HEADER_BYTES as u64 })
     }
 
-    /// Forgets all sets but the given ones. [`delete_unneeded`](Self::delete_unneeded) deletes them.
+    /// Forgets all sets but the given ones. [`delete_unneeded`](Self::delete_unneeded) deletes
+    /// them.
     pub fn keep(&mut self, sets: &[u64]) {
         let unneeded = self.files.iter().filter(|(set, _)| !sets.contains(set));
         self.unneeded.extend(unneeded.map(|(set, file)| (*set, file.bytes)));
         self.files.retain(|set, _| sets.contains(set));
     }
 
-    /// Deletes the files of forgotten sets, except for the largest. Call this after a batch: until then, the
-    /// previous snapshot may need them.
+    /// Deletes the files of forgotten sets, except for the largest. Call this after a batch: until
+    /// then, the previous snapshot may need them.
     pub fn delete_unneeded(&mut self) {
         for mut file in mem::take(&mut self.unneeded) {
             if let Some(spare) = &mut self.spare {
@@ -262,8 +267,8 @@ impl PartFiles {
         self.wait()
     }
 
-    /// Waits until the parts are durable that the next snapshot [needs](Self::need_all). If the disk is full, returns
-    /// that error, and can be called again.
+    /// Waits until the parts are durable that the next snapshot [needs](Self::need_all). If the
+    /// disk is full, returns that error, and can be called again.
     pub fn wait(&mut self) -> io::Result<()> {
         while let Some(needed) = &self.needed {
             match needed.recv_timeout(RETRY) {
@@ -319,8 +324,8 @@ fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result
                 while result.as_ref().is_err_and(is_disk_full) {
                     *progress.stuck_at() = Some((set, at));
                     match jobs.recv_timeout(RETRY) {
-                        // This can make room, so it comes first. What the old set still waits for is
-                        // useless now.
+                        // This can make room, so it comes first. What the old set still waits for
+                        // is useless now.
                         Ok(ref job @ (Job::Delete { set: old } | Job::Reuse(old, _))) => {
                             let _ = match *job {
                                 Job::Reuse(_, new) => folder.rename(Kind::Parts, old, new),

@@ -1,9 +1,10 @@
 //! Cuts the power at every sync, on real files.
 //!
 //! A [`Recorder`] knows what is durable: the files as they were when they were last synced, and
-//! their names as of the last sync of the folder. Before each sync, it copies the folder as a power cut could
-//! leave it, with a random part of the later changes. Each copy must open, and have the state before or after
-//! the batch that was being written. All parts that its snapshot names must be there.
+//! their names as of the last sync of the folder. Before each sync, it copies the folder as a power
+//! cut could leave it, with a random part of the later changes. Each copy must open, and have the
+//! state before or after the batch that was being written. All parts that its snapshot names must
+//! be there.
 
 use super::{Journal, Options};
 use labrpc::{Disk, Persister, Rng};
@@ -80,7 +81,8 @@ pub struct Recorder {
     images: Vec<Image>,
     /// How many more syncs succeed.
     pub syncs_left: u64,
-    /// The size of the disk in bytes. Only new files, and frames that make a file longer, need more space.
+    /// The size of the disk in bytes. Only new files, and frames that make a file longer, need more
+    /// space.
     pub capacity: usize,
     /// Whether the system doesn't know how much space is free.
     pub hides_free_space: bool,
@@ -274,7 +276,8 @@ fn named_sets(snapshot: &[u8]) -> Vec<(u64, u32)> {
     labgob::decode::<(Vec<(u64, u32)>, Vec<u8>)>(snapshot).map(|it| it.0).unwrap_or_default()
 }
 
-/// Checks that the parts which the snapshot names are there, and that all others are right or missing.
+/// Checks that the parts which the snapshot names are there, and that all others are right or
+/// missing.
 fn check_parts(journal: &Journal, context: &str) {
     let named = named_sets(journal.snapshot());
     for set in SETS {
@@ -288,8 +291,8 @@ fn check_parts(journal: &Journal, context: &str) {
     }
 }
 
-/// Calls a random method that writes. Doesn't touch the parts that the `durable` snapshot names, except
-/// that it can forget them with a new snapshot.
+/// Calls a random method that writes. Doesn't touch the parts that the `durable` snapshot names,
+/// except that it can forget them with a new snapshot.
 fn write_something(journal: &mut Journal, durable: &[(u64, u32)], rng: &mut Rng) {
     let log = journal.log();
     let near = |rng: &mut Rng| rng.between(log.start.saturating_sub(1)..log.end + 3);

@@ -41,8 +41,8 @@ pub fn recover(folder: &Folder, synced: u64) -> Result<Recovered, JournalError> 
         }
         None => None,
     };
-    // Without any batch, segment 1 stays. If a power cut brought back a later segment alone, it would
-    // look like a journal that has lost its start.
+    // Without any batch, segment 1 stays. If a power cut brought back a later segment alone, it
+    // would look like a journal that has lost its start.
     let last = current.as_ref().map_or(1, |current| current.number);
     let first = replay.placement.oldest().map_or(last, |run| run.segment);
     for number in folder.list(Kind::Segment)? {

@@ -1,8 +1,9 @@
 //! How a journal shares a full disk between the log and the next snapshot.
 //!
-//! The next segment is created ahead of time by a thread (`Spare`). [`has_room`](Persister::has_room) returns false if that
-//! fails, or if the disk has no space for the next snapshot, which can have the size of the last one and the log
-//! together. So there is always a reserve for deletions, and for the snapshot that shows that the state is smaller.
+//! The next segment is created ahead of time by a thread (`Spare`).
+//! [`has_room`](Persister::has_room) returns false if that fails, or if the disk has no space for
+//! the next snapshot, which can have the size of the last one and the log together. So there is
+//! always a reserve for deletions, and for the snapshot that shows that the state is smaller.
 //!
 //! Neither may keep space that it doesn't need while the other one waits:
 //!
@@ -19,9 +20,9 @@
 //! 2. The smaller state is saved in one of these files. The other one is kept for the next state.
 //! 3. Both have their old size, so the next segment doesn't fit.
 //!
-//! When the reserve is nearly used up, [`space`](Persister::space) says what the log can still take. If another program has
-//! taken the reserve too, a batch waits until there is space: [`sync`](Journal::sync) then returns an error after which it can
-//! be called again.
+//! When the reserve is nearly used up, [`space`](Persister::space) says what the log can still
+//! take. If another program has taken the reserve too, a batch waits until there is space:
+//! [`sync`](Journal::sync) then returns an error after which it can be called again.
 
 #[cfg(test)]
 mod tests;
@@ -30,16 +31,16 @@ use super::{Journal, is_disk_full};
 use labrpc::Persister;
 use std::io;
 
-/// On a full disk, the log keeps this much space for what a process must write, such as votes. Files are cut in
-/// steps of this size.
+/// On a full disk, the log keeps this much space for what a process must write, such as votes.
+/// Files are cut in steps of this size.
 const MIN_ROOM: u64 = 64 << 10;
 
 /// On a full disk, the log tries to keep a segment's size divided by this for deletions.
 const SEGMENT_PER_RESERVE: u64 = 4;
 
 impl Journal {
-    /// Tries again to create a segment if the disk was full, without waiting for the result, and looks
-    /// whether the parts of the next snapshot have room. Call this once a second or so while
+    /// Tries again to create a segment if the disk was full, without waiting for the result, and
+    /// looks whether the parts of the next snapshot have room. Call this once a second or so while
     /// [`has_room`](Persister::has_room) returns false, and [`sync`](Journal::sync) in between.
     pub fn check_room(&mut self) -> io::Result<()> {
         self.check_usable()?;
@@ -51,15 +52,16 @@ impl Journal {
         if self.parts.is_stuck() {
             self.make_room_for_parts(missing)?;
         } else if self.current.used > 0 || self.number == 0 {
-            // Otherwise the first batch of a segment waits for space. That batch gets it, and starts the next segment.
+            // Otherwise the first batch of a segment waits for space. That batch gets it, and
+            // starts the next segment.
             self.make_room_for_log()?;
         }
         self.is_compacting = !self.has_room() && self.can_free_oldest_segment();
         Ok(())
     }
 
-    /// Looks whether the next snapshot has room, and deletes old segments if it needs their space, or if the state has
-    /// become much smaller. Returns how many bytes are missing.
+    /// Looks whether the next snapshot has room, and deletes old segments if it needs their space,
+    /// or if the state has become much smaller. Returns how many bytes are missing.
     pub(super) fn check_parts(&mut self) -> io::Result<u64> {
         if self.parts.follow_smaller_state(self.growth()) {
             while self.spare.delete_old()? {}
@@ -72,7 +74,8 @@ impl Journal {
         }
     }
 
-    /// Returns how much larger the next state can be than the parts of the last one. Everything in the log can add to it.
+    /// Returns how much larger the next state can be than the parts of the last one. Everything in
+    /// the log can add to it.
     fn growth(&self) -> u64 {
         (self.disk.snapshot().len() + self.disk.raft_state_bytes()) as u64
     }
@@ -82,8 +85,8 @@ impl Journal {
         self.current.room().max(self.spare.room()).saturating_sub(self.unsynced + MIN_ROOM)
     }
 
-    /// Gives parts that wait the `missing` bytes. When they are durable, the log can be trimmed. But if they wouldn't
-    /// fit anyway, the log needs the space for more deletions.
+    /// Gives parts that wait the `missing` bytes. When they are durable, the log can be trimmed.
+    /// But if they wouldn't fit anyway, the log needs the space for more deletions.
     fn make_room_for_parts(&mut self, missing: u64) -> io::Result<()> {
         let (spare, current) = (self.spare.room(), self.current.room());
         let needed = missing.min(spare + current).next_multiple_of(MIN_ROOM);
@@ -100,7 +103,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Creates the next segment, or a smaller one if the log has hardly any space left for deletions.
+    /// Creates the next segment, or a smaller one if the log has hardly any space left for
+    /// deletions.
     fn make_room_for_log(&mut self) -> io::Result<()> {
         let (next, reserve) = (self.current.number + 1, self.segment_bytes / SEGMENT_PER_RESERVE);
         self.spare.start(next)?;
@@ -111,8 +115,9 @@ impl Journal {
         Ok(())
     }
 
-    /// Returns whether the needed records of the oldest segment take at most half of it, and half of the log's space.
-    /// After a snapshot, Raft keeps some records for slow followers, and without new ones it keeps them for ever.
+    /// Returns whether the needed records of the oldest segment take at most half of it, and half
+    /// of the log's space. After a snapshot, Raft keeps some records for slow followers, and
+    /// without new ones it keeps them for ever.
     pub(super) fn can_free_oldest_segment(&self) -> bool {
         let Some(run) = self.placement.oldest() else { return false };
         let Some((_, bytes)) = self.full.iter().find(|it| it.0 == run.segment) else {

@@ -1,14 +1,15 @@
 //! The small text files in a data folder: `format`, `cluster` and their like.
 //!
-//! A new file takes the name of the old one. A full disk has no space for a new file, but the old one has an unused rest
-//! of its block. So it is overwritten then, in two steps, each with a sync:
+//! A new file takes the name of the old one. A full disk has no space for a new file, but the old
+//! one has an unused rest of its block. So it is overwritten then, in two steps, each with a sync:
 //!
-//! 1. If the new text is longer, line breaks are added to the old one. A power cut can leave zeros in their place.
-//! 2. The new text is written, with line breaks up to the same length. All bytes that change are in one sector, which is
-//!    written completely or not at all.
+//! 1. If the new text is longer, line breaks are added to the old one. A power cut can leave zeros
+//!    in their place.
+//! 2. The new text is written, with line breaks up to the same length. All bytes that change are in
+//!    one sector, which is written completely or not at all.
 //!
-//! With one step, a power cut could leave the new text with the old length. Readers must ignore line breaks and zeros at
-//! the end.
+//! With one step, a power cut could leave the new text with the old length. Readers must ignore
+//! line breaks and zeros at the end.
 
 use super::error::is_disk_full;
 use super::files::{rename, sync_file, sync_folder};
@@ -34,7 +35,8 @@ pub fn replace_file(path: &Path, contents: &str) -> io::Result<()> {
     rename_durably(&new, path)
 }
 
-/// Changes a file in its place. Returns false, and changes nothing, if a power cut could leave a part of the change.
+/// Changes a file in its place. Returns false, and changes nothing, if a power cut could leave a
+/// part of the change.
 fn overwrite(path: &Path, contents: &str) -> io::Result<bool> {
     let (mut old, mut new) = (fs::read(path)?, contents.as_bytes().to_vec());
     let (old_length, length) = (old.len(), old.len().max(new.len()));
@@ -55,7 +57,8 @@ fn overwrite(path: &Path, contents: &str) -> io::Result<bool> {
     sync_file(&file, path).map(|()| true)
 }
 
-/// Reads a small file, and syncs it. After a crash of the process alone, an overwritten file may be in memory only.
+/// Reads a small file, and syncs it. After a crash of the process alone, an overwritten file may be
+/// in memory only.
 pub fn read_durably(path: &Path) -> io::Result<Vec<u8>> {
     // Windows syncs only files that can be written.
     let mut file = OpenOptions::new().read(true).write(cfg!(windows)).open(path)?;

@@ -1,7 +1,7 @@
 //! Creates the next segment in a thread, because filling a file takes too long for a step.
 //!
-//! The thread overwrites an old segment if there is one. Deleting 64 MB can delay the syncs of other files by
-//! 100 ms, if the file system tells the disk which blocks are free.
+//! The thread overwrites an old segment if there is one. Deleting 64 MB can delay the syncs of
+//! other files by 100 ms, if the file system tells the disk which blocks are free.
 
 use super::error::is_disk_full;
 use super::files::{Folder, Kind, Segment};
@@ -50,8 +50,8 @@ impl Spare {
         segment.bytes < self.bytes / 2
     }
 
-    /// Starts to give a missing or short segment this size, if the disk has space for that. An attempt that must fail
-    /// would take all space for a moment, and lose what the segment had.
+    /// Starts to give a missing or short segment this size, if the disk has space for that. An
+    /// attempt that must fail would take all space for a moment, and lose what the segment had.
     pub fn enlarge(&mut self, number: u64, bytes: u64) -> io::Result<()> {
         if matches!(self.state, State::InProgress(_))
             || self.room().saturating_add(self.folder.free_bytes()) < bytes
@@ -110,8 +110,8 @@ impl Spare {
         Ok(())
     }
 
-    /// Returns segment `number`. On a full disk, it can be smaller than others. If there isn't even space for
-    /// `needed` bytes, returns that error.
+    /// Returns segment `number`. On a full disk, it can be smaller than others. If there isn't even
+    /// space for `needed` bytes, returns that error.
     pub fn take(&mut self, number: u64, needed: u64) -> io::Result<Segment> {
         self.wait()?;
         if let State::Ready(segment) = mem::replace(&mut self.state, State::Missing) {
@@ -140,8 +140,8 @@ impl Spare {
         Ok(true)
     }
 
-    /// Frees `bytes` on a full disk, or less if there aren't so many: deletes an old segment, or cuts off the end of
-    /// the next one. Returns whether it has freed anything.
+    /// Frees `bytes` on a full disk, or less if there aren't so many: deletes an old segment, or
+    /// cuts off the end of the next one. Returns whether it has freed anything.
     pub fn make_room(&mut self, bytes: u64) -> io::Result<bool> {
         let was_in_progress = matches!(self.state, State::InProgress(_));
         self.wait()?;

@@ -433,8 +433,8 @@ fn an_empty_snapshot_gets_room_on_a_full_disk() {
     journal.sync().unwrap();
 }
 
-/// Runs `write` and a sync many times. Checks that the segments exceed three times the live data by less than three
-/// segments.
+/// Runs `write` and a sync many times. Checks that the segments exceed three times the live data by
+/// less than three segments.
 fn check_disk_use(case: &str, mut write: impl FnMut(&mut Journal, u64)) {
     let (folder, mut journal) = new_journal();
     for step in 0..3000 {

@@ -14,7 +14,8 @@ pub fn is_journal_file(path: &Path) -> bool {
         || [Kind::Segment, Kind::Snapshot, Kind::Parts].iter().any(|it| it.number(name).is_some())
 }
 
-/// Returns whether a file is one that [`Journal::open`](super::Journal::open) creates, and shows no trace of a batch.
+/// Returns whether a file is one that [`Journal::open`](super::Journal::open) creates, and shows no
+/// trace of a batch.
 pub fn is_unused_file(path: &Path) -> io::Result<bool> {
     const PIECE_BYTES: u64 = 1 << 20;
 

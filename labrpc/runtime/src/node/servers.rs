@@ -110,8 +110,9 @@ where
     }
 
     fn on_hello(&mut self, number: usize, hello: &Hello) -> Result<(), Error> {
-        // Keep only a server's newest connection. After a failure of its machine or of the network, the old one
-        // would stay open for ever. Also close those of servers that have got another folder since.
+        // Keep only a server's newest connection. After a failure of its machine or of the network,
+        // the old one would stay open for ever. Also close those of servers that have got another
+        // folder since.
         let is_latest = |old: &Hello| old.from != hello.from && !self.cluster.has_later_folder(old);
         self.incoming
             .retain(|it, other| it == number || other.hello.as_ref().is_none_or(is_latest));
@@ -140,7 +141,8 @@ where
     /// Returns the list of servers if it has changed. Call this before the sync.
     pub(super) fn new_roster(&mut self) -> Option<Roster> {
         let roster = self.process.as_ref().and_then(|it| self.frontend.extension()?.new_roster(it));
-        // A full disk must not stop its own replacement. An earlier program then fails at the list itself.
+        // A full disk must not stop its own replacement. An earlier program then fails at the list
+        // itself.
         if roster.is_some()
             && let Err(why) = self.cluster.mark_listed()
         {
@@ -185,7 +187,8 @@ where
         self.forgetful = found;
     }
 
-    /// Logs a refusal, unless the last one had the same reason: the other server tries again and again.
+    /// Logs a refusal, unless the last one had the same reason: the other server tries again and
+    /// again.
     fn log_refusal(&mut self, refusal: String) {
         if refusal != self.last_refusal {
             warn!(target: LOG, "refused a connection from a server: {refusal}");

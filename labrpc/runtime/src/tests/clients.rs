@@ -50,7 +50,8 @@ fn the_client_with_the_most_unread_answers_is_disconnected() {
     small.read_exact(&mut vec![0; question.len()]).unwrap();
 }
 
-/// A client that reads is served as fast as it reads. One that doesn't may still be sending, and would wait for ever.
+/// A client that reads is served as fast as it reads. One that doesn't may still be sending, and
+/// would wait for ever.
 #[test]
 fn requests_wait_only_for_a_client_that_reads() {
     let (mut poll, mut events) = (Poll::new().unwrap(), Events::with_capacity(8));

@@ -5,7 +5,8 @@ use crate::journal::power_cuts::{Recorded, new_folder};
 use labrpc::Rng;
 use std::fs;
 
-/// Returns the first of two servers and its options. The test plays the second one, at the returned port.
+/// Returns the first of two servers and its options. The test plays the second one, at the returned
+/// port.
 fn first_of_two(folder: &Path) -> (Node, Options, TcpListener) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let options = options(&[free_addresses(1)[0], listener.local_addr().unwrap()], folder);
@@ -145,7 +146,8 @@ fn a_process_can_send_itself_a_message_while_it_boots() {
     done.recv_timeout(10 * SECOND).expect("the message arrives");
 }
 
-/// A process that has much to do, such as loading a large state, does it in pieces, one for each wake-up.
+/// A process that has much to do, such as loading a large state, does it in pieces, one for each
+/// wake-up.
 #[test]
 fn a_process_whose_timer_is_always_due_hears_the_others() {
     let (folder, servers) = (new_folder(), free_addresses(1));

@@ -1,4 +1,5 @@
-//! Changes groups with the code of `kvraft join`, `leave`, `move` and `balance`, over simulated links.
+//! Changes groups with the code of `kvraft join`, `leave`, `move` and `balance`, over simulated
+//! links.
 
 use super::wires::{Content, Host, Packet, Stream, Wires, address, server_at};
 use crate::case::{Case, Change};
@@ -109,7 +110,8 @@ impl Operator {
         });
     }
 
-    /// Waits until no slot moves, and forgets the servers of groups that have left. A full group may never take its slots.
+    /// Waits until no slot moves, and forgets the servers of groups that have left. A full group
+    /// may never take its slots.
     pub fn settle(&mut self) {
         self.begin(async |mut person| person.wait(person.case.limits.max_data.is_none()).await);
     }
@@ -229,7 +231,8 @@ impl Person {
         Ok(())
     }
 
-    /// Waits until the store answers, and is at rest if that is wanted. Clients then know the servers of its groups.
+    /// Waits until the store answers, and is at rest if that is wanted. Clients then know the
+    /// servers of its groups.
     async fn wait(&mut self, needs_rest: bool) {
         let first = self.addresses(0);
         loop {

@@ -1,4 +1,5 @@
-//! Connections as TCP has them: bytes arrive in order, in any pieces and after any time, or the connection breaks.
+//! Connections as TCP has them: bytes arrive in order, in any pieces and after any time, or the
+//! connection breaks.
 
 use crate::case::{Case, Streams};
 use labrpc::{NodeId, Rng, SimTime};

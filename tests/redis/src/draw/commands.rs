@@ -1,7 +1,8 @@
 //! Random commands, as [text](crate::words::words).
 //!
-//! In a template, `K` stands for a key, `L` for a key that is mostly in the slot of the one before, `V` for a value, `W` for a
-//! short word, `N` for a number, `T` for milliseconds, `S` for seconds, and `a|b` for one of several words. `_` is no word.
+//! In a template, `K` stands for a key, `L` for a key that is mostly in the slot of the one before,
+//! `V` for a value, `W` for a short word, `N` for a number, `T` for milliseconds, `S` for seconds,
+//! and `a|b` for one of several words. `_` is no word.
 
 use super::pick;
 use crate::case::Case;

@@ -1,7 +1,7 @@
 //! Cases that reach the limits of megabytes.
 //!
-//! They have one client. If another one made a value longer between two rounds of a pipeline, a read there could fail for lack
-//! of room in the response, although it would fit alone.
+//! They have one client. If another one made a value longer between two rounds of a pipeline, a
+//! read there could fail for lack of room in the response, although it would fit alone.
 
 use super::{at, pick};
 use crate::case::{Case, Limits, Pipeline};

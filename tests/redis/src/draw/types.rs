@@ -1,8 +1,9 @@
 //! Random commands for collections, scripts and messages.
 //!
-//! In a template, `;` separates commands. `Q`, `Z`, `X`, `H`, `S` and `A` stand for keys that mostly have a list, a sorted set, a stream,
-//! a hash, a set and a string, and `K` for any of those that the case has used. `C` is a channel, `V` a new value, `N` the number of the
-//! command, `T` milliseconds, and `B` a timeout in seconds.
+//! In a template, `;` separates commands. `Q`, `Z`, `X`, `H`, `S` and `A` stand for keys that
+//! mostly have a list, a sorted set, a stream, a hash, a set and a string, and `K` for any of those
+//! that the case has used. `C` is a channel, `V` a new value, `N` the number of the command, `T`
+//! milliseconds, and `B` a timeout in seconds.
 
 use super::pick;
 use crate::case::{Case, Ending, Pipeline};

@@ -1,7 +1,8 @@
-//! A few commands for each type of collection. The value of an entry has its rows, with spaces between them.
+//! A few commands for each type of collection. The value of an entry has its rows, with spaces
+//! between them.
 //!
-//! A member of a sorted set is its own score. A field of a hash has as many rows as its value says. A stream has one group at most,
-//! and a row for each entry's only value.
+//! A member of a sorted set is its own score. A field of a hash has as many rows as its value says.
+//! A stream has one group at most, and a row for each entry's only value.
 
 use super::expiry::Expiry;
 use super::table::Effect::{Frees, Reads, Stores};
@@ -47,7 +48,8 @@ pub static TYPED: &[Spec] = &[
     spec("SCRIPT", 3, Reads, |_, w| Ok(Reply::Bulk(lua::hash(&w[2])))).with(Keys::None, Split::Same),
 ];
 
-/// The stages of a blocking pop whose client gets no element. Their words have a name for the pop in place of its timeout.
+/// The stages of a blocking pop whose client gets no element. Their words have a name for the pop
+/// in place of its timeout.
 pub static ORPHANED: [Spec; 3] = [
     spec("take", -3, Frees, take).with(Keys::BeforeLast, Split::Same),
     spec("put back", -3, Frees, put_back).with(Keys::BeforeLast, Split::Same),

@@ -145,7 +145,8 @@ pub fn get_and_expire(call: &mut Call, words: &[Bytes]) -> Done {
     };
     call.check_kind(key, STRING)?;
     let value = call.read(key);
-    // No command of the store reads and expires a key, so this happens even if the value doesn't fit. The error must say so.
+    // No command of the store reads and expires a key, so this happens even if the value doesn't
+    // fit. The error must say so.
     if expiry.is_some_and(|expiry| call.expire(key, expiry)) && value.is_err() {
         return Err("ERR too large…The key has its new TTL");
     }

@@ -10,7 +10,8 @@ use labgob::Bytes;
 /// The name of the script that writes, and then exceeds a limit.
 pub const GREEDY: &str = "$greedy";
 
-/// Each script with its text. In a case, its name stands for the text, or with `#` in place of `$` for the hash.
+/// Each script with its text. In a case, its name stands for the text, or with `#` in place of `$`
+/// for the hash.
 #[rustfmt::skip]
 pub static LUA: &[(Spec, &str)] = &[
     (spec("$fetch", 7, Stores, fetch).with(Keys::Counted, Split::Same),

@@ -1,4 +1,5 @@
-//! Pub/sub. A subscription begins with all messages that its client will get, and each `PUBLISH` must bring the next one.
+//! Pub/sub. A subscription begins with all messages that its client will get, and each `PUBLISH`
+//! must bring the next one.
 
 use super::table::Effect::Frees;
 use super::table::{Spec, spec};
@@ -6,7 +7,8 @@ use super::{Call, Done, IMPOSSIBLE};
 use crate::reply::Reply;
 use labgob::Bytes;
 
-/// Its arguments are the channel, a name for the subscription, and the messages. An empty last one says that no more may follow.
+/// Its arguments are the channel, a name for the subscription, and the messages. An empty last one
+/// says that no more may follow.
 pub static BEGIN: Spec = spec("subscription", -3, Frees, |call, words| {
     call.state.due.insert([words[1].clone(), words[2].clone()], words[3..].to_vec());
     Ok(Reply::Any)

@@ -10,7 +10,8 @@ use crate::reply::Reply;
 use crate::words::is;
 use labgob::Bytes;
 
-/// The example in the manual of Redis, as one [word](crate::words::words). It does what the first script does.
+/// The example in the manual of Redis, as one [word](crate::words::words). It does what the first
+/// script does.
 pub const RELEASE_TEXT: &str = "if%20redis.call('get',KEYS[1])==ARGV[1]%20then%0a\
     return%20redis.call('del',KEYS[1])%20else%20return%200%20end";
 

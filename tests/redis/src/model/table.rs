@@ -137,7 +137,8 @@ impl Spec {
         self.with(Keys::None, Split::Same)
     }
 
-    /// Returns the command or the script that some words name, or the error with which a server refuses them at once.
+    /// Returns the command or the script that some words name, or the error with which a server
+    /// refuses them at once.
     pub fn find(words: &[Bytes]) -> Result<&'static Self, &'static str> {
         let spec = COMMANDS.iter().chain(TYPED).find(|it| is(&words[0], it.name));
         let spec = spec.ok_or("ERR unknown command")?;

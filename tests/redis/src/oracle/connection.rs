@@ -1,4 +1,5 @@
-//! Follows one connection: its protocol, its transaction and its watched keys. Checks the answers that depend on no key.
+//! Follows one connection: its protocol, its transaction and its watched keys. Checks the answers
+//! that depend on no key.
 
 use super::once::Copy;
 use super::pages::Pages;
@@ -304,7 +305,8 @@ impl<'a> Reader<'a, '_> {
         }
         let fate = refusals::fate(self.facts, request, &[], &[], false)?;
         let Fate::Answered(reply) = fate else {
-            // Without an answer, the keys may be watched. An `EXEC` has no answer either then, so it may be done or not.
+            // Without an answer, the keys may be watched. An `EXEC` has no answer either then, so
+            // it may be done or not.
             self.watched.has_failed |= request.answer.is_some();
             return Ok(());
         };

@@ -1,5 +1,6 @@
-//! `KEYS`, `SCAN` and `RANDOMKEY` don't read at one moment. But a key that they return has existed at some moment, and one that
-//! they leave out has been missing at some moment. So each becomes an `EXISTS` for each key.
+//! `KEYS`, `SCAN` and `RANDOMKEY` don't read at one moment. But a key that they return has existed
+//! at some moment, and one that they leave out has been missing at some moment. So each becomes an
+//! `EXISTS` for each key.
 
 use super::refusals::WRONG;
 use super::{Facts, Op};

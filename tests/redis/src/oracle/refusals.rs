@@ -18,7 +18,8 @@ pub const MAX_COMMAND: usize = 16 << 20;
 /// Commands up to this size are taken even beyond `--max-input`.
 const SHORT_COMMAND: usize = 64 << 10;
 
-/// Deletions up to this size are taken even while disks are full. Their encoding is a little longer.
+/// Deletions up to this size are taken even while disks are full. Their encoding is a little
+/// longer.
 const SHORT_DELETION: usize = 2_000_000;
 
 pub const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data";
@@ -39,7 +40,8 @@ pub fn size(words: &[Bytes]) -> usize {
     words.iter().map(|word| word.len() + 64).sum()
 }
 
-/// Returns how much room a command takes at most: servers repeat some arguments, and fill the gap of `SETRANGE`.
+/// Returns how much room a command takes at most: servers repeat some arguments, and fill the gap
+/// of `SETRANGE`.
 fn room(words: &[Bytes]) -> usize {
     let offset = words.get(2).filter(|_| is(&words[0], "SETRANGE"));
     let gap = offset.and_then(|offset| usize::try_from(integer(offset).ok()?).ok());
@@ -56,7 +58,8 @@ fn allow(is_allowed: bool, request: &Request, why_not: &str) -> Result<(), Failu
     if is_allowed { Ok(()) } else { Err(request.failure("refusal", why_not)) }
 }
 
-/// Returns whether a command is refused for its size, together with those that are queued since `MULTI`.
+/// Returns whether a command is refused for its size, together with those that are queued since
+/// `MULTI`.
 pub(super) fn is_too_much(
     facts: &Facts<'_>,
     request: &Request,
@@ -82,10 +85,11 @@ pub(super) fn is_too_much(
 
 /// Checks an error that only a fault explains.
 pub(super) fn check_trouble(facts: &Facts<'_>, request: &Request) -> Result<(), Failure> {
-    // If a group has forgotten the session, the reads in the same round, or the parts for this group, have no answer.
+    // If a group has forgotten the session, the reads in the same round, or the parts for this
+    // group, have no answer.
     let may_forget = facts.case.limits.sessions.is_some();
-    // The first write of a level is repeated until all folders are marked. If the store is full by then, the gateway can't
-    // tell that no earlier copy was done.
+    // The first write of a level is repeated until all folders are marked. If the store is full by
+    // then, the gateway can't tell that no earlier copy was done.
     let Limits { max_data, log_limit, .. } = facts.case.limits;
     let is_caused_by_limit = request.answer.as_ref().is_some_and(|it| {
         if facts.case.has_types {
@@ -97,7 +101,8 @@ pub(super) fn check_trouble(facts: &Facts<'_>, request: &Request) -> Result<(), 
     allow(may_forget || is_caused_by_limit || !facts.case.is_quiet(), request, "there is no fault")
 }
 
-/// Returns what the answer says about some commands. `is_one` tells whether they are in a transaction, or have `ONCE`.
+/// Returns what the answer says about some commands. `is_one` tells whether they are in a
+/// transaction, or have `ONCE`.
 pub(super) fn fate<'a>(
     facts: &Facts<'_>,
     request: &'a Request,

@@ -1,10 +1,10 @@
 //! Looks for an order of operations that explains their answers.
 //!
-//! The package `linearizability` can't do that: the commands of a pipeline overlap in time but have an order, and the model has
-//! choices.
+//! The package `linearizability` can't do that: the commands of a pipeline overlap in time but have
+//! an order, and the model has choices.
 //!
-//! An *open* operation may or may not have taken effect. It is tried only just before another one with one of its keys, because
-//! it makes no difference until then.
+//! An *open* operation may or may not have taken effect. It is tried only just before another one
+//! with one of its keys, because it makes no difference until then.
 
 use super::{Facts, Op};
 use crate::history::{Failure, time_of_day};
@@ -88,7 +88,8 @@ struct Item<'a> {
     span: Span,
     /// The answered operations that come before it.
     after: Set,
-    /// The open operations that can't take effect once it has written: earlier ones of its session, on one of its keys.
+    /// The open operations that can't take effect once it has written: earlier ones of its session,
+    /// on one of its keys.
     ends: Set,
 }
 
@@ -121,8 +122,9 @@ type Queue = BTreeMap<(usize, Reverse<usize>), (Node, Task)>;
 struct Search<'a> {
     answered: Vec<Item<'a>>,
     open: Vec<Item<'a>>,
-    /// Tasks by the length of the run of open operations that they lead to. The deepest node comes last, and among these the
-    /// oldest. The queues take turns, so that neither many open operations nor an early mistake take all the time.
+    /// Tasks by the length of the run of open operations that they lead to. The deepest node comes
+    /// last, and among these the oldest. The queues take turns, so that neither many open
+    /// operations nor an early mistake take all the time.
     queues: [Queue; QUEUES],
     tasks: usize,
     /// With which spent operations each state was reached. To reach it with more is of no use.
@@ -264,7 +266,8 @@ impl<'a> Search<'a> {
         let free: Vec<usize> = (0..self.open.len()).filter(is_free).collect();
         let next = self.next(node);
         for &number in &free {
-            // An open operation with several keys may carry its effect to the keys of an answered one.
+            // An open operation with several keys may carry its effect to the keys of an answered
+            // one.
             let bridges = free.iter().filter(|it| **it != number).map(|it| &self.open[*it]);
             let bridges = bridges.filter(|it| it.keys.as_ref().is_none_or(|keys| keys.len() > 1));
             let mut users = next.iter().map(|it| &self.answered[*it]).chain(bridges);

@@ -1,5 +1,5 @@
-//! With groups, only the keys of one slot change at one moment, and only their commands keep their order. So each slot has a
-//! history of its own.
+//! With groups, only the keys of one slot change at one moment, and only their commands keep their
+//! order. So each slot has a history of its own.
 
 use super::{Facts, Op};
 use crate::model::{Action, Keys, Mark, Split, Step};

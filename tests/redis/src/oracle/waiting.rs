@@ -24,7 +24,8 @@ fn op(
     Op { place, is_in_session: false, began: sent, sent, answered, action }
 }
 
-/// Returns whether a server may close a connection before it has answered the command at this place.
+/// Returns whether a server may close a connection before it has answered the command at this
+/// place.
 pub(super) fn may_close(facts: &Facts<'_>, conversation: &Conversation, at: usize) -> bool {
     let (earlier, rest) = conversation.requests.split_at(at);
     let may_lag = !facts.case.is_quiet() || facts.case.limits.log_limit.is_some();
@@ -34,7 +35,8 @@ pub(super) fn may_close(facts: &Facts<'_>, conversation: &Conversation, at: usiz
         || earlier.last().is_some_and(|it| it.answer.is_none())
 }
 
-/// The pop may take an element, and put it back later. It must do so unless its connection or its server may have died.
+/// The pop may take an element, and put it back later. It must do so unless its connection or its
+/// server may have died.
 pub(super) fn orphan(
     facts: &Facts<'_>,
     conversation: &Conversation,
@@ -58,7 +60,8 @@ pub(super) fn orphan(
     [open(&ORPHANED[0]), open(&ORPHANED[1])].into_iter().chain(settled)
 }
 
-/// Returns the beginning and the end of each subscription of a connection. A pattern must be the name of a channel.
+/// Returns the beginning and the end of each subscription of a connection. A pattern must be the
+/// name of a channel.
 pub(super) fn subscriptions(
     number: usize,
     conversation: &Conversation,

@@ -71,8 +71,8 @@ pub struct LockScript {
     pub keys: Keys,
     pub cases: &'static [(Lock, Does, Returns)],
     pub otherwise: Returns,
-    /// SHA-1 hashes: those of the [words](crate::scripts::cache::name_of_words), and those of the texts that libraries
-    /// send.
+    /// SHA-1 hashes: those of the [words](crate::scripts::cache::name_of_words), and those of the
+    /// texts that libraries send.
     hashes: &'static [&'static str],
     /// The index of the lock's token in `ARGV`. It is the value of a key while a client holds the
     /// lock.

@@ -1,5 +1,5 @@
-//! One HTTP request of monitoring, and its answer. The rules are those of RFC 9110 and 9112, except that a request may lack
-//! the header `Host`: the health checks of load balancers often do.
+//! One HTTP request of monitoring, and its answer. The rules are those of RFC 9110 and 9112, except
+//! that a request may lack the header `Host`: the health checks of load balancers often do.
 
 use super::pages::Pages;
 use crate::host::password::is_equal;
@@ -47,8 +47,8 @@ fn bad_request(why: &'static str) -> Page {
     ("400 Bad Request", why.into())
 }
 
-/// Reads a request into `head`, up to the empty line after its headers. Skips empty lines before it. A line may end without
-/// a carriage return.
+/// Reads a request into `head`, up to the empty line after its headers. Skips empty lines before
+/// it. A line may end without a carriage return.
 fn read_head(client: &mut impl Read, head: &mut String) -> Result<(), Page> {
     let mut client = BufReader::new(client).take(MAX_REQUEST as u64);
     loop {
@@ -162,9 +162,10 @@ impl Pages {
             (_, "/health" | "/metrics") => return refusal("405 Method Not Allowed"),
             _ => return refusal("404 Not Found"),
         };
-        // Many load balancers can't send a password, and don't know the certificates. So `/health` needs neither. It shows no
-        // figures, names or addresses, only what everybody notices who tries to use the server. All who ask at the same
-        // time share one read, so they can't keep the server busy.
+        // Many load balancers can't send a password, and don't know the certificates. So `/health`
+        // needs neither. It shows no figures, names or addresses, only what everybody notices who
+        // tries to use the server. All who ask at the same time share one read, so they can't keep
+        // the server busy.
         if let Some(password) = self.password.as_ref().filter(|_| !is_health) {
             if !is_encrypted {
                 return ("400 Bad Request", "this page needs HTTPS\n".into());

@@ -4,7 +4,8 @@ use crate::host::health::Health;
 use runtime::Certificates;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The latest figures as a text, empty until the server takes part in its cluster. `None` when the server has ended.
+/// The latest figures as a text, empty until the server takes part in its cluster. `None` when the
+/// server has ended.
 #[derive(Clone, Debug)]
 pub struct Published(Arc<Mutex<Option<String>>>);
 

@@ -10,7 +10,8 @@ use serde::{Deserialize, Deserializer, forward_to_deserialize_any};
 
 /// Decodes a value with at most `depth` levels of arrays and maps.
 ///
-/// A field that the type lacks must be empty. Otherwise a server with another version of the program would silently differ.
+/// A field that the type lacks must be empty. Otherwise a server with another version of the
+/// program would silently differ.
 pub fn decode<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) -> Result<T> {
     decode_with(bytes, depth, false)
 }

@@ -56,7 +56,8 @@ fn servers_in(folder: &Path) -> Vec<PathBuf> {
     if servers.is_empty() { vec![folder.into()] } else { servers }
 }
 
-/// Checks that exactly one group serves each slot. A folder that lags may still have a slot that its group has given away.
+/// Checks that exactly one group serves each slot. A folder that lags may still have a slot that
+/// its group has given away.
 fn check_at_rest(groups: &BTreeMap<GroupId, Membership>) -> Result<(), String> {
     let plans = || groups.values().map(Membership::plan);
     let plan = plans().max_by_key(|it| it.version).expect("there is a group");

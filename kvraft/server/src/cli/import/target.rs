@@ -1,7 +1,8 @@
 //! Writes to the cluster in batches, and repeats them at another server if there is no answer.
 //!
-//! A string is a plain `SET`, which can be repeated, and works with groups. A collection grows under a temporary name, and is
-//! then renamed. A script does many such steps together, so that one `ONCE` covers them.
+//! A string is a plain `SET`, which can be repeated, and works with groups. A collection grows
+//! under a temporary name, and is then renamed. A script does many such steps together, so that one
+//! `ONCE` covers them.
 
 use super::Import;
 use super::report::{DELETED_ENTRY, Report};

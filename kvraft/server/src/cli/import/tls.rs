@@ -17,7 +17,8 @@ pub const NEEDS_TUNNEL: &str =
 const NAME_AUTHORITY: &str =
     "Set the variable SSL_CERT_FILE to a PEM file with the source's authority";
 
-/// Connects with TLS. Fails unless a trusted authority has signed a certificate for the server's host.
+/// Connects with TLS. Fails unless a trusted authority has signed a certificate for the server's
+/// host.
 pub fn connect(server: &str, timeout: Duration) -> io::Result<Client> {
     let host = server.rsplit_once(':').map_or(server, |it| it.0).trim_matches(['[', ']']);
     let name = ServerName::try_from(host.to_string()).map_err(io::Error::other)?;

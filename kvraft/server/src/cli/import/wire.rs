@@ -20,7 +20,8 @@ pub(super) use command;
 #[derive(PartialEq)]
 pub enum Reply {
     Null,
-    /// A status, a number or a value. A value that is too long for the store is cut, and stays too long.
+    /// A status, a number or a value. A value that is too long for the store is cut, and stays too
+    /// long.
     Bytes(Vec<u8>),
     Error(String),
     Array(Vec<Reply>),

@@ -22,7 +22,8 @@ pub fn numbered(data: &Path) -> Vec<(usize, Identity)> {
     all
 }
 
-/// Returns the numbers of the folders whose servers aren't removed, with their addresses, if the cluster's list has changed.
+/// Returns the numbers of the folders whose servers aren't removed, with their addresses, if the
+/// cluster's list has changed.
 pub fn changed_list(all: &[(usize, Identity)], cluster: u64) -> Option<Vec<(usize, String)>> {
     let all = || all.iter().filter(|it| it.1.cluster() == cluster && !it.1.standing.is_removed);
     let is_replaced =
@@ -32,7 +33,8 @@ pub fn changed_list(all: &[(usize, Identity)], cluster: u64) -> Option<Vec<(usiz
     all().any(|it| it.1.standing.has_list).then(|| places.collect())
 }
 
-/// Returns the [changed list](changed_list) if that decides which servers start. Fails if the options or other folders contradict it.
+/// Returns the [changed list](changed_list) if that decides which servers start. Fails if the
+/// options or other folders contradict it.
 pub fn list_to_start(arguments: &Local) -> Result<Option<Vec<(usize, String)>>, String> {
     let Local { data, groups, servers, port, .. } = arguments;
     let all = numbered(data);

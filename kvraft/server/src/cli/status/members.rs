@@ -29,7 +29,8 @@ fn has_answered(states: &[State], id: &str) -> bool {
     infos(states).any(|info| info.get("server_id").is_some_and(|it| it == id))
 }
 
-/// Returns the number of a server that was asked, if the list has changed. The others know that of a dead one.
+/// Returns the number of a server that was asked, if the list has changed. The others know that of
+/// a dead one.
 pub fn id_of((server, info): &State, states: &[State]) -> Option<u64> {
     if let Ok(info) = info {
         return number(info, "server_id").filter(|_| has_changed(info));
@@ -59,7 +60,8 @@ pub fn notes(leader: &Info) -> Vec<String> {
         .collect()
 }
 
-/// Counts the servers as missing that haven't taken their places, also if the user hasn't named them.
+/// Counts the servers as missing that haven't taken their places, also if the user hasn't named
+/// them.
 pub fn add_unsettled(missing: &mut Vec<Missing>, states: &[State], leader: Option<&Info>) {
     for (server, info) in states.iter().filter_map(|(server, it)| Some((server, it.as_ref().ok()?)))
     {

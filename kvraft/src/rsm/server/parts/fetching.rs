@@ -74,7 +74,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         is_accepted
     }
 
-    /// Does that for a message whose list of servers is apart. Whatever replaces the snapshot replaces its list too.
+    /// Does that for a message whose list of servers is apart. Whatever replaces the snapshot
+    /// replaces its list too.
     fn accepts_with(
         &mut self,
         cx: &mut Cx<'_, S, R>,
@@ -94,8 +95,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
             return false;
         }
         if let (Some(replaced), Some(manifest)) = (self.parts.replaced, self.parts.current) {
-            // Raft may lack the entries that the state covers. It gets this snapshot before the server fetches a later one:
-            // on a full disk, it would wait for the parts of that one.
+            // Raft may lack the entries that the state covers. It gets this snapshot before the
+            // server fetches a later one: on a full disk, it would wait for the parts of that one.
             (*last, *state) = (replaced, labgob::encode(&manifest).into());
             *list = self.changes.fetched_list();
             return true;
@@ -130,8 +131,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         false
     }
 
-    /// Ends a fetch whose source may have crashed. The next offer may come from another server. If that offer
-    /// has the same manifest, the fetch goes on where it stopped.
+    /// Ends a fetch whose source may have crashed. The next offer may come from another server. If
+    /// that offer has the same manifest, the fetch goes on where it stopped.
     pub(in crate::rsm::server) fn on_source_lost(&mut self, cx: &mut Cx<'_, S, R>, peer: NodeId) {
         if let Some(Work::Fetching(fetch)) = &self.parts.work
             && fetch.from == peer

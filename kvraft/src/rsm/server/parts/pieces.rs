@@ -1,7 +1,8 @@
 //! Cuts a long first part into pieces, which are saved, sent and loaded like other parts.
 //!
-//! A service that only has [`Service::save`] returns its whole state as the first part. Such a part can be longer
-//! than a message between servers. The pieces are put together again before the service loads them.
+//! A service that only has [`Service::save`] returns its whole state as the first part. Such a part
+//! can be longer than a message between servers. The pieces are put together again before the
+//! service loads them.
 
 use super::Manifest;
 use crate::rsm::Service;
@@ -9,14 +10,15 @@ use crate::rsm::mark::Mark;
 use labrpc::Persister;
 use std::borrow::Cow;
 
-/// How many pieces a first part would have at least. With pieces of 256 KiB, those of up to 64 MiB stay whole: versions
-/// without pieces can read them, and nothing longer.
+/// How many pieces a first part would have at least. With pieces of 256 KiB, those of up to 64 MiB
+/// stay whole: versions without pieces can read them, and nothing longer.
 const MIN_PIECES: usize = 256;
 
 /// Begins the first piece. The length of all pieces together follows, in 8 bytes.
 const MARK: &[u8; 8] = b"\xffpieces\n";
 
-/// Returns the [level](Service::level) that a program needs to load a saved state, whose first part this is.
+/// Returns the [level](Service::level) that a program needs to load a saved state, whose first part
+/// this is.
 ///
 /// ```
 /// use kvraft::rsm::{Once, Service, level_of_state};
@@ -87,7 +89,8 @@ impl Joiner {
         Ok(())
     }
 
-    /// Takes the next saved part. Returns what the service must load now, and whether that is its first part.
+    /// Takes the next saved part. Returns what the service must load now, and whether that is its
+    /// first part.
     pub fn join<'a>(&mut self, part: &'a [u8], is_first: bool) -> Option<(Cow<'a, [u8]>, bool)> {
         let piece = match part.strip_prefix(MARK).and_then(<[u8]>::split_first_chunk) {
             Some((length, piece)) if is_first && self.missing == 0 => {
@@ -102,8 +105,9 @@ impl Joiner {
         self.is_complete().then(|| (std::mem::take(&mut self.part).into(), true))
     }
 
-    /// Loads the next saved part into a service, or keeps it until its other pieces are there. Returns the level of the
-    /// state, or 0 if this part doesn't say it. The service doesn't get a state that it can't understand.
+    /// Loads the next saved part into a service, or keeps it until its other pieces are there.
+    /// Returns the level of the state, or 0 if this part doesn't say it. The service doesn't get a
+    /// state that it can't understand.
     ///
     /// # Errors
     /// If the bytes are not a valid part.

@@ -1,9 +1,11 @@
 //! Replaces a snapshot whose parts are missing or damaged by one of another server.
 //!
-//! 1. The server asks one of the others each second, until it gets a snapshot that covers as many entries or more.
-//! 2. It fetches and loads that snapshot. Until then it has no state, but it still votes, and takes entries.
-//! 3. Raft hands over the entries after the damaged snapshot. The service skips those that it already has.
-//!    After the last of them, Raft gets the new snapshot.
+//! 1. The server asks one of the others each second, until it gets a snapshot that covers as many
+//!    entries or more.
+//! 2. It fetches and loads that snapshot. Until then it has no state, but it still votes, and takes
+//!    entries.
+//! 3. Raft hands over the entries after the damaged snapshot. The service skips those that it
+//!    already has. After the last of them, Raft gets the new snapshot.
 
 use super::{Manifest, PartMessage, REQUEST_TIMEOUT};
 use crate::rsm::server::{Cx, Server};
@@ -16,17 +18,18 @@ use std::time::Duration;
 const CANDIDACY_DELAY: Duration = Duration::from_secs(5);
 
 impl<S: Service, R: Consensus> Server<S, R> {
-    /// Returns whether the server has no state, because parts of its snapshot are missing or damaged. It
-    /// fetches a snapshot from another server.
+    /// Returns whether the server has no state, because parts of its snapshot are missing or
+    /// damaged. It fetches a snapshot from another server.
     pub fn has_lost_state(&self) -> bool {
         self.parts.lost_at.is_some()
     }
 
     /// Returns the time from which on Raft may act on its timers, or `None` if it may not.
     ///
-    /// A server that loads a state can't serve clients, so it doesn't stand for election. It still votes,
-    /// and takes entries. If it has lost its state, it waits for the others first. But if its log is the
-    /// longest, only it can lead. Then the others get the entries, and can give it a state.
+    /// A server that loads a state can't serve clients, so it doesn't stand for election. It still
+    /// votes, and takes entries. If it has lost its state, it waits for the others first. But if
+    /// its log is the longest, only it can lead. Then the others get the entries, and can give it a
+    /// state.
     pub(in crate::rsm::server) fn raft_acts_from(&self) -> Option<Instant> {
         match self.parts.lost_at {
             Some(lost_at) if self.leading_term.is_none() => Some(lost_at + CANDIDACY_DELAY),
@@ -101,8 +104,8 @@ impl<S: Service, R: Consensus> Server<S, R> {
         }
     }
 
-    /// Handles a committed entry whose effect is in the snapshot that replaced a damaged one. With the last
-    /// of them, that snapshot becomes Raft's.
+    /// Handles a committed entry whose effect is in the snapshot that replaced a damaged one. With
+    /// the last of them, that snapshot becomes Raft's.
     pub(in crate::rsm::server) fn on_known_entry(&mut self, cx: &mut Cx<'_, S, R>, index: Index) {
         if let (Some(last), Some(manifest)) = (self.parts.replaced, self.parts.current)
             && last.index == index

@@ -7,7 +7,8 @@ use super::{HEADER_BYTES, Job, PartFiles};
 /// The zeros behind the last frame of a file.
 const END_BYTES: u64 = HEADER_BYTES as u64;
 
-/// Returns whether a file is much larger than needed. Small changes of the state's size shouldn't cut it each time.
+/// Returns whether a file is much larger than needed. Small changes of the state's size shouldn't
+/// cut it each time.
 fn is_wasteful(bytes: u64, needed: u64) -> bool {
     bytes > needed + needed / 4
 }
@@ -20,7 +21,8 @@ impl PartFiles {
         (largest.map(|(set, _)| *set), largest.map_or(0, |(_, file)| file.end()) + growth)
     }
 
-    /// Updates `has_room`: whether the next set fits on the disk. Returns how many more bytes it needs than there are.
+    /// Updates `has_room`: whether the next set fits on the disk. Returns how many more bytes it
+    /// needs than there are.
     pub fn check_room(&mut self, growth: u64) -> u64 {
         let (largest, needed) = self.next_size(growth);
         let stuck_at = *self.progress.stuck_at();
@@ -41,8 +43,8 @@ impl PartFiles {
         missing.saturating_sub(free)
     }
 
-    /// Returns how large the file of a set will be. `guess` comes from the last set, so it is far too high after
-    /// deletions. Only the process knows of these.
+    /// Returns how large the file of a set will be. `guess` comes from the last set, so it is far
+    /// too high after deletions. Only the process knows of these.
     fn final_size(&self, set: u64, guess: u64) -> u64 {
         let Some(file) = self.files.get(&set) else { return 0 };
         let (least, headers) = (file.end() + END_BYTES, (file.ends.len() * HEADER_BYTES) as u64);

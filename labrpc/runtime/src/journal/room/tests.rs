@@ -183,7 +183,8 @@ fn a_full_disk_can_be_marked_with_a_level() {
     }
 }
 
-/// The process ends at each sync of the mark. Then the power fails, at once or after the next start.
+/// The process ends at each sync of the mark. Then the power fails, at once or after the next
+/// start.
 #[test]
 fn an_interrupted_mark_leaves_a_folder_that_opens() {
     for syncs in 0..3 {
