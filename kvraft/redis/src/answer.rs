@@ -315,14 +315,7 @@ impl Answer {
                 writer.output.extend_from_slice(line.as_bytes());
             }
             (Self::Array(count), _) if responses.len() == *count => {
-                writer.array(*count);
-                for response in responses {
-                    if *response == Response::WRONG_TYPE {
-                        writer.null();
-                    } else {
-                        write_response(response, writer);
-                    }
-                }
+                write_values(responses, writer);
             }
             (Self::Sum(count), _) if responses.len() == *count => {
                 let number = |response: &Response| match response {
@@ -371,6 +364,18 @@ fn write_response(response: &Response, writer: &mut Writer) {
         Response::Failed(failure) => writer.error(&describe(*failure)),
         _ if *response == Response::WRONG_TYPE => writer.error(WRONG_TYPE),
         Response::Keys { .. } | Response::All(_) => writer.error(UNEXPECTED),
+    }
+}
+
+/// Writes the answer to `MGET`, for which a collection counts as a missing value.
+fn write_values(responses: &[Response], writer: &mut Writer) {
+    writer.array(responses.len());
+    for response in responses {
+        if *response == Response::WRONG_TYPE {
+            writer.null();
+        } else {
+            write_response(response, writer);
+        }
     }
 }
 

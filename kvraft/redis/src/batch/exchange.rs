@@ -181,7 +181,7 @@ impl Batch {
                     response => vec![response; count],
                 };
                 self.take_responses(end, responses, |item| {
-                    item.give_up(why, needs_upgrade, shared)
+                    item.give_up(why, needs_upgrade, shared);
                 });
                 again = self.choose_repeats(end);
             }
