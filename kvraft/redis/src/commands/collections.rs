@@ -1,4 +1,4 @@
-//! The commands for collections and bitmaps. Only the leader runs them.
+//! The commands for collections and bitmaps, and `LCS`. Only the leader runs them.
 //!
 //! Replicas keep a collection as rows of bytes, and only these modules know what the rows mean.
 //! The layout of each type is a stored format: a new layout needs a new kind in `draft/db.rs`.
@@ -18,6 +18,7 @@ mod sets;
 mod sort;
 mod sorted_sets;
 mod streams;
+mod subsequence;
 
 use crate::entry::Entry;
 
@@ -28,5 +29,6 @@ pub const GROUPS: &[(&str, &[Entry])] = &[
     ("sorted-set", sorted_sets::COMMANDS),
     ("stream", streams::COMMANDS),
     ("bitmap", bits::COMMANDS),
+    ("string", subsequence::COMMANDS),
     ("generic", sort::COMMANDS),
 ];
