@@ -42,7 +42,8 @@ pub(crate) const OLD_VERSION: &str = "UNKNOWN outcome: no majority of the server
     data folder, or the store has just run full. 'kvraft status' shows the versions";
 pub(crate) const SUPERSEDED: &str = "ERR the session has already done a command with a higher \
     number: give each new command a higher one";
-pub(crate) const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes, and \
+/// The answer to a write with `ONCE` whose session is dropped. `kvraft import` knows this line.
+pub const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes, and \
     this one may have been done. Read the data to find out";
 const NONE_CLEARED: &str =
     "NOMAJORITY not all groups answered in time, so no key was deleted: see 'kvraft status'";
@@ -54,8 +55,9 @@ const DISK_FULL: &str = "OOM command not allowed: the disks of the servers are n
 const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data. Delete keys \
     to make room, or start the servers with a higher limit";
 
-/// The answer to a command that exceeds [`Shared::max_command`], but not [`MAX_COMMAND`].
-pub(crate) const CROWDED: &str = "OOM command not allowed: the clients of this server have sent \
+/// The answer to a long command while all clients together have sent too much. `kvraft import`
+/// knows this line.
+pub const CROWDED: &str = "OOM command not allowed: the clients of this server have sent \
     too much at a time. Repeat the command later, or at another server";
 
 /// Appends the commands of the store that do a client's command.

@@ -62,6 +62,7 @@ mod shared;
 mod table;
 mod times;
 
+pub use answer::{CROWDED, FORGOTTEN};
 pub use connection::Connection;
 pub use driver::Driver;
 pub use inspector::{Inspector, answer_inspector, shared_by_inspectors};

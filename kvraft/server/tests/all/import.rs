@@ -2,7 +2,8 @@
 
 use crate::deadline;
 use crate::groups::expect_soon;
-use crate::machine::{Client, KillOnDrop, Machine, program, wait_for};
+use crate::machine::{Client, KillOnDrop, Machine, program, start_new, stop, wait_for};
+use crate::pieces::command;
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
 
@@ -169,6 +170,21 @@ fn it_warns_of_a_redis_cluster_and_of_writes() {
     fill(&mut redis, "SET a 2");
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     expect(running, 3, &["keys copied: 1\n", "Import each master", "was written to"]);
+}
+
+/// The import repeats the halves of a batch after `ERR`, which must mean that nothing was done.
+#[test]
+fn a_batch_that_is_half_done_has_an_error_code_of_its_own() {
+    let (_machine, port, server) = start_new(&[]);
+    let script = include_bytes!("../../src/cli/import/steps.lua");
+    let mut words: Vec<&[u8]> = vec![b"EVAL", script];
+    words.extend("1 draft 0 0 3 RPUSH draft a 3 SADD draft b".split(' ').map(str::as_bytes));
+    let mut client = Client::new(port);
+    client.0.get_mut().write_all(&command(&words)).unwrap();
+    let answer = client.answer();
+    assert!(answer.starts_with("IMPORT WRONGTYPE"), "{answer}");
+    assert_eq!(client.ask("LLEN draft"), "1");
+    stop(server);
 }
 
 #[test]

@@ -8,7 +8,8 @@ use super::Import;
 use super::report::{DELETED_ENTRY, Report};
 use super::wire::{Command, Reply, command, exchange, size};
 use crate::advice;
-use crate::client::{has_groups, number};
+use crate::client::has_groups;
+use kvraft_redis::{CROWDED, FORGOTTEN};
 use kvraft_server::serve::words;
 use replicated::operator::client::{Client, ClientError};
 use std::io::ErrorKind;
@@ -110,7 +111,7 @@ impl<'a> Target<'a> {
                         return Ok(replies);
                     };
                     let reply = replies.swap_remove(at);
-                    if !self.may_pass(&reply) {
+                    if !may_pass(&reply) {
                         return Err(Failure::Refused(reply));
                     }
                     reply.error().unwrap_or_default().into()
@@ -136,29 +137,6 @@ impl<'a> Target<'a> {
             self.servers.rotate_left(1);
             std::thread::sleep(PAUSE);
         }
-    }
-
-    /// Returns whether another server or a later attempt may not give this error.
-    fn may_pass(&mut self, reply: &Reply) -> bool {
-        match reply.code() {
-            Some("UNKNOWN" | "NOMAJORITY" | "LOADING") => true,
-            // A server also says that while its clients send too much at a time.
-            Some("OOM") => !self.is_full(),
-            _ => {
-                let line = format!("-{}", reply.error().unwrap_or_default());
-                matches!(ClientError::from_line(&line), ClientError::Removed)
-            }
-        }
-    }
-
-    /// Returns whether the present server says that its store or its disk is full.
-    fn is_full(&mut self) -> bool {
-        let Ok(replies) = self.attempt(&[command!["INFO"]]) else { return false };
-        let info = replies[0].info();
-        let sizes = number(&info, "data_bytes").zip(number(&info, "max_data_bytes"));
-        // A batch is refused if it would exceed the limit.
-        sizes.is_some_and(|(size, limit)| size + BATCH_BYTES as u64 >= limit)
-            || number(&info, "disk_has_room") == Some(0)
     }
 
     fn attempt(&mut self, commands: &[Command]) -> Result<Vec<Reply>, ClientError> {
@@ -256,5 +234,32 @@ impl<'a> Target<'a> {
             let _ = exchange(client, &[command!["DEL", self.draft]]);
         }
         self.report
+    }
+}
+
+/// Returns whether another server or a later attempt may not give this error.
+///
+/// Two errors differ from the others with their code. Servers of all versions send the same line
+/// for each, so these lines are part of the protocol.
+fn may_pass(reply: &Reply) -> bool {
+    let line = reply.error().unwrap_or_default();
+    match reply.code() {
+        Some("NOMAJORITY" | "LOADING") => true,
+        Some("UNKNOWN") => line != FORGOTTEN,
+        Some("OOM") => line == CROWDED,
+        _ => matches!(ClientError::from_line(&format!("-{line}")), ClientError::Removed),
+    }
+}
+
+#[test]
+fn only_errors_that_can_pass_are_repeated() {
+    for (line, expected) in [
+        ("UNKNOWN outcome: no majority of the servers answered in time", true),
+        (FORGOTTEN, false),
+        (CROWDED, true),
+        ("OOM command not allowed: the store has reached --max-data", false),
+        ("IMPORT the temporary key of the import has expired or was deleted", false),
+    ] {
+        assert_eq!(may_pass(&Reply::Error(line.into())), expected, "{line}");
     }
 }
