@@ -4,7 +4,7 @@ use super::error::ServerError;
 use crate::host::error::{DoubtfulName, HostError, Warning, Wording};
 use crate::operator::client::ClientError;
 use crate::operator::error::{AdminError, BackupError, Delay, RestoreError, Unusable};
-use runtime::Remedy;
+use runtime::{JournalError, Remedy};
 use std::path::Path;
 
 pub const WORDING: Wording = Wording { error: |error| host(error).0, warning };
@@ -98,7 +98,13 @@ fn for_delay(delay: &Delay) -> &'static str {
 }
 
 pub fn backup(error: &BackupError) -> ServerError {
-    ServerError(error.to_string())
+    let advice = match error.first_cause() {
+        BackupError::Journal { error: JournalError::Damaged { .. }, .. } => {
+            ". For the backup, name only the other folders"
+        }
+        _ => "",
+    };
+    ServerError(format!("{error}{advice}"))
 }
 
 pub fn restore(file: &Path, error: &RestoreError) -> ServerError {

@@ -3,7 +3,7 @@
 use kvraft::rsm::Service;
 use replicated::operator::backup::{cannot_restore, fill_to_rejoin, restore_folder};
 use replicated::operator::{BackupError, RestoreError, save_cluster};
-use runtime::JournalOptions;
+use runtime::{JournalError, JournalOptions};
 use std::path::Path;
 
 /// Prepares the data directory of a server of a new cluster from a backup. The directory must be
@@ -43,6 +43,9 @@ pub fn backup_folders<S: Service>(
 ) -> Result<bool, String> {
     save_cluster(file, folders, service, false).map_err(|error| match error.first_cause() {
         BackupError::FoldersOfGroup => format!("{error}: use 'kvraft backup --folder'"),
+        BackupError::Journal { error: JournalError::Damaged { .. }, .. } => {
+            format!("{error}. For the backup, name only the other folders")
+        }
         _ => error.to_string(),
     })
 }
