@@ -135,6 +135,7 @@ impl NoAnswer {
     /// The outcome of [`Gateway::start`](crate::rsm::Gateway::start) if the operation is done, but
     /// its reply [can't be decoded](crate::rsm::Service::checks_encoding). It has the value of
     /// `Superseded`, which only [`start_once`](crate::rsm::Gateway::start_once) gets otherwise.
+    #[doc(hidden)]
     pub const UNDECODABLE: Self = Self::Superseded;
 }
 

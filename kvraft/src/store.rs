@@ -40,7 +40,7 @@ use calls::ExecutorLink;
 use group::{GroupOp, Stage, UNANSWERED};
 use labgob::Bytes;
 use labgob::internal::NO_NUMBER;
-use offer::Offer;
+use offer::CallOffer;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use values::{Head, ResponseBudget};
@@ -226,7 +226,7 @@ impl Service for Store {
 
     #[inline]
     fn runs_at_leader_from(&self, command: &Command) -> Option<u16> {
-        (self.executor.is_present && Offer::is_in(command)).then_some(calls::LEVEL)
+        (self.executor.is_present && CallOffer::is_in(command)).then_some(calls::LEVEL)
     }
 
     #[inline]

@@ -5,6 +5,7 @@ use crate::glob::Pattern;
 use crate::meaning::Condition;
 use crate::scripts::locks::Reply;
 use crate::shared::Shared;
+use kvraft::store::internal::calls::CallOffer;
 use kvraft::store::{Command, Failure, MAX_COMMAND, MAX_SESSIONS, MAX_VALUE, OVERHEAD, Response};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
@@ -137,7 +138,7 @@ impl Offered {
     /// Returns the answer that applies, and its responses.
     fn choose<'a>(&self, responses: &'a [Response]) -> (&Answer, &'a [Response]) {
         match responses {
-            [Response::Value(Some(_)), ..] => (&self.by_leader, &responses[..1]),
+            [offer, ..] if CallOffer::is_accepted(offer) => (&self.by_leader, &responses[..1]),
             // The whole request has failed.
             [Response::Failed(_)] => (&self.plain, responses),
             _ => (&self.plain, responses.get(1..).unwrap_or_default()),
@@ -161,7 +162,7 @@ pub(crate) enum Guarantee {
     OneMoment,
     /// The store must not get groups before the response. That changes the order of the keys, and
     /// groups run no calls.
-    SameOrder,
+    NoJoin,
 }
 
 impl Answer {
@@ -181,7 +182,7 @@ impl Answer {
             | Self::AllKeys(..)
             | Self::KeysOfType(_)
             | Self::Call(_)
-            | Self::Published(_) => (1, Guarantee::SameOrder),
+            | Self::Published(_) => (1, Guarantee::NoJoin),
             Self::Offered(offered) => {
                 let plain = offered.plain.needs();
                 (1 + plain.responses, plain.guarantee)

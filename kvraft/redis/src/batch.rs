@@ -264,9 +264,9 @@ impl Batch {
             let is_pending = self.is_pending(&self.items[number]);
             let item = &mut self.items[number];
             let commands = &self.commands[item.places.clone()];
-            if item.needs(Guarantee::SameOrder) {
+            if item.depends_on(Guarantee::NoJoin) {
                 item.give_up(NoAnswer::NoMajority, false, shared);
-            } else if is_pending && item.needs(Guarantee::OneMoment) {
+            } else if is_pending && item.depends_on(Guarantee::OneMoment) {
                 item.error = shared.check_together(&[], commands).err();
             }
         }

@@ -13,8 +13,8 @@
 //! For a few commands, such as `GETDEL`, the leader makes the last choice between two paths.
 //! Only the first two paths work with groups, and without the feature `types`.
 //!
-//! Each module uses only modules below it. The exception is a script, whose commands are looked
-//! up in the table again.
+//! The modules are listed from the client down. Two things point upwards: a script looks up its
+//! commands in the table, and `draft` writes the answers of plain forms and counts subscribers.
 //!
 //! | module | contents |
 //! |---|---|

@@ -15,7 +15,7 @@ pub enum Path {
     /// The leader runs it on a draft, and logs the effects.
     Leader,
     /// It goes to the store, with an offer to the leader to run it instead.
-    Either,
+    Offered,
 }
 
 /// The path of a command, and what that means for a later `kvraft join`.
@@ -64,7 +64,7 @@ pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>)
         Route::Store => anywhere(Path::Store),
         Route::ByLevel(depends_on_type) if !depends_on_type(arguments) => anywhere(Path::Store),
         Route::ByLevel(_) if (situation.is_level_used)() => anywhere(Path::Leader),
-        Route::ByLevel(_) => anywhere(Path::Either),
+        Route::ByLevel(_) => anywhere(Path::Offered),
         Route::ByScript(kind_of) => match kind_of(arguments, &situation.scripts.borrow()) {
             ScriptKind::Lua => single_group(Path::Leader),
             ScriptKind::Unknown if (situation.is_level_used)() => single_group(Path::Leader),

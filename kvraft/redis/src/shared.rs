@@ -4,7 +4,7 @@ use crate::cursors::Cursors;
 use crate::scripts::cache::ScriptCache;
 use kvraft::rsm::ClientId;
 use kvraft::slots::slot_of;
-use kvraft::store::internal::calls::Offer;
+use kvraft::store::internal::calls::CallOffer;
 use kvraft::store::{Command, MAX_COMMAND};
 use labgob::Bytes;
 use labrpc::Rng;
@@ -26,7 +26,7 @@ const ALL_KEYS: &str = "CROSSSLOT this store has several groups, so DBSIZE, SCAN
     not possible in a transaction, or with ONCE";
 
 pub(crate) fn has_command_for_all_keys(commands: &[Command]) -> bool {
-    commands.iter().any(|command| command.is_for_all_keys() && !Offer::is_one(command))
+    commands.iter().any(|command| command.is_for_all_keys() && !CallOffer::is_for_one_key(command))
 }
 
 /// What `CLIENT LIST` shows of a connection.
@@ -120,7 +120,9 @@ impl Shared {
         let mut first = None;
         let mut is_same = |slot| *first.get_or_insert(slot) == slot;
         let is_one_slot = watched.iter().all(|(key, _)| is_same(slot_of(key)))
-            && commands.iter().all(|it| Offer::is_one(it) || it.all_slots(&mut is_same));
+            && commands
+                .iter()
+                .all(|it| CallOffer::is_for_one_key(it) || it.all_slots(&mut is_same));
         if !is_one_slot {
             self.add_to(&self.cross_slot);
         }

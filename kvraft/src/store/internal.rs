@@ -19,7 +19,7 @@ pub mod calls {
     pub use crate::store::calls::{
         Call, Effect, LEVEL, MAX_NOTIFICATION_BYTES, Message, Mode, Notifications,
     };
-    pub use crate::store::offer::Offer;
+    pub use crate::store::offer::CallOffer;
     pub use crate::store::rows::{Iter, ROW_OVERHEAD, Rows};
     pub use crate::store::values::{Collection, Draft, Value};
 }

@@ -1,7 +1,7 @@
 //! A command in two forms, of which the leader chooses one.
 
-use super::Command;
-use super::calls::Call;
+use super::calls::{Call, Mode};
+use super::{Command, Response};
 use crate::rsm::internal::Envelope;
 use serde::{Deserialize, Serialize};
 
@@ -12,19 +12,30 @@ use serde::{Deserialize, Serialize};
 /// nothing new. So the server sends both: the offer, and then the plain form.
 ///
 /// - A leader whose disk lacks the [level](super::calls::LEVEL) of calls has no collection in its
-///   log. It logs the request as it is. To a replica of any version, the offer is a read of no
-///   keys.
-/// - Any other leader runs the request on a draft, with the call in place of the plain form. The
-///   response to the offer is then that of the call.
+///   log. It logs the request as it is. To a replica of any version, the offer is a read of no keys.
+/// - Any other leader *accepts* the offer: it runs the request on a draft, with the call in place of
+///   the plain form. The response to the offer is then that of the call.
+///
+/// A leader of version 0.4.0, or one without an executor, never accepts. With collections, its plain
+/// form can be wrong.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Offer {
+pub struct CallOffer {
     /// What the leader may run.
     pub call: Call,
     /// How many commands the plain form has.
     pub replaces: usize,
 }
 
-impl Offer {
+impl CallOffer {
+    /// Fills the place of a command that hasn't run, because the offer was accepted.
+    pub const REPLACED: Response = Response::Stored;
+
+    /// Returns whether this response to an offer is that of its call. Otherwise it is a page of no
+    /// keys, or a failure.
+    pub fn is_accepted(response: &Response) -> bool {
+        matches!(response, Response::Value(Some(_)))
+    }
+
     /// Returns the command that carries the offer.
     pub fn into_command(self) -> Command {
         Envelope::new(Envelope::OFFER, &self).into_command()
@@ -37,10 +48,10 @@ impl Offer {
         if envelope.kind == Envelope::OFFER { envelope.open().ok() } else { None }
     }
 
-    /// Returns whether a command carries an offer.
+    /// Returns whether a command offers a call for a single key, which the plain form names too.
     #[inline]
-    pub fn is_one(command: &Command) -> bool {
-        Self::from_command(command).is_some()
+    pub fn is_for_one_key(command: &Command) -> bool {
+        Self::from_command(command).is_some_and(|offer| offer.call.mode != Mode::ReadAnyKey)
     }
 
     /// Returns whether a command is an offer, or contains one.
@@ -50,7 +61,7 @@ impl Offer {
             Command::All(commands) | Command::When { then: commands, .. } => {
                 commands.iter().any(Self::is_in)
             }
-            _ => Self::is_one(command),
+            _ => Self::from_command(command).is_some(),
         }
     }
 }

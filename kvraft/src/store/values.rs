@@ -14,7 +14,7 @@ mod value;
 mod versions;
 
 use super::calls::{Call, Mode};
-use super::offer::Offer;
+use super::offer::CallOffer;
 use super::properties::Scope;
 use super::rows::Garbage;
 use super::{
@@ -143,7 +143,7 @@ impl Values {
         if let Command::Call(Call { words, mode, .. }) = command {
             return *mode == Mode::ReadAnyKey || words.iter().any(is_meant);
         }
-        if let Some(offer) = Offer::from_command(command) {
+        if let Some(offer) = CallOffer::from_command(command) {
             return self.sees_deadline(&Command::Call(offer.call), deadlines);
         }
         let scope = command.scope();

@@ -10,7 +10,7 @@ use crate::batch::watched::Watched;
 use crate::meaning::Condition;
 use crate::shared::Shared;
 use kvraft::rsm::NoAnswer;
-use kvraft::store::internal::calls::{Call, Offer};
+use kvraft::store::internal::calls::{Call, CallOffer};
 use kvraft::store::{Command, Expires, Response};
 use replicated::resp::Writer;
 use std::collections::BTreeSet;
@@ -54,7 +54,7 @@ impl Answers {
 
 impl Item {
     /// Returns whether the item needs this from the store.
-    pub fn needs(&self, need: Guarantee) -> bool {
+    pub fn depends_on(&self, need: Guarantee) -> bool {
         let is_transaction = !matches!(self.answers, Answers::One(_));
         (need == Guarantee::OneMoment && is_transaction)
             || self.answers.all().iter().any(|answer| answer.needs().guarantee == need)
@@ -183,7 +183,7 @@ pub(super) fn for_each_call(commands: &mut [Command], change: &mut impl FnMut(&m
             Command::Call(call) => change(call),
             Command::All(inner) | Command::When { then: inner, .. } => for_each_call(inner, change),
             _ => {
-                if let Some(mut offer) = Offer::from_command(command) {
+                if let Some(mut offer) = CallOffer::from_command(command) {
                     change(&mut offer.call);
                     *command = offer.into_command();
                 }
@@ -198,7 +198,7 @@ pub(super) fn withdraw_offers(commands: &mut [Command]) {
     for command in commands {
         if let Command::When { then, .. } = command {
             withdraw_offers(then);
-        } else if let Some(offer) = Offer::from_command(command) {
+        } else if let Some(offer) = CallOffer::from_command(command) {
             *command = Command::Exists { key: offer.call.words[1].clone() };
         }
     }

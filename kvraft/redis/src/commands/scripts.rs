@@ -138,6 +138,7 @@ fn lock_by_name(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>
     let name = Name::parse(&arguments[1]).ok_or(NO_SCRIPT)?;
     let count = key_count(&arguments[2], arguments.len() - 3)?;
     let script = shared.scripts.borrow().lock_named(name).ok_or(NO_SCRIPT)?;
+    shared.scripts.borrow_mut().touch(name);
     script.run(arguments, count, shared, to).map(Answer::Script)
 }
 
@@ -217,7 +218,9 @@ fn compile_text(arguments: Arguments<'_>, _: &mut Call, shared: &Shared, engine:
 fn attach_text(arguments: Arguments<'_>, call: &mut Call, shared: &Shared, _: &Engine) -> Built {
     let name = Name::parse(&arguments[1]).ok_or(NO_SCRIPT)?;
     key_count(&arguments[2], arguments.len() - 3)?;
-    let text = shared.scripts.borrow().text(name).cloned();
+    let mut cache = shared.scripts.borrow_mut();
+    cache.touch(name);
+    let text = cache.text(name).cloned();
     call.has_script = text.is_some();
     Ok(Answer::Call(text))
 }

@@ -13,7 +13,7 @@ use crate::scripts::cache::Name;
 use crate::table;
 use kvraft::rsm::internal::Execution;
 use kvraft::store::internal::MAX_DELETION;
-use kvraft::store::internal::calls::{Call, Draft, Effect, Mode, Offer};
+use kvraft::store::internal::calls::{Call, CallOffer, Draft, Effect, Mode};
 use kvraft::store::{Command, Failure, Response, Store};
 use labgob::Bytes;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -220,18 +220,19 @@ impl<'a> Executor<'a> {
     ) -> Result<(), Limit> {
         let mut commands = commands.iter();
         while let Some(command) = commands.next() {
-            let Some(offer) = Offer::from_command(command) else {
+            let Some(offer) = CallOffer::from_command(command) else {
                 responses.push(self.run_command(command)?);
                 continue;
             };
             responses.push(self.run_call(&offer.call)?);
             for _replaced in commands.by_ref().take(offer.replaces) {
-                responses.push(Response::Stored);
+                responses.push(CallOffer::REPLACED);
             }
         }
         Ok(())
     }
 
+    /// Unlike [`Db::run`], this also runs calls and offers, which need the command table.
     fn run_command(&mut self, command: &Command) -> Result<Response, Limit> {
         match command {
             Command::Call(call) => self.run_call(call),

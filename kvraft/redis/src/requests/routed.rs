@@ -8,7 +8,7 @@ use crate::entry::{Entry, InMulti, Local};
 use crate::path::{self, Choice, Path, Situation};
 use crate::shared::Shared;
 use crate::table;
-use kvraft::store::internal::calls::{Call, LEVEL, Offer};
+use kvraft::store::internal::calls::{Call, CallOffer, LEVEL};
 use kvraft::store::{Command, MAX_KEY, OVERHEAD};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
@@ -97,7 +97,7 @@ impl Routed<'_> {
                 sharing: plain.sharing,
                 extra: (plain.extra)(self.arguments),
             },
-            (Path::Either, Some(plain)) => {
+            (Path::Offered, Some(plain)) => {
                 let mut extra = (plain.extra)(self.arguments);
                 // The offer repeats the words. That of `SCAN` has a key in place of the cursor.
                 extra.repeated += self.arguments.size() + OVERHEAD;
@@ -124,11 +124,11 @@ impl Routed<'_> {
                 to.push(Command::Call(call));
                 Ok(answer)
             }
-            Path::Either => {
+            Path::Offered => {
                 let start = to.len();
                 let plain = (self.entry.plain_form().build)(self.arguments, shared, to)?;
                 let (call, by_leader) = self.prepare_call(shared, engine)?;
-                let offer = Offer { call, replaces: to.len() - start };
+                let offer = CallOffer { call, replaces: to.len() - start };
                 to.insert(start, offer.into_command());
                 Ok(Answer::Offered(Box::new(Offered { by_leader, plain })))
             }
