@@ -209,6 +209,9 @@ fn check_settled(servers: Vec<String>, access: &Access) -> Result<(), String> {
     }
 }
 
+const ONLY_STRINGS: &str = "A join ends collections, Lua and pub/sub, and can't be undone. Move \
+    these clients to another cluster first";
+
 /// Commands of one kind that the clients of a store have sent.
 struct RecentUse<'a> {
     /// The sum over the servers that have got such a command lately.
@@ -238,6 +241,15 @@ fn recent_use<'a>(infos: &[&'a Info], kind: &str) -> Option<RecentUse<'a>> {
     found
 }
 
+/// Returns whether a server of version 0.4.0 shows signs of commands that groups lack. That version
+/// doesn't count them, but its leader counts how often it has run any.
+fn has_uncounted_use(info: &Info) -> bool {
+    const SIGNS: [&str; 5] =
+        ["rounds", "blocked_clients", "pubsub_channels", "pubsubshard_channels", "pubsub_patterns"];
+    !info.contains_key("single_group_commands")
+        && SIGNS.iter().any(|name| number(info, name).is_some_and(|count| count > 0))
+}
+
 /// Warns if a second group would refuse what clients have sent lately. There is no way back to one
 /// cluster.
 fn check_commands(servers: &[String], access: &Access, force: bool) -> Result<(), String> {
@@ -249,10 +261,15 @@ fn check_commands(servers: &[String], access: &Access, force: bool) -> Result<()
     if let Some(RecentUse { count, seconds_ago, latest }) = recent_use(&infos, "single_group") {
         let name = latest.get("single_group_last_command").map_or("unknown", String::as_str);
         warnings.push(format!(
-            "clients use collections, Lua or pub/sub: {count} commands so far, and the last one \
-             was {}, {seconds_ago} s ago. A store with groups has only strings and the scripts of \
-             lock libraries, and a join can't be undone. Move these clients to another cluster first",
+            "clients have sent commands that a store with groups lacks: {count} so far, and the \
+             last one was {}, {seconds_ago} s ago. {ONLY_STRINGS}",
             name.to_ascii_uppercase()
+        ));
+    }
+    if infos.iter().any(|info| has_uncounted_use(info)) {
+        warnings.push(format!(
+            "clients have used collections, Lua or pub/sub, and a server's version can't tell \
+             when. {ONLY_STRINGS}"
         ));
     }
     if let Some(RecentUse { count, seconds_ago, .. }) = recent_use(&infos, "cross_slot") {
@@ -328,4 +345,13 @@ pub fn balance(change: &Change) -> Result<(), String> {
         last.living()
             .all(|group| share(group.id).abs_diff(usize::from(SLOTS) / last.living().count()) <= 1)
     })
+}
+
+#[test]
+fn an_old_server_that_has_run_scripts_keeps_a_join_from_passing() {
+    let has_use = |text: &str| has_uncounted_use(&crate::client::parse_info(text.as_bytes()));
+    assert!(has_use("rounds:1\npubsub_channels:0"));
+    assert!(has_use("rounds:0\npubsub_channels:2"));
+    assert!(!has_use("rounds:0\npubsub_channels:0"));
+    assert!(!has_use("rounds:1\nsingle_group_commands:0"));
 }
