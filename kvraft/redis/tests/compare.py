@@ -154,7 +154,7 @@ class Case:
 def random_steps(seed, count):
     """Returns the steps of a random case. Seeds use RESP2 and RESP3 in turn."""
     case = Case(seed)
-    # The first collection raises the cluster's level, which transactions with GETDEL need.
+    # After the first collection, every case takes the same paths, whichever cases ran before it.
     start = fixed_steps(2 + seed % 2, [["lpush", "a", "b"], ["flushall"]])
     return start + [it for _ in range(count) for it in case.step()]
 
