@@ -12,12 +12,13 @@ use serde::{Deserialize, Serialize};
 /// nothing new. So the server sends both: the offer, and then the plain form.
 ///
 /// - A leader whose disk lacks the [level](super::calls::LEVEL) of calls has no collection in its
-///   log. It logs the request as it is. To a replica of any version, the offer is a read of no keys.
-/// - Any other leader *accepts* the offer: it runs the request on a draft, with the call in place of
-///   the plain form. The response to the offer is then that of the call.
+///   log. It logs the request as it is. To a replica of any version, the offer is a read of no
+///   keys.
+/// - Any other leader *accepts* the offer: it runs the request on a draft, with the call in place
+///   of the plain form. The response to the offer is then that of the call.
 ///
-/// A leader of version 0.4.0, or one without an executor, never accepts. With collections, its plain
-/// form can be wrong.
+/// A leader of version 0.4.0, or one without an executor, never accepts. With collections, its
+/// plain form can be wrong.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallOffer {
     /// What the leader may run.

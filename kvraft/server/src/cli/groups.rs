@@ -128,8 +128,8 @@ fn warn_of_silence(admin: &mut Admin, servers: &[String]) -> bool {
     let silent = overview.plan.living().find(|group| overview.membership(group.id).is_none());
     if let Some(Group { number, .. }) = silent {
         warn(&format!(
-            "kvraft: group {number} doesn't answer. Its own slots, and all for groups that have none yet, move when it is \
-             back, or given up"
+            "kvraft: group {number} doesn't answer. Its own slots, and all for groups that have \
+             none yet, move when it is back, or given up"
         ));
     }
     silent.is_some()
@@ -203,7 +203,8 @@ fn check_settled(servers: Vec<String>, access: &Access) -> Result<(), String> {
         .find(|it| it.1.as_ref().is_ok_and(is_changing))
     {
         Some((server, _)) => Err(format!(
-            "the cluster of {server} changes its servers. Start the new one or remove it: see 'kvraft status {server}'"
+            "the cluster of {server} changes its servers. Start the new one or remove it: see \
+             'kvraft status {server}'"
         )),
         None => Ok(()),
     }
@@ -308,7 +309,8 @@ pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), Strin
     let plan = wait_for_clients(&mut admin, &asked, store)?;
     if let Some(group) = plan.groups.iter().find(|it| groups.contains(&it.number)) {
         return Err(format!(
-            "group {} stays in the store: it has joined again, or another group was lost meanwhile. Don't stop its servers",
+            "group {} stays in the store: it has joined again, or another group was lost \
+             meanwhile. Don't stop its servers",
             group.number
         ));
     }

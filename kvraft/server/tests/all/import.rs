@@ -97,7 +97,8 @@ fn it_names_what_it_leaves_out() {
     repeat(&mut redis, 1, "'SET', string.rep('k', 70000), 1");
     fill(
         &mut redis,
-        "SETRANGE long 9000000 x; XADD x 1 f 1; XGROUP CREATE x g 0; XREADGROUP GROUP g a STREAMS x >; XDEL x 1; SELECT 2; SET a 1",
+        "SETRANGE long 9000000 x; XADD x 1 f 1; XGROUP CREATE x g 0; XREADGROUP GROUP g a STREAMS \
+         x >; XDEL x 1; SELECT 2; SET a 1",
     );
     let parts = ["\"list\"", "\"long\"", "kkk\"…", "\"x g 1-0\"", "database 2"];
     expect(import(&machine.address(REDIS), &machine.address(1)).spawn(), 3, &parts);
@@ -113,7 +114,8 @@ fn a_user_that_can_only_read_copies_strings_into_groups() {
     expect(import(&source, &source).spawn(), 1, &["isn't a kvraft server"]);
     fill(
         &mut redis,
-        "SELECT 1; MSET a 1 b 2; SADD s 1; ACL SETUSER me on >p@/ ~* +@read +info +select; CONFIG SET requirepass secret",
+        "SELECT 1; MSET a 1 b 2; SADD s 1; ACL SETUSER me on >p@/ ~* +@read +info +select; CONFIG \
+         SET requirepass secret",
     );
     expect(import(&source, &cluster).spawn(), 1, &["REDISCLI_AUTH"]);
     let mut first = import(&format!("{source}/0"), &cluster);

@@ -38,6 +38,7 @@ mod program;
 mod recorded_replies;
 #[cfg(unix)]
 mod redis;
+mod reexports;
 #[cfg(unix)]
 mod released;
 mod scan;

@@ -123,7 +123,8 @@ impl<'a> Target<'a> {
                         if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut));
                     if hangs && self.client.is_some() && commands.iter().any(|it| it[0] == b"SET") {
                         self.report.warnings.push(format!(
-                            "{} hung, and may still store some strings again. Restart it before clients write.",
+                            "{} hung, and may still store some strings again. Restart it before \
+                             clients write.",
                             self.servers[0]
                         ));
                     }
