@@ -246,7 +246,7 @@ mod tests {
     /// A method with a default that isn't forwarded would be tested in place of the service's own.
     #[test]
     fn all_methods_are_forwarded() {
-        let methods = |text: &str, start: &str| -> Vec<String> {
+        let methods = |text: &str, start: &str| -> std::collections::BTreeSet<String> {
             let text = text.split(start).nth(1).expect("the start");
             let lines = text.lines().take_while(|line| *line != "}");
             let names = lines.filter_map(|line| line.strip_prefix("    fn ")?.split('(').next());
