@@ -166,6 +166,7 @@ pub(crate) enum Guarantee {
 }
 
 impl Answer {
+    #[inline]
     pub fn needs(&self) -> Needs {
         let (responses, guarantee) = match self {
             Self::Response
@@ -460,6 +461,7 @@ fn time_left(millis: i64, since: Duration, is_in_seconds: bool) -> i64 {
     if is_in_seconds { time.saturating_add(500) / 1000 } else { time }
 }
 
+#[inline]
 pub(crate) fn failure_of(response: &Response) -> Option<Failure> {
     match response {
         Response::Failed(failure) => Some(*failure),

@@ -213,7 +213,7 @@ impl Batch {
         let places = self.items.last().map_or(0, |last| last.places.end)..self.commands.len();
         let has_call = self.commands.get(places.start).is_some_and(Command::has_call);
         self.has_call |= has_call;
-        let has_offer = answers.all().iter().any(|answer| matches!(answer, Answer::Offered(_)));
+        let has_offer = answers.has_offer();
         self.has_offer |= has_offer;
         self.may_split |= is_write || has_call || sharing == Sharing::Alone;
         self.has_groups = shared.has_groups();

@@ -315,6 +315,7 @@ impl Entry {
     }
 
     /// Returns whether a store with groups has the command, at least for some arguments.
+    #[inline]
     pub fn works_with_groups(&self) -> bool {
         !matches!(self.route, Route::Hub | Route::Leader | Route::Internal)
     }
@@ -348,6 +349,7 @@ impl Entry {
     }
 
     /// Returns the error for a command that [`check`](Self::check) has refused.
+    #[cold]
     pub fn explain(&self, mismatch: Mismatch, second: Option<&[u8]>) -> String {
         let second = second.unwrap_or_default();
         match mismatch {

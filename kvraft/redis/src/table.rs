@@ -32,7 +32,14 @@ pub fn find(name: &[u8]) -> Option<&'static Entry> {
 #[inline]
 pub fn find_for_server(name: &[u8]) -> Option<&'static Entry> {
     let entries = &BY_LETTER[place_of(*name.first()?)];
-    entries.iter().find(|entry| entry.name.as_bytes().eq_ignore_ascii_case(name))
+    entries.iter().find(|entry| is_named(entry, name))
+}
+
+/// The names in the table are in lower case, so this is faster than `eq_ignore_ascii_case`.
+#[inline]
+fn is_named(entry: &Entry, name: &[u8]) -> bool {
+    entry.name.len() == name.len()
+        && entry.name.bytes().zip(name).all(|(own, other)| own == other.to_ascii_lowercase())
 }
 
 /// Iterates over the commands of clients.

@@ -58,11 +58,15 @@ impl CallOffer {
     /// Returns whether a command is an offer, or contains one.
     #[inline]
     pub(super) fn is_in(command: &Command) -> bool {
-        match command {
-            Command::All(commands) | Command::When { then: commands, .. } => {
-                commands.iter().any(Self::is_in)
-            }
-            _ => Self::from_command(command).is_some(),
-        }
+        let commands = match command {
+            Command::All(commands) | Command::When { then: commands, .. } => commands,
+            Command::Scan { .. } => return Self::from_command(command).is_some(),
+            _ => return false,
+        };
+        // Every request passes here, so the usual commands must cost no call.
+        commands.iter().any(|inner| {
+            matches!(inner, Command::Scan { .. } | Command::All(_) | Command::When { .. })
+                && Self::is_in(inner)
+        })
     }
 }

@@ -44,6 +44,15 @@ pub(super) enum Answers {
 }
 
 impl Answers {
+    #[inline]
+    pub fn has_offer(&self) -> bool {
+        let is_offered = |answer: &Answer| matches!(answer, Answer::Offered(_));
+        match self {
+            Self::One(answer) => is_offered(answer),
+            Self::Transaction(all) | Self::Conditional(all) => all.iter().any(is_offered),
+        }
+    }
+
     pub fn all(&self) -> &[Answer] {
         match self {
             Self::One(answer) => slice::from_ref(answer),

@@ -28,21 +28,19 @@ pub struct Routed<'a> {
 
 impl Connection {
     /// Returns the entry of a command that this client can use, or the text of an error.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "each command passes here, and calls cost a GET 2 %")]
+    #[inline(always)]
     pub(super) fn find(&self, arguments: Arguments<'_>) -> Result<&'static Entry, String> {
         match table::find(&arguments[0]) {
             Some(entry) if entry.works_with_groups() || self.has_leader_path() => Ok(entry),
-            Some(entry) if self.engine.is_some() => Err(format!(
-                "ERR unknown command '{}' in a store with groups, which has only strings and the \
-                 scripts of lock libraries. Use a cluster without groups",
-                entry.name
-            )),
+            Some(entry) if self.engine.is_some() => Err(unknown_with_groups(entry)),
             _ => Err(unknown_command(arguments)),
         }
     }
 
     /// Checks a command, and chooses its path. Fails with the text of an error.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "each command passes here, and calls cost a GET 2 %")]
+    #[inline(always)]
     pub(super) fn route<'a>(
         &self,
         entry: &'static Entry,
@@ -114,7 +112,8 @@ impl Routed<'_> {
     }
 
     /// Appends what the command asks the store, and returns how to make its answer.
-    #[inline]
+    #[expect(clippy::inline_always, reason = "each command passes here, and calls cost a GET 2 %")]
+    #[inline(always)]
     pub fn build(&self, shared: &Shared, engine: Option<&Engine>, to: &mut Vec<Command>) -> Built {
         match self.choice.path {
             Path::Local => unreachable!("a local command asks the store nothing"),
@@ -124,15 +123,22 @@ impl Routed<'_> {
                 to.push(Command::Call(call));
                 Ok(answer)
             }
-            Path::Offered => {
-                let start = to.len();
-                let plain = (self.entry.plain_form().build)(self.arguments, shared, to)?;
-                let (call, by_leader) = self.prepare_call(shared, engine)?;
-                let offer = CallOffer { call, replaces: to.len() - start };
-                to.insert(start, offer.into_command());
-                Ok(Answer::Offered(Box::new(Offered { by_leader, plain })))
-            }
+            Path::Offered => self.build_both_forms(shared, engine, to),
         }
+    }
+
+    fn build_both_forms(
+        &self,
+        shared: &Shared,
+        engine: Option<&Engine>,
+        to: &mut Vec<Command>,
+    ) -> Built {
+        let start = to.len();
+        let plain = (self.entry.plain_form().build)(self.arguments, shared, to)?;
+        let (call, by_leader) = self.prepare_call(shared, engine)?;
+        let offer = CallOffer { call, replaces: to.len() - start };
+        to.insert(start, offer.into_command());
+        Ok(Answer::Offered(Box::new(Offered { by_leader, plain })))
     }
 
     /// Returns the command as the client has sent it, for the leader.
@@ -158,7 +164,17 @@ impl Routed<'_> {
     }
 }
 
+#[cold]
+fn unknown_with_groups(entry: &Entry) -> String {
+    format!(
+        "ERR unknown command '{}' in a store with groups, which has only strings and the scripts \
+         of lock libraries. Use a cluster without groups",
+        entry.name
+    )
+}
+
 /// Returns the error of Redis for an unknown command, with 128 bytes of its arguments.
+#[cold]
 fn unknown_command(arguments: Arguments<'_>) -> String {
     const SHOWN: usize = 128;
     let beginning = |bytes: &[u8], length: usize| {
