@@ -67,8 +67,12 @@ impl Health {
         detector: &FailureDetector,
         others: impl Iterator<Item = &'a String> + Clone,
     ) -> Option<(String, Request)> {
-        let group = unheard(view, detector).filter(|_| self.ask_at.is_none_or(|at| at <= now))?;
-        (self.ask_at, self.asked) = (Some(now + OPINION_INTERVAL), self.asked + 1);
+        if self.ask_at.is_some_and(|at| now < at) {
+            return None;
+        }
+        let group = unheard(view, detector)?;
+        self.ask_at = Some(now + OPINION_INTERVAL);
+        self.asked += 1;
         let server = others.clone().nth(self.asked.checked_rem(others.count())?)?;
         Some((server.clone(), Request { id: SECOND_OPINION, to: None, ask: Ask::Probe(group) }))
     }

@@ -254,7 +254,7 @@ pub(crate) fn only_here(
 /// ended.
 fn check_distinct(hosts: &[Host<'_>]) -> Result<(), AddressError> {
     let by_name = |host: &Host<'_>| Some(plain_host(host.name));
-    let fixed = |host: &Host<'_>| host.ip().filter(|_| !host.can_move());
+    let fixed = |host: &Host<'_>| if host.can_move() { None } else { host.ip() };
     let twice = needed_twice(hosts, fixed).map(|it| SocketAddr::from(it).to_string());
     let twice =
         twice.or_else(|| needed_twice(hosts, by_name).map(|(name, port)| format!("{name}:{port}")));

@@ -95,8 +95,9 @@ impl LatestFolder {
 
 impl Folder {
     fn open(path: &Path, is_machine: bool) -> Result<Self, BackupError> {
-        let identity = Identity::read(path).filter(|_| Journal::exists(path));
-        let identity = identity.ok_or_else(|| BackupError::NotAFolder(path.into()))?;
+        let (Some(identity), true) = (Identity::read(path), Journal::exists(path)) else {
+            return Err(BackupError::NotAFolder(path.into()));
+        };
         match (is_for_machine(path), is_machine) {
             (true, false) => return Err(BackupError::FolderOfMachine(path.into())),
             (false, true) => return Err(BackupError::FolderOfService(path.into())),
