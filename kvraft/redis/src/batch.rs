@@ -21,8 +21,9 @@ pub mod watched;
 
 use crate::answer::{Answer, Built, Guarantee};
 use crate::mailbox::Once;
+use crate::scripts::cache::must_precede_later_scripts;
 use crate::shared::{Shared, has_command_for_all_keys};
-use item::{Answers, Item, withdraw_offers};
+use item::{Answers, Item, for_each_call, withdraw_offers};
 use kvraft::rsm::{NoAnswer, Stamp};
 use kvraft::store::{Command, MAX_COMMAND, Response};
 use labgob::Bytes;
@@ -73,6 +74,8 @@ pub(crate) struct Batch {
     may_split: bool,
     /// Whether an item has a call.
     has_call: bool,
+    /// Whether the script cache must stay as it is until the batch is answered.
+    pub pins_scripts: bool,
     /// Whether an item has an offer.
     has_offer: bool,
     /// Whether the first request has begun. The batch takes no more then.
@@ -212,7 +215,12 @@ impl Batch {
     ) -> &mut Item {
         let places = self.items.last().map_or(0, |last| last.places.end)..self.commands.len();
         let has_call = self.commands.get(places.start).is_some_and(Command::has_call);
-        self.has_call |= has_call;
+        if has_call {
+            self.has_call = true;
+            for_each_call(&mut self.commands[places.clone()], &mut |call| {
+                self.pins_scripts |= must_precede_later_scripts(call);
+            });
+        }
         let has_offer = answers.has_offer();
         self.has_offer |= has_offer;
         self.may_split |= is_write || has_call || sharing == Sharing::Alone;

@@ -59,6 +59,8 @@ pub struct Entry {
     pub may_run_early: bool,
     /// Whether other groups send it when they connect.
     pub begins_links: bool,
+    /// Whether it changes the server's script cache as soon as it is read.
+    pub changes_scripts: bool,
 }
 
 /// A second word that decides what a command does, such as `GET` in `CONFIG GET`.
@@ -162,6 +164,7 @@ const fn new(name: &'static str, arity: i64, summary: &'static str, route: Route
         needs_login: true,
         may_run_early: false,
         begins_links: false,
+        changes_scripts: false,
     }
 }
 
@@ -301,6 +304,10 @@ impl Entry {
 
     pub const fn for_links(self) -> Self {
         Self { begins_links: true, ..self }
+    }
+
+    pub const fn changing_scripts(self) -> Self {
+        Self { changes_scripts: true, ..self }
     }
 }
 

@@ -94,6 +94,9 @@ impl Connection {
             Err(error) if is_web_request(&arguments[0]) => return self.refuse_and_close(&error),
             Err(error) => return self.refuse_command(&error),
         };
+        if entry.changes_scripts && self.batch.pins_scripts {
+            return false;
+        }
         let command = match self.route(entry, arguments, node) {
             Ok(command) => command,
             Err(error) => return self.refuse_entry(entry, &error),

@@ -41,6 +41,7 @@ pub const COMMANDS: &[Entry] = &[
         .extra(repeated_token)
         .on_draft(|db, words, out| eval(db, words, out, Source::Text, Access::ReadWrite))
         .prepare(compile_text)
+        .changing_scripts()
         .route(Route::ByScript(|arguments, cache| kind_of_text(&arguments[1], cache))),
     read("evalsha_ro", -3, "hash count [key ...] [argument ...]", |db, words, out| {
         eval(db, words, out, Source::Name, Access::ReadOnly)
@@ -55,7 +56,8 @@ pub const COMMANDS: &[Entry] = &[
     .no_keys()
     .any_key()
     .not_in_scripts()
-    .prepare(compile_text),
+    .prepare(compile_text)
+    .changing_scripts(),
     // What it does with Lua also reaches the leader, for clients that go on at another server.
     plain_read(
         "script",
@@ -74,6 +76,7 @@ pub const COMMANDS: &[Entry] = &[
     .not_in_scripts()
     .on_draft(script_at_leader)
     .prepare(script_at_own_server)
+    .changing_scripts()
     .route(Route::ByScript(kind_of_subcommand)),
 ];
 

@@ -4,6 +4,7 @@
 //! server doesn't know it, libraries send the text.
 
 use super::locks::table::LockScript;
+use kvraft::store::internal::calls::Call;
 use labgob::Bytes;
 use sha1_smol::Sha1;
 use std::collections::BTreeMap;
@@ -103,6 +104,23 @@ impl ScriptCache {
         script.last_use = self.uses;
         true
     }
+}
+
+/// Returns whether a call must reach the leader's cache before the client's later scripts do.
+///
+/// A server keeps a script as soon as it reads the command, and that server may be the leader:
+///
+/// 1. A client sends `EVALSHA` for an unknown script, and then `SCRIPT LOAD`, in one pipeline.
+/// 2. The leader reads both commands, and keeps the script.
+/// 3. It runs `EVALSHA` and finds the script, where Redis replies `NOSCRIPT`.
+///
+/// Likewise, `SCRIPT FLUSH` would drop a lock script that the client has loaded after it.
+pub fn must_precede_later_scripts(call: &Call) -> bool {
+    let has_word = |at: usize, word: &[u8]| call.words[at].eq_ignore_ascii_case(word);
+    if has_word(0, b"evalsha") || has_word(0, b"evalsha_ro") {
+        return !call.has_script;
+    }
+    has_word(0, b"script") && has_word(1, b"flush")
 }
 
 /// Returns a name that all versions of a script share which differ only in comments and spacing.

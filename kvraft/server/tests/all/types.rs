@@ -10,8 +10,19 @@ impl Client {
     /// Sends lines such as `GET a => 1`. An answer with `…` stands for all that have its rest.
     #[track_caller]
     fn check(&mut self, lines: &str) {
-        for (command, expected) in lines.lines().map(|it| it.trim().split_once(" => ").unwrap()) {
-            let answer = self.ask(command);
+        for line in lines.lines() {
+            self.check_pipeline(line);
+        }
+    }
+
+    /// Like [`Self::check`], but sends all commands before it reads an answer.
+    #[track_caller]
+    fn check_pipeline(&mut self, lines: &str) {
+        let steps = lines.lines().map(|it| it.trim().split_once(" => ").unwrap());
+        let commands: Vec<&str> = steps.clone().map(|(command, _)| command).collect();
+        self.send(&commands.join("\r\n"));
+        for (command, expected) in steps {
+            let answer = self.answer();
             let is_expected =
                 expected.strip_prefix('…').map_or(answer == expected, |it| answer.contains(it));
             assert!(is_expected, "{command} => {answer:.200}");
@@ -252,6 +263,33 @@ fn slow_scripts_are_compiled_in_several_turns_and_all_answered() {
         [(); 5].map(|()| client.answer().starts_with("ERR")),
         [false, true, true, false, true]
     );
+    stop(server);
+}
+
+#[test]
+fn a_script_does_not_overtake_the_earlier_commands_of_its_pipeline() {
+    const LOCK: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then \
+                        return redis.call('del', KEYS[1]) else return 0 end -- mine";
+    let (machine, _, server) = start_new(&[]);
+    let mut client = machine.client(1);
+    client.check("HSET h a 1 => 1");
+    let lock = client.ask(&format!("SCRIPT LOAD \"{LOCK}\""));
+    let seven = client.ask("SCRIPT LOAD \"return 7\"");
+    let load = format!("SCRIPT LOAD \"return 7\" => {seven}");
+    let unknown = format!("EVALSHA {seven} 0 => …NOSCRIPT");
+
+    for pipeline in [
+        format!("{unknown}\n{load}\nEVALSHA {seven} 0 => 7"),
+        format!("{unknown}\nEVAL \"return 7\" 0 => 7"),
+        format!("EVALSHA_RO {seven} 0 => …NOSCRIPT\nEVAL_RO \"return 7\" 0 => 7"),
+        format!("MULTI => OK\nEVALSHA {seven} 0 => QUEUED\nEXEC => …NOSCRIPT\n{load}"),
+        format!("{unknown}\nMULTI => OK\nEVAL \"return 7\" 0 => QUEUED\nEXEC => 7"),
+    ] {
+        client.check("SCRIPT FLUSH => OK");
+        client.check_pipeline(&pipeline);
+    }
+    client.check_pipeline(&format!("SCRIPT FLUSH => OK\nSCRIPT LOAD \"{LOCK}\" => {lock}"));
+    client.check(&format!("SCRIPT EXISTS {lock} {seven} => 1 0"));
     stop(server);
 }
 
