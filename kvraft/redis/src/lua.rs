@@ -21,7 +21,7 @@ mod tables;
 mod tests;
 
 use self::machine::{Machine, Request};
-use crate::scripts::cache::Name;
+use crate::scripts::cache::{MAX_SCRIPTS, Name};
 pub use interface::{Commands, Stop};
 use labgob::Bytes;
 use mlua::RegistryKey;
@@ -29,6 +29,10 @@ use std::collections::BTreeMap;
 
 /// The most bytes in the text of a script.
 pub(crate) const MAX_SCRIPT: usize = 256 << 10;
+
+/// The most compiled functions. It exceeds the size of the script cache, so that a client which
+/// uses the whole cache doesn't have all its scripts compiled again and again.
+const MAX_COMPILED: usize = 2 * MAX_SCRIPTS;
 
 struct Compiled {
     function: RegistryKey,
@@ -46,7 +50,7 @@ pub(crate) struct Interpreter {
 }
 
 impl Interpreter {
-    /// Compiles a script, unless that is done. Fails with Redis's error, without `-` and CRLF.
+    /// Compiles a script, unless it is compiled already. Fails with the text of Redis's error.
     pub fn compile(&mut self, name: Name, text: &[u8]) -> Result<(), String> {
         // This bounds the memory of compiled functions, and of the garbage from earlier runs.
         if self.machine.as_ref().is_some_and(|machine| !machine.make_room()) {
@@ -57,6 +61,9 @@ impl Interpreter {
         }
         source::check_size(text)?;
         let is_read_only = source::is_read_only(text)?;
+        if self.compiled.len() >= MAX_COMPILED {
+            self.reset();
+        }
         let function = self.machine.get_or_insert_with(Machine::new).compile(text)?;
         self.compiled.insert(name, Compiled { function, is_read_only });
         Ok(())
@@ -68,7 +75,8 @@ impl Interpreter {
         self.compiled.clear();
     }
 
-    /// Runs the script that was just [compiled](Self::compile), and appends its reply or error.
+    /// Runs a script, and appends its reply or error. Panics unless it is the script that was
+    /// [compiled](Self::compile) last, since compiling can replace the Lua state.
     pub fn run(
         &mut self,
         name: Name,

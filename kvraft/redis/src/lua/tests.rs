@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use labgob::Bytes;
 
-use super::{Commands, Interpreter, MAX_SCRIPT, Name, Stop};
+use super::{Commands, Interpreter, MAX_COMPILED, MAX_SCRIPT, Name, Stop};
 
 /// A store whose time is a number of checks.
 struct Store {
@@ -92,6 +92,16 @@ fn errors_name_their_line() {
         let expected = format!("-{message} script: SHA, on @user_script:2.\r\n");
         assert_eq!(eval(&mut Interpreter::default(), text, &[]), expected);
     }
+}
+
+#[test]
+fn scripts_that_run_once_do_not_pile_up() {
+    let mut lua = Interpreter::default();
+    for number in 0..MAX_COMPILED {
+        compile(&mut lua, &format!("return {number}")).unwrap();
+    }
+    assert_eq!(eval(&mut lua, "return -1", &[]), ":-1\r\n");
+    assert_eq!(lua.compiled.len(), 1);
 }
 
 #[test]

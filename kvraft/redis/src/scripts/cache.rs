@@ -10,7 +10,8 @@ use sha1_smol::Sha1;
 use std::collections::BTreeMap;
 
 const MAX_BYTES: usize = 32 << 20;
-const MAX_SCRIPTS: usize = 10_000;
+/// How many scripts the cache keeps.
+pub const MAX_SCRIPTS: usize = 10_000;
 
 /// The longest text that can be a lock script. Those of libraries are much shorter.
 pub const MAX_LOCK_SCRIPT: usize = 4 << 10;
