@@ -292,7 +292,7 @@ fn eval(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, source: Source, access:
         let Writer { output, is_resp3 } = &mut out.0;
         match interpreter.run(name, keys, arguments, *is_resp3, &mut commands, output) {
             Ok(()) => Ok(()),
-            Err(Stop::Told) => Err(commands.limit.into()),
+            Err(Stop::ByStore) => Err(commands.limit.into()),
             Err(Stop::Memory) => Err(Limit::MEMORY.into()),
             Err(Stop::Reply) => Err(Limit::REPLY.into()),
         }

@@ -17,7 +17,7 @@ pub trait Commands {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stop {
     /// A method of [`Commands`] returned false.
-    Told,
+    ByStore,
     /// The script needs more than 64 MiB, or too much of the thread's stack.
     Memory,
     /// The reply exceeds 16 MiB.

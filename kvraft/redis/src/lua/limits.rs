@@ -83,7 +83,7 @@ impl NativeCall<'_> {
         }
         panic::catch_unwind(AssertUnwindSafe(work)).unwrap_or_else(|payload| {
             limits.panic.set(Some(payload));
-            Err(Stop::Told.into())
+            Err(Stop::ByStore.into())
         })
     }
 
@@ -137,7 +137,7 @@ impl NativeCall<'_> {
         let is_command = request == StoreRequest::RunCommand;
         match &*self.state.limits.store.borrow() {
             Some(store) if store.call(is_command)? => Ok(()),
-            _ => Err(Stop::Told.into()),
+            _ => Err(Stop::ByStore.into()),
         }
     }
 

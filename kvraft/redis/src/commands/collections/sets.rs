@@ -202,7 +202,7 @@ fn length(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     out.count(db.rows(&words[1], Set)?.len())
 }
 
-/// Does `SISMEMBER`. Writes one answer for each member.
+/// Does `SISMEMBER`, and writes the elements of the reply to `SMISMEMBER`.
 fn contains(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let set = Fields::of(db, &words[1], Set)?;
     for member in &words[2..] {

@@ -38,16 +38,25 @@ pub const COMMANDS: &[Entry] = &[
     }),
     write("zpopmin", -2, "key [count]", |db, words, out| popping::pop(db, words, out, Min)),
     write("zpopmax", -2, "key [count]", |db, words, out| popping::pop(db, words, out, Max)),
-    write("bzpopmin", -3, "key ... timeout", |db, words, out| popping::first(db, words, out, Min))
-        .keys(1, -2)
-        .waits(popping::wait_for_first),
-    write("bzpopmax", -3, "key ... timeout", |db, words, out| popping::first(db, words, out, Max))
-        .keys(1, -2)
-        .waits(popping::wait_for_first),
-    write("zmpop", -4, "count key ... MIN | MAX [COUNT count]", popping::many).no_keys(),
-    write("bzmpop", -5, "timeout count key ... MIN | MAX [COUNT count]", popping::many_blocking)
-        .no_keys()
-        .waits(popping::wait_for_many),
+    write("bzpopmin", -3, "key ... timeout", |db, words, out| {
+        popping::pop_first(db, words, out, Min)
+    })
+    .keys(1, -2)
+    .waits(popping::wait_to_pop_first),
+    write("bzpopmax", -3, "key ... timeout", |db, words, out| {
+        popping::pop_first(db, words, out, Max)
+    })
+    .keys(1, -2)
+    .waits(popping::wait_to_pop_first),
+    write("zmpop", -4, "count key ... MIN | MAX [COUNT count]", popping::pop_many).no_keys(),
+    write(
+        "bzmpop",
+        -5,
+        "timeout count key ... MIN | MAX [COUNT count]",
+        popping::pop_many_blocking,
+    )
+    .no_keys()
+    .waits(popping::wait_to_pop_many),
     write(
         "zrangestore",
         -5,
@@ -136,7 +145,7 @@ fn length(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     out.count(Scores::of(db, &words[1])?.len())
 }
 
-/// Does `ZSCORE`. Writes one answer for each member.
+/// Does `ZSCORE`, and writes the elements of the reply to `ZMSCORE`.
 fn score(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let set = Scores::of(db, &words[1])?;
     for member in &words[2..] {

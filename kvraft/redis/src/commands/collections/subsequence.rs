@@ -10,7 +10,8 @@ use crate::errors::SYNTAX_ERROR;
 use labgob::Bytes;
 
 /// How many pairs of prefixes the strings may have, with the empty ones. Redis has the same limit
-/// by default. It keeps a [`Table`] within 16 MiB.
+/// by default. It keeps a [`Table`] within 16 MiB. Building the table takes four more bytes for
+/// each byte of the second string.
 const MAX_PAIRS: usize = 1 << 27;
 
 const TOO_LONG: &str =
@@ -60,9 +61,9 @@ struct Match {
 
 /// Has a bit for each byte of the first string (a row) and each byte of the second (a column).
 ///
-/// The bit is about the two prefixes that end with these bytes. It is set if shortening the first
-/// prefix leaves a longer common subsequence than shortening the second. A tie shortens the second,
-/// which gives the same one of several longest subsequences as Redis does.
+/// A bit says how to go on if its two bytes differ. If it is set, dropping the byte of the first
+/// string leaves the longer common subsequence. A tie drops the byte of the second string, so that
+/// the result is the one that Redis gives.
 struct Table {
     columns: usize,
     bits: Vec<u8>,

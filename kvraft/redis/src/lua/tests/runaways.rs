@@ -30,10 +30,10 @@ fn the_end_cannot_be_caught() {
         error(setmetatable({}, {__index = spin}))
         local function f() while true do pcall(f) end end f()
         local function f() while true do xpcall(f, f) end end f()";
-    assert_stops(Stop::Told, 300, lines);
+    assert_stops(Stop::ByStore, 300, lines);
     let mut store = Store::new(300);
     let text = "pcall(redis.pcall, 'stop') redis.call('late')";
-    assert_eq!(store.eval(&mut Interpreter::default(), text, &[]), Err(Stop::Told));
+    assert_eq!(store.eval(&mut Interpreter::default(), text, &[]), Err(Stop::ByStore));
     assert_eq!(store.commands.len(), 1);
 }
 
@@ -60,14 +60,18 @@ fn library_functions_check_the_time() {
         struct.size(big(' '))
         return shared({})
         local t = {} t[1] = t t[2] = t return t";
-    assert_stops(Stop::Told, 300, lines);
+    assert_stops(Stop::ByStore, 300, lines);
 }
 
 #[test]
 fn a_small_table_with_a_huge_length_is_interrupted() {
     let fields: Vec<_> = (0..30).map(|power| format!("[2^{power}] = 1")).collect();
     for work in ["insert(t, 1, 1)", "remove(t, 1)", "foreachi(t, redis.debug)"] {
-        assert_stops(Stop::Told, 300, &format!("local t = {{{}}} table.{work}", fields.join(",")));
+        assert_stops(
+            Stop::ByStore,
+            300,
+            &format!("local t = {{{}}} table.{work}", fields.join(",")),
+        );
     }
 }
 

@@ -105,7 +105,7 @@ impl BitField {
         (self.min() + above_min) as i64
     }
 
-    /// Returns what to store for a number. `None` if it doesn't fit, and that is a failure.
+    /// Returns the number to store, or `None` if it doesn't fit under `OVERFLOW FAIL`.
     fn fit(self, number: i128, overflow: Overflow) -> Option<i64> {
         let nearest = number.clamp(self.min(), self.max());
         match overflow {

@@ -64,7 +64,7 @@ pub fn pop(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
 }
 
 /// Does `BZPOPMIN` and `BZPOPMAX`, which pop from the first of their keys that exists.
-pub fn first(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
+pub fn pop_first(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done {
     let (keys, seconds) = keys_and_timeout(words);
     timeout(seconds)?;
     let Some(key) = db.first_filled(keys, SortedSet)? else { return out.null_array() };
@@ -73,25 +73,25 @@ pub fn first(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, end: End) -> Done 
 }
 
 /// Returns what `BZPOPMIN` and `BZPOPMAX` wait for.
-pub fn wait_for_first(words: &[Bytes]) -> Option<Wait> {
+pub fn wait_to_pop_first(words: &[Bytes]) -> Option<Wait> {
     let (keys, seconds) = keys_and_timeout(words);
     Some(Wait::new(keys, seconds, SortedSet)?.undone_by("zadd"))
 }
 
 /// Does `ZMPOP`.
-pub fn many(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub fn pop_many(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     take_many(db, out, &MultiPop::parse(&words[1..], ENDS)?)
 }
 
 /// Does `BZMPOP`.
-pub fn many_blocking(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+pub fn pop_many_blocking(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let pop = MultiPop::parse(&words[2..], ENDS)?;
     timeout(&words[1])?;
     take_many(db, out, &pop)
 }
 
 /// Returns what `BZMPOP` waits for.
-pub fn wait_for_many(words: &[Bytes]) -> Option<Wait> {
+pub fn wait_to_pop_many(words: &[Bytes]) -> Option<Wait> {
     let pop = MultiPop::parse(&words[2..], ENDS).ok()?;
     Some(Wait::new(pop.keys, &words[1], SortedSet)?.undone_by("zadd"))
 }

@@ -121,7 +121,7 @@ impl Path {
         Self::owners(group).with_name(consumer)
     }
 
-    /// Returns the path that the ids of a group's deliveries follow, or those of one consumer.
+    /// Returns the common prefix of the pending ids of a group, or of one of its consumers.
     pub fn pending(group: &[u8], consumer: Option<&[u8]>) -> Self {
         match consumer {
             Some(consumer) => Self::owned(group, consumer),
@@ -277,7 +277,7 @@ impl<'a> Stream<'a> {
         self.last_entry().is_some_and(|last| last.id() > id)
     }
 
-    /// Returns the places of the rows from one path to another, including all that begin with it.
+    /// Returns the places of the rows from `first` to `last`, and of those that begin with `last`.
     fn span(self, Path(first): &Path, Path(last): &Path) -> Range<usize> {
         let start = self.rows.count_below(first);
         let end = self.rows.partition_point(|row| row < last.as_slice() || row.starts_with(last));

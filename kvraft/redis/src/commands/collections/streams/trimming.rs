@@ -88,7 +88,7 @@ impl Trim {
         };
         if self.is_approximate && count > 0 {
             count = count.min(self.limit.map_or(DEFAULT_LIMIT, all_if_zero));
-            // Only whole blocks go, but the stream's last block is whole at any size.
+            // Redis removes only full blocks, unless it removes all entries.
             if count < stream.len() {
                 count -= count % BLOCK;
             }
