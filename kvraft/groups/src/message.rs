@@ -1,5 +1,4 @@
-//! What servers of different groups say to each other. The programs of people use the same
-//! messages.
+//! The messages between servers of different groups. The operator's commands use them too.
 
 use super::Name;
 use kvraft::handover::Phase;

@@ -37,9 +37,11 @@ pub(super) struct Mover {
     lanes: LiteMap<GroupId, Lane>,
     /// When to look for work. `None` unless this server leads.
     look_at: Option<Instant>,
-    /// When the group last began to give slots away, and their size. The speed of the plan may
-    /// change while it pauses.
-    given: (Instant, u64),
+    /// When the group last began to give slots away.
+    given_since: Instant,
+    /// The size of those slots. The pause after them follows from it, and from the plan's current
+    /// speed.
+    given_bytes: u64,
 }
 
 struct Lane {
@@ -52,8 +54,8 @@ struct Lane {
     told: u64,
 }
 
-/// What a lane does, or has just done. All but `Idle` and `Tell` is about these slots with this
-/// number.
+/// The current or the last operation of a lane. All but `Idle` and `Tell` have a range of slots,
+/// and the number of these slots.
 #[derive(Clone, Debug, PartialEq)]
 enum Step {
     Idle,
@@ -76,8 +78,14 @@ struct Own<'a> {
 
 impl Mover {
     pub fn new(random: u64) -> Self {
-        let (lanes, given) = (LiteMap::new(), (Instant::ZERO, 0));
-        Self { parcel_bytes: PARCEL_BYTES, last_id: random, lanes, look_at: None, given }
+        Self {
+            parcel_bytes: PARCEL_BYTES,
+            last_id: random,
+            lanes: LiteMap::new(),
+            look_at: None,
+            given_since: Instant::ZERO,
+            given_bytes: 0,
+        }
     }
 
     pub fn on_outcome<M>(&mut self, cx: &mut Context<'_, M>, to: GroupId, outcome: Outcome) {
@@ -194,13 +202,15 @@ impl Mover {
                 group.parcel(values, slots.start, after.clone(), (self.parcel_bytes, view.writes));
             return Some((Step::Send(slots, number, after), to, GroupOp::Take(parcel)));
         }
-        let (given_at, bytes) = self.given;
-        let may_give_at =
-            given_at + Duration::from_secs_f64(bytes as f64 / plan.speed.max(1) as f64);
+        let pause = Duration::from_secs_f64(self.given_bytes as f64 / plan.speed.max(1) as f64);
+        let may_give_at = self.given_since + pause;
         if let Step::Give(slots, number) = step {
             // Another lane may have given slots since this one asked.
-            let (since, earlier) = if now < may_give_at { self.given } else { (now, 0) };
-            self.given = (since, earlier + size(&slots));
+            if now >= may_give_at {
+                self.given_since = now;
+                self.given_bytes = 0;
+            }
+            self.given_bytes += size(&slots);
             return Some((Step::Idle, me, GroupOp::Give { slots, number, to }));
         }
         // A group fetches plans only from those that it knows. They may all be down, or lack

@@ -66,7 +66,7 @@ pub(super) struct Rpcs {
     unsent: Vec<u64>,
     /// The RPC in each session of this server's own gateway.
     pub local: BTreeMap<usize, u64>,
-    /// Such sessions whose RPCs have ended early.
+    /// The gateway's sessions whose RPCs were cancelled, and which must still be closed.
     abandoned: Vec<usize>,
     pub requests: VecDeque<(String, Request)>,
     finished: VecDeque<Ended>,
@@ -109,8 +109,8 @@ impl Rpc {
 }
 
 impl Rpcs {
-    /// A late reply to an earlier life of this server must not fit. So ids begin at a random
-    /// number.
+    /// Creates an empty set. Ids begin at a random number, so that a late reply from before a
+    /// restart matches no RPC.
     pub fn new(random: u64) -> Self {
         Self { last_id: (random >> 2).max(SECOND_OPINION), ..Self::default() }
     }

@@ -20,7 +20,7 @@ pub mod transaction;
 pub mod watched;
 
 use crate::answer::{Answer, Built, Guarantee};
-use crate::mailbox::Once;
+use crate::mailbox::OnceId;
 use crate::scripts::cache::must_precede_later_scripts;
 use crate::shared::{Shared, has_command_for_all_keys};
 use item::{Answers, Item, for_each_call, withdraw_offers};
@@ -65,7 +65,7 @@ pub(crate) struct Batch {
     changes_connection: bool,
     /// The session and the number of a command that the client has sent with `ONCE`. It is alone in
     /// its batch.
-    pub once: Once,
+    pub once: Option<OnceId>,
     /// Whether that command is `GETDEL` or `GETEX`, whose earlier copy may have taken another path.
     pub once_has_two_forms: bool,
     /// Whether the commands were made for a store with groups.

@@ -113,7 +113,8 @@ impl Driver {
         }
     }
 
-    /// Runs the calls that are ready. Returns whether there were any.
+    /// Runs the calls that are ready, unless earlier replies must leave first. Returns whether it
+    /// has run or refused any.
     #[inline]
     pub fn work(&mut self, server: &Server<Store>, work: Work<'_, Store>) -> bool {
         let replica = server.server();
@@ -206,8 +207,10 @@ impl Driver {
         self.has_execution = server.server().has_execution();
         self.applied = server.server().applied();
         let mut hub = self.engine.hub.borrow_mut();
-        if let Some(news) = server.unrecorded_service().take_notifications(hub.has_waiters()) {
-            hub.on_news(*news);
+        if let Some(notifications) =
+            server.unrecorded_service().take_notifications(hub.has_waiters())
+        {
+            hub.on_notifications(*notifications);
         }
         if hub.is_used() {
             for result in finished {

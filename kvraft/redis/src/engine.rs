@@ -9,7 +9,8 @@ use std::time::Duration;
 /// How long slow work may take in one turn of the event loop, before its client must yield.
 const MAX_SLOW_WORK: Duration = Duration::from_millis(20);
 
-/// Unlike [`Shared`](crate::Shared), this can't move to another thread.
+/// The Lua interpreter, the hub and the clock of a server, which its connections and its driver
+/// share. Unlike [`Shared`](crate::Shared), this can't move to another thread.
 #[derive(Default)]
 pub(crate) struct Engine {
     pub interpreter: RefCell<Interpreter>,
@@ -21,8 +22,8 @@ pub(crate) struct Engine {
 }
 
 impl Engine {
-    /// Does work that can be slow, while a command is read. No heartbeats leave meanwhile, so a
-    /// pipeline must not repeat it at once.
+    /// Runs and times slow work of a connection, such as compiling a script. The server sends no
+    /// heartbeats meanwhile, so the connection must yield after [`MAX_SLOW_WORK`] in one turn.
     pub fn timed<T>(&self, work: impl FnOnce() -> T) -> T {
         let began = self.clock.now();
         let result = work();

@@ -14,9 +14,9 @@
 //! | [`catch_ups`] | finds out when this replica has all that the leader had applied |
 //! | [`operations`] | what the server sends to the leader for these parts |
 //!
-//! The hub promises two things: no client waits beside an element that it could take, and a
-//! subscriber gets each message after its confirmation once. If a server can't keep a promise, it
-//! disconnects the client, whose library then reconnects.
+//! The hub makes two promises. No client keeps waiting while one of its keys has an element for it.
+//! A subscriber gets each message exactly once, from the confirmation of its subscription on. If a
+//! server can't keep a promise, it disconnects the client, whose library then reconnects.
 
 mod backlog;
 mod catch_ups;
@@ -143,17 +143,17 @@ impl Hub {
     }
 
     /// Takes the messages and the changed keys that the replica has applied.
-    pub fn on_news(&mut self, news: Notifications) {
-        if news.has_gap || self.backlog.is_full() {
+    pub fn on_notifications(&mut self, notifications: Notifications) {
+        if notifications.has_gap || self.backlog.is_full() {
             self.drop_messages(
                 "it has loaded a snapshot, or can't deliver messages as fast as they come",
             );
             self.waiters.check_all();
         }
         // Also a server without clients answers the queries of others, which come as messages.
-        self.is_used |= !news.messages.is_empty();
-        self.waiters.on_changed(news.keys);
-        self.backlog.extend(news.messages);
+        self.is_used |= !notifications.messages.is_empty();
+        self.waiters.on_changed(notifications.keys);
+        self.backlog.extend(notifications.messages);
     }
 
     /// Takes the result of one of the hub's own operations. Returns any other result.
@@ -163,9 +163,9 @@ impl Hub {
         cx: &mut Cx<'_, Store>,
         finished: Finished<Response>,
     ) -> Option<Finished<Response>> {
-        let (session, result) = finished;
-        let Some(operation) = self.operations.take(session) else {
-            return Some((session, result));
+        let (gateway_session, result) = finished;
+        let Some(operation) = self.operations.take(gateway_session) else {
+            return Some((gateway_session, result));
         };
         let next = match operation.kind() {
             OperationKind::Try(id) => self.finish_try(id, &operation, &result, cx.now),
@@ -174,9 +174,9 @@ impl Hub {
             OperationKind::QueryMessage => Next::End,
         };
         match next {
-            Next::Repeat => self.operations.repeat(server, cx, session, operation),
+            Next::Repeat => self.operations.repeat(server, cx, gateway_session, operation),
             Next::End => {
-                server.close(session);
+                server.close(gateway_session);
             }
         }
         None
@@ -245,7 +245,7 @@ impl Hub {
             Err(why) => {
                 let may_repeat = operation.may_repeat(result);
                 let is_hidden_refusal = may_repeat && operation.has_ended_early(now);
-                if is_hidden_refusal && self.waiters.on_hidden_refusal(id) == Next::Repeat {
+                if is_hidden_refusal && self.waiters.on_hidden_refusal(id) {
                     return Next::Repeat;
                 }
                 self.waiters.on_no_answer(id, *why, may_repeat, &mut self.notifier)
@@ -280,7 +280,7 @@ impl Hub {
     fn maybe_catch_up(&mut self, now: Instant, applied: Index) {
         let is_check = self.catch_ups.take_due_check(now);
         if is_check {
-            // The news names no keys that were deleted or have expired. That can end a wait too.
+            // Notifications omit deleted and expired keys, but those can end a wait too.
             self.waiters.check_all();
         }
         if self.has_clients() {

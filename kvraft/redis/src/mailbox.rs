@@ -15,7 +15,7 @@ use std::rc::Rc;
 const MAX_PENDING: usize = 1 << 20;
 
 /// The session and the number of a command that was sent with `ONCE`.
-pub(crate) type Once = Option<(SessionId, Seq)>;
+pub(crate) type OnceId = (SessionId, Seq);
 
 /// Identifies a blocking command at its server. A later command has a higher id.
 pub(crate) type WaiterId = u64;

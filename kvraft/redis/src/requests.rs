@@ -14,7 +14,7 @@ use crate::batch::watched::Watched;
 use crate::connection::Connection;
 use crate::entry::{Entry, InMulti};
 use crate::hub::waiters::Blocking;
-use crate::mailbox::Once;
+use crate::mailbox::OnceId;
 use crate::path::Path;
 use kvraft::handover::Phase;
 use kvraft::rsm::{NoAnswer, Seq, SessionId};
@@ -196,7 +196,7 @@ impl Connection {
     }
 
     /// Lets the client wait, if its command blocks with these arguments. Returns whether it does.
-    fn maybe_block(&mut self, command: &Routed<'_>, once: Once) -> bool {
+    fn maybe_block(&mut self, command: &Routed<'_>, once: Option<OnceId>) -> bool {
         let (Some(waits), Some(run)) = (command.entry.waits, command.entry.on_draft) else {
             return false;
         };

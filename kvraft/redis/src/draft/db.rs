@@ -63,7 +63,7 @@ pub struct Spent {
 pub struct Db<'a> {
     pub draft: Draft<'a>,
     pub host: &'a Host<'a>,
-    /// `None` while a script runs.
+    /// `None` while a script runs, and in a dry run, which runs no scripts.
     pub interpreter: Option<&'a mut Interpreter>,
     pub spent: Spent,
     /// The time of day, which stands still during an execution.
@@ -176,6 +176,7 @@ impl<'a> Db<'a> {
         if work < WORK_PER_LOOK || self.has_time() { Ok(()) } else { Err(Limit::TIME) }
     }
 
+    /// Returns whether a script has called the command. Also true in a dry run.
     pub fn is_in_script(&self) -> bool {
         self.interpreter.is_none()
     }

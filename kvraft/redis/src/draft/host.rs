@@ -8,7 +8,7 @@ use std::time::Duration;
 
 #[expect(
     clippy::disallowed_types,
-    reason = "only the leader times commands, and it logs their results"
+    reason = "it limits how long work takes, and no replica reads it while it applies the log"
 )]
 type SystemClock = std::time::Instant;
 

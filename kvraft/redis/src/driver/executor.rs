@@ -3,6 +3,8 @@
 //! A request is a pipeline of *units*: calls, transactions with calls, and the runs of other
 //! commands between them. A unit is done wholly or not at all. The response to an `All` can end
 //! after any unit, and the client's server then sends the rest again.
+//!
+//! An offer doesn't count as a call: it shares a unit with the plain commands around it.
 
 use crate::draft::db::{Db, MAX_EFFECTS};
 use crate::draft::host::Host;
@@ -76,7 +78,7 @@ pub fn run_writes(
 
     let mut all_effects = executor.db.draft.into_effects().into_iter();
     let mut results = Vec::with_capacity(outcomes.len());
-    for Outcome { response, effects, needs_entry } in outcomes {
+    for RequestResult { response, effects, needs_entry } in outcomes {
         let effects = all_effects.by_ref().take(effects).collect();
         results.push(if needs_entry {
             Ok(Command::Done { reply: response, effects, stamp })
@@ -88,7 +90,7 @@ pub fn run_writes(
 }
 
 /// What a request has done.
-struct Outcome {
+struct RequestResult {
     response: Response,
     /// How many effects it has added to the draft.
     effects: usize,
@@ -127,7 +129,7 @@ impl<'a> Executor<'a> {
     }
 
     /// Runs the units of a request, until one fails, or the request has had its share.
-    fn run_request(&mut self, request: &Command, is_logged: bool) -> Outcome {
+    fn run_request(&mut self, request: &Command, is_logged: bool) -> RequestResult {
         let commands = if let Command::All(all) = request { all } else { slice::from_ref(request) };
         let first_effect = self.db.draft.effects().len();
         let mut responses = Vec::with_capacity(commands.len());
@@ -168,7 +170,11 @@ impl<'a> Executor<'a> {
         } else {
             responses.remove(0)
         };
-        Outcome { response, effects: self.db.draft.effects().len() - first_effect, needs_entry }
+        RequestResult {
+            response,
+            effects: self.db.draft.effects().len() - first_effect,
+            needs_entry,
+        }
     }
 
     /// Appends the responses to a unit. If the unit must be undone, returns the response for each
@@ -212,7 +218,8 @@ impl<'a> Executor<'a> {
         self.check_room(first_effect, size_before).map_err(Response::Failed)
     }
 
-    /// Appends a response for each of some commands.
+    /// Runs commands, and appends a response for each. Accepts every offer: its call runs, and its
+    /// plain form is skipped.
     fn run_commands(
         &mut self,
         commands: &[Command],

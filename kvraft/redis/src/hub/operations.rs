@@ -5,7 +5,7 @@
 //! 1. A client leaves while its pop is under way, and the gateway drops the call with the session.
 //! 2. The pop is committed. Its result reaches no one, so the element is lost.
 
-use crate::mailbox::{Once, WaiterId};
+use crate::mailbox::{OnceId, WaiterId};
 use crate::shared::Shared;
 use kvraft::rsm::{ClientId, NoAnswer, OnceOp, Outcome, Seq, SessionId};
 use kvraft::store::internal::calls::{Call, Mode};
@@ -54,7 +54,7 @@ pub enum Next {
 struct NewOperation {
     kind: OperationKind,
     command: Command,
-    once: Once,
+    once: Option<OnceId>,
 }
 
 /// An operation that has been started.
@@ -101,7 +101,7 @@ pub struct Operations {
 
 impl Operations {
     /// Queues an operation. With `once`, it runs under the session and the number of its client.
-    pub fn add(&mut self, kind: OperationKind, command: Command, once: Once) {
+    pub fn add(&mut self, kind: OperationKind, command: Command, once: Option<OnceId>) {
         self.new.push(NewOperation { kind, command, once });
     }
 
@@ -119,25 +119,26 @@ impl Operations {
         shared: &Shared,
     ) {
         for NewOperation { kind, command, once } in self.new.drain(..) {
-            let session = server.open();
+            let gateway_session = server.open();
             let numbering = self
                 .numberings
-                .entry(session)
+                .entry(gateway_session)
                 .or_insert_with(|| Numbering { client: shared.new_client(), last: Seq::default() });
             numbering.last = numbering.last.next();
             let since = server.server().service().writes();
-            let own_id = SessionId { client: numbering.client, since };
-            let (id, seq) = once.unwrap_or((own_id, numbering.last));
+            let own_session = SessionId { client: numbering.client, since };
+            let (session, seq) = once.unwrap_or((own_session, numbering.last));
 
-            let request = OnceOp { session: id, seq, op: command };
-            server.start_once(cx, session, request.clone());
-            self.under_way.insert(session, Operation { kind, request, began: cx.now, repeats: 0 });
+            let request = OnceOp { session, seq, op: command };
+            server.start_once(cx, gateway_session, request.clone());
+            self.under_way
+                .insert(gateway_session, Operation { kind, request, began: cx.now, repeats: 0 });
         }
     }
 
     /// Removes the operation of a session of the gateway. Returns `None` for a client's session.
-    pub fn take(&mut self, session: usize) -> Option<Operation> {
-        self.under_way.remove(&session)
+    pub fn take(&mut self, gateway_session: usize) -> Option<Operation> {
+        self.under_way.remove(&gateway_session)
     }
 
     /// Sends an operation again. It still takes effect at most once.
@@ -145,11 +146,11 @@ impl Operations {
         &mut self,
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,
-        session: usize,
+        gateway_session: usize,
         mut operation: Operation,
     ) {
-        server.start_once(cx, session, operation.request.clone());
+        server.start_once(cx, gateway_session, operation.request.clone());
         operation.repeats += 1;
-        self.under_way.insert(session, operation);
+        self.under_way.insert(gateway_session, operation);
     }
 }

@@ -28,7 +28,7 @@ use super::operations::{OperationKind, Operations, call};
 use crate::draft::db::OnDraft;
 use crate::draft::host::Host;
 use crate::draft::waiting::Wait;
-use crate::mailbox::{Blocker, Notifier, Once, SharedMailbox, WaiterId};
+use crate::mailbox::{Blocker, Notifier, OnceId, SharedMailbox, WaiterId};
 use kvraft::rsm::{self, OnceOp, Service};
 use kvraft::store::internal::calls::{Call, Mode};
 use kvraft::store::{Command, Store, Values};
@@ -52,7 +52,7 @@ pub struct Blocking {
     /// The function of the command, for dry runs.
     pub run: OnDraft,
     pub wait: Wait,
-    pub once: Once,
+    pub once: Option<OnceId>,
 }
 
 struct Waiter {
@@ -62,7 +62,7 @@ struct Waiter {
     call: Call,
     run: OnDraft,
     wait: Wait,
-    once: Once,
+    once: Option<OnceId>,
     state: State,
     /// When the client gets null. `None` if it waits for ever.
     deadline: Option<Instant>,

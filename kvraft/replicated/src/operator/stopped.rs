@@ -95,9 +95,11 @@ impl LatestFolder {
 
 impl Folder {
     fn open(path: &Path, is_machine: bool) -> Result<Self, BackupError> {
-        let (Some(identity), true) = (Identity::read(path), Journal::exists(path)) else {
-            return Err(BackupError::NotAFolder(path.into()));
-        };
+        let not_a_folder = || BackupError::NotAFolder(path.into());
+        if !Journal::exists(path) {
+            return Err(not_a_folder());
+        }
+        let identity = Identity::read(path).ok_or_else(not_a_folder)?;
         match (is_for_machine(path), is_machine) {
             (true, false) => return Err(BackupError::FolderOfMachine(path.into())),
             (false, true) => return Err(BackupError::FolderOfService(path.into())),

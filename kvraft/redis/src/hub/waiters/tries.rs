@@ -83,17 +83,17 @@ impl Waiters {
         }
     }
 
-    /// Notes that the gateway has hidden the refusal of a try, and decides whether to repeat it.
+    /// Notes that the gateway has hidden the refusal of a try, and returns whether to repeat it.
     ///
     /// With `ONCE`, the store refuses each empty try, so this happens without any fault:
     ///
     /// 1. The leader is slow to answer a try, and the gateway sends it a second time.
     /// 2. The leader refuses one copy. The other may still be done, so the gateway has no answer.
     /// 3. Without a repetition, the client would get `UNKNOWN outcome` instead of waiting.
-    pub fn on_hidden_refusal(&mut self, id: WaiterId) -> Next {
+    pub fn on_hidden_refusal(&mut self, id: WaiterId) -> bool {
         let waiter = self.all.get_mut(&id).expect(STAYS);
         waiter.has_stray_copy = true;
-        if waiter.once.is_some() && waiter.client.is_some() { Next::Repeat } else { Next::End }
+        waiter.once.is_some() && waiter.client.is_some()
     }
 
     /// Tells the client that its try has no result, and decides whether to repeat the try.

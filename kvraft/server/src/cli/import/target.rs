@@ -111,7 +111,7 @@ impl<'a> Target<'a> {
                         return Ok(replies);
                     };
                     let reply = replies.swap_remove(at);
-                    if !may_pass(&reply) {
+                    if !is_transient(&reply) {
                         return Err(Failure::Refused(reply));
                     }
                     reply.error().unwrap_or_default().into()
@@ -238,11 +238,11 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Returns whether another server or a later attempt may not give this error.
+/// Returns whether a retry can succeed, later or at another server.
 ///
-/// Two errors differ from the others with their code. Servers of all versions send the same line
-/// for each, so these lines are part of the protocol.
-fn may_pass(reply: &Reply) -> bool {
+/// `FORGOTTEN` and `CROWDED` share their codes with other errors. Servers of all versions send the
+/// same line for each, so these lines are part of the protocol.
+fn is_transient(reply: &Reply) -> bool {
     let line = reply.error().unwrap_or_default();
     match reply.code() {
         Some("NOMAJORITY" | "LOADING") => true,
@@ -261,6 +261,6 @@ fn only_errors_that_can_pass_are_repeated() {
         ("OOM command not allowed: the store has reached --max-data", false),
         ("IMPORT the temporary key of the import has expired or was deleted", false),
     ] {
-        assert_eq!(may_pass(&Reply::Error(line.into())), expected, "{line}");
+        assert_eq!(is_transient(&Reply::Error(line.into())), expected, "{line}");
     }
 }
