@@ -12,8 +12,8 @@ use kvraft_server::access::Access;
 use kvraft_server::serve::{host_and_port, size, words};
 use std::ops::Range;
 
-/// `join` warns of commands for several slots that are younger than this, in seconds: a job may run
-/// once a day.
+/// `join` warns of commands that groups refuse if they are younger than this, in seconds. A job may
+/// run only once a day.
 const LATELY: u64 = 25 * 3600;
 
 /// The store that a command changes.
@@ -184,10 +184,11 @@ fn report(
 pub fn join(Join { servers, force, change }: &Join) -> Result<(), String> {
     let new = addresses(servers)?;
     let (mut admin, before) = change.store.connect()?;
-    check_commands(&before.servers, &change.store.access, *force)?;
     // Only a leader knows of a replacement that is half done.
-    let all_new = finish(admin.survey(&new, None))?.servers;
-    check_settled([&before.servers[..], &all_new].concat(), &change.store.access)?;
+    let joining = finish(admin.survey(&new, None))?;
+    let access = &change.store.access;
+    check_settled([&before.servers[..], &joining.servers].concat(), access)?;
+    check_commands([&before, &joining], access, *force)?;
     let (plan, id) = finish(admin.join(&before.servers, &new))?;
     report(&mut admin, &before, &plan, change, |last| last.group(id).is_some())
 }
@@ -224,9 +225,9 @@ struct RecentUse<'a> {
 
 /// Reads the metrics `KIND_commands` and `KIND_seconds_ago`. Returns `None` if no server has got
 /// such a command lately.
-fn recent_use<'a>(infos: &[&'a Info], kind: &str) -> Option<RecentUse<'a>> {
+fn recent_use<'a>(infos: &'a [Info], kind: &str) -> Option<RecentUse<'a>> {
     let mut found: Option<RecentUse<'a>> = None;
-    for &info in infos {
+    for info in infos {
         let count = number(info, &format!("{kind}_commands")).unwrap_or(0);
         let Some(seconds_ago) = number(info, &format!("{kind}_seconds_ago")) else { continue };
         if seconds_ago >= LATELY {
@@ -242,23 +243,51 @@ fn recent_use<'a>(infos: &[&'a Info], kind: &str) -> Option<RecentUse<'a>> {
     found
 }
 
-/// Returns whether a server of version 0.4.0 shows signs of commands that groups lack. That version
+/// Returns whether a server of version 0.4.0 has run commands that groups lack. That version
 /// doesn't count them, but its leader counts how often it has run any.
 fn has_uncounted_use(info: &Info) -> bool {
-    const SIGNS: [&str; 5] =
-        ["rounds", "blocked_clients", "pubsub_channels", "pubsubshard_channels", "pubsub_patterns"];
-    !info.contains_key("single_group_commands")
-        && SIGNS.iter().any(|name| number(info, name).is_some_and(|count| count > 0))
+    !info.contains_key("single_group_commands") && is_positive(info, "rounds")
 }
 
-/// Warns if a second group would refuse what clients have sent lately. There is no way back to one
-/// cluster.
-fn check_commands(servers: &[String], access: &Access, force: bool) -> Result<(), String> {
-    let states = Servers::new(servers.to_vec(), access.clone()).states()?;
-    let infos = states.iter().filter_map(|(_, info)| info.as_ref().ok());
-    let infos: Vec<&Info> = infos.filter(|info| !has_groups(info)).collect();
+/// Returns whether a server has subscribers or blocked clients. Their commands may be old.
+fn has_waiting_clients(info: &Info) -> bool {
+    let gauges = ["blocked_clients", "pubsub_channels", "pubsubshard_channels", "pubsub_patterns"];
+    gauges.iter().any(|name| is_positive(info, name))
+}
 
+fn is_positive(info: &Info, metric: &str) -> bool {
+    number(info, metric).is_some_and(|count| count > 0)
+}
+
+/// Warns if groups would refuse what the clients of two clusters have sent lately. There is no way
+/// back to a cluster without groups.
+fn check_commands(clusters: [&Survey; 2], access: &Access, force: bool) -> Result<(), String> {
     let mut warnings = Vec::new();
+    let mut infos = Vec::new();
+    for cluster in clusters {
+        if cluster.membership.is_some() {
+            continue;
+        }
+        let states = Servers::new(cluster.servers.clone(), access.clone()).states()?;
+        if states.iter().all(|(_, info)| info.is_err()) {
+            let servers = cluster.servers.join(",");
+            warnings
+                .push(format!("{servers} didn't say in time what clients have sent. Try again"));
+            continue;
+        }
+        for (server, info) in states {
+            match info {
+                Ok(info) => infos.push(info),
+                Err(_) => warn(&format!(
+                    "kvraft: {server} doesn't answer, so the commands of its clients aren't checked"
+                )),
+            }
+        }
+    }
+
+    if infos.iter().any(has_waiting_clients) {
+        warnings.push(format!("clients are subscribed or blocked right now. {ONLY_STRINGS}"));
+    }
     if let Some(RecentUse { count, seconds_ago, latest }) = recent_use(&infos, "single_group") {
         let name = latest.get("single_group_last_command").map_or("unknown", String::as_str);
         warnings.push(format!(
@@ -267,7 +296,7 @@ fn check_commands(servers: &[String], access: &Access, force: bool) -> Result<()
             name.to_ascii_uppercase()
         ));
     }
-    if infos.iter().any(|info| has_uncounted_use(info)) {
+    if infos.iter().any(has_uncounted_use) {
         warnings.push(format!(
             "clients have used collections, Lua or pub/sub, and a server's version can't tell \
              when. {ONLY_STRINGS}"
@@ -353,7 +382,14 @@ pub fn balance(change: &Change) -> Result<(), String> {
 fn an_old_server_that_has_run_scripts_keeps_a_join_from_passing() {
     let has_use = |text: &str| has_uncounted_use(&crate::client::parse_info(text.as_bytes()));
     assert!(has_use("rounds:1\npubsub_channels:0"));
-    assert!(has_use("rounds:0\npubsub_channels:2"));
     assert!(!has_use("rounds:0\npubsub_channels:0"));
     assert!(!has_use("rounds:1\nsingle_group_commands:0"));
+}
+
+#[test]
+fn a_waiting_client_keeps_a_join_from_passing_in_any_version() {
+    let has_clients = |text: &str| has_waiting_clients(&crate::client::parse_info(text.as_bytes()));
+    assert!(has_clients("rounds:0\npubsub_channels:2"));
+    assert!(has_clients("single_group_commands:1\nblocked_clients:1"));
+    assert!(!has_clients("blocked_clients:0\npubsub_channels:0"));
 }

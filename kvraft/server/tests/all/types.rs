@@ -2,7 +2,7 @@
 //! adds faults.
 
 use crate::groups::expect_soon;
-use crate::machine::{Client, Machine, converse, fails, start_new, stop, succeeds, wait_for};
+use crate::machine::{Client, Machine, converse, fails, run, start_new, stop, succeeds, wait_for};
 use std::fs;
 use std::process::Child;
 
@@ -368,6 +368,30 @@ fn a_new_cluster_takes_every_command_in_a_transaction() {
     }
 }
 
+/// Repeats a join until its refusal has this reason. A slow server makes it give another one.
+#[track_caller]
+fn expect_refusal(join: &str, reason: &str) {
+    let mut output = String::new();
+    let has_reason = wait_for(60, || {
+        let has_succeeded;
+        (has_succeeded, output) = run(join);
+        assert!(!has_succeeded, "{output}");
+        output.contains(reason)
+    });
+    assert!(has_reason, "{output}");
+}
+
+#[test]
+fn a_join_also_checks_the_clients_of_the_new_cluster() {
+    let machine = Machine::new();
+    let servers = [1, 2].map(|number| machine.start_group(number, &[]));
+    expect_soon(machine.port(1), "SET a 1", "OK");
+    expect_soon(machine.port(2), "PUBLISH news a", "0");
+    expect_refusal(&machine.join(2, 1), "the last one was PUBLISH");
+    machine.client(2).check("PUBLISH news a => 0");
+    servers.into_iter().for_each(stop);
+}
+
 #[test]
 fn a_join_does_not_end_lua_or_messages_unasked() {
     const LOCK: &str = "c3f8721cbb97f72bc19e972846bd7aaf91901658";
@@ -387,8 +411,9 @@ fn a_join_does_not_end_lua_or_messages_unasked() {
         ("SUBSCRIBE news => subscribe news 1", "SUBSCRIBE"),
     ] {
         client.check(lines);
-        fails(&machine.join(2, 1), &format!("the last one was {last}"));
+        expect_refusal(&machine.join(2, 1), &format!("the last one was {last}"));
     }
+    expect_refusal(&machine.join(2, 1), "subscribed or blocked right now");
     machine.client(1).check("EVAL \"return 2\" 0 => 2");
     succeeds(&format!("{} --force", machine.join(2, 1)), "All slots are in their places");
     machine.client(1).check("EVAL \"return 2\" 0 => …has no Lua");
