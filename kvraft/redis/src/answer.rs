@@ -13,6 +13,9 @@ use replicated::resp::{Arguments, Copied, Parsed, Parser, Writer};
 use std::fmt::Write;
 use std::time::Duration;
 
+/// The bytes with which a reply can begin.
+const RESP_TYPES: &[u8] = b":$*+-_,#%~=(!>|";
+
 /// The maximum number of steps for matching the keys of a command or a transaction. Only the last
 /// key may exceed it. The server does nothing else during these steps.
 const MAX_MATCHING: usize = 4 << 20;
@@ -273,8 +276,13 @@ impl Answer {
 
     /// Writes the response to a call.
     pub fn write_reply(response: &Response, writer: &mut Writer) {
+        // If a client reuses a number of `ONCE` by mistake, the response is that of its earlier
+        // command, and can be a bare value.
+        let is_resp = |bytes: &[u8]| bytes.ends_with(b"\r\n") && RESP_TYPES.contains(&bytes[0]);
         match response {
-            Response::Value(Some(reply)) => writer.output.extend_from_slice(reply),
+            Response::Value(Some(reply)) if is_resp(reply) => {
+                writer.output.extend_from_slice(reply);
+            }
             other => write_response(other, writer),
         }
     }

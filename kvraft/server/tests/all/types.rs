@@ -294,6 +294,18 @@ fn a_script_does_not_overtake_the_earlier_commands_of_its_pipeline() {
 }
 
 #[test]
+fn a_reused_number_gets_the_first_reply_in_a_valid_form() {
+    let (machine, _, server) = start_new(&[]);
+    let mut client = machine.client(1);
+    client.check("HSET h a 1 => 1\nSET k old => OK");
+    let session = client.ask("SESSION");
+    for command in ["GETSET k new", "GETDEL k", "LPOP l"] {
+        client.check_pipeline(&format!("ONCE {session} 1 {command} => old\nGET k => new"));
+    }
+    stop(server);
+}
+
+#[test]
 fn pubsub_refuses_what_would_stall_any_server() {
     let (machine, servers) = start_three();
     let mut subscriber = machine.client(1);
