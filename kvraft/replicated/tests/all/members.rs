@@ -39,37 +39,33 @@ fn a_server_is_replaced_and_its_successor_is_saved() {
 /// A program that uses `Admin` has no flags, and may have no program `kvraft` either.
 #[test]
 fn the_errors_of_admin_name_functions_of_the_library() {
-    let mut errors = Vec::new();
     let plain = Cluster::new(1);
     let server = plain.builder(1).password("secret").start(Flags::default()).unwrap();
     get(server.call(Op::Count));
-    errors.push((Admin::new(&plain.peers).remove(1).unwrap_err(), "`Admin::password`"));
+    expect_advice("`Admin::password`", || Admin::new(&plain.peers).remove(1).unwrap_err());
     // The address is refused before anything connects to it.
-    let added =
-        Admin::new(&plain.peers).password("secret").add("192.0.2.1:7001", plain.path(2), None);
-    errors.push((added.unwrap_err(), "`Admin::certificates`"));
+    let admin = Admin::new(&plain.peers).password("secret");
+    expect_advice("`Admin::certificates`", || {
+        admin.add("192.0.2.1:7001", plain.path(2), None).unwrap_err()
+    });
 
     let encrypted = Cluster::new(1);
     replicated::create_certificates(encrypted.path(0), 1).unwrap();
     let builder = encrypted.builder(1).certificates(encrypted.path(0));
     let server = builder.start(Flags::default()).unwrap();
     get(server.call(Op::Count));
-    errors.push((Admin::new(&encrypted.peers).remove(1).unwrap_err(), "`Admin::certificates`"));
+    expect_advice("`Admin::certificates`", || Admin::new(&encrypted.peers).remove(1).unwrap_err());
 
     let halved = Cluster::new(2);
     let [first, second] = [1, 2].map(|id| halved.start(id));
     get(first.call(Op::Count));
     drop(second);
     let admin = Admin::new(&halved.peers).timeout(Duration::ZERO);
-    let has_no_leader = |error: &ServerError| error.to_string().contains("no leader answers");
-    errors.push((
-        until(|| admin.lead(2).err().filter(has_no_leader)),
-        "`replicated::backup_folders`",
-    ));
+    expect_advice("`replicated::backup_folders`", || admin.lead(2).unwrap_err());
+}
 
-    errors.retain(|(error, advice)| {
-        let text = error.to_string();
-        !text.contains(advice) || text.contains("--") || text.contains("'kvraft")
-    });
-    assert!(errors.is_empty(), "{errors:#?}");
+/// Repeats a call until its error has this advice. A slow server can cause other errors first.
+fn expect_advice(advice: &str, mut fail: impl FnMut() -> ServerError) {
+    let text = until(|| Some(fail().to_string()).filter(|text| text.contains(advice)));
+    assert!(!text.contains("--") && !text.contains("'kvraft"), "{text}");
 }

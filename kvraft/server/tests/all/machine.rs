@@ -71,10 +71,13 @@ impl Machine {
     }
 }
 
-/// Starts a cluster of one server on a new machine. Also returns its port.
+/// Starts a cluster of one server on a new machine, and waits until it leads. Also returns its
+/// port.
 pub fn start_new(more: &[&str]) -> (Machine, u16, Child) {
     let machine = Machine::new();
     let (port, server) = (machine.port(1), machine.start_alone(1, more));
+    // Otherwise the election would use up half of the time that the first command has.
+    assert!(wait_for(60, || machine.log(1).contains("server 1 leads")), "{}", machine.log(1));
     (machine, port, server)
 }
 
