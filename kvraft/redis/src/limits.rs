@@ -55,6 +55,11 @@ impl Limits {
         }
     }
 
+    /// Returns whether these limits come from options. In a store with groups, they are fixed.
+    pub(crate) fn has_options(self) -> bool {
+        self != Self::FIXED
+    }
+
     /// Returns these limits, as far as servers below level 4 can handle them.
     pub(crate) fn for_old_servers(self) -> Self {
         let effects = self.effects.min(Self::FIXED.effects);
@@ -63,12 +68,12 @@ impl Limits {
 
     /// Returns the end of an error about a limit, which names the option if there is one.
     pub(crate) fn remedy(self, option: &str) -> String {
-        if self == Self::FIXED { String::new() } else { format!(". See {option}") }
+        if self.has_options() { format!(". See {option}") } else { String::new() }
     }
 
     /// Returns the error for a command on strings whose value, writes or reply are too large.
     pub(crate) fn explain_too_large(self) -> String {
-        if self == Self::FIXED {
+        if !self.has_options() {
             return format!(
                 "ERR too large: a value can have {MAX_VALUE} bytes, the answer to a write \
                  {MAX_SESSIONS}, and that to a read {MAX_COMMAND}"

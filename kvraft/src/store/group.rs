@@ -33,7 +33,6 @@ use super::properties::Scope;
 use super::values::ResponseBudget;
 use super::{Command, Response, Store};
 use crate::rsm::{Outcome, Stamp};
-use crate::slots::BySlot;
 use labgob::Bytes;
 use op::IndexProgress;
 use serde::{Deserialize, Serialize};
@@ -60,15 +59,6 @@ impl Store {
         match &self.stage {
             Stage::Member(membership) => Some(membership),
             _ => None,
-        }
-    }
-
-    /// Makes this group agree with the other groups of a backup. `owners` has the number and the
-    /// owner of each slot. Deletes the keys of other owners, and those of incomplete slots.
-    #[doc(hidden)]
-    pub fn settle_slots(&mut self, plan: &Plan, owners: &BySlot<(u64, GroupId)>) {
-        if let Stage::Member(membership) = &mut self.stage {
-            membership.settle(&mut self.values, plan, owners);
         }
     }
 

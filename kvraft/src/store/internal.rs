@@ -31,7 +31,9 @@ pub mod calls {
 }
 
 use super::calls::{ExecutorLink, Notifications};
+use super::group::{GroupId, Plan, Stage};
 use super::{Store, Values};
+use crate::slots::BySlot;
 use labgob::Bytes;
 use labrpc::Rng;
 
@@ -54,6 +56,14 @@ impl Store {
     #[inline]
     pub fn take_notifications(&mut self, wants_keys: bool) -> Option<Box<Notifications>> {
         self.executor.take_notifications(wants_keys)
+    }
+
+    /// Makes this group agree with the other groups of a backup. `owners` has the number and the
+    /// owner of each slot. Deletes the keys of other owners, and those of incomplete slots.
+    pub fn settle_slots(&mut self, plan: &Plan, owners: &BySlot<(u64, GroupId)>) {
+        if let Stage::Member(membership) = &mut self.stage {
+            membership.settle(&mut self.values, plan, owners);
+        }
     }
 }
 

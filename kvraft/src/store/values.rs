@@ -366,7 +366,8 @@ impl Values {
 impl Table for Values {
     #[inline]
     fn value(&self, key: &[u8]) -> Option<&Value> {
-        self.map.get(key).filter(|_| !self.deadlines.is_expired(key))
+        let value = self.map.get(key)?;
+        if self.deadlines.is_expired(key) { None } else { Some(value) }
     }
 
     fn deadline(&self, key: &[u8]) -> Option<u64> {

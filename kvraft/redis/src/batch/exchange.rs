@@ -4,7 +4,6 @@ use super::item::{Answers, Item, for_each_call};
 use super::packing::{self, Facts, Lengths, Request};
 use super::{Batch, Sent};
 use crate::answer::{Answer, Offered, failure_of};
-use crate::limits::Limits;
 use crate::meaning::is_unanswered;
 use crate::shared::Shared;
 use kvraft::rsm::NoAnswer;
@@ -75,8 +74,7 @@ impl Batch {
     /// Returns whether the leader can run the batch beyond the store's fixed limits. It can't give
     /// versions to keys then.
     fn may_be_large(&self, shared: &Shared) -> bool {
-        shared.limits() != Limits::FIXED
-            && !matches!(self.commands[..], [Command::Watch { .. }, ..])
+        shared.limits().has_options() && !matches!(self.commands[..], [Command::Watch { .. }, ..])
     }
 
     /// Returns a request for the lengths of the values that the batch returns, if that saves
@@ -220,7 +218,7 @@ impl Batch {
         self.open(&items[0]).any(is_too_large)
             && self.size <= MAX_COMMAND
             && items.iter().all(is_read)
-            && shared.limits() != Limits::FIXED
+            && shared.limits().has_options()
     }
 
     /// Lets the only item expect the form that its response has. Returns its number of commands.

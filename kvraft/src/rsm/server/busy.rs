@@ -28,13 +28,15 @@ pub(super) struct Busy {
     announced_at: Option<Instant>,
 }
 
-impl<S: Service, R: Consensus> Server<S, R> {
+impl Busy {
     /// Returns whether this server or another one has been busy just now.
     #[inline]
-    pub(in crate::rsm) fn has_been_busy(&self, now: Instant) -> bool {
-        self.busy.seen_at.is_some_and(|at| now < at + BUSY_TIME)
+    pub fn is_recent(&self, now: Instant) -> bool {
+        self.seen_at.is_some_and(|at| now < at + BUSY_TIME)
     }
+}
 
+impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns whether the next steps depend on earlier long work.
     pub(super) fn remembers_busy(&self) -> bool {
         self.busy.seen_at.is_some()
@@ -43,7 +45,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Forgets long work that is over.
     #[inline]
     pub(in crate::rsm) fn forget_past_work(&mut self, now: Instant) {
-        if self.remembers_busy() && !self.has_been_busy(now) {
+        if self.remembers_busy() && !self.busy.is_recent(now) {
             self.busy = Busy::default();
         }
     }

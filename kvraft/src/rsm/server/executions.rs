@@ -87,20 +87,23 @@ impl<S: Service, R: Consensus> Server<S, R> {
     #[inline]
     pub(super) fn propose_postponed(&mut self, cx: &mut Cx<'_, S, R>) -> bool {
         let Some(effects) = self.executions.postponed() else { return false };
-        let (level, is_late) =
-            (S::needs(&effects.request.op), cx.now >= effects.since + LEVEL_TIMEOUT);
+        let level = S::needs(&effects.request.op);
+        let deadline = effects.since + LEVEL_TIMEOUT;
         // The effects belong to the state of their term. `update_leadership` cancels them.
         let status = self.raft.status();
         if !status.is_leader || self.leading_term != Some(status.term) {
             return false;
         }
-        if !self.may_propose(cx, level) {
-            if !is_late {
-                if !self.executions.has_level_failed(cx.now) {
-                    self.announce_progress(cx);
-                }
-                return false;
+        let is_ready = self.may_propose(cx, level);
+        if !is_ready && cx.now < deadline {
+            // Gateways wait for a level only until it has failed once.
+            if !self.executions.has_level_failed(cx.now) {
+                self.announce_progress(cx);
             }
+            return false;
+        }
+        if !is_ready {
+            // `propose_kept` tells the client to retry.
             self.executions.on_level_failed(cx.now);
         }
         let effects = self.executions.take_postponed().expect("they were there");

@@ -67,7 +67,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// Returns whether this server or another one does long work, so that requests may wait long.
     #[inline]
     pub fn is_cluster_busy(&self, now: Instant) -> bool {
-        self.has_been_busy(now)
+        self.busy.is_recent(now)
     }
 
     /// Returns whether [`next_execution`](Server::next_execution) has something to run.

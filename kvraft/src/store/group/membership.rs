@@ -94,7 +94,7 @@ impl Membership {
     }
 
     /// See [`Store::settle_slots`](crate::store::Store::settle_slots).
-    pub(super) fn settle(
+    pub(in crate::store) fn settle(
         &mut self,
         values: &mut Values,
         plan: &Plan,
