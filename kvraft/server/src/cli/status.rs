@@ -115,7 +115,10 @@ impl Status {
         let has_left =
             |(_, info): &&State| info.as_ref().is_ok_and(|it| number(it, "group") == Some(0));
         let outside: Vec<_> = named.states.iter().filter(has_left).map(|it| it.0.clone()).collect();
-        let failing = self.check_reads(&mut clusters, &outside)?;
+        let mut failing = self.check_reads(&mut clusters, &outside)?;
+        if self.is_check() {
+            failing.extend(names::strangers_to_groups(&named.states, &clusters));
+        }
         Ok((clusters, Some(Store { known, outside, failing, overview })))
     }
 
@@ -176,7 +179,7 @@ struct Store {
     /// The named servers that know it, and those of them whose group has left.
     known: Vec<String>,
     outside: Vec<String>,
-    /// Those of the latter whose clients can't read.
+    /// Those of the latter whose clients can't read, and the named servers of other clusters.
     failing: Vec<Missing>,
     overview: Overview,
 }

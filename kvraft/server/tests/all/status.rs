@@ -92,7 +92,21 @@ fn neither_a_second_name_nor_another_cluster_stands_for_a_voter() {
         let foreign = format!("{} (it belongs to another cluster), {down}", machine.address(4));
         expect_soon(&[check, &addresses(&machine, &[4, 1, 2])], 3, &foreign);
     }
-    [first, second, stranger].into_iter().for_each(stop);
+
+    // One server answers for each cluster, but two addresses are those of the first one.
+    stop(second);
+    let foreign = format!("{} (it belongs to another cluster)", machine.address(4));
+    expect_soon(&["--check", &addresses(&machine, &[4, 1, 2])], 4, &foreign);
+
+    let group = machine.start_alone(5, &[]);
+    settle(&machine, 5);
+    let (is_success, text) =
+        run(&format!("join {} --store {} --wait", machine.address(5), machine.address(4)));
+    assert!(is_success, "{text}");
+    expect_soon(&["--check", &addresses(&machine, &[1, 2, 3, 4])], 4, &foreign);
+    let foreign = format!("{}: it belongs to another cluster", machine.address(1));
+    expect_soon(&["--check", &addresses(&machine, &[4, 5, 1])], 3, &foreign);
+    [first, stranger, group].into_iter().for_each(stop);
 }
 
 #[test]

@@ -46,8 +46,9 @@ impl Cluster {
     pub fn ask(servers: &Servers, group: Option<u32>, is_check: bool) -> Result<Self, String> {
         let mut states = servers.states()?;
         // Each group is a cluster, and has a check of its own for strangers.
-        let is_alone = group.is_none() && !infos(&states).any(has_groups);
-        let id = if is_alone { names::main_cluster(&states) } else { None };
+        let main = names::main_cluster(&states);
+        let is_store = infos(&states).any(|it| has_groups(it) && number(it, "cluster_id") == main);
+        let id = if group.is_none() && !is_store { main } else { None };
         let has_strangers = names::reject_strangers(&mut states, id);
         let is_misnamed = has_strangers || !names::repeated(&states).is_empty();
         let named: Vec<_> = states.iter().map(|it| it.0.clone()).collect();

@@ -1,7 +1,8 @@
 //! Finds the mistakes in a list of addresses: a server with two names, or one of another cluster.
 
+use super::cluster::{Cluster, Missing};
 use super::roster::{Roster, infos};
-use crate::client::{Failure, State, number};
+use crate::client::{Failure, Info, State, has_groups, number};
 use runtime::Lookup;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -10,16 +11,21 @@ use std::time::Duration;
 
 const LOOKUP_LIMIT: Duration = Duration::from_secs(1);
 
-/// Returns the id of the cluster that most servers belong to, or else that of the first server.
+pub const STRANGER: &str = "it belongs to another cluster";
+
+/// Returns the id of the cluster that has most of the addresses, or else that of the first server.
 /// Version 0.4.0 shows no id.
 pub fn main_cluster(states: &[State]) -> Option<u64> {
-    let servers_of = |cluster: u64| {
-        let own = infos(states).filter(|it| number(it, "cluster_id") == Some(cluster));
-        own.map(|it| number(it, "server_id")).collect::<BTreeSet<_>>().len()
+    let addresses_of = |cluster: u64| {
+        let own = || infos(states).filter(|it| number(it, "cluster_id") == Some(cluster));
+        let answering = own().map(|it| number(it, "server_id")).collect::<BTreeSet<_>>().len();
+        let roster = own().find_map(Roster::parse);
+        let is_member = |address| roster.as_ref().is_some_and(|it| it.has_address(address));
+        answering + states.iter().filter(|it| it.1.is_err() && is_member(&it.0)).count()
     };
     infos(states)
         .filter_map(|it| number(it, "cluster_id"))
-        .min_by_key(|it| Reverse(servers_of(*it)))
+        .min_by_key(|it| Reverse(addresses_of(*it)))
 }
 
 /// Replaces the answers of other clusters with an error. Returns whether there were any.
@@ -29,11 +35,20 @@ pub fn reject_strangers(states: &mut [State], cluster: Option<u64>) -> bool {
     for (_, answer) in states {
         let id = answer.as_ref().ok().and_then(|it| number(it, "cluster_id"));
         if id.is_some_and(|it| it != cluster) {
-            *answer = Err(Failure::Refusal("it belongs to another cluster".into()));
+            *answer = Err(Failure::Refusal(STRANGER.into()));
             has_strangers = true;
         }
     }
     has_strangers
+}
+
+/// Returns the named servers that know no groups, and belong to none of these.
+pub fn strangers_to_groups(named: &[State], groups: &[Cluster]) -> Vec<Missing> {
+    let members = groups.iter().flat_map(|it| infos(&it.states));
+    let ids: BTreeSet<_> = members.map(|it| number(it, "cluster_id")).collect();
+    let is_stranger = |info: &Info| !has_groups(info) && !ids.contains(&number(info, "cluster_id"));
+    let strangers = named.iter().filter(|it| it.1.as_ref().is_ok_and(is_stranger));
+    strangers.map(|it| (it.0.clone(), STRANGER.into())).collect()
 }
 
 /// Returns the addresses that answer with the same server number as an earlier address.

@@ -58,7 +58,7 @@ impl Roster {
     }
 
     /// Returns `None` if the server lists no members. Version 0.4.0 does so only after a change.
-    fn parse(info: &Info) -> Option<Self> {
+    pub fn parse(info: &Info) -> Option<Self> {
         let mut members = Vec::new();
         for member in items(info, "members", ',') {
             let (id, address) = member.split_once('=')?;
