@@ -66,9 +66,14 @@ impl BackupReport {
     /// Adds a directory that doesn't name its cluster, and isn't used because `used` is.
     pub fn add_unused(&mut self, unused: &LatestFolder, used: &LatestFolder) {
         let (text, last) = (unused.describe_as_unused(), used.folder.replica.last());
-        if unused.folder.latest > last && !used.has_majority {
-            let (path, index) = (used.path().display(), last.index);
+        let (path, index) = (used.path().display(), last.index);
+        if used.has_majority {
+            self.notes.push(text);
+        } else if unused.folder.latest > last {
             self.losses.push(format!("{path} has an earlier log, up to entry {index}. {text}"));
+        } else if unused.folder.end.is_none() {
+            let damage = describe_loss(&[&unused.folder], last.index);
+            self.losses.push(format!("{damage}. {text}"));
         } else {
             self.notes.push(text);
         }
@@ -149,11 +154,7 @@ impl LatestFolder {
         let has_majority = !is_removed && best.has_majority_among(&folders);
         let (mut lost, mut notes) = (Vec::new(), Vec::new());
         for folder in &folders {
-            let had_more = match folder.end {
-                Some(end) => end > last,
-                None => !best.is_complete() || folder.latest > last,
-            };
-            if had_more && !has_majority {
+            if folder.end.is_none_or(|end| end > last) && !has_majority {
                 lost.push(folder);
             } else {
                 notes.extend(
@@ -234,7 +235,7 @@ fn describe_loss(folders: &[&Folder], last: Index) -> String {
     let known = folders.iter().map(|it| it.last_index).fold(last, Index::max);
     let (first, is_exact) = (last.next(), folders.iter().all(|it| it.end.is_some()));
     let lost = match (known.get() - last.get(), is_exact) {
-        (0, _) => "The later entries are lost, and their number is unknown".into(),
+        (0, _) => "Any later entries are lost, and their number is unknown".into(),
         (1, true) => format!("Entry {first} is lost"),
         (_, true) => format!("Entries {first} to {known} are lost"),
         (_, false) => format!("The later entries are lost, at least up to entry {known}"),

@@ -229,7 +229,10 @@ fn a_damaged_directory_gives_a_state_that_existed_and_admits_each_loss() {
             match backup_folders(&file, &[&bad, &good], Store::default()) {
                 Ok(_) => assert!(take_state() == last, "{context}: the complete one must win"),
                 Err(why) => {
-                    assert!(has_hit("cluster") || is_other_format(&why), "{context}: {why}");
+                    // The two are no majority, and the damaged log may have been the longer one.
+                    let hides_end = outcome != "complete" && why.contains("number is unknown");
+                    let is_foreign = has_hit("cluster") || is_other_format(&why);
+                    assert!(hides_end || is_foreign, "{context}: {why}");
                 }
             }
             assert!(contents(&bad) == before, "{context}");

@@ -163,7 +163,7 @@ fn a_directory_counts_for_a_majority_only_if_its_end_is_proven() {
     let between = bytes[..inside].windows(8).rposition(|it| it == &bytes[..8]).unwrap();
     let (damage, unproven) = ("bad/segment-00000001 is damaged", "bad doesn't count");
     for (length, has_synced, status, parts) in [
-        (0, true, 0, [damage, "no majority"]),
+        (0, true, 1, [damage, "--salvage"]),
         (inside, true, 1, [damage, "--salvage"]),
         (between, false, 1, [damage, "--salvage"]),
         // A crash leaves the same files if the segment was full.
@@ -188,6 +188,8 @@ fn a_later_directory_without_the_name_of_its_cluster_is_a_loss() {
     expect_backup(&machine, "1 3", 1, &["1/cluster is damaged", "name it alone", "--salvage"]);
     expect_backup(&machine, "1 3 --salvage", 3, &["3 has an earlier log"]);
     expect_backup(&machine, "1 2 3", 0, &["1/cluster is damaged", "are a majority"]);
+    fs::write(machine.path(1) + "/segment-00000001", "").unwrap();
+    expect_backup(&machine, "1 3", 1, &["1/segment-00000001 is damaged", "--salvage"]);
 }
 
 /// Copies the directory of a group once for each of its last entries, with a log that ends there.
