@@ -48,13 +48,21 @@ fn call_bytes(commands: &[Command]) -> usize {
     commands.iter().map(bytes).sum()
 }
 
-/// Returns whether the leader may have to run a command, because its string gets too long.
+/// Returns whether the leader may have to run a command of a write, because it makes or returns a
+/// string that is too long for the log.
 #[inline]
-fn may_make_long_string(command: &Command) -> bool {
+fn may_have_long_string(command: &Command) -> bool {
     match command {
-        Command::Append { .. } | Command::Write { .. } => true,
+        Command::Append { .. }
+        | Command::Write { .. }
+        | Command::Get { .. }
+        | Command::Set { returns_old: true, .. }
+        | Command::SetFor { returns_old: true, .. } => true,
         Command::Put { value, .. } | Command::Set { value, .. } | Command::SetFor { value, .. } => {
             value.len() > MAX_VALUE
+        }
+        Command::All(inner) | Command::When { then: inner, .. } => {
+            inner.iter().any(may_have_long_string)
         }
         _ => false,
     }
@@ -82,7 +90,7 @@ pub(super) struct Request<'a> {
     has_call: bool,
     has_offer: bool,
     has_watch: bool,
-    /// Whether a command may make a string longer than the log's commands can.
+    /// Whether a command may make or return a string longer than the log's commands can.
     may_be_long: bool,
     call_bytes: usize,
     /// Whether it has an item that the cluster is known to understand.
@@ -135,7 +143,7 @@ impl<'a> Request<'a> {
         self.has_call |= item.has_call;
         self.has_offer |= item.has_offer;
         self.has_watch |= matches!(commands, [Command::Watch { .. }, ..]);
-        self.may_be_long |= item.is_write && commands.iter().any(may_make_long_string);
+        self.may_be_long |= item.is_write && commands.iter().any(may_have_long_string);
         // A draft can't give versions to keys.
         if self.has_watch && (self.has_call || self.has_offer || self.may_be_long) {
             return false;

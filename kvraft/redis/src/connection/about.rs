@@ -142,6 +142,9 @@ impl Connection {
             (None, _) => self.describe_clients(|_, _| true),
             (Some(b"type"), 4) => {
                 let kind = arguments[3].to_ascii_lowercase();
+                if !matches!(&kind[..], b"normal" | b"pubsub" | b"master" | b"replica" | b"slave") {
+                    return self.writer.error("ERR Unknown client type: use normal or pubsub");
+                }
                 self.describe_clients(|_, client| {
                     kind == if client.is_subscribed() { b"pubsub" } else { b"normal" }
                 })

@@ -87,6 +87,13 @@ fn a_string_grows_beyond_8_mib_and_only_then_raises_the_level() {
          GETRANGE log -2 -1 => xy",
     );
     assert_eq!(clients[0].ask("GETSET far short").len(), 20_000_001);
+    for write in ["GETSET far short", "SET far short EX 100 GET", "GETEX far EX 100"] {
+        clients[0].check("SETRANGE far 20000000 z => 20000001");
+        clients[0].send(&format!("WATCH log\r\n{write}"));
+        assert_eq!(clients[0].answer(), "OK");
+        assert_eq!(clients[0].answer().len(), 20_000_001, "{write}");
+    }
+    clients[0].check("DEL far => 1");
 
     clients[0].check("DEL bits => 1");
     let other = machine.start_alone(2, &[]);

@@ -54,6 +54,7 @@ fn a_subscriber_that_does_not_read_is_listed_and_then_disconnected() {
         was_listed |= line.is_some_and(|it| it.contains(" sub=1 ") && !it.contains(" omem=0 "));
     }
     assert!(was_listed);
+    publisher.check("CLIENT LIST TYPE subscriber => …use normal or pubsub");
     assert_eq!(publisher.ask("PUBLISH c a"), "1");
     let log = machine.log(1);
     assert!(log.contains("disconnected a slow subscriber") && log.contains("name=stuck"), "{log}");
