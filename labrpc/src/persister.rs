@@ -1,12 +1,14 @@
 //! The disk of a node: what survives a crash.
 
+mod equality;
+mod syncs;
+
 use crate::parts::Parts;
 use crate::records::Records;
 use std::borrow::Cow;
-use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::mem;
 use std::ops::Range;
+use syncs::Syncs;
 
 /// Stores the data of a state machine, as bytes.
 ///
@@ -138,6 +140,19 @@ pub trait Persister {
     fn raise_level(&mut self, level: u16) {
         let _ = level;
     }
+
+    /// Returns the index of the first record that may not be durable, if the process takes
+    /// [steps during syncs](crate::Process::steps_during_sync). Otherwise returns `None`, which is
+    /// the default. A wrapper of a disk must pass this on.
+    fn durable_end(&self) -> Option<u64> {
+        None
+    }
+
+    /// Returns whether the last saved state is known to be durable. That is never so without a
+    /// [`durable_end`](Persister::durable_end). A wrapper of a disk must pass this on.
+    fn is_state_durable(&self) -> bool {
+        false
+    }
 }
 
 /// Summarises what the last step wrote, so that tests can check only the data that has changed.
@@ -186,7 +201,7 @@ pub struct Disk {
     records: Records,
     writes: Writes,
     parts: Parts,
-    /// What each write of the last step replaced, with the value of `writes` before that write.
+    /// What each unsynced write replaced, with the value of `writes` before that write.
     /// `None` if no crash can undo the writes.
     replaced: Option<Vec<(Writes, Replaced)>>,
     /// If the disk is full, the [size](Persister::raft_state_bytes) that the state and the log had when that began.
@@ -194,6 +209,8 @@ pub struct Disk {
     /// The size of all parts that fit on a full disk. Others wait.
     part_limit: Option<usize>,
     level: u16,
+    /// `None` unless the process takes steps during syncs.
+    syncs: Option<Syncs>,
 }
 
 /// The [space](Persister::space) of a simulated disk that has just become full.
@@ -235,6 +252,7 @@ impl Default for Disk {
             full_at: None,
             part_limit: None,
             level: 0,
+            syncs: None,
         }
     }
 }
@@ -269,7 +287,7 @@ impl Disk {
         self.replaced = Some(Vec::new());
     }
 
-    /// Undoes all writes of the last step except the first `survivors`.
+    /// Undoes all unsynced writes except the first `survivors`.
     pub(crate) fn undo_writes(&mut self, survivors: u32) {
         let mut replaced = self.replaced.take().unwrap_or_default();
         for (writes, part) in replaced.drain(replaced.len().min(survivors as usize)..).rev() {
@@ -291,6 +309,7 @@ impl Disk {
     /// [`undo_writes`](Disk::undo_writes). `is_lost` is called for each of these parts.
     pub(crate) fn lose_parts(&mut self, is_lost: impl FnMut() -> bool) {
         self.end_step();
+        self.syncs = None;
         self.parts.lose(is_lost);
     }
 
@@ -334,6 +353,9 @@ impl Disk {
     fn begin_log_write(&mut self, from: u64) {
         self.begin_write(move |disk| replaced_from(&disk.records, from));
         self.writes.log_from = Some(self.writes.log_from.map_or(from, |lowest| lowest.min(from)));
+        if let Some(syncs) = &mut self.syncs {
+            syncs.on_log_write(from);
+        }
     }
 }
 
@@ -344,6 +366,9 @@ impl Persister for Disk {
 
     fn save_state(&mut self, bytes: &[u8]) {
         self.begin_write(|disk| Replaced::State(mem::take(&mut disk.state)));
+        if let Some(syncs) = &mut self.syncs {
+            syncs.on_state_write();
+        }
         self.state.clear();
         self.state.extend_from_slice(bytes);
     }
@@ -428,42 +453,12 @@ impl Persister for Disk {
     fn raise_level(&mut self, level: u16) {
         self.level = self.level.max(level);
     }
-}
 
-impl PartialEq for Disk {
-    fn eq(&self, other: &Self) -> bool {
-        self.state == other.state
-            && self.snapshot == other.snapshot
-            && self.log() == other.log()
-            && self.log().all(|index| self.record(index) == other.record(index))
-            && self.parts == other.parts
-            && self.level == other.level
+    fn durable_end(&self) -> Option<u64> {
+        self.syncs.map(|syncs| syncs.durable.log_end)
     }
-}
 
-impl Eq for Disk {}
-
-impl Hash for Disk {
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        self.state.hash(hasher);
-        self.snapshot.hash(hasher);
-        self.log().hash(hasher);
-        for index in self.log() {
-            self.record(index).hash(hasher);
-        }
-        self.parts.hash(hasher);
-        if self.level > 0 {
-            self.level.hash(hasher);
-        }
-    }
-}
-
-impl fmt::Debug for Disk {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Disk")
-            .field("state", &self.state)
-            .field("snapshot_bytes", &self.snapshot.len())
-            .field("log", &self.log())
-            .finish_non_exhaustive()
+    fn is_state_durable(&self) -> bool {
+        self.syncs.is_some_and(|syncs| syncs.durable.has_state)
     }
 }

@@ -56,8 +56,9 @@ pub trait Wire: Clone + fmt::Debug + Serialize + DeserializeOwned {
     /// default, `false`, it leaves after the sync.
     ///
     /// With `true`, the message leaves when the sync begins. The node takes no steps until the sync
-    /// ends. So its own writes are durable when it handles the reply. If the node crashes during
-    /// the sync, it forgets that it sent the message.
+    /// ends, unless its process [asks for that](Process::steps_during_sync). So its own writes are
+    /// durable when it handles the reply. If the node crashes during the sync, it forgets that it
+    /// sent the message.
     fn may_precede_sync(&self) -> bool {
         false
     }
@@ -378,6 +379,36 @@ pub trait Process {
     /// A time in the past means immediately. `None` and the largest `Instant` mean never. The
     /// driver calls this method again after the next step.
     fn next_wakeup(&self) -> Option<Instant>;
+
+    // ---- steps during syncs: no lab needs these ----------------------------------------------
+
+    /// Returns whether the driver may run steps while earlier writes are still being synced. By
+    /// default, it may not. The answer must never change. If the driver does so:
+    ///
+    /// - A message still waits until all writes before it are durable, unless it
+    ///   [may precede the sync](Wire::may_precede_sync) or [may leave](Process::may_leave).
+    /// - A reply to such a message can arrive before the writes of its step are durable.
+    ///   [`Persister::durable_end`] says which are.
+    /// - A crash can undo the writes of many steps. It keeps a prefix of them.
+    ///
+    /// A wrapper of a process must pass on all three of these methods, or none.
+    fn steps_during_sync(&self) -> bool {
+        false
+    }
+
+    /// Returns whether a message that the last step has sent depends on no unsynced write, so that
+    /// it can overtake messages that wait. By default, returns false.
+    fn may_leave(&self, message: &Self::Message, disk: &dyn Persister) -> bool {
+        let _ = (message, disk);
+        false
+    }
+
+    /// Handles the end of a sync, if the process takes
+    /// [steps during syncs](Process::steps_during_sync). The messages that waited for this sync
+    /// have left. Does nothing by default.
+    fn on_synced(&mut self, cx: &mut Context<'_, Self::Message>) {
+        let _ = cx;
+    }
 }
 
 /// A process that does nothing, for examples and tests.

@@ -108,7 +108,7 @@ pub enum Input<B = Bytes> {
     Message(NodeId, B),
     /// The oldest unhandled message that the process sent to itself.
     OwnMessage,
-    /// The timer is due.
+    /// The timer is due, or a sync has [ended](crate::Process::on_synced).
     Wakeup,
     /// The connection to this node broke.
     Lost(NodeId),
@@ -146,6 +146,12 @@ enum Item<B, I> {
     HasRoom(bool),
     /// A hash of all writes so far.
     Written(u32),
+    /// The process takes steps during syncs from here on, and this is its disk's durable end.
+    DurableEnd(u64),
+    /// A sync of all writes so far begins.
+    SyncBegins,
+    /// That sync has ended. The next step is a wake-up that stands for `Process::on_synced`.
+    SyncEnds,
 }
 
 /// Records the steps of a node.
@@ -249,6 +255,11 @@ impl<W: Write> Recorder<W> {
         self.file.written.saturating_sub(self.copied)
     }
 
+    /// Returns how many bytes wait for the next [`flush`](Self::flush).
+    pub fn unflushed_bytes(&self) -> usize {
+        self.file.frame.len() - HEADER_BYTES
+    }
+
     /// Returns the destination of the recording. Don't write to it.
     pub fn get_mut(&mut self) -> &mut W {
         &mut self.file.out
@@ -284,8 +295,8 @@ impl<W: Write> Recorder<W> {
         Ok(true)
     }
 
-    /// Ends this recording and begins the prepared one. Call this between two steps. `memory` is
-    /// the encoded state of the process, and `disk` is its disk.
+    /// Ends this recording and begins the prepared one. Call this between two steps, and not
+    /// during a sync. `memory` is the encoded state of the process, and `disk` is its disk.
     ///
     /// # Errors
     /// If writing fails. The present recording continues, and the prepared one is dropped.
@@ -303,6 +314,7 @@ impl<W: Write> Recorder<W> {
         self.flush()?;
         let mut next = Self::begin(file, start, disk, self.answers.for_next(parts))?;
         next.begin_step(now, disk.has_room(), &Input::Resume(Slice(memory)));
+        next.add_durable_end(disk);
         next.flush()?;
         *self = next;
         Ok(())
@@ -356,12 +368,40 @@ impl<W: Write> Recorder<W> {
     /// Writes all steps since the last call. Call this before the writes of these steps become
     /// durable.
     pub fn flush(&mut self) -> io::Result<()> {
+        self.add_written();
+        self.file.flush()
+    }
+
+    fn add_written(&mut self) {
         self.add_answers();
         if self.written != self.answers.written {
             self.written = self.answers.written;
             self.file.add(&Item::Written(self.written.value() as u32));
         }
-        self.file.flush()
+    }
+
+    // ---- steps during syncs ------------------------------------------------------------------
+
+    /// Records the disk's [durable end](Persister::durable_end), if it has one. Call this when the
+    /// process begins to take steps during syncs. The next two methods are only for such a process.
+    pub fn add_durable_end(&mut self, disk: &dyn Persister) {
+        if let Some(end) = disk.durable_end() {
+            self.add_answers();
+            self.file.add(&Item::DurableEnd(end));
+        }
+    }
+
+    /// Records that a sync of all writes so far begins. [Flush](Self::flush) right after this.
+    pub fn begin_sync(&mut self) {
+        self.add_written();
+        self.file.add(&Item::SyncBegins);
+    }
+
+    /// Records that this sync has ended. The next step must call
+    /// [`on_synced`](crate::Process::on_synced), with the input [`Input::Wakeup`].
+    pub fn end_sync(&mut self) {
+        self.add_answers();
+        self.file.add(&Item::SyncEnds);
     }
 }
 

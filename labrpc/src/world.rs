@@ -1,14 +1,15 @@
 //! The simulator: it runs the nodes and processes events in order of their time.
 //!
 //! A node acts only in *steps*; see [`World::run_step`]. The module `transit` sends and delivers
-//! messages, `held` lets tests deliver them, `faults` contains the faults that tests can cause, and
-//! `inspect` returns the state of the world.
+//! messages, `held` lets tests deliver them, `syncs` makes writes durable, `faults` contains the
+//! faults that tests can cause, and `inspect` returns the state of the world.
 
 mod errors;
 mod faults;
 mod held;
 mod inspect;
 mod node;
+mod syncs;
 mod totals;
 mod transit;
 
@@ -22,7 +23,7 @@ use crate::links::Links;
 use crate::trace::{Event, EventCode, Fingerprint, Trace};
 use crate::{Codec, Context, Network, NodeId, Notes, Process, SimTime, Wire};
 use errors::PanicNote;
-use node::{Node, Sync};
+use node::Node;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::fmt;
@@ -43,6 +44,8 @@ enum QueuedEvent {
     /// A node's writes are durable. If the number isn't that of the node's [`node::Sync`], the event
     /// is ignored: the node has crashed.
     SyncDone(NodeId, u32),
+    /// The same for a node that takes steps during syncs.
+    BatchDone(NodeId, u32),
 }
 
 /// The world halts if a node wakes up more than this many times at the same simulated time.
@@ -91,6 +94,7 @@ const MAX_EVENTS_AT_ONCE: u32 = 1_000_000;
 /// world.run_for(Duration::from_millis(10));
 /// assert_eq!(world.node(b).unwrap().heard, ["n0: good morning"]);
 /// ```
+#[allow(clippy::struct_excessive_bools, reason = "they don't depend on each other")]
 pub struct World<P: Process> {
     seed: u64,
     codec: Codec<P::Message>,
@@ -117,6 +121,7 @@ pub struct World<P: Process> {
     halt_requested: bool,
     explains_panics: bool,
     remembers_writes: bool,
+    allows_steps_during_sync: bool,
     totals: Totals,
     events: u64,
     fingerprint: Fingerprint,
@@ -176,6 +181,7 @@ impl<P: Process> World<P> {
             halt_requested: false,
             explains_panics: true,
             remembers_writes: false,
+            allows_steps_during_sync: false,
             totals: Totals::default(),
             events: 0,
             fingerprint,
@@ -294,6 +300,7 @@ impl<P: Process> World<P> {
             QueuedEvent::Timer(id) => self.on_timer(id),
             QueuedEvent::ServiceDone(id, number) => self.on_service_done(id, number),
             QueuedEvent::SyncDone(id, number) => self.on_sync_done(id, number),
+            QueuedEvent::BatchDone(id, number) => self.on_batch_done(id, number),
         }
     }
 
@@ -357,7 +364,11 @@ impl<P: Process> World<P> {
             PanicNote { seed: self.seed, at: self.now, node: id, is_on: self.explains_panics };
         self.outbox.clear();
         let node = &mut self.nodes[id.index()];
-        if node.planned_crash.is_none() && node.sync_time.is_zero() && !self.remembers_writes {
+        let is_during_sync = self.allows_steps_during_sync && node.may_step_during_sync();
+        if is_during_sync {
+            node.disk.begin_step_during_sync();
+        } else if node.planned_crash.is_none() && node.sync_time.is_zero() && !self.remembers_writes
+        {
             node.disk.begin_step();
         } else {
             node.disk.begin_unsynced_step();
@@ -373,7 +384,9 @@ impl<P: Process> World<P> {
         }
         self.totals.steps += 1;
         self.flush_notes(id);
-        if wrote && !self.nodes[id.index()].sync_time.is_zero() {
+        if is_during_sync {
+            self.end_step_during_sync(id);
+        } else if wrote && !self.nodes[id.index()].sync_time.is_zero() {
             self.begin_sync(id);
         } else {
             self.last_stepped = Some(id);
@@ -391,7 +404,12 @@ impl<P: Process> World<P> {
             self.send_outbox(id, Some(true));
         }
         self.outbox.clear();
-        self.nodes[id.index()].disk.undo_writes(point.surviving_writes());
+        let node = &mut self.nodes[id.index()];
+        // If a write of this step survives, so do those of all earlier steps.
+        if node.batches.is_none() || point.surviving_writes() > 0 {
+            let earlier = node.disk.unsynced_writes() - node.disk.writes().count;
+            node.disk.undo_writes(earlier.saturating_add(point.surviving_writes()));
+        }
         self.take_down(id, point);
     }
 
@@ -406,30 +424,6 @@ impl<P: Process> World<P> {
             }
         }
         self.outbox = outbox;
-    }
-
-    /// Begins to sync the writes of a step. The step counts as finished only when the sync ends. So
-    /// a test that checks each step never sees a state that a crash can undo.
-    fn begin_sync(&mut self, id: NodeId) {
-        self.send_outbox(id, Some(true));
-        let outbox = std::mem::take(&mut self.outbox);
-        let node = &mut self.nodes[id.index()];
-        let number = node.next_number();
-        let end = self.now + node.sync_time;
-        node.sync = Some(Box::new(Sync { number, end, outbox }));
-        self.schedule(end, QueuedEvent::SyncDone(id, number));
-    }
-
-    fn on_sync_done(&mut self, id: NodeId, number: u32) -> bool {
-        let node = &mut self.nodes[id.index()];
-        let Some(sync) = node.sync.take_if(|sync| sync.number == number) else { return false };
-        self.record(EventCode::Synced, Some(id), 0, 0, || Event::Synced);
-        self.last_stepped = Some(id);
-        self.outbox = sync.outbox;
-        self.send_outbox(id, Some(false));
-        self.set_timer(id);
-        self.start_next(id);
-        true
     }
 
     // ---- timers ------------------------------------------------------------------------------

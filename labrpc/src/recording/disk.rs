@@ -93,6 +93,14 @@ impl Persister for RecordedDisk<'_> {
         self.disk.has_room()
     }
 
+    fn durable_end(&self) -> Option<u64> {
+        self.disk.durable_end()
+    }
+
+    fn is_state_durable(&self) -> bool {
+        self.disk.is_state_durable()
+    }
+
     fn free_bytes(&self) -> u64 {
         self.disk.free_bytes()
     }

@@ -83,15 +83,35 @@ impl<'a> Recording<'a> {
         (count, first..=last)
     }
 
-    /// Returns the recording without the last frame whose steps wrote to the disk, and without all
-    /// later frames. A crash may have undone these writes.
+    /// Returns the recording up to where its writes are known to be durable. A crash may have undone
+    /// the later writes.
     #[must_use]
     pub fn without_last_writes(&self) -> Self {
-        let has_writes = |frame: &&[u8]| {
-            Items(frame).map_while(Result::ok).any(|item| matches!(item, Item::Written(_)))
+        let (mut last_write, mut begun, mut synced) = (self.frames.len(), 0, None);
+        for (number, frame) in self.frames.iter().enumerate() {
+            for item in Items(frame).map_while(Result::ok) {
+                match item {
+                    Item::Written(_) => last_write = number,
+                    // Both end their frames.
+                    Item::DurableEnd(_) => synced = Some(number + 1),
+                    Item::SyncBegins => begun = number + 1,
+                    Item::SyncEnds => synced = Some(begun),
+                    _ => {}
+                }
+            }
+        }
+        Self { frames: self.frames[..synced.unwrap_or(last_write)].to_vec(), ..self.clone() }
+    }
+
+    /// Returns the recording up to the beginning of its last sync. If the process takes
+    /// [steps during syncs](Process::steps_during_sync), a crash has undone all later writes.
+    #[must_use]
+    pub fn up_to_last_sync(&self) -> Self {
+        let begins_sync = |frame: &&[u8]| {
+            Items(frame).map_while(Result::ok).any(|item| matches!(item, Item::SyncBegins))
         };
-        let last = self.frames.iter().rposition(has_writes).unwrap_or(self.frames.len());
-        Self { frames: self.frames[..last].to_vec(), ..self.clone() }
+        let end = self.frames.iter().rposition(begins_sync).map_or(self.frames.len(), |it| it + 1);
+        Self { frames: self.frames[..end].to_vec(), ..self.clone() }
     }
 
     /// Prepares to repeat the steps. `boot` creates the process from its disk or, if there is one,
@@ -117,6 +137,7 @@ impl<'a> Recording<'a> {
             steps: 0,
             confirmed: 0,
             synced: Fingerprint::default(),
+            syncing: (Fingerprint::default(), 0),
         }
     }
 }
@@ -131,10 +152,15 @@ fn split_frame(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 
 /// Returns whether a frame contains steps, instead of contents of the disk.
 fn is_step(frame: &[u8]) -> bool {
-    let first = Items(frame).next();
-    matches!(
+    let Some(Ok(first)) = Items(frame).next() else { return false };
+    !matches!(
         first,
-        Some(Ok(Item::Step(..) | Item::HasRoom(_) | Item::Answer(_) | Item::Written(_)))
+        Item::Start(_)
+            | Item::Part(..)
+            | Item::State(_)
+            | Item::Snapshot(_)
+            | Item::LogStart(_)
+            | Item::Record(_)
     )
 }
 
@@ -205,6 +231,8 @@ pub struct Replay<'a, P: Process, B, C> {
     confirmed: usize,
     /// The hash of all writes that are durable.
     synced: Fingerprint,
+    /// What `synced` and `confirmed` become at the end of the running sync.
+    syncing: (Fingerprint, usize),
 }
 
 impl<P, B, C> Replay<'_, P, B, C>
@@ -236,16 +264,26 @@ where
     }
 
     fn try_next_step(&mut self) -> Result<Option<Step<P::Message>>, Difference> {
-        let mut is_synced = false;
+        let (mut is_synced, mut is_end_of_sync) = (false, false);
         let (after, input) = loop {
             match self.items.next().transpose().map_err(Difference::Invalid)? {
                 None => return Ok(None),
                 Some(Item::Step(after, input)) => break (after, input),
                 Some(Item::HasRoom(has_room)) => self.disk.set_full(!has_room),
                 Some(Item::Written(hash)) if hash == self.answers.written.value() as u32 => {
-                    is_synced = true;
+                    is_synced = self.disk.durable_end().is_none();
                 }
                 Some(Item::Written(_)) => return Err(Difference::Writes),
+                Some(Item::DurableEnd(end)) => self.disk.set_durable_end(end),
+                Some(Item::SyncBegins) => {
+                    self.disk.begin_sync();
+                    self.syncing = (self.answers.written, self.steps);
+                }
+                Some(Item::SyncEnds) => {
+                    self.disk.end_sync();
+                    (self.synced, self.confirmed) = self.syncing;
+                    is_end_of_sync = true;
+                }
                 Some(item) => return Err(Difference::Invalid(format!("an unexpected {item:?}"))),
             }
         };
@@ -265,7 +303,7 @@ where
             now.ok_or_else(|| Difference::Invalid("a step centuries later".into()))?,
         );
         self.disk.begin_step();
-        let step = self.take_step(input).map_err(Difference::Invalid)?;
+        let step = self.take_step(input, is_end_of_sync).map_err(Difference::Invalid)?;
         self.steps += 1;
         if self.answers.written == self.synced {
             self.confirmed = self.steps;
@@ -273,7 +311,11 @@ where
         Ok(Some(step))
     }
 
-    fn take_step(&mut self, input: Input) -> Result<Step<P::Message>, String> {
+    fn take_step(
+        &mut self,
+        input: Input,
+        is_end_of_sync: bool,
+    ) -> Result<Step<P::Message>, String> {
         let mut sent = Vec::new();
         let mut disk = RecordedDisk { disk: &mut self.disk, answers: &mut self.answers };
         let (me, at) = (self.me, self.now);
@@ -305,6 +347,7 @@ where
                 message = Some(own.clone());
                 process.on_message(&mut cx, me, own);
             }
+            (Input::Wakeup, Some(process)) if is_end_of_sync => process.on_synced(&mut cx),
             (Input::Wakeup, Some(process)) => process.on_wakeup(&mut cx),
             (Input::Lost(peer), Some(process)) => process.on_lost(&mut cx, *peer),
             (Input::Calls(calls), Some(process)) => (self.call)(process, &mut cx, calls)?,

@@ -111,10 +111,11 @@ impl<P: Process> World<P> {
         self.nodes[id.index()].paused
     }
 
-    /// Returns whether a node is making the writes of its latest step durable: see
+    /// Returns whether a node is making writes durable: see
     /// [`set_sync_time`](World::set_sync_time).
     pub fn is_syncing(&self, id: NodeId) -> bool {
-        self.nodes[id.index()].sync.is_some()
+        let node = &self.nodes[id.index()];
+        node.sync.is_some() || node.batches.as_ref().is_some_and(|it| it.is_syncing())
     }
 
     /// Returns the node whose step ended in the last call of [`step`](World::step),

@@ -1,6 +1,7 @@
 //! The state of one node in the simulator.
 
 use super::CrashPoint;
+use super::syncs::Batches;
 use crate::time::Clock;
 use crate::{Context, Disk, NodeId, Process, Rng, SimTime};
 use std::collections::VecDeque;
@@ -87,7 +88,9 @@ pub(super) struct Node<P: Process> {
     pub sync_time: Duration,
     /// The node's latest step, until its writes are durable. The node takes no steps meanwhile.
     pub sync: Option<Box<Sync<P::Message>>>,
-    /// The `number` that the next [`Busy`] or [`Sync`] will have.
+    /// `None` unless the process takes steps during syncs.
+    pub batches: Option<Box<Batches<P::Message>>>,
+    /// The `number` that the next [`Busy`], [`Sync`] or batch will have.
     next_number: u32,
     /// The time of the node's next `Timer` event. A `Timer` event at any other time is ignored.
     pub timer: Option<SimTime>,
@@ -116,6 +119,7 @@ impl<P: Process> Node<P> {
             busy: None,
             sync_time: Duration::ZERO,
             sync: None,
+            batches: None,
             next_number: 0,
             timer: None,
             wake_up_waits: false,
@@ -146,7 +150,7 @@ impl<P: Process> Node<P> {
             || !self.service_time.is_zero()
     }
 
-    /// Returns the `number` of a new [`Busy`] or [`Sync`].
+    /// Returns the `number` of a new [`Busy`], [`Sync`] or batch.
     pub fn next_number(&mut self) -> u32 {
         let number = self.next_number;
         self.next_number = number.wrapping_add(1);
@@ -163,6 +167,7 @@ impl<P: Process + Clone> Clone for Node<P> {
             rng: self.rng.clone(),
             inbox: self.inbox.clone(),
             sync: self.sync.clone(),
+            batches: self.batches.clone(),
             ..*self
         }
     }
