@@ -15,7 +15,7 @@
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`Control`] | a part of the set `u64::MAX - 1` |
 //! | a [`ChangeRequest`] among a gateway's recorded calls | the variant after those of `GatewayCall` |
-//! | [`ExecutionResults`] and `Gateway::shorten_log` among them | the two variants after that |
+//! | [`ExecutionResults`], `Gateway::shorten_log` and `Gateway::step_down` among them | the three variants after that |
 //! | a part or a state with collections; memory with an urgent commit | [`NO_NUMBER`] comes first |
 //! | `Response::WRONG_TYPE` | an empty page of keys that isn't the last one |
 //! | `Response::NEEDS_SCRIPT` | `Response::Stored`, which neither a `Call` nor a `When` gets otherwise |
@@ -53,6 +53,7 @@ const ENVELOPES: u64 = u64::MAX - 2;
 const CHANGE_CALL: u8 = 6;
 const EXECUTION_CALL: u8 = 7;
 pub(crate) const SHORTEN_CALL: u8 = 8;
+pub(crate) const STEP_DOWN_CALL: u8 = 9;
 
 pub(crate) use labgob::internal::NO_NUMBER;
 
@@ -117,6 +118,18 @@ impl PartMessage {
     /// must not overtake that.
     pub(crate) fn is_leaders_question(&self) -> bool {
         matches!(self, Self::Part { set: NOTICES, number: FROM_LEADER, .. })
+    }
+
+    /// Returns whether the message depends on no write. A leader whose disk hangs needs these to
+    /// hand over. A report waits, so that no such server is chosen to lead.
+    pub(crate) fn may_leave(&self) -> bool {
+        match self {
+            Self::Part { set: NOTICES, .. }
+            | Self::Part { set: ENVELOPES, number: Envelope::BUSY, .. } => true,
+            _ => self
+                .control()
+                .is_some_and(|it| !matches!(it, Control::Report(_) | Control::Offer(..))),
+        }
     }
 
     pub(crate) fn decode(self) -> PeerMessage {

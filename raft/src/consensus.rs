@@ -206,6 +206,34 @@ pub trait Consensus: Sized + Clone {
         let _ = cx;
     }
 
+    // ---- for real servers: slow disks --------------------------------------------------------
+
+    /// *For real servers.* Returns whether this Raft stays correct if it takes steps while its
+    /// writes aren't durable: see [`Process`](labrpc::Process::steps_during_sync). By default, it
+    /// doesn't. A wrapper must pass on this method and the next two, or none of them.
+    fn steps_during_sync(&self) -> bool {
+        false
+    }
+
+    /// *For real servers.* Returns whether a message depends on no unsynced write: see
+    /// [`Process::may_leave`](labrpc::Process::may_leave). By default, returns false.
+    fn may_leave(&self, message: &Self::Message, disk: &dyn Persister) -> bool {
+        let _ = (message, disk);
+        false
+    }
+
+    /// *For real servers.* Handles the end of a sync: see
+    /// [`Process::on_synced`](labrpc::Process::on_synced). Does nothing by default.
+    fn on_synced(&mut self, cx: &mut Context<'_, Self::Message>) {
+        let _ = cx;
+    }
+
+    /// *For real servers.* Makes a leader a follower in its term, unless it is the only voter. Does
+    /// nothing by default.
+    fn step_down(&mut self, cx: &mut Context<'_, Self::Message>) {
+        let _ = cx;
+    }
+
     // ---- for real servers: membership changes ------------------------------------------------
 
     /// *For real servers.* Returns the cluster's configuration as of the entry `at`, or as of the

@@ -13,15 +13,15 @@
 //!    2. Servers 2 and 3 restart, and don't know that these changes are committed.
 //!    3. They elect a leader in {1,2,3}, while 1, 4 and 5 elect another.
 //! 2. **A leader makes one change at a time, after it has committed an entry of its term.** It
-//!    never removes itself, so it counts in each majority. Without the entry of its term:
+//!    never removes itself, so it is always a voter. Without the entry of its term:
 //!    1. Leader 1 promotes 5 in {1,2,3,4}, and only 5 hears of it.
 //!    2. Server 2 wins an election. It commits "remove 1" and a write together with 3.
 //!    3. Server 1 wins an election with 4 and 5, although it lacks that write.
 //! 3. **Only voters count and become candidates, but every server answers every other.** A server
 //!    that was down may not know the present leader, or its own promotion.
 //! 4. **A learner gets only committed entries.** Otherwise its log can be later than that of the
-//!    only candidate, which has promoted it and needs its vote. A single voter commits before its
-//!    sync, so appends announce only commits that some follower has acknowledged.
+//!    only candidate, which has promoted it and needs its vote. A single voter may commit before
+//!    its sync, so appends announce only commits that some follower has acknowledged.
 //! 5. **Voters change only if those that keep up are a majority of the new configuration,** without
 //!    the new voter. Only a single voter may promote a second one without that. Otherwise:
 //!    1. Server 4 joins {1,2,3} while 3 is dead.
@@ -64,8 +64,14 @@ impl Node {
     /// Returns whether this voter and the voters whose slots pass a test are a majority.
     #[inline]
     pub fn is_majority(&self, test: impl Fn(usize) -> bool) -> bool {
+        1 + self.count_voters(test) >= self.quorum()
+    }
+
+    /// Returns the number of other voters whose slots pass a test.
+    #[inline]
+    pub fn count_voters(&self, test: impl Fn(usize) -> bool) -> usize {
         let counts = |slot: &usize| test(*slot) && self.configurations.votes(*slot);
-        1 + (0..self.peers.len()).filter(counts).count() >= self.quorum()
+        (0..self.peers.len()).filter(counts).count()
     }
 
     // ---- following the log (rule 1) ----------------------------------------------------------

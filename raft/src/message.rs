@@ -337,21 +337,20 @@ impl Wire for Message {
     /// Returns true for [`AppendEntries`] only. So a leader and its followers write an entry at the
     /// same time (section 10.2.1 of the dissertation).
     ///
-    /// A leader may therefore crash and forget entries that its followers have. This is safe,
-    /// because none of them is committed:
+    /// A leader may therefore crash and forget entries that its followers have. This is safe:
     ///
-    /// 1. To commit an entry, a leader needs a reply that acknowledges it. The reply answers a
-    ///    message that left when a sync began, or later. That sync covered the entry, and a node
-    ///    takes no steps until its sync ends. So when the leader handles the reply, the entry is on
-    ///    its own disk, and `Leader::maybe_commit` may count the leader's whole log.
+    /// 1. A leader counts itself only for entries on its own disk. If it takes steps during syncs,
+    ///    it asks the disk which these are (`Node::last_durable`). Otherwise they are all entries
+    ///    that a reply can acknowledge: the append left when a sync began or later, and the leader
+    ///    handles the reply after that sync.
     /// 2. So the commit index in an append covers only entries that are on the disks of a majority.
     ///    The same holds for the index of a read, and a read needs nothing else from the disk.
-    /// 3. The forgotten entries are like any that aren't committed: a later leader keeps or
-    ///    replaces them. Their terms and indexes stay unique, because the leader's term and
-    ///    its own vote are durable: it got votes, and its requests for them left after the sync. So
-    ///    after a restart it can't lead that term again, or vote for another server in it.
+    /// 3. After its restart, the leader is like any follower that lacks entries. Their terms and
+    ///    indexes stay unique, because its term and its own vote are durable: it got votes, and its
+    ///    requests for them left after the sync. So it can't lead that term again, or vote for
+    ///    another server in it.
     ///
-    /// A single server is a majority by itself, and commits an entry before it is durable. But it
+    /// Without steps during syncs, a single server commits an entry before it is durable. But it
     /// sends no appends, and the replies to its clients leave after the sync.
     ///
     /// Other messages wait for the sync. An acknowledgement or a vote is a promise that must

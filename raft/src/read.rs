@@ -57,11 +57,16 @@
 //!   out of order, it doesn't echo the round of that append. (Echoing the later of the two rounds
 //!   would be correct too, but harder to prove.)
 //!
-//! A round is *open* until it is confirmed, and only one round is open at a time. Reads that begin
-//! in that time share the next round, which starts as soon as the open one is confirmed. A round
-//! costs one append and one reply per follower, however many reads share it. Followers that don't
-//! reply get the append again after [`Config::retry`](crate::Config::retry). Without reads there
-//! are no rounds and no extra messages.
+//! A round is *open* until it is confirmed. Reads that begin in that time share the next round,
+//! which starts as soon as no round is open. A round costs one append and one reply per follower,
+//! however many reads share it. Followers that don't reply get the append again after
+//! [`Config::retry`](crate::Config::retry). Without reads there are no rounds and no extra
+//! messages.
+//!
+//! So a read can wait for two round trips. A leader that takes
+//! [steps during syncs](crate::Consensus::steps_during_sync) avoids that: it starts the next round
+//! [`ROUND_INTERVAL`] after the last one, also if that is open. A reply then counts for its round
+//! and all earlier ones.
 //!
 //! This file decides which reads are finished. The leader, in `replication`, sends the messages.
 
@@ -70,6 +75,10 @@ use crate::types::{Index, ReadId};
 use crate::validation::InvalidMessage;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
+use std::time::Duration;
+
+/// The least time between the starts of two open rounds.
+pub(crate) const ROUND_INTERVAL: Duration = Duration::from_micros(250);
 
 /// A leader's unfinished reads, and the rounds that confirm them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -78,7 +87,7 @@ pub(crate) struct Reads {
     unfinished: VecDeque<Read>,
     /// The latest round that has started in this term; 0 before the first one.
     round: u64,
-    /// The latest round that is confirmed: `round`, or the one before it.
+    /// The latest round that is confirmed.
     confirmed: u64,
     /// The latest round that each peer is known to have replied to, by slot.
     replied: Vec<u64>,
@@ -134,9 +143,14 @@ impl Reads {
         id
     }
 
-    /// Returns whether to start the next round: a read needs it, and no round is open.
+    /// Returns whether a read waits for a round that has not started.
+    pub fn has_new_reads(&self) -> bool {
+        self.unfinished.back().is_some_and(|read| read.round > self.round)
+    }
+
+    /// Returns whether to start the next round at once: a read needs it, and no round is open.
     pub fn needs_round(&self) -> bool {
-        !self.is_round_open() && self.unfinished.back().is_some_and(|read| read.round > self.round)
+        !self.is_round_open() && self.has_new_reads()
     }
 
     /// Starts the next round. The leader must send an append with its number to each follower.
@@ -144,7 +158,7 @@ impl Reads {
         self.round += 1;
     }
 
-    /// Returns whether a reply of the current term that echoes `round` counts for the open round.
+    /// Returns whether a reply of the current term that echoes `round` counts for an open round.
     pub fn is_current(&self, round: u64) -> Result<bool, InvalidMessage> {
         if round > self.round {
             return Err(InvalidMessage::ImpossibleReply);
@@ -152,23 +166,23 @@ impl Reads {
         Ok(round > self.confirmed)
     }
 
-    /// Records that a follower has replied to the open round.
-    pub fn on_reply(&mut self, slot: usize) {
-        self.replied[slot] = self.round;
+    /// Records that a follower has replied to an open round.
+    pub fn on_reply(&mut self, slot: usize, round: u64) {
+        self.replied[slot] = self.replied[slot].max(round);
     }
 
-    /// Confirms the open round if a majority has replied to it.
+    /// Confirms the open rounds to which a majority has replied.
     pub fn maybe_confirm(&mut self, node: &mut Node) {
-        if self.has_majority(node) {
-            self.confirmed = self.round;
-            self.finish(node);
+        while self.is_round_open() && self.has_majority(node, self.confirmed + 1) {
+            self.confirmed += 1;
         }
+        self.finish(node);
     }
 
-    /// Returns whether the leader and the followers that have replied to the latest round are a
-    /// majority.
-    fn has_majority(&self, node: &Node) -> bool {
-        node.is_majority(|slot| self.replied[slot] >= self.round)
+    /// Returns whether the leader and the followers that have replied to this round or a later one
+    /// are a majority.
+    fn has_majority(&self, node: &Node, round: u64) -> bool {
+        node.is_majority(|slot| self.replied[slot] >= round)
     }
 
     /// Sets the read index of the reads that were waiting for the first commit of the term. Call
@@ -208,9 +222,12 @@ impl Reads {
         let Self { unfinished, round, confirmed, replied } = self;
         assert!(replied.len() == node.peers.len(), "wrong number of peers: {replied:?}");
         if self.is_round_open() {
-            assert!(*round == confirmed + 1, "round {round} started, {confirmed} is confirmed");
+            let oldest = confirmed + 1;
             assert!(replied.iter().all(|replied| replied <= round), "{replied:?} > {round}");
-            assert!(!self.has_majority(node), "round {round} should be confirmed: {replied:?}");
+            assert!(
+                !self.has_majority(node, oldest),
+                "round {oldest} should be confirmed: {replied:?}"
+            );
         }
         let (Some(first), Some(last)) = (unfinished.front(), unfinished.back()) else {
             assert!(!self.is_round_open(), "no read needs round {round}");

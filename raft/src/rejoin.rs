@@ -18,9 +18,9 @@
 //! - An entry that was committed in an earlier term is on a majority. If the lost disk had one of
 //!   the copies, there is one copy less, but the vote of its server is missing too. A majority of
 //!   votes without that server and a majority of copies still have a server in common.
-//! - A late acknowledgement can still complete a majority for an earlier leader. That leader has
-//!   the entry. The others that acknowledged it did so before they voted in a later term, so they
-//!   refuse candidates without it.
+//! - A late acknowledgement can still complete a majority for an earlier leader. The other
+//!   servers of that majority had the entry on their disks before they voted in a later term, so
+//!   they refuse candidates without it.
 //!
 //! So all other servers are needed for a moment, and must have kept their disks. A server that
 //! doesn't vote yet doesn't answer, so two lost servers can't bring each other back. A cluster of

@@ -36,12 +36,13 @@
 
 mod changes;
 mod progress;
+mod rounds;
 
 use crate::message::{AppendEntries, AppendEntriesReply, AppendOutcome, Entries, Message};
 use crate::node::{Cx, Node, Timers};
 use crate::read::Reads;
 use crate::storage;
-use crate::types::{COMMAND_LIMIT, Config, Index, LogId, ReadId, Term};
+use crate::types::{COMMAND_LIMIT, Config, Index, LogId, Term};
 use crate::validation::InvalidMessage;
 use changes::last_for;
 use progress::{Append, Progress, ProgressState, total_bytes};
@@ -91,15 +92,6 @@ impl Leader {
         }
         if !node.config.batching {
             self.send_batch(node, cx);
-        }
-        id
-    }
-
-    /// Starts a read. Its result will be in [`Node::finished_reads`].
-    pub fn on_read(&mut self, node: &mut Node, cx: &mut Cx<'_>) -> ReadId {
-        let id = self.reads.add(node, cx);
-        if !node.config.batching {
-            self.maybe_start_round(node, cx);
         }
         id
     }
@@ -155,36 +147,6 @@ impl Leader {
     fn install(&mut self, node: &mut Node, cx: &mut Cx<'_>, slot: usize) {
         node.send_snapshot(cx, slot);
         self.followers[slot].state = ProgressState::Installing;
-    }
-
-    /// Starts a round of heartbeats if a read needs one.
-    fn maybe_start_round(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
-        if !self.reads.needs_round() {
-            return;
-        }
-        self.reads.start_round();
-        node.timers.round = cx.now + node.config.retry;
-        for slot in 0..node.peers.len() {
-            self.send_round(node, cx, slot);
-        }
-        // A single server is a majority by itself.
-        self.reads.maybe_confirm(node);
-    }
-
-    /// If the open round is due to be repeated, sends it again to the followers that have not
-    /// replied to it.
-    fn maybe_resend_round(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
-        if !self.reads.is_round_open() || node.timers.round > cx.now {
-            return;
-        }
-        node.timers.round = cx.now + node.config.retry;
-        cx.note("resent round", format_args!("{}", self.reads.round()));
-        for slot in 0..node.peers.len() {
-            // If the follower is due for an append anyway, that append carries the round.
-            if self.reads.awaits_reply(slot) && node.timers.resend[slot] > cx.now {
-                self.send_round(node, cx, slot);
-            }
-        }
     }
 
     /// Sends an append without entries that carries the current round. This append replaces the
@@ -309,7 +271,7 @@ impl Leader {
             }
         }
         if counts_for_round {
-            self.reads.on_reply(slot);
+            self.reads.on_reply(slot, reply.round);
             self.reads.maybe_confirm(node);
             self.maybe_start_round(node, cx);
         }
@@ -403,11 +365,13 @@ impl Leader {
     /// `log[N].term` == `currentTerm`: set `commitIndex` = N" (figure 2). Without the last
     /// condition an entry of an earlier term could be committed and then overwritten (section
     /// 5.4.2, figure 8).
-    fn maybe_commit(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
-        let matches =
-            || self.followers.iter().map(|f| f.match_index).chain([node.log.last().index]);
-        let on_majority =
-            |n: &Index| node.is_majority(|slot| self.followers[slot].match_index >= *n);
+    pub fn maybe_commit(&mut self, node: &mut Node, cx: &mut Cx<'_>) {
+        let own = node.last_durable(cx.disk);
+        let matches = || self.followers.iter().map(|f| f.match_index).chain([own]);
+        let on_majority = |n: &Index| {
+            let followers = node.count_voters(|slot| self.followers[slot].match_index >= *n);
+            followers + usize::from(own >= *n) >= node.quorum()
+        };
         let uncommitted = matches().filter(|index| *index > node.commit_index);
         let Some(by_majority) = uncommitted.filter(on_majority).max() else { return };
         if node.log.term_at(by_majority) == Some(node.term()) {

@@ -3,7 +3,7 @@
 
 use super::server::MessageOf;
 use super::{Clerk, Client, ClientMessage, Message, Outcome, Server, Service};
-use labrpc::{Context, Instant, NodeId, Process};
+use labrpc::{Context, Instant, NodeId, Persister, Process};
 use raft::Consensus;
 
 /// A node of a world that runs a service: a server, a clerk that a test controls, or a client that
@@ -128,6 +128,20 @@ impl<S: Service, R: Consensus> Process for Actor<S, R> {
         match self {
             Self::Server(server) => server.next_wakeup(),
             Self::Clerk(clerk) | Self::Client(Client { clerk, .. }) => clerk.next_wakeup(),
+        }
+    }
+
+    fn steps_during_sync(&self) -> bool {
+        matches!(self, Self::Server(server) if server.steps_during_sync())
+    }
+
+    fn may_leave(&self, message: &Self::Message, disk: &dyn Persister) -> bool {
+        matches!(self, Self::Server(server) if server.may_leave(message, disk))
+    }
+
+    fn on_synced(&mut self, cx: &mut Context<'_, Self::Message>) {
+        if let Self::Server(server) = self {
+            server.on_synced(cx);
         }
     }
 }

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 /// - **A message can go to any server.** A server that doesn't know the kind ignores it, and keeps
 ///   the connection. So the sender must work without an answer, or wait until the receiver has the
 ///   [level](super::Service::level) that added the kind. The message leaves after the sender's
-///   sync.
+///   sync, unless `PartMessage::may_leave` names its kind.
 /// - **A response answers only a command of the level that added its kind.** The asking server
 ///   needs an answer, so it can't ignore one.
 /// - **A command can go to any leader.** One that doesn't know the kind takes it for a read of no

@@ -5,7 +5,7 @@ use crate::acknowledged::Acknowledged;
 use crate::configurations::Configurations;
 use crate::consensus::{Applied, Consensus, View};
 use crate::members::{Change, ChangeError, Members};
-use crate::message::Message;
+use crate::message::{AppendEntriesReply, AppendOutcome, Message};
 use crate::node::{Cx, NEVER, Node, Timers};
 use crate::rejoin::Rejoining;
 use crate::snapshot::{put_configuration, take_configuration};
@@ -207,6 +207,42 @@ impl Consensus for Raft {
         let last = self.node.log.last_included();
         if !matches!(&self.role, Role::Leader(leader) if leader.has_follower_before(last.index)) {
             storage::trim(cx.disk, &mut self.node.log, last, last.index.next());
+            self.check();
+        }
+    }
+
+    fn steps_during_sync(&self) -> bool {
+        true
+    }
+
+    /// Lets an acknowledgement of durable entries leave. A read round asks about such entries, so
+    /// reads wait for no disk. The term must be durable too:
+    ///
+    /// 1. A follower acknowledges entry 7 of term 1 to the leader of term 3.
+    /// 2. It crashes and is in term 1 again, so the leader of term 2 can replace that entry.
+    /// 3. The leader of term 3 never probes below `matchIndex`, so it can't repair this log.
+    ///
+    /// A follower never acknowledges less in order to reply at once. If its disk hangs, it must
+    /// fall silent, or a leader that can't commit would keep its quorum.
+    fn may_leave(&self, message: &Message, disk: &dyn Persister) -> bool {
+        let Message::AppendEntriesReply(AppendEntriesReply { outcome, .. }) = message else {
+            return false;
+        };
+        let AppendOutcome::Matched(index) = outcome else { return false };
+        disk.is_state_durable() && disk.durable_end().is_some_and(|end| index.get() < end)
+    }
+
+    fn on_synced(&mut self, cx: &mut Cx<'_>) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.maybe_commit(&mut self.node, cx);
+            self.check();
+        }
+    }
+
+    fn step_down(&mut self, cx: &mut Cx<'_>) {
+        if matches!(self.role, Role::Leader(_)) && self.node.quorum() > 1 {
+            cx.note("stepped down", format_args!("as requested, in {}", self.node.term()));
+            self.become_follower(cx, self.node.term());
             self.check();
         }
     }

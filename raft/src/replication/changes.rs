@@ -49,9 +49,10 @@ impl Leader {
 
     /// Returns the commit index for appends (rule 4).
     ///
-    /// A single voter commits an entry when it appends it, and its appends may leave before its
-    /// sync. If they announced that commit, a learner could apply an entry that the voter then
-    /// loses in a crash. An entry that a follower has acknowledged is durable at the leader too.
+    /// Unless it takes steps during syncs, a single voter commits an entry when it appends it, and
+    /// its appends may leave before its sync. If they announced that commit, a learner could apply
+    /// an entry that the voter then loses in a crash. Such a voter handles an acknowledgement only
+    /// after its own sync.
     #[inline]
     pub(super) fn announced_commit(&self, node: &Node) -> Index {
         if node.configurations.latest().is_none() {

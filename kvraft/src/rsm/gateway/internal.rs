@@ -1,7 +1,7 @@
 //! The methods of a gateway that belong to [`internal`](crate::rsm::internal).
 
 use super::{Cx, Gateway};
-use crate::encodings::SHORTEN_CALL;
+use crate::encodings::{SHORTEN_CALL, STEP_DOWN_CALL};
 use crate::rsm::change::{ChangeOutcome, ChangeRequest};
 use crate::rsm::executions::ExecutionResults;
 use crate::rsm::{Control, Service};
@@ -27,6 +27,15 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
     pub fn change_outcome(&self, token: u64) -> Option<&ChangeOutcome> {
         let (_, outcome) = self.change_outcomes.iter().find(|(of, _)| *of == token)?;
         Some(outcome)
+    }
+
+    /// Stops leading, although no other server has taken over: see [`Consensus::step_down`].
+    pub fn step_down(&mut self, cx: &mut Cx<'_, S, R>) {
+        if let Some(calls) = &mut self.calls {
+            calls.push(STEP_DOWN_CALL);
+        }
+        self.server.step_down(cx);
+        self.after_step(cx);
     }
 
     // ---- the store's server ------------------------------------------------------------------

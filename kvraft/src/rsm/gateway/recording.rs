@@ -1,7 +1,7 @@
 //! What a recording needs from a gateway: its calls, and its memory.
 
 use super::{Cx, Gateway, Session};
-use crate::encodings::SHORTEN_CALL;
+use crate::encodings::{SHORTEN_CALL, STEP_DOWN_CALL};
 use crate::rsm::change::ChangeRequest;
 use crate::rsm::executions::ExecutionResults;
 use crate::rsm::{Config, Once, OnceOp, Service};
@@ -87,7 +87,7 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         cx: &mut Cx<'_, S, R>,
         calls: &'a [u8],
     ) -> Result<&'a [u8], String> {
-        // `GatewayCall` can't get variants, so three calls have their own encodings.
+        // `GatewayCall` can't get variants, so four calls have their own encodings.
         if let Some(((token, request), rest)) = ChangeRequest::read_call(calls) {
             self.request_change(cx, token, request);
             return Ok(rest);
@@ -98,6 +98,10 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         }
         if let [SHORTEN_CALL, rest @ ..] = calls {
             self.shorten_log(cx);
+            return Ok(rest);
+        }
+        if let [STEP_DOWN_CALL, rest @ ..] = calls {
+            self.step_down(cx);
             return Ok(rest);
         }
         let (call, rest) = decode_long_prefix::<GatewayCall<S::Op>>(calls)
