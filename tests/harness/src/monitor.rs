@@ -76,6 +76,18 @@ impl Step<'_> {
         self.status.is_leader && !was_leader
     }
 
+    /// Returns whether a crash can still undo the server's term or vote, because it takes steps
+    /// during syncs.
+    fn has_unsynced_state(&self) -> bool {
+        self.disk.durable_end().is_some() && !self.disk.is_state_durable()
+    }
+
+    /// Returns whether a single voter has elected itself, and may lead this term again after a
+    /// crash, with other entries.
+    fn is_tentative_leader(&self) -> bool {
+        self.status.is_leader && self.has_unsynced_state()
+    }
+
     /// Returns the lowest index whose entry may have changed in this step, or `None` if the log was
     /// not written.
     fn log_changed_from(&self) -> Option<u64> {

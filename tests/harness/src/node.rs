@@ -13,7 +13,7 @@ pub use store::StoreReplica;
 use crate::internal::AnyStoreReplica;
 use crate::simulation::Replica;
 use kvraft::kv;
-use labrpc::{Codec, Context, Instant, Kind, NodeId, Process, Wire};
+use labrpc::{Codec, Context, Instant, Kind, NodeId, Persister, Process, Wire};
 use raft::{Index, LogId, NotLeader};
 use shardkv::Phase;
 use shardmaster::{Config, Gid, Op, Reply, Shard};
@@ -262,6 +262,18 @@ impl<P: Process<Message: Wire + 'static>> Process for Wrapped<P> {
     fn next_wakeup(&self) -> Option<Instant> {
         self.process.next_wakeup()
     }
+
+    fn steps_during_sync(&self) -> bool {
+        self.process.steps_during_sync()
+    }
+
+    fn may_leave(&self, message: &AnyMessage, disk: &dyn Persister) -> bool {
+        message.downcast_ref().is_some_and(|message| self.process.may_leave(message, disk))
+    }
+
+    fn on_synced(&mut self, cx: &mut Context<'_, AnyMessage>) {
+        self.step(cx, P::on_synced);
+    }
 }
 
 impl<P: LabServer<Message: Wire + 'static>> LabServer for Wrapped<P> {
@@ -468,5 +480,17 @@ impl Process for Node {
 
     fn next_wakeup(&self) -> Option<Instant> {
         self.process().next_wakeup()
+    }
+
+    fn steps_during_sync(&self) -> bool {
+        self.process().steps_during_sync()
+    }
+
+    fn may_leave(&self, message: &AnyMessage, disk: &dyn Persister) -> bool {
+        self.process().may_leave(message, disk)
+    }
+
+    fn on_synced(&mut self, cx: &mut Cx<'_>) {
+        self.process_mut().on_synced(cx);
     }
 }

@@ -342,10 +342,13 @@ fn continues<S: Service>(
     service: &impl Fn(&Setup) -> S,
 ) -> bool {
     let is_start = |disk: &Disk| hash(disk) == hash(next.disk());
-    before.start.me != next.start.me || is_start(disk) || {
-        let synced = before.without_last_writes();
-        is_start(&replay_life(&synced, setup, service, &mut StateRecorder::default(), &(0..0)).1)
-    }
+    let leads_to_start = |steps: Recording<'_>| {
+        is_start(&replay_life(&steps, setup, service, &mut StateRecorder::default(), &(0..0)).1)
+    };
+    before.start.me != next.start.me
+        || is_start(disk)
+        || leads_to_start(before.without_last_writes())
+        || leads_to_start(before.up_to_last_sync())
 }
 
 /// Returns a hash of everything on a disk but the parts of large states.

@@ -12,7 +12,7 @@ use crate::history::{Conversation, Failure};
 use crate::reply::Reply;
 use admin::Operator;
 use client::Client;
-use labrpc::{Disk, Fault, NodeId, SimTime, Trace, World};
+use labrpc::{Disk, Fault, NodeId, Persister, SimTime, Trace, World};
 use server::Node;
 use std::time::Duration;
 use wires::{Content, Host, Packet, Wires};
@@ -55,6 +55,7 @@ pub fn run(case: &Case, trace: Trace) -> Run {
     let mut world = World::new(case.seed, case.network.clone());
     world.set_trace(trace);
     world.count_notes();
+    world.allow_steps_during_sync();
     world.explain_panics(false);
     for number in 0..case.groups * case.servers {
         let (group, limits) = (case.group(number / case.servers), case.limits);
@@ -233,8 +234,7 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    /// Takes what servers have sent, once their writes are durable. Breaks the connections of those
-    /// that have crashed.
+    /// Takes what servers have sent. Breaks the connections of those that have crashed.
     fn collect(&mut self) {
         let now = self.world.now();
         for (id, known) in self.world.ids().zip(&mut self.lives) {
@@ -243,7 +243,9 @@ impl Cluster<'_> {
             if std::mem::replace(known, life).is_some_and(|known| Some(known) != life) {
                 self.wires.on_crash(now, id);
             }
-            if let Some(node) = node.filter(|_| !self.world.is_syncing(id)) {
+            if let Some(node) = node
+                && !is_blocked(&self.world, id)
+            {
                 for packet in node.take_packets() {
                     self.wires.send(now, packet);
                 }
@@ -257,5 +259,10 @@ fn ready_receiver(world: &World<Node>, packet: &Packet) -> Option<NodeId> {
     let Host::Server(to) = packet.receiver() else { return None };
     let is_stalled = matches!(packet.sender(), Host::Server(from)
         if world.links().is_cut(from, to) || world.links().is_clogged(from, to));
-    (!is_stalled && !world.is_paused(to) && !world.is_syncing(to)).then_some(to)
+    (!is_stalled && !world.is_paused(to) && !is_blocked(world, to)).then_some(to)
+}
+
+/// Returns whether a server syncs the writes of its boot. It takes steps during all later syncs.
+fn is_blocked(world: &World<Node>, id: NodeId) -> bool {
+    world.is_syncing(id) && world.disk(id).durable_end().is_none()
 }

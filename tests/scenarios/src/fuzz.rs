@@ -32,6 +32,7 @@ mod server;
 mod shards;
 pub mod shrink;
 mod subject;
+mod syncs;
 #[cfg(not(feature = "reference"))]
 mod without_server;
 

@@ -10,7 +10,7 @@ use kvraft::rsm::{self, Gateway, NoAnswer, Once, OnceOp, PartMessage, Server, Se
 use kvraft::store::{Command, Store};
 use kvraft_groups::{Member, Reply, Request};
 use labgob::Bytes;
-use labrpc::{Context, Instant, Kind, NodeId, Process, Wire};
+use labrpc::{Context, Instant, Kind, NodeId, Persister, Process, Wire};
 use litemap::LiteMap;
 use raft::Raft;
 use serde::{Deserialize, Serialize};
@@ -275,6 +275,22 @@ impl Process for ServerWithClients {
             }
             (_, address) => server.member.on_lost(cx.now, address),
         });
+    }
+
+    /// A program of level 0 stands for an earlier version.
+    fn steps_during_sync(&self) -> bool {
+        self.gateway.server().service().level() > 0
+    }
+
+    fn may_leave(&self, message: &Message, disk: &dyn Persister) -> bool {
+        match message {
+            Message::Own(message) => self.gateway.may_leave(message, disk),
+            Message::Request(_) | Message::Reply(_) => true,
+        }
+    }
+
+    fn on_synced(&mut self, cx: &mut Context<'_, Message>) {
+        self.step(cx, |server, cx, _| server.gateway.on_synced(cx));
     }
 }
 

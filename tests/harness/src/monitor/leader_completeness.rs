@@ -67,7 +67,9 @@ impl LeaderCompleteness {
                 );
             }
         }
-        self.leaders.insert(status.term, (step.node, status.last));
+        if !step.is_tentative_leader() {
+            self.leaders.insert(status.term, (step.node, status.last));
+        }
         Ok(())
     }
 

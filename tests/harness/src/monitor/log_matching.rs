@@ -76,6 +76,9 @@ fn subject(first: NodeId, server: NodeId) -> String {
 impl Monitor for LogMatching {
     fn after(&mut self, step: &Step<'_>) -> Outcome {
         let Some(view) = step.view else { return Ok(()) };
+        if step.is_tentative_leader() {
+            return Ok(());
+        }
         let (held, last_included) = (view.log(), view.last_included());
         if step.before.is_none() || step.disk.writes().snapshot {
             self.check_snapshot(step, view)?;

@@ -1,6 +1,7 @@
 //! A server's term never decreases, not even in a crash. Its vote never changes within a term. Its
 //! commit index never decreases until it restarts (figure 2). A server that has
-//! [lost its disk](raft::prepare_to_rejoin) begins anew.
+//! [lost its disk](raft::prepare_to_rejoin) begins anew. If a server takes steps during syncs, a
+//! crash can take it back to the last term and vote that were durable.
 
 use super::{Monitor, Step};
 use crate::{Outcome, ensure};
@@ -13,6 +14,8 @@ struct Last {
     term: Term,
     voted_for: Option<NodeId>,
     commit: Index,
+    /// The last term and vote that were known to be durable.
+    durable: (Term, Option<NodeId>),
 }
 
 pub struct Monotone {
@@ -32,6 +35,9 @@ impl Monitor for Monotone {
         if status.term == Term::default() && step.view.is_some_and(|view| !view.may_vote()) {
             // The server has lost its disk.
             *last = Last::default();
+        }
+        if last.life != step.life {
+            (last.term, last.voted_for) = last.durable;
         }
         let (old, new) = (last.term, status.term);
         ensure!(new >= old, "monotone term", "{node}'s term went from {old} back to {new}");
@@ -55,7 +61,8 @@ impl Monitor for Monotone {
                 "{node}'s commit index went from {old} back to {new}"
             );
         }
-        *last = Last { life: step.life, term: new, voted_for, commit: status.commit };
+        let durable = if step.has_unsynced_state() { last.durable } else { (new, voted_for) };
+        *last = Last { life: step.life, term: new, voted_for, commit: status.commit, durable };
         Ok(())
     }
 }

@@ -354,14 +354,16 @@ fn check_requests(id: NodeId, replica: &dyn Replica) -> Outcome {
     Ok(())
 }
 
-/// Returns whether a server has an entry in its log or snapshot. Returns true if that is unknown, or if the server may
-/// have had the entry on a lost disk.
+/// Returns whether a server has an entry in its log or snapshot, and durably. Returns true if that
+/// is unknown, or if the server may have had the entry on a lost disk.
 pub(crate) fn has_entry(world: &World<Node>, id: NodeId, entry: LogId) -> bool {
     let replica = world.node(id).and_then(Node::replica);
     let view = replica.and_then(Replica::view).filter(|view| view.may_vote());
     let Some(view) = view else { return true };
-    match view.entry(world.disk(id), entry.index) {
-        Some((term, _)) => term == entry.term,
+    let disk = world.disk(id);
+    let is_durable = disk.durable_end().is_none_or(|end| entry.index.get() < end);
+    match view.entry(disk, entry.index) {
+        Some((term, _)) => term == entry.term && is_durable,
         None => entry.index <= view.last_included().index,
     }
 }

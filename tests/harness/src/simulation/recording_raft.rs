@@ -111,6 +111,23 @@ impl<R: Consensus> Consensus for RecordingRaft<R> {
         self.raft.drop_tail(cx);
     }
 
+    fn steps_during_sync(&self) -> bool {
+        self.raft.steps_during_sync()
+    }
+
+    fn may_leave(&self, message: &R::Message, disk: &dyn Persister) -> bool {
+        self.raft.may_leave(message, disk)
+    }
+
+    fn on_synced(&mut self, cx: &mut Context<'_, R::Message>) {
+        self.apply_records.clear();
+        self.raft.on_synced(cx);
+    }
+
+    fn step_down(&mut self, cx: &mut Context<'_, R::Message>) {
+        self.raft.step_down(cx);
+    }
+
     fn members(&self, at: Index) -> Option<&raft::Members> {
         self.raft.members(at)
     }

@@ -8,7 +8,7 @@ use kvraft::store::Store;
 use kvraft_server::metrics::Published;
 use kvraft_server::{Figures, Server, ServerMessage, StoreDispatch};
 use kvraft_server::{Shared, Sockets};
-use labrpc::{Context, Instant, NodeId, Process};
+use labrpc::{Context, Instant, NodeId, Persister, Process};
 use runtime::internal::Work;
 use runtime::{Frontend, Output, Status};
 use std::cell::{Cell, RefCell};
@@ -359,6 +359,19 @@ impl Process for Node {
     fn next_wakeup(&self) -> Option<Instant> {
         let turn = (!self.unread.is_empty()).then_some(self.next_turn);
         [self.server.next_wakeup(), self.frontend.next_wakeup(), turn].into_iter().flatten().min()
+    }
+
+    fn steps_during_sync(&self) -> bool {
+        self.server.steps_during_sync()
+    }
+
+    fn may_leave(&self, message: &ServerMessage, disk: &dyn Persister) -> bool {
+        self.server.may_leave(message, disk)
+    }
+
+    fn on_synced(&mut self, cx: &mut Cx<'_>) {
+        step(cx, self.first, &mut self.loopback, |cx| self.server.on_synced(cx));
+        self.turn(cx);
     }
 }
 

@@ -3,7 +3,7 @@
 use super::draw::{LINK_FAULTS, any_scale, draw_crash_notice, pick, some_of};
 use super::phases::{recover, run_case};
 use super::server::{draw_losses, lose_disk, max_drift_ppm};
-use super::{FuzzCase, Subject};
+use super::{AnyCase, FuzzCase, Subject};
 use harness::Outcome;
 use harness::group_cluster::{GroupCluster, GroupLab, LARGE, Order, Settings, Workload};
 use harness::run::{Options, Report};
@@ -79,7 +79,8 @@ fn settings(case: &FuzzCase, config: Config) -> Settings {
 }
 
 /// Runs a case.
-pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
+pub(super) fn run(whole: &AnyCase, options: &Options) -> Report {
+    let case = &whole.settings;
     let mut setup = super::kv::setup(case, options);
     (setup.network, setup.config.shares_room) = (Network::reliable(), true);
     // The clients are no nodes here.
@@ -87,7 +88,12 @@ pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
     let has_only_servers = |fault: &Fault| fault.nodes().iter().all(|it| it.index() < servers);
     case.faults.0.retain(|(_, fault)| has_only_servers(fault));
     case.lasting_faults.retain(has_only_servers);
-    let cluster = |options: &Options| GroupCluster::new(&setup, case.seed, options.trace.clone());
+    let cluster = |options: &Options| {
+        super::server::with_syncs_of(
+            whole,
+            GroupCluster::new(&setup, case.seed, options.trace.clone()),
+        )
+    };
     run_case(Subject::Groups, &case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
 }
 

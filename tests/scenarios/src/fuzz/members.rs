@@ -5,7 +5,7 @@
 
 use super::draw::{any_scale, pick};
 use super::phases::run_case;
-use super::{FuzzCase, Subject, server};
+use super::{AnyCase, FuzzCase, Subject, server};
 use crate::suites::part_server::{may_vote, members::voters, replace_disk};
 use harness::gateway_cluster::GatewayLab;
 use harness::run::{Options, Report};
@@ -45,7 +45,8 @@ pub(super) fn draw(seed: u64) -> FuzzCase {
 }
 
 /// Runs a case.
-pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
+pub(super) fn run(whole: &AnyCase, options: &Options) -> Report {
+    let case = &whole.settings;
     let founders = [1, 2, 3, 3, 3, 4, 5][(case.seed % 7) as usize].min(case.servers);
     let first = FuzzCase { servers: founders, pre_vote: true, check_quorum: true, ..case.clone() };
     let script = |lab| {
@@ -54,7 +55,9 @@ pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
         let operator = Operator { lab, case, places, victim: Cell::new(None) };
         Box::pin(Rc::new(operator).run()) as _
     };
-    run_case(Subject::Members, case, options, |options| server::cluster(&first, options), script)
+    let cluster =
+        |options: &Options| server::with_syncs_of(whole, server::cluster(&first, options));
+    run_case(Subject::Members, case, options, cluster, script)
 }
 
 struct Operator {

@@ -5,14 +5,14 @@
 
 use super::draw::{any_scale, draw_crash_notice, pick, some_of};
 use super::phases::{recover, run_case, wait_until};
-use super::{FuzzCase, Subject};
+use super::{AnyCase, FuzzCase, Subject};
 use crate::suites::part_server::{may_vote, replace_disk};
 use harness::gateway_cluster::{GatewayCluster, GatewayLab, Workload};
 use harness::run::{Options, Report, Testbed};
 use harness::script::Script;
 use harness::{Outcome, ensure};
 use kvraft::rsm::Reads;
-use labrpc::{CrashPoint, Fault, FaultKind, Network, NodeId, Plan, Rng, SimTime};
+use labrpc::{CrashPoint, Fault, FaultKind, Network, NodeId, Plan, Rng, SimTime, World};
 use std::time::Duration;
 
 /// Draws a case.
@@ -107,9 +107,18 @@ pub(super) fn draw_losses(case: &FuzzCase, rng: &mut Rng, cluster: usize) -> Vec
 }
 
 /// Runs a case.
-pub(super) fn run(case: &FuzzCase, options: &Options) -> Report {
-    let cluster = |options: &Options| cluster(case, options);
+pub(super) fn run(whole: &AnyCase, options: &Options) -> Report {
+    let case = &whole.settings;
+    let cluster = |options: &Options| with_syncs_of(whole, cluster(case, options));
     run_case(Subject::Server, case, options, cluster, |lab| Box::pin(script(lab, case.clone())))
+}
+
+/// Lets the servers take steps during syncs, if the case says so.
+pub(super) fn with_syncs_of<C: Testbed>(case: &AnyCase, mut cluster: C) -> C {
+    if case.steps_during_sync {
+        cluster.simulation_mut().act(World::allow_steps_during_sync);
+    }
+    cluster
 }
 
 pub(super) fn cluster(case: &FuzzCase, options: &Options) -> GatewayCluster {

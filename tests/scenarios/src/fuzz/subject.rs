@@ -2,7 +2,7 @@
 
 use super::json::InvalidCase;
 use super::shrink::{self, Shrunk};
-use super::{FuzzCase, System, Topic, events, groups, members, server};
+use super::{FuzzCase, System, Topic, events, groups, members, server, syncs};
 use crate::catalogue::Catalogue;
 use crate::suites::Scenario;
 use harness::Failure;
@@ -87,6 +87,11 @@ impl Subject {
         }
     }
 
+    /// Returns whether this is the real server.
+    fn is_server(self) -> bool {
+        matches!(self, Self::Server | Self::Groups | Self::Members)
+    }
+
     /// Returns the rare events that fuzzing should reach.
     pub fn events(self) -> Vec<events::Event> {
         match self {
@@ -125,6 +130,9 @@ impl<'de> Deserialize<'de> for Subject {
     }
 }
 
+/// The name of [`AnyCase::steps_during_sync`] in a file.
+const STEPS_DURING_SYNC: &str = "steps_during_sync";
+
 /// Runs a case with these options.
 pub type CaseRunner = Arc<dyn Fn(&Options) -> Report + Send + Sync>;
 
@@ -144,41 +152,48 @@ pub struct AnyCase {
     /// that of all commands, and `system` has no meaning. The same holds for [`Subject::Groups`], where `groups` doesn't count the
     /// first group, and `keys` is the number of keys that the store begins with. For [`Subject::Members`], `servers` counts addresses.
     pub settings: FuzzCase,
+    /// Whether the real server takes [steps during syncs](labrpc::Process::steps_during_sync). It
+    /// does in each drawn case. In a file, the default is false.
+    pub steps_during_sync: bool,
 }
 
 impl From<FuzzCase> for AnyCase {
     fn from(settings: FuzzCase) -> Self {
-        Self { subject: settings.system.into(), settings }
+        Self { subject: settings.system.into(), settings, steps_during_sync: false }
     }
 }
 
 impl AnyCase {
     /// Draws a random case. The same seed gives the same case.
     pub fn draw(subject: Subject, seed: u64) -> Self {
-        let settings = match subject {
+        let mut settings = match subject {
             Subject::Lab(system) => FuzzCase::draw(system, seed),
             Subject::Server => server::draw(seed),
             Subject::Groups => groups::draw(seed),
             Subject::Members => members::draw(seed),
             Subject::Kvsrv(topic) => topic.draw(seed),
         };
-        Self { subject, settings }
+        if subject.is_server() {
+            syncs::add_slow_disks(&mut settings);
+        }
+        Self { subject, settings, steps_during_sync: subject.is_server() }
     }
 
     /// Returns a case of the same subject with other settings.
     #[must_use]
     pub fn with_settings(&self, settings: FuzzCase) -> Self {
-        Self { subject: self.subject, settings }
+        Self { settings, ..*self }
     }
 
     /// Returns this case as JSON.
     pub fn to_json(&self) -> String {
         let json = self.settings.to_json();
-        match self.subject {
-            Subject::Lab(_) => json,
-            // Quotes in a text have a backslash, so this can only be the field.
-            it => json.replacen(&system_field(it.system().name()), &system_field(it.name()), 1),
+        let mut fields = system_field(self.subject.name());
+        if self.steps_during_sync {
+            fields = format!("{fields},\n  \"{STEPS_DURING_SYNC}\": true");
         }
+        // Quotes in a text have a backslash, so this can only be the field.
+        json.replacen(&system_field(self.settings.system.name()), &fields, 1)
     }
 
     /// Reads a case from JSON.
@@ -193,6 +208,13 @@ impl AnyCase {
         };
         let system = subject.system().name();
         json["system"] = system.into();
+        let mut steps_during_sync = false;
+        if subject.is_server()
+            && let Some(value) = json.as_object_mut().and_then(|it| it.remove(STEPS_DURING_SYNC))
+        {
+            let invalid = || format!("`{STEPS_DURING_SYNC}` is {value}, but must be true or false");
+            steps_during_sync = value.as_bool().ok_or_else(|| InvalidCase(invalid()))?;
+        }
         let settings = FuzzCase::from_json(&json.to_string());
         let settings = settings.map_err(|it| it.with_system(system, subject.name()))?;
         if let Subject::Kvsrv(topic) = subject {
@@ -201,12 +223,12 @@ impl AnyCase {
         if subject == Subject::Members && !settings.lasting_faults.is_empty() {
             return Err(InvalidCase("members has no `lasting_faults`: use `lose-disk`".into()));
         }
-        Ok(Self { subject, settings })
+        Ok(Self { subject, settings, steps_during_sync })
     }
 
     /// Returns what runs this case, or `None` if the catalogue can't.
     pub fn runner(&self, catalogue: &Catalogue) -> Option<CaseRunner> {
-        let case = self.settings.clone();
+        let (case, whole) = (self.settings.clone(), self.clone());
         match self.subject {
             Subject::Lab(system) => {
                 let target = catalogue.fuzz_target(system)?;
@@ -217,9 +239,9 @@ impl AnyCase {
                 Some(Arc::new(move |options| topic.run(solution, &case, options)))
             }
             _ if !catalogue.is_reference() => None,
-            Subject::Server => Some(Arc::new(move |options| server::run(&case, options))),
-            Subject::Groups => Some(Arc::new(move |options| groups::run(&case, options))),
-            Subject::Members => Some(Arc::new(move |options| members::run(&case, options))),
+            Subject::Server => Some(Arc::new(move |options| server::run(&whole, options))),
+            Subject::Groups => Some(Arc::new(move |options| groups::run(&whole, options))),
+            Subject::Members => Some(Arc::new(move |options| members::run(&whole, options))),
         }
     }
 
