@@ -21,6 +21,7 @@
 //! | `addresses` | where the servers are, and where this one listens |
 //! | `error` | why a server can't run, and what its log warns of |
 //! | `health` | finds out whether a server can serve clients now |
+//! | `hanging_disk` | lets a leader whose disk hangs hand over |
 //! | `inspector` | answers the operator's commands |
 //! | `dispatch` | what stands between clients and the gateway |
 //! | `protocol` | what a client's protocol and its server need from each other |
@@ -35,6 +36,7 @@ pub(crate) mod error;
 pub(crate) mod figures;
 pub(crate) mod folder;
 pub(crate) mod frontend;
+mod hanging_disk;
 pub mod health;
 pub(crate) mod inbox;
 mod info;

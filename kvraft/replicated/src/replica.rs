@@ -264,9 +264,9 @@ impl<M: Machine> Program<MachineService<M>> for MachineProgram<M> {
         self.requests.before_boot(now)
     }
 
-    fn on_synced(&mut self) {
+    fn send_answers(&mut self) {
         self.shared.status.publish(&self.requests.status);
-        self.requests.on_synced();
+        self.requests.send_answers();
     }
 
     fn next_wakeup(&self) -> Option<Instant> {

@@ -43,6 +43,15 @@ pub(crate) fn sync(journal: &mut Journal, stopper: &Stopper) -> Result<bool, Err
     }
 }
 
+/// Returns the result of a part of a sync, or `None` if the disk is full.
+pub(crate) fn unless_full<T>(result: io::Result<T>) -> Result<Option<T>, Error> {
+    match result {
+        Ok(value) => Ok(Some(value)),
+        Err(error) if error.kind() == ErrorKind::StorageFull => Ok(None),
+        Err(error) => Err(failed(&error)),
+    }
+}
+
 fn failed(error: &io::Error) -> Error {
     format!(
         "the disk failed: {error}. This server stops, because it can't know what is on the disk now. Check the disk, then \

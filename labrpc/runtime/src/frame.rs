@@ -73,14 +73,23 @@ pub(crate) struct Messages {
     sent: usize,
 }
 
+/// The messages that wait until writes are durable.
+#[derive(Debug, Default)]
+pub(crate) struct Held {
+    /// These wait for the writes that are being synced.
+    pub running: Messages,
+    /// These wait for later writes too.
+    pub open: Messages,
+}
+
 impl Messages {
     /// Adds a message that `write` encodes. Drops it if too many bytes of such messages wait here
     /// and in `others`, or if it is long and waits already.
-    pub fn add(&mut self, others: &Self, write: impl FnOnce(&mut Vec<u8>)) {
+    pub fn add(&mut self, others: &[&Self], write: impl FnOnce(&mut Vec<u8>)) {
         let start = self.short.len();
         write_frame(Kind::Message, &mut self.short, write);
         if self.short.len() - start <= HEADER + FRAME_LIMIT {
-            if start + others.short.len() > QUEUE_LIMIT {
+            if start + others.iter().map(|it| it.short.len()).sum::<usize>() > QUEUE_LIMIT {
                 self.short.truncate(start);
             }
             return;
@@ -88,8 +97,9 @@ impl Messages {
         let message =
             if start == 0 { mem::take(&mut self.short) } else { self.short.split_off(start) };
         self.short.shrink_to(FRAME_LIMIT);
-        let is_copy = self.long.iter().chain(&others.long).any(|(it, _)| *it == message);
-        if !is_copy && self.long_bytes() + others.long_bytes() <= BURST_LIMIT {
+        let all = || others.iter().copied().chain([&*self]);
+        let is_copy = all().flat_map(|it| &it.long).any(|(it, _)| *it == message);
+        if !is_copy && all().map(Self::long_bytes).sum::<usize>() <= BURST_LIMIT {
             self.long.push_back((message, None));
         }
     }
@@ -121,8 +131,10 @@ impl Messages {
 
     /// Moves all messages to the end of `to`. None of them may have been sent in part.
     pub fn move_to(&mut self, to: &mut Self) {
-        to.short.append(&mut self.short);
-        to.long.append(&mut self.long);
+        if !self.is_empty() {
+            to.short.append(&mut self.short);
+            to.long.append(&mut self.long);
+        }
     }
 
     /// Moves to `output` what to send next: all short messages, and one part of a long one. Returns

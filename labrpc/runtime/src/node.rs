@@ -3,12 +3,12 @@
 mod busy;
 mod clients;
 mod servers;
+mod syncs;
 
 pub use busy::send_pulses;
 
 use crate::clients::{Clients, Frontend, Phase, Work};
 use crate::cluster::{self, Cluster, Identity};
-use crate::durable;
 use crate::error::Error;
 use crate::incoming::{self, Incoming};
 use crate::journal::Journal;
@@ -17,14 +17,13 @@ use crate::listener::{self, Listeners};
 use crate::options::{Options, Status};
 use crate::peers::Peers;
 use crate::pulse::PulseOptions;
-use crate::slow_syncs::SlowSyncs;
 use crate::step::StepState;
 use crate::stopper::Stopper;
 use busy::Busy;
 use getrandom::u64 as random_seed;
 use labrpc::recording::Input;
 use labrpc::{Context, Instant, NodeId, Persister, Process, Rng, Wire};
-use log::{info, warn};
+use log::info;
 use mio::event::Event;
 use mio::{Events, Poll, Token};
 use servers::RecentWarnings;
@@ -34,6 +33,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
+use syncs::Syncs;
 
 /// If the timer is due again and again, the node calls it for this long, and then reads messages.
 const TIMER_LIMIT: Duration = Duration::from_millis(2);
@@ -170,6 +170,7 @@ impl Node {
             client_listeners: Listeners::new(CLIENTS, "client"),
             more_clients: self.more_clients,
             cluster,
+            syncs: Syncs::default(),
             state,
             peers,
             clients: self.clients,
@@ -178,7 +179,6 @@ impl Node {
             boot: Some(boot),
             wakeup_before_boot: Some(Instant::ZERO),
             status,
-            slow_syncs: SlowSyncs::default(),
             buffer: vec![0; 64 << 10],
             incoming: Slab::new(),
             unread_servers: Vec::new(),
@@ -202,6 +202,8 @@ struct Running<P: Process, F, B> {
     client_listeners: Listeners,
     more_clients: Vec<SocketAddr>,
     cluster: Cluster,
+    /// Must be dropped before `state`, which has the lock of the folder.
+    syncs: Syncs,
     state: StepState<P::Message>,
     peers: Peers,
     clients: Clients,
@@ -211,7 +213,6 @@ struct Running<P: Process, F, B> {
     boot: Option<B>,
     wakeup_before_boot: Option<Instant>,
     status: Status,
-    slow_syncs: SlowSyncs,
     buffer: Vec<u8>,
     /// The connections that other servers have opened.
     incoming: Slab<Incoming>,
@@ -252,12 +253,12 @@ where
                 let limit = *stop_at.get_or_insert(now + STOP_LIMIT);
                 let is_done = self.frontend.is_idle() && self.clients.is_flushed();
                 if self.process.is_none() || is_done {
-                    return Ok(());
+                    return self.sync_before_stop();
                 }
                 if now >= limit {
                     self.frontend.give_up();
                     self.clients.write(&mut self.frontend, now);
-                    return Ok(());
+                    return self.sync_before_stop();
                 }
                 self.client_listeners.close();
             }
@@ -277,11 +278,12 @@ where
             for event in &events {
                 self.on_event(event);
             }
+            self.poll_sync()?;
             self.take_steps()?;
             self.refuse_old_copy();
             self.settle_introductions()?;
             let roster = self.new_roster();
-            if !self.finish_batch()? {
+            if !self.sync_and_send()? {
                 return Ok(());
             }
             self.follow_roster(roster);
@@ -346,7 +348,7 @@ where
         if let Some(process) = &mut self.process {
             let peer = NodeId::new(number as u16);
             let input = Some(Input::Lost(peer));
-            self.state.step(&mut self.peers, input, |cx| process.on_lost(cx, peer));
+            self.state.step(&mut self.peers, process, input, |it, cx| it.on_lost(cx, peer));
         }
     }
 
@@ -375,7 +377,7 @@ where
         let (mut timer_limit, mut has_worked) = (None, false);
         loop {
             let (frontend, status) = (&mut self.frontend, &self.status);
-            state.step(peers, None, |cx| frontend.advance(process, cx, status));
+            state.step(peers, process, None, |it, cx| frontend.advance(it, cx, status));
             state.record_calls(frontend);
             if state.loopback.is_empty() {
                 let now = state.clock.now();
@@ -393,11 +395,11 @@ where
                 if self.busy.puts_off_timer(now) {
                     return Ok(());
                 }
-                state.step(peers, Some(Input::Wakeup), |cx| process.on_wakeup(cx));
+                state.step(peers, process, Some(Input::Wakeup), P::on_wakeup);
             }
             while let Some(message) = state.loopback.pop_front() {
                 let input = Some(Input::OwnMessage);
-                state.step(peers, input, |cx| process.on_message(cx, cx.me, message));
+                state.step(peers, process, input, |it, cx| it.on_message(cx, cx.me, message));
             }
         }
     }
@@ -409,75 +411,13 @@ where
         }
         let boot = self.boot.take().expect("the process boots once");
         self.state.begin_recording(&self.options, self.cluster.id().unwrap_or_default());
-        self.process = Some(self.state.step(&mut self.peers, Some(Input::Boot), boot));
+        self.process = Some(self.state.boot(&mut self.peers, boot));
         self.frontend.on_phase(Phase::Booted(self.cluster.id().unwrap_or_default()));
         self.tell_of_removal();
         self.client_listeners.open(&self.poll, self.options.clients)?;
         self.client_listeners.open_if_free(&self.poll, &self.more_clients);
         info!("ready for clients at {}", self.options.clients);
         Ok(())
-    }
-
-    /// Makes the writes of all steps durable, and then sends what depends on them. Returns false if
-    /// the node must stop before.
-    fn finish_batch(&mut self) -> Result<bool, Error> {
-        let clock = self.state.clock;
-        if self.state.journal.is_dirty() {
-            self.lost.extend(self.peers.flush(clock.now()));
-            // Before the sync, so that the recording has every step whose writes are durable.
-            self.state.recording.flush();
-            let start = clock.now();
-            self.busy.begin_sync(self.state.journal.raft_state_bytes());
-            if !durable::sync(&mut self.state.journal, &self.stopper)? {
-                return Ok(false);
-            }
-            self.busy.end_sync();
-            self.note_sync(clock.now().since(start));
-        }
-        self.watch_room()?;
-        self.peers.release();
-        self.lost.extend(self.peers.flush(clock.now()));
-        self.clients.write(&mut self.frontend, clock.now());
-        let now = clock.now();
-        self.state.recording.flush_later(now);
-        if let Some(process) = &self.process {
-            self.state.continue_recording(&self.frontend, process);
-        }
-        self.status.last_sent = Some(now);
-        self.status.connected_servers = self.peers.connected();
-        self.status.clients = self.clients.len();
-        self.status.longest_step = self.state.longest;
-        Ok(true)
-    }
-
-    /// Logs when the disk becomes full, and checks once a second whether it has room again.
-    fn watch_room(&mut self) -> Result<(), Error> {
-        let clock = self.state.clock;
-        if !self.status.has_room && clock.now() >= self.next_room_check {
-            self.next_room_check = clock.now() + Duration::from_secs(1);
-            self.state.journal.check_room().map_err(|error| format!("the disk failed: {error}"))?;
-        }
-        let has_room = self.state.journal.has_room();
-        if has_room != self.status.has_room {
-            let space = if has_room { "has room again" } else { "is full: writes are refused" };
-            warn!("the disk {space}");
-            self.status.has_room = has_room;
-            if !has_room {
-                self.state.recording.make_room();
-            }
-        }
-        Ok(())
-    }
-
-    fn note_sync(&mut self, time: Duration) {
-        let status = &mut self.status;
-        status.syncs += 1;
-        status.sync_time += time;
-        status.longest_sync = status.longest_sync.max(time);
-        status.disk_bytes = self.state.journal.bytes_on_disk();
-        if let Some(report) = self.slow_syncs.on_sync(time, self.state.clock.now()) {
-            warn!("{report}");
-        }
     }
 }
 

@@ -56,6 +56,6 @@ pub struct Status {
     pub disk_bytes: u64,
     /// Whether the disk has room. If not, this server refuses most writes while it leads.
     pub has_room: bool,
-    /// When answers to clients were last sent, after the sync on which they depend.
+    /// When answers to clients were last sent.
     pub last_sent: Option<Instant>,
 }

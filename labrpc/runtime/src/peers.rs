@@ -62,6 +62,16 @@ fn is_host_name(name: &str) -> bool {
     name.parse::<SocketAddr>().is_err()
 }
 
+/// What must be durable before a message leaves.
+#[derive(Clone, Copy)]
+pub(crate) enum WaitsFor {
+    Nothing,
+    /// The writes that are being synced.
+    RunningBatch,
+    /// The later writes too.
+    OpenBatch,
+}
+
 /// The connections that this server has opened to the others.
 pub(crate) struct Peers {
     me: u16,
@@ -329,7 +339,7 @@ impl Peers {
             stream: SharedStream::new(stream),
             replies: FrameReader::default(),
             ready: Messages::default(),
-            held: Messages::default(),
+            held: Box::default(),
         };
         if !peer.is_unstable {
             info!("connected to server {} at {}", number + 1, peer.place());
@@ -387,16 +397,21 @@ impl Peers {
         peer.pause = (peer.pause * 2).min(RETRY.end);
     }
 
-    /// Queues a message. The next [`flush`](Peers::flush) sends it. If it must not precede the
-    /// sync, it waits for [`release`](Peers::release) first.
-    pub fn send<M>(&mut self, to: usize, message: &M, codec: Codec<M>, may_precede_sync: bool) {
+    /// Queues a message. A [`flush`](Peers::flush) sends it when it has waited.
+    pub fn send<M>(&mut self, to: usize, message: &M, codec: Codec<M>, waits_for: WaitsFor) {
         let Some(Outgoing { state: State::Open { ready, held, .. }, .. }) =
             self.outgoing.get_mut(&to)
         else {
             return;
         };
-        let (queue, others) = if may_precede_sync { (ready, held) } else { (held, ready) };
-        queue.add(others, |bytes| (codec.encode)(message, bytes));
+        let encode = |bytes: &mut Vec<u8>| (codec.encode)(message, bytes);
+        // Held messages have a limit of their own. While a disk hangs, they would otherwise crowd
+        // out the requests that this server passes on.
+        match waits_for {
+            WaitsFor::Nothing => ready.add(&[], encode),
+            WaitsFor::RunningBatch => held.running.add(&[ready, &held.open], encode),
+            WaitsFor::OpenBatch => held.open.add(&[ready, &held.running], encode),
+        }
     }
 
     /// Iterates over the open connections, each with the number of its server and its id.
@@ -416,13 +431,20 @@ impl Peers {
         self.outgoing.values().any(has_huge)
     }
 
-    /// Releases the messages that waited for the sync.
-    pub fn release(&mut self) {
+    /// Notes that a sync of all writes so far begins.
+    pub fn begin_sync(&mut self) {
         for peer in self.outgoing.values_mut() {
-            if let State::Open { ready, held, .. } = &mut peer.state
-                && !held.is_empty()
-            {
-                held.move_to(ready);
+            if let State::Open { held, .. } = &mut peer.state {
+                held.open.move_to(&mut held.running);
+            }
+        }
+    }
+
+    /// Releases the messages that waited for that sync.
+    pub fn end_sync(&mut self) {
+        for peer in self.outgoing.values_mut() {
+            if let State::Open { ready, held, .. } = &mut peer.state {
+                held.running.move_to(ready);
             }
         }
     }

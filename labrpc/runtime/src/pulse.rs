@@ -104,8 +104,8 @@ impl Pulse {
         self.advance();
     }
 
-    pub fn begin_sync(&self, bytes: usize) {
-        self.activity.sync_ms.store(bytes as u64 / SYNCED_PER_MS, Relaxed);
+    pub fn begin_sync(&self, bytes: u64) {
+        self.activity.sync_ms.store(bytes / SYNCED_PER_MS, Relaxed);
     }
 
     pub fn end_sync(&self) {

@@ -12,6 +12,7 @@ use log::{info, warn};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 const PREFIX: &str = "recording-";
@@ -45,8 +46,28 @@ pub struct RecordingOptions {
 
 /// A file that takes only a certain number of bytes.
 struct LimitedFile {
-    file: File,
+    file: Arc<File>,
     left: u64,
+    /// If set, it takes the bytes in place of the file.
+    deferred: Option<Vec<u8>>,
+}
+
+impl LimitedFile {
+    fn create(path: &Path, left: u64) -> io::Result<Self> {
+        Ok(Self { file: Arc::new(File::create(path)?), left, deferred: None })
+    }
+}
+
+/// The next bytes of a recording, which another thread writes.
+pub(crate) struct DeferredWrite {
+    file: Arc<File>,
+    bytes: Vec<u8>,
+}
+
+impl DeferredWrite {
+    pub fn write(mut self) -> io::Result<()> {
+        self.file.write_all(&self.bytes)
+    }
 }
 
 impl Write for LimitedFile {
@@ -54,7 +75,10 @@ impl Write for LimitedFile {
         let Some(left) = self.left.checked_sub(bytes.len() as u64) else {
             return Err(io::Error::other("the recordings have reached their limit"));
         };
-        self.file.write_all(bytes)?;
+        match &mut self.deferred {
+            Some(deferred) => deferred.extend_from_slice(bytes),
+            None => self.file.write_all(bytes)?,
+        }
         self.left = left;
         Ok(bytes.len())
     }
@@ -100,13 +124,32 @@ impl Recording {
         if let Some(run) = &mut self.0
             && let Err(error) = run.recorder.flush()
         {
-            warn!("the recording ends here, and begins again at the next start: {error}");
-            // A file with hardly any steps is worth less than the earlier ones.
-            if run.recorder.step_bytes() < run.limit / 100 {
-                let _ = fs::remove_file(&run.path);
-            }
-            self.0 = None;
+            self.end(&error);
         }
+    }
+
+    /// Does what [`flush`](Self::flush) does, but leaves the write to the caller. It must be done
+    /// before the next one.
+    pub fn flush_elsewhere(&mut self) -> Option<DeferredWrite> {
+        self.0.as_mut()?.recorder.get_mut().deferred = Some(Vec::new());
+        self.flush();
+        let LimitedFile { file, deferred, .. } = self.0.as_mut()?.recorder.get_mut();
+        Some(DeferredWrite { file: Arc::clone(file), bytes: deferred.take()? })
+    }
+
+    /// Ends the recording, because a write has failed.
+    pub fn end(&mut self, error: &io::Error) {
+        let Some(run) = self.0.take() else { return };
+        warn!("the recording ends here, and begins again at the next start: {error}");
+        // A file with hardly any steps is worth less than the earlier ones.
+        if run.recorder.step_bytes() < run.limit / 100 {
+            let _ = fs::remove_file(&run.path);
+        }
+    }
+
+    /// Returns the size of the steps since the last flush.
+    pub fn unflushed_bytes(&self) -> u64 {
+        self.0.as_ref().map_or(0, |run| run.recorder.unflushed_bytes() as u64)
     }
 
     /// Writes all steps since the last call, unless that was a moment ago.
@@ -188,7 +231,7 @@ impl Run {
             delete_old(folder, 0, true)?;
             return Err(io::Error::other("the disk is full"));
         }
-        let file = LimitedFile { file: File::create(folder.join(NEXT))?, left: limit / 2 };
+        let file = LimitedFile::create(&folder.join(NEXT), limit / 2)?;
         let mut recorder = Recorder::new(file, start, disk)?;
         let (path, left) = finish_next(folder, limit)?;
         recorder.get_mut().left = left;
@@ -202,7 +245,7 @@ impl Run {
         let left = self.limit.saturating_sub(used);
         // Both files grow until the next one begins.
         self.recorder.get_mut().left = left / 2;
-        let file = LimitedFile { file: File::create(self.folder.join(NEXT))?, left: left / 2 };
+        let file = LimitedFile::create(&self.folder.join(NEXT), left / 2)?;
         self.next_at = None;
         self.recorder.prepare_next(file)
     }

@@ -3,7 +3,7 @@
 use labrpc::Instant;
 use std::time::Duration;
 
-/// A sync that takes as long as this is slow: the disk is then the reason why clients wait.
+/// A sync that takes as long as this is slow: clients wait if a majority needs this disk.
 const SLOW: Duration = Duration::from_millis(250);
 
 /// The least time between two reports.

@@ -3,7 +3,7 @@
 use crate::clients::Frontend;
 use crate::journal::Journal;
 use crate::options::Options;
-use crate::peers::Peers;
+use crate::peers::{Peers, WaitsFor};
 use crate::recording::{Recording, RecordingOptions};
 use labrpc::recording::{Input, Slice, Start};
 use labrpc::{Codec, Context, Instant, NodeId, Notes, Persister, Process, Rng, Wire};
@@ -45,8 +45,8 @@ pub struct StepState<M> {
     /// How the frontend has changed the process in this step, for the recording.
     calls: Vec<u8>,
     outbox: Vec<(NodeId, M)>,
-    /// Messages of the process to itself. They are handled before the next sync: if the node
-    /// crashes, both the writes and these messages are lost.
+    /// Messages of the process to itself. They wait for no sync: if the node crashes, both the
+    /// writes and these messages are lost.
     pub loopback: VecDeque<M>,
     notes: Notes,
     pub codec: Codec<M>,
@@ -73,11 +73,32 @@ impl<M: Wire> StepState<M> {
         }
     }
 
-    /// Runs a step, and hands its messages to the connections. `input` is what the step handles. It
-    /// is `None` for a step of the frontend, which reports its calls afterwards.
-    pub fn step<T>(
+    /// Runs the first step, and hands its messages to the connections.
+    pub fn boot<P: Process<Message = M>>(
         &mut self,
         peers: &mut Peers,
+        boot: impl FnOnce(&mut Context<'_, M>) -> P,
+    ) -> P {
+        let process = self.run(Some(Input::Boot), boot);
+        self.send(peers, &process);
+        process
+    }
+
+    /// Runs a step, and hands its messages to the connections. `input` is what the step handles. It
+    /// is `None` for a step of the frontend, which reports its calls afterwards.
+    pub fn step<P: Process<Message = M>>(
+        &mut self,
+        peers: &mut Peers,
+        process: &mut P,
+        input: Option<Input<Slice<'_>>>,
+        f: impl FnOnce(&mut P, &mut Context<'_, M>),
+    ) {
+        self.run(input, |cx| f(process, cx));
+        self.send(peers, process);
+    }
+
+    fn run<T>(
+        &mut self,
         input: Option<Input<Slice<'_>>>,
         f: impl FnOnce(&mut Context<'_, M>) -> T,
     ) -> T {
@@ -94,15 +115,43 @@ impl<M: Wire> StepState<M> {
             f(&mut Context::new(*me, now, rng, journal, outbox, notes))
         };
         self.longest = self.longest.max(self.clock.now().since(now));
+        result
+    }
+
+    fn send(&mut self, peers: &mut Peers, process: &impl Process<Message = M>) {
+        let (journal, steps_during_sync) = (&self.journal, self.steps_during_sync());
         for (to, message) in self.outbox.drain(..) {
             if to == self.me {
                 self.loopback.push_back(message);
-            } else {
-                let may_precede_sync = message.may_precede_sync();
-                peers.send(to.index(), &message, self.codec, may_precede_sync);
+                continue;
             }
+            let is_early = message.may_precede_sync()
+                || steps_during_sync && process.may_leave(&message, journal);
+            let waits_for = if is_early {
+                WaitsFor::Nothing
+            } else if !steps_during_sync || journal.is_dirty() {
+                WaitsFor::OpenBatch
+            } else if journal.is_syncing() {
+                WaitsFor::RunningBatch
+            } else {
+                WaitsFor::Nothing
+            };
+            peers.send(to.index(), &message, self.codec, waits_for);
         }
-        result
+    }
+
+    /// Returns whether the process takes [steps during syncs](Process::steps_during_sync).
+    pub fn steps_during_sync(&self) -> bool {
+        self.journal.durable_end().is_some()
+    }
+
+    /// Lets the process take steps during syncs from now on. All writes must be durable.
+    pub fn allow_steps_during_sync(&mut self) {
+        self.journal.track_syncs();
+        if let Some(recorder) = self.recording.recorder() {
+            recorder.add_durable_end(&self.journal);
+        }
+        self.recording.flush();
     }
 
     /// Begins to record all steps, if the user wants that. `cluster` is the id of the cluster.
@@ -116,9 +165,13 @@ impl<M: Wire> StepState<M> {
     }
 
     /// Goes on with the recording in another file if the present one is long, so that old files can
-    /// be deleted.
+    /// be deleted. No sync may be running.
     pub fn continue_recording<P: Process>(&mut self, frontend: &impl Frontend<P>, process: &P) {
         if !self.recording.is_next_ready(&self.journal) || !self.loopback.is_empty() {
+            return;
+        }
+        // A replay takes the term and the vote at the start of a file for durable.
+        if self.steps_during_sync() && !self.journal.is_state_durable() {
             return;
         }
         let Some(memory) = frontend.memory(process) else { return };

@@ -28,7 +28,7 @@ pub struct Figures {
     /// The text for monitoring, which is replaced once a second.
     pub(crate) published: Published,
     pub(crate) publish_at: Instant,
-    /// Answers that are sent after the next sync of the disk: the number of requests, when they
+    /// Answers that are sent at the end of this turn: the number of requests, when they
     /// began, and when their answers were known.
     unsent: Vec<(usize, Instant, Instant)>,
     /// How many requests were answered, and how long they took.
@@ -39,6 +39,7 @@ pub struct Figures {
     leader: Option<NodeId>,
     /// Whether the server knows that its cluster has removed it.
     pub(crate) is_removed: bool,
+    pub(crate) has_hanging_disk: bool,
     /// Two earlier copies of `answered`, each with its time.
     earlier: [(Instant, Latencies); 2],
 }
@@ -60,6 +61,7 @@ impl Figures {
             leader_changes: 0,
             leader: None,
             is_removed: false,
+            has_hanging_disk: false,
             earlier: [(); 2].map(|()| (Instant::ZERO, Latencies::default())),
         }
     }

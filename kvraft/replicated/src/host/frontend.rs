@@ -1,20 +1,23 @@
 //! Connects the clients of a server with its gateway, whatever protocol they speak.
 
+mod extension;
+
 use crate::host::calls::{Callable, OnCalled, is_decodable};
-use crate::host::dispatch::{Cx, Direct, Dispatch, Work};
+use crate::host::dispatch::{Cx, Direct, Dispatch};
 use crate::host::figures::Figures;
+use crate::host::hanging_disk::DiskWatch;
 use crate::host::health::{Questions, REMOVED};
 use crate::host::info::{Effect, NodeView};
 use crate::host::members::KnownMembers;
-use crate::host::protocol::{CallError, Protocol, Server, ServerMessage};
+use crate::host::protocol::{CallError, Protocol, Server};
 use crate::host::pulse::PulseMessages;
 use crate::host::transfer::LeadershipTransfer;
 use crate::host::warnings::Warnings;
 use crossbeam_channel::never;
 use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
-use labrpc::{Instant, NodeId};
+use labrpc::Instant;
 use raft::Consensus;
-use runtime::internal::{Extension, Reserve, Roster};
+use runtime::internal::Extension;
 use runtime::{Frontend, Output, Phase, Status};
 use std::net::SocketAddr;
 
@@ -43,6 +46,9 @@ pub struct GatewayFrontend<C, D = Direct> {
     members: KnownMembers,
     pulse: PulseMessages,
     transfer: LeadershipTransfer,
+    disk: DiskWatch,
+    /// Whether a program in this process makes calls.
+    pub(super) has_program: bool,
 }
 
 struct Client<C> {
@@ -93,6 +99,8 @@ impl<C, D> GatewayFrontend<C, D> {
             members: KnownMembers::default(),
             pulse: PulseMessages::default(),
             transfer: LeadershipTransfer::default(),
+            disk: DiskWatch::default(),
+            has_program: false,
         }
     }
 
@@ -256,6 +264,10 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
         for session in std::mem::take(&mut self.left) {
             self.in_progress -= usize::from(self.dispatch.close(server, session));
         }
+        let has_others = status.connected_servers > 0;
+        self.disk.advance(server, cx, self.figures.election_timeout, has_others);
+        self.figures.has_hanging_disk = self.disk.is_hanging();
+        self.health.has_hanging_disk = self.disk.is_hanging();
         loop {
             self.dispatch.advance(server, cx);
             self.take_results(server, cx.now, on_called);
@@ -273,7 +285,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
             server.start(cx, session, read);
             self.health.on_read(session, cx.now);
         }
-        self.transfer.advance(server, cx, status.connected_servers > 0);
+        self.transfer.advance(server, cx, has_others);
         if server.server().has_shrunk(cx.now, &*cx.disk) {
             server.save(cx);
         }
@@ -378,6 +390,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
             .into_iter()
             .chain(figures)
             .chain(self.transfer.next_wakeup())
+            .chain(self.disk.next_wakeup(self.figures.election_timeout))
             .min()
     }
 
@@ -427,6 +440,10 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
         }
     }
 
+    fn steps_during_sync(&self) -> bool {
+        true
+    }
+
     fn extension(&mut self) -> Option<&mut dyn Extension<Server<S>>> {
         Some(self)
     }
@@ -449,43 +466,6 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
                 connection.finish(Err(NoAnswer::NoMajority));
                 self.with_output.push(number);
             }
-        }
-    }
-}
-
-impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {
-    fn work(&mut self, server: &Server<S>, work: Work<'_>) -> bool {
-        self.dispatch.work(server, work)
-    }
-
-    fn new_pulse(&mut self, server: &Server<S>) -> Option<Vec<(NodeId, ServerMessage<S>)>> {
-        self.pulse.update(server, self.figures.servers.len())
-    }
-
-    fn has_busy_server(&self, server: &Server<S>, now: Instant) -> bool {
-        server.server().is_cluster_busy(now)
-    }
-
-    fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
-        let (latest, committed) = (server.server().members(), server.server().committed_members());
-        self.members.update(latest, committed, &self.figures.servers)
-    }
-
-    fn reserve(&self) -> Reserve {
-        self.dispatch.reserve()
-    }
-
-    fn is_link(&self, client: usize) -> bool {
-        self.clients[client].is_none()
-    }
-
-    fn on_unsent(&mut self, client: usize, bytes: usize, now: Instant) -> bool {
-        self.clients[client].as_mut().is_none_or(|it| it.connection.on_unsent(bytes, now))
-    }
-
-    fn set_surplus(&mut self, client: usize) {
-        if let Some(Client { connection, .. }) = &mut self.clients[client] {
-            connection.set_surplus();
         }
     }
 }

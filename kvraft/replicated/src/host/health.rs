@@ -64,11 +64,12 @@ pub struct Questions {
     /// The session of the read under way, and when it began.
     read: Option<(usize, Instant)>,
     pub(crate) is_removed: bool,
+    pub(crate) has_hanging_disk: bool,
 }
 
 impl Questions {
     pub fn new(inbox: Receiver<Question>) -> Self {
-        Self { inbox, waiting: Vec::new(), read: None, is_removed: false }
+        Self { inbox, waiting: Vec::new(), read: None, is_removed: false, has_hanging_disk: false }
     }
 
     /// Answers the questions whose answer is known. Returns a read if the others need one.
@@ -88,6 +89,8 @@ impl Questions {
         let is_late = self.read.is_some_and(|(_, began)| now.since(began) >= LIMIT);
         if self.is_removed {
             self.answer(Err(REMOVED));
+        } else if self.has_hanging_disk {
+            self.answer(Err("this server's disk hangs"));
         } else if let Some(why) = obstacle(server).or_else(|| is_late.then(|| no_answer(server))) {
             self.answer(Err(why));
         } else if is_waiting_for_work {

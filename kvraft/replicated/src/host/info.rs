@@ -376,6 +376,7 @@ impl<S: Service> NodeView<'_, S> {
             figure("log_bytes", Gauge, self.disk.raft_state_bytes(), "Size of the log since the latest snapshot."),
             figure("disk_bytes", Gauge, disk_bytes, "Size of the data folder."),
             figure("disk_has_room", Gauge, u64::from(*has_room), "0 while the disk is nearly full."),
+            figure("disk_hangs", Gauge, u64::from(self.figures.has_hanging_disk), "1 while a sync takes more than two election timeouts."),
             figure("snapshot_index", Gauge, up_to, "Last entry that the saved state covers."),
             figure("snapshot_parts", Gauge, parts, "Number of its parts."),
             figure("snapshot_fails", Gauge, u64::from(self.server.server().snapshot_error().is_some()), "1 if the service can't load what it saves, so that the log grows."),

@@ -160,7 +160,7 @@ impl Options {
             heartbeat: retry / 5,
             retry,
             max_entries: 1024,
-            max_in_flight: 4,
+            max_in_flight: 64,
             snapshot_tail: log_limit / LIMIT_PER_KEPT_ENTRY,
             snapshot_tail_bytes: log_limit as usize / 4,
             pre_vote: true,

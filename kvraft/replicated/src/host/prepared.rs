@@ -125,6 +125,7 @@ impl Prepared {
         } = self;
         let mut clients = GatewayFrontend::with_dispatch(connect, dispatch, figures, questions);
         clients.warnings.explain = Some(wording.warning);
+        clients.has_program = program.is_some();
         if is_recorded {
             clients = clients.with_recording();
         }

@@ -24,8 +24,8 @@ pub(crate) trait Program<S: Service> {
 
     fn before_boot(&mut self, now: Instant) -> Option<Instant>;
 
-    /// Sends the answers. All writes so far are durable.
-    fn on_synced(&mut self);
+    /// Sends the answers of this turn.
+    fn send_answers(&mut self);
 
     fn next_wakeup(&self) -> Option<Instant>;
 
@@ -60,7 +60,7 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
 
     fn next_output(&mut self) -> Option<Output<'_>> {
         if let Some(program) = &mut self.program {
-            program.on_synced();
+            program.send_answers();
         }
         self.clients.next_output()
     }
@@ -83,6 +83,10 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
         if phase == Phase::Removed && self.program.is_some() {
             (self.on_failure)(HostError::Removed);
         }
+    }
+
+    fn steps_during_sync(&self) -> bool {
+        self.clients.steps_during_sync()
     }
 
     // ---- only for clients --------------------------------------------------------------------

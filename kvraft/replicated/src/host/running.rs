@@ -175,7 +175,7 @@ impl<S: Service> Program<S> for ServiceProgram<S> {
         None
     }
 
-    fn on_synced(&mut self) {
+    fn send_answers(&mut self) {
         for ((caller, _), result) in self.calls.finished.drain(..) {
             caller.answer(result.map_err(|failure| match failure {
                 Failure::Local(error) => error,
@@ -201,7 +201,7 @@ impl<S: Service> Drop for ServiceProgram<S> {
         // These results may not be durable.
         self.calls.finished.clear();
         self.calls.give_up();
-        self.on_synced();
+        self.send_answers();
         for Submission { caller, .. } in self.inbox.close() {
             caller.answer(Err(CallError::Stopped));
         }

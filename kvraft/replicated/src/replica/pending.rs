@@ -76,7 +76,7 @@ impl<T> Future for Pending<T> {
     type Output = Result<T, Error>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        // A promise is dropped without a result if its server ends before the sync.
+        // A promise is dropped without a result if its server ends during the turn.
         Pin::new(&mut self.0).poll(cx).map(|it| it.unwrap_or(Err(Error::Unknown)))
     }
 }

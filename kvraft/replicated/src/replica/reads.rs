@@ -71,7 +71,7 @@ pub struct Reads<V> {
     /// Conditions whose question had no answer. They have no timeout, so they ask again.
     failed: Vec<Read<V>>,
     sweep_at: Instant,
-    /// A server that is alone applies an entry before it is durable, so results wait for the sync.
+    /// The results that are sent at the end of this turn.
     finished: Vec<Read<V>>,
 }
 
@@ -154,8 +154,8 @@ impl<V> Reads<V> {
         }
     }
 
-    /// Sends the results. All writes so far must be durable.
-    pub fn on_synced(&mut self) {
+    /// Sends the results.
+    pub fn send_answers(&mut self) {
         for read in self.finished.drain(..) {
             read.watcher.finish();
         }

@@ -2,7 +2,7 @@
 //! too.
 //!
 //! A driver calls [`Requests::add`] and [`Requests::advance`] in each step, and
-//! [`Requests::on_synced`] when the writes of its steps are durable. No answer leaves before that.
+//! [`Requests::send_answers`] when the writes of its steps are durable. No answer leaves before that.
 
 use super::commits::CommitAnnouncer;
 use super::error::Error;
@@ -68,7 +68,7 @@ enum Waiter<M: Machine> {
     Reads(Batch<State<M>>),
 }
 
-/// An answer that is sent after the next sync of the disk.
+/// An answer that is sent at the end of the turn, when the status shows its entry.
 struct Unsent<T> {
     promise: Promise<T>,
     result: Result<T, Error>,
@@ -223,13 +223,13 @@ impl<M: Machine> Requests<M> {
         }
     }
 
-    /// Sends the answers. All writes so far must be durable.
-    pub fn on_synced(&mut self) {
+    /// Sends the answers.
+    pub fn send_answers(&mut self) {
         for Unsent { promise, result } in self.unsent.drain(..) {
             // The program may have dropped its side.
             let _ = promise.send(result);
         }
-        self.reads.on_synced();
+        self.reads.send_answers();
     }
 
     pub fn next_wakeup(&self) -> Option<Instant> {
@@ -272,6 +272,6 @@ impl<M: Machine> Drop for Requests<M> {
         self.take_results();
         // Reads that are dropped say that the server has ended.
         self.reads = Reads::new();
-        self.on_synced();
+        self.send_answers();
     }
 }

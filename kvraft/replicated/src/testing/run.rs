@@ -170,7 +170,7 @@ impl<'a, M: Testable> Run<'a, M> {
             let changes = server.service().service().machine.changes.take();
             changes.into_iter().try_for_each(|it| self.history.add(it))?;
             if !world.is_syncing(id) && !world.is_paused(id) {
-                node.requests.borrow_mut().on_synced();
+                node.requests.borrow_mut().send_answers();
             }
         }
         let mut clients = std::mem::take(&mut self.clients);

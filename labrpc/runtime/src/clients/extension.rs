@@ -16,6 +16,13 @@ pub trait Extension<P: Process> {
     /// Returns whether a server has said lately that it is busy, so that it may read nothing.
     fn has_busy_server(&self, process: &P, now: Instant) -> bool;
 
+    /// Returns whether only this node's clients would notice if its loop waited for a sync. If so,
+    /// [`on_synced`](Process::on_synced) must change nothing that the frontend shows.
+    fn may_block(&self, process: &P) -> bool;
+
+    /// Learns when a sync has begun in the other thread, or that it has ended.
+    fn on_sync(&mut self, began: Option<Instant>);
+
     /// Returns the servers of the cluster, if they have changed since the last call.
     fn new_roster(&mut self, process: &P) -> Option<Roster>;
 

@@ -10,7 +10,8 @@ use std::net::SocketAddr;
 ///
 /// The runtime opens and closes connections, and moves bytes. It identifies a connection by a small
 /// number, which is used again when the connection has ended. Answers leave only when all writes
-/// that the process has made so far are durable.
+/// that the process has made so far are durable, unless the frontend asks for
+/// [steps during syncs](Frontend::steps_during_sync).
 pub trait Frontend<P: Process> {
     /// A client has connected.
     fn open(&mut self, client: usize);
@@ -99,6 +100,13 @@ pub trait Frontend<P: Process> {
 
     /// Learns that the node has entered a phase of its life. By default, does nothing.
     fn on_phase(&mut self, _phase: Phase) {}
+
+    /// Returns whether answers may leave although writes of the process aren't durable yet. If the
+    /// [process](Process::steps_during_sync) agrees, the node then syncs in a second thread, and
+    /// sends answers after each turn of its loop. By default, returns false.
+    fn steps_during_sync(&self) -> bool {
+        false
+    }
 
     /// Returns the numbers of the voters, if the membership has ever changed.
     #[doc(hidden)]

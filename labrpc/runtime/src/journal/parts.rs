@@ -43,8 +43,8 @@ pub struct PartFiles {
     folder: Folder,
     /// The file of each set.
     files: BTreeMap<u64, PartFile>,
-    /// The sets and sizes of files that can be deleted after the next batch.
-    unneeded: Vec<(u64, u64)>,
+    /// The files of forgotten sets.
+    unneeded: Vec<Unneeded>,
     /// A file that the next set can use: its old set, and its size.
     spare: Option<(u64, u64)>,
     /// The part after the last one that was read. The thread reads it ahead.
@@ -58,6 +58,19 @@ pub struct PartFiles {
     pub has_room: bool,
     /// The set that is being saved, and about how many bytes its parts will have.
     pub expected: Option<(u64, u64)>,
+}
+
+/// The file of a forgotten set. It stays until the batch is durable that was open when the set was
+/// forgotten. Otherwise:
+///
+/// 1. During batch 7, a step saves a snapshot for batch 8, and forgets the old parts.
+/// 2. Batch 7 ends, and the old parts are deleted or overwritten.
+/// 3. After a crash, the durable snapshot has no parts.
+struct Unneeded {
+    set: u64,
+    bytes: u64,
+    /// Whether that batch has begun.
+    is_due: bool,
 }
 
 #[derive(Default)]
@@ -162,12 +175,12 @@ impl PartFiles {
     }
 
     pub fn bytes_on_disk(&self) -> u64 {
-        let others = self.unneeded.iter().chain(&self.spare).map(|(_, bytes)| bytes);
-        self.files.values().map(|file| &file.bytes).chain(others).sum()
+        let others = self.unneeded.iter().map(|it| it.bytes).chain(self.spare.map(|it| it.1));
+        self.files.values().map(|file| file.bytes).chain(others).sum()
     }
 
     pub fn in_progress(&self) -> usize {
-        self.progress.frames.load(Ordering::Relaxed)
+        self.progress.frames.load(Ordering::Acquire)
     }
 
     /// Writes a part. The parts of a set must come in order. Writing one again drops those behind
@@ -176,8 +189,9 @@ impl PartFiles {
         self.next.take();
         let file = self.files.entry(set).or_insert_with(|| {
             // A forgotten set may still have its file.
-            let old = self.unneeded.iter().position(|(unneeded, _)| *unneeded == set);
-            let old = old.map(|at| self.unneeded.swap_remove(at)).or_else(|| self.spare.take());
+            let old = self.unneeded.iter().position(|it| it.set == set);
+            let old = old.map(|at| (set, self.unneeded.swap_remove(at).bytes));
+            let old = old.or_else(|| self.spare.take());
             if let Some((old, _)) = old {
                 let _ = self.jobs.send(Job::Reuse(old, set));
             }
@@ -229,15 +243,25 @@ impl PartFiles {
     /// Forgets all sets but the given ones. [`delete_unneeded`](Self::delete_unneeded) deletes
     /// them.
     pub fn keep(&mut self, sets: &[u64]) {
-        let unneeded = self.files.iter().filter(|(set, _)| !sets.contains(set));
-        self.unneeded.extend(unneeded.map(|(set, file)| (*set, file.bytes)));
+        for (&set, file) in self.files.iter().filter(|(set, _)| !sets.contains(set)) {
+            self.unneeded.push(Unneeded { set, bytes: file.bytes, is_due: false });
+        }
         self.files.retain(|set, _| sets.contains(set));
     }
 
-    /// Deletes the files of forgotten sets, except for the largest. Call this after a batch: until
-    /// then, the previous snapshot may need them.
+    /// Notes that the last batch that has begun needs none of the forgotten sets.
+    pub fn begin_batch(&mut self) {
+        for file in &mut self.unneeded {
+            file.is_due = true;
+        }
+    }
+
+    /// Deletes the files of the sets that were forgotten before that batch, except for the largest.
+    /// Call this when the batch is durable.
     pub fn delete_unneeded(&mut self) {
-        for mut file in mem::take(&mut self.unneeded) {
+        let due: Vec<_> = self.unneeded.extract_if(.., |file| file.is_due).collect();
+        for Unneeded { set, bytes, .. } in due {
+            let mut file = (set, bytes);
             if let Some(spare) = &mut self.spare {
                 if spare.1 < file.1 {
                     mem::swap(spare, &mut file);
@@ -255,15 +279,23 @@ impl PartFiles {
     }
 
     /// Lets the next [`wait`](Self::wait) wait for all parts that were saved before this call.
+    /// A process usually saves its snapshot when none is in progress, and then nothing waits.
     pub fn need_all(&mut self) {
+        self.needed = None;
+        if self.in_progress() > 0 {
+            self.need_all_jobs();
+        }
+    }
+
+    fn need_all_jobs(&mut self) {
         let (answer, answered) = channel();
         self.send(Job::Answer(answer));
         self.needed = Some(answered);
     }
 
-    /// Waits until all parts are durable.
+    /// Waits until all parts are durable, and the thread has done all other jobs.
     pub fn wait_for_all(&mut self) -> io::Result<()> {
-        self.need_all();
+        self.need_all_jobs();
         self.wait()
     }
 
@@ -352,8 +384,9 @@ fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result
                     result = folder.write_part(set, at, &frame);
                 }
                 *progress.stuck_at() = None;
-                progress.frames.fetch_sub(1, Ordering::Relaxed);
+                // A frame that has failed stays in progress, so no snapshot names it.
                 result?;
+                progress.frames.fetch_sub(1, Ordering::Release);
             }
             Job::Shrink { set, bytes } => folder.shrink_parts(set, bytes)?,
             Job::Reuse(old, new) => folder.rename(Kind::Parts, old, new)?,

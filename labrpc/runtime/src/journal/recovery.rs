@@ -1,8 +1,9 @@
 //! Reads the files of a journal when a server starts.
 
-use super::files::{Folder, Kind, Segment};
+use super::files::{Folder, Kind};
 use super::frame::{Batch, Frame, HEADER_BYTES, has_later_frame};
 use super::placement::Placement;
+use super::segment::Segment;
 use super::{JournalError, Located};
 use labrpc::{Disk, Persister};
 use std::collections::{BTreeMap, VecDeque};

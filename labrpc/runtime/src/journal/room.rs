@@ -12,7 +12,7 @@
 //! | the next segment | the unused ends of the files of parts; the oldest segment, if few of its records are needed |
 //! | the parts of a snapshot | the unused part of the log's segments, but only if that is enough for all parts |
 //! | deletions in the log | the space that was kept for the next snapshot |
-//! | a batch, or the file of a snapshot | the unused part of the log's segments (`with_room`) |
+//! | a batch, or the file of a snapshot | the unused part of the log's segments (`Writer::with_room`) |
 //!
 //! Without the first rule, a disk could stay full for ever:
 //!
@@ -27,13 +27,13 @@
 #[cfg(test)]
 mod tests;
 
-use super::{Journal, is_disk_full};
+use super::{Journal, Writer};
 use labrpc::Persister;
 use std::io;
 
 /// On a full disk, the log keeps this much space for what a process must write, such as votes.
 /// Files are cut in steps of this size.
-const MIN_ROOM: u64 = 64 << 10;
+pub(super) const MIN_ROOM: u64 = 64 << 10;
 
 /// On a full disk, the log tries to keep a segment's size divided by this for deletions.
 const SEGMENT_PER_RESERVE: u64 = 4;
@@ -44,14 +44,14 @@ impl Journal {
     /// [`has_room`](Persister::has_room) returns false, and [`sync`](Journal::sync) in between.
     pub fn check_room(&mut self) -> io::Result<()> {
         self.check_usable()?;
-        self.spare.poll()?;
+        self.writer_mut().spare.poll()?;
         let missing = self.check_parts()?;
-        if self.spare.is_disk_full || self.parts.is_stuck() {
+        if self.writer().spare.is_disk_full || self.parts.is_stuck() {
             self.parts.cut_unused(self.growth());
         }
         if self.parts.is_stuck() {
             self.make_room_for_parts(missing)?;
-        } else if self.current.used > 0 || self.number == 0 {
+        } else if self.writer().current.used > 0 || self.writer().number == 0 {
             // Otherwise the first batch of a segment waits for space. That batch gets it, and
             // starts the next segment.
             self.make_room_for_log()?;
@@ -64,11 +64,11 @@ impl Journal {
     /// or if the state has become much smaller. Returns how many bytes are missing.
     pub(super) fn check_parts(&mut self) -> io::Result<u64> {
         if self.parts.follow_smaller_state(self.growth()) {
-            while self.spare.delete_old()? {}
+            while self.writer_mut().spare.delete_old()? {}
         }
         loop {
             let missing = self.parts.check_room(self.growth());
-            if missing == 0 || !self.spare.delete_old()? {
+            if missing == 0 || !self.writer_mut().spare.delete_old()? {
                 return Ok(missing);
             }
         }
@@ -82,23 +82,26 @@ impl Journal {
 
     /// Returns how many bytes of records the log can take on a full disk.
     pub(super) fn log_space(&self) -> u64 {
-        self.current.room().max(self.spare.room()).saturating_sub(self.unsynced + MIN_ROOM)
+        let Writer { current, spare, .. } = self.writer();
+        current.room().max(spare.room()).saturating_sub(self.unsynced + MIN_ROOM)
     }
 
     /// Gives parts that wait the `missing` bytes. When they are durable, the log can be trimmed.
     /// But if they wouldn't fit anyway, the log needs the space for more deletions.
     fn make_room_for_parts(&mut self, missing: u64) -> io::Result<()> {
-        let (spare, current) = (self.spare.room(), self.current.room());
+        let unsynced = self.unsynced;
+        let writer = self.writer_mut();
+        let (spare, current) = (writer.spare.room(), writer.current.room());
         let needed = missing.min(spare + current).next_multiple_of(MIN_ROOM);
-        let kept = (self.segment_bytes / SEGMENT_PER_RESERVE).min(spare.midpoint(current));
-        if missing == 0 || needed + kept.max(MIN_ROOM) + self.unsynced > spare + current {
+        let kept = (writer.segment_bytes / SEGMENT_PER_RESERVE).min(spare.midpoint(current));
+        if missing == 0 || needed + kept.max(MIN_ROOM) + unsynced > spare + current {
             return Ok(());
         }
         if spare > 0 {
-            self.spare.make_room(needed)?;
+            writer.spare.make_room(needed)?;
         }
         if needed > spare {
-            self.current.shrink(spare + current - needed)?;
+            writer.current.shrink(spare + current - needed)?;
         }
         Ok(())
     }
@@ -106,11 +109,12 @@ impl Journal {
     /// Creates the next segment, or a smaller one if the log has hardly any space left for
     /// deletions.
     fn make_room_for_log(&mut self) -> io::Result<()> {
-        let (next, reserve) = (self.current.number + 1, self.segment_bytes / SEGMENT_PER_RESERVE);
-        self.spare.start(next)?;
-        if self.spare.is_disk_full && self.current.room().max(self.spare.room()) < reserve / 2 {
+        let Writer { current, spare, segment_bytes, .. } = self.writer_mut();
+        let (next, reserve) = (current.number + 1, *segment_bytes / SEGMENT_PER_RESERVE);
+        spare.start(next)?;
+        if spare.is_disk_full && current.room().max(spare.room()) < reserve / 2 {
             self.parts.delete_spare();
-            self.spare.enlarge(next, reserve)?;
+            self.writer_mut().spare.enlarge(next, reserve)?;
         }
         Ok(())
     }
@@ -119,36 +123,14 @@ impl Journal {
     /// of the log's space. After a snapshot, Raft keeps some records for slow followers, and
     /// without new ones it keeps them for ever.
     pub(super) fn can_free_oldest_segment(&self) -> bool {
-        let Some(run) = self.placement.oldest() else { return false };
-        let Some((_, bytes)) = self.full.iter().find(|it| it.0 == run.segment) else {
+        let Writer { placement, full, .. } = self.writer();
+        let Some(run) = placement.oldest() else { return false };
+        let Some((_, bytes)) = full.iter().find(|it| it.0 == run.segment) else {
             return false;
         };
         let log = self.disk.log();
         let mut records = run.records.start.max(log.start)..run.records.end.min(log.end);
         let take = |left: u64, index| left.checked_sub(8 + self.disk.record(index).len() as u64);
         records.try_fold(self.log_space().min(*bytes) / 2, take).is_some()
-    }
-
-    /// Repeats `write` on a full disk as long as unused segments have space for it.
-    pub(super) fn with_room(
-        &mut self,
-        bytes: u64,
-        write: impl Fn(&mut Self) -> io::Result<()>,
-    ) -> io::Result<()> {
-        while let Err(error) = write(self) {
-            if !is_disk_full(&error) {
-                return Err(error);
-            }
-            let needed = bytes.next_multiple_of(MIN_ROOM);
-            if !self.spare.make_room(needed)? {
-                let room = self.current.room();
-                if room == 0 {
-                    return Err(error);
-                }
-                // The log needs a little room until it can be trimmed.
-                self.current.shrink(room.saturating_sub(needed))?;
-            }
-        }
-        Ok(())
     }
 }

@@ -4,7 +4,8 @@
 //! other files by 100 ms, if the file system tells the disk which blocks are free.
 
 use super::error::is_disk_full;
-use super::files::{Folder, Kind, Segment};
+use super::files::{Folder, Kind};
+use super::segment::Segment;
 use std::io;
 use std::mem;
 use std::thread::{Builder, JoinHandle};

@@ -26,7 +26,7 @@ pub fn new_journal() -> (TempDir, Journal) {
 pub fn recorded_journal(options: Options) -> (Recorded, Journal) {
     let recorded = Recorded::new(new_folder(), options, Rng::new(1));
     let mut journal = recorded.open();
-    journal.spare.wait().unwrap();
+    journal.writer_mut().spare.wait().unwrap();
     (recorded, journal)
 }
 
@@ -52,7 +52,7 @@ fn four_batches() -> (Vec<Disk>, Vec<usize>, TempDir) {
         journal.save_state(&[index]);
         commit(&mut journal, b"some bytes");
         disks.push(journal.disk.clone());
-        ends.push(journal.current.used as usize);
+        ends.push(journal.writer().current.used as usize);
     }
     (disks, ends, folder)
 }
@@ -108,11 +108,11 @@ fn a_damaged_batch_before_a_valid_one_is_refused() {
 fn a_damaged_batch_at_the_end_of_a_segment_is_refused() {
     let (folder, mut journal) = new_journal();
     commit(&mut journal, b"old");
-    let end = journal.current.used;
+    let end = journal.writer().current.used;
     journal.truncate(1);
     commit(&mut journal, b"new");
     commit(&mut journal, &[0; 1000]);
-    assert_eq!(journal.current.number, 2);
+    assert_eq!(journal.writer().current.number, 2);
     drop(journal);
     let path = segment(&folder, 1);
     change(&path, |bytes| bytes[end as usize] ^= 1);
@@ -166,7 +166,7 @@ fn a_missing_segment_or_snapshot_is_refused() {
     for _ in 1..50 {
         commit(&mut journal, &[0; 100]);
     }
-    let number = journal.current.number;
+    let number = journal.writer().current.number;
     drop(journal);
 
     let hidden = folder.path().join("hidden");
@@ -194,8 +194,8 @@ fn deleted_files_that_come_back_are_ignored() {
             journal.save_snapshot(&[index as u8]);
         }
         journal.sync().unwrap();
-        let snapshot = journal.folder.file(Kind::Snapshot, journal.snapshot);
-        for path in [segment(&folder, journal.current.number), snapshot] {
+        let snapshot = journal.folder.file(Kind::Snapshot, journal.writer().snapshot);
+        for path in [segment(&folder, journal.writer().current.number), snapshot] {
             old.extend(fs::read(&path).ok().map(|bytes| (path, bytes)));
         }
     }
@@ -310,10 +310,10 @@ fn the_next_segment_is_created_ahead_of_time() {
     let folder = new_folder();
     let options = Options { segment_bytes: 1 << 14 };
     let mut journal = Journal::open(folder.path(), options).unwrap();
-    journal.spare.wait().unwrap();
+    journal.writer_mut().spare.wait().unwrap();
     let path = segment(&folder, 2);
     change(&path, |bytes| *bytes.last_mut().unwrap() = 1);
-    while journal.current.number == 1 {
+    while journal.writer().current.number == 1 {
         commit(&mut journal, &[0; 100]);
     }
     assert_eq!(fs::read(&path).unwrap().last(), Some(&1), "the file was created again");
@@ -328,8 +328,8 @@ fn old_segments_become_new_ones() {
         journal.append(index, &[index as u8; 100]);
         journal.trim(index);
         journal.sync().unwrap();
-        journal.spare.wait().unwrap();
-        let next = segment(&folder, journal.current.number + 1);
+        journal.writer_mut().spare.wait().unwrap();
+        let next = segment(&folder, journal.writer().current.number + 1);
         assert!(fs::read(&next).unwrap().iter().all(|&byte| byte == 0), "{}", next.display());
         #[cfg(unix)]
         if let Some(name) = old.insert(
@@ -352,7 +352,7 @@ fn a_snapshot_and_a_trim_make_room_on_a_full_disk() {
     let append = |journal: &mut Journal| {
         journal.append(journal.log().end, &[0; 100]);
         journal.sync()?;
-        journal.spare.wait()
+        journal.writer_mut().spare.wait()
     };
     // First the log fills the disk, then something else, while there is a spare segment.
     for is_full_of_segments in [true, false] {
@@ -368,11 +368,11 @@ fn a_snapshot_and_a_trim_make_room_on_a_full_disk() {
         journal.sync().unwrap();
         recorded.with_recorder(|recorder| recorder.capacity = 20_000);
         journal.check_room().unwrap();
-        journal.spare.wait().unwrap();
+        journal.writer_mut().spare.wait().unwrap();
         assert!(journal.has_room());
     }
     // The snapshot takes the spare segment when the current one is full too.
-    while journal.current.room() > 200 {
+    while journal.writer().current.room() > 200 {
         append(&mut journal).unwrap();
     }
     let capacity = journal.bytes_on_disk() as usize + 200;
@@ -381,7 +381,7 @@ fn a_snapshot_and_a_trim_make_room_on_a_full_disk() {
     journal.trim(journal.log().end);
     journal.append(journal.log().end, &[0; 300]);
     journal.sync().unwrap();
-    journal.spare.wait().unwrap();
+    journal.writer_mut().spare.wait().unwrap();
 
     let error = std::iter::from_fn(|| Some(append(&mut journal))).find_map(Result::err).unwrap();
     assert_eq!(error.kind(), ErrorKind::StorageFull);
@@ -394,19 +394,19 @@ fn a_snapshot_and_a_trim_make_room_on_a_full_disk() {
 fn a_batch_that_waits_for_space_is_in_the_last_segment() {
     let (recorded, mut journal) = recorded_journal(SMALL);
     commit(&mut journal, &[1; 20]);
-    journal.spare.wait().unwrap();
+    journal.writer_mut().spare.wait().unwrap();
     recorded.leave_free(0);
     journal.append(2, &[2; 2000]);
     for free in [0, 1000] {
         assert_eq!(journal.sync().unwrap_err().kind(), ErrorKind::StorageFull);
         recorded.leave_free(free);
         journal.check_room().unwrap();
-        journal.spare.wait().unwrap();
+        journal.writer_mut().spare.wait().unwrap();
         assert_eq!(journal.folder.list(Kind::Segment).unwrap(), [1, 2]);
     }
     recorded.leave_free(10_000);
     journal.sync().unwrap();
-    journal.spare.wait().unwrap();
+    journal.writer_mut().spare.wait().unwrap();
     assert_eq!(journal.folder.list(Kind::Segment).unwrap(), [1, 2, 3]);
     assert!(journal.has_room());
 }
@@ -420,9 +420,9 @@ fn a_segment_that_was_cut_is_filled_again_when_there_is_room_for_it() {
     journal.sync().unwrap();
     recorded.leave_free(300_000);
     journal.check_room().unwrap();
-    journal.spare.wait().unwrap();
+    journal.writer_mut().spare.wait().unwrap();
     journal.check_room().unwrap();
-    assert!(!journal.spare.is_disk_full);
+    assert!(!journal.writer().spare.is_disk_full);
 }
 
 #[test]

@@ -35,8 +35,6 @@ pub(super) struct Busy {
     polled_at: Option<Instant>,
     /// For how many turns in a row the timer has been put off.
     long_turns: u32,
-    /// The size of the log after the last sync.
-    synced_bytes: usize,
 }
 
 impl Busy {
@@ -63,12 +61,11 @@ impl Busy {
         is_long
     }
 
-    /// Notes that a log of this size is synced from now on.
-    pub fn begin_sync(&mut self, log_bytes: usize) {
+    /// Notes that the loop waits for a sync of this many bytes.
+    pub fn begin_sync(&self, bytes: u64) {
         if let Some(pulse) = &self.pulse {
-            pulse.begin_sync(log_bytes.saturating_sub(self.synced_bytes));
+            pulse.begin_sync(bytes);
         }
-        self.synced_bytes = log_bytes;
     }
 
     pub fn end_sync(&self) {
@@ -79,7 +76,7 @@ impl Busy {
 }
 
 impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
-    /// Prepares the pulses of the next turn. Call this after the sync.
+    /// Prepares the pulses of the next turn. Call this after the steps.
     pub(super) fn end_turn(&mut self) {
         let Self { busy, peers, state, .. } = self;
         let Some(pulse) = &mut busy.pulse else { return };

@@ -91,8 +91,9 @@ where
                     // If the process doesn't run yet, the message is lost.
                     let Some(process) = &mut self.process else { continue };
                     let input = Some(Input::Message(from, Slice(content)));
-                    self.state
-                        .step(&mut self.peers, input, |cx| process.on_message(cx, from, message));
+                    let handle =
+                        |it: &mut P, cx: &mut Context<'_, _>| it.on_message(cx, from, message);
+                    self.state.step(&mut self.peers, process, input, handle);
                 }
                 (Ok(Some((Kind::Hello, content))), _) => {
                     let hello = match Hello::decode(content) {
@@ -223,7 +224,8 @@ where
         roster
     }
 
-    /// Call this after the sync, because a single voter commits a removal before it.
+    /// Call this after the sync, because a single voter that takes no steps during syncs commits a
+    /// removal before it.
     pub(super) fn follow_roster(&mut self, new: Option<Roster>) {
         if let Some(roster) = new {
             self.peers.set_members(roster.members.clone());

@@ -1,7 +1,7 @@
 //! The connection that a server opens to one other server.
 
 use super::OTHER_MACHINE;
-use crate::frame::{FrameReader, Kind, Messages};
+use crate::frame::{FrameReader, Held, Kind, Messages};
 use crate::lookup::Lookup;
 use crate::pulse::SharedStream;
 use crate::stream::Stream;
@@ -66,7 +66,7 @@ pub(super) enum State {
         /// Messages that can leave.
         ready: Messages,
         /// Messages that must wait until the writes of the steps so far are durable.
-        held: Messages,
+        held: Box<Held>,
     },
 }
 

@@ -219,9 +219,9 @@ fn says_when_the_next_set_has_no_room() {
     wait_until(|| journal.parts_in_progress() == 0);
     save(&mut journal, 2, 7);
     keep(&mut journal, &[2]);
-    journal.spare.wait().unwrap();
+    journal.writer_mut().spare.wait().unwrap();
     journal.check_room().unwrap();
-    journal.spare.wait().unwrap();
+    journal.writer_mut().spare.wait().unwrap();
     assert!(journal.has_room());
 
     // Two files are enough for ever.

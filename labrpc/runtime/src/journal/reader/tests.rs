@@ -22,7 +22,7 @@ fn a_reader_and_a_server_exclude_each_other() {
 fn the_records_after_a_damaged_batch_are_told_from_those_before() {
     let (folder, mut journal) = new_journal();
     commit(&mut journal, b"first");
-    let offset = journal.current.used;
+    let offset = journal.writer().current.used;
     commit(&mut journal, b"second");
     commit(&mut journal, b"third");
     drop(journal);

@@ -16,14 +16,14 @@ fn new_journal() -> (Recorded, Journal) {
     let disk = Recorded::new(new_folder(), Options { segment_bytes: SEGMENT }, Rng::new(1));
     disk.with_recorder(|recorder| recorder.cuts_power = false);
     let mut journal = disk.open();
-    journal.spare.wait().unwrap();
+    journal.writer_mut().spare.wait().unwrap();
     (disk, journal)
 }
 
 fn append(journal: &mut Journal, records: u8) {
     for number in 0..records {
         commit(journal, &vec![number; UNIT]);
-        journal.spare.wait().unwrap();
+        journal.writer_mut().spare.wait().unwrap();
     }
 }
 
@@ -44,7 +44,7 @@ fn save(journal: &mut Journal, set: u64, parts: u32) {
 
 /// Lets another program take the space of the next segment, and all other space but `free` bytes.
 fn lose_next_segment(disk: &Recorded, journal: &mut Journal, free: usize) {
-    while journal.spare.make_room(SEGMENT).unwrap() {}
+    while journal.writer_mut().spare.make_room(SEGMENT).unwrap() {}
     disk.leave_free(free);
     assert!(!journal.has_room());
 }
@@ -54,7 +54,7 @@ fn idle(journal: &mut Journal) {
     for _ in 0..10 {
         journal.check_room().unwrap();
         journal.sync().unwrap();
-        journal.spare.wait().unwrap();
+        journal.writer_mut().spare.wait().unwrap();
         journal.parts.wait_for_all().unwrap();
     }
 }
@@ -62,7 +62,7 @@ fn idle(journal: &mut Journal) {
 /// Checks the room once while parts wait for space. Returns how many bytes the log has given them.
 fn give_to_parts(journal: &mut Journal) -> u64 {
     wait_until(|| journal.parts.is_stuck());
-    let room = |journal: &Journal| journal.current.room() + journal.spare.room();
+    let room = |journal: &Journal| journal.writer().current.room() + journal.writer().spare.room();
     let before = room(journal);
     journal.check_room().unwrap();
     before - room(journal)
@@ -160,7 +160,7 @@ fn the_folder_shrinks_with_the_state() {
 fn a_full_disk_can_be_marked_with_a_level() {
     let (disk, mut journal) = recorded_journal(SMALL);
     commit(&mut journal, b"record");
-    journal.spare.wait().unwrap();
+    journal.writer_mut().spare.wait().unwrap();
     disk.after_power_cuts().for_each(drop);
     disk.leave_free(0);
     let id = journal.folder.id;

@@ -1,0 +1,53 @@
+//! What the runtime asks of a [`GatewayFrontend`] beyond the interface of every frontend.
+
+use super::{Client, GatewayFrontend};
+use crate::host::dispatch::{Dispatch, Work};
+use crate::host::protocol::{Protocol, Server, ServerMessage};
+use kvraft::rsm::Service;
+use labrpc::{Instant, NodeId};
+use runtime::internal::{Extension, Reserve, Roster};
+
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {
+    fn work(&mut self, server: &Server<S>, work: Work<'_>) -> bool {
+        self.dispatch.work(server, work)
+    }
+
+    fn new_pulse(&mut self, server: &Server<S>) -> Option<Vec<(NodeId, ServerMessage<S>)>> {
+        self.pulse.update(server, self.figures.servers.len())
+    }
+
+    fn has_busy_server(&self, server: &Server<S>, now: Instant) -> bool {
+        server.server().is_cluster_busy(now)
+    }
+
+    fn may_block(&self, server: &Server<S>) -> bool {
+        !self.has_program && server.server().leading_term().is_none()
+    }
+
+    fn on_sync(&mut self, began: Option<Instant>) {
+        self.disk.on_sync(began);
+    }
+
+    fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
+        let (latest, committed) = (server.server().members(), server.server().committed_members());
+        self.members.update(latest, committed, &self.figures.servers)
+    }
+
+    fn reserve(&self) -> Reserve {
+        self.dispatch.reserve()
+    }
+
+    fn is_link(&self, client: usize) -> bool {
+        self.clients[client].is_none()
+    }
+
+    fn on_unsent(&mut self, client: usize, bytes: usize, now: Instant) -> bool {
+        self.clients[client].as_mut().is_none_or(|it| it.connection.on_unsent(bytes, now))
+    }
+
+    fn set_surplus(&mut self, client: usize) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.set_surplus();
+        }
+    }
+}
