@@ -45,7 +45,7 @@ pub struct Bytes(Contents);
 
 #[derive(Clone)]
 enum Contents {
-    /// The length, and an array that begins with the bytes.
+    /// The length, and an array with the bytes and then zeros.
     Short(u8, [u8; SHORT]),
     Long(Arc<[u8]>),
 }
@@ -86,8 +86,21 @@ impl PartialOrd for Bytes {
 impl Ord for Bytes {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        (**self).cmp(&**other)
+        match (&self.0, &other.0) {
+            (Contents::Short(length, bytes), Contents::Short(other_length, other)) => {
+                sort_key(*length, bytes).cmp(&sort_key(*other_length, other))
+            }
+            _ => (**self).cmp(&**other),
+        }
     }
+}
+
+/// Returns numbers that are ordered like short values. Comparing them needs no call of `memcmp`.
+#[inline]
+fn sort_key(length: u8, bytes: &[u8; SHORT]) -> (u128, u64, u8) {
+    let first = bytes.first_chunk().map_or(0, |it| u128::from_be_bytes(*it));
+    let last = bytes.last_chunk().map_or(0, |it| u64::from_be_bytes(*it));
+    (first, last, length)
 }
 
 impl Hash for Bytes {

@@ -9,8 +9,10 @@ mod draft;
 mod draw;
 mod frozen;
 mod index;
+mod key_map;
 mod numbers;
 mod single;
+mod text;
 mod value;
 mod versions;
 
@@ -27,14 +29,15 @@ use blocks::{Blocks, NEVER};
 use deadlines::Deadlines;
 use frozen::Frozen;
 use index::Index;
+use key_map::KeyMap;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize, Serializer};
 use single::Table;
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 use std::{fmt, mem};
+use text::Text;
 use value::Edit;
 use versions::Versions;
 
@@ -69,7 +72,7 @@ const MAX_GAPS: usize = 16;
 #[serde(try_from = "BTreeMap<Bytes, Value>")]
 pub struct Values {
     /// Includes keys that have expired, until they are freed.
-    map: BTreeMap<Bytes, Value>,
+    map: KeyMap<Value>,
     deadlines: Deadlines,
     blocks: Blocks,
     versions: Versions,
@@ -93,7 +96,7 @@ pub struct Values {
     index: Option<Box<Index>>,
 }
 
-type Replaced = (BTreeMap<Bytes, Value>, Deadlines);
+type Replaced = (KeyMap<Value>, Deadlines);
 
 impl Values {
     pub(super) fn with_max_size(max_size: usize) -> Self {
@@ -131,6 +134,7 @@ impl Values {
         }
         values.long_strings = map.values().filter(|it| it.is_long_string()).count();
         values.collections = map.values().filter(|it| it.is_collection()).count();
+        let map = KeyMap::from(map);
         Ok(Self { blocks: Blocks::of(&map, &values.deadlines), map, ..values })
     }
 
@@ -182,7 +186,7 @@ impl Values {
         for _ in 0..count {
             let Some((map, deadlines)) = self.replaced.last_mut() else { return };
             deadlines.free_some();
-            match map.pop_first() {
+            match map.pop_last() {
                 Some((_, value)) => value.discard(&mut self.garbage),
                 None => drop(self.replaced.pop()),
             }
@@ -300,17 +304,17 @@ impl Values {
         expires: Expires,
         max_string: usize,
     ) -> Result<usize, Failure> {
-        let mut entry = self.map.entry(key.clone());
-        let old = if let Entry::Occupied(it) = &mut entry { Some(it.get_mut()) } else { None };
-        let before = old.as_deref().map(Value::size);
+        let mut place = self.map.get_mut(key);
+        let before = place.as_deref().map(Value::size);
         let others = self.size - before.map_or(0, |length| size_of(key, length));
         if edit
-            .check(key, old.as_deref(), max_string)?
+            .check(key, place.as_deref(), max_string)?
             .is_some_and(|it| others + size_of(key, it) > self.max_size)
         {
             return Err(Failure::Full);
         }
-        let mut old = old.map(|it| mem::replace(it, Value::String(Vec::new())));
+        let mut old =
+            place.as_deref_mut().map(|it| mem::replace(it, Value::String(Text::default())));
         let had_rows = old.as_ref().is_some_and(Value::is_collection);
         self.long_strings -= usize::from(old.as_ref().is_some_and(Value::is_long_string));
         if let Some(frozen) = self.frozen.as_mut().filter(|frozen| frozen.needs(key)) {
@@ -326,11 +330,11 @@ impl Values {
         self.collections += usize::from(new.as_ref().is_some_and(Value::is_collection));
         self.collections -= usize::from(had_rows);
         self.long_strings += usize::from(new.as_ref().is_some_and(Value::is_long_string));
-        match (entry, new) {
-            (Entry::Occupied(it), Some(new)) => *it.into_mut() = new,
-            (Entry::Occupied(it), None) => drop(it.remove()),
-            (Entry::Vacant(it), Some(new)) => drop(it.insert(new)),
-            (Entry::Vacant(_), None) => return Ok(0),
+        match (place, new) {
+            (Some(place), Some(new)) => *place = new,
+            (Some(_), None) => drop(self.map.remove(key)),
+            (None, Some(new)) => drop(self.map.insert(key.clone(), new)),
+            (None, None) => return Ok(0),
         }
         self.versions.remove(key);
         let (mut old, mut new) = (None, None);

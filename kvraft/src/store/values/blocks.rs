@@ -7,6 +7,7 @@
 //! Where blocks begin depends on how a replica has got its keys. So no response may depend on it.
 
 use super::deadlines::Deadlines;
+use super::key_map::KeyMap;
 use labgob::Bytes;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -51,7 +52,7 @@ impl Block {
 
 impl Blocks {
     /// Returns the blocks for all keys of a map.
-    pub fn of<V>(map: &BTreeMap<Bytes, V>, deadlines: &Deadlines) -> Self {
+    pub fn of<V>(map: &KeyMap<V>, deadlines: &Deadlines) -> Self {
         let mut blocks = Vec::new();
         for (number, key) in map.keys().enumerate() {
             if number % MAX_KEYS == 0 {
@@ -68,7 +69,7 @@ impl Blocks {
         &mut self,
         key: &[u8],
         [old, new]: [Option<u64>; 2],
-        map: &BTreeMap<Bytes, V>,
+        map: &KeyMap<V>,
         deadlines: &Deadlines,
     ) {
         if old == new {
@@ -89,7 +90,7 @@ impl Blocks {
             self.0.remove(at);
         } else if block.keys > MAX_KEYS {
             let mut upper = Block::default();
-            let keys = map.range::<[u8], _>((Bound::Unbounded, self.end(at)));
+            let keys = map.range((Bound::Unbounded, self.end(at)));
             let upper_keys: Vec<_> = keys.rev().take(MAX_KEYS / 2).map(|(key, _)| key).collect();
             for key in &upper_keys {
                 let deadline = deadlines.get(key).unwrap_or(NEVER);
@@ -106,7 +107,7 @@ impl Blocks {
     /// begin.
     pub fn keys<'a, V>(
         &'a self,
-        map: &'a BTreeMap<Bytes, V>,
+        map: &'a KeyMap<V>,
         after: Option<&'a [u8]>,
         now: u64,
     ) -> impl Iterator<Item = &'a Bytes> {
@@ -120,7 +121,7 @@ impl Blocks {
             } else {
                 Bound::Included(&*self.0[at].start)
             };
-            map.range::<[u8], _>((start, self.end(at))).map(|(key, _)| key)
+            map.range((start, self.end(at))).map(|(key, _)| key)
         })
     }
 

@@ -39,9 +39,9 @@ impl Values {
             middle[common] &=
                 first.get(common).map_or(0, |byte| u8::MAX << (byte ^ last[common]).ilog2());
             if rng.chance(1, 2) {
-                first = self.map.range::<[u8], _>((Included(&*middle), Unbounded)).next()?.0;
+                first = self.map.range((Included(&*middle), Unbounded)).next()?.0;
             } else {
-                last = self.map.range::<[u8], _>((Unbounded, Excluded(&*middle))).next_back()?.0;
+                last = self.map.range((Unbounded, Excluded(&*middle))).next_back()?.0;
             }
             weight = MAX_WEIGHT.min(2 * weight);
         }

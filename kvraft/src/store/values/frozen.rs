@@ -182,8 +182,8 @@ impl Values {
         let (map, deadlines) = cleared
             .as_ref()
             .map_or((&self.map, &self.deadlines), |(map, deadlines)| (map, deadlines));
-        let start = last.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-        let mut present = map.range::<Bytes, _>((start, Bound::Unbounded)).peekable();
+        let start = last.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        let mut present = map.range((start, Bound::Unbounded)).peekable();
         let mut changed = old.iter().peekable();
         let (mut part, mut part_deadlines, mut bytes) = (Vec::new(), Vec::new(), 0);
         let (mut pieces, mut end) = (Vec::new(), begun.as_ref().and(last.as_ref()));
@@ -224,6 +224,7 @@ impl Values {
                 part_deadlines.push(deadline);
             }
         }
+        drop(present);
         let Some(end) = end.cloned() else {
             self.thaw();
             return None;

@@ -3,7 +3,7 @@
 //! To sort a million keys into it takes longer than an election. So entries in the log add a few
 //! each, before the slots are created.
 
-use super::{Blocks, Deadlines, NEVER, Table, Values, integer, size_of};
+use super::{Blocks, Deadlines, KeyMap, NEVER, Table, Value, Values, integer, size_of};
 use crate::rsm::Stamp;
 use crate::slots::{SLOTS, Slot, slot_of};
 use crate::store::Response;
@@ -47,7 +47,7 @@ pub(super) struct Index {
 
 #[derive(Clone, Default)]
 struct Keys {
-    sizes: BTreeMap<Bytes, u32>,
+    sizes: KeyMap<u32>,
     /// The sum of `sizes`.
     size: usize,
     blocks: Blocks,
@@ -69,11 +69,11 @@ impl Index {
         let added = || [None, Some(deadlines.get(key).unwrap_or(NEVER))];
         keys.blocks.update(key, old.map_or_else(added, |_| change), &keys.sizes, deadlines);
         for _ in 0..2 {
-            self.replaced.pop_if(|keys| keys.sizes.pop_first().is_none());
+            self.replaced.pop_if(|keys| keys.sizes.pop_last().is_none());
         }
     }
 
-    pub fn remove(&mut self, key: &[u8], change: [Option<u64>; 2], deadlines: &Deadlines) {
+    pub fn remove(&mut self, key: &Bytes, change: [Option<u64>; 2], deadlines: &Deadlines) {
         let slot = slot_of(key);
         let Some(keys) = self.slots.get_mut(&slot) else { return };
         let Some(size) = keys.sizes.remove(key) else { return };
@@ -93,7 +93,7 @@ impl Values {
     /// Makes an index of all keys, and keeps it from now on.
     pub(in crate::store) fn begin_index(&mut self) {
         let index = self.index.get_or_insert_default();
-        for (key, value) in &self.map {
+        for (key, value) in self.map.iter() {
             index.set(key, value.size(), [None; 2], &self.deadlines);
         }
     }
@@ -102,8 +102,8 @@ impl Values {
     /// others follow.
     pub(in crate::store) fn index_some(&mut self, after: Option<&Bytes>) -> Option<Bytes> {
         let index = self.index.get_or_insert_default();
-        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let mut rest = self.map.range::<Bytes, _>((start, Bound::Unbounded));
+        let start = after.map_or(Bound::Unbounded, |key| Bound::Excluded(&**key));
+        let mut rest = self.map.range((start, Bound::Unbounded));
         let some = rest.by_ref().take(KEYS_AT_ONCE);
         let last = some
             .inspect(|(key, value)| index.set(key, value.size(), [None; 2], &self.deadlines))
@@ -159,7 +159,7 @@ impl Values {
         let next = self.take_keys(self.keys_in(slots, after), true, |key| {
             let has_room = size < bytes.max(1);
             if has_room {
-                let value = self.map[key].string().unwrap_or_default();
+                let value = self.map.get(key).and_then(Value::string).unwrap_or_default();
                 let left = self.deadlines.left(key, Stamp::default());
                 entries.push((key.clone(), value.into(), left));
                 size += size_of(key, value.len());

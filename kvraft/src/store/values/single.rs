@@ -82,7 +82,7 @@ pub(super) trait Table {
             ($key:expr) => {
                 match self.value($key) {
                     None => None,
-                    Some(Value::String(bytes)) => Some(bytes.as_slice()),
+                    Some(Value::String(bytes)) => Some(&bytes[..]),
                     Some(Value::Collection(_)) => return Ok(Response::WRONG_TYPE),
                 }
             };

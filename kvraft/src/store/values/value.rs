@@ -1,5 +1,6 @@
 //! The value of a key, and how it changes.
 
+use super::text::Text;
 use crate::store::calls::Effect;
 use crate::store::rows::{Garbage, Rows};
 use crate::store::{Expires, Failure, MAX_KEY, MAX_VALUE};
@@ -13,7 +14,7 @@ use std::fmt;
 #[serde(from = "Bytes")]
 pub enum Value {
     /// A string. Unlike [`Bytes`], it can grow in place.
-    String(Vec<u8>),
+    String(Text),
     /// A list, a hash, a set, a sorted set or a stream.
     Collection(Box<Collection>),
 }
@@ -136,14 +137,14 @@ impl<'a> Edit<'a> {
     #[inline]
     pub fn apply(self, old: Option<Value>, garbage: &mut Garbage) -> Option<Value> {
         match self {
-            Self::Put(value) => Some(Value::String(value.to_vec())),
+            Self::Put(value) => Some(Value::String(value.into())),
             Self::Copy(value) => Some(value.clone()),
             Self::Delete => None,
             Self::Keep => old,
             Self::Write { offset, part } => {
                 let string = match old {
-                    Some(Value::String(string)) => overwrite(string, offset, part),
-                    _ => [&vec![0; offset][..], part].concat(),
+                    Some(Value::String(string)) => string.overwrite(offset, part),
+                    _ => [&vec![0; offset][..], part].concat().into(),
                 };
                 Some(Value::String(string))
             }
@@ -160,18 +161,6 @@ impl<'a> Edit<'a> {
             }
         }
     }
-}
-
-/// Writes `part` into a string at an offset. The string grows if necessary.
-#[inline]
-fn overwrite(mut string: Vec<u8>, offset: usize, part: &[u8]) -> Vec<u8> {
-    if string.len() < offset {
-        string.resize(offset, 0);
-    }
-    let (inside, beyond) = part.split_at(part.len().min(string.len() - offset));
-    string[offset..offset + inside.len()].copy_from_slice(inside);
-    string.extend_from_slice(beyond);
-    string
 }
 
 impl fmt::Debug for Value {
@@ -192,6 +181,6 @@ impl Serialize for Value {
 
 impl From<Bytes> for Value {
     fn from(bytes: Bytes) -> Self {
-        Self::String(bytes.to_vec())
+        Self::String(bytes[..].into())
     }
 }

@@ -62,7 +62,7 @@ impl<'a> Patch<'a> {
         self.whole.get_or_init(|| {
             let mut string = vec![0; self.length];
             self.read(0, &mut string);
-            Value::String(string)
+            Value::String(string.into())
         })
     }
 
