@@ -31,6 +31,16 @@ pub async fn measure(kind: Kind, program: &Path) -> Result<[Duration; 4], Box<dy
     Ok([undisturbed, hand_over, replacement, longest_wait(port, is_grpc, stop).await?])
 }
 
+/// Lets the first server lead.
+pub async fn lead_with_first(cluster: Cluster, program: &Path) -> Result<Cluster, Box<dyn Error>> {
+    let (leader, kind, port) = (cluster.leader().await?, cluster.kind, cluster.ports[0]);
+    let operator = Operator { cluster, kind, program, port };
+    if leader != 0 {
+        operator.lead(leader, 0).await?;
+    }
+    Ok(operator.cluster)
+}
+
 struct Operator<'a> {
     cluster: Cluster,
     kind: Kind,

@@ -12,6 +12,8 @@ const VALUE: [u8; 100] = [b'v'; 100];
 pub enum Operation {
     Put,
     Get,
+    /// `LPUSH` to one list, which etcd lacks.
+    Push,
 }
 
 /// A connection that does one call at a time.
@@ -45,6 +47,7 @@ impl Client {
                             write_resp(&mut requests, &[b"SET", key.as_bytes(), &VALUE])
                         }
                         Operation::Get => write_resp(&mut requests, &[b"GET", key.as_bytes()]),
+                        Operation::Push => write_resp(&mut requests, &[b"LPUSH", b"list", &VALUE]),
                     }
                 }
                 socket.get_mut().write_all(&requests).await?;
@@ -60,6 +63,20 @@ impl Client {
         }
         Ok(())
     }
+
+    /// Writes keys of 13 bytes with values of 16.
+    pub async fn put_small(&mut self, keys: &[u64]) -> Result<(), Box<dyn Error>> {
+        let Self::Resp(socket) = self else { return Err("this needs the Redis protocol".into()) };
+        let mut requests = Vec::new();
+        for key in keys {
+            write_resp(&mut requests, &[b"SET", format!("key:{key:09}").as_bytes(), &VALUE[..16]]);
+        }
+        socket.get_mut().write_all(&requests).await?;
+        for _ in keys {
+            read_resp(socket).await?;
+        }
+        Ok(())
+    }
 }
 
 fn write_resp(output: &mut Vec<u8>, arguments: &[&[u8]]) {
@@ -71,7 +88,7 @@ fn write_resp(output: &mut Vec<u8>, arguments: &[&[u8]]) {
     }
 }
 
-/// Reads an answer to `SET` or `GET`. A missing value is an error.
+/// Reads an answer to `SET`, `GET` or `LPUSH`. A missing value is an error.
 async fn read_resp(socket: &mut BufReader<TcpStream>) -> Result<(), Box<dyn Error>> {
     let mut line = String::new();
     socket.read_line(&mut line).await?;
@@ -79,7 +96,7 @@ async fn read_resp(socket: &mut BufReader<TcpStream>) -> Result<(), Box<dyn Erro
         let mut value = vec![0; length];
         socket.read_exact(&mut value).await?;
         socket.read_exact(&mut [0; 2]).await?;
-    } else if line != "+OK\r\n" {
+    } else if line != "+OK\r\n" && !line.starts_with(':') {
         return Err(format!("unexpected answer: {line:?}").into());
     }
     Ok(())
@@ -99,6 +116,7 @@ async fn call_grpc(
             "Put"
         }
         Operation::Get => "Range",
+        Operation::Push => return Err("etcd has no lists".into()),
     };
     let mut message = BytesMut::new();
     message.put_u8(0); // not compressed

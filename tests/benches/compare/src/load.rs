@@ -30,12 +30,19 @@ pub struct Load {
 }
 
 /// How long each call took, and how long the whole load.
+#[derive(Default)]
 pub struct Latencies {
     sorted: Vec<Duration>,
     pub total: Duration,
 }
 
 impl Latencies {
+    pub fn add(&mut self, other: Self) {
+        self.sorted.extend(other.sorted);
+        self.sorted.sort();
+        self.total += other.total;
+    }
+
     pub fn calls(&self) -> usize {
         self.sorted.len()
     }

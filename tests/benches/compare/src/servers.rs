@@ -1,12 +1,14 @@
 //! Starts servers on this machine, and stops them.
 
+use crate::proxy::Proxy;
 use std::error::Error;
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{self, Child, Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 /// How long servers may take until they have a leader.
@@ -28,25 +30,28 @@ impl Kind {
         }
     }
 
-    /// Returns the arguments of a server that keeps its data in the current folder.
-    fn arguments(self, number: usize, ports: &[u16]) -> Vec<String> {
+    /// Returns the arguments of a server that keeps its data in the current folder. The others
+    /// connect to the `public` ports. These are the `ports` unless there is a proxy.
+    fn arguments(self, number: usize, ports: &[u16], public: &[u16]) -> Vec<String> {
         let (port, is_added) = (ports[number], number >= 3);
         let text = match self {
             Self::Kvraft if is_added => "serve --data .".into(),
             Self::Kvraft => {
-                let peers = Vec::from_iter(ports.iter().map(|port| format!("127.0.0.1:{port}")));
-                format!("serve --id {} --peers {} --data .", number + 1, peers.join(","))
+                let peers = Vec::from_iter(public.iter().map(|port| format!("127.0.0.1:{port}")));
+                let (id, peers) = (number + 1, peers.join(","));
+                format!("serve --id {id} --peers {peers} --listen 127.0.0.1:{port} --data .")
             }
             Self::Etcd => {
                 let url = |port: u16| format!("http://127.0.0.1:{port}");
                 let member =
                     |(number, port): (usize, &u16)| format!("{number}={}", url(port + PEER));
-                let members = Vec::from_iter(ports.iter().enumerate().map(member));
+                let members = Vec::from_iter(public.iter().enumerate().map(member));
+                let public = url(public[number] + PEER);
                 let (client, peer) = (url(port), url(port + PEER));
                 format!(
                     "--name {number} --data-dir data --log-level error \
                      --listen-client-urls {client} --advertise-client-urls {client} \
-                     --listen-peer-urls {peer} --initial-advertise-peer-urls {peer} \
+                     --listen-peer-urls {peer} --initial-advertise-peer-urls {public} \
                      --initial-cluster {} --initial-cluster-state {}",
                     members.join(","),
                     if is_added { "existing" } else { "new" }
@@ -74,21 +79,54 @@ impl Kind {
 /// The port for other servers is this much higher than the port for clients.
 pub const PEER: u16 = 10_000;
 
+/// How much slower than this machine the disks and the network of a cluster are.
+#[derive(Clone, Copy, Default)]
+pub struct Delays {
+    /// How much longer each sync of the first server takes.
+    pub first_sync: Duration,
+    /// The same for the other servers.
+    pub other_syncs: Duration,
+    /// How much longer a round trip between two servers takes.
+    pub round_trip: Duration,
+}
+
 /// The servers of one kind. They are killed and their data is deleted when this is dropped.
 pub struct Cluster {
-    kind: Kind,
+    pub kind: Kind,
     processes: Vec<Child>,
     pub ports: Vec<u16>,
+    /// The ports that the servers know of each other.
+    public: Vec<u16>,
     pub folder: PathBuf,
+    delays: Delays,
+    proxies: Vec<Proxy>,
 }
 
 impl Cluster {
     /// Starts the servers, each with a folder below the current one.
     pub fn start(kind: Kind, program: &Path) -> Result<Self, Box<dyn Error>> {
-        let folder = std::env::current_dir()?.join(format!("compare-{}", std::process::id()));
-        let ports = free_ports(if kind == Kind::Redis { 1 } else { 3 })?;
-        let mut cluster = Self { kind, processes: Vec::new(), ports, folder };
-        for _ in 0..cluster.ports.len() {
+        Self::start_with(kind, program, Delays::default())
+    }
+
+    /// Starts servers whose syncs strace delays, and whose messages a proxy delays.
+    pub fn start_with(kind: Kind, program: &Path, delays: Delays) -> Result<Self, Box<dyn Error>> {
+        static CLUSTERS: AtomicU32 = AtomicU32::new(0);
+        let name =
+            format!("compare-{}-{}", process::id(), CLUSTERS.fetch_add(1, Ordering::Relaxed));
+        let (folder, servers) =
+            (std::env::current_dir()?.join(name), if kind == Kind::Redis { 1 } else { 3 });
+        let mut ports = free_ports(2 * servers)?;
+        let (mut public, mut proxies) = (ports.split_off(servers), Vec::new());
+        if delays.round_trip.is_zero() {
+            public.clone_from(&ports);
+        } else {
+            for (public, port) in public.iter().zip(&ports) {
+                proxies.push(Proxy::start(public + PEER, port + PEER, delays.round_trip / 2)?);
+            }
+        }
+        let mut cluster =
+            Self { kind, processes: Vec::new(), ports, public, folder, delays, proxies };
+        for _ in 0..servers {
             cluster.start_next(program)?;
         }
         Ok(cluster)
@@ -98,6 +136,7 @@ impl Cluster {
     pub fn add_port(&mut self) -> Result<(usize, u16), Box<dyn Error>> {
         let port = free_ports(1)?[0];
         self.ports.push(port);
+        self.public.push(port);
         Ok((self.ports.len() - 1, port))
     }
 
@@ -108,7 +147,15 @@ impl Cluster {
         fs::create_dir_all(&folder)?;
         let log = File::create(self.folder.join(format!("{number}.log")))?;
         let mut command = Command::new(program);
-        command.args(self.kind.arguments(number, &self.ports)).current_dir(folder);
+        let delay = if number == 0 { self.delays.first_sync } else { self.delays.other_syncs };
+        if !delay.is_zero() {
+            // With `-D`, the server is the child of this program, and strace ends with it.
+            command = Command::new("strace");
+            command.args(["-Dqqf", "--seccomp-bpf", "-o/dev/null", "--trace=fsync,fdatasync"]);
+            command.arg(format!("--inject=fsync,fdatasync:delay_exit={}", delay.as_micros()));
+            command.arg(program);
+        }
+        command.args(self.kind.arguments(number, &self.ports, &self.public)).current_dir(folder);
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         // SAFETY: between `fork` and `exec`, this makes one system call and allocates nothing.
         unsafe {
@@ -118,7 +165,8 @@ impl Cluster {
                 Ok(())
             });
         }
-        self.processes.push(command.spawn()?);
+        let name = command.get_program().display().to_string();
+        self.processes.push(command.spawn().map_err(|error| format!("{name}: {error}"))?);
         Ok(())
     }
 
@@ -153,6 +201,17 @@ impl Cluster {
         Duration::from_millis(10 * ticks.flatten().sum::<u64>())
     }
 
+    /// Returns the most memory that one of the servers has, in MB. `field` is `VmRSS` for the
+    /// present amount, or `VmHWM` for the peak.
+    pub fn memory(&self, field: &str) -> u64 {
+        let kib = self.processes.iter().filter_map(|process| {
+            let status = fs::read_to_string(format!("/proc/{}/status", process.id())).ok()?;
+            let line = status.lines().find(|line| line.starts_with(field))?;
+            line.split_whitespace().nth(1)?.parse::<u64>().ok()
+        });
+        kib.max().unwrap_or(0) * 1024 / 1_000_000
+    }
+
     /// Tells a server to stop.
     pub fn stop(&self, number: usize) {
         // SAFETY: the call takes no pointers. The id is still that of the child, which hasn't been waited for.
@@ -172,6 +231,7 @@ impl Drop for Cluster {
             let _ = process.kill();
             let _ = process.wait();
         }
+        self.proxies.clear();
         if let Err(error) = fs::remove_dir_all(&self.folder) {
             eprintln!("can't delete {}: {error}", self.folder.display());
         }
@@ -194,7 +254,7 @@ fn free_ports(count: usize) -> Result<Vec<u16>, Box<dyn Error>> {
     let is_free = |port: &u16| {
         [*port, port + PEER].iter().all(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
     };
-    let first = 20_000 + (std::process::id() % 200) as u16 * 10;
+    let first = 20_000 + (process::id() % 200) as u16 * 10;
     let ports: Vec<u16> = (first..22_700).filter(is_free).take(count).collect();
     if ports.len() < count { Err("no free ports from 20000 to 22700".into()) } else { Ok(ports) }
 }
