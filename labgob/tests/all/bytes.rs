@@ -81,3 +81,18 @@ fn can_be_decoded_from_other_formats() {
     let error = Bytes::deserialize(StrDeserializer::<Error>::new("text")).unwrap_err();
     assert_eq!(error.to_string(), "invalid type: string \"text\", expected bytes");
 }
+
+#[test]
+fn values_with_a_common_beginning_are_ordered_like_slices() {
+    let mut all = Vec::new();
+    for length in 0..26 {
+        for end in [&[][..], &[0], &[0, 0], &[1], &[0, 255], &[255]] {
+            all.push([&vec![1; length][..], end].concat());
+        }
+    }
+    for a in &all {
+        for b in &all {
+            assert_eq!(Bytes::from(&a[..]).cmp(&Bytes::from(&b[..])), a.cmp(b), "{a:?}, {b:?}");
+        }
+    }
+}

@@ -285,10 +285,10 @@ mod tests {
         let (mut messages, mut bytes) = (Messages::default(), PREAMBLE.to_vec());
         let long = [vec![7; 2 * FRAME_LIMIT], vec![8; FRAME_LIMIT + 1]];
         for long in &long {
-            messages.add(&Messages::default(), |bytes| bytes.extend_from_slice(long));
+            messages.add(&[], |bytes| bytes.extend_from_slice(long));
         }
         assert!(messages.take(&mut bytes));
-        messages.add(&Messages::default(), |bytes| bytes.push(9));
+        messages.add(&[], |bytes| bytes.push(9));
         while messages.take(&mut bytes) {}
         let mut reader = FrameReader { is_trusted: true, ..FrameReader::default() };
         reader.receive(&bytes);
@@ -306,7 +306,7 @@ mod tests {
     fn a_burst_has_no_copies_and_waits_only_for_a_while() {
         let mut ready = Messages::default();
         for byte in [1, 2, 1, 3, 2] {
-            ready.add(&Messages::default(), long(byte));
+            ready.add(&[], long(byte));
         }
         for (seconds, expected) in [(5, 3), (14, 3), (15, 1)] {
             ready.expire(Instant::ZERO + Duration::from_secs(seconds));
@@ -319,11 +319,11 @@ mod tests {
     fn a_queue_full_of_long_messages_takes_short_ones() {
         let (mut ready, mut held) = (Messages::default(), Messages::default());
         for number in 0..10 {
-            ready.add(&held, long(2 * number));
-            held.add(&ready, long(2 * number + 1));
+            ready.add(&[&held], long(2 * number));
+            held.add(&[&ready], long(2 * number + 1));
         }
         assert_eq!((ready.long.len(), held.long.len()), (9, 8));
-        held.add(&ready, |bytes| bytes.push(9));
+        held.add(&[&ready], |bytes| bytes.push(9));
         assert_eq!(held.short.len(), HEADER + 1);
     }
 

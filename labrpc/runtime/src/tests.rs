@@ -11,6 +11,9 @@ mod copies;
 mod disk;
 mod mocks;
 mod ports;
+mod sync_thread;
+
+pub(crate) use sync_thread::wait_at_gate;
 
 use crate::cluster::{Hello, Membership};
 use crate::frame::{FrameReader, Kind, PREAMBLE, write_frame};

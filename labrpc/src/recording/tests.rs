@@ -34,6 +34,11 @@ impl Process for Node {
     fn next_wakeup(&self) -> Option<Instant> {
         None
     }
+
+    fn on_synced(&mut self, cx: &mut Context<'_, Number>) {
+        let end = cx.disk.durable_end().unwrap();
+        cx.disk.save_state(&[end as u8]);
+    }
 }
 
 const ME: NodeId = NodeId::new(0);
@@ -121,6 +126,49 @@ fn the_last_writes_are_not_confirmed() {
         confirmed.push(replay.confirmed_steps());
     }
     assert_eq!(confirmed, [1, 1, 1, 3, 3, 5, 5], "each sync is after two steps, but the first");
+}
+
+#[test]
+fn only_the_end_of_a_sync_confirms_steps_during_syncs() {
+    let (mut disk, mut rng, mut notes) = (Disk::default(), Rng::new(0), Notes::off());
+    let mut recorder = Recorder::new(Vec::new(), &Start::default(), &disk).unwrap();
+    recorder.begin_step(Instant::ZERO, true, &Input::Boot);
+    disk.track_syncs();
+    recorder.add_durable_end(&disk);
+    recorder.flush().unwrap();
+    let number = labgob::encode(&Number(1));
+    // A message arrives, a sync begins, or it ends.
+    for event in "m(m)(m".chars() {
+        if event == '(' {
+            disk.begin_sync();
+            recorder.begin_sync();
+            recorder.flush().unwrap();
+            continue;
+        }
+        let mut input = Input::Message(ME, Slice(&number));
+        if event == ')' {
+            disk.end_sync();
+            recorder.end_sync();
+            input = Input::Wakeup;
+        }
+        recorder.begin_step(Instant::ZERO, true, &input);
+        let (mut disk, mut outbox) = (recorder.disk(&mut disk), Vec::new());
+        let mut cx = Context::new(ME, Instant::ZERO, &mut rng, &mut disk, &mut outbox, &mut notes);
+        if event == ')' { Node.on_synced(&mut cx) } else { Node.on_message(&mut cx, ME, Number(1)) }
+    }
+    recorder.flush().unwrap();
+
+    let whole = Recording::read(recorder.get_ref()).unwrap();
+    let mut replay = whole.replay(|_, _| Ok(Node), repeat_calls);
+    let mut confirmed = Vec::new();
+    while let Some(step) = replay.next_step() {
+        step.unwrap();
+        confirmed.push(replay.confirmed_steps());
+    }
+    assert_eq!(confirmed, [1, 1, 1, 2, 2]);
+    assert_eq!((replay.disk(), disk.state()), (&disk, &[2][..]));
+    let steps = [whole.without_last_writes(), whole.up_to_last_sync()].map(|it| it.steps().0);
+    assert_eq!(steps, [2, 4]);
 }
 
 /// After a crash, the last frame may be incomplete.

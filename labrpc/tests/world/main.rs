@@ -5,6 +5,7 @@
 #[path = "../../../labgob/tests/all/properties.rs"]
 mod properties;
 
+mod batches;
 mod clock;
 mod connections;
 mod crash;

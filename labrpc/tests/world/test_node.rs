@@ -1,6 +1,6 @@
 //! A process whose fields control what it does. It records its messages and wake-ups.
 
-use labrpc::{Context, Instant, Kind, Network, NodeId, Process, SimTime, Wire, World};
+use labrpc::{Context, Instant, Kind, Network, NodeId, Persister, Process, SimTime, Wire, World};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -48,6 +48,9 @@ pub struct TestNode {
     pub after_message: Option<fn(&mut Self, &mut Cx<'_>, NodeId, Msg)>,
     /// Runs at the end of each wake-up.
     pub after_wakeup: Option<fn(&mut Self, &mut Cx<'_>)>,
+    /// Whether the node takes steps during syncs. Its answers then leave at once, and after each
+    /// sync it sends its durable end to this node, as an answer.
+    pub reports_syncs_to: Option<NodeId>,
     pub received: Vec<Heard>,
     /// The time of each wake-up, and how many messages had been received by then.
     pub wake_ups: Vec<(Instant, usize)>,
@@ -88,6 +91,19 @@ impl Process for TestNode {
 
     fn next_wakeup(&self) -> Option<Instant> {
         self.timer
+    }
+
+    fn steps_during_sync(&self) -> bool {
+        self.reports_syncs_to.is_some()
+    }
+
+    fn may_leave(&self, message: &Msg, _: &dyn Persister) -> bool {
+        matches!(message, Msg::Answer(_))
+    }
+
+    fn on_synced(&mut self, cx: &mut Cx<'_>) {
+        let end = cx.disk.durable_end().expect("it takes steps during syncs");
+        cx.send(self.reports_syncs_to.expect("it has asked for that"), Msg::Answer(end as u32));
     }
 }
 

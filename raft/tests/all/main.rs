@@ -14,3 +14,4 @@ mod hostile;
 mod large_entries;
 mod scripts;
 mod simulated;
+mod slow_disks;

@@ -20,6 +20,7 @@ type Image = BTreeMap<String, Vec<u8>>;
 
 /// Takes the place of a real sync in the unit tests.
 pub fn sync_file(_file: &File, path: &Path) -> io::Result<()> {
+    crate::tests::wait_at_gate(path);
     sync_folder(path)
 }
 
@@ -353,7 +354,7 @@ fn write_something(journal: &mut Journal, durable: &[(u64, u32)], rng: &mut Rng)
 }
 
 /// Writes at random. Now and then the process stops, also while it starts, and the power may fail.
-fn run(seed: u64) {
+fn run(seed: u64, writes_during_syncs: bool) {
     let mut rng = Rng::new(seed);
     let options = Options { segment_bytes: 256 << rng.below(4) };
     let mut recorded = Recorded::new(new_folder(), options, Rng::stream(seed, [1, 0, 0]));
@@ -372,13 +373,18 @@ fn run(seed: u64) {
                 journal = Some(opened);
             }),
             Some(journal) => {
-                let durable = named_sets(journal.snapshot());
+                let mut durable = named_sets(written.snapshot());
                 for _ in 0..rng.below(5) {
                     write_something(journal, &durable, &mut rng);
                 }
                 written = journal.disk.clone();
                 possible.push(written.clone());
-                journal.sync().map_err(Into::into)
+                durable.extend(named_sets(written.snapshot()));
+                let writes = if writes_during_syncs { rng.below(5) } else { 0 };
+                let meanwhile = |journal: &mut Journal| {
+                    (0..writes).for_each(|_| write_something(journal, &durable, &mut rng));
+                };
+                sync_around(journal, meanwhile).map_err(Into::into)
             }
         };
         recorded.check_images(&possible, &context);
@@ -387,7 +393,9 @@ fn run(seed: u64) {
                 possible = vec![written.clone()];
                 // Wait for the threads, so that the same seed gives the same run. Their errors
                 // don't matter.
-                let _ = journal.as_mut().map(|it| it.spare.wait().and(it.parts.wait_for_all()));
+                let _ = journal
+                    .as_mut()
+                    .map(|it| it.writer_mut().spare.wait().and(it.parts.wait_for_all()));
                 for _ in 0..2 {
                     recorded.with_recorder(Recorder::cut_power);
                 }
@@ -413,9 +421,24 @@ fn run(seed: u64) {
     }
 }
 
+/// Syncs, and calls `meanwhile` when the batch has begun.
+pub fn sync_around(journal: &mut Journal, meanwhile: impl FnOnce(&mut Journal)) -> io::Result<()> {
+    let Some(mut batch) = journal.begin_batch()? else { return Ok(()) };
+    meanwhile(journal);
+    batch.write();
+    journal.end_batch(batch)
+}
+
 #[test]
 fn a_power_cut_leaves_the_state_before_or_after_a_batch() {
     for seed in 0..40 {
-        run(seed);
+        run(seed, false);
+    }
+}
+
+#[test]
+fn writes_during_a_sync_belong_to_the_next_batch() {
+    for seed in 40..70 {
+        run(seed, true);
     }
 }

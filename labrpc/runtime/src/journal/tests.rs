@@ -441,7 +441,7 @@ fn check_disk_use(case: &str, mut write: impl FnMut(&mut Journal, u64)) {
         write(&mut journal, step);
         journal.sync().unwrap();
         let live = journal.disk.raft_state_bytes() as u64 + 8 * journal.log().count() as u64;
-        let bytes = journal.segments_bytes();
+        let bytes = journal.writer().segments_bytes();
         assert!(bytes < 3 * (live + SMALL.segment_bytes), "{case}: {bytes} bytes for {live}");
     }
     let disk = journal.disk.clone();

@@ -1,6 +1,6 @@
 //! One test for each rule. `power_cuts.rs` combines them at random.
 
-use super::super::power_cuts::{new_folder, part_contents};
+use super::super::power_cuts::{new_folder, part_contents, sync_around};
 use super::super::tests::{SMALL, new_journal, recorded_journal};
 use super::super::{Journal, Options};
 use super::HEADER_BYTES;
@@ -54,6 +54,36 @@ fn parts_are_read_back() {
     }
     keep(&mut journal, &[2]);
     assert_eq!([1, 2, 3].map(|set| readable(&journal, set)), [0, 5, 0]);
+}
+
+#[test]
+fn forgotten_parts_stay_until_the_snapshot_that_replaces_them_is_durable() {
+    for is_snapshot_running in [false, true] {
+        let (folder, mut journal) = new_journal();
+        save(&mut journal, 1, 3);
+        keep(&mut journal, &[1]);
+        save(&mut journal, 2, 3);
+        journal.save_state(b"any write");
+        if is_snapshot_running {
+            journal.save_snapshot(b"names set 2");
+        }
+        // The next set takes the file of a forgotten one, if that is free.
+        let is_first_kept = |journal: &mut Journal, next| {
+            save(journal, next, 1);
+            file(folder.path(), 1).exists()
+        };
+        let meanwhile = |journal: &mut Journal| {
+            if !is_snapshot_running {
+                journal.save_snapshot(b"names set 2");
+            }
+            journal.keep_parts(&[2]);
+            assert!(is_first_kept(journal, 3));
+        };
+        sync_around(&mut journal, meanwhile).unwrap();
+        assert_eq!(is_first_kept(&mut journal, 4), !is_snapshot_running);
+        journal.sync().unwrap();
+        assert!(!is_first_kept(&mut journal, 5));
+    }
 }
 
 #[test]
