@@ -375,6 +375,9 @@ impl Leader {
         let uncommitted = matches().filter(|index| *index > node.commit_index);
         let Some(by_majority) = uncommitted.filter(on_majority).max() else { return };
         if node.log.term_at(by_majority) == Some(node.term()) {
+            if own < by_majority {
+                cx.note("committed without own disk", format_args!("which has up to {own}"));
+            }
             node.commit_up_to(cx, by_majority);
             self.reads.on_commit(node);
         } else {

@@ -156,6 +156,8 @@ pub(super) const SERVER: &[Event] = events! {
     200: "begins to use level" "servers begin to use commands that earlier programs don't know";
     200: "holds back entries" "a server with an earlier program, or one that nobody has asked, gets no entries";
     200: "reads after a tick" "a key expires while a read waits";
+    200: "committed without own disk" "followers are a majority for an entry that the leader still syncs";
+    200: "rounds overlap" "a leader starts a round for new reads while an earlier one is open";
     OPTIONAL: "history not decided" "the check of a pair of keys takes too long, and ends without a result";
     200: "session forgotten" "a repeated write of a session that was dropped is refused";
 };
