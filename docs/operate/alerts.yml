@@ -86,10 +86,10 @@ groups:
           summary: "{{ $labels.instance }} has seen more than four new leaders in an hour"
 
       - alert: KvraftHangs
-        expr: changes(kvraft_uptime_in_seconds[5m]) == 0
+        expr: changes(kvraft_uptime_in_seconds[5m]) == 0 or kvraft_disk_hangs == 1
         for: 1m
         annotations:
-          summary: "{{ $labels.instance }} hangs, for example in a disk sync"
+          summary: "{{ $labels.instance }} hangs, or its disk does"
 
       - alert: KvraftUnansweredRequests
         expr: increase(kvraft_unanswered_requests_total[5m]) > 0

@@ -34,7 +34,7 @@ impl SlowSyncs {
             count => format!(", the longest of {count} slow ones since the last warning"),
         };
         *self = Self { pause_until: Some(now + PAUSE), ..Self::default() };
-        Some(format!("the disk is slow, so clients wait: a sync took {longest} ms{others}"))
+        Some(format!("the disk is slow: a sync took {longest} ms{others}"))
     }
 }
 
@@ -44,7 +44,7 @@ fn a_slow_disk_is_reported_once_a_minute() {
     let mut on_sync = |secs, ms| {
         syncs.on_sync(Duration::from_millis(ms), Instant::ZERO + Duration::from_secs(secs))
     };
-    let text = "the disk is slow, so clients wait: a sync took";
+    let text = "the disk is slow: a sync took";
     assert_eq!(on_sync(1, 249), None);
     assert_eq!(on_sync(2, 250), Some(format!("{text} 250 ms")));
     for secs in 3..62 {
