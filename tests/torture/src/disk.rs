@@ -9,7 +9,7 @@ use labrpc::Rng;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 /// The size of a disk. A server that has rejoined keeps a segment of 64 MiB, and a group must have room for the slots of all.
@@ -44,6 +44,8 @@ pub struct Disk {
     image: PathBuf,
     folder: PathBuf,
     state: State,
+    /// The process that ends a hang at its limit.
+    thaw_timer: Option<Child>,
 }
 
 impl Disk {
@@ -55,7 +57,8 @@ impl Disk {
         };
         create().map_err(|error| format!("can't create {}: {error}", image.display()))?;
         run(Command::new("mkfs.ext4").args(["-q", "-F", "-b", "4096", "-m", "0"]).arg(&image))?;
-        let disk = Self { image, folder: folder.to_path_buf(), state: State::Healthy };
+        let disk =
+            Self { image, folder: folder.to_path_buf(), state: State::Healthy, thaw_timer: None };
         disk.mount()?;
         Ok(disk)
     }
@@ -118,10 +121,13 @@ impl Disk {
     /// this program is killed.
     pub fn hang(&mut self, limit: Duration) -> Result<(), String> {
         self.state = State::Hanging;
-        let script = "fsfreeze -f $0 || exit; (sleep $1; fsfreeze -u $0) >/dev/null 2>&1 &";
         let mut shell = Command::new("/bin/sh");
-        shell.args(["-c", script]).arg(&self.folder).arg(limit.as_secs().to_string());
-        run(in_a_group(&mut shell))
+        shell.args(["-c", "sleep $1; fsfreeze -u $0"]);
+        shell.arg(&self.folder).arg(limit.as_secs().to_string());
+        shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        let timer = in_a_group(&mut shell).spawn();
+        self.thaw_timer = Some(timer.map_err(|error| format!("can't run /bin/sh: {error}"))?);
+        run(Command::new("fsfreeze").arg("-f").arg(&self.folder))
     }
 
     fn remove_filler(&self) -> Result<(), String> {
@@ -148,6 +154,11 @@ impl Disk {
             State::Full => self.remove_filler()?,
             // It may have ended by itself.
             State::Hanging => drop(run(Command::new("fsfreeze").arg("-u").arg(&self.folder))),
+        }
+        // Otherwise, it could end the next hang early.
+        if let Some(mut timer) = self.thaw_timer.take() {
+            let _ = timer.kill();
+            let _ = timer.wait();
         }
         self.state = State::Healthy;
         Ok(())

@@ -2,11 +2,13 @@
 
 use crate::clients::Round;
 use crate::groups::GROUP_FIGURES;
+use crate::hangs::{self, Hang, HangFigures};
 use crate::network::LinkState;
 use crate::servers::{QUESTION_LIMIT, Servers, State};
 use labrpc::Rng;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{Scope, sleep};
 use std::time::{Duration, Instant};
 
@@ -72,12 +74,15 @@ impl Fault {
     fn is_possible(self, groups: &[Servers]) -> bool {
         let servers = &groups[0];
         match self {
-            Self::Kill | Self::Stop | Self::Pause | Self::Damage | Self::SlowDisk => true,
+            Self::Kill
+            | Self::Stop
+            | Self::Pause
+            | Self::Damage
+            | Self::SlowDisk
+            | Self::HangingDisk => true,
             // With fewer servers, the others can't go on.
             Self::LostFolder => servers.addresses().len() > 2,
-            Self::PowerCut | Self::DeadDisk | Self::FullDisk | Self::HangingDisk => {
-                servers.have_disks()
-            }
+            Self::PowerCut | Self::DeadDisk | Self::FullDisk => servers.have_disks(),
             Self::Partition | Self::OneWay | Self::SlowLink | Self::Disconnection => {
                 servers.network.is_some()
             }
@@ -105,11 +110,16 @@ impl Fault {
     }
 
     /// Draws the faults of a round. Each is on about half the time, because some bugs appear only when
-    /// other faults are off. In some rounds, there are only power cuts: a journal uses its old files again
-    /// only after it has run for a while.
+    /// other faults are off. In some rounds, there are only power cuts and hangs: a journal uses its
+    /// old files again only after it has run for a while.
     pub fn draw(rng: &mut Rng, possible: &[Self]) -> Vec<Self> {
         if possible.contains(&Self::PowerCut) && rng.chance(1, 3) {
-            return vec![Self::PowerCut];
+            let has_hangs = possible.contains(&Self::HangingDisk) && rng.chance(1, 2);
+            return if has_hangs {
+                vec![Self::PowerCut, Self::HangingDisk]
+            } else {
+                vec![Self::PowerCut]
+            };
         }
         let drawn: Vec<_> = possible.iter().copied().filter(|_| rng.chance(1, 2)).collect();
         if drawn.is_empty() { possible.first().copied().into_iter().collect() } else { drawn }
@@ -118,15 +128,22 @@ impl Fault {
 
 /// How often each fault has happened. One that hits all servers at once counts once.
 #[derive(Default)]
-pub struct Counts([AtomicU64; Fault::ALL.len()]);
+pub struct Counts {
+    faults: [AtomicU64; Fault::ALL.len()],
+    hangs: Mutex<HangFigures>,
+}
 
 impl Counts {
     pub fn add(&self, fault: Fault) {
-        self.0[fault as usize].fetch_add(1, Ordering::Relaxed);
+        self.faults[fault as usize].fetch_add(1, Ordering::Relaxed);
     }
 
     pub fn get(&self, fault: Fault) -> u64 {
-        self.0[fault as usize].load(Ordering::Relaxed)
+        self.faults[fault as usize].load(Ordering::Relaxed)
+    }
+
+    fn hangs(&self) -> MutexGuard<'_, HangFigures> {
+        self.hangs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -134,7 +151,11 @@ impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seen = Fault::ALL.into_iter().filter(|(fault, _)| self.get(*fault) > 0);
         let counts: Vec<_> = seen.map(|(it, name)| format!("{} {name}", self.get(it))).collect();
-        write!(f, "faults: {}", counts.join(", "))
+        write!(f, "faults: {}", counts.join(", "))?;
+        if self.get(Fault::HangingDisk) > 0 {
+            write!(f, "; {}", self.hangs())?;
+        }
+        Ok(())
     }
 }
 
@@ -165,8 +186,13 @@ impl Faults<'_> {
         mut self,
         scope: &'scope Scope<'scope, '_>,
         round: &'scope Round,
-        end: Instant,
+        mut end: Instant,
     ) -> Result<(), String> {
+        if self.possible.contains(&Fault::HangingDisk) {
+            let began = Instant::now();
+            self.measure_hang(round)?;
+            end += began.elapsed();
+        }
         let mut next = Instant::now() + draw_time(&mut self.rng, &[100, 500, 1000]);
         loop {
             let now = Instant::now();
@@ -193,11 +219,73 @@ impl Faults<'_> {
         }
     }
 
+    /// Lets one disk hang as the only fault, and measures the waits of clients. Only at the start of
+    /// a round are all servers known to be healthy.
+    fn measure_hang(&mut self, round: &Round) -> Result<(), String> {
+        let count = self.repairs.len();
+        let has_other_groups = round.servers.len() > count;
+        if count < 3 || has_other_groups || self.servers.is_mixed() || self.servers.awaits_rejoin()
+        {
+            return Ok(());
+        }
+        // The clients of the round connect meanwhile.
+        sleep(Duration::from_millis(200));
+        let Some(victim) = self.draw_hanging_server() else { return Ok(()) };
+        let hang = self.begin_hang(&[victim])?;
+        let mut healthy = round.servers.clone();
+        healthy.remove(victim);
+        let end = Instant::now() + self.rng.duration(&hangs::TIMES);
+        let wait = hangs::longest_wait(round, &healthy, end);
+        self.counts.hangs().add_wait(hang, wait);
+        self.repairs[victim] = Some(Instant::now());
+        Ok(())
+    }
+
+    /// Draws the leader in half of the cases, and otherwise a follower.
+    fn draw_hanging_server(&mut self) -> Option<usize> {
+        let leader = self.servers.leader();
+        let mut followers = self.running();
+        followers.retain(|it| Some(*it) != leader);
+        let follower = self.rng.pick(&followers).copied();
+        if self.rng.chance(1, 2) { leader.or(follower) } else { follower.or(leader) }
+    }
+
+    fn begin_hang(&mut self, victims: &[usize]) -> Result<Hang, String> {
+        // An earlier version doesn't follow the plan for its syncs.
+        let freezes = self.servers.is_mixed() || self.rng.chance(1, 3);
+        let hang = if freezes && self.servers.have_disks() { Hang::Writes } else { Hang::Syncs };
+        self.counts.add(Fault::HangingDisk);
+        if self.servers.leader().is_some_and(|leader| victims.contains(&leader)) {
+            self.counts.hangs().at_leader += 1;
+        }
+        for &victim in victims {
+            self.servers.hang_disk(victim, hang)?;
+        }
+        Ok(hang)
+    }
+
+    /// Lets the syncs of a server go on, or cuts its power. The running servers may lose theirs,
+    /// too: then only their disks have what was answered during the hang.
+    fn end_hang(&mut self, server: usize) -> Result<(), String> {
+        if !self.servers.have_disks() || self.rng.chance(1, 2) {
+            return self.servers.speed_disk_up(server);
+        }
+        let mut victims = if self.rng.chance(1, 2) { self.running() } else { Vec::new() };
+        victims.push(server);
+        self.counts.add(Fault::PowerCut);
+        self.counts.hangs().power_cuts += 1;
+        self.servers.cut_power_in_hang(&victims, &mut self.rng)?;
+        victims.into_iter().try_for_each(|victim| self.servers.start(victim))
+    }
+
+    fn running(&self) -> Vec<usize> {
+        (0..self.repairs.len()).filter(|&it| self.servers.state(it) == State::Running).collect()
+    }
+
     /// Draws the servers that a fault hits.
     fn draw_victims(&mut self, fault: Fault, round: &Round) -> Vec<usize> {
         let count = self.repairs.len();
-        let running: Vec<_> =
-            (0..count).filter(|&it| self.servers.state(it) == State::Running).collect();
+        let running = self.running();
         if fault == Fault::GroupKill {
             return if self.wait_for_move(round) { running } else { Vec::new() };
         }
@@ -210,6 +298,9 @@ impl Faults<'_> {
         if self.rng.chance(if is_shared { 4 } else { 1 }, 8) {
             running
         } else if running.len() > count / 2 + 1 || self.rng.chance(1, 8) {
+            if fault == Fault::HangingDisk {
+                return self.draw_hanging_server().into_iter().collect();
+            }
             let leader = self.servers.leader().filter(|_| self.rng.chance(1, 2));
             let victim = leader.or_else(|| self.rng.pick(&running).copied());
             victim.filter(|victim| running.contains(victim)).into_iter().collect()
@@ -253,6 +344,13 @@ impl Faults<'_> {
         {
             return Ok(());
         }
+        if fault == Fault::HangingDisk {
+            self.begin_hang(&victims)?;
+            for victim in victims {
+                self.repairs[victim] = Some(Instant::now() + self.rng.duration(&hangs::TIMES));
+            }
+            return Ok(());
+        }
         self.counts.add(fault);
         match fault {
             Fault::Partition | Fault::OneWay | Fault::SlowLink | Fault::Disconnection => {
@@ -280,7 +378,6 @@ impl Faults<'_> {
                     let free = *self.rng.pick(&[0, 64 << 10, 1 << 20]).expect("there are sizes");
                     self.servers.fill_disk(victim, free)?;
                 }
-                Fault::HangingDisk => self.servers.hang_disk(victim, limit)?,
                 Fault::SlowDisk => {
                     let delay = *self.rng.pick(&[5, 50, 500]).expect("there are delays");
                     self.servers.slow_disk_down(victim, delay)?;
@@ -347,6 +444,7 @@ impl Faults<'_> {
             State::Down => self.servers.start(server),
             State::DiskFails => self.servers.repair_disk(server),
             State::DiskIsSlow => self.servers.speed_disk_up(server),
+            State::SyncsHang => self.end_hang(server),
             State::Paused => {
                 let address = self.servers.addresses()[server].clone();
                 round.read_after_pause(scope, &address, || self.servers.resume(server))

@@ -15,7 +15,9 @@
 //! | `fixed_keys` | keys that only move |
 //! | `load` | a large store, and writes at a steady rate |
 //! | `disk` | disks that lose power, die, hang and fill up |
-//! | `syncs` | syncs that are slow, or wait until the power is cut |
+//! | `disk_cache` | direct writes that a power cut can lose |
+//! | `hangs` | how long clients wait while a disk hangs |
+//! | `syncs` | syncs that are slow, hang, or wait until the power is cut |
 //! | `damage` | damaged files, which a server must notice |
 //! | `network` | links that are cut or slow |
 //! | `clients` | what clients do |
@@ -35,9 +37,11 @@ mod clients;
 mod connection;
 mod damage;
 mod disk;
+mod disk_cache;
 mod faults;
 mod fixed_keys;
 mod groups;
+mod hangs;
 mod load;
 mod locks;
 mod moves;

@@ -8,6 +8,7 @@ mod updates;
 use crate::connection::Address;
 use crate::damage;
 use crate::disk::Disk;
+use crate::hangs::{self, Hang};
 use crate::network::Network;
 use crate::syncs::{self, Last, Plan};
 use kvraft_server::serve::prepare_to_rejoin;
@@ -59,9 +60,10 @@ pub enum State {
     #[default]
     Down,
     Paused,
-    /// Its disk is dead, full or hangs.
+    /// Its disk is dead, full or frozen.
     DiskFails,
     DiskIsSlow,
+    SyncsHang,
 }
 
 #[derive(Default)]
@@ -229,10 +231,10 @@ impl Servers {
     /// Makes each sync of a server take longer by some milliseconds.
     pub fn slow_disk_down(&mut self, server: usize, millis: u64) -> Result<(), String> {
         self.processes[server].state = State::DiskIsSlow;
-        Plan { delay: millis, last: None }.write(&self.syncs(server))
+        Plan { delay: millis, ..Plan::default() }.write(&self.syncs(server))
     }
 
-    /// Ends what [`slow_disk_down`](Self::slow_disk_down) has begun.
+    /// Lets syncs that are slow or hang go on as usual.
     pub fn speed_disk_up(&mut self, server: usize) -> Result<(), String> {
         self.slow_disk_down(server, 0)?;
         self.processes[server].state = State::Running;
@@ -259,7 +261,7 @@ impl Servers {
         let write = |plan: Plan| plans.iter().try_for_each(|file| plan.write(file));
         loop {
             let waits = !self.is_mixed() && rng.chance(7, 8);
-            write(Plan { delay: 0, last: waits.then(|| Last::draw(rng)) })?;
+            write(Plan { last: waits.then(|| Last::draw(rng)), ..Plan::default() })?;
             for &server in servers {
                 if self.state(server) == State::Down {
                     self.start(server)?;
@@ -302,10 +304,27 @@ impl Servers {
         self.disks[server].fill(free)
     }
 
-    /// Lets the disk of a server hang until it is repaired, or at the latest for `limit`.
-    pub fn hang_disk(&mut self, server: usize, limit: Duration) -> Result<(), String> {
-        self.processes[server].state = State::DiskFails;
-        self.disks[server].hang(limit)
+    /// Lets the disk of a server hang until it is repaired, or at the latest for [`hangs::LIMIT`].
+    pub fn hang_disk(&mut self, server: usize, hang: Hang) -> Result<(), String> {
+        if hang == Hang::Writes {
+            self.processes[server].state = State::DiskFails;
+            return self.disks[server].hang(hangs::LIMIT);
+        }
+        self.processes[server].state = State::SyncsHang;
+        Plan { hangs: true, ..Plan::default() }.write(&self.syncs(server))
+    }
+
+    /// Cuts the power of some servers at once, before any sync that hangs can end.
+    pub fn cut_power_in_hang(&mut self, servers: &[usize], rng: &mut Rng) -> Result<(), String> {
+        for &server in servers {
+            self.disks[server].write_some(rng)?;
+        }
+        self.kill_disks(servers)?;
+        for &server in servers {
+            self.kill(server);
+            Plan::default().write(&self.syncs(server))?;
+        }
+        Ok(())
     }
 
     /// Makes a disk work again that has failed. If the server can't go on with it, starts it again.

@@ -1,8 +1,10 @@
-//! The syncs of a server. They can be slow, or one of them waits until the power is cut.
+//! The syncs of a server. They can be slow or hang, or one of them waits until the power is cut.
 //!
 //! Most bugs of a journal need a power cut between a write and its sync, or between two syncs. These moments are
 //! short, so a random power cut would seldom hit them.
 
+use crate::disk_cache::SyncedEnds;
+use crate::hangs;
 use labrpc::Rng;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -22,6 +24,8 @@ const LONGEST_WAIT: Duration = Duration::from_secs(10);
 pub struct Plan {
     /// By how many milliseconds each sync is delayed.
     pub delay: u64,
+    /// Whether all syncs wait until the plan changes.
+    pub hangs: bool,
     /// Which sync waits for a power cut.
     pub last: Option<Last>,
 }
@@ -58,7 +62,10 @@ impl Plan {
                 fs::remove_file(reached(file))?;
             }
             let new = file.with_extension("new");
-            fs::write(&new, format!("{}{}", self.delay, last.unwrap_or_default()))?;
+            fs::write(
+                &new,
+                format!("{} {}{}", self.delay, u8::from(self.hangs), last.unwrap_or_default()),
+            )?;
             fs::rename(new, file)
         };
         write().map_err(|error| format!("can't write {}: {error}", file.display()))
@@ -68,10 +75,10 @@ impl Plan {
         let text = fs::read_to_string(file).unwrap_or_default();
         let mut words = text.split(' ');
         let mut number = || words.next().and_then(|word| word.parse().ok());
-        let (delay, skipped) = (number().unwrap_or(0), number());
+        let (delay, hangs, skipped) = (number().unwrap_or(0), number() == Some(1), number());
         let stops_others = words.next() == Some("true");
         let new_file = words.next().unwrap_or_default().to_string();
-        Self { delay, last: skipped.map(|skipped| Last { new_file, skipped, stops_others }) }
+        Self { delay, hangs, last: skipped.map(|skipped| Last { new_file, skipped, stops_others }) }
     }
 }
 
@@ -94,9 +101,17 @@ struct Syncs {
     last: Option<(Last, PathBuf)>,
     /// The files that were synced.
     known: BTreeSet<PathBuf>,
+    /// Until when all syncs wait.
+    hang_end: Option<Instant>,
+    ends: SyncedEnds,
 }
 
-static SYNCS: Mutex<Syncs> = Mutex::new(Syncs { last: None, known: BTreeSet::new() });
+static SYNCS: Mutex<Syncs> = Mutex::new(Syncs {
+    last: None,
+    known: BTreeSet::new(),
+    hang_end: None,
+    ends: SyncedEnds::new(),
+});
 
 fn syncs() -> MutexGuard<'static, Syncs> {
     SYNCS.lock().unwrap_or_else(PoisonError::into_inner)
@@ -110,7 +125,9 @@ pub fn follow_plan(file: PathBuf) {
         if plan != read {
             read.clone_from(&plan);
             runtime::delay_syncs(plan.delay);
-            syncs().last = plan.last.map(|last| (last, file.clone()));
+            let mut syncs = syncs();
+            syncs.hang_end = plan.hangs.then(|| Instant::now() + hangs::LIMIT);
+            syncs.last = plan.last.map(|last| (last, file.clone()));
         }
     };
     update();
@@ -123,26 +140,72 @@ pub fn follow_plan(file: PathBuf) {
     });
 }
 
+/// What happens to a sync.
+enum Outcome {
+    GoesAhead,
+    /// It goes ahead, but the next one may wait.
+    ComesBeforeWait,
+    Hangs,
+    /// It creates this file, and waits.
+    WaitsForPowerCut(PathBuf),
+}
+
+impl Syncs {
+    fn hangs(&self) -> bool {
+        self.hang_end.is_some_and(|end| Instant::now() < end)
+    }
+
+    fn decide(&mut self, path: &Path) -> Outcome {
+        let is_new = self.known.insert(path.to_path_buf());
+        if self.hangs() {
+            return if self.ends.lacks(path) { Outcome::ComesBeforeWait } else { Outcome::Hangs };
+        }
+        let Some((last, plan)) = &mut self.last else { return Outcome::GoesAhead };
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        let is_expected = last.new_file.is_empty() || is_new && name.starts_with(&last.new_file);
+        if !is_expected {
+            return Outcome::GoesAhead;
+        }
+        last.new_file.clear();
+        if last.skipped > 0 {
+            last.skipped -= 1;
+            return Outcome::ComesBeforeWait;
+        }
+        let reached = reached(plan);
+        if !last.stops_others {
+            self.last = None;
+        }
+        Outcome::WaitsForPowerCut(reached)
+    }
+
+    fn prepare_wait(&mut self, path: &Path) {
+        // The batch may be gone now, so the sync must not succeed.
+        if let Err(error) = self.ends.make_volatile(path) {
+            eprintln!("can't write to {}: {error}", path.display());
+            std::process::exit(1);
+        }
+    }
+}
+
+/// Runs in each thread that syncs. While one waits, the server's loop may take steps.
 fn before_sync(path: &Path) {
-    let mut syncs = syncs();
-    let is_new = syncs.known.insert(path.to_path_buf());
-    let Some((last, plan)) = &mut syncs.last else { return };
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let is_expected = last.new_file.is_empty() || is_new && name.starts_with(&last.new_file);
-    if !is_expected {
-        return;
-    }
-    last.new_file.clear();
-    if last.skipped > 0 {
-        last.skipped -= 1;
-        return;
-    }
-    let is_told = File::create(reached(plan)).is_ok();
-    if !last.stops_others {
-        syncs.last = None;
-    }
-    drop(syncs);
-    if is_told {
-        sleep(LONGEST_WAIT);
+    let mut state = syncs();
+    match state.decide(path) {
+        Outcome::GoesAhead => state.ends.forget(path),
+        Outcome::ComesBeforeWait => state.ends.note(path),
+        Outcome::Hangs => {
+            state.prepare_wait(path);
+            drop(state);
+            while syncs().hangs() {
+                sleep(Duration::from_millis(5));
+            }
+        }
+        Outcome::WaitsForPowerCut(reached) => {
+            state.prepare_wait(path);
+            drop(state);
+            if File::create(reached).is_ok() {
+                sleep(LONGEST_WAIT);
+            }
+        }
     }
 }
