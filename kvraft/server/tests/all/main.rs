@@ -51,6 +51,8 @@ mod server;
 #[cfg(all(unix, feature = "types"))]
 mod sizes;
 #[cfg(unix)]
+mod slow_disks;
+#[cfg(unix)]
 mod status;
 mod text;
 #[cfg(all(unix, feature = "types"))]

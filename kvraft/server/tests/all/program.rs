@@ -338,7 +338,7 @@ pub fn replay(recording: &Path) -> (Disk, Option<Difference>) {
 }
 
 /// Checks that a journal has the same contents as a disk.
-fn check_same(folder: &Path, disk: &Disk) {
+pub fn check_same(folder: &Path, disk: &Disk) {
     let journal = Journal::open(folder, JournalOptions::default()).unwrap();
     assert_eq!((journal.state(), journal.snapshot()), (disk.state(), disk.snapshot()));
     assert_eq!(journal.log(), disk.log());
