@@ -192,7 +192,8 @@ fn keys_that_expire_together_are_freed_a_few_at_a_time() {
     const KEYS: u32 = 20_000;
     let mut values = Values::default();
     for key in 0..KEYS {
-        values.apply(&set(0, &format!("{key:05}"), "value", 100));
+        // A short value has no allocation of its own.
+        values.apply(&set(0, &format!("{key:05}"), &"value".repeat(5), 100));
     }
     check(&mut values, put("last", "value"), DONE);
     let size = values.size();
