@@ -11,7 +11,7 @@ use crate::replica::requests::{Request, Requests};
 use crate::replica::service::MachineService;
 use crate::{Builder, Machine};
 use kvraft::recorded::Setup;
-use labrpc::{Instant, NodeId, Process};
+use labrpc::{Instant, NodeId, Persister, Process};
 use std::cell::RefCell;
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub const SERVERS: u16 = 3;
 pub struct Node<M: Machine> {
     pub server: Server<MachineService<M>>,
     clients: GatewayFrontend<OperatorPort>,
-    /// Answers leave between the steps, when the disk is synced.
+    /// Answers leave between the steps.
     pub requests: RefCell<Requests<M>>,
 }
 
@@ -75,6 +75,19 @@ impl<M: Machine> Process for Node<M> {
 
     fn next_wakeup(&self) -> Option<Instant> {
         self.server.next_wakeup().into_iter().chain(self.requests.borrow().next_wakeup()).min()
+    }
+
+    fn steps_during_sync(&self) -> bool {
+        self.server.steps_during_sync()
+    }
+
+    fn may_leave(&self, message: &Self::Message, disk: &dyn Persister) -> bool {
+        self.server.may_leave(message, disk)
+    }
+
+    fn on_synced(&mut self, cx: &mut Cx<'_, MachineService<M>>) {
+        self.server.on_synced(cx);
+        self.advance(cx, None);
     }
 }
 

@@ -102,6 +102,7 @@ impl<'a, M: Testable> Run<'a, M> {
     pub fn run(mut self, plan: &Plan, trace: Trace) -> (Servers<M>, Result<Totals, Failure>) {
         let mut world = World::new(self.seed, Network::reliable());
         world.explain_panics(false);
+        world.allow_steps_during_sync();
         world.set_trace(trace);
         world.count_notes();
         let result = catch_unwind(AssertUnwindSafe(|| self.run_phases(&mut world, plan)));
@@ -169,7 +170,7 @@ impl<'a, M: Testable> Run<'a, M> {
             }
             let changes = server.service().service().machine.changes.take();
             changes.into_iter().try_for_each(|it| self.history.add(it))?;
-            if !world.is_syncing(id) && !world.is_paused(id) {
+            if !world.is_paused(id) {
                 node.requests.borrow_mut().send_answers();
             }
         }
