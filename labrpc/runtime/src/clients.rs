@@ -341,6 +341,11 @@ impl Clients {
         }
     }
 
+    /// Closes all connections, at the end of the node.
+    pub fn close_all(&mut self) {
+        self.connections.clear();
+    }
+
     /// Returns whether all answers are sent.
     pub fn is_flushed(&self) -> bool {
         self.connections.iter().all(|(_, connection)| connection.stream.is_flushed())

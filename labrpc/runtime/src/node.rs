@@ -278,7 +278,9 @@ where
             for event in &events {
                 self.on_event(event);
             }
-            self.poll_sync()?;
+            if !self.poll_sync()? {
+                return Ok(());
+            }
             self.take_steps()?;
             self.refuse_old_copy();
             self.settle_introductions()?;

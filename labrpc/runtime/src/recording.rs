@@ -124,7 +124,7 @@ impl Recording {
         if let Some(run) = &mut self.0
             && let Err(error) = run.recorder.flush()
         {
-            self.end(&error);
+            self.abandon(&error);
         }
     }
 
@@ -137,9 +137,10 @@ impl Recording {
         Some(DeferredWrite { file: Arc::clone(file), bytes: deferred.take()? })
     }
 
-    /// Ends the recording, because a write has failed.
-    pub fn end(&mut self, error: &io::Error) {
-        let Some(run) = self.0.take() else { return };
+    /// Ends the recording without another write to the disk.
+    pub fn abandon(&mut self, error: &io::Error) {
+        let Some(mut run) = self.0.take() else { return };
+        run.recorder.get_mut().left = 0;
         warn!("the recording ends here, and begins again at the next start: {error}");
         // A file with hardly any steps is worth less than the earlier ones.
         if run.recorder.step_bytes() < run.limit / 100 {

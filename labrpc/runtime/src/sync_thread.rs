@@ -4,7 +4,7 @@ use crate::journal::RunningBatch;
 use crate::recording::DeferredWrite;
 use crate::stopper::Stopper;
 use std::io;
-use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, sync_channel};
+use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
 use std::thread::{Builder, JoinHandle};
 
 /// A batch, and the steps that have made it. These come first, so that the recording has every step
@@ -14,52 +14,59 @@ pub struct Job {
     pub batch: RunningBatch,
 }
 
-/// A job that is done.
-pub struct Done {
-    /// The result of writing the steps.
-    pub recorded: io::Result<()>,
-    pub batch: RunningBatch,
+/// What the thread has done with its job.
+pub enum Report {
+    /// The disk has finished a part of it.
+    Progress,
+    Done {
+        /// The result of writing the steps.
+        recorded: io::Result<()>,
+        batch: RunningBatch,
+    },
 }
 
 /// Does one job at a time. When this is dropped, it waits for the job.
 pub struct SyncThread {
     /// `None` ends the thread.
-    jobs: SyncSender<Option<Job>>,
-    results: Receiver<Done>,
+    jobs: Sender<Option<Job>>,
+    reports: Receiver<Report>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl SyncThread {
-    /// Starts the thread, which wakes the node after each job.
+    /// Starts the thread, which wakes the node for each report.
     pub fn start(node: Stopper) -> io::Result<Self> {
-        let (jobs, inbox) = sync_channel(1);
-        let (outbox, results) = sync_channel(1);
+        let (jobs, inbox) = channel();
+        let (outbox, reports) = channel();
+        let report = move |report| {
+            // The receiver outlives the thread.
+            let _ = outbox.send(report);
+            node.wake();
+        };
         let thread = Builder::new().name("sync".into()).spawn(move || {
             while let Ok(Some(Job { steps, mut batch })) = inbox.recv() {
                 let recorded = steps.map_or(Ok(()), DeferredWrite::write);
-                batch.write();
-                // The receiver outlives this thread.
-                let _ = outbox.send(Done { recorded, batch });
-                node.wake();
+                batch.write(&|| report(Report::Progress));
+                report(Report::Done { recorded, batch });
             }
         })?;
-        Ok(Self { jobs, results, thread: Some(thread) })
+        Ok(Self { jobs, reports, thread: Some(thread) })
     }
 
     pub fn begin(&self, job: Job) {
         self.jobs.send(Some(job)).expect("the thread doesn't panic");
     }
 
-    /// Returns the job if it is done.
-    pub fn poll(&self) -> Option<Done> {
-        match self.results.try_recv() {
+    /// Returns the next report, if there is one.
+    pub fn poll(&self) -> Option<Report> {
+        match self.reports.try_recv() {
             Err(TryRecvError::Empty) => None,
             result => Some(result.expect("the thread doesn't panic")),
         }
     }
 
-    pub fn wait(&self) -> Done {
-        self.results.recv().expect("the thread doesn't panic")
+    pub fn wait(&self) -> Report {
+        self.reports.recv().expect("the thread doesn't panic")
     }
 }
 

@@ -198,7 +198,7 @@ impl<S: Service> Program<S> for ServiceProgram<S> {
 
 impl<S: Service> Drop for ServiceProgram<S> {
     fn drop(&mut self) {
-        // These results may not be durable.
+        // In its first turn, a single server can have results that aren't durable.
         self.calls.finished.clear();
         self.calls.give_up();
         self.send_answers();

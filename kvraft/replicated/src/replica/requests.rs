@@ -2,7 +2,7 @@
 //! too.
 //!
 //! A driver calls [`Requests::add`] and [`Requests::advance`] in each step, and
-//! [`Requests::send_answers`] when the writes of its steps are durable. No answer leaves before that.
+//! [`Requests::send_answers`] after each turn. No answer leaves before that.
 
 use super::commits::CommitAnnouncer;
 use super::error::Error;
@@ -265,7 +265,7 @@ fn decode_result<M: Machine>(
 
 impl<M: Machine> Drop for Requests<M> {
     fn drop(&mut self) {
-        // These results may not be durable.
+        // In its first turn, a single server can have results that aren't durable.
         self.unsent.clear();
         self.calls.finished.clear();
         self.calls.give_up();

@@ -185,7 +185,7 @@ struct Store {
 }
 
 /// Warns of what the table doesn't show.
-fn warn_of_groups(clusters: &[Cluster], store: Option<&Store>) {
+fn warn_of_servers(clusters: &[Cluster], store: Option<&Store>) {
     for note in clusters.iter().flat_map(Cluster::notes) {
         warn(&format!("kvraft: {note}"));
     }
@@ -196,7 +196,11 @@ fn warn_of_groups(clusters: &[Cluster], store: Option<&Store>) {
     }
     for (server, info) in clusters.iter().flat_map(|it| &it.states) {
         let is_set = |key| info.as_ref().is_ok_and(|info| number(info, key) > Some(0));
-        if is_set("taken_for_group") {
+        if is_set("disk_hangs") {
+            warn(&format!(
+                "kvraft: {server}: its disk hangs, so it stores nothing. Check the disk"
+            ));
+        } else if is_set("taken_for_group") {
             warn(&format!("kvraft: {server}: {TAKEN_FOR_GROUP}"));
         } else if is_set("unreachable_groups") {
             warn(&format!(
@@ -232,7 +236,7 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
             slots::print(&slots)?;
         }
     }
-    warn_of_groups(&clusters, store.as_ref());
+    warn_of_servers(&clusters, store.as_ref());
     if arguments.slots.is_some() && store.is_none() {
         warn("kvraft: --slots: only a store with groups knows the sizes of its slots");
     }

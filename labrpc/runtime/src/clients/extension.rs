@@ -20,8 +20,8 @@ pub trait Extension<P: Process> {
     /// [`on_synced`](Process::on_synced) must change nothing that the frontend shows.
     fn may_block(&self, process: &P) -> bool;
 
-    /// Learns when a sync has begun in the other thread, or that it has ended.
-    fn on_sync(&mut self, began: Option<Instant>);
+    /// Learns since when the other thread waits for the disk, or that it doesn't.
+    fn on_sync(&mut self, since: Option<Instant>);
 
     /// Returns the servers of the cluster, if they have changed since the last call.
     fn new_roster(&mut self, process: &P) -> Option<Roster>;

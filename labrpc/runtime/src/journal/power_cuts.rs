@@ -425,7 +425,7 @@ fn run(seed: u64, writes_during_syncs: bool) {
 pub fn sync_around(journal: &mut Journal, meanwhile: impl FnOnce(&mut Journal)) -> io::Result<()> {
     let Some(mut batch) = journal.begin_batch()? else { return Ok(()) };
     meanwhile(journal);
-    batch.write();
+    batch.write(&|| {});
     journal.end_batch(batch)
 }
 

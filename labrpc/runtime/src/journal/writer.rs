@@ -48,9 +48,10 @@ pub struct RunningBatch {
 
 impl RunningBatch {
     /// Makes the batch durable. [`Journal::end_batch`](super::Journal::end_batch) reports errors.
-    pub fn write(&mut self) {
+    /// Calls `on_progress` after a new snapshot and after a new segment, which have their own syncs.
+    pub fn write(&mut self, on_progress: &dyn Fn()) {
         let writer = &mut self.writer;
-        self.result = writer.write(self.snapshot.as_deref()).and_then(|()| {
+        self.result = writer.write(self.snapshot.as_deref(), on_progress).and_then(|()| {
             writer.tidy(self.snapshot.is_some(), &self.records).map_err(final_error)
         });
     }
@@ -116,10 +117,11 @@ impl Writer {
     }
 
     /// Makes the encoded batch durable, after its new snapshot.
-    fn write(&mut self, snapshot: Option<&[u8]>) -> io::Result<()> {
+    fn write(&mut self, snapshot: Option<&[u8]>, on_progress: &dyn Fn()) -> io::Result<()> {
         if let Some(snapshot) = snapshot {
             let bytes = (HEADER_BYTES + snapshot.len()) as u64;
             self.with_room(bytes, |it| it.folder.create_snapshot(it.number + 1, snapshot))?;
+            on_progress();
         }
         let bytes = self.frame.len() as u64;
         let is_full = self.current.used > 0 && self.current.room() < bytes;
@@ -128,6 +130,7 @@ impl Writer {
             let next = self.spare.take(self.current.number + 1, bytes)?;
             let full = mem::replace(&mut self.current, next);
             self.full.push_back((full.number, full.bytes));
+            on_progress();
         }
         let is_first = self.current.used == 0;
         self.with_room(bytes, |it| it.current.append(&mut it.frame))?;

@@ -211,7 +211,7 @@ where
         }
     }
 
-    /// Returns the list of servers if it has changed. Call this before the sync.
+    /// Returns the list of servers if it has changed. Call this before the next batch begins.
     pub(super) fn new_roster(&mut self) -> Option<Roster> {
         let roster = self.process.as_ref().and_then(|it| self.frontend.extension()?.new_roster(it));
         // A full disk must not stop its own replacement. An earlier program then fails at the list

@@ -17,10 +17,11 @@ use crate::clients::Frontend;
 use crate::durable;
 use crate::error::Error;
 use crate::slow_syncs::SlowSyncs;
-use crate::sync_thread::{Done, Job, SyncThread};
+use crate::sync_thread::{Job, Report, SyncThread};
 use labrpc::recording::Input;
 use labrpc::{Instant, Persister, Process, Wire};
 use log::warn;
+use std::io;
 use std::time::Duration;
 
 /// The size of a large batch. Even a slow disk syncs a smaller one within a second.
@@ -28,6 +29,9 @@ const LARGE_BATCH: u64 = 8 << 20;
 
 /// While this many bytes wait for the next sync, the loop waits for the running one.
 const MAX_UNSYNCED: u64 = 64 << 20;
+
+/// After this time, a sync that keeps something else waiting is worth a warning.
+const LONG_SYNC: Duration = Duration::from_secs(2);
 
 /// A disk is fast if most of its last 16 syncs took less than this.
 const FAST: Duration = Duration::from_millis(1);
@@ -49,14 +53,17 @@ impl Default for Syncs {
 }
 
 impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
-    /// Ends the running sync if its thread is done. Call this before the steps of a turn.
-    pub(super) fn poll_sync(&mut self) -> Result<(), Error> {
-        if self.state.journal.is_syncing()
-            && let Some(done) = self.syncs.thread.as_ref().and_then(SyncThread::poll)
+    /// Ends the running sync if its thread is done. Call this before the steps of a turn. Returns
+    /// false if the node must stop.
+    pub(super) fn poll_sync(&mut self) -> Result<bool, Error> {
+        while self.state.journal.is_syncing()
+            && let Some(report) = self.thread().poll()
         {
-            self.end_in_thread(done)?;
+            if !self.on_report(report)? {
+                return Ok(false);
+            }
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Begins or does the sync for the steps of a turn, and sends all that needn't wait any longer.
@@ -84,8 +91,15 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
     /// Makes all writes durable, so that the folder of a stopped server has all that it has
     /// answered.
     pub(super) fn sync_before_stop(&mut self) -> Result<(), Error> {
-        self.wait_for_sync()?;
-        if self.state.steps_during_sync() && self.state.journal.is_dirty() {
+        // Clients must not wait for a disk that hangs.
+        self.clients.close_all();
+        if self.has_long_sync() {
+            warn!(target: LOG,
+                "this server stops when its disk answers. `kill -9` loses no answered write"
+            );
+        }
+        if self.wait_for_sync()? && self.state.steps_during_sync() && self.state.journal.is_dirty()
+        {
             self.sync_here()?;
         }
         Ok(())
@@ -116,13 +130,14 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
 
     fn sync_beside_steps(&mut self) -> Result<bool, Error> {
         self.send_messages();
-        let unsynced = self.state.journal.unsynced_bytes() + self.state.recording.unflushed_bytes();
-        if self.state.journal.is_syncing() && unsynced >= MAX_UNSYNCED {
+        if self.state.recording.unflushed_bytes() >= MAX_UNSYNCED && self.has_long_sync() {
+            self.state.recording.abandon(&io::Error::other("the disk hangs"));
+        }
+        if self.state.journal.is_syncing() && self.state.journal.unsynced_bytes() >= MAX_UNSYNCED {
             self.send_answers();
-            self.wait_for_sync()?;
-            // The frontend must see what the end of the sync has changed.
+            // The frontend must see what the end of the sync changes.
             self.stopper.wake();
-            return Ok(true);
+            return self.wait_for_sync();
         }
         if !self.state.journal.is_syncing() {
             self.continue_recording();
@@ -158,6 +173,10 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
         is_fast && self.clients.len() == 0 && extension.may_block(process)
     }
 
+    fn has_long_sync(&self) -> bool {
+        self.state.journal.is_syncing() && self.state.clock.now() >= self.syncs.began + LONG_SYNC
+    }
+
     // ---- one sync ----------------------------------------------------------------------------
 
     /// Syncs on this thread. Returns false if the node must stop before.
@@ -182,33 +201,41 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
         self.begin_sync();
         let steps = self.state.recording.flush_elsewhere();
         self.thread().begin(Job { steps, batch });
-        if let Some(extension) = self.frontend.extension() {
-            extension.on_sync(Some(self.syncs.began));
+        self.tell_of_sync(Some(self.syncs.began));
+        Ok(true)
+    }
+
+    /// Returns false if the node must stop.
+    fn wait_for_sync(&mut self) -> Result<bool, Error> {
+        while self.state.journal.is_syncing() {
+            if !self.on_report(self.thread().wait())? {
+                return Ok(false);
+            }
         }
         Ok(true)
     }
 
-    fn wait_for_sync(&mut self) -> Result<(), Error> {
-        if self.state.journal.is_syncing() {
-            self.end_in_thread(self.thread().wait())?;
+    /// Returns false if the node must stop.
+    fn on_report(&mut self, report: Report) -> Result<bool, Error> {
+        let Report::Done { recorded, batch } = report else {
+            self.tell_of_sync(Some(self.state.clock.now()));
+            return Ok(true);
+        };
+        self.tell_of_sync(None);
+        if let Err(error) = recorded {
+            self.state.recording.abandon(&error);
         }
-        Ok(())
+        if durable::unless_full(self.state.journal.end_batch(batch))?.is_none() {
+            return self.sync_here();
+        }
+        self.end_sync();
+        Ok(true)
     }
 
-    fn end_in_thread(&mut self, Done { recorded, batch }: Done) -> Result<(), Error> {
-        if let Err(error) = recorded {
-            self.state.recording.end(&error);
-        }
+    fn tell_of_sync(&mut self, since: Option<Instant>) {
         if let Some(extension) = self.frontend.extension() {
-            extension.on_sync(None);
+            extension.on_sync(since);
         }
-        if durable::unless_full(self.state.journal.end_batch(batch))?.is_some() {
-            self.end_sync();
-        } else if !self.sync_here()? {
-            let why = "this server has stopped before its full disk had space for the log";
-            return Err(why.to_string().into());
-        }
-        Ok(())
     }
 
     fn thread(&self) -> &SyncThread {
