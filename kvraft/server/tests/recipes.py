@@ -395,6 +395,7 @@ class Alerts:
             (None, {"kvraft_leader_changes_total": "1+0x5 2 3 4+0x12", "kvraft_leader_id": "1+0x5 0 2+0x13"}),
             ("Hangs", {"kvraft_uptime_in_seconds": "0+60x5 300+0x14"}),
             (None, {"kvraft_uptime_in_seconds": "0+60x5 0+60x14"}),
+            ("Hangs", {"kvraft_disk_hangs": "0+0x5 1+0x14"}),
             ("HighLatency", slow),
             ("SlowDisk", {"kvraft_syncs_total": "0+100x20", "kvraft_sync_seconds_total": "0+20x20"}),
             ("DataNearLimit", {"kvraft_data_bytes": f"{limit * 0.95}+0x20"}),

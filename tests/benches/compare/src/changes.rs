@@ -79,7 +79,7 @@ impl Operator<'_> {
     }
 
     async fn etcd_id(&self, number: usize) -> Result<String, Box<dyn Error>> {
-        let url = format!(":{},", self.cluster.ports[number] + PEER);
+        let url = format!(":{},", self.cluster.public[number] + PEER);
         let members = self.ask(self.port, "member list").await?;
         let line = members.lines().find(|line| line.contains(&url));
         Ok(line.and_then(|line| line.split(',').next()).ok_or("etcd lacks a member")?.into())

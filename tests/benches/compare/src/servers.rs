@@ -96,7 +96,7 @@ pub struct Cluster {
     processes: Vec<Child>,
     pub ports: Vec<u16>,
     /// The ports that the servers know of each other.
-    public: Vec<u16>,
+    pub public: Vec<u16>,
     pub folder: PathBuf,
     delays: Delays,
     proxies: Vec<Proxy>,
