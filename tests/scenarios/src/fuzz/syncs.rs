@@ -16,7 +16,8 @@ pub(super) fn add_slow_disks(case: &mut FuzzCase) {
     for _ in 0..rng.below(2 * servers.len() as u64 + 1) {
         let node = pick(rng, &servers);
         let length = Duration::from_millis(any_scale(rng, 20..2_000)).min(case.fault_phase() / 2);
-        let began = SimTime::ZERO + rng.duration(&(Duration::ZERO..case.fault_phase() - length));
+        let latest = case.fault_phase().saturating_sub(length);
+        let began = SimTime::ZERO + rng.duration(&(Duration::ZERO..latest));
         faults.push((began, Fault::SyncTime { node, each: length }));
         let end = began + rng.duration(&(Duration::ZERO..length));
         faults.push((end, Fault::SyncTime { node, each: random_sync_time(rng) }));
