@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// How many operations a search tries before it ends without a result.
-const MAX_TRIES: usize = 100_000;
+const MAX_TRIES: usize = 500_000;
 
 /// Longer runs of open operations share the last queue.
 const QUEUES: usize = 6;
