@@ -10,6 +10,8 @@ impl Leader {
     /// Starts a read. Its result will be in [`Node::finished_reads`].
     pub fn on_read(&mut self, node: &mut Node, cx: &mut Cx<'_>) -> ReadId {
         if self.reads.is_round_open() && !self.reads.has_new_reads() && may_overlap(cx) {
+            // This is the first read of the next round. The timer is set for a retry of the open
+            // round. It now starts the next one instead.
             let sent_at =
                 Instant::ZERO + node.timers.round.since(Instant::ZERO + node.config.retry);
             node.timers.round = sent_at + ROUND_INTERVAL;

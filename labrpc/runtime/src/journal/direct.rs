@@ -1,4 +1,4 @@
-//! Writes short frames past the page cache (`O_DIRECT`), which halves the CPU time of a sync.
+//! Writes short frames past the page cache (`O_DIRECT`), so that a sync takes less CPU time.
 //!
 //! Such a write covers whole pages, so it repeats the beginning of its first page. The page cache
 //! writes the same sectors, so a crash can leave nothing else than without this.
