@@ -19,6 +19,7 @@
 // |---|---|
 // | `testing` | runs a `Machine` in the simulator |
 // | `replica` | the library: all that a program with a `Machine` uses |
+// | `table`, `state` | tables, and how values are encoded, frozen and compared |
 // | `operator` | the operator's commands: backups and membership changes |
 // | `host` | runs any `kvraft::rsm::Service` on a real server |
 // | `resp` | reads and writes the Redis protocol |
@@ -32,6 +33,8 @@ pub mod operator;
 mod replica;
 #[doc(hidden)]
 pub mod resp;
+mod state;
+pub mod table;
 #[cfg(feature = "testing")]
 pub mod testing;
 
@@ -45,9 +48,14 @@ pub use replica::{
     Replica,
     admin::Admin,
     builder::{Builder, backup_folders, rejoin, restore, salvage_folders},
-    error::{Error, ServerError},
+    difference::{Difference, DifferenceKind},
+    error::{Error, ServerError, ServerErrorKind},
+    feed::{Batch, Feed, Leadership},
     machine::{At, Machine},
     pending::Pending,
     request_id::{ParseRequestIdError, RequestId},
     status::Status,
+    view::View,
 };
+#[doc(inline)]
+pub use table::Table;

@@ -3,10 +3,17 @@
 pub(crate) mod admin;
 mod advice;
 pub(crate) mod builder;
-mod cbor;
 mod commits;
+mod comparison;
+pub(crate) mod cursors;
+pub(crate) mod difference;
+mod digests;
+mod duties;
 pub(crate) mod error;
+pub(crate) mod feed;
 pub(crate) mod machine;
+mod metrics;
+pub(crate) mod ops;
 pub(crate) mod pending;
 pub(crate) mod port;
 pub(crate) mod reads;
@@ -15,9 +22,11 @@ pub(crate) mod requests;
 pub(crate) mod service;
 mod snapshots;
 pub(crate) mod status;
+pub(crate) mod view;
 
 use crate::host::calls::Callable;
-use crate::host::dispatch::{Cx, Direct};
+use crate::host::dispatch::Cx;
+use crate::host::error::HostError;
 use crate::host::inbox::{Inbox, Permit};
 use crate::host::monitoring::Published;
 use crate::host::prepared::Prepared;
@@ -26,17 +35,18 @@ use crate::host::protocol::Server;
 use crate::host::thread::ServerThread;
 use error::{Error, ServerError};
 use labrpc::Instant;
-use machine::Machine;
+use machine::{At, Machine};
+use metrics::WithMetrics;
+use ops::Op;
 use pending::{Pending, watcher};
 use port::OperatorPort;
 use reads::ReadKind;
 use request_id::RequestId;
-use requests::{Request, Requests};
-use service::{MachineService, Op};
+use requests::{Request, Requests, Settings, State};
+use service::MachineService;
 use status::{SharedStatus, Status};
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// A server that runs in this program. Every server takes calls and reads, whether it leads or not.
 ///
@@ -62,11 +72,11 @@ impl<M: Machine> Replica<M> {
     fn start(
         prepared: Prepared,
         service: MachineService<M>,
-        timeout: Duration,
+        settings: Settings,
         password: Option<String>,
     ) -> Result<Self, ServerError> {
         let stopper = prepared.node.stopper();
-        let requests = Requests::new(usize::from(prepared.me) + 1, timeout)
+        let requests = Requests::new(usize::from(prepared.me) + 1, settings)
             .with_founders(&prepared.figures.servers);
         let shared = Arc::new(Shared {
             inbox: Inbox::new(stopper.clone()),
@@ -74,7 +84,8 @@ impl<M: Machine> Replica<M> {
             metrics: prepared.figures.published.clone(),
         });
         let mut program = MachineProgram { shared: Arc::clone(&shared), requests };
-        let clients = (move || OperatorPort::new(password.clone()), Direct);
+        let clients =
+            (move || OperatorPort::new(password.clone()), WithMetrics(Arc::clone(&shared)));
         let run = move || prepared.run_in(Some(&mut program), service, clients);
         let ending = Arc::clone(&shared);
         let thread = ServerThread::start(stopper, advice::WORDING.error, run, move |result| {
@@ -108,13 +119,14 @@ impl<M: Machine> Replica<M> {
     /// Returns a new id for [`call_once`](Replica::call_once). It can be handed to a client.
     pub fn request_id(&self) -> Pending<RequestId> {
         match getrandom::u64() {
-            Ok(random) => self.send(0, |permit| Request::id(random, permit)),
+            Ok(random) => self.shared.send(0, |permit| Request::id(random, permit)),
             Err(_) => Pending::failed(Error::Unavailable),
         }
     }
 
     /// Does an operation, unless one with this id is done already: then returns the reply of that
-    /// one. So after any error, the call can be repeated, at any server.
+    /// one. So after any error, the call can be repeated, at any server. If that operation
+    /// certainly differs from this one, the result is [`Error::ReusedId`].
     ///
     /// The servers remember an id at least for 65,536 later calls of any kind, and its reply until
     /// theirs have 6 MiB, with 64 bytes more for each. After that, the result is
@@ -136,7 +148,16 @@ impl<M: Machine> Replica<M> {
         &self,
         read: impl FnOnce(&M) -> T + Send + 'static,
     ) -> Pending<T> {
-        self.read_as(ReadKind::Linearizable, read)
+        self.read_as(ReadKind::Linearizable, |state, _| read(state))
+    }
+
+    /// Reads the state as [`read`](Replica::read) does, and also gets the present [time](At::now),
+    /// index and level. Only the log tells the time, so this takes as long as a call.
+    pub fn read_at<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&M, At) -> T + Send + 'static,
+    ) -> Pending<T> {
+        self.read_as(ReadKind::Timed, read)
     }
 
     /// Reads this server's state at once, also without a majority. It may lack recent operations,
@@ -146,7 +167,7 @@ impl<M: Machine> Replica<M> {
         &self,
         read: impl FnOnce(&M) -> T + Send + 'static,
     ) -> Pending<T> {
-        self.read_as(ReadKind::Local, read)
+        self.read_as(ReadKind::Local, |state, _| read(state))
     }
 
     /// Waits until `condition` returns something, without a timeout. It sees the state as
@@ -156,9 +177,18 @@ impl<M: Machine> Replica<M> {
     /// as a version above 7.
     pub fn wait_until<T: Send + 'static>(
         &self,
-        condition: impl FnMut(&M) -> Option<T> + Send + 'static,
+        mut condition: impl FnMut(&M) -> Option<T> + Send + 'static,
     ) -> Pending<T> {
-        self.send(0, |permit| Request::read(ReadKind::Condition, condition, permit))
+        self.shared.read(ReadKind::Condition, move |it| condition(&it.service().machine).map(Ok))
+    }
+
+    /// Raises the [level](At::level) of the state to [`Machine::LEVEL`], as soon as all running
+    /// servers know that level. Then earlier versions of the program refuse the data directories.
+    ///
+    /// It has no timeout, and the server goes on trying if the result is dropped. So a program can
+    /// call this at each start, or when its operator has checked the new version.
+    pub fn upgrade(&self) -> Pending<()> {
+        self.shared.send(0, Request::upgrade)
     }
 
     /// Returns who leads, how far this server is, and whether it has ended.
@@ -171,9 +201,9 @@ impl<M: Machine> Replica<M> {
     /// [`Error::Stopped`].
     pub fn wait_for_status<T: Send + 'static>(
         &self,
-        condition: impl FnMut(&Status) -> Option<T> + Send + 'static,
+        mut condition: impl FnMut(&Status) -> Option<T> + Send + 'static,
     ) -> Pending<T> {
-        let (watcher, pending) = watcher(condition);
+        let (watcher, pending) = watcher(move |status| condition(status).map(Ok));
         self.shared.status.watch(watcher);
         pending
     }
@@ -197,7 +227,9 @@ impl<M: Machine> Replica<M> {
 
     fn begin(&self, op: &M::Op, id: Option<RequestId>, term: Option<u64>) -> Pending<M::Reply> {
         match Op::of::<M>(op, term) {
-            Ok(op) => self.send(labgob::encoded_len(&op), |permit| Request::call(op, id, permit)),
+            Ok(op) => {
+                self.shared.send(labgob::encoded_len(&op), |permit| Request::call(op, id, permit))
+            }
             Err(error) => Pending::failed(error),
         }
     }
@@ -205,11 +237,24 @@ impl<M: Machine> Replica<M> {
     fn read_as<T: Send + 'static>(
         &self,
         kind: ReadKind,
-        read: impl FnOnce(&M) -> T + Send + 'static,
+        read: impl FnOnce(&M, At) -> T + Send + 'static,
     ) -> Pending<T> {
         // A watcher can look many times, but this one has its result at the first.
         let mut read = Some(read);
-        self.send(0, |permit| Request::read(kind, move |it| Some(read.take()?(it)), permit))
+        self.shared.read(kind, move |state| {
+            let service = state.service();
+            Some(Ok(read.take()?(&service.machine, service.now())))
+        })
+    }
+}
+
+impl<M: Machine> Shared<M> {
+    fn read<T: Send + 'static>(
+        &self,
+        kind: ReadKind,
+        look: impl FnMut(&State<M>) -> Option<Result<T, Error>> + Send + 'static,
+    ) -> Pending<T> {
+        self.send(0, |permit| Request::read(kind, look, permit))
     }
 
     /// Passes a request of this size to the server's thread, unless too many wait.
@@ -218,11 +263,11 @@ impl<M: Machine> Replica<M> {
         bytes: usize,
         make: impl FnOnce(Permit) -> (Request<M>, Pending<T>),
     ) -> Pending<T> {
-        let Some(permit) = self.shared.inbox.permit(bytes) else {
+        let Some(permit) = self.inbox.permit(bytes) else {
             return Pending::failed(Error::Busy);
         };
         let (request, pending) = make(permit);
-        if let Err(request) = self.shared.inbox.send(request) {
+        if let Err(request) = self.inbox.send(request) {
             request.refuse();
         }
         pending
@@ -275,5 +320,9 @@ impl<M: Machine> Program<MachineService<M>> for MachineProgram<M> {
 
     fn is_idle(&self) -> bool {
         self.shared.inbox.is_empty() && self.requests.is_idle()
+    }
+
+    fn failure(&self) -> Option<HostError> {
+        Some(HostError::Differs(self.requests.reason_to_stop()?.to_string()))
     }
 }

@@ -3,29 +3,37 @@
 //! The servers run the code of a [`Replica`](crate::Replica), with simulated disks, network and
 //! clocks. A seed decides every fault, so a failure can be repeated.
 
+mod history;
 mod node;
 mod observed;
+mod operator;
 mod run;
+mod value;
+mod version;
 
 /// Random numbers that are the same for a seed.
 pub use labrpc::Rng;
 
 use crate::Machine;
 use labrpc::{Plan, Trace};
-use run::{Run, random_plan};
-use std::fmt::Debug;
+use run::{Failure, Test};
+use std::fmt::{self, Debug};
+use std::io::Write;
 use std::ops::Range;
+use std::rc::Rc;
+use version::{AnyVersion, Version};
 
 /// A test of a machine.
 ///
 /// For each seed, clients call operations for 20 simulated seconds. Meanwhile, servers crash, pause
 /// and take snapshots, clocks drift, and messages are lost, late or duplicated. A client repeats
-/// its call with a request id until it has the reply. Then the clients rest until the next
+/// its call with a request id until it has the reply. Then the [level](crate::Replica::upgrade) is
+/// raised, if that hasn't happened yet. The clients rest until the next
 /// [deadline](Machine::deadline), for ten minutes at most, and do 30 more operations.
 ///
 /// A run passes if
 ///
-/// - the invariants hold on every server, after each operation and each expiry,
+/// - the invariants and checks hold on every server, after each change,
 /// - all servers have the same states and replies, also after they have loaded a snapshot,
 /// - each operation is done once, and operations and reads are linearizable,
 /// - and nothing panics, or gets stuck.
@@ -54,17 +62,14 @@ use std::ops::Range;
 /// ```
 #[must_use = "`run` runs the test"]
 pub struct Simulation<M: Machine> {
-    initial: M,
-    clients: Vec<Box<dyn Fn() -> Next<M>>>,
-    invariants: Vec<Invariant<M>>,
+    version: Version<M>,
+    /// The versions from which the servers are upgraded, from the first one on.
+    earlier: Vec<Rc<dyn AnyVersion>>,
+    replaces_servers: bool,
 }
 
-type Next<M> = Box<dyn FnMut(Option<&<M as Machine>::Reply>, &mut Rng) -> <M as Machine>::Op>;
-
-type Invariant<M> = (String, Box<dyn Fn(&M) -> bool>);
-
 /// What has happened in the runs of all seeds. Assert on it to see that a test does enough.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct Totals {
     /// Operations whose reply a client has got.
@@ -75,6 +80,12 @@ pub struct Totals {
     pub expiries: u64,
     /// Snapshots that servers have loaded.
     pub snapshots: u64,
+    /// Restarts of a server with [another version](Simulation::upgrade_to).
+    pub upgrades: u64,
+    /// Servers that were [replaced](Simulation::replace_servers).
+    pub replacements: u64,
+    /// States that a server has compared with another server's, as real servers do.
+    pub comparisons: u64,
 }
 
 /// A machine whose states and replies can be compared and shown. Deriving these traits implements
@@ -92,7 +103,19 @@ impl<M: Machine<Op: Debug, Reply: Clone + Debug + PartialEq> + Clone + Debug + P
 impl<M: Testable> Simulation<M> {
     /// Begins a test with the state before the first operation.
     pub fn new(initial: M) -> Self {
-        Self { initial, clients: Vec::new(), invariants: Vec::new() }
+        Self::with_initial(move |_| initial.clone())
+    }
+
+    /// Begins a test with the function with which your program makes its initial state. It gets the
+    /// number of a server, from 1. So the test also finds initial states that differ.
+    pub fn with_initial(initial: impl Fn(usize) -> M + 'static) -> Self {
+        let version = Version {
+            initial: Rc::new(initial),
+            clients: Vec::new(),
+            invariants: Vec::new(),
+            checks: Vec::new(),
+        };
+        Self { version, earlier: Vec::new(), replaces_servers: false }
     }
 
     /// Adds clients, each with its own clone of `next`. That gets the reply to the client's last
@@ -103,14 +126,49 @@ impl<M: Testable> Simulation<M> {
         next: impl FnMut(Option<&M::Reply>, &mut Rng) -> M::Op + Clone + 'static,
     ) -> Self {
         for next in std::iter::repeat_n(next, count) {
-            self.clients.push(Box::new(move || Box::new(next.clone())));
+            self.version.clients.push(Rc::new(move || Box::new(next.clone())));
         }
         self
     }
 
     /// Adds a condition that every state must meet.
     pub fn invariant(mut self, name: &str, holds: impl Fn(&M) -> bool + 'static) -> Self {
-        self.invariants.push((name.into(), Box::new(holds)));
+        self.version.invariants.push((name.into(), Rc::new(holds)));
+        self
+    }
+
+    /// Adds a condition that every operation must meet. It gets the state before, the operation,
+    /// the reply, and the state after.
+    pub fn check(
+        mut self,
+        name: &str,
+        holds: impl Fn(&M, &M::Op, &M::Reply, &M) -> bool + 'static,
+    ) -> Self {
+        self.version.checks.push((name.into(), Rc::new(holds)));
+        self
+    }
+
+    /// Upgrades the servers to the next version of the machine during the faults, one after the
+    /// other. In half of the runs, the first server goes back once. Call it again for a third
+    /// version.
+    ///
+    /// Each version has its own invariants and checks, which must also hold before its level is
+    /// reached. Its clients use the servers of that version, and of later ones. States of different
+    /// versions are compared as real servers compare them.
+    pub fn upgrade_to<N: Testable>(self, next: Simulation<N>) -> Simulation<N> {
+        let Test { mut versions, replaces_servers } = self.test();
+        versions.extend(next.earlier);
+        Simulation {
+            version: next.version,
+            earlier: versions,
+            replaces_servers: replaces_servers || next.replaces_servers,
+        }
+    }
+
+    /// Replaces one server in each run by a new one, during the faults. In half of the runs, the
+    /// old server is dead by then.
+    pub fn replace_servers(mut self) -> Self {
+        self.replaces_servers = true;
         self
     }
 
@@ -118,52 +176,78 @@ impl<M: Testable> Simulation<M> {
     ///
     /// # Panics
     /// If a run fails. The message has the reason, the last operations, a few faults that are
-    /// enough for it, and the path of a page that shows the run. Also without clients or seeds.
+    /// enough for it, and the path of a page that shows the run. Finding these faults can take long,
+    /// so the reason is first printed to standard error. Also panics without clients or seeds.
     #[track_caller]
     pub fn run(&self, seeds: Range<u64>) -> Totals {
-        assert!(
-            !self.clients.is_empty() && !seeds.is_empty(),
-            "nothing is tested without clients and seeds"
-        );
+        let test = self.test();
+        let has_clients = test.versions.iter().any(|version| !version.clients().is_empty());
+        assert!(has_clients && !seeds.is_empty(), "nothing is tested without clients and seeds");
         let mut totals = Totals::default();
         for seed in seeds {
-            let plan = random_plan(seed);
-            match Run::new(self, seed, totals).run(&plan, Trace::off()).1 {
-                Ok(more) => totals = more,
-                Err(why) => panic!("seed {seed} fails: {}", self.explain(seed, plan, &why)),
+            let plan = test.random_plan(seed);
+            if let (_, Err(failure)) = test.run(seed, &plan, Trace::off(), &mut totals) {
+                let name = std::any::type_name::<M>();
+                panic!("seed {seed} fails: {}", explain(&test, name, seed, plan, &failure));
             }
         }
         totals
     }
 
-    /// Looks for a run with fewer faults that fails in the same way, and describes it.
-    fn explain(&self, seed: u64, plan: Plan, failure: &run::Failure) -> String {
-        let why = &failure.text;
-        let run =
-            |plan: &Plan, seed, trace| Run::new(self, seed, Totals::default()).run(plan, trace);
-        let fails = |plan: &Plan, seed| {
-            run(plan, seed, Trace::off())
-                .1
-                .is_err_and(|it| it.text.lines().next() == why.lines().next())
-        };
-        let (plan, seed) = match Plan::new(Vec::new()) {
-            none if fails(&none, seed) => (none, seed),
-            // Each run would print the panic.
-            _ if failure.is_panic => (plan, seed),
-            _ => plan.shrink(seed, 3, fails),
-        };
-        let (world, Err(run::Failure { text: why, .. })) = run(&plan, seed, Trace::all()) else {
-            return format!(
-                "{why}\nIt doesn't fail each time, so the machine or a client isn't deterministic."
-            );
-        };
-        let name = std::any::type_name::<M>().replace(|it: char| !it.is_alphanumeric(), "_");
-        let path = std::env::temp_dir().join(format!("{name}-{seed}.html"));
-        let page = match viewer::write_html(&world, &path) {
-            Ok(()) => format!("open {} in a browser", path.display()),
-            Err(error) => format!("can't write {}: {error}", path.display()),
-        };
-        let faults = if plan.0.is_empty() { " none\n".into() } else { format!("\n{plan}") };
-        format!("{why}\nfaults:{faults}{page}")
+    fn test(&self) -> Test {
+        let mut versions = self.earlier.clone();
+        versions.push(Rc::new(self.version.clone()));
+        Test { versions, replaces_servers: self.replaces_servers }
+    }
+}
+
+/// Looks for a run with fewer faults that fails in the same way, and describes it.
+fn explain(test: &Test, machine: &str, seed: u64, plan: Plan, failure: &Failure) -> String {
+    let why = &failure.text;
+    let run = |plan: &Plan, seed, trace| test.run(seed, plan, trace, &mut Totals::default());
+    let fails = |plan: &Plan, seed| {
+        let (_, result) = run(plan, seed, Trace::off());
+        result.is_err_and(|it| it.text.lines().next() == why.lines().next())
+    };
+    // `cargo test` would hold back the output of `eprintln!` until the test ends.
+    let notice = format!("seed {seed} fails: {why}\nlooking for a run with fewer faults…\n");
+    let _ = std::io::stderr().write_all(notice.as_bytes());
+    let (plan, seed) = match Plan::new(Vec::new()) {
+        none if fails(&none, seed) => (none, seed),
+        // Each run would print the panic.
+        _ if failure.is_panic => (plan, seed),
+        _ => plan.shrink(seed, 3, fails),
+    };
+    let (world, Err(Failure { text: why, .. })) = run(&plan, seed, Trace::all()) else {
+        return format!(
+            "{why}\nIt doesn't fail each time, so the machine or a client isn't deterministic."
+        );
+    };
+    let name = machine.replace(|it: char| !it.is_alphanumeric(), "_");
+    let path = std::env::temp_dir().join(format!("{name}-{seed}.html"));
+    let page = match viewer::write_html(&world, &path) {
+        Ok(()) => format!("open {} in a browser", path.display()),
+        Err(error) => format!("can't write {}: {error}", path.display()),
+    };
+    let faults = if plan.0.is_empty() { " none\n".into() } else { format!("\n{plan}") };
+    format!("{why}\nfaults:{faults}{page}")
+}
+
+impl<M: Machine> Clone for Simulation<M> {
+    fn clone(&self) -> Self {
+        Self { version: self.version.clone(), earlier: self.earlier.clone(), ..*self }
+    }
+}
+
+impl<M: Machine> Debug for Simulation<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Version { clients, invariants, checks, .. } = &self.version;
+        f.debug_struct("Simulation")
+            .field("clients", &clients.len())
+            .field("invariants", &invariants.iter().map(|(name, _)| name).collect::<Vec<_>>())
+            .field("checks", &checks.iter().map(|(name, _)| name).collect::<Vec<_>>())
+            .field("earlier_versions", &self.earlier.len())
+            .field("replaces_servers", &self.replaces_servers)
+            .finish()
     }
 }

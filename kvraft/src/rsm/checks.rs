@@ -66,8 +66,13 @@ impl<S: Service> TrialLoad<S> {
         Self { initial: initial.map(|it| (it, saved)), ..Self::default() }
     }
 
-    /// Returns whether the next part of a snapshot can be loaded.
-    pub fn accepts(&mut self, part: &[u8], is_first: bool) -> bool {
+    /// Returns whether the part that `saving` has just made can be loaded.
+    pub fn accepts(&mut self, saving: &S, part: &[u8], is_first: bool) -> bool {
+        // Such a service checks its parts, and logs the reason.
+        if let Some(why) = saving.save_error() {
+            self.error = Some(why.into());
+            return false;
+        }
         if is_first {
             // A load into such a clone would change the state that the server uses.
             if self

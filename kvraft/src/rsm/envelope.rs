@@ -61,6 +61,10 @@ impl Envelope {
     /// A command that asks for a turn: see `turns.rs`. It needs no level.
     pub const TURN: u32 = 4;
 
+    /// A message between the programs that [embed](super::Gateway::embed) two servers. It needs no
+    /// level.
+    pub const REPORT: u32 = 5;
+
     /// Encodes a body.
     pub fn new(kind: u32, body: &impl Serialize) -> Self {
         Self { kind, body: labgob::encode(body).into() }

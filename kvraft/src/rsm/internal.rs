@@ -13,7 +13,8 @@
 //! - **Servers that catch up:** [`CatchUp`]; `Server::{catch_up, given_up}`.
 //! - **The router of groups:** `Gateway::is_busy`.
 //! - **A program that embeds a server:** [`check_value`], [`check_state`], [`panic_text`];
-//!   `Gateway::{embed, is_unsent, announce_commit}`.
+//!   `Gateway::{embed, is_unsent, propose_own, take_reports, announce_commit}`;
+//!   `Server::{other_voters, has_enough_voters, save_began}`.
 //! - **New kinds of messages and responses:** [`Envelope`].
 //! - **Tools that read a disk or a log:** [`OfflineReplica`], [`OfflineState`], [`operation_in`].
 

@@ -7,6 +7,7 @@ use super::server::{Joiner, Pieces};
 use super::{Manifest, Once, Request, Service, level_of_state};
 use labrpc::{Context, Instant, NodeId, Notes, Persister, Rng};
 use raft::{Applied, Consensus, Index, LogId, Raft, Term};
+use std::io;
 
 const PART_BYTES: usize = 256 << 10;
 
@@ -115,6 +116,12 @@ fn raise_term(disk: &mut dyn Persister) {
 }
 
 impl<S: Service> OfflineState<S> {
+    /// Takes a copy of a running service that knows [its level](Service::state_level), after this
+    /// many [writes](Once::writes).
+    pub fn of_copy(service: S, writes: u64) -> Self {
+        Self { state: Once::after_writes(service, writes), level: 0, skipped: Vec::new() }
+    }
+
     fn use_level(&mut self, level: u16) -> Result<(), String> {
         if level > self.state.level() {
             return Err(format!("it has level {level}, and needs a later version of the program"));
@@ -133,14 +140,23 @@ impl<S: Service> OfflineState<S> {
         self.state.service_mut()
     }
 
-    /// Returns the parts that a server would save for this state.
-    pub fn into_parts(self) -> impl Iterator<Item = Vec<u8>> {
+    /// Passes the parts that a server would save for this state to `write`.
+    ///
+    /// # Errors
+    /// If `write` fails, or if the state can't be saved.
+    pub fn save(self, mut write: impl FnMut(&[u8]) -> io::Result<()>) -> io::Result<()> {
         let Self { mut state, level, .. } = self;
         let (mut first, mut pieces) = (Vec::new(), Pieces::default());
-        Mark::STATE.write(level, &mut first);
+        Mark::STATE.write(state.state_level().map_or(level, |level| *level), &mut first);
         first.append(&mut state.first_part());
-        let first = pieces.cut(first, PART_BYTES);
-        let next = move || pieces.next(PART_BYTES).or_else(|| state.next_part(PART_BYTES));
-        [first].into_iter().chain(std::iter::from_fn(next))
+        let mut next = Some(pieces.cut(first, PART_BYTES));
+        while let Some(part) = next {
+            if let Some(why) = state.save_error() {
+                return Err(io::Error::other(format!("the state can't be saved: {why}")));
+            }
+            write(&part)?;
+            next = pieces.next(PART_BYTES).or_else(|| state.next_part(PART_BYTES));
+        }
+        Ok(())
     }
 }

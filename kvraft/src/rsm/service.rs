@@ -332,6 +332,27 @@ pub trait Service: Clone + Debug {
     fn fixed_addresses(&self) -> Option<&[String]> {
         None
     }
+
+    /// Returns a digest of the first operation of a session, and the reply with which
+    /// [`Once`](super::Once) refuses another operation under its number.
+    #[doc(hidden)]
+    fn identify(_op: &Self::Op) -> Option<(u64, Self::Reply)> {
+        None
+    }
+
+    /// Returns the level of the state, if the service needs to know it. Snapshots are then marked
+    /// with exactly this level, and the server sets it before it loads one.
+    #[doc(hidden)]
+    fn state_level(&mut self) -> Option<&mut u16> {
+        None
+    }
+
+    /// Returns why the last part that the service has made is of no use. The server then gives the
+    /// snapshot up, and keeps its log.
+    #[doc(hidden)]
+    fn save_error(&self) -> Option<&str> {
+        None
+    }
 }
 
 /// The outcome of an operation.

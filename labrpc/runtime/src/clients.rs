@@ -6,9 +6,9 @@ mod frontend;
 pub use extension::{Extension, Reserve, Work};
 pub use frontend::{Frontend, Output, Phase};
 
+use crate::logging::warn;
 use crate::stream::Stream;
 use labrpc::{Instant, Process};
-use log::warn;
 use slab::Slab;
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Makes the writes of the process durable, also when the disk has no space at the moment.
 
-use crate::error::Error;
+use crate::error::{Cause, Error};
 use crate::journal::Journal;
+use crate::logging::{info, warn};
 use crate::stopper::Stopper;
-use log::{info, warn};
 use std::io::{self, ErrorKind};
 use std::time::Duration;
 
@@ -53,9 +53,9 @@ pub(crate) fn unless_full<T>(result: io::Result<T>) -> Result<Option<T>, Error> 
 }
 
 fn failed(error: &io::Error) -> Error {
-    format!(
-        "the disk failed: {error}. This server stops, because it can't know what is on the disk now. Check the disk, then \
-         start it again"
-    )
-    .into()
+    let text = format!(
+        "the disk failed: {error}. This server stops, because it can't know what is on the disk \
+         now. Check the disk, then start it again"
+    );
+    Error::from(text).because(Cause::Disk)
 }

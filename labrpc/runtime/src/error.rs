@@ -12,6 +12,29 @@ use std::path::PathBuf;
 pub struct Error {
     text: String,
     remedy: Option<Remedy>,
+    cause: Cause,
+}
+
+/// The causes of an [`Error`] that a program may want to tell apart.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    /// Another program listens on a port.
+    AddressInUse,
+    /// Another server uses the data directory.
+    FolderInUse,
+    /// The data directory has a format that this program doesn't know.
+    UnknownFormat,
+    /// Durable data is damaged or missing.
+    Damaged,
+    /// The system has refused an operation on a file.
+    Disk,
+    /// None of the above.
+    Other,
+}
+
+/// Returns the cause of an error.
+pub fn cause_of(error: &Error) -> Cause {
+    error.cause
 }
 
 /// What the operator must do before a server can run.
@@ -31,7 +54,11 @@ pub enum Remedy {
 impl Error {
     /// Creates an error whose `text` ends with the remedy.
     pub(crate) fn with_remedy(text: String, remedy: Remedy) -> Self {
-        Self { text, remedy: Some(remedy) }
+        Self { text, remedy: Some(remedy), cause: Cause::Other }
+    }
+
+    pub(crate) fn because(self, cause: Cause) -> Self {
+        Self { cause, ..self }
     }
 
     /// Returns the step for which the operator needs a command of the program, if there is one.
@@ -50,6 +77,6 @@ impl std::error::Error for Error {}
 
 impl From<String> for Error {
     fn from(text: String) -> Self {
-        Self { text, remedy: None }
+        Self { text, remedy: None, cause: Cause::Other }
     }
 }

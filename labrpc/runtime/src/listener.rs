@@ -1,8 +1,8 @@
 //! Ports on which a node accepts connections.
 
-use crate::error::Error;
+use crate::error::{Cause, Error};
+use crate::logging::warn;
 use labrpc::Instant;
-use log::warn;
 use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Poll, Token};
 use std::io;
@@ -40,7 +40,9 @@ fn cannot_listen(address: SocketAddr, error: &io::Error) -> Error {
         io::ErrorKind::AddrNotAvailable => ": it is not an address of this machine",
         _ => "",
     };
-    format!("can't listen on {address}: {error}{hint}").into()
+    let is_in_use = error.kind() == io::ErrorKind::AddrInUse;
+    let error = Error::from(format!("can't listen on {address}: {error}{hint}"));
+    if is_in_use { error.because(Cause::AddressInUse) } else { error }
 }
 
 /// Checks that a port could be opened now.

@@ -8,13 +8,13 @@ mod outgoing;
 
 use crate::cluster::{Cluster, Hello};
 use crate::frame::{FrameReader, Kind, Messages, PREAMBLE, write_frame};
+use crate::logging::{info, warn};
 use crate::lookup::Lookup;
 use crate::options::Options;
 use crate::pulse::SharedStream;
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use labrpc::{Codec, Instant};
-use log::{info, warn};
 use mio::net::TcpStream;
 use mio::{Registry, Token};
 use outgoing::{Outgoing, RETRY, State, choose};

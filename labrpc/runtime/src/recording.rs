@@ -6,9 +6,9 @@
 #[cfg(test)]
 mod tests;
 
+use crate::logging::{info, warn};
 use labrpc::recording::{Recorder, Start};
 use labrpc::{Instant, Persister};
-use log::{info, warn};
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};

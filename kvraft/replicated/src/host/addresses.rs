@@ -2,6 +2,7 @@
 
 use super::error::{AddressError, DoubtfulName, HostError, Warning};
 use runtime::Lookup;
+use runtime::internal::log_target;
 use runtime::internal::plain_host;
 use std::fmt::Display;
 use std::io::ErrorKind;
@@ -45,7 +46,7 @@ impl Addresses {
         let known: Vec<_> = hosts.iter().filter_map(Host::address).collect();
         check_distinct(&hosts).map_err(HostError::Peers)?;
         if let Some(address) = shared_address(&hosts) {
-            log::warn!(target: LOG, "{}", explain(&Warning::SameAddress(address)));
+            log::warn!(target: log_target(LOG), "{}", explain(&Warning::SameAddress(address)));
         }
         check_loopback(&known, has_certificates)?;
         let mut listen = match listen {
@@ -215,10 +216,10 @@ fn own_addresses(
         Err(error) => return Err(HostError::OwnAddress(error.clone())),
     };
     if needs_all {
-        log::warn!(target: LOG, "{}", explain(&Warning::ListensOnAll(why)));
+        log::warn!(target: log_target(LOG), "{}", explain(&Warning::ListensOnAll(why)));
         return Ok(vec![(all_addresses(hosts), *port).into()]);
     }
-    log::info!(target: LOG, "{}", explain(&Warning::ListensOnLoopback { why, port: *port }));
+    log::info!(target: log_target(LOG), "{}", explain(&Warning::ListensOnLoopback { why, port: *port }));
     found.map_err(HostError::OwnAddress)
 }
 
@@ -244,7 +245,7 @@ pub(crate) fn only_here(
     }
     if local != listen {
         let warning = Warning::OnlyLocalClients { address: local[0], checks_password };
-        log::warn!(target: LOG, "{}", explain(&warning));
+        log::warn!(target: log_target(LOG), "{}", explain(&warning));
     }
     local
 }

@@ -35,7 +35,11 @@ pub(crate) type OnCalled<'a, T> = &'a mut dyn FnMut(usize, Result<Outcome<T>, No
 
 /// A frontend that also takes operations from the program.
 pub(crate) trait Callable<S: Service>: Frontend<Server<S>> {
-    /// Starts an operation for the program, and returns its session.
+    /// Returns false while the server can't pass an operation on, as when it has just been added.
+    fn can_start(&self, server: &Server<S>, op: &S::Op, has_session: bool) -> bool;
+
+    /// Starts an operation for the program, and returns its session. It must be
+    /// [possible](Self::can_start).
     fn start_call(
         &mut self,
         server: &mut Server<S>,
@@ -86,6 +90,8 @@ pub(crate) struct Calls<S: Service, C> {
     queue: VecDeque<Queued<S::Op, C>>,
     by_session: Vec<Option<UnderWay<C>>>,
     under_way: usize,
+    /// Whether the first call of the queue [can't start](Callable::can_start).
+    is_blocked: bool,
     /// When the calls under way were made, in order, with their sessions. Some have ended.
     timed: VecDeque<(Instant, usize)>,
     /// The results may depend on writes that aren't durable yet.
@@ -115,6 +121,7 @@ impl<S: Service, C> Calls<S, C> {
             queue: VecDeque::new(),
             by_session: Vec::new(),
             under_way: 0,
+            is_blocked: false,
             timed: VecDeque::new(),
             finished: Vec::new(),
         }
@@ -136,12 +143,7 @@ impl<S: Service, C> Calls<S, C> {
         cx: &mut Cx<'_, S>,
         status: &Status,
     ) {
-        // Under overload, each call would begin just before its deadline, and end with an unknown
-        // outcome.
-        self.expire_queued(
-            cx.now,
-            if self.under_way > 0 { self.timeout / 2 } else { self.timeout },
-        );
+        self.expire_queued(cx.now, self.time_in_queue());
         self.expire_under_way(clients, server, cx.now);
         self.start(clients, server, cx);
         clients.advance_with(server, cx, status, &mut |session, result| {
@@ -155,9 +157,18 @@ impl<S: Service, C> Calls<S, C> {
         });
     }
 
+    /// Returns how long a call may wait in the queue. Under overload, each call would otherwise
+    /// begin just before its deadline, and end with an unknown outcome.
+    fn time_in_queue(&self) -> Duration {
+        if self.under_way > 0 { self.timeout / 2 } else { self.timeout }
+    }
+
     fn start(&mut self, clients: &mut dyn Callable<S>, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let count = MAX_AT_ONCE.min(MAX_UNDER_WAY - self.under_way).min(self.queue.len());
-        for Queued { op, once, caller, since } in self.queue.drain(..count) {
+        let is_blocked = |it: &Queued<_, _>| !clients.can_start(server, &it.op, it.once.is_some());
+        let blocked = self.queue.iter().take(count).position(is_blocked);
+        self.is_blocked = blocked.is_some();
+        for Queued { op, once, caller, since } in self.queue.drain(..blocked.unwrap_or(count)) {
             let no_answer = if S::is_read(&op) { CallError::NotDone } else { CallError::Unknown };
             match clients.start_call(server, cx, op, once) {
                 Ok(session) => {
@@ -211,15 +222,15 @@ impl<S: Service, C> Calls<S, C> {
     }
 
     pub fn next_wakeup(&self) -> Option<Instant> {
-        if !self.queue.is_empty() && self.under_way < MAX_UNDER_WAY {
+        if !self.queue.is_empty() && self.under_way < MAX_UNDER_WAY && !self.is_blocked {
             return Some(Instant::ZERO);
         }
-        let queued = self.queue.front().map(|it| it.since + self.timeout / 2);
+        let queued = self.queue.front().map(|it| it.since + self.time_in_queue());
         self.timed.front().map(|it| it.0 + self.timeout).into_iter().chain(queued).min()
     }
 
     pub fn is_idle(&self) -> bool {
-        self.queue.is_empty() && self.finished.is_empty()
+        (self.queue.is_empty() || self.is_blocked) && self.finished.is_empty()
     }
 
     /// Ends all calls, because the server ends.

@@ -90,6 +90,11 @@ pub trait Dispatch<S: Service> {
         Vec::new()
     }
 
+    /// Returns its figures for the section `Raft`.
+    fn raft_figures(&self, _server: &Server<S>) -> Vec<Figure> {
+        Vec::new()
+    }
+
     /// Returns its figures for the section `Clients`.
     fn client_figures(&self, _server: &Server<S>) -> Vec<Figure> {
         Vec::new()

@@ -106,6 +106,8 @@ pub enum HostError {
     /// The log or the snapshot has something that this program can't decode.
     Unreadable(String),
     Removed,
+    /// The server is in the minority, as this text says, and its program wants it to stop then.
+    Differs(String),
     Panicked(String),
     Runtime(runtime::Error),
 }
@@ -162,6 +164,11 @@ impl fmt::Display for HostError {
                  nothing is lost"
             ),
             Self::Removed => f.write_str(REMOVED),
+            Self::Differs(how) => write!(
+                f,
+                "{how}. Correct the program, and then replace this server, because its snapshots \
+                 differ too"
+            ),
             Self::Panicked(text) => {
                 write!(f, "the server has panicked: {text}. The log of this program says more")
             }

@@ -3,6 +3,7 @@
 use crate::host::monitoring::Published;
 use labrpc::{Instant, NodeId};
 use log::info;
+use runtime::internal::log_target;
 use std::time::Duration;
 
 /// The log target, by which users filter.
@@ -87,7 +88,7 @@ impl Figures {
             self.leader = leader;
             if let Some(leader) = leader {
                 self.leader_changes += 1;
-                info!(target: LOG, "server {} leads", leader.index() + 1);
+                info!(target: log_target(LOG), "server {} leads", leader.index() + 1);
             }
         }
     }

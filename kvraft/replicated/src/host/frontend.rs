@@ -224,6 +224,10 @@ impl<C, D> GatewayFrontend<C, D> {
 }
 
 impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend<C, D> {
+    fn can_start(&self, server: &Server<S>, op: &S::Op, has_session: bool) -> bool {
+        can_send(server, &self.dispatch, op, has_session)
+    }
+
     fn start_call(
         &mut self,
         server: &mut Server<S>,
@@ -232,9 +236,6 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
         once: Option<(SessionId, Seq)>,
     ) -> Result<usize, CallError> {
         self.take_calls_of(server);
-        if !can_send(server, &self.dispatch, &op, once.is_some()) {
-            return Err(CallError::NotDone);
-        }
         if !self.dispatch.is_atomic(server, &op) {
             return Err(CallError::CrossSlot);
         }

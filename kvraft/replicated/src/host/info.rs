@@ -300,7 +300,8 @@ impl<S: Service> NodeView<'_, S> {
             figure("removed", Gauge, u64::from(self.figures.is_removed), "1 if the cluster has removed this server."),
             figure("connected_servers", Gauge, connected, "Connections to other servers, also to learners."),
             figure("refused_messages", Counter, server.refused(), "Invalid messages from servers."),
-        ].into_iter().chain(self.about_members(&members)).chain(self.about_catch_up()).collect()
+        ].into_iter().chain(self.about_members(&members)).chain(self.about_catch_up())
+            .chain(self.dispatch.raft_figures(self.server)).collect()
     }
 
     /// Returns the progress of this server, but only while it catches up with its leader.

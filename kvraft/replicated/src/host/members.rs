@@ -22,7 +22,7 @@ const USAGE: &str =
 const MAX_ADDRESS: usize = 253 + 1 + 5;
 
 /// A server of a cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize)]
 #[non_exhaustive]
 pub struct Member {
     /// Its number, from 1. Numbers are never used again.

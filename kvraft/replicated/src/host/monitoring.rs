@@ -18,6 +18,7 @@ pub(crate) use pages::Pages;
 pub use pages::Published;
 
 use http::answer;
+use runtime::internal::log_target;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::{Arc, Weak};
@@ -105,7 +106,7 @@ fn accept(listener: &TcpListener, pages: &Arc<Pages>) {
                     .spawn(move || drop(serve(socket, &pages)));
             }
             Err(error) => {
-                log::warn!(target: LOG, "can't accept a connection for metrics: {error}");
+                log::warn!(target: log_target(LOG), "can't accept a connection for metrics: {error}");
                 thread::sleep(Duration::from_secs(1));
             }
         }

@@ -23,6 +23,7 @@ const ELECTION_TIMEOUTS: RangeInclusive<Duration> =
     Duration::from_millis(50)..=Duration::from_secs(60);
 
 /// The options of a server. `kvraft serve --help` explains each.
+#[derive(Clone)]
 pub struct Options {
     /// This server's index in `peers`.
     pub me: u16,

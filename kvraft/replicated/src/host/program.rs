@@ -30,6 +30,11 @@ pub(crate) trait Program<S: Service> {
     fn next_wakeup(&self) -> Option<Instant>;
 
     fn is_idle(&self) -> bool;
+
+    /// Returns why the program wants its server to end.
+    fn failure(&self) -> Option<HostError> {
+        None
+    }
 }
 
 /// The frontend of a server: its clients, and its program if that makes calls.
@@ -51,6 +56,8 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
         program.advance(self.clients, server, cx, status);
         if let Some(reason) = server.server().stop_reason() {
             (self.on_failure)(HostError::Unreadable(reason.to_string()));
+        } else if let Some(error) = program.failure() {
+            (self.on_failure)(error);
         }
     }
 

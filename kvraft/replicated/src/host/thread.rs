@@ -3,6 +3,7 @@
 use super::error::HostError;
 use kvraft::rsm::internal::panic_text;
 use runtime::Stopper;
+use runtime::internal::log_target;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -12,7 +13,7 @@ use std::thread::{self, JoinHandle};
 const LOG: &str = "kvraft_server::running";
 
 /// Enough to decode a deeply nested state in a debug build.
-const STACK_BYTES: usize = 32 << 20;
+pub const STACK_BYTES: usize = 32 << 20;
 
 thread_local! {
     /// Whether a server runs on this thread.
@@ -40,7 +41,7 @@ impl ServerThread {
                 .unwrap_or_else(|panic| Err(HostError::Panicked(panic_text(&*panic).into())));
             // The program may not ask for the reason.
             if let Err(error) = &result {
-                log::error!(target: LOG, "a server has stopped: {}", explain(error));
+                log::error!(target: log_target(LOG), "a server has stopped: {}", explain(error));
             }
             on_end(&result);
             result

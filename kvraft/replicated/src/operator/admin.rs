@@ -20,6 +20,7 @@ use runtime::Journal;
 use runtime::internal::{Identity, try_fill_new_folder};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The pause between two polls.
@@ -38,25 +39,29 @@ struct Waiting {
 }
 
 /// Does the work of an [`Admin`](crate::Admin), which documents the options and the methods.
+#[derive(Clone)]
 pub struct MembershipClient {
-    servers: Vec<String>,
+    pub(crate) servers: Vec<String>,
+    /// Whether to wait for servers that don't answer yet, up to the timeout.
+    pub(crate) waits_for_servers: bool,
     /// If there is an id, the servers of all other clusters are refused.
     pub cluster: Option<u64>,
     pub certificates: Option<PathBuf>,
     pub password: Option<String>,
     pub timeout: Duration,
-    pub on_wait: Box<dyn Fn(&Delay) + Send + Sync>,
+    pub on_wait: Arc<dyn Fn(&Delay) + Send + Sync>,
 }
 
 impl MembershipClient {
     pub fn new(servers: Vec<String>) -> Self {
         Self {
             servers,
+            waits_for_servers: false,
             cluster: None,
             certificates: None,
             password: None,
             timeout: Duration::from_secs(15),
-            on_wait: Box::new(|_| {}),
+            on_wait: Arc::new(|_| {}),
         }
     }
 
@@ -141,7 +146,7 @@ impl MembershipClient {
         replaces: Option<usize>,
     ) -> Result<usize, AdminError> {
         let (id, folder) = (usize::from(own.me) + 1, folder.to_path_buf());
-        let cluster = self.describe().ok();
+        let cluster = self.describe_at_once().ok();
         let cluster = cluster.as_ref();
         if cluster.is_some_and(|it| it.id != own.cluster()) {
             return Err(AdminError::OtherCluster(folder));
@@ -160,6 +165,20 @@ impl MembershipClient {
 
     /// Returns the cluster, as the first server that answers knows it.
     fn describe(&self) -> Result<Description, AdminError> {
+        let began = Instant::now();
+        loop {
+            let result = self.describe_at_once();
+            let Err(AdminError::NoUsableServer(failures)) = &result else { return result };
+            let is_refused =
+                failures.is_empty() || failures.iter().any(|(_, why)| why.is_refusal());
+            if !self.waits_for_servers || is_refused || began.elapsed() >= self.timeout {
+                return result;
+            }
+            std::thread::sleep(PAUSE);
+        }
+    }
+
+    fn describe_at_once(&self) -> Result<Description, AdminError> {
         let mut failures = Vec::new();
         for server in &self.servers {
             match self.connect(server) {

@@ -112,6 +112,20 @@ pub enum Unusable {
     OtherCluster,
 }
 
+impl Unusable {
+    /// Returns whether the server runs, but waiting doesn't make it usable.
+    pub(crate) fn is_refusal(&self) -> bool {
+        match self {
+            Self::Client(ClientError::Removed) | Self::NoClusterId => false,
+            Self::Client(ClientError::Io(error)) if error.kind() == io::ErrorKind::InvalidInput => {
+                true
+            }
+            Self::Client(error) => error.is_refusal(),
+            Self::OtherCluster => true,
+        }
+    }
+}
+
 impl fmt::Display for Unusable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -19,7 +19,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 /// What a backup from data directories has, and what it lacks.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, serde::Serialize)]
 #[non_exhaustive]
 pub struct BackupReport {
     /// Whether the directories are a majority, so that no answered write is missing. It is false if
@@ -218,9 +218,7 @@ impl LatestFolder {
     /// Writes that state as a backup.
     pub fn save<S: Service>(&self, state: OfflineState<S>, file: impl Write) -> io::Result<()> {
         let mut writer = BackupWriter::new(file, self.folder.replica.last().index.get())?;
-        for part in state.into_parts() {
-            writer.add(&part)?;
-        }
+        state.save(|part| writer.add(part))?;
         writer.finish()?.flush()
     }
 }

@@ -4,7 +4,9 @@ use super::advice;
 use super::error::ServerError;
 use crate::host::members::Member;
 use crate::operator::admin::MembershipClient;
+use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Adds and removes the servers of a running cluster. It does what `kvraft add`, `remove` and
@@ -20,6 +22,7 @@ use std::time::Duration;
 /// # Ok::<_, replicated::ServerError>(())
 /// ```
 #[must_use]
+#[derive(Clone)]
 pub struct Admin {
     client: MembershipClient,
 }
@@ -28,7 +31,9 @@ impl Admin {
     /// Names some servers of the cluster. One member that runs is enough.
     pub fn new(servers: impl IntoIterator<Item: ToString>) -> Self {
         let servers = servers.into_iter().map(|it| it.to_string().trim().into()).collect();
-        Self { client: MembershipClient::new(servers) }
+        let mut client = MembershipClient::new(servers);
+        client.waits_for_servers = true;
+        Self { client }
     }
 
     /// Uses TLS. The folder needs only `authority.crt`, the certificate authority (CA).
@@ -44,7 +49,8 @@ impl Admin {
         self
     }
 
-    /// Sets how long a change may wait until it is possible. The default is 15 s.
+    /// Sets how long a method waits for a server that answers, and then until its change is
+    /// possible. The default is 15 s.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.client.timeout = timeout;
         self
@@ -52,7 +58,7 @@ impl Admin {
 
     /// Calls a function with the reason, about once a second while a change waits.
     pub fn on_wait(mut self, on_wait: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        self.client.on_wait = Box::new(move |delay| on_wait(&advice::delay(delay)));
+        self.client.on_wait = Arc::new(move |delay| on_wait(&advice::delay(delay)));
         self
     }
 
@@ -84,5 +90,15 @@ impl Admin {
     /// Transfers the leadership to a server, without an election timeout.
     pub fn lead(&self, id: usize) -> Result<(), ServerError> {
         self.client.lead(id).map_err(|error| advice::admin(&error))
+    }
+}
+
+/// Leaves the password out.
+impl fmt::Debug for Admin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let MembershipClient { servers, certificates, timeout, .. } = &self.client;
+        let mut admin = f.debug_struct("Admin");
+        admin.field("servers", servers).field("certificates", certificates);
+        admin.field("timeout", timeout).finish_non_exhaustive()
     }
 }

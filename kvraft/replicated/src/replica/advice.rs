@@ -1,13 +1,14 @@
 //! Puts errors and warnings into words for users of the library, with the functions that help.
 
-use super::error::ServerError;
+use super::error::{ServerError, ServerErrorKind as Kind};
 use crate::host::error::{DoubtfulName, HostError, Warning, Wording};
 use crate::operator::client::ClientError;
 use crate::operator::error::{AdminError, BackupError, Delay, RestoreError, Unusable};
-use runtime::Remedy;
+use runtime::internal::{Cause, cause_of};
+use runtime::{JournalError, Remedy};
 use std::path::Path;
 
-pub const WORDING: Wording = Wording { error: |error| host(error).0, warning };
+pub const WORDING: Wording = Wording { error: |error| host(error).to_string(), warning };
 
 const MAKE_CERTIFICATES: &str = if cfg!(feature = "tls") {
     "Make them with `replicated::create_certificates`, and pass their folder to \
@@ -17,7 +18,18 @@ const MAKE_CERTIFICATES: &str = if cfg!(feature = "tls") {
 };
 
 pub fn host(error: &HostError) -> ServerError {
-    ServerError(match error {
+    let kind = match error {
+        HostError::OtherServer { .. }
+        | HostError::FolderOfMachine(_)
+        | HostError::FolderOfService(_) => Kind::WrongDirectory,
+        HostError::InvalidService(_) | HostError::Unreadable(_) => Kind::Unreadable,
+        HostError::Removed => Kind::Removed,
+        HostError::Differs(_) => Kind::Differs,
+        HostError::Panicked(_) => Kind::Panicked,
+        HostError::Runtime(error) => kind_of(error),
+        _ => Kind::InvalidOption,
+    };
+    let message = match error {
         HostError::Peers(_) => format!("`peers`: {error}"),
         HostError::OwnAddress(_) => {
             format!("`peers`: {error}. Use `listen` to name an address of this machine")
@@ -42,7 +54,20 @@ pub fn host(error: &HostError) -> ServerError {
             _ => error.to_string(),
         },
         _ => error.to_string(),
-    })
+    };
+    ServerError::new(kind, message)
+}
+
+pub fn kind_of(error: &runtime::Error) -> Kind {
+    match cause_of(error) {
+        Cause::AddressInUse => Kind::AddressInUse,
+        Cause::FolderInUse => Kind::DirectoryInUse,
+        Cause::UnknownFormat => Kind::Unreadable,
+        Cause::Damaged => Kind::Damaged,
+        Cause::Disk => Kind::Io,
+        Cause::Other if error.remedy().is_some() => Kind::WrongDirectory,
+        Cause::Other => Kind::Other,
+    }
 }
 
 fn warning(warning: &Warning) -> String {
@@ -62,7 +87,17 @@ fn warning(warning: &Warning) -> String {
 }
 
 pub fn admin(error: &AdminError) -> ServerError {
-    ServerError(match error {
+    let kind = match error {
+        AdminError::NoUsableServer(_) | AdminError::InvalidAnswer { .. } => Kind::Unreachable,
+        AdminError::Refused(_) => Kind::Refused,
+        AdminError::TimedOut { .. } => Kind::TimedOut,
+        AdminError::OtherCluster(_)
+        | AdminError::OldFolder { .. }
+        | AdminError::NotReplacing { .. } => Kind::WrongDirectory,
+        AdminError::System(error) => kind_of(error),
+        _ => Kind::InvalidOption,
+    };
+    let message = match error {
         AdminError::NoUsableServer(failures) => {
             let explain = |(server, why): &(String, _)| format!("{server}: {}", unusable(why));
             let reasons: Vec<_> = failures.iter().map(explain).collect();
@@ -73,7 +108,8 @@ pub fn admin(error: &AdminError) -> ServerError {
             format!("{error}. {MAKE_CERTIFICATES} and `Admin::certificates`")
         }
         _ => error.to_string(),
-    })
+    };
+    ServerError::new(kind, message)
 }
 
 fn unusable(why: &Unusable) -> String {
@@ -105,7 +141,18 @@ pub fn backup(error: &BackupError) -> ServerError {
         }
         _ => "",
     };
-    ServerError(format!("{error}{advice}"))
+    let kind = match error.first_cause() {
+        BackupError::Journal { error: JournalError::InUse(_), .. } => Kind::DirectoryInUse,
+        BackupError::Journal { error: JournalError::Format { .. }, .. }
+        | BackupError::InvalidState { .. } => Kind::Unreadable,
+        BackupError::Journal { error: JournalError::Damaged { .. }, .. }
+        | BackupError::WouldLose(_)
+        | BackupError::NothingLeft(_) => Kind::Damaged,
+        BackupError::Journal { .. } | BackupError::Io(_) => Kind::Io,
+        BackupError::Exists(_) | BackupError::NoFolders => Kind::InvalidOption,
+        _ => Kind::WrongDirectory,
+    };
+    ServerError::new(kind, format!("{error}{advice}"))
 }
 
 pub fn restore(file: &Path, error: &RestoreError) -> ServerError {
@@ -113,5 +160,13 @@ pub fn restore(file: &Path, error: &RestoreError) -> ServerError {
         RestoreError::SeveralGroups => ", so it is of the key/value store, and not of a `Machine`",
         _ => "",
     };
-    ServerError(format!("can't restore {}: {error}{advice}", file.display()))
+    let kind = match error {
+        RestoreError::CannotOpen(_) => Kind::Io,
+        RestoreError::Incomplete(_) | RestoreError::PartTooLong | RestoreError::WrongChecksum => {
+            Kind::Damaged
+        }
+        RestoreError::Folder(error) => kind_of(error),
+        _ => Kind::Unreadable,
+    };
+    ServerError::new(kind, format!("can't restore {}: {error}{advice}", file.display()))
 }

@@ -2,9 +2,10 @@
 
 use super::Replica;
 use super::advice;
-use super::error::ServerError;
+use super::error::{ServerError, ServerErrorKind};
 use super::machine::Machine;
 use super::port::OperatorPort;
+use super::requests::Settings;
 use super::service::MachineService;
 use crate::host::calls::TIMEOUT;
 use crate::host::folder::{JOURNAL, mark_for_machine};
@@ -12,10 +13,11 @@ use crate::host::options::Options;
 use crate::host::prepared::Prepared;
 use crate::operator::backup::{fill_folder, fill_to_rejoin};
 use crate::operator::stopped::{BackupReport, OnLoss, save_cluster};
-use runtime::internal::{Identity, try_fill_new_folder};
+use runtime::internal::{Identity, log_as_library, try_fill_new_folder};
+use std::fmt;
 use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// A longer timeout means "never", and would overflow the clock.
 const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
@@ -26,6 +28,7 @@ pub struct Builder<M> {
     id: usize,
     pub(crate) options: Options,
     timeout: Duration,
+    stops_in_minority: bool,
     machine: PhantomData<fn() -> M>,
 }
 
@@ -62,7 +65,7 @@ impl<M: Machine> Builder<M> {
             max_output: 1 << 30,
             max_clients: 64,
         };
-        Self { id, options, timeout: TIMEOUT, machine: PhantomData }
+        Self { id, options, timeout: TIMEOUT, stops_in_minority: false, machine: PhantomData }
     }
 
     /// Sets this server's data directory, which is created if it is missing. The default for server
@@ -113,6 +116,15 @@ impl<M: Machine> Builder<M> {
         self
     }
 
+    /// Lets this server end if a majority agrees on a state or a reply, and this server
+    /// [differs](crate::Status::difference). By default, it only reports that.
+    ///
+    /// The majority may be the wrong side, and the cluster then has one server less for failures.
+    pub fn stop_in_minority(mut self, stop: bool) -> Self {
+        self.stops_in_minority = stop;
+        self
+    }
+
     /// Starts the server on a thread of its own, and waits until it has loaded its snapshot. It
     /// doesn't wait for other servers.
     ///
@@ -122,13 +134,18 @@ impl<M: Machine> Builder<M> {
     /// # Errors
     /// If an option is invalid, if a port or the folder is in use, or if the state can't be loaded.
     pub fn start(self, initial: M) -> Result<Replica<M>, ServerError> {
-        self.check().map_err(ServerError)?;
-        let service = MachineService::new(initial).map_err(ServerError)?;
+        self.check().map_err(|why| ServerError::new(ServerErrorKind::InvalidOption, why))?;
+        let service = service_of(initial)?;
         let password = self.options.password.clone();
         let prepared =
             Prepared::new::<MachineService<M>, OperatorPort>(self.options, advice::WORDING);
         let prepared = prepared.map_err(|error| advice::host(&error))?;
-        Replica::start(prepared, service, self.timeout, password)
+        let settings = Settings {
+            timeout: self.timeout,
+            stops_in_minority: self.stops_in_minority,
+            time_of_day: UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64,
+        };
+        Replica::start(prepared, service, settings, password)
     }
 
     fn check(&self) -> Result<(), String> {
@@ -160,14 +177,45 @@ impl<M: Machine> Builder<M> {
     }
 }
 
-/// Fills the empty folder of a server of a new cluster with the file of `kvraft backup`. Do this
-/// for all servers before they start.
+impl<M> Clone for Builder<M> {
+    fn clone(&self) -> Self {
+        Self { options: self.options.clone(), ..*self }
+    }
+}
+
+/// Leaves the password out.
+impl<M> fmt::Debug for Builder<M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Options { peers, data, listen, certificates, election_timeout, log_limit, .. } =
+            &self.options;
+        f.debug_struct("Builder")
+            .field("id", &self.id)
+            .field("peers", peers)
+            .field("data", data)
+            .field("listen", listen)
+            .field("certificates", certificates)
+            .field("timeout", &self.timeout)
+            .field("election_timeout", election_timeout)
+            .field("log_limit", log_limit)
+            .field("stop_in_minority", &self.stops_in_minority)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Begins each use of the library that may log.
+fn service_of<M: Machine>(initial: M) -> Result<MachineService<M>, ServerError> {
+    log_as_library();
+    MachineService::new(initial).map_err(|why| ServerError::new(ServerErrorKind::Unreadable, why))
+}
+
+/// Fills the empty folder of a server of a new cluster with the file of [`Replica::backup`],
+/// [`backup_folders`] or `kvraft backup`. Do this for all servers before they start.
 pub fn restore<M: Machine>(
     backup: impl AsRef<Path>,
     folder: impl AsRef<Path>,
     initial: M,
 ) -> Result<(), ServerError> {
-    let (file, service) = (backup.as_ref(), MachineService::new(initial).map_err(ServerError)?);
+    let (file, service) = (backup.as_ref(), service_of(initial)?);
     let filled = try_fill_new_folder(folder.as_ref(), |folder| {
         fill_folder(file, 0, folder, service, JOURNAL)?;
         Ok(mark_for_machine(folder)?)
@@ -187,7 +235,7 @@ pub fn backup_folders<M: Machine>(
     folders: &[impl AsRef<Path>],
     initial: M,
 ) -> Result<bool, ServerError> {
-    let service = MachineService::new(initial).map_err(ServerError)?;
+    let service = service_of(initial)?;
     let report = save_cluster(backup.as_ref(), folders, service, true, OnLoss::Refuse)
         .map_err(|error| advice::backup(&error))?;
     for note in &report.notes {
@@ -203,7 +251,7 @@ pub fn salvage_folders<M: Machine>(
     folders: &[impl AsRef<Path>],
     initial: M,
 ) -> Result<BackupReport, ServerError> {
-    let service = MachineService::new(initial).map_err(ServerError)?;
+    let service = service_of(initial)?;
     save_cluster(backup.as_ref(), folders, service, true, OnLoss::Salvage)
         .map_err(|error| advice::backup(&error))
 }
@@ -212,8 +260,12 @@ pub fn salvage_folders<M: Machine>(
 /// the server while all others run. They refuse the old folder from then on.
 pub fn rejoin(folder: impl AsRef<Path>) -> Result<(), ServerError> {
     let folder = folder.as_ref();
-    try_fill_new_folder(folder, |folder| fill_to_rejoin(folder, JOURNAL))
-        .map_err(|why| ServerError(format!("can't prepare {}: {why}", folder.display())))
+    try_fill_new_folder(folder, |folder| fill_to_rejoin(folder, JOURNAL)).map_err(|why| {
+        ServerError::new(
+            advice::kind_of(&why),
+            format!("can't prepare {}: {why}", folder.display()),
+        )
+    })
 }
 
 /// Writes the certificates of a new cluster into a folder. Server 1 needs `authority.crt`,
@@ -224,5 +276,5 @@ pub fn rejoin(folder: impl AsRef<Path>) -> Result<(), ServerError> {
 #[cfg(feature = "tls")]
 pub fn create_certificates(folder: impl AsRef<Path>, servers: u16) -> Result<(), ServerError> {
     runtime::create_certificates(folder.as_ref(), &vec![Vec::new(); servers.into()])
-        .map_err(ServerError)
+        .map_err(|why| ServerError::new(ServerErrorKind::Io, why))
 }

@@ -1,10 +1,11 @@
 //! Why a request has no result, and why a server can't run.
 
+use serde::Serialize;
 use std::fmt;
 
 /// Why a call or a read has no result. [`may_be_done`](Error::may_be_done) tells whether a call may
 /// have had an effect.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Error {
     /// No majority has answered in time, or this server has ended meanwhile. The operation may be
@@ -30,6 +31,13 @@ pub enum Error {
     Panicked(String),
     /// This server has ended. Its [status](crate::Status::ended) says why.
     Stopped,
+    /// The [`RequestId`](crate::RequestId) belongs to another operation, which is done.
+    ReusedId,
+    /// The state can't be encoded and decoded for a view or a backup, or a feed's cursor isn't a
+    /// key of its table.
+    BadState(String),
+    /// The file of a [backup](crate::Replica::backup) exists, or can't be written.
+    Backup(String),
 }
 
 impl Error {
@@ -52,6 +60,9 @@ impl fmt::Display for Error {
             Self::BadOperation(why) => return write!(f, "nothing was done: the operation can't be stored: {why}"),
             Self::Panicked(why) => return write!(f, "the closure has panicked: {why}"),
             Self::Stopped => "nothing was done: this server has ended. `status().ended` says why",
+            Self::ReusedId => "nothing was done: another operation has used this request id. Each operation needs its own",
+            Self::BadState(why) => return write!(f, "the state can't be read in this way: {why}"),
+            Self::Backup(why) => why,
         })
     }
 }
@@ -59,19 +70,68 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {}
 
 /// Why a server can't start or go on, and what to do about it.
-#[derive(Clone, PartialEq, Eq)]
-pub struct ServerError(pub(crate) String);
+#[derive(Clone, PartialEq, Eq, Hash, Serialize)]
+pub struct ServerError {
+    kind: ServerErrorKind,
+    message: String,
+}
+
+/// The cause of a [`ServerError`], for programs. Its text has the details for people.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+#[non_exhaustive]
+pub enum ServerErrorKind {
+    /// An option or an argument is invalid.
+    InvalidOption,
+    /// Another program listens on a port of this server.
+    AddressInUse,
+    /// Another server uses the data directory.
+    DirectoryInUse,
+    /// The data directory belongs to another server or cluster, or is outdated or not prepared.
+    WrongDirectory,
+    /// A data directory or a backup is damaged.
+    Damaged,
+    /// The program can't read the data, mostly because a later version has written it. Or it can't
+    /// read its own initial state.
+    Unreadable,
+    /// The system has refused to read or write a file.
+    Io,
+    /// The server has been removed from its cluster.
+    Removed,
+    /// The server was [in the minority](crate::Builder::stop_in_minority).
+    Differs,
+    /// The machine or the server has panicked.
+    Panicked,
+    /// An [`Admin`](crate::Admin) can use none of its servers.
+    Unreachable,
+    /// The leader refuses a change of the membership.
+    Refused,
+    /// A change of the membership isn't confirmed, and may still happen.
+    TimedOut,
+    /// Another cause. A later version may give it a kind of its own.
+    Other,
+}
+
+impl ServerError {
+    pub(crate) fn new(kind: ServerErrorKind, message: String) -> Self {
+        Self { kind, message }
+    }
+
+    /// Returns the cause.
+    pub fn kind(&self) -> ServerErrorKind {
+        self.kind
+    }
+}
 
 impl fmt::Display for ServerError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.message)
     }
 }
 
 /// Shows the plain text, because `main` prints its error in this way.
 impl fmt::Debug for ServerError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.message)
     }
 }
 

@@ -54,7 +54,8 @@ pub trait Machine: Serialize + DeserializeOwned + Send + 'static {
     /// The result of an operation. If the state can say no, make it a `Result`.
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 
-    /// The highest [`level`](Machine::level) of an operation.
+    /// The level of this version of the program. Raise it by one for a version with a new
+    /// [operation](Machine::level), a [conversion](Machine::upgrade) or a new [rule](At::level).
     const LEVEL: u16 = 0;
 
     /// Does an operation.
@@ -81,6 +82,16 @@ pub trait Machine: Serialize + DeserializeOwned + Send + 'static {
         0
     }
 
+    /// Converts the state to the level `at.level`. All servers call it once for each level from 1
+    /// on, at the same entry: before the first operation of that level, or after
+    /// [`Replica::upgrade`](crate::Replica::upgrade). A new cluster begins at level 0, too.
+    ///
+    /// The server does nothing else meanwhile. So convert the rows of a large table when they are
+    /// next used, or some in each operation.
+    fn upgrade(&mut self, at: At) {
+        let _ = at;
+    }
+
     /// Returns whether an operation makes the state smaller. While disks are full, all others are
     /// [refused](crate::Error::NoRoom).
     fn frees_space(op: &Self::Op) -> bool {
@@ -90,7 +101,7 @@ pub trait Machine: Serialize + DeserializeOwned + Send + 'static {
 }
 
 /// Where and when an operation is done. It is the same on all servers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[non_exhaustive]
 pub struct At {
     /// The place in the log. It is higher for each operation, with gaps, so it can be an id or a
@@ -99,11 +110,20 @@ pub struct At {
     /// The time of the cluster, which began at zero. It never goes back, and stands still while no
     /// server leads. So a deadline can come late, but not early.
     pub now: Duration,
+    /// The level of the state, which only [grows](Machine::upgrade). To change what an operation
+    /// does, keep the old rule for lower levels.
+    pub level: u16,
 }
 
 impl At {
-    /// Creates a value for a unit test.
+    /// Creates a value for a unit test, with level 0.
     pub fn new(index: u64, now: Duration) -> Self {
-        Self { index, now }
+        Self { index, now, level: 0 }
+    }
+
+    /// Sets the level, for a unit test.
+    #[must_use]
+    pub fn with_level(self, level: u16) -> Self {
+        Self { level, ..self }
     }
 }

@@ -109,7 +109,7 @@ pub trait Watcher<V>: Send {
 }
 
 pub fn watcher<V, T: Send + 'static>(
-    look: impl FnMut(&V) -> Option<T> + Send + 'static,
+    look: impl FnMut(&V) -> Option<Result<T, Error>> + Send + 'static,
 ) -> (Box<dyn Watcher<V>>, Pending<T>) {
     let (promise, pending) = Pending::new();
     (Box::new(Closure { look, result: None, promise: Some(promise) }), pending)
@@ -131,12 +131,11 @@ impl<F, T> Closure<F, T> {
     }
 }
 
-impl<V, T: Send, F: FnMut(&V) -> Option<T> + Send> Watcher<V> for Closure<F, T> {
+impl<V, T: Send, F: FnMut(&V) -> Option<Result<T, Error>> + Send> Watcher<V> for Closure<F, T> {
     fn look(&mut self, value: &V) -> bool {
         // The closure can't change the value, so the server can go on after a panic.
         self.result = match catch_unwind(AssertUnwindSafe(|| (self.look)(value))) {
-            Ok(None) => None,
-            Ok(Some(found)) => Some(Ok(found)),
+            Ok(found) => found,
             Err(panic) => Some(Err(Error::Panicked(panic_text(&*panic).into()))),
         };
         self.result.is_some()

@@ -26,6 +26,11 @@ pub enum ReadKind {
     Linearizable,
     /// Begins as a linearizable read, and looks again after each change until it has a result.
     Condition,
+    /// Is linearizable, and sees a state whose time isn't before the start of the read.
+    Timed,
+    /// Looks after each change while this server leads and has a fencing token, until it has a
+    /// result.
+    AsLeader,
 }
 
 pub struct Read<V> {
@@ -45,6 +50,13 @@ impl<V> Read<V> {
 pub struct Batch<V> {
     reads: Vec<Read<V>>,
     deadline: Instant,
+}
+
+impl<V> Batch<V> {
+    /// Returns whether its question must put the time into the log.
+    pub fn is_timed(&self) -> bool {
+        self.reads[0].kind == ReadKind::Timed
+    }
 }
 
 /// A batch that may see the state as soon as this server has applied `index`.
@@ -70,6 +82,10 @@ pub struct Reads<V> {
     changes: u64,
     /// Conditions whose question had no answer. They have no timeout, so they ask again.
     failed: Vec<Read<V>>,
+    /// The reads [as the leader](ReadKind::AsLeader), which ask no question.
+    as_leader: Vec<Read<V>>,
+    /// The count of changes of the state that all of these have seen.
+    seen_as_leader: Option<u64>,
     sweep_at: Instant,
     /// The results that are sent at the end of this turn.
     finished: Vec<Read<V>>,
@@ -83,26 +99,38 @@ impl<V> Reads<V> {
             unmet: Vec::new(),
             changes: 0,
             failed: Vec::new(),
+            as_leader: Vec::new(),
+            seen_as_leader: None,
             sweep_at: Instant::ZERO,
             finished: Vec::new(),
         }
     }
 
     pub fn add(&mut self, read: Read<V>) {
-        self.new.push(read);
+        if read.kind == ReadKind::AsLeader {
+            self.as_leader.push(read);
+            self.seen_as_leader = None;
+        } else {
+            self.new.push(read);
+        }
     }
 
-    /// Returns the reads that need a question to the leader now.
+    /// Returns reads that need the same question to the leader now. Call it until there are none.
     pub fn next_batch(&mut self, now: Instant, timeout: Duration) -> Option<Batch<V>> {
         if now >= self.sweep_at {
             self.sweep_at = now + SWEEP_INTERVAL;
             self.unmet.retain(|it| it.watcher.is_wanted());
+            self.as_leader.retain(|it| it.watcher.is_wanted());
             self.new.extend(self.failed.drain(..).filter(|it| it.watcher.is_wanted()));
         }
         if self.new.is_empty() {
             return None;
         }
         let deadline = now + timeout;
+        let timed: Vec<_> = self.new.extract_if(.., |it| it.kind == ReadKind::Timed).collect();
+        if !timed.is_empty() {
+            return Some(Batch { reads: timed, deadline });
+        }
         let (local, others): (Vec<_>, Vec<_>) =
             self.new.drain(..).partition(|it| it.kind == ReadKind::Local);
         if !local.is_empty() {
@@ -143,6 +171,17 @@ impl<V> Reads<V> {
                     self.unmet.push(read);
                 }
             }
+        }
+    }
+
+    pub fn waits_to_lead(&self) -> bool {
+        !self.as_leader.is_empty()
+    }
+
+    /// Shows the state of a leader that has its fencing token. A new token counts as a change.
+    pub fn show_as_leader(&mut self, state: &V, changes: u64) {
+        if self.seen_as_leader.replace(changes) != Some(changes) {
+            self.finished.extend(self.as_leader.extract_if(.., |read| read.run(state)));
         }
     }
 

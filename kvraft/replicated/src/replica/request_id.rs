@@ -2,7 +2,9 @@
 
 use kvraft::rsm::SessionId;
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 
 /// Names one operation, so that it is [done once](crate::Replica::call_once), however often and
@@ -20,9 +22,28 @@ use std::str::FromStr;
 pub struct RequestId(pub(crate) SessionId);
 
 /// The error for a text that isn't a [`RequestId`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub struct ParseRequestIdError;
+
+impl Hash for RequestId {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.0.since, self.0.client).hash(state);
+    }
+}
+
+/// An order for maps. It says nothing about the order of the operations.
+impl Ord for RequestId {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (self.0.since, self.0.client).cmp(&(other.0.since, other.0.client))
+    }
+}
+
+impl PartialOrd for RequestId {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl fmt::Display for RequestId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

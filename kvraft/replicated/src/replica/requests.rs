@@ -5,30 +5,48 @@
 //! [`Requests::send_answers`] after each turn. No answer leaves before that.
 
 use super::commits::CommitAnnouncer;
+use super::comparison::Comparison;
+use super::difference::Difference;
+use super::duties::{Duties, Needs};
 use super::error::Error;
 use super::machine::Machine;
+use super::ops::{Op, Reply};
 use super::pending::{Pending, Promise, watcher};
 use super::reads::{Batch, Read, ReadKind, Reads};
 use super::request_id::RequestId;
-use super::service::{MachineService, Op, Reply};
-use super::snapshots::SnapshotTimer;
+use super::service::MachineService;
+use super::snapshots::{LongSaves, SnapshotTimer};
 use super::status::Status;
 use crate::host::calls::{CallResult, Callable, Calls, Failure};
 use crate::host::dispatch::Cx;
 use crate::host::inbox::Permit;
 use crate::host::members::Member;
 use crate::host::protocol::{CallError, Server};
-use kvraft::rsm::{ClientId, NoAnswer, Once, Outcome, Seq, SessionId};
+use kvraft::rsm::{ClientId, NoAnswer, Once, Outcome, Seq, SessionId, Stamp};
 use labrpc::Instant;
 use raft::{Consensus, Index, Term};
 use std::time::Duration;
 
-type State<M> = Once<MachineService<M>>;
+const LOG: &str = "replicated::comparison";
+
+pub type State<M> = Once<MachineService<M>>;
 
 /// What a program asks of its server.
 pub enum Request<M: Machine> {
-    Operation { op: Op, id: Option<RequestId>, promise: Promise<M::Reply>, permit: Permit },
+    Operation {
+        op: Op,
+        id: Option<RequestId>,
+        promise: Promise<M::Reply>,
+        permit: Permit,
+    },
+    MoveCursor {
+        op: Op,
+        promise: Promise<()>,
+        permit: Permit,
+    },
     Read(Read<State<M>>),
+    /// Raises the level of the state to that of the program. The read waits for that.
+    Upgrade(Read<State<M>>),
 }
 
 impl<M: Machine> Request<M> {
@@ -37,27 +55,40 @@ impl<M: Machine> Request<M> {
         (Self::Operation { op, id, promise, permit }, pending)
     }
 
+    pub fn move_cursor(op: Op, permit: Permit) -> (Self, Pending<()>) {
+        let (promise, pending) = Pending::new();
+        (Self::MoveCursor { op, promise, permit }, pending)
+    }
+
     pub fn read<T: Send + 'static>(
         kind: ReadKind,
-        mut look: impl FnMut(&M) -> Option<T> + Send + 'static,
+        look: impl FnMut(&State<M>) -> Option<Result<T, Error>> + Send + 'static,
         permit: Permit,
     ) -> (Self, Pending<T>) {
-        let (watcher, pending) = watcher(move |it: &State<M>| look(&it.service().machine));
+        let (watcher, pending) = watcher(look);
         (Self::Read(Read { kind, watcher, _permit: permit }), pending)
     }
 
     /// An id from an old state would be too old from the start, so this is a linearizable read.
     pub fn id(random: u64, permit: Permit) -> (Self, Pending<RequestId>) {
         let client = ClientId::new(random);
+        let id = move |it: &State<M>| Some(Ok(RequestId(SessionId { client, since: it.writes() })));
+        Self::read(ReadKind::Linearizable, id, permit)
+    }
+
+    pub fn upgrade(permit: Permit) -> (Self, Pending<()>) {
         let (watcher, pending) =
-            watcher(move |it: &State<M>| Some(RequestId(SessionId { client, since: it.writes() })));
-        (Self::Read(Read { kind: ReadKind::Linearizable, watcher, _permit: permit }), pending)
+            watcher(|it: &State<M>| (it.service().now().level >= M::LEVEL).then_some(Ok(())));
+        (Self::Upgrade(Read { kind: ReadKind::Condition, watcher, _permit: permit }), pending)
     }
 
     /// Answers that the server has ended.
     pub fn refuse(self) {
-        if let Self::Operation { promise, .. } = self {
-            let _ = promise.send(Err(Error::Stopped));
+        match self {
+            Self::Operation { promise, .. } => drop(promise.send(Err(Error::Stopped))),
+            Self::MoveCursor { promise, .. } => drop(promise.send(Err(Error::Stopped))),
+            // A read answers when it is dropped.
+            Self::Read(_) | Self::Upgrade(_) => {}
         }
     }
 }
@@ -65,13 +96,31 @@ impl<M: Machine> Request<M> {
 /// Who waits for the result of a call to the leader.
 enum Waiter<M: Machine> {
     Operation { promise: Promise<M::Reply>, has_id: bool, _permit: Permit },
+    MoveCursor { promise: Promise<()>, _permit: Permit },
     Reads(Batch<State<M>>),
+    Raise,
 }
 
 /// An answer that is sent at the end of the turn, when the status shows its entry.
 struct Unsent<T> {
     promise: Promise<T>,
     result: Result<T, Error>,
+}
+
+impl<T> Unsent<T> {
+    fn send(self) {
+        // The program may have dropped its side.
+        let _ = self.promise.send(self.result);
+    }
+}
+
+/// The options of a server that its requests need.
+#[derive(Clone, Copy)]
+pub struct Settings {
+    pub timeout: Duration,
+    pub stops_in_minority: bool,
+    /// When the server has started, in microseconds since 1970.
+    pub time_of_day: u64,
 }
 
 /// An entry that this server has appended as the leader of `term`. Once it is applied, so are all
@@ -86,10 +135,15 @@ pub struct Requests<M: Machine> {
     calls: Calls<MachineService<M>, Waiter<M>>,
     reads: Reads<State<M>>,
     unsent: Vec<Unsent<M::Reply>>,
+    unsent_moves: Vec<Unsent<()>>,
     /// Of the last term in which this server led.
     own_entry: OwnEntry,
     commits: CommitAnnouncer,
     snapshots: SnapshotTimer,
+    long_saves: LongSaves,
+    comparison: Comparison,
+    duties: Duties,
+    stops_in_minority: bool,
     has_ended: bool,
     /// The servers with which the cluster has begun.
     founders: Vec<String>,
@@ -99,14 +153,19 @@ pub struct Requests<M: Machine> {
 }
 
 impl<M: Machine> Requests<M> {
-    pub fn new(id: usize, timeout: Duration) -> Self {
+    pub fn new(id: usize, settings: Settings) -> Self {
         Self {
-            calls: Calls::new(timeout),
+            calls: Calls::new(settings.timeout),
             reads: Reads::new(),
             unsent: Vec::new(),
+            unsent_moves: Vec::new(),
             own_entry: OwnEntry::default(),
             commits: CommitAnnouncer::default(),
             snapshots: SnapshotTimer::default(),
+            long_saves: LongSaves::default(),
+            comparison: Comparison::default(),
+            duties: Duties::new(settings.time_of_day),
+            stops_in_minority: settings.stops_in_minority,
             has_ended: false,
             founders: Vec::new(),
             members_version: 0,
@@ -131,11 +190,19 @@ impl<M: Machine> Requests<M> {
                     let once = id.map(|RequestId(session)| (session, Seq::new(1)));
                     self.calls.add(op, once, waiter, now);
                 }
+                Request::MoveCursor { op, promise, permit } => {
+                    self.calls.add(op, None, Waiter::MoveCursor { promise, _permit: permit }, now);
+                }
                 Request::Read(read) => self.reads.add(read),
+                Request::Upgrade(read) => {
+                    self.duties.want_level(now);
+                    self.reads.add(read);
+                }
             }
         }
-        if let Some(batch) = self.reads.next_batch(now, self.calls.timeout) {
-            self.calls.add(Op::ReadIndex, None, Waiter::Reads(batch), now);
+        while let Some(batch) = self.reads.next_batch(now, self.calls.timeout) {
+            let op = if batch.is_timed() { Op::Tick(Stamp::default()) } else { Op::ReadIndex };
+            self.calls.add(op, None, Waiter::Reads(batch), now);
         }
     }
 
@@ -146,31 +213,56 @@ impl<M: Machine> Requests<M> {
         cx: &mut Cx<'_, MachineService<M>>,
         status: &runtime::Status,
     ) {
-        self.calls.advance(clients, server, cx, status);
-        let replica = server.server();
-        self.has_ended = replica.has_stopped();
-        self.take_results();
-        let changes = replica.service().service().changes;
-        if replica.has_state() && !replica.is_loading() && !replica.has_stopped() {
-            self.reads.show(replica.service(), replica.applied().get(), changes);
+        if let Some(op) = self.duties.next_raise::<M>(self.status.level, cx.now) {
+            self.calls.add(op, None, Waiter::Raise, cx.now);
         }
-        self.reads.expire(cx.now);
+        self.calls.advance(clients, server, cx, status);
+        self.has_ended = server.server().has_stopped() || self.reason_to_stop().is_some();
+        self.take_results(cx.now);
         self.commits.advance(server, cx);
+        self.long_saves.advance(server, cx.now);
+        let service = server.server().service().service();
+        let fencing_token = self.reads.waits_to_lead();
+        let needs = Needs { format_2: fencing_token || service.has_tables(), fencing_token };
+        let changes = service.changes;
         self.snapshots.advance(server, cx, changes);
+        if !server.server().has_stopped() {
+            self.comparison.advance(server, cx, needs.format_2);
+        }
         self.update_status(server);
+        self.duties.lead(server, cx, self.status.leading_term, needs, &self.comparison);
+        self.show_state(server);
+        self.reads.expire(cx.now);
+    }
+
+    fn show_state(&mut self, server: &Server<MachineService<M>>) {
+        let replica = server.server();
+        if !replica.has_state() || replica.is_loading() || self.has_ended {
+            return;
+        }
+        let (state, service) = (replica.service(), replica.service().service());
+        self.reads.show(state, replica.applied().get(), service.changes);
+        if service.cursors().is_some_and(|it| Some(it.term) == self.status.leading_term) {
+            self.reads.show_as_leader(state, service.changes);
+        }
+    }
+
+    /// Returns the difference because of which the program wants this server to stop.
+    pub fn reason_to_stop(&self) -> Option<&Difference> {
+        self.status.difference.as_ref().filter(|it| it.is_in_minority && self.stops_in_minority)
     }
 
     /// Ends the requests that have waited for too long while a new cluster lacks servers. Returns
     /// when the next is due.
     pub fn before_boot(&mut self, now: Instant) -> Option<Instant> {
         let due = self.calls.expire_queued(now, self.calls.timeout);
-        self.take_results();
+        self.take_results(now);
         self.reads.expire(now);
         self.status.has_started = true;
         due.into_iter().chain(self.reads.next_wakeup()).min()
     }
 
-    fn take_results(&mut self) {
+    fn take_results(&mut self, now: Instant) {
         for (waiter, result) in self.calls.finished.drain(..) {
             match waiter {
                 Waiter::Reads(batch) => match result {
@@ -187,6 +279,14 @@ impl<M: Machine> Requests<M> {
                     let result = decode_result::<M>(result, has_id, self.has_ended);
                     self.unsent.push(Unsent { promise, result });
                 }
+                Waiter::MoveCursor { promise, .. } => {
+                    let result = match result {
+                        Ok(Outcome::Done(Reply::Index(_))) => Ok(()),
+                        other => decode_result::<M>(other, false, self.has_ended).map(drop),
+                    };
+                    self.unsent_moves.push(Unsent { promise, result });
+                }
+                Waiter::Raise => self.duties.on_raise_ended(now),
             }
         }
     }
@@ -216,6 +316,12 @@ impl<M: Machine> Requests<M> {
             self.members_version = members.version;
             status.members = Member::all(Some(members), &self.founders).into();
         }
+        status.level = replica.service().service().now().level;
+        status.compared_up_to = self.comparison.compared_up_to;
+        if status.difference != self.comparison.difference {
+            status.difference.clone_from(&self.comparison.difference);
+            log_difference(status.difference.as_ref());
+        }
         status.snapshot_error = replica.snapshot_error().map(String::from);
         // A server that has lost its state gets no further without the others.
         if !replica.is_loading() || replica.has_lost_state() {
@@ -225,10 +331,8 @@ impl<M: Machine> Requests<M> {
 
     /// Sends the answers.
     pub fn send_answers(&mut self) {
-        for Unsent { promise, result } in self.unsent.drain(..) {
-            // The program may have dropped its side.
-            let _ = promise.send(result);
-        }
+        self.unsent.drain(..).for_each(Unsent::send);
+        self.unsent_moves.drain(..).for_each(Unsent::send);
         self.reads.send_answers();
     }
 
@@ -239,12 +343,25 @@ impl<M: Machine> Requests<M> {
             self.commits.next_wakeup(),
             self.snapshots.next_wakeup(),
         ];
-        all.into_iter().flatten().min()
+        let own = [self.comparison.next_wakeup(), self.duties.next_wakeup()];
+        let own = if self.has_ended { [None, None] } else { own };
+        all.into_iter().chain(own).flatten().min()
     }
 
     pub fn is_idle(&self) -> bool {
         self.calls.is_idle()
     }
+}
+
+fn log_difference(difference: Option<&Difference>) {
+    let Some(difference) = difference else {
+        return log::info!(target: LOG, "the servers that have differed are restarted or removed");
+    };
+    log::error!(target: LOG,
+        "{difference}. Clients may get different answers from them. The usual causes are different \
+         initial states, a new version that does an old operation differently, and an `apply` that \
+         uses a clock, random numbers or the order of a `HashMap`"
+    );
 }
 
 /// Returns what the program gets for an operation. An error must say "nothing was done" only if
@@ -267,9 +384,10 @@ impl<M: Machine> Drop for Requests<M> {
     fn drop(&mut self) {
         // In its first turn, a single server can have results that aren't durable.
         self.unsent.clear();
+        self.unsent_moves.clear();
         self.calls.finished.clear();
         self.calls.give_up();
-        self.take_results();
+        self.take_results(Instant::ZERO);
         // Reads that are dropped say that the server has ended.
         self.reads = Reads::new();
         self.send_answers();

@@ -1,20 +1,20 @@
 //! Makes a [`Service`] of a [`Machine`].
-//!
-//! The machine's operations and replies stay encoded on their way. So a server can pass on what it
-//! doesn't understand, and the leader applies exactly what the others decode.
 
-use super::cbor::{self, OP_DEPTH, STATE_DEPTH};
-use super::error::Error;
+mod snapshot;
+
+pub use snapshot::{FrozenService, reload};
+
+use super::cursors::Cursors;
+use super::digests::OwnDigests;
 use super::machine::{At, Machine};
+use super::ops::{Op, Reply, decode_op, encode};
+use crate::state::digest;
+use crate::state::frozen::Garbage;
 use kvraft::rsm::{ClusterClock, Outcome, Service, Sessions, Stamp};
-use labgob::Bytes;
 use raft::Index;
-use serde::{Deserialize, Serialize};
+use snapshot::Snapshots;
 use std::fmt;
 use std::time::Duration;
-
-/// The length of an encoded operation or reply. `Once` remembers replies of this length.
-pub const MAX_BYTES: usize = 4 << 20;
 
 /// While there is a deadline, the log gets the time this often. The next leader goes on from there.
 const TICK_INTERVAL: Duration = Duration::from_millis(900);
@@ -22,142 +22,146 @@ const TICK_INTERVAL: Duration = Duration::from_millis(900);
 /// The pause before `expire` is called again for a deadline that it has left.
 const EXPIRE_PAUSE: Duration = Duration::from_millis(10);
 
-/// An operation in the log. New variants go to the end.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Op {
-    /// Reads the index of the latest operation.
-    ReadIndex,
-    Tick(Stamp),
-    Apply {
-        stamp: Stamp,
-        level: u16,
-        /// Only the leader of this term may put it into the log.
-        term: Option<u64>,
-        op: Bytes,
-    },
-}
+/// How many rows one piece of [work](MachineService::work) frees.
+const ROWS_FREED: usize = 4_000;
 
-/// Snapshots contain recent ones. New variants go to the end.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[expect(clippy::enum_variant_names, reason = "the errors have these names")]
-pub enum Reply {
-    Index(u64),
-    Applied(Bytes),
-    NotLeader,
-    NoRoom,
-    BadOperation(String),
-    BadReply(String),
-}
-
-impl Op {
-    /// Encodes an operation, and checks that the servers can decode it.
-    pub fn of<M: Machine>(op: &M::Op, term: Option<u64>) -> Result<Self, Error> {
-        let (level, known) = (M::level(op), M::LEVEL);
-        if level > known {
-            return Err(Error::BadOperation(format!(
-                "it has level {level}, but `Machine::LEVEL` is {known}"
-            )));
-        }
-        let op = encode(op).map_err(Error::BadOperation)?;
-        decode_op::<M>(&op).map_err(Error::BadOperation)?;
-        Ok(Self::Apply { stamp: Stamp::default(), level, term, op })
-    }
-}
-
-impl Reply {
-    pub fn decode<M: Machine>(self) -> Result<M::Reply, Error> {
-        match self {
-            Self::Applied(bytes) => cbor::decode_known(&bytes, STATE_DEPTH)
-                .map_err(|why| Error::BadReply(why.to_string())),
-            Self::NotLeader => Err(Error::NotLeader),
-            Self::NoRoom => Err(Error::NoRoom),
-            Self::BadOperation(why) => Err(Error::BadOperation(why)),
-            Self::BadReply(why) => Err(Error::BadReply(why)),
-            Self::Index(_) => Err(Error::Unknown),
-        }
-    }
-}
-
-fn encode(value: &impl Serialize) -> Result<Bytes, String> {
-    let mut bytes = Vec::with_capacity(256);
-    cbor::encode_into(value, &mut bytes).map_err(|why| why.to_string())?;
-    match bytes.len() {
-        ..=MAX_BYTES => Ok(bytes.into()),
-        length => Err(format!("it has {length} bytes, and the limit is {MAX_BYTES}")),
-    }
-}
-
-fn decode_op<M: Machine>(bytes: &[u8]) -> Result<M::Op, String> {
-    cbor::decode(bytes, OP_DEPTH).map_err(|why| why.to_string())
-}
-
-/// What a snapshot has before the machine.
-#[derive(Serialize, Deserialize)]
-enum Header {
-    State {
-        index: u64,
-        clock: ClusterClock,
-    },
-    /// The machine can't be encoded. The server tries to load each snapshot, so it never stores
-    /// this.
-    Failed(String),
+/// What all servers agree on, beside the machine.
+#[derive(Clone, Default)]
+struct Position {
+    /// The index of the latest operation.
+    index: u64,
+    clock: ClusterClock,
+    level: u16,
+    /// `None` until the cluster uses format 2.
+    cursors: Option<Cursors>,
 }
 
 pub struct MachineService<M> {
     pub machine: M,
-    /// The index of the latest operation.
-    index: u64,
-    clock: ClusterClock,
+    position: Position,
     /// What the machine has said after its last change.
     deadline: Option<Duration>,
-    /// Grows whenever the machine may have changed.
+    /// Grows whenever the machine or the cursors may have changed.
     pub changes: u64,
     fault: Option<String>,
+    pub digests: OwnDigests,
+    pub snapshots: Snapshots,
+    garbage: Garbage,
 }
 
 impl<M: Machine> MachineService<M> {
+    /// Begins with what a snapshot keeps of a machine.
+    ///
     /// # Errors
     /// If the machine can't be saved and loaded.
     pub fn new(machine: M) -> Result<Self, String> {
-        Self::reloaded(machine)
-            .map_err(|why| format!("the initial state can't be saved and loaded: {why}"))
+        let loaded = reload(&machine)
+            .map_err(|why| format!("the initial state can't be saved and loaded: {why}"))?;
+        drop(machine);
+        let mut service = Self::at(loaded, Position::default());
+        service.digests.set_initial(&service.machine);
+        Ok(service)
     }
 
-    /// Begins with what a snapshot keeps of a machine.
-    pub fn reloaded(machine: M) -> Result<Self, labgob::Error> {
-        let clock = ClusterClock::default();
-        Self::decode(
-            &Self { machine, index: 0, clock, deadline: None, changes: 0, fault: None }.save(),
-        )
-    }
-
-    fn decode(state: &[u8]) -> Result<Self, labgob::Error> {
-        match labgob::decode_prefix(state)? {
-            (Header::State { index, clock }, rest) => {
-                let machine: M = cbor::decode(rest, STATE_DEPTH)
-                    .map_err(|why| labgob::Error::Invalid(why.to_string()))?;
-                Ok(Self {
-                    deadline: machine.deadline(),
-                    machine,
-                    index,
-                    clock,
-                    changes: 0,
-                    fault: None,
-                })
-            }
-            (Header::Failed(why), _) => Err(labgob::Error::Invalid(why)),
+    fn at(machine: M, position: Position) -> Self {
+        Self {
+            deadline: machine.deadline(),
+            machine,
+            position,
+            changes: 0,
+            fault: None,
+            digests: OwnDigests::default(),
+            snapshots: Snapshots::default(),
+            garbage: Garbage::default(),
         }
+    }
+
+    /// Returns where and when the latest operation was done.
+    pub fn now(&self) -> At {
+        At::new(self.position.index, self.position.clock.now()).with_level(self.position.level)
+    }
+
+    /// Returns the state of the feeds, or `None` until the cluster uses format 2.
+    pub fn cursors(&self) -> Option<&Cursors> {
+        self.position.cursors.as_ref()
+    }
+
+    /// Returns whether the machine has had a table since this server started.
+    pub fn has_tables(&self) -> bool {
+        self.digests.has_tables || self.snapshots.has_tables
+    }
+
+    /// Begins to hash the present state, unless that is done or under way.
+    pub fn hash_state(&mut self) {
+        if !self.snapshots.is_loading() {
+            self.digests.on_idle(&self.machine, self.position.index, self.changes);
+        }
+    }
+
+    pub fn has_work(&self) -> bool {
+        self.digests.is_hashing() || !self.garbage.is_empty()
+    }
+
+    /// Hashes and frees rows, for about a millisecond.
+    pub fn work(&mut self) {
+        self.digests.work::<M>(&mut self.garbage);
+        self.garbage.release(ROWS_FREED);
     }
 
     /// Moves the clock to the stamp of an entry, and lets the machine handle a deadline that has
     /// come.
-    fn advance(&mut self, stamp: Stamp) -> At {
-        let at = At::new(self.index, self.clock.advance(stamp));
-        if self.deadline.is_some_and(|it| it <= at.now) {
-            self.machine.expire(at);
+    fn advance(&mut self, stamp: Stamp) {
+        let before = self.position.clock.now();
+        let now = self.position.clock.advance(stamp);
+        if let Some(rank) = self.digests.rank_of_round(before, now) {
+            let index = self.position.index.saturating_sub(1);
+            self.digests.on_round(&self.machine, index, self.changes, rank, &mut self.garbage);
+        }
+        if self.deadline.is_some_and(|it| it <= now) {
+            self.machine.expire(self.now());
             self.on_change();
         }
-        at
+    }
+
+    fn raise_level(&mut self, level: u16) {
+        while self.position.level < level {
+            self.position.level += 1;
+            self.machine.upgrade(self.now());
+            self.on_change();
+        }
+    }
+
+    fn apply_to_machine(&mut self, op: &[u8], stamp: Stamp, level: u16) -> Reply {
+        let op = match decode_op::<M>(op) {
+            Ok(op) => op,
+            // The leader could decode it, so other servers apply it. This server's state would
+            // differ from theirs, so the fault stops it.
+            Err(why) => {
+                self.fault = Some(why.clone());
+                return Reply::BadOperation(why);
+            }
+        };
+        self.advance(stamp);
+        self.raise_level(level);
+        let reply = self.machine.apply(&op, self.now());
+        self.on_change();
+        self.digests.on_reply(self.position.index, &reply);
+        encode(&reply).map_or_else(Reply::BadReply, Reply::Applied)
+    }
+
+    fn apply_to_cursors(&mut self, op: &Op) -> Reply {
+        self.changes += 1;
+        match (op, &mut self.position.cursors) {
+            (Op::UseFormat2, cursors @ None) => *cursors = Some(Cursors::default()),
+            (Op::Fence { term, time_of_day }, Some(cursors)) => cursors.fence(*term, *time_of_day),
+            (Op::MoveCursor(change), Some(cursors)) => {
+                if !cursors.move_cursor(change) {
+                    return Reply::NotLeader;
+                }
+            }
+            _ => {}
+        }
+        Reply::Index(self.position.index)
     }
 
     fn on_change(&mut self) {
@@ -169,13 +173,16 @@ impl<M: Machine> MachineService<M> {
 /// Only the initial state is cloned, and `new` has checked it.
 impl<M: Machine> Clone for MachineService<M> {
     fn clone(&self) -> Self {
-        Self::decode(&self.save()).expect("the initial state can be saved and loaded")
+        let machine = reload(&self.machine).expect("the initial state can be loaded");
+        let mut clone = Self::at(machine, self.position.clone());
+        clone.digests.set_initial(&clone.machine);
+        clone
     }
 }
 
 impl<M> fmt::Debug for MachineService<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the state after entry {}", self.index)
+        write!(f, "the state after entry {}", self.position.index)
     }
 }
 
@@ -184,32 +191,32 @@ impl<M: Machine> Service for MachineService<M> {
     type Reply = Reply;
 
     fn apply(&mut self, op: &Op) -> Outcome<Reply> {
+        if self.snapshots.is_loading() {
+            self.fault = Some("the snapshot before it lacks rows".into());
+            return Outcome::Done(Reply::NotLeader);
+        }
         Outcome::Done(match op {
-            Op::ReadIndex => Reply::Index(self.index),
-            Op::Tick(stamp) => Reply::Index(self.advance(*stamp).index),
+            Op::ReadIndex => Reply::Index(self.position.index),
+            Op::Tick(stamp) => {
+                self.advance(*stamp);
+                Reply::Index(self.position.index)
+            }
+            // Version 0.4.0 ignores this entry, so it must not move the clock.
+            Op::Apply { level, op, .. } if op.is_empty() => {
+                self.raise_level(*level);
+                Reply::NotLeader
+            }
             // The leader that puts an operation into the log stamps it with its term.
             Op::Apply { stamp, term: Some(term), .. } if *term != stamp.term().get() => {
                 Reply::NotLeader
             }
-            Op::Apply { stamp, op, .. } => match decode_op::<M>(op) {
-                Ok(op) => {
-                    let at = self.advance(*stamp);
-                    let reply = self.machine.apply(&op, at);
-                    self.on_change();
-                    encode(&reply).map_or_else(Reply::BadReply, Reply::Applied)
-                }
-                // The leader could decode it, so other servers apply it. This server's state would
-                // differ from theirs, so the fault stops it.
-                Err(why) => {
-                    self.fault = Some(why.clone());
-                    Reply::BadOperation(why)
-                }
-            },
+            Op::Apply { stamp, level, op, .. } => self.apply_to_machine(op, *stamp, *level),
+            Op::UseFormat2 | Op::Fence { .. } | Op::MoveCursor(_) => self.apply_to_cursors(op),
         })
     }
 
     fn on_entry(&mut self, index: Index) {
-        self.index = index.get();
+        self.position.index = index.get();
     }
 
     fn fault(&self) -> Option<&str> {
@@ -225,7 +232,12 @@ impl<M: Machine> Service for MachineService<M> {
     }
 
     fn is_idempotent(op: &Op) -> bool {
-        matches!(op, Op::Tick(_))
+        matches!(op, Op::Tick(_) | Op::UseFormat2 | Op::Fence { .. })
+    }
+
+    fn identify(op: &Op) -> Option<(u64, Reply)> {
+        let op = decode_op::<M>(op.of_machine()?).ok()?;
+        Some((digest::of(&op).ok()?, Reply::REUSED_ID))
     }
 
     fn stamp(op: &mut Op, now: Stamp) {
@@ -235,11 +247,11 @@ impl<M: Machine> Service for MachineService<M> {
     }
 
     fn time_left(&self, now: Stamp) -> Option<Duration> {
-        let deadline = self.deadline?;
+        let (deadline, clock) = (self.deadline?, &self.position.clock);
         // The machine knows only the time of the last entry. The next tick counts from there.
-        let logged = self.clock.now();
+        let logged = clock.now();
         let pause = if deadline > logged { deadline.saturating_sub(logged) } else { EXPIRE_PAUSE };
-        let elapsed = self.clock.at(now).saturating_sub(logged);
+        let elapsed = clock.at(now).saturating_sub(logged);
         Some(pause.min(TICK_INTERVAL).saturating_sub(elapsed))
     }
 
@@ -248,11 +260,15 @@ impl<M: Machine> Service for MachineService<M> {
     }
 
     fn sees_expired(&self, _: &Op, now: Stamp) -> bool {
-        self.deadline.is_some_and(|it| it <= self.clock.at(now))
+        self.deadline.is_some_and(|it| it <= self.position.clock.at(now))
     }
 
     fn level(&self) -> u16 {
         M::LEVEL
+    }
+
+    fn state_level(&mut self) -> Option<&mut u16> {
+        Some(&mut self.position.level)
     }
 
     fn needs(op: &Op) -> u16 {
@@ -260,37 +276,48 @@ impl<M: Machine> Service for MachineService<M> {
     }
 
     fn without_room(&self, op: &Op) -> Option<Reply> {
-        let Op::Apply { op, .. } = op else { return None };
-        let op = decode_op::<M>(op).ok()?;
+        let op = decode_op::<M>(op.of_machine()?).ok()?;
         if M::frees_space(&op) { None } else { Some(Reply::NoRoom) }
     }
 
     fn refuses(&self, op: &Op) -> Option<Reply> {
-        let Op::Apply { op, .. } = op else { return None };
-        let why = decode_op::<M>(op).err()?;
+        let why = decode_op::<M>(op.of_machine()?).err()?;
         Some(Reply::BadOperation(format!(
             "the leader's program can't read it: {why}. A new operation needs a `Machine::level`"
         )))
     }
 
+    /// Real and simulated servers only save in parts.
     fn save(&self) -> Vec<u8> {
-        let mut state =
-            labgob::encode(&Header::State { index: self.index, clock: self.clock.clone() });
-        match cbor::encode_into(&self.machine, &mut state) {
-            Ok(()) => state,
-            Err(why) => labgob::encode(&Header::Failed(why.to_string())),
-        }
+        self.save_whole()
     }
 
     fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
-        Self::decode(state).map(|loaded| *self = Self { changes: self.changes + 1, ..loaded })
+        self.load_part(state, true)
     }
 
-    fn for_new_cluster(state: &[u8]) -> Result<Vec<u8>, labgob::Error> {
-        let (mut header, machine) = labgob::decode_prefix(state)?;
-        if let Header::State { clock, .. } = &mut header {
-            *clock = clock.for_new_cluster();
-        }
-        Ok([&labgob::encode(&header), machine].concat())
+    fn first_part(&mut self) -> Vec<u8> {
+        self.save_first_part()
+    }
+
+    fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
+        self.snapshots.next_part(min_bytes)
+    }
+
+    fn load_part(&mut self, part: &[u8], is_first: bool) -> Result<(), labgob::Error> {
+        if is_first { self.load_first_part(part) } else { self.load_rows(part) }
+    }
+
+    /// The service checks each part itself, without a second copy of the state.
+    fn checks_encoding() -> bool {
+        false
+    }
+
+    fn save_error(&self) -> Option<&str> {
+        self.snapshots.error()
+    }
+
+    fn for_new_cluster(first_part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
+        snapshot::for_new_cluster(first_part)
     }
 }

@@ -3,6 +3,8 @@
 //! After a restart without a majority, the snapshot is all that a server can show. And a state that
 //! can't be saved is noticed while the program is developed.
 
+use super::machine::Machine;
+use super::service::MachineService;
 use crate::host::dispatch::Cx;
 use crate::host::protocol::Server;
 use kvraft::rsm::Service;
@@ -15,9 +17,54 @@ const QUIET: Duration = Duration::from_secs(1);
 /// A state that changes all the time is saved after this time.
 const MAX_UNSAVED: Duration = Duration::from_secs(60);
 
-/// The pause between two such snapshots, for each byte of the last snapshot. The server does
-/// nothing else while it encodes the state, so a large state is saved less often.
+/// The pause between two such snapshots, for each byte of the last snapshot. So a large state is
+/// saved less often.
 const PAUSE_PER_BYTE_US: u64 = 10;
+
+/// A save whose first step takes this long is logged.
+const LONG_SAVE: Duration = Duration::from_millis(100);
+
+/// The pause between two such lines.
+const LOG_PAUSE: Duration = Duration::from_secs(60);
+
+const LOG: &str = "replicated::snapshots";
+
+/// Logs the saves that have stopped the server for long.
+#[derive(Default)]
+pub struct LongSaves {
+    /// When the last save began that has been looked at.
+    began: Option<Instant>,
+    logged_at: Option<Instant>,
+}
+
+impl LongSaves {
+    /// Looks at a save in the step after its first one.
+    pub fn advance<M: Machine>(&mut self, server: &Server<MachineService<M>>, now: Instant) {
+        let Some(began) = server.server().save_began() else { return };
+        if began == now || self.began.replace(began) == Some(began) {
+            return;
+        }
+        let time = now.since(began);
+        if time < LONG_SAVE || self.logged_at.is_some_and(|at| now < at + LOG_PAUSE) {
+            return;
+        }
+        self.logged_at = Some(now);
+        let service = server.server().service().service();
+        let bytes = service.snapshots.root_bytes;
+        let advice = if service.has_tables() && service.cursors().is_none() {
+            "Tables are saved in parts once all servers have this version of `replicated`"
+        } else if bytes < 1 << 20 {
+            "Either the machine is busy, the build isn't optimised, or many request ids are saved"
+        } else {
+            "Keep the large parts of the state in a `replicated::Table`, which is saved in parts"
+        };
+        log::warn!(target: LOG,
+            "a snapshot has stopped this server for {time:.2?}, with {:.1} MB of the state in one \
+             step. Longer pauses cause elections. {advice}",
+            bytes as f64 / 1e6
+        );
+    }
+}
 
 #[derive(Default)]
 pub struct SnapshotTimer {

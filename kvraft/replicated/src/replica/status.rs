@@ -1,13 +1,15 @@
 //! What a program sees of its server.
 
+use super::difference::Difference;
 use super::error::ServerError;
 use super::pending::Watcher;
 use crate::host::members::Member;
 use crate::host::thread::lock;
+use serde::{Serialize, Serializer};
 use std::sync::{Arc, Mutex};
 
 /// The state of a server, as it was a moment ago.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct Status {
     /// The number of this server, from 1.
@@ -15,6 +17,7 @@ pub struct Status {
     /// The number of the leader, if this server hears one.
     pub leader: Option<usize>,
     /// The servers, as far as this one knows that their [changes](crate::Admin) are committed.
+    #[serde(serialize_with = "serialize_members")]
     pub members: Arc<[Member]>,
     /// The latest term that this server knows. Each term has at most one leader.
     pub term: u64,
@@ -22,18 +25,30 @@ pub struct Status {
     /// of earlier leaders.
     ///
     /// A server that is cut off or frozen learns late that another one leads. So pass the term to
-    /// [`call_as_leader`](crate::Replica::call_as_leader), or to a system that refuses lower terms
-    /// than it has seen.
+    /// [`call_as_leader`](crate::Replica::call_as_leader). Terms begin again after a restore, so an
+    /// outside system needs a [fencing token](crate::Replica::wait_for_leadership) instead.
     pub leading_term: Option<u64>,
     /// The [index](crate::At::index) up to which this server has applied the log.
     pub applied: u64,
+    /// The [level](crate::At::level) of this server's state.
+    pub level: u16,
+    /// How this server differs from others. A difference from a server is forgotten when one of the
+    /// two restarts or is removed, and found again if it lasts.
+    pub difference: Option<Difference>,
+    /// The last index at which this server's state was compared with another server's.
+    pub compared_up_to: u64,
     /// Why the state can't be saved and loaded. The server keeps its whole log instead, and refuses
     /// writes when that is too long.
     pub snapshot_error: Option<String>,
     /// `Ok` if the server was stopped, and the reason if it has ended by itself.
     pub ended: Option<Result<(), ServerError>>,
     /// Whether the server has loaded what it can without other servers.
+    #[serde(skip)]
     pub(crate) has_started: bool,
+}
+
+fn serialize_members<S: Serializer>(members: &[Member], serializer: S) -> Result<S::Ok, S::Error> {
+    members.serialize(serializer)
 }
 
 /// The latest status, and the closures that wait for another one.

@@ -1,74 +1,181 @@
-//! A simulated server.
+//! A simulated server, of any version.
 
+use super::Testable;
+use super::observed::Observed;
+use super::value::Value;
+use super::version::{Change, ChangeOf, Version};
 use crate::host::calls::TIMEOUT;
-use crate::host::dispatch::Cx;
 use crate::host::figures::Figures;
 use crate::host::frontend::GatewayFrontend;
+use crate::host::inbox::Permit;
 use crate::host::monitoring::Published;
-use crate::host::protocol::{Server, ServerMessage};
+use crate::host::protocol::Server;
+use crate::replica::ops::{Op, Reply};
 use crate::replica::port::OperatorPort;
-use crate::replica::requests::{Request, Requests};
+use crate::replica::reads::ReadKind;
+use crate::replica::requests::{Request, Requests, Settings, State};
 use crate::replica::service::MachineService;
-use crate::{Builder, Machine};
+use crate::{Builder, Error, Pending, RequestId, Status};
 use kvraft::recorded::Setup;
-use labrpc::{Instant, NodeId, Persister, Process};
+use kvraft::rsm::internal::{ChangeOutcome, ChangeRequest};
+use kvraft::rsm::{NoAnswer, OnceOp};
+use labrpc::{Context, Instant, NodeId, Persister, Process};
 use std::cell::RefCell;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
 pub const SERVERS: u16 = 3;
 
-pub struct Node<M: Machine> {
-    pub server: Server<MachineService<M>>,
-    clients: GatewayFrontend<OperatorPort>,
+/// Short, so that small tables have several parts.
+const PART_BYTES: usize = 1 << 10;
+
+/// The same for all machines.
+pub type Message = kvraft::rsm::Message<raft::Message, OnceOp<Op>, Result<Reply, NoAnswer>>;
+
+pub type Cx<'a> = Context<'a, Message>;
+
+/// Polls a call.
+pub type AnyCall = Box<dyn FnMut() -> Poll<Result<Box<dyn Value>, Error>>>;
+
+pub trait AnyServer: Process<Message = Message> {
+    fn call(&mut self, cx: &mut Cx<'_>, op: Op, id: RequestId) -> AnyCall;
+
+    /// Reads the index of the last change.
+    fn read(&mut self, cx: &mut Cx<'_>, kind: ReadKind) -> Pending<u64>;
+
+    fn request_id(&mut self, cx: &mut Cx<'_>, random: u64) -> Pending<RequestId>;
+
+    fn upgrade(&mut self, cx: &mut Cx<'_>) -> Pending<()>;
+
+    /// Asks for a change of the membership. Returns the last answer to an earlier such request.
+    fn change_members(&mut self, cx: &mut Cx<'_>, request: ChangeRequest) -> Option<ChangeOutcome>;
+
+    fn take_changes(&self) -> Vec<Box<dyn Change>>;
+
     /// Answers leave between the steps.
-    pub requests: RefCell<Requests<M>>,
+    fn send_answers(&self);
+
+    fn status(&self) -> Status;
+
+    fn stop_reason(&self) -> Option<&str>;
 }
 
-impl<M: Machine> Node<M> {
-    pub fn boot(cx: &mut Cx<'_, MachineService<M>>, service: MachineService<M>) -> Self {
+pub struct SimulatedServer<M: Testable> {
+    version: Rc<Version<M>>,
+    server: Server<MachineService<Observed<M>>>,
+    clients: GatewayFrontend<OperatorPort>,
+    requests: RefCell<Requests<Observed<M>>>,
+}
+
+impl<M: Testable> SimulatedServer<M> {
+    pub fn boot(
+        cx: &mut Cx<'_>,
+        service: MachineService<Observed<M>>,
+        version: Rc<Version<M>>,
+    ) -> Self {
         let id = cx.me.index() + 1;
         // Short times and a short log, so that a run has many elections, timeouts and snapshots.
         let builder =
             Builder::<M>::new(id, Vec::new()).election_timeout(Duration::from_millis(200));
-        let config = builder.log_limit(2_000).options.config();
-        let mut server = Setup::of::<MachineService<M>>(SERVERS, config, 0).boot(cx, service);
+        let mut config = builder.log_limit(2_000).options.config();
+        config.part_bytes = Some(PART_BYTES);
+        let setup = Setup::of::<MachineService<Observed<M>>>(SERVERS, config, 0);
+        let mut server = setup.boot(cx, service);
         server.embed();
+        let settings = Settings { timeout: TIMEOUT / 5, stops_in_minority: false, time_of_day: 0 };
         Self {
+            version,
             server,
             clients: GatewayFrontend::new(
                 || OperatorPort::new(None),
                 Figures::new(0, Published::default()),
             ),
-            requests: RefCell::new(Requests::new(id, TIMEOUT / 5)),
+            requests: RefCell::new(Requests::new(id, settings)),
         }
     }
 
-    pub fn advance(&mut self, cx: &mut Cx<'_, MachineService<M>>, request: Option<Request<M>>) {
+    fn advance(&mut self, cx: &mut Cx<'_>, request: Option<Request<Observed<M>>>) {
         let requests = self.requests.get_mut();
         requests.add(request, cx.now);
         requests.advance(&mut self.clients, &mut self.server, cx, &runtime::Status::default());
     }
+
+    fn begin<T>(
+        &mut self,
+        cx: &mut Cx<'_>,
+        (request, pending): (Request<Observed<M>>, Pending<T>),
+    ) -> Pending<T> {
+        self.advance(cx, Some(request));
+        pending
+    }
 }
 
-impl<M: Machine> Process for Node<M> {
-    type Message = ServerMessage<MachineService<M>>;
+impl<M: Testable> AnyServer for SimulatedServer<M> {
+    fn call(&mut self, cx: &mut Cx<'_>, op: Op, id: RequestId) -> AnyCall {
+        let mut pending = self.begin(cx, Request::call(op, Some(id), Permit::default()));
+        Box::new(move || poll(&mut pending).map_ok(|reply| Box::new(reply) as Box<dyn Value>))
+    }
 
-    fn on_message(
-        &mut self,
-        cx: &mut Cx<'_, MachineService<M>>,
-        from: NodeId,
-        message: Self::Message,
-    ) {
+    fn read(&mut self, cx: &mut Cx<'_>, kind: ReadKind) -> Pending<u64> {
+        let index = |it: &State<Observed<M>>| Some(Ok(it.service().machine.index));
+        self.begin(cx, Request::read(kind, index, Permit::default()))
+    }
+
+    fn request_id(&mut self, cx: &mut Cx<'_>, random: u64) -> Pending<RequestId> {
+        self.begin(cx, Request::id(random, Permit::default()))
+    }
+
+    fn upgrade(&mut self, cx: &mut Cx<'_>) -> Pending<()> {
+        // At the first boot, the other nodes may not exist yet. So a wake-up sends the request.
+        let (request, pending) = Request::upgrade(Permit::default());
+        self.requests.get_mut().add([request], cx.now);
+        pending
+    }
+
+    fn change_members(&mut self, cx: &mut Cx<'_>, request: ChangeRequest) -> Option<ChangeOutcome> {
+        // A run has one change.
+        const TOKEN: u64 = 1;
+        self.server.request_change(cx, TOKEN, request);
+        self.server.change_outcome(TOKEN).cloned()
+    }
+
+    fn take_changes(&self) -> Vec<Box<dyn Change>> {
+        let changes = self.server.server().service().service().machine.changes.take();
+        let with_version = |noted| {
+            Box::new(ChangeOf { version: Rc::clone(&self.version), noted }) as Box<dyn Change>
+        };
+        changes.into_iter().map(with_version).collect()
+    }
+
+    fn send_answers(&self) {
+        self.requests.borrow_mut().send_answers();
+    }
+
+    fn status(&self) -> Status {
+        self.requests.borrow().status.clone()
+    }
+
+    fn stop_reason(&self) -> Option<&str> {
+        self.server.server().stop_reason()
+    }
+}
+
+impl<M: Testable> Process for SimulatedServer<M> {
+    type Message = Message;
+
+    fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         self.server.on_message(cx, from, message);
         self.advance(cx, None);
     }
 
-    fn on_wakeup(&mut self, cx: &mut Cx<'_, MachineService<M>>) {
+    fn on_wakeup(&mut self, cx: &mut Cx<'_>) {
         self.server.on_wakeup(cx);
         self.advance(cx, None);
     }
 
-    fn on_lost(&mut self, cx: &mut Cx<'_, MachineService<M>>, peer: NodeId) {
+    fn on_lost(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
         self.server.on_lost(cx, peer);
         self.advance(cx, None);
     }
@@ -81,68 +188,62 @@ impl<M: Machine> Process for Node<M> {
         self.server.steps_during_sync()
     }
 
-    fn may_leave(&self, message: &Self::Message, disk: &dyn Persister) -> bool {
+    fn may_leave(&self, message: &Message, disk: &dyn Persister) -> bool {
         self.server.may_leave(message, disk)
     }
 
-    fn on_synced(&mut self, cx: &mut Cx<'_, MachineService<M>>) {
+    fn on_synced(&mut self, cx: &mut Cx<'_>) {
         self.server.on_synced(cx);
         self.advance(cx, None);
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::At;
-    use crate::host::inbox::Permit;
-    use crate::replica::service::Op;
-    use labrpc::{Network, World};
-    use serde::{Deserialize, Serialize};
+/// A computer, which has no server before that is added, or after it is removed.
+pub struct Node(pub Option<Box<dyn AnyServer>>);
 
-    #[derive(Default, Serialize, Deserialize)]
-    struct Alarm {
-        at: Option<Duration>,
-        changes: u64,
-    }
+impl Process for Node {
+    type Message = Message;
 
-    impl Machine for Alarm {
-        type Op = u64;
-        type Reply = ();
-
-        fn apply(&mut self, ms: &u64, at: At) {
-            *self =
-                Self { at: Some(at.now + Duration::from_millis(*ms)), changes: self.changes + 1 };
-        }
-
-        fn deadline(&self) -> Option<Duration> {
-            self.at
-        }
-
-        fn expire(&mut self, _: At) {
-            *self = Self { at: None, changes: self.changes + 1 };
+    fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
+        if let Some(server) = &mut self.0 {
+            server.on_message(cx, from, message);
         }
     }
 
-    #[test]
-    fn followers_see_changes_and_deadlines_before_the_next_heartbeat() {
-        let mut world = World::new(1, Network::reliable());
-        let boot = |cx: &mut Cx<'_, MachineService<Alarm>>| {
-            Node::boot(cx, MachineService::new(Alarm::default()).unwrap())
-        };
-        let servers = [(); 3].map(|()| world.add(boot));
-        world.run_for(Duration::from_secs(1));
-        // The second deadline has passed when its operation is applied.
-        for (ms, changes) in [(60_000, 1), (1, 3)] {
-            let op = Op::of::<Alarm>(&ms, None).unwrap();
-            world.poke(servers[0], |node, cx| {
-                node.advance(cx, Some(Request::call(op, None, Permit::default()).0));
-            });
-            world.run_for(Duration::from_millis(35));
-            let seen = servers.map(|id| {
-                world.node(id).unwrap().server.server().service().service().machine.changes
-            });
-            assert_eq!(seen, [changes; 3]);
+    fn on_wakeup(&mut self, cx: &mut Cx<'_>) {
+        if let Some(server) = &mut self.0 {
+            server.on_wakeup(cx);
+        }
+    }
+
+    fn on_lost(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
+        if let Some(server) = &mut self.0 {
+            server.on_lost(cx, peer);
+        }
+    }
+
+    fn next_wakeup(&self) -> Option<Instant> {
+        self.0.as_ref()?.next_wakeup()
+    }
+
+    fn steps_during_sync(&self) -> bool {
+        self.0.as_ref().is_some_and(|it| it.steps_during_sync())
+    }
+
+    fn may_leave(&self, message: &Message, disk: &dyn Persister) -> bool {
+        self.0.as_ref().is_some_and(|it| it.may_leave(message, disk))
+    }
+
+    fn on_synced(&mut self, cx: &mut Cx<'_>) {
+        if let Some(server) = &mut self.0 {
+            server.on_synced(cx);
         }
     }
 }
+
+pub fn poll<T>(pending: &mut Pending<T>) -> Poll<Result<T, Error>> {
+    Pin::new(pending).poll(&mut task::Context::from_waker(Waker::noop()))
+}
+
+#[cfg(test)]
+mod tests;

@@ -4,20 +4,33 @@
 //! sees is earlier in the log than what any client had seen before its request. That needs no
 //! search, and no model of time.
 
-use super::node::{Node, SERVERS};
-use super::observed::{History, Observed};
-use super::{Next, Simulation, Testable, Totals};
-use crate::host::inbox::Permit;
+use super::Totals;
+use super::history::History;
+use super::node::{AnyCall, Node, SERVERS, poll};
+use super::operator::{Operator, poke, server_of};
+use super::value::{Value, describe_difference, is_same_state};
+use super::version::{AnyClient, AnyVersion};
+use crate::replica::ops::Op;
 use crate::replica::reads::ReadKind;
-use crate::replica::requests::Request;
-use crate::replica::service::{MachineService, Op};
 use crate::{Error, Pending, RequestId};
 use kvraft::rsm::internal::panic_text;
 use labrpc::{FaultKind, FaultSchedule, Network, NodeId, Plan, Rng, SimTime, Trace, World};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::Pin;
-use std::task::{Context, Poll, Waker};
+use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
+
+const END_OF_FAULTS: SimTime = SimTime::from_nanos(20_000_000_000);
+const MAX_REST: Duration = Duration::from_secs(600);
+const RECOVERY: Duration = Duration::from_secs(120);
+const OPS_AFTER_FAULTS: u64 = 30;
+
+/// What all runs of a simulation have in common.
+pub struct Test {
+    /// From the first to the last.
+    pub versions: Vec<Rc<dyn AnyVersion>>,
+    pub replaces_servers: bool,
+}
 
 /// Why a run has failed.
 pub struct Failure {
@@ -26,113 +39,148 @@ pub struct Failure {
     pub is_panic: bool,
 }
 
-const END_OF_FAULTS: SimTime = SimTime::from_nanos(20_000_000_000);
-const MAX_REST: Duration = Duration::from_secs(600);
-const RECOVERY: Duration = Duration::from_secs(120);
-const OPS_AFTER_FAULTS: u64 = 30;
-
-type Servers<M> = World<Node<Observed<M>>>;
-
-pub fn random_plan(seed: u64) -> Plan {
-    let schedule = FaultSchedule {
-        nodes: (0..SERVERS).map(NodeId::new).collect(),
-        during: SimTime::ZERO..END_OF_FAULTS,
-        every: Duration::from_millis(600),
-        lasts: Duration::from_millis(50)..Duration::from_secs(2),
-        max_down: 2,
-        network: Network::reliable(),
-        kinds: FaultKind::ALL.into_iter().filter(|it| *it != FaultKind::LoseDisk).collect(),
-    };
-    Plan::random(&mut Rng::stream(seed, [2, 0, 0]), &schedule)
-}
-
-struct Client<M: Testable> {
-    next: Next<M>,
-    rng: Rng,
-    last: Option<M::Reply>,
-    /// The call that it repeats until it has the reply.
-    call: Option<(u64, RequestId, Op)>,
-    /// The highest index that any client had seen when this call or read began.
-    seen_before: u64,
-    stage: Stage<M::Reply>,
-}
-
-enum Stage<T> {
-    Rests { until: SimTime },
-    Reads(Pending<u64>),
-    GetsId(Pending<RequestId>),
-    Calls(Pending<T>),
-}
-
-pub struct Run<'a, M: Testable> {
-    initial: &'a M,
-    seed: u64,
-    clients: Vec<Client<M>>,
-    may_begin: bool,
-    history: History<'a, M>,
-    calls: u64,
-    /// The highest index that a client has seen.
-    seen: u64,
-    totals: Totals,
-}
-
-impl<'a, M: Testable> Run<'a, M> {
-    pub fn new(test: &'a Simulation<M>, seed: u64, totals: Totals) -> Self {
-        let clients = test.clients.iter().zip(0..).map(|(next, number)| Client {
-            next: next(),
-            rng: Rng::stream(seed, [3, number, 0]),
-            last: None,
-            call: None,
-            seen_before: 0,
-            stage: Stage::Rests { until: SimTime::ZERO },
-        });
-        let (clients, history) = (clients.collect(), History::new(&test.invariants));
-        Self {
-            initial: &test.initial,
-            seed,
-            clients,
-            may_begin: true,
-            history,
-            calls: 0,
-            seen: 0,
-            totals,
-        }
+impl Test {
+    fn computers(&self) -> u16 {
+        SERVERS + u16::from(self.replaces_servers)
     }
 
-    pub fn run(mut self, plan: &Plan, trace: Trace) -> (Servers<M>, Result<Totals, Failure>) {
-        let mut world = World::new(self.seed, Network::reliable());
+    pub fn random_plan(&self, seed: u64) -> Plan {
+        let schedule = FaultSchedule {
+            nodes: (0..self.computers()).map(NodeId::new).collect(),
+            during: SimTime::ZERO..END_OF_FAULTS,
+            every: Duration::from_millis(600),
+            lasts: Duration::from_millis(50)..Duration::from_secs(2),
+            max_down: 2,
+            network: Network::reliable(),
+            kinds: FaultKind::ALL.into_iter().filter(|it| *it != FaultKind::LoseDisk).collect(),
+        };
+        Plan::random(&mut Rng::stream(seed, [2, 0, 0]), &schedule)
+    }
+
+    /// Makes a run, and adds to `totals` what happens in it.
+    pub fn run(
+        &self,
+        seed: u64,
+        plan: &Plan,
+        trace: Trace,
+        totals: &mut Totals,
+    ) -> (World<Node>, Result<(), Failure>) {
+        let mut world = World::new(seed, Network::reliable());
         world.explain_panics(false);
         world.allow_steps_during_sync();
         world.set_trace(trace);
         world.count_notes();
-        let result = catch_unwind(AssertUnwindSafe(|| self.run_phases(&mut world, plan)));
+        let mut history = History::default();
+        let result = catch_unwind(AssertUnwindSafe(|| {
+            self.compare_initial_states()?;
+            Run::new(self, &mut world, &mut history, totals).run_phases(&mut world, plan)
+        }));
         let is_panic = result.is_err();
         let result =
             result.unwrap_or_else(|panic| Err(format!("a panic\n{}", panic_text(&*panic))));
         let loads = world
             .notes()
             .filter(|it| ["loaded snapshot", "replaced state by snapshot"].contains(&it.0));
-        self.totals.snapshots += loads.map(|it| it.1).sum::<u64>();
-        self.totals.expiries += self.history.expiries();
-        let failure = |why| Failure { text: self.history.explain(why), is_panic };
-        (world, result.map(|()| self.totals).map_err(failure))
+        totals.snapshots += loads.map(|it| it.1).sum::<u64>();
+        totals.expiries += history.expiries;
+        (world, result.map_err(|why| Failure { text: history.explain(why), is_panic }))
     }
 
-    fn run_phases(&mut self, world: &mut Servers<M>, plan: &Plan) -> Result<(), String> {
-        self.history.check_invariants(self.initial)?;
-        for _ in 0..SERVERS {
-            let service = MachineService::new(Observed::new(self.initial.clone()))?;
-            world.add(move |cx| Node::boot(cx, service.clone()));
+    fn compare_initial_states(&self) -> Result<(), String> {
+        let first = self.versions[0].initial_state(1)?;
+        for (version, number) in self.versions.iter().zip(1..) {
+            for id in 1..=self.computers().into() {
+                let other = version.initial_state(id)?;
+                if !is_same_state(&*first, &*other) {
+                    let label = format!("server {id}, version {number}");
+                    let labels = ["server 1, version 1", &label];
+                    let difference = describe_difference([&*first, &*other], labels);
+                    return Err(format!("two initial states differ\n{difference}"));
+                }
+            }
         }
+        Ok(())
+    }
+}
+
+struct Client {
+    next: AnyClient,
+    /// It uses the servers of this version, and of later ones.
+    version: usize,
+    rng: Rng,
+    last: Option<Box<dyn Value>>,
+    /// The call that it repeats until it has the reply.
+    call: Option<(u64, RequestId, Op)>,
+    /// The highest index that any client had seen when this call or read began.
+    seen_before: u64,
+    stage: Stage,
+}
+
+enum Stage {
+    Rests { until: SimTime },
+    Reads(Pending<u64>),
+    GetsId(Pending<RequestId>),
+    Calls(AnyCall),
+}
+
+struct Run<'a> {
+    operator: Operator,
+    clients: Vec<Client>,
+    may_begin: bool,
+    history: &'a mut History,
+    calls: u64,
+    /// The highest index that a client has seen.
+    seen: u64,
+    /// The last index at which each server has compared its state.
+    compared: Vec<u64>,
+    totals: &'a mut Totals,
+}
+
+impl<'a> Run<'a> {
+    fn new(
+        test: &Test,
+        world: &mut World<Node>,
+        history: &'a mut History,
+        totals: &'a mut Totals,
+    ) -> Self {
+        let mut clients = Vec::new();
+        for (version, of_version) in test.versions.iter().enumerate() {
+            for next in of_version.clients() {
+                clients.push(Client {
+                    next,
+                    version,
+                    rng: Rng::stream(world.seed(), [3, clients.len() as u64, 0]),
+                    last: None,
+                    call: None,
+                    seen_before: 0,
+                    stage: Stage::Rests { until: SimTime::ZERO },
+                });
+            }
+        }
+        Self {
+            operator: Operator::new(world, &test.versions, test.replaces_servers),
+            clients,
+            may_begin: true,
+            history,
+            calls: 0,
+            seen: 0,
+            compared: vec![0; test.computers().into()],
+            totals,
+        }
+    }
+
+    fn run_phases(&mut self, world: &mut World<Node>, plan: &Plan) -> Result<(), String> {
         plan.run(world, END_OF_FAULTS, |world| self.on_event(world))?;
         world.end_faults(Network::reliable());
         self.may_begin = false;
-        let rests = |it: &Client<M>| it.call.is_none() && matches!(it.stage, Stage::Rests { .. });
+        self.wait(world, RECOVERY, "a server isn't replaced", |run| run.operator.is_done())?;
+        self.raise_level(world)?;
+        let rests = |it: &Client| it.call.is_none() && matches!(it.stage, Stage::Rests { .. });
         self.wait(world, RECOVERY, "a client gets no answer", |run| run.clients.iter().all(rests))?;
         if let Some(left) = self.history.time_left().filter(|it| *it <= MAX_REST) {
-            let before = self.history.expiries();
+            let before = self.history.expiries;
             self.wait(world, left + RECOVERY, "a deadline doesn't come", |run| {
-                run.history.expiries() > before
+                run.history.expiries > before
             })?;
         }
         self.may_begin = true;
@@ -142,45 +190,85 @@ impl<'a, M: Testable> Run<'a, M> {
         })
     }
 
+    /// Calls `upgrade` at any server, and waits until the level is raised.
+    fn raise_level(&mut self, world: &mut World<Node>) -> Result<(), String> {
+        let end = world.now() + RECOVERY;
+        let mut upgrade = None;
+        loop {
+            match upgrade.as_mut().map(poll) {
+                Some(Poll::Ready(Ok(()))) => return Ok(()),
+                Some(Poll::Pending) => {}
+                _ => upgrade = world.ids().find_map(|id| poke(world, id, |it, cx| it.upgrade(cx))),
+            }
+            self.step(world, end, "the level isn't raised")?;
+        }
+    }
+
     fn wait(
         &mut self,
-        world: &mut Servers<M>,
+        world: &mut World<Node>,
         limit: Duration,
         otherwise: &str,
         is_done: impl Fn(&Self) -> bool,
     ) -> Result<(), String> {
         let end = world.now() + limit;
         while !is_done(self) {
-            if !world.step_until(end) {
-                return Err(format!(
-                    "after the faults, {otherwise}\n{}",
-                    world.halted().unwrap_or("the time is over")
-                ));
-            }
-            self.on_event(world)?;
+            self.step(world, end, otherwise)?;
         }
         Ok(())
     }
 
-    fn on_event(&mut self, world: &mut Servers<M>) -> Result<(), String> {
-        for (id, node) in world.ids().filter_map(|id| Some((id, world.node(id)?))) {
-            let server = node.server.server();
-            if let Some(why) = server.stop_reason().or(server.snapshot_error()) {
-                return Err(format!("a server can't read what it has stored\n{why}"));
-            }
-            let changes = server.service().service().machine.changes.take();
-            changes.into_iter().try_for_each(|it| self.history.add(it))?;
-            if !world.is_paused(id) {
-                node.requests.borrow_mut().send_answers();
-            }
+    fn step(
+        &mut self,
+        world: &mut World<Node>,
+        end: SimTime,
+        otherwise: &str,
+    ) -> Result<(), String> {
+        if !world.step_until(end) {
+            let why = world.halted().unwrap_or("the time is over");
+            return Err(format!("after the faults, {otherwise}\n{why}"));
         }
+        self.on_event(world)
+    }
+
+    fn on_event(&mut self, world: &mut World<Node>) -> Result<(), String> {
+        for id in world.ids() {
+            self.check_server(world, id)?;
+        }
+        self.operator.advance(world, self.totals)?;
         let mut clients = std::mem::take(&mut self.clients);
         let result = clients.iter_mut().try_for_each(|client| self.advance(client, world));
         self.clients = clients;
         result
     }
 
-    fn advance(&mut self, client: &mut Client<M>, world: &mut Servers<M>) -> Result<(), String> {
+    fn check_server(&mut self, world: &mut World<Node>, id: NodeId) -> Result<(), String> {
+        let Some(server) = server_of(world, id) else { return Ok(()) };
+        for change in server.take_changes() {
+            self.history.add(change)?;
+        }
+        if !world.is_paused(id) {
+            server.send_answers();
+        }
+        let status = server.status();
+        if let Some(difference) = status.difference {
+            return Err(format!(
+                "a server reports a difference that `PartialEq` doesn't see\n{difference}"
+            ));
+        }
+        if status.compared_up_to > self.compared[id.index()] {
+            self.compared[id.index()] = status.compared_up_to;
+            self.totals.comparisons += 1;
+        }
+        match server.stop_reason().map(String::from).or(status.snapshot_error) {
+            Some(why) if !self.operator.revive(world, id, &why) => {
+                Err(format!("a server can't read its log or a snapshot\n{why}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn advance(&mut self, client: &mut Client, world: &mut World<Node>) -> Result<(), String> {
         let mut pause = Duration::ZERO;
         match &mut client.stage {
             Stage::Rests { until } => {
@@ -198,18 +286,16 @@ impl<'a, M: Testable> Run<'a, M> {
                 Poll::Pending => return Ok(()),
                 Poll::Ready(Ok(id)) => {
                     self.calls += 1;
-                    let op = (self.calls, (client.next)(client.last.as_ref(), &mut client.rng));
-                    let op = Op::of::<Observed<M>>(&op, None)
-                        .map_err(|why| format!("a call fails\n{:?}: {why}", op.1))?;
+                    let op = (client.next)(self.calls, client.last.as_deref(), &mut client.rng)?;
                     (client.call, client.seen_before) = (Some((self.calls, id, op)), self.seen);
                 }
                 Poll::Ready(Err(_)) => {}
             },
-            Stage::Calls(pending) => match poll(pending) {
+            Stage::Calls(poll_call) => match poll_call() {
                 Poll::Pending => return Ok(()),
                 Poll::Ready(Ok(reply)) => {
                     let (call, ..) = client.call.take().expect("a call is under way");
-                    self.see(self.history.check_reply(call, &reply)?, client.seen_before + 1)?;
+                    self.see(self.history.check_reply(call, &*reply)?, client.seen_before + 1)?;
                     self.totals.operations += 1;
                     client.last = Some(reply);
                     let longest = if client.rng.chance(1, 40) { 3_000 } else { 30 };
@@ -227,30 +313,25 @@ impl<'a, M: Testable> Run<'a, M> {
     }
 
     /// Sends a client's next request to a random server, if that can take one.
-    fn send(&self, client: &mut Client<M>, world: &mut Servers<M>) {
-        let server = NodeId::new(client.rng.below(SERVERS.into()) as u16);
-        world.poke(server, |node, cx| {
-            let permit = Permit::default();
-            let request = if let Some((_, id, op)) = &client.call {
-                let (request, pending) = Request::call(op.clone(), Some(*id), permit);
-                client.stage = Stage::Calls(pending);
-                request
+    fn send(&self, client: &mut Client, world: &mut World<Node>) {
+        let id = NodeId::new(client.rng.below(self.compared.len() as u64) as u16);
+        if self.operator.version_of(id) < Some(client.version) {
+            return;
+        }
+        poke(world, id, |server, cx| {
+            client.stage = if let Some((_, id, op)) = &client.call {
+                Stage::Calls(server.call(cx, op.clone(), *id))
             } else if client.rng.chance(1, 4) {
-                let kind = if client.rng.chance(1, 4) {
-                    ReadKind::Condition
-                } else {
-                    ReadKind::Linearizable
+                let kind = match client.rng.below(8) {
+                    0 | 1 => ReadKind::Condition,
+                    2 => ReadKind::Timed,
+                    _ => ReadKind::Linearizable,
                 };
-                let (request, pending) =
-                    Request::read(kind, |it: &Observed<M>| Some(it.index), permit);
-                (client.stage, client.seen_before) = (Stage::Reads(pending), self.seen);
-                request
+                client.seen_before = self.seen;
+                Stage::Reads(server.read(cx, kind))
             } else {
-                let (request, pending) = Request::id(client.rng.next_u64(), permit);
-                client.stage = Stage::GetsId(pending);
-                request
+                Stage::GetsId(server.request_id(cx, client.rng.next_u64()))
             };
-            node.advance(cx, Some(request));
         });
     }
 
@@ -263,8 +344,4 @@ impl<'a, M: Testable> Run<'a, M> {
         self.seen = self.seen.max(index);
         Ok(())
     }
-}
-
-fn poll<T>(pending: &mut Pending<T>) -> Poll<Result<T, Error>> {
-    Pin::new(pending).poll(&mut Context::from_waker(Waker::noop()))
 }

@@ -16,6 +16,8 @@ pub struct Flags {
     #[serde(skip)]
     pub unsaved: u64,
     pub one_way: Option<OneWay>,
+    #[serde(default)]
+    pub files: HashMap<u8, Content>,
 }
 
 /// It can be encoded, but not decoded.
@@ -23,6 +25,14 @@ pub struct Flags {
 pub enum OneWay {
     #[serde(rename(deserialize = "Other"))]
     Value,
+}
+
+/// Bytes come back as a text.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum Content {
+    Text(String),
+    Bytes(labgob::Bytes),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -33,6 +43,8 @@ pub enum Op {
     // Mistakes.
     OneWay(OneWay),
     OneWayState(bool),
+    WithContent(Content),
+    BytesInState,
     LongReply,
     Unsaved,
     AnyKey,
@@ -45,7 +57,8 @@ impl Machine for Flags {
 
     fn apply(&mut self, op: &Op, at: At) -> Value {
         match op {
-            Op::Count | Op::OneWay(_) => self.count += 1,
+            Op::Count | Op::OneWay(_) | Op::WithContent(_) => self.count += 1,
+            Op::BytesInState => drop(self.files.insert(7, Content::Bytes("a".into()))),
             Op::Set(name, value) => {
                 return json!(self.values.insert(name.clone(), Some(value.clone())));
             }

@@ -8,12 +8,18 @@
 
 mod cluster;
 mod conditions;
+mod differences;
 mod flags;
 mod guide;
+#[path = "../../examples/ledger/ledger.rs"]
+mod ledger;
+mod logs;
 mod members;
 #[path = "../../../server/tests/all/ports.rs"]
 mod ports;
 mod replica;
 mod simulation;
+mod tables;
+mod till;
 mod traps;
 mod updates;

@@ -109,6 +109,17 @@ fn a_deadline_comes_by_itself_and_never_early() {
 }
 
 #[test]
+fn a_read_can_tell_the_time_of_an_idle_cluster() {
+    let cluster = Cluster::new(1);
+    let server = cluster.start(1);
+    let before = get(server.read_at(|_, at| at));
+    std::thread::sleep(Duration::from_millis(300));
+    let after = get(server.read_at(|_, at| at));
+    assert!(after.now >= before.now + Duration::from_millis(300) && after.index > before.index);
+    assert_eq!(serde_json::to_value(server.status()).unwrap()["members"][0]["id"], 1);
+}
+
+#[test]
 fn a_lost_folder_is_replaced_over_tls() {
     let cluster = Cluster::new(3);
     replicated::create_certificates(cluster.path(0), 3).unwrap();

@@ -1,7 +1,8 @@
 //! The simulation passes a correct machine, and explains mistakes.
 
-use crate::flags::{Flags, Op};
-use replicated::testing::Simulation;
+use crate::flags::{Content, Flags, Op};
+use crate::till::{self, Correct, FeeAtOnce, First, ForgottenLevel, Till};
+use replicated::testing::{Simulation, Testable};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
@@ -13,10 +14,54 @@ fn correct() -> Simulation<Flags> {
         .clients(2, |_, _| Op::Count)
 }
 
-/// `LAB_SEEDS=10000` makes this a long test of the library.
+/// `LAB_SEEDS=10000` makes long tests of the library.
+fn seeds() -> u64 {
+    std::env::var("LAB_SEEDS").map_or(0, |it| it.parse().unwrap()).max(10)
+}
+
+fn failure<M: Testable>(test: &Simulation<M>) -> String {
+    let panic = catch_unwind(AssertUnwindSafe(|| test.run(0..5))).unwrap_err();
+    *panic.downcast::<String>().unwrap()
+}
+
+#[test]
+fn upgrades_and_replacements_of_a_machine_with_hash_maps_raise_no_alarm() {
+    let totals =
+        till::first().upgrade_to(till::second::<Correct>()).replace_servers().run(0..seeds());
+    println!("{totals:?}");
+    assert_eq!(totals.replacements, seeds());
+    assert!(
+        [totals.upgrades, totals.comparisons, totals.snapshots].iter().all(|it| *it > 2 * seeds())
+    );
+}
+
+#[test]
+fn each_cause_of_a_difference_is_found_and_its_place_is_named() {
+    let by_server = |id| Till::<First> { sum: id as u64, ..Till::default() };
+    let by_server = Simulation::with_initial(by_server).clients(1, |_, _| till::Op::Pay(1));
+    let any_seat = till::first().clients(1, |_, _| till::Op::AnySeat);
+    for (why, parts) in [
+        (
+            failure(&by_server),
+            ["two initial states differ", "in `sum`\n  server 1, version 1: 1\n"],
+        ),
+        (failure(&any_seat), ["two servers differ", "].key`\n  one: "]),
+        (
+            failure(&till::first().upgrade_to(till::second::<FeeAtOnce>())),
+            ["two versions differ", "the first difference is in `sum`"],
+        ),
+        (
+            failure(&till::first().upgrade_to(till::second::<ForgottenLevel>())),
+            ["unknown variant `Audit`", "faults:"],
+        ),
+    ] {
+        assert!(parts.iter().all(|part| why.contains(part)), "{why}");
+    }
+}
+
 #[test]
 fn a_machine_with_deadlines_passes() {
-    let seeds = std::env::var("LAB_SEEDS").map_or(0, |it| it.parse().unwrap()).max(10);
+    let seeds = seeds();
     let test = correct().clients(1, |_, rng| Op::AlarmIn(Duration::from_millis(rng.below(500))));
     let totals = test.run(0..seeds);
     println!("{totals:?}");
@@ -44,14 +89,20 @@ fn mistakes_are_named() {
             "the invariant \"small\" doesn't hold\nstate: Flags { count: 20",
         ),
         (with(Op::AnyKey), "two servers differ"),
-        (with(Op::Unsaved), "a state differs after it was saved and loaded"),
+        (
+            correct().check("counts once", |before, _, _, after| after.count == before.count),
+            "the check \"counts once\" fails\nCount -> Number(1)\nthe first difference is in `count`",
+        ),
+        (with(Op::Unsaved), "saved and loaded\nthe first difference is in `unsaved`"),
+        (with(Op::BytesInState), "saved and loaded\nthe first difference is in `files[7]`"),
+        (
+            with(Op::WithContent(Content::Bytes("a".into()))),
+            "an operation differs after it was encoded",
+        ),
         (with(Op::OneWayState(true)), "a state can't be saved and loaded\nunknown variant"),
         (with(Op::Panic), "on purpose\nin `apply` with Panic"),
     ] {
-        let why = catch_unwind(AssertUnwindSafe(|| test.run(0..1)))
-            .unwrap_err()
-            .downcast::<String>()
-            .unwrap();
+        let why = failure(&test);
         assert!(why.contains(cause) && why.contains("faults: none"), "{why}");
     }
 }

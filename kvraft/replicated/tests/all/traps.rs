@@ -1,8 +1,11 @@
 //! Mistakes and limits get an error with their cause, and lose nothing.
 
-use crate::cluster::{Cluster, get};
-use crate::flags::{Flags, OneWay, Op};
-use replicated::{Builder, Error, Replica};
+use crate::cluster::{Cluster, LONG, get, wait_for_snapshot};
+use crate::flags::{Content, Flags, OneWay, Op};
+use crate::logs;
+use crate::till::{self, First, Till};
+use replicated::{Admin, At, Builder, Error, Machine, Replica, ServerErrorKind};
+use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 use std::net::TcpListener;
 use std::time::Duration;
@@ -106,6 +109,10 @@ fn start_names_what_is_wrong() {
     ] {
         fails(builder, Flags::default(), cause);
     }
+    let kind = |builder: Builder<Flags>| builder.start(Flags::default()).unwrap_err().kind();
+    assert_eq!(kind(cluster.builder(2)), ServerErrorKind::AddressInUse);
+    assert_eq!(kind(cluster.builder(1).data(cluster.path(3))), ServerErrorKind::DirectoryInUse);
+    assert_eq!(kind(cluster.builder(0)), ServerErrorKind::InvalidOption);
     fails(
         cluster.builder(1),
         Flags { one_way: Some(OneWay::Value), ..Flags::default() },
@@ -125,11 +132,100 @@ fn an_empty_server_is_small_and_waits_for_its_election_timeout() {
         .unwrap();
     get(server.call(Op::Count));
     assert!(began.elapsed() >= timeout);
-    crate::cluster::wait_for_snapshot(&server);
+    wait_for_snapshot(&server);
     drop(server);
     let bytes: u64 = std::fs::read_dir(cluster.path(1))
         .unwrap()
         .map(|it| it.unwrap().metadata().unwrap().len())
         .sum();
     assert!(bytes < 10 << 20, "{bytes}");
+}
+
+#[test]
+fn a_request_id_belongs_to_one_operation_also_after_a_restart() {
+    let cluster = Cluster::new(1);
+    let start = || cluster.builder(1).start(Till::<First>::default()).unwrap();
+    let seats = |count| till::Op::Seats((0..count).collect());
+    let mut server = start();
+    let [pay, reserve] = [(); 2].map(|()| get(server.request_id()));
+    let paid = get(server.call_once(pay, till::Op::Pay(5)));
+    let reserved = get(server.call_once(reserve, seats(200)));
+    for _ in 0..2 {
+        for (id, op) in [(pay, till::Op::Pay(700)), (pay, seats(200)), (reserve, seats(201))] {
+            assert_eq!(server.call_once(id, op).wait(), Err(Error::ReusedId));
+        }
+        assert_eq!(get(server.call_once(pay, till::Op::Pay(5))), paid);
+        assert_eq!(get(server.call_once(reserve, seats(200))), reserved);
+        assert_eq!(get(server.read(|it| (it.sum, it.seats.len()))), (5, 200));
+        wait_for_snapshot(&server);
+        drop(server);
+        server = start();
+    }
+}
+
+#[test]
+fn a_value_that_comes_back_as_another_is_logged_and_saved() {
+    logs::collect();
+    let cluster = Cluster::new(1);
+    let server = cluster.start(1);
+    get(server.call(Op::BytesInState));
+    wait_for_snapshot(&server);
+    let line = logs::line_with(r#"`files[7]` is b"a" before, and "a" afterwards"#);
+    assert!(line.starts_with("replicated::snapshots"), "{line}");
+    assert_eq!(server.status().snapshot_error, None);
+    get(server.call(Op::WithContent(Content::Bytes("a".into()))));
+    logs::line_with("an operation comes back from the log as another one");
+}
+
+#[test]
+fn a_long_save_is_logged_and_all_targets_are_below_replicated() {
+    #[derive(Default, Deserialize)]
+    struct Slow(String);
+
+    impl Serialize for Slow {
+        fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            std::thread::sleep(Duration::from_millis(100));
+            self.0.serialize(serializer)
+        }
+    }
+
+    impl Machine for Slow {
+        type Op = usize;
+        type Reply = ();
+
+        fn apply(&mut self, length: &usize, _: At) {
+            self.0 = "x".repeat(*length);
+        }
+    }
+
+    logs::collect();
+    let cluster = Cluster::new(1);
+    let server = cluster.builder(1).start(Slow::default()).unwrap();
+    get(server.call(2_700_000));
+    assert!(
+        logs::line_with("with 2.7 MB of the state in one step").contains("`replicated::Table`")
+    );
+    logs::line_with("replicated::runtime: ready for clients");
+    let strays: Vec<_> =
+        logs::all().into_iter().filter(|it| !it.starts_with("replicated::")).collect();
+    assert!(strays.is_empty(), "{strays:?}");
+}
+
+#[test]
+fn an_admin_waits_for_a_new_cluster() {
+    let cluster = Cluster::new(2);
+    let admin = Admin::new(&cluster.peers);
+    let why = admin.clone().timeout(Duration::from_millis(100)).members().unwrap_err();
+    assert_eq!(why.kind(), ServerErrorKind::Unreachable);
+    let transfer = std::thread::spawn(move || admin.timeout(LONG).lead(2));
+    std::thread::sleep(Duration::from_millis(200));
+    let _servers = [1, 2].map(|id| cluster.start(id));
+    transfer.join().unwrap().unwrap();
+}
+
+#[test]
+fn options_show_no_password() {
+    let builder = Replica::<Flags>::builder(1, ["127.0.0.1:7001"]).password("secret");
+    let text = format!("{:?}", (builder.clone(), Admin::new(["db1:7001"]).password("secret")));
+    assert!(text.contains("127.0.0.1:7001") && text.contains("db1") && !text.contains("secret"));
 }

@@ -71,7 +71,7 @@ impl Cluster {
         client.password = self.access.password()?;
         // The reason comes once a second, but is shown only when it changes.
         let shown = Mutex::new(String::new());
-        client.on_wait = Box::new(move |delay| {
+        client.on_wait = std::sync::Arc::new(move |delay| {
             let reason = advice::delay(delay);
             let mut shown = shown.lock().unwrap_or_else(PoisonError::into_inner);
             if *shown != reason {

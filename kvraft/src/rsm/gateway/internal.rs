@@ -3,9 +3,10 @@
 use super::{Cx, Gateway};
 use crate::encodings::{SHORTEN_CALL, STEP_DOWN_CALL};
 use crate::rsm::change::{ChangeOutcome, ChangeRequest};
+use crate::rsm::envelope::Envelope;
 use crate::rsm::executions::ExecutionResults;
-use crate::rsm::{Control, Service};
-use labrpc::Instant;
+use crate::rsm::{Control, OnceOp, Seq, Service, SessionId};
+use labrpc::{Instant, NodeId};
 use raft::Consensus;
 
 #[doc(hidden)]
@@ -90,6 +91,19 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
     /// Returns whether the operation of a session has never left this server.
     pub fn is_unsent(&self, session: usize) -> bool {
         self.sessions[session].pending.as_ref().is_some_and(|pending| pending.requests() == 0)
+    }
+
+    /// Proposes an [idempotent](Service::is_idempotent) operation without a session, if this server
+    /// can. The program sees in the state whether it is done.
+    pub fn propose_own(&mut self, cx: &mut Cx<'_, S, R>, op: S::Op) {
+        let op = OnceOp { session: SessionId::OWN, seq: Seq::default(), op };
+        let _ = self.server.propose_internal(cx, op);
+        self.after_step(cx);
+    }
+
+    /// Returns the new [reports](Envelope::REPORT) of other servers. Call it after each step.
+    pub fn take_reports(&mut self) -> Vec<(NodeId, Envelope)> {
+        std::mem::take(&mut self.server.reports)
     }
 
     /// Tells the followers at once what is committed, if this server leads.

@@ -39,6 +39,22 @@ impl<S: Service, R: Consensus> Server<S, R> {
         voters.failing(|id| !voters.is_silent(id))
     }
 
+    /// Returns all voters except this server.
+    pub fn other_voters(&self) -> &[NodeId] {
+        self.room.others()
+    }
+
+    /// Returns whether this server leads, and a majority passes a test, as does each voter that may
+    /// be alive.
+    pub fn has_enough_voters(&self, now: Instant, test: impl Fn(NodeId) -> bool) -> bool {
+        self.leading_term.is_some() && self.room.voters(self.leading_since, now).are_enough(test)
+    }
+
+    /// Returns when the latest [save](Server::save) began.
+    pub fn save_began(&self) -> Option<Instant> {
+        self.parts.save_began
+    }
+
     /// Returns the size above which a log is worth [shortening](crate::rsm::Gateway::shorten_log)
     /// while there are few writes.
     pub fn quiet_log_limit(&self) -> usize {

@@ -30,6 +30,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         outcome.unwrap_or_else(|panic| {
             let (entry, op) = (self.applied, format!("{op:?}"));
             log::error!(
+                target: if self.is_embedded { "replicated::server" } else { module_path!() },
                 "the service panics at entry {entry} of the log: {op:.1000}. All servers have this entry, so each one \
                  ends here. Correct 'apply', so that it answers this operation, and start the new program on all \
                  servers. Nothing is lost"

@@ -3,7 +3,7 @@
 //! `has_list` says whether the membership has ever changed. From then on, a server can't rejoin
 //! with a new directory, but must be replaced.
 
-use crate::error::{Error, Remedy};
+use crate::error::{Cause, Error, Remedy};
 use crate::journal::JournalError;
 use std::path::Path;
 
@@ -37,11 +37,17 @@ fn otherwise_replace(problem: &str, folder: &Path, has_list: bool) -> Error {
 }
 
 pub(crate) fn unusable_journal(error: &JournalError, has_list: bool) -> Error {
-    if !matches!(error, JournalError::Damaged { .. }) {
-        return error.to_string().into();
+    let cause = match error {
+        JournalError::InUse(_) => Cause::FolderInUse,
+        JournalError::Format { .. } => Cause::UnknownFormat,
+        JournalError::Damaged { .. } => Cause::Damaged,
+        JournalError::Io(_) => Cause::Disk,
+    };
+    if cause != Cause::Damaged {
+        return Error::from(error.to_string()).because(cause);
     }
     let remedy = if has_list { Remedy::AddServer } else { Remedy::RejoinElsewhere };
-    Error::with_remedy(format!("{error}. Prepare an empty folder"), remedy)
+    Error::with_remedy(format!("{error}. Prepare an empty folder"), remedy).because(cause)
 }
 
 /// The data directory is empty, but the cluster of this many first servers is complete.

@@ -3,10 +3,10 @@
 use super::servers::LOG;
 use super::{Running, token};
 use crate::clients::{Frontend, Place};
+use crate::logging::warn;
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use labrpc::{Context, Process, Wire};
-use log::warn;
 use std::io::Write;
 
 impl<P, F, B> Running<P, F, B>

@@ -11,11 +11,11 @@ use crate::cluster::{Hello, Roster};
 use crate::error::Error;
 use crate::frame::Kind;
 use crate::incoming::{self, Incoming};
+use crate::logging::warn;
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use labrpc::recording::{Input, Slice};
 use labrpc::{Context, NodeId, Process, Wire};
-use log::warn;
 use std::io::ErrorKind;
 
 /// The log target, by which users filter.

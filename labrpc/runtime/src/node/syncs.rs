@@ -16,11 +16,11 @@ use super::servers::LOG;
 use crate::clients::Frontend;
 use crate::durable;
 use crate::error::Error;
+use crate::logging::warn;
 use crate::slow_syncs::SlowSyncs;
 use crate::sync_thread::{Job, Report, SyncThread};
 use labrpc::recording::Input;
 use labrpc::{Instant, Persister, Process, Wire};
-use log::warn;
 use std::io;
 use std::time::Duration;
 

@@ -120,6 +120,9 @@ impl Joiner {
         let Some((part, is_first)) = self.join(part, is_first) else { return Ok(0) };
         let (level, part) = if is_first { Mark::STATE.split(&part) } else { (0, &part[..]) };
         if level <= service.level() {
+            if is_first && let Some(own) = service.state_level() {
+                *own = level;
+            }
             service.load_part(part, is_first)?;
         }
         Ok(level)

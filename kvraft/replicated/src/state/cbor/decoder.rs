@@ -2,38 +2,53 @@
 
 use super::{
     ARRAY, BIG_NEGATIVE, BIG_UNSIGNED, BYTES, END, Error, F32, F64, FALSE, MAP, NEGATIVE, NULL,
-    Result, SOME, TAG, TEXT, TRUE, UNSIGNED, too_deep,
+    Result, SOME, STATE_DEPTH, TAG, TEXT, TRUE, UNSIGNED, too_deep,
 };
+use crate::state::frozen::Place;
+use crate::state::handover::{self, TABLE};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeSeed, Error as _, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, forward_to_deserialize_any};
+
+/// The name with which `serde_json::value::RawValue` calls serde. It writes a struct, and reads a
+/// newtype struct.
+const RAW_JSON: &str = "$serde_json::private::RawValue";
 
 /// Decodes a value with at most `depth` levels of arrays and maps.
 ///
 /// A field that the type lacks must be empty. Otherwise a server with another version of the
 /// program would silently differ.
 pub fn decode<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) -> Result<T> {
-    decode_with(bytes, depth, false)
+    Decoder::new(bytes, depth).read_all()
 }
 
 /// Decodes a value, and skips the fields that the type lacks.
 pub fn decode_known<'de, T: Deserialize<'de>>(bytes: &'de [u8], depth: usize) -> Result<T> {
-    decode_with(bytes, depth, true)
+    Decoder { skips_fields: true, ..Decoder::new(bytes, depth) }.read_all()
 }
 
-fn decode_with<'de, T: Deserialize<'de>>(
-    bytes: &'de [u8],
-    depth: usize,
-    skips_fields: bool,
-) -> Result<T> {
-    let mut decoder =
-        Decoder { rest: bytes, depth_left: depth, skips_fields, field: "", type_name: "" };
+/// Decodes the first value as [`decode`] does, and leaves the rest in `bytes`.
+pub fn decode_next<'de, T: Deserialize<'de>>(bytes: &mut &'de [u8], depth: usize) -> Result<T> {
+    let mut decoder = Decoder::new(bytes, depth);
     let value = T::deserialize(&mut decoder)?;
-    if decoder.rest.is_empty() { Ok(value) } else { Err(decoder.unexpected()) }
+    *bytes = decoder.rest;
+    Ok(value)
 }
 
-struct Decoder<'de> {
-    rest: &'de [u8],
+/// Decodes a state whose tables are in `places`. A place without a table gets an empty one, if the
+/// state has a table there.
+pub fn decode_root<'de, T: Deserialize<'de>>(root: &'de [u8], places: &mut [Place]) -> Result<T> {
+    for place in &mut *places {
+        place.is_claimed = false;
+    }
+    Decoder { places, ..Decoder::new(root, STATE_DEPTH) }.read_all()
+}
+
+pub(super) struct Decoder<'de, 'a> {
+    pub rest: &'de [u8],
+    /// The length of all input.
+    length: usize,
+    places: &'a mut [Place],
     depth_left: usize,
     skips_fields: bool,
     /// The names of the latest field and struct.
@@ -42,7 +57,7 @@ struct Decoder<'de> {
 }
 
 /// The start of a value.
-enum Item<'de> {
+pub(super) enum Item<'de> {
     Unsigned(u128),
     Negative(i128),
     F32(f32),
@@ -56,7 +71,38 @@ enum Item<'de> {
     Map,
 }
 
-impl<'de> Decoder<'de> {
+impl<'de> Decoder<'de, '_> {
+    pub fn new(bytes: &'de [u8], depth: usize) -> Self {
+        Self {
+            rest: bytes,
+            length: bytes.len(),
+            places: &mut [],
+            depth_left: depth,
+            skips_fields: false,
+            field: "",
+            type_name: "",
+        }
+    }
+
+    fn read_all<T: Deserialize<'de>>(mut self) -> Result<T> {
+        let value = T::deserialize(&mut self)?;
+        if self.rest.is_empty() { Ok(value) } else { Err(self.unexpected()) }
+    }
+
+    /// Gives a `Table` the rows of its place, if it has one.
+    fn visit_table<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
+        let offset = self.length - self.rest.len();
+        let Ok(index) = self.places.binary_search_by_key(&offset, |place| place.offset) else {
+            return visitor.visit_newtype_struct(self);
+        };
+        let mut table = self.places[index].table.take();
+        let (result, is_claimed) =
+            handover::offer(&mut table, || visitor.visit_newtype_struct(&mut *self));
+        let place = &mut self.places[index];
+        (place.table, place.is_claimed) = (table, is_claimed);
+        result
+    }
+
     #[cold]
     fn unexpected(&self) -> Error {
         Error::custom(format_args!("unexpected data, {} bytes before the end", self.rest.len()))
@@ -75,11 +121,11 @@ impl<'de> Decoder<'de> {
 
     /// Skips these bytes if they come next.
     #[inline]
-    fn skip(&mut self, bytes: &[u8]) -> bool {
+    pub fn skip(&mut self, bytes: &[u8]) -> bool {
         self.rest.strip_prefix(bytes).map(|rest| self.rest = rest).is_some()
     }
 
-    fn item(&mut self) -> Result<Item<'de>> {
+    pub fn item(&mut self) -> Result<Item<'de>> {
         let [first] = self.array()?;
         let number = match first {
             FALSE | TRUE => return Ok(Item::Bool(first == TRUE)),
@@ -149,7 +195,7 @@ impl<'de> Decoder<'de> {
     }
 }
 
-impl<'de> Deserializer<'de> for &mut Decoder<'de> {
+impl<'de> Deserializer<'de> for &mut Decoder<'de, '_> {
     type Error = Error;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -165,8 +211,16 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         self.nested(&[], |it| visitor.visit_some(it))
     }
 
-    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value> {
-        visitor.visit_newtype_struct(self)
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &str,
+        visitor: V,
+    ) -> Result<V::Value> {
+        match name {
+            TABLE => self.visit_table(visitor),
+            RAW_JSON => self.deserialize_any(visitor),
+            _ => visitor.visit_newtype_struct(self),
+        }
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -231,7 +285,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 }
 
-impl<'de> SeqAccess<'de> for Decoder<'de> {
+impl<'de> SeqAccess<'de> for Decoder<'de, '_> {
     type Error = Error;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
@@ -239,7 +293,7 @@ impl<'de> SeqAccess<'de> for Decoder<'de> {
     }
 }
 
-impl<'de> MapAccess<'de> for Decoder<'de> {
+impl<'de> MapAccess<'de> for Decoder<'de, '_> {
     type Error = Error;
 
     fn next_key_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {

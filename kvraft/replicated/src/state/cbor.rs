@@ -16,11 +16,15 @@
 
 mod decoder;
 mod encoder;
+mod inspect;
 #[cfg(test)]
 mod tests;
 
-pub use decoder::{decode, decode_known};
-pub use encoder::encode_into;
+pub use decoder::{decode, decode_known, decode_next, decode_root};
+pub use encoder::{encode_into, encode_root};
+#[cfg(feature = "testing")]
+pub use inspect::describe_without_empty_fields;
+pub use inspect::{describe, path_to, unordered_digest};
 
 use std::fmt;
 
@@ -53,9 +57,13 @@ const END: u8 = 0xff;
 #[derive(Debug)]
 pub struct Error(pub Box<str>);
 
-type Result<T = ()> = std::result::Result<T, Error>;
+pub type Result<T = ()> = std::result::Result<T, Error>;
 
-fn too_deep() -> Error {
+pub fn has_empty_map_at(bytes: &[u8], offset: usize) -> bool {
+    bytes.get(offset..).is_some_and(|rest| rest.starts_with(&[MAP, END]))
+}
+
+pub fn too_deep() -> Error {
     Error("values are nested too deeply".into())
 }
 

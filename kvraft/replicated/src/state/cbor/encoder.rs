@@ -4,16 +4,24 @@ use super::{
     ARRAY, BIG_NEGATIVE, BIG_UNSIGNED, BYTES, END, Error, F32, F64, FALSE, MAP, NEGATIVE, NULL,
     Result, SOME, STATE_DEPTH, TAG, TEXT, TRUE, UNSIGNED, too_deep,
 };
+use crate::state::frozen::Place;
+use crate::state::handover::{self, TABLE};
 use serde::{Serialize, Serializer, ser};
 
 /// Appends a value to `bytes`.
-pub fn encode_into(value: &impl Serialize, bytes: &mut Vec<u8>) -> Result {
-    value.serialize(&mut Encoder { bytes, depth_left: STATE_DEPTH })
+pub fn encode_into<T: Serialize + ?Sized>(value: &T, bytes: &mut Vec<u8>) -> Result {
+    value.serialize(&mut Encoder { bytes, depth_left: STATE_DEPTH, places: None })
+}
+
+/// Appends a value to `bytes`, but with an empty map for each table. The tables go to `places`.
+pub fn encode_root(value: &impl Serialize, bytes: &mut Vec<u8>, places: &mut Vec<Place>) -> Result {
+    value.serialize(&mut Encoder { bytes, depth_left: STATE_DEPTH, places: Some(places) })
 }
 
 struct Encoder<'a> {
     bytes: &'a mut Vec<u8>,
     depth_left: usize,
+    places: Option<&'a mut Vec<Place>>,
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "serde's methods return these results")]
@@ -150,7 +158,14 @@ impl Serializer for &mut Encoder<'_> {
     fn serialize_unit_variant(self, _: &str, _: u32, name: &str) -> Result {
         self.serialize_str(name)
     }
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Result {
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result {
+        if name == TABLE
+            && let Some(places) = &mut self.places
+            && let Some(table) = handover::take(value)
+        {
+            places.push(Place::new(self.bytes.len(), Some(table)));
+            return self.open(MAP)?.close(1);
+        }
         value.serialize(self)
     }
     fn serialize_newtype_variant<T: Serialize + ?Sized>(

@@ -1,0 +1,280 @@
+//! Exchanges [digests](super::digests) with the other servers, and finds the differences.
+
+use super::difference::{Difference, DifferenceKind};
+use super::digests::{MAX_REPLIES, MAX_STATES, OwnDigests};
+use super::machine::Machine;
+use super::service::MachineService;
+use crate::host::dispatch::Cx;
+use crate::host::protocol::Server;
+use crate::state::digest::ReplyDigest;
+use kvraft::rsm::Message;
+use kvraft::rsm::internal::Envelope;
+use labrpc::{Instant, NodeId};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A server reports early when it has this many new replies.
+const REPLIES_PER_REPORT: u64 = MAX_REPLIES as u64 / 16;
+
+/// For this long after a report, its sender counts as running this version of the library.
+const REPORT_LIFETIME: Duration = Duration::from_secs(2);
+
+/// The pause between two pieces of [work](MachineService::work).
+const WORK_INTERVAL: Duration = Duration::from_millis(2);
+
+/// How many of its first differences from another server a server keeps, and how many in all.
+const FIRST_DISSENTS: usize = 3;
+const MAX_DISSENTS: usize = FIRST_DISSENTS + MAX_STATES;
+
+/// The body of an [`Envelope::REPORT`]. Later versions may append to it.
+#[derive(Serialize, Deserialize)]
+struct Report {
+    /// A random number that changes when the sender restarts.
+    run: u64,
+    wants_format_2: bool,
+    initial: Option<u64>,
+    /// The latest ones, each with its index.
+    states: Vec<(u64, u64)>,
+    /// Those since the last report.
+    replies: Vec<(u64, ReplyDigest)>,
+}
+
+/// A digest of another server that contradicts this server's.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Dissent {
+    index: u64,
+    kind: DifferenceKind,
+    digest: u64,
+}
+
+/// What is known of another server since it has started.
+struct Peer {
+    run: u64,
+    heard_at: Instant,
+    wants_format_2: bool,
+    states: Vec<(u64, u64)>,
+    /// The replies to entries that this server hasn't applied yet.
+    ahead: VecDeque<(u64, ReplyDigest)>,
+    dissents: Vec<Dissent>,
+}
+
+#[derive(Default)]
+pub struct Comparison {
+    run: Option<u64>,
+    peers: BTreeMap<NodeId, Peer>,
+    /// `None` while there is no other server.
+    report_at: Option<Instant>,
+    /// The counts of this server's digests, when replies were last sent and states last compared.
+    sent_replies: u64,
+    compared_states: u64,
+    /// The index of the state at the last report that was due.
+    last_index: Option<u64>,
+    /// No idle state is hashed before this time.
+    hash_at: Option<Instant>,
+    work_at: Option<Instant>,
+    pub difference: Option<Difference>,
+    /// The last index at which this server's state was compared with another one's.
+    pub compared_up_to: u64,
+}
+
+impl Comparison {
+    /// `wants_format_2` goes into this server's reports.
+    pub fn advance<M: Machine>(
+        &mut self,
+        server: &mut Server<MachineService<M>>,
+        cx: &mut Cx<'_, MachineService<M>>,
+        wants_format_2: bool,
+    ) {
+        let mut has_news = false;
+        for (from, envelope) in server.take_reports() {
+            if let Ok((report, _)) = labgob::decode_prefix(&envelope.body) {
+                self.on_report(from, report, &server.unrecorded_service().digests, cx.now);
+                has_news = true;
+            }
+        }
+        let replica = server.server();
+        let members = replica.members().map_or(0, |it| it.servers.len());
+        let has_others = members > 1 || !replica.other_voters().is_empty();
+        let service = server.unrecorded_service();
+        service.digests.is_on = has_others;
+        self.report_at = has_others.then(|| self.report_at.unwrap_or(cx.now));
+        let is_due = self.report_at.is_some_and(|at| at <= cx.now);
+        if is_due {
+            self.report_at = Some(cx.now + REPORT_INTERVAL);
+            self.hash_if_idle(service, cx.now);
+        }
+        self.work(service, cx.now);
+        has_news |= self.compared_states != service.digests.state_count;
+        let is_full = service.digests.reply_count >= self.sent_replies + REPLIES_PER_REPORT;
+        if has_news || is_due || is_full {
+            self.compare(server);
+        }
+        if is_due || is_full {
+            self.send_report(server, cx, wants_format_2);
+        }
+    }
+
+    fn on_report(&mut self, from: NodeId, report: Report, own: &OwnDigests, now: Instant) {
+        let Report { run, wants_format_2, initial, mut states, replies } = report;
+        states.truncate(MAX_STATES);
+        let known = self.peers.remove(&from).filter(|peer| peer.run == run);
+        let (ahead, dissents) = known.map(|it| (it.ahead, it.dissents)).unwrap_or_default();
+        let mut peer = Peer { run, heard_at: now, wants_format_2, states, ahead, dissents };
+        if let (Some(digest), Some(own)) = (initial, own.initial)
+            && digest != own
+        {
+            peer.add_dissent(Dissent { index: 0, kind: DifferenceKind::InitialState, digest });
+        }
+        peer.ahead.extend(replies);
+        peer.ahead.drain(..peer.ahead.len().saturating_sub(MAX_REPLIES));
+        self.peers.insert(from, peer);
+    }
+
+    /// Hashes the state if no entry has followed since the last report that was due.
+    fn hash_if_idle<M: Machine>(&mut self, service: &mut MachineService<M>, now: Instant) {
+        let index = service.now().index;
+        let is_idle = self.last_index.replace(index) == Some(index);
+        let is_new = index > 0 && !service.digests.has_state(index);
+        if is_idle && is_new && self.hash_at.is_none_or(|at| at <= now) {
+            service.hash_state();
+            self.hash_at = Some(now + service.digests.pause());
+        }
+    }
+
+    fn work<M: Machine>(&mut self, service: &mut MachineService<M>, now: Instant) {
+        if !service.has_work() {
+            self.work_at = None;
+        } else if self.work_at.is_none_or(|at| at <= now) {
+            service.work();
+            self.work_at = Some(now + WORK_INTERVAL);
+        }
+    }
+
+    fn compare<M: Machine>(&mut self, server: &Server<MachineService<M>>) {
+        let replica = server.server();
+        let service = replica.service().service();
+        if let Some(members) = replica.members() {
+            // A server that is behind doesn't know the latest members yet.
+            let is_member =
+                |id| id > members.highest || members.servers.iter().any(|it| it.id == id);
+            self.peers.retain(|id, _| is_member(*id));
+        }
+        self.compared_states = service.digests.state_count;
+        for peer in self.peers.values_mut() {
+            peer.compare_replies(&service.digests, service.now().index);
+            self.compared_up_to = self.compared_up_to.max(peer.compare_states(&service.digests));
+        }
+        self.difference = self.find_difference(replica.other_voters());
+    }
+
+    fn find_difference(&self, other_voters: &[NodeId]) -> Option<Difference> {
+        let all = self.peers.values().flat_map(|peer| &peer.dissents);
+        let first = all.clone().min_by_key(|dissent| dissent.index)?;
+        let has_majority = |dissent: &Dissent| {
+            let voters = other_voters.iter().filter_map(|id| self.peers.get(id));
+            2 * voters.filter(|peer| peer.dissents.contains(dissent)).count()
+                > other_voters.len() + 1
+        };
+        let differing = self.peers.iter().filter(|(_, peer)| !peer.dissents.is_empty());
+        Some(Difference {
+            index: first.index,
+            kind: first.kind,
+            servers: differing.map(|(id, _)| id.index() + 1).collect(),
+            is_in_minority: all.into_iter().any(has_majority),
+        })
+    }
+
+    fn send_report<M: Machine>(
+        &mut self,
+        server: &Server<MachineService<M>>,
+        cx: &mut Cx<'_, MachineService<M>>,
+        wants_format_2: bool,
+    ) {
+        let replica = server.server();
+        let own = &replica.service().service().digests;
+        let unsent = (own.reply_count - self.sent_replies).min(own.replies.len() as u64) as usize;
+        self.sent_replies = own.reply_count;
+        let report = Report {
+            run: *self.run.get_or_insert_with(|| cx.rng.next_u64()),
+            wants_format_2,
+            initial: own.initial,
+            states: own.states.iter().copied().collect(),
+            replies: own.replies.range(own.replies.len() - unsent..).copied().collect(),
+        };
+        let message = Envelope::new(Envelope::REPORT, &report).into_message();
+        let receivers = match replica.members() {
+            Some(members) => members.servers.iter().map(|it| it.id).collect(),
+            None => replica.other_voters().to_vec(),
+        };
+        for to in receivers {
+            if to != cx.me {
+                cx.send(to, Message::Part(message.clone()));
+            }
+        }
+    }
+
+    /// Returns whether a server has sent a report lately. Version 0.4.0 sends none.
+    pub fn has_reported(&self, server: NodeId, now: Instant) -> bool {
+        self.peers.get(&server).is_some_and(|peer| now < peer.heard_at + REPORT_LIFETIME)
+    }
+
+    pub fn does_peer_want_format_2(&self, now: Instant) -> bool {
+        self.peers.iter().any(|(id, peer)| peer.wants_format_2 && self.has_reported(*id, now))
+    }
+
+    pub fn next_wakeup(&self) -> Option<Instant> {
+        self.report_at.into_iter().chain(self.work_at).min()
+    }
+}
+
+impl Peer {
+    /// Compares and forgets the replies up to the entry `applied`.
+    fn compare_replies(&mut self, own: &OwnDigests, applied: u64) {
+        let Some(&(first, _)) = self.ahead.front() else { return };
+        let start = own.replies.partition_point(|(index, _)| *index < first);
+        let mut own = own.replies.range(start..).peekable();
+        let known = self.ahead.partition_point(|(index, _)| *index <= applied);
+        let mut dissent = None;
+        for (index, theirs) in self.ahead.drain(..known) {
+            while own.next_if(|(earlier, _)| *earlier < index).is_some() {}
+            if own.peek().is_some_and(|(at, own)| *at == index && own.contradicts(theirs)) {
+                dissent =
+                    Some(Dissent { index, kind: DifferenceKind::Reply, digest: theirs.value() });
+                break;
+            }
+        }
+        // Later replies mostly differ because of the first one, and would displace the states.
+        if let Some(dissent) = dissent
+            && self.dissents.iter().all(|it| it.kind != DifferenceKind::Reply)
+        {
+            self.add_dissent(dissent);
+        }
+    }
+
+    /// Returns the last index for which both servers have a digest, or 0.
+    fn compare_states(&mut self, own: &OwnDigests) -> u64 {
+        let mut last = 0;
+        for &(index, own) in &own.states {
+            let Some(&(_, digest)) = self.states.iter().find(|(at, _)| *at == index) else {
+                continue;
+            };
+            last = index;
+            if digest != own {
+                self.add_dissent(Dissent { index, kind: DifferenceKind::State, digest });
+            }
+        }
+        last
+    }
+
+    fn add_dissent(&mut self, dissent: Dissent) {
+        if !self.dissents.contains(&dissent) {
+            self.dissents.push(dissent);
+        }
+        if self.dissents.len() > MAX_DISSENTS {
+            self.dissents.remove(FIRST_DISSENTS);
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The replicated state of feeds: their cursors, and the leader's fencing token. Snapshots contain
+//! these types without the names of their fields.
+
+use labgob::Bytes;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Cursors {
+    /// The last term of this cluster whose leader has got a token, or 0.
+    pub term: u64,
+    /// The token of that term, or of the cluster from whose backup this one was restored.
+    pub fencing_token: u64,
+    by_feed: BTreeMap<String, Cursor>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Cursor {
+    /// The encoded key of the last row that is delivered.
+    pub key: Bytes,
+    /// How often the cursor has moved.
+    pub moves: u64,
+}
+
+/// Says that the rows of a feed are delivered, up to a new cursor.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CursorMove {
+    pub feed: String,
+    /// The term of the leader that has delivered the rows.
+    pub term: u64,
+    pub to: Cursor,
+}
+
+impl Cursors {
+    pub fn of(&self, feed: &str) -> Option<&Cursor> {
+        self.by_feed.get(feed)
+    }
+
+    /// Makes the token of a term. Only a cluster's first token depends on a clock, so a cluster
+    /// that lives on after its backup was restored stays below the new cluster.
+    pub fn fence(&mut self, term: u64, time_of_day: u64) {
+        if term > self.term {
+            let least = if self.term == 0 { time_of_day } else { 0 };
+            self.fencing_token = self.fencing_token.saturating_add(1).max(least);
+            self.term = term;
+        }
+    }
+
+    /// Moves a cursor, unless it has moved since the rows were read. Returns false if a later
+    /// leader has a token. Its receiver may have dropped the rows after the cursor:
+    ///
+    /// 1. A leader delivers the rows 11 to 30, and is deposed before it moves the cursor.
+    /// 2. The next leader delivers the rows 11 to 20. The receiver replaces all rows after 10.
+    /// 3. The first leader's move arrives. The rows 21 to 30 would never be delivered again.
+    pub fn move_cursor(&mut self, CursorMove { feed, term, to }: &CursorMove) -> bool {
+        if *term != self.term {
+            return false;
+        }
+        if to.moves.checked_sub(1) == Some(self.of(feed).map_or(0, |it| it.moves)) {
+            self.by_feed.insert(feed.clone(), to.clone());
+        }
+        true
+    }
+
+    /// Prepares for a new cluster, whose terms begin again.
+    pub fn for_new_cluster(&mut self) {
+        self.term = 0;
+    }
+}

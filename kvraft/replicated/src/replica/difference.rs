@@ -1,0 +1,50 @@
+//! What a program learns when its servers differ.
+
+use serde::Serialize;
+use std::fmt;
+
+/// Says that this server and others have computed different things from the same log.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+#[non_exhaustive]
+pub struct Difference {
+    /// The first [index](crate::At::index) at which a difference was seen. If states differ, the
+    /// cause may be an earlier entry. It is 0 for initial states.
+    pub index: u64,
+    /// What has differed at that index.
+    pub kind: DifferenceKind,
+    /// The numbers of the servers from which this one differs.
+    pub servers: Vec<usize>,
+    /// Whether a majority of the voters agrees on something else than this server. If all servers
+    /// differ from each other, it is false for all of them.
+    pub is_in_minority: bool,
+}
+
+/// What servers compare.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+#[non_exhaustive]
+pub enum DifferenceKind {
+    /// The states that the programs have passed to [`start`](crate::Builder::start).
+    InitialState,
+    /// The replies to one operation.
+    Reply,
+    /// The states after one entry of the log.
+    State,
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { index, kind, servers, is_in_minority } = self;
+        let numbers: Vec<_> = servers.iter().map(usize::to_string).collect();
+        let plural = if numbers.len() > 1 { "s" } else { "" };
+        write!(f, "this server differs from server{plural} {}, ", numbers.join(" and "))?;
+        match kind {
+            DifferenceKind::InitialState => write!(f, "first in the initial state")?,
+            DifferenceKind::Reply => write!(f, "first in the reply to log entry {index}")?,
+            DifferenceKind::State => write!(f, "first in the state after log entry {index}")?,
+        }
+        if *is_in_minority {
+            f.write_str(", and is in the minority")?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,33 @@
+//! The metrics that only the server of a machine has.
+
+use super::Shared;
+use super::machine::Machine;
+use super::service::MachineService;
+use crate::host::dispatch::Kind::{Gauge, Text};
+use crate::host::dispatch::{Dispatch, Figure, figure};
+use crate::host::protocol::Server;
+use std::sync::Arc;
+
+/// Gives all operations to the server's own gateway, and adds the metrics.
+pub struct WithMetrics<M: Machine>(pub(super) Arc<Shared<M>>);
+
+impl<M: Machine> Dispatch<MachineService<M>> for WithMetrics<M> {
+    #[rustfmt::skip]
+    fn raft_figures(&self, _: &Server<MachineService<M>>) -> Vec<Figure> {
+        let status = self.0.status.get();
+        let differing = status.difference.as_ref().map_or(0, |it| it.servers.len());
+        let mut figures = vec![
+            figure("state_level", Gauge, status.level, "Level of the machine's state."),
+            figure("compared_index", Gauge, status.compared_up_to, "Last entry after which this state was compared with another server's."),
+            figure("differing_servers", Gauge, differing, "Servers whose states or replies differ from this server's."),
+        ];
+        if let Some(difference) = status.difference {
+            figures.extend([
+                figure("difference_index", Gauge, difference.index, "First entry at which a difference was seen."),
+                figure("in_minority", Gauge, u8::from(difference.is_in_minority), "1 if a majority agrees, and this server differs."),
+                figure("difference", Text, difference, ""),
+            ]);
+        }
+        figures
+    }
+}

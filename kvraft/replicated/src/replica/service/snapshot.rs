@@ -1,0 +1,257 @@
+//! Saves and loads a machine. The formats are frozen.
+//!
+//! | format | first part | later parts |
+//! |---|---|---|
+//! | 1 | [`Start::State`], and the machine | none |
+//! | 2 | [`Start::Refusal`], a [`Format2`], and the root of the machine | the [rows](crate::state::parts) |
+
+use super::{MachineService, Position};
+use crate::replica::cursors::Cursors;
+use crate::replica::machine::Machine;
+use crate::state::cbor::{self, STATE_DEPTH};
+use crate::state::check::RoundTrip;
+use crate::state::frozen::Frozen;
+use crate::state::parts::{Loader, Saver, TableHeader};
+use kvraft::rsm::ClusterClock;
+use kvraft::rsm::internal::panic_text;
+use serde::{Deserialize, Serialize};
+use std::mem;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+const LOG: &str = "replicated::snapshots";
+
+const FORMAT_2: &str =
+    "it has format 2, for tables and feeds, which needs a later version of `replicated`";
+
+#[derive(Serialize, Deserialize)]
+enum Start {
+    State {
+        index: u64,
+        clock: ClusterClock,
+    },
+    /// A version that doesn't know this text refuses the snapshot, and shows the text.
+    Refusal(String),
+}
+
+#[derive(Serialize, Deserialize)]
+struct Format2 {
+    index: u64,
+    clock: ClusterClock,
+    cursors: Cursors,
+    tables: Vec<TableHeader>,
+}
+
+/// What the first part has before the machine. The level is in the mark before that part.
+struct Header {
+    position: Position,
+    tables: Vec<TableHeader>,
+}
+
+impl Header {
+    fn encode(self) -> Vec<u8> {
+        let Self { position: Position { index, clock, cursors, .. }, tables } = self;
+        let Some(cursors) = cursors else { return labgob::encode(&Start::State { index, clock }) };
+        labgob::encode(&(
+            Start::Refusal(FORMAT_2.into()),
+            Format2 { index, clock, cursors, tables },
+        ))
+    }
+
+    /// Also returns the rest of the part.
+    fn decode(part: &[u8], level: u16) -> Result<(Self, &[u8]), labgob::Error> {
+        match labgob::decode_prefix(part)? {
+            (Start::State { index, clock }, rest) => {
+                let position = Position { index, clock, level, cursors: None };
+                Ok((Self { position, tables: Vec::new() }, rest))
+            }
+            (Start::Refusal(text), rest) if text == FORMAT_2 => {
+                let (Format2 { index, clock, cursors, tables }, rest) =
+                    labgob::decode_prefix(rest)?;
+                let position = Position { index, clock, level, cursors: Some(cursors) };
+                Ok((Self { position, tables }, rest))
+            }
+            (Start::Refusal(text), _) => Err(labgob::Error::Invalid(text)),
+        }
+    }
+}
+
+/// The snapshots that a service is saving or loading.
+#[derive(Default)]
+pub struct Snapshots {
+    saver: Option<Saver>,
+    loader: Option<Loader>,
+    check: RoundTrip,
+    /// Why the present snapshot is of no use.
+    error: Option<String>,
+    logged_error: Option<String>,
+    /// Whether a saved or loaded state had a table.
+    pub has_tables: bool,
+    /// How many bytes of the latest snapshot were saved in its first step.
+    pub root_bytes: usize,
+}
+
+impl Snapshots {
+    pub fn is_loading(&self) -> bool {
+        self.loader.is_some()
+    }
+
+    pub fn error(&self) -> Option<&str> {
+        self.error.as_deref()
+    }
+
+    pub fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
+        let mut saver = self.saver.take()?;
+        let part = self.attempt(|it| saver.next_part(min_bytes, &mut it.check));
+        match part {
+            Some(Some(_)) => self.saver = Some(saver),
+            Some(None) => self.logged_error = None,
+            // `None` would say that the snapshot is complete.
+            None => return Some(Vec::new()),
+        }
+        part.flatten()
+    }
+
+    /// Runs a piece of a save, and logs what its checks find. Returns `None` if it has failed.
+    fn attempt<T>(&mut self, work: impl FnOnce(&mut Self) -> cbor::Result<T>) -> Option<T> {
+        let result = match catch_unwind(AssertUnwindSafe(|| work(self))) {
+            Ok(result) => result.map_err(|why| why.to_string()),
+            Err(panic) => Err(panic_text(&*panic).into()),
+        };
+        if let Some(difference) = self.check.difference.take() {
+            log::error!(target: LOG,
+                "a value of the state comes back from a snapshot as another value: {difference}. So \
+                 a server that restarts may differ from the others. The usual causes are \
+                 `#[serde(untagged)]` and a flattened `Option`. The snapshot is saved nevertheless"
+            );
+        }
+        let why = match result {
+            Ok(value) => return Some(value),
+            Err(why) => why,
+        };
+        if self.logged_error.as_ref() != Some(&why) {
+            log::error!(target: LOG,
+                "the state can't be saved and loaded: {why}. So this server keeps its whole log, \
+                 which grows. Correct how the state is encoded, and start the new program: nothing \
+                 is lost"
+            );
+        }
+        (self.error, self.logged_error) = (Some(why.clone()), Some(why));
+        None
+    }
+}
+
+/// A service at one moment, which another thread can use.
+pub struct FrozenService {
+    machine: Frozen,
+    position: Position,
+}
+
+impl FrozenService {
+    pub fn thaw<M: Machine>(mut self) -> cbor::Result<MachineService<M>> {
+        Ok(MachineService::at(self.machine.thaw()?, self.position))
+    }
+}
+
+/// Returns what a snapshot keeps of a machine.
+pub fn reload<M: Machine>(machine: &M) -> cbor::Result<M> {
+    let mut bytes = Vec::new();
+    cbor::encode_into(machine, &mut bytes)?;
+    cbor::decode(&bytes, STATE_DEPTH)
+}
+
+pub fn for_new_cluster(first_part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
+    let (mut header, root) = Header::decode(first_part, 0)?;
+    header.position.clock = header.position.clock.for_new_cluster();
+    if let Some(cursors) = &mut header.position.cursors {
+        cursors.for_new_cluster();
+    }
+    Ok([&header.encode(), root].concat())
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "`map_err` passes the error")]
+fn invalid(why: cbor::Error) -> labgob::Error {
+    labgob::Error::Invalid(why.to_string())
+}
+
+impl<M: Machine> MachineService<M> {
+    pub fn freeze(&self) -> cbor::Result<FrozenService> {
+        Ok(FrozenService { machine: Frozen::new(&self.machine)?, position: self.position.clone() })
+    }
+
+    pub(super) fn save_whole(&self) -> Vec<u8> {
+        let mut state = Header { position: self.position.clone(), tables: Vec::new() }.encode();
+        match cbor::encode_into(&self.machine, &mut state) {
+            Ok(()) => state,
+            Err(why) => labgob::encode(&Start::Refusal(why.to_string())),
+        }
+    }
+
+    pub(super) fn save_first_part(&mut self) -> Vec<u8> {
+        let (machine, position) = (&self.machine, self.position.clone());
+        (self.snapshots.saver, self.snapshots.error) = (None, None);
+        let part = self.snapshots.attempt(|snapshots| {
+            let mut frozen = Frozen::new(machine)?;
+            snapshots.has_tables |= !frozen.places.is_empty();
+            if position.cursors.is_none() {
+                frozen.inline(|_| true)?;
+            }
+            snapshots.check.root::<M>(&mut frozen)?;
+            let Frozen { mut root, places } = frozen;
+            let (saver, tables) = Saver::new(places);
+            (snapshots.saver, snapshots.root_bytes) = (Some(saver), root.len());
+            root.splice(..0, Header { position, tables }.encode());
+            Ok(root)
+        });
+        part.unwrap_or_default()
+    }
+
+    pub(super) fn load_first_part(&mut self, part: &[u8]) -> Result<(), labgob::Error> {
+        let (Header { position, tables }, root) = Header::decode(part, self.position.level)?;
+        (self.snapshots.saver, self.snapshots.loader) = (None, None);
+        if tables.is_empty() {
+            let machine = cbor::decode(root, STATE_DEPTH).map_err(invalid)?;
+            self.replace_machine(machine);
+        } else {
+            let (loader, without_rows) = Loader::new::<M>(root, &tables).map_err(invalid)?;
+            // The old rows are freed while the new ones are loaded.
+            if let Some(machine) = without_rows {
+                self.replace_machine(machine);
+            }
+            self.snapshots.loader = Some(loader);
+            self.snapshots.has_tables = true;
+        }
+        self.position = position;
+        self.digests.on_load(&mut self.garbage);
+        self.finish_loading()
+    }
+
+    pub(super) fn load_rows(&mut self, part: &[u8]) -> Result<(), labgob::Error> {
+        let Some(loader) = &mut self.snapshots.loader else {
+            return Err(labgob::Error::Invalid("it has more parts than it has announced".into()));
+        };
+        let rows = loader.load(part).map_err(invalid)?;
+        self.garbage.release(rows.saturating_mul(2));
+        self.finish_loading()
+    }
+
+    /// Begins to use the loaded state, if it is complete.
+    fn finish_loading(&mut self) -> Result<(), labgob::Error> {
+        if let Some(mut loader) = self.snapshots.loader.take_if(|it| it.is_complete()) {
+            let machine = loader.frozen.thaw().map_err(invalid)?;
+            self.replace_machine(machine);
+        }
+        if !self.snapshots.is_loading() {
+            self.on_change();
+        }
+        Ok(())
+    }
+
+    fn replace_machine(&mut self, machine: M) {
+        let old = mem::replace(&mut self.machine, machine);
+        if self.has_tables()
+            && let Ok(frozen) = Frozen::new(&old)
+        {
+            self.garbage.add(frozen);
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! A state at one moment: its encoding without the rows of its tables, and clones of these tables.
+
+use super::cbor::{self, Result};
+use super::digest::Budget;
+use super::handover::AnyTable;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Where the root has an empty map in place of a table.
+pub struct Place {
+    /// The first byte of that map.
+    pub offset: usize,
+    /// The rows, unless their type is unknown.
+    pub table: Option<Box<dyn AnyTable>>,
+    /// The encoded rows, if their type is unknown.
+    pub encoded: Vec<u8>,
+    /// Whether a `Table` has taken the rows when the root was last decoded.
+    pub is_claimed: bool,
+}
+
+impl Place {
+    pub fn new(offset: usize, table: Option<Box<dyn AnyTable>>) -> Self {
+        Self { offset, table, encoded: Vec::new(), is_claimed: false }
+    }
+}
+
+#[derive(Default)]
+pub struct Frozen {
+    pub root: Vec<u8>,
+    /// In the order of their offsets.
+    pub places: Vec<Place>,
+}
+
+impl Frozen {
+    /// Freezes a state. That takes time for all of it that isn't in tables.
+    pub fn new(state: &impl Serialize) -> Result<Self> {
+        let mut frozen = Self::default();
+        cbor::encode_root(state, &mut frozen.root, &mut frozen.places)?;
+        Ok(frozen)
+    }
+
+    /// Returns a state whose tables share their rows with the frozen ones.
+    pub fn thaw<M: DeserializeOwned>(&mut self) -> Result<M> {
+        self.inline(|place| place.table.is_none())?;
+        let state = cbor::decode_root(&self.root, &mut self.places);
+        if self.places.iter().all(|place| place.is_claimed) {
+            return state;
+        }
+        // Serde has read the other places without asking for a table, as it does for `flatten`.
+        self.inline(|place| !place.is_claimed)?;
+        cbor::decode_root(&self.root, &mut self.places)
+    }
+
+    /// Writes the rows of some places into the root, and forgets these places.
+    pub fn inline(&mut self, is_chosen: impl Fn(&Place) -> bool) -> Result {
+        if !self.places.iter().any(&is_chosen) {
+            return Ok(());
+        }
+        let (mut root, mut kept, mut copied) = (Vec::new(), Vec::new(), 0);
+        for mut place in std::mem::take(&mut self.places) {
+            // The rows belong between the two bytes of the empty map.
+            root.extend_from_slice(&self.root[copied..=place.offset]);
+            copied = place.offset + 1;
+            if !is_chosen(&place) {
+                place.offset = root.len() - 1;
+                kept.push(place);
+            } else if let Some(table) = place.table {
+                let mut rows = table.rows();
+                while rows.encode_next(&mut root, None)? {}
+            } else {
+                root.append(&mut place.encoded);
+            }
+        }
+        root.extend_from_slice(&self.root[copied..]);
+        *self = Self { root, places: kept };
+        Ok(())
+    }
+
+    /// Hashes rows that haven't been hashed before. Returns whether that is done for all.
+    pub fn hash_rows(&self, budget: &mut Budget) -> Result<bool> {
+        for table in self.places.iter().filter_map(|place| place.table.as_ref()) {
+            if table.sum_of_rows(budget)?.is_none() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// Tables that are no longer needed. Freeing a large one at once would stop the server.
+#[derive(Default)]
+pub struct Garbage(Vec<Box<dyn AnyTable>>);
+
+impl Garbage {
+    pub fn add(&mut self, frozen: Frozen) {
+        self.0.extend(frozen.places.into_iter().filter_map(|place| place.table));
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Frees about this many rows.
+    pub fn release(&mut self, mut rows: usize) {
+        while self.0.last_mut().is_some_and(|table| rows > 0 && table.release(&mut rows)) {
+            self.0.pop();
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Scripted runs of simulated servers.
+
+use super::*;
+use crate::replica::cursors::{Cursor, CursorMove};
+use crate::testing::Simulation;
+use crate::{At, Machine};
+use kvraft::rsm::{ClientId, SessionId};
+use labrpc::{Network, World};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Alarm {
+    at: Option<Duration>,
+    changes: u64,
+    upgrades: u64,
+}
+
+impl Machine for Alarm {
+    type Op = u64;
+    type Reply = ();
+    const LEVEL: u16 = 1;
+
+    fn apply(&mut self, ms: &u64, at: At) {
+        self.at = Some(at.now + Duration::from_millis(*ms));
+        self.changes += 1;
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        self.at
+    }
+
+    fn expire(&mut self, _: At) {
+        self.at = None;
+        self.changes += 1;
+    }
+
+    fn upgrade(&mut self, _: At) {
+        self.upgrades += 1;
+    }
+}
+
+type Servers = World<SimulatedServer<Alarm>>;
+
+/// Returns three servers, of which the first leads.
+fn cluster() -> (Servers, [NodeId; 3]) {
+    let mut world = World::new(1, Network::reliable());
+    let boot = |cx: &mut Cx<'_>| {
+        let service = MachineService::new(Observed::new(Alarm::default())).unwrap();
+        SimulatedServer::boot(cx, service, Rc::new(Simulation::new(Alarm::default()).version))
+    };
+    let servers = [(); 3].map(|()| world.add(boot));
+    world.run_for(Duration::from_secs(1));
+    assert!(world.node(servers[0]).unwrap().status().leading_term.is_some());
+    (world, servers)
+}
+
+fn service(world: &Servers, id: NodeId) -> &MachineService<Observed<Alarm>> {
+    world.node(id).unwrap().server.server().service().service()
+}
+
+fn call(world: &mut Servers, server: NodeId, ms: u64) {
+    let op = Op::of::<Observed<Alarm>>(&(ms, ms), None).unwrap();
+    let id = RequestId(SessionId { client: ClientId::new(ms), since: 0 });
+    world.poke(server, |node, cx| drop(node.call(cx, op, id)));
+}
+
+#[test]
+fn followers_see_changes_and_deadlines_before_the_next_heartbeat() {
+    let (mut world, servers) = cluster();
+    // The second deadline has passed when its operation is applied.
+    for (ms, changes) in [(60_000, 1), (1, 3)] {
+        call(&mut world, servers[0], ms);
+        world.run_for(Duration::from_millis(35));
+        assert_eq!(servers.map(|id| service(&world, id).machine.machine.changes), [changes; 3]);
+    }
+}
+
+#[test]
+fn a_snapshot_lacks_the_level_that_its_leader_has_only_proposed() {
+    let (mut world, servers) = cluster();
+    let leader = servers[0];
+    call(&mut world, leader, 60_000);
+    world.run_for(Duration::from_millis(100));
+    world.poke(leader, |node, cx| drop(node.upgrade(cx)));
+    while world.disk(leader).level() == 0 {
+        world.step();
+    }
+    world.isolate(leader);
+    world.poke(leader, |node, cx| node.server.save(cx));
+    world.run_for(Duration::from_millis(100));
+    assert!(world.node(leader).unwrap().server.server().saved_state().is_some());
+    assert_eq!(service(&world, leader).now().level, 0);
+    world.restart(leader).unwrap();
+    world.rejoin(leader);
+    world.poke(leader, |node, cx| drop(node.upgrade(cx)));
+    world.run_for(Duration::from_secs(5));
+    assert_eq!(servers.map(|id| service(&world, id).machine.machine.upgrades), [1; 3]);
+}
+
+#[test]
+fn a_cursor_ignores_late_moves_and_deposed_leaders() {
+    let (mut world, servers) = cluster();
+    let ask_for_token = |world: &mut Servers, id| {
+        let wait = Request::read(ReadKind::AsLeader, |_| None::<Result<(), _>>, Permit::default());
+        let pending = world.poke(id, |node, cx| node.begin(cx, wait));
+        world.run_for(Duration::from_secs(2));
+        drop(pending);
+    };
+    let move_to = |world: &mut Servers, term, moves, key: u8| {
+        let to = Cursor { key: vec![key].into(), moves };
+        let op = Op::MoveCursor(Box::new(CursorMove { feed: "f".into(), term, to }));
+        world.poke(servers[2], |node, cx| {
+            drop(node.begin(cx, Request::move_cursor(op, Permit::default())))
+        });
+        world.run_for(Duration::from_millis(100));
+        service(world, servers[2]).cursors().unwrap().of("f").unwrap().key[0]
+    };
+    ask_for_token(&mut world, servers[0]);
+    let first = service(&world, servers[0]).cursors().unwrap().clone();
+    assert_eq!(move_to(&mut world, first.term, 1, 10), 10);
+    assert_eq!(move_to(&mut world, first.term, 2, 20), 20);
+    assert_eq!(move_to(&mut world, first.term, 1, 10), 20);
+    for _ in 0..20 {
+        world.poke(servers[1], |node, cx| node.change_members(cx, ChangeRequest::Lead(servers[1])));
+        world.run_for(Duration::from_millis(40));
+    }
+    ask_for_token(&mut world, servers[1]);
+    let second = service(&world, servers[0]).cursors().unwrap().clone();
+    assert!(second.term > first.term && second.fencing_token > first.fencing_token);
+    assert_eq!(move_to(&mut world, first.term, 3, 30), 20);
+    assert_eq!(move_to(&mut world, second.term, 3, 25), 25);
+}

@@ -1,0 +1,85 @@
+//! States and replies of any version of a machine.
+
+use crate::state::cbor;
+use crate::state::difference::{Difference, Order, shorten};
+use crate::state::digest::{self, ReplyDigest};
+use serde::Serialize;
+use std::any::Any;
+use std::fmt::Debug;
+
+/// How many characters of a whole value a failure shows.
+const SHOWN: usize = 1_000;
+
+pub trait Value: Any + Debug {
+    /// Returns `None` if the other value is of another version.
+    fn equals(&self, other: &dyn Value) -> Option<bool>;
+
+    fn encode(&self) -> Vec<u8>;
+
+    fn digest(&self) -> Option<u64>;
+
+    fn reply_digest(&self) -> Option<ReplyDigest>;
+}
+
+impl<T: Serialize + Debug + PartialEq + 'static> Value for T {
+    fn equals(&self, other: &dyn Value) -> Option<bool> {
+        Some(self == (other as &dyn Any).downcast_ref::<T>()?)
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        // Other checks report a value that can't be encoded.
+        let _ = cbor::encode_into(self, &mut bytes);
+        bytes
+    }
+
+    fn digest(&self) -> Option<u64> {
+        digest::of(self).ok()
+    }
+
+    fn reply_digest(&self) -> Option<ReplyDigest> {
+        ReplyDigest::of(self).ok()
+    }
+}
+
+pub fn is_same_version(one: &dyn Value, other: &dyn Value) -> bool {
+    (one as &dyn Any).type_id() == (other as &dyn Any).type_id()
+}
+
+/// States of different versions are compared as real servers compare them.
+pub fn is_same_state(one: &dyn Value, other: &dyn Value) -> bool {
+    one.equals(other).unwrap_or_else(|| one.digest() == other.digest())
+}
+
+pub fn is_same_reply(one: &dyn Value, other: &dyn Value) -> bool {
+    one.equals(other).unwrap_or_else(|| match (one.reply_digest(), other.reply_digest()) {
+        (Some(one), Some(other)) => !one.contradicts(other),
+        _ => true,
+    })
+}
+
+/// Describes where two values that aren't equal differ first, with a label for each.
+pub fn describe_difference(values: [&dyn Value; 2], [one, other]: [&str; 2]) -> String {
+    let (texts, order) = if is_same_version(values[0], values[1]) {
+        (values.map(|it| format!("{it:?}")), Order::Counts)
+    } else {
+        (values.map(|it| cbor::describe_without_empty_fields(&it.encode())), Order::Ignored)
+    };
+    match Difference::between(&texts[0], &texts[1], order) {
+        Some(found) => {
+            let place = found.place();
+            format!(
+                "the first difference is in {place}\n  {one}: {}\n  {other}: {}",
+                found.one, found.other
+            )
+        }
+        None => {
+            let [first, second] = values.map(short);
+            format!("they aren't equal, but look alike\n  {one}: {first}\n  {other}: {second}")
+        }
+    }
+}
+
+pub fn short(value: &(impl Debug + ?Sized)) -> String {
+    shorten(&format!("{value:?}"), SHOWN)
+}

@@ -1,0 +1,210 @@
+//! One version of a machine with its clients and its rules, and how a run uses it without knowing
+//! its types.
+//!
+//! The first line of an error names its kind, and is the same in all runs that fail in this way.
+
+use super::Testable;
+use super::node::{AnyServer, Cx, SimulatedServer};
+use super::observed::{Cause, Noted, NotedCall, Observed};
+use super::value::{Value, describe_difference, short};
+use crate::At;
+use crate::replica::ops::{Op, decode_op};
+use crate::replica::service::{MachineService, reload};
+use crate::state::cbor::{self, STATE_DEPTH};
+use crate::state::difference::{Difference, Order};
+use crate::state::frozen::Frozen;
+use labrpc::Rng;
+use std::any::Any;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The rows of tables are saved and loaded after one change in as many as they have these rows.
+const ROWS_PER_CHANGE: usize = 32;
+
+pub type Next<M> =
+    Box<dyn FnMut(Option<&<M as crate::Machine>::Reply>, &mut Rng) -> <M as crate::Machine>::Op>;
+
+type Invariant<M> = Rc<dyn Fn(&M) -> bool>;
+
+type Check<M> =
+    Rc<dyn Fn(&M, &<M as crate::Machine>::Op, &<M as crate::Machine>::Reply, &M) -> bool>;
+
+pub struct Version<M: crate::Machine> {
+    /// Takes the number of a server, from 1.
+    pub initial: Rc<dyn Fn(usize) -> M>,
+    pub clients: Vec<Rc<dyn Fn() -> Next<M>>>,
+    pub invariants: Vec<(String, Invariant<M>)>,
+    pub checks: Vec<(String, Check<M>)>,
+}
+
+impl<M: crate::Machine> Clone for Version<M> {
+    fn clone(&self) -> Self {
+        Self {
+            initial: Rc::clone(&self.initial),
+            clients: self.clients.clone(),
+            invariants: self.invariants.clone(),
+            checks: self.checks.clone(),
+        }
+    }
+}
+
+/// Takes the number of a call and the last reply, and returns a client's next operation.
+pub type AnyClient = Box<dyn FnMut(u64, Option<&dyn Value>, &mut Rng) -> Result<Op, String>>;
+
+pub trait AnyVersion {
+    /// Returns the initial state of a server, after checking it.
+    fn initial_state(&self, id: usize) -> Result<Box<dyn Value>, String>;
+
+    fn boot(self: Rc<Self>, cx: &mut Cx<'_>) -> Box<dyn AnyServer>;
+
+    fn clients(&self) -> Vec<AnyClient>;
+}
+
+impl<M: Testable> Version<M> {
+    fn check_invariants(&self, state: &M) -> Result<(), String> {
+        match self.invariants.iter().find(|(_, holds)| !holds(state)) {
+            Some((name, _)) => {
+                Err(format!("the invariant {name:?} doesn't hold\nstate: {}", short(state)))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+impl<M: Testable> AnyVersion for Version<M> {
+    fn initial_state(&self, id: usize) -> Result<Box<dyn Value>, String> {
+        let state = (self.initial)(id);
+        self.check_invariants(&state)?;
+        Ok(Box::new(MachineService::new(state)?.machine))
+    }
+
+    fn boot(self: Rc<Self>, cx: &mut Cx<'_>) -> Box<dyn AnyServer> {
+        let initial = Observed::new((self.initial)(cx.me.index() + 1));
+        let service = MachineService::new(initial).expect("the initial state is checked");
+        Box::new(SimulatedServer::boot(cx, service, self))
+    }
+
+    fn clients(&self) -> Vec<AnyClient> {
+        let client = |mut next: Next<M>| -> AnyClient {
+            Box::new(move |call, last, rng| {
+                let last = last.map(as_reply::<M>).transpose()?;
+                encode_call::<M>(&(call, next(last.as_ref(), rng)))
+            })
+        };
+        self.clients.iter().map(|make| client(make())).collect()
+    }
+}
+
+/// Returns a reply of any version, as a client of the version `M` gets it.
+fn as_reply<M: Testable>(reply: &dyn Value) -> Result<M::Reply, String> {
+    if let Some(own) = (reply as &dyn Any).downcast_ref::<M::Reply>() {
+        return Ok(own.clone());
+    }
+    cbor::decode_known(&reply.encode(), STATE_DEPTH).map_err(|why| {
+        format!("a version can't read a reply of another one\n{}: {why}", short(reply))
+    })
+}
+
+fn encode_call<M: Testable>(call: &(u64, M::Op)) -> Result<Op, String> {
+    let op = &call.1;
+    let encoded =
+        Op::of::<Observed<M>>(call, None).map_err(|why| format!("a call fails\n{op:?}: {why}"))?;
+    let (_, decoded) = decode_op::<Observed<M>>(encoded.of_machine().unwrap_or_default())?;
+    let (before, after) = (format!("{op:?}"), format!("{decoded:?}"));
+    if before != after
+        && let Some(difference) = Difference::between(&before, &after, Order::Ignored)
+    {
+        return Err(format!("an operation differs after it was encoded and decoded\n{difference}"));
+    }
+    Ok(encoded)
+}
+
+/// A change that a server has made.
+pub trait Change {
+    fn at(&self) -> At;
+
+    fn cause(&self) -> Cause;
+
+    fn call(&self) -> Option<Call<'_>>;
+
+    /// Returns the state after the change.
+    fn state(&self) -> &dyn Value;
+
+    fn deadline(&self) -> Option<Duration>;
+
+    /// Checks the invariants and the checks of the server's version.
+    fn check_rules(&self) -> Result<(), String>;
+
+    /// Checks that a snapshot loses nothing of the state. `count` numbers the changes of a run.
+    fn check_snapshot(&self, count: usize) -> Result<(), String>;
+}
+
+pub struct Call<'a> {
+    pub number: u64,
+    pub op: &'a str,
+    pub reply: &'a dyn Value,
+}
+
+pub struct ChangeOf<M: Testable> {
+    pub version: Rc<Version<M>>,
+    pub noted: Noted<M>,
+}
+
+impl<M: Testable> Change for ChangeOf<M> {
+    fn at(&self) -> At {
+        self.noted.at
+    }
+
+    fn cause(&self) -> Cause {
+        self.noted.cause
+    }
+
+    fn call(&self) -> Option<Call<'_>> {
+        let NotedCall { number, op_text, reply, .. } = self.noted.call.as_ref()?;
+        Some(Call { number: *number, op: op_text, reply })
+    }
+
+    fn state(&self) -> &dyn Value {
+        &self.noted.state
+    }
+
+    fn deadline(&self) -> Option<Duration> {
+        self.noted.state.deadline()
+    }
+
+    fn check_rules(&self) -> Result<(), String> {
+        let Self { version, noted: Noted { call, state, .. } } = self;
+        version.check_invariants(state)?;
+        let Some(NotedCall { op, reply, before, .. }) = call else { return Ok(()) };
+        if version.checks.is_empty() {
+            return Ok(());
+        }
+        let op = decode_op::<M>(op)?;
+        let failed = version.checks.iter().find(|(_, holds)| !holds(before, &op, reply, state));
+        let Some((name, _)) = failed else { return Ok(()) };
+        let change = if before == state {
+            "the state is unchanged".into()
+        } else {
+            describe_difference([before, state], ["before", "after"])
+        };
+        Err(format!("the check {name:?} fails\n{} -> {}\n{change}", short(&op), short(reply)))
+    }
+
+    fn check_snapshot(&self, count: usize) -> Result<(), String> {
+        let state = &self.noted.state;
+        // Checking all rows after each change would take quadratic time.
+        let loaded = Frozen::new(state).and_then(|mut frozen| {
+            let rows: usize =
+                frozen.places.iter().flat_map(|it| &it.table).map(|it| it.len()).sum();
+            let is_turn_of_rows = rows > 0 && count.is_multiple_of(1 + rows / ROWS_PER_CHANGE);
+            if is_turn_of_rows { reload(state) } else { frozen.thaw() }
+        });
+        let loaded: M =
+            loaded.map_err(|why| format!("a state can't be saved and loaded\n{why}"))?;
+        if loaded != *state {
+            let difference = describe_difference([state, &loaded], ["before", "after"]);
+            return Err(format!("a state differs after it was saved and loaded\n{difference}"));
+        }
+        Ok(())
+    }
+}
