@@ -43,6 +43,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} can't read a snapshot; its log says why"
 
+      - alert: KvraftDiffers
+        expr: kvraft_differing_servers > 0
+        for: 1m
+        annotations:
+          summary: The state or the replies of {{ $labels.instance }} differ from another server's
+
       - alert: KvraftRejoining
         expr: kvraft_rejoining == 1
         for: 1m

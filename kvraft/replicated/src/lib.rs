@@ -2,7 +2,8 @@
 //! snapshots and retries are included.
 //!
 //! Implement [`Machine`] for the state, and start a [`Replica`] in each process.
-//! `docs/embed/LIBRARY.md` is the guide.
+//! Begin with the [guide]. It also explains [states that grow](guide::tables), and
+//! [upgrades](guide::versions).
 //!
 //! ```no_run
 #![doc = include_str!("../examples/counter.rs")]
@@ -26,6 +27,8 @@
 //
 // The last three are hidden. They are for the other packages of this workspace, and can change.
 
+#[cfg(all(doc, not(doctest)))]
+pub mod guide;
 #[doc(hidden)]
 pub mod host;
 #[doc(hidden)]

@@ -378,7 +378,8 @@ class Alerts:
         self.add(name, figures, changes, fires=("NoQuorum", "Lagging", "UnansweredRequests"))
 
     def add_imitations(self, figures):
-        expect(self.names - {it.split("{")[0] for it in figures[0]}, set())
+        # Only the servers of a `Machine` have this metric.
+        expect(self.names - {it.split("{")[0] for it in figures[0]}, {"kvraft_differing_servers"})
         limit = int(figures[0]["kvraft_max_data_bytes"])
         slow = {it: f"{value}+9x20" for it, value in figures[0].items() if re.search(r'le="[+1-9]', it)}
         for alert, values in (
@@ -390,6 +391,7 @@ class Alerts:
             ("ChangeStuck", {"kvraft_pending_changes": "0 1+0x19"}),
             (None, {"kvraft_pending_changes": "0 1+0x9 0+0x9"}),
             ("Stopped", {"kvraft_stopped": "0+0x5 1+0x14"}),
+            ("Differs", {"kvraft_differing_servers": "0+0x5 1+0x14"}),
             ("Rejoining", {"kvraft_rejoining": "0+0x5 1+0x14"}),
             ("LeaderChanges", {"kvraft_leader_changes_total": "1+1x20"}),
             (None, {"kvraft_leader_changes_total": "1+0x5 2 3 4+0x12", "kvraft_leader_id": "1+0x5 0 2+0x13"}),

@@ -9,6 +9,7 @@
 mod cluster;
 mod conditions;
 mod differences;
+mod fees;
 mod flags;
 mod guide;
 #[path = "../../examples/ledger/ledger.rs"]

@@ -71,7 +71,10 @@ fn links_and_paths_lead_somewhere() {
     for page in &pages {
         let text = text(page);
         let links = text.split("](").skip(1).filter_map(|it| Some(it.split_once(')')?.0));
-        let links = links.filter(|it| !it.contains("://") && !leads_somewhere(page, it));
+        let defined =
+            text.lines().filter_map(|it| Some(it.strip_prefix('[')?.split_once("]: ")?.1));
+        let links =
+            links.chain(defined).filter(|it| !it.contains("://") && !leads_somewhere(page, it));
         // In this page, `raft/figure_8` is the name of a planted bug.
         let paths = if page.ends_with("RESULTS.md") { Vec::new() } else { dead_paths(page, &text) };
         broken.extend(links.chain(paths).map(|it| format!("{}: {it}", page.display())));

@@ -327,6 +327,9 @@ fn find_missing(states: &[State], leader: Option<&Info>, last: Option<u64>) -> V
                 _ if leader.is_some_and(|leader| is_outdated(info, leader)) => OUTDATED,
                 _ if number(info, "taken_for_group") > Some(0) => TAKEN_FOR_GROUP,
                 _ if number(info, "disk_hangs") > Some(0) => "its disk hangs",
+                _ if number(info, "differing_servers") > Some(0) => {
+                    "it differs from another server: see its log"
+                }
                 "learner" if number(info, "loading") == Some(1) => "it is new, and has no data yet",
                 "learner" => "it is still a learner, and can't vote",
                 "rejoins" => "it can't vote yet",

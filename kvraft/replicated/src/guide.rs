@@ -1,0 +1,25 @@
+// The pages are symbolic links to the manual. The first definition of a link counts, so those in
+// `links.txt` replace the paths of the manual's files.
+#![doc = concat!(include_str!("../guide/links.txt"), include_str!("../guide/start.md"))]
+#![doc = "
+## The rest of the manual
+
+These pages are in the folder `docs` of this package's repository.
+
+| topic | page |
+|---|---|
+| limits | `use/LIMITS.md` |
+| metrics and alert rules | `operate/MONITORING.md` |
+| the program `kvraft` | `operate/SERVER.md` |
+| adding, replacing and removing servers | `operate/MEMBERS.md` |
+| lost and damaged disks, a lost majority | `operate/RECOVERY.md` |
+| the web page of a simulated run | `learn/TRACES.md` |
+| a `Service` with its own protocol | `embed/PRODUCTION.md` |
+| measurements | `internals/PERFORMANCE.md` |
+"]
+
+#[doc = concat!(include_str!("../guide/links.txt"), include_str!("../guide/tables.md"))]
+pub mod tables {}
+
+#[doc = concat!(include_str!("../guide/links.txt"), include_str!("../guide/versions.md"))]
+pub mod versions {}
