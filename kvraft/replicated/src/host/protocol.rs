@@ -208,7 +208,7 @@ pub enum CallError {
     /// Nothing was done, because the operation is longer than [`raft::COMMAND_LIMIT`].
     TooLong,
     /// Nothing was done, because the store has several groups, and the keys of the command are in
-    /// several [slots](kvraft::slots).
+    /// several slots.
     CrossSlot,
     /// Nothing was done, because 100,000 calls, or 256 MiB of them, have no answer yet.
     Busy,

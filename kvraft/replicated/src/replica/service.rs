@@ -155,7 +155,8 @@ impl<M: Machine> MachineService<M> {
             (Op::UseFormat2, cursors @ None) => *cursors = Some(Cursors::default()),
             (Op::Fence { term, time_of_day }, Some(cursors)) => cursors.fence(*term, *time_of_day),
             (Op::MoveCursor(change), Some(cursors)) => {
-                if !cursors.move_cursor(change) {
+                let is_leader = cursors.move_cursor(change);
+                if !is_leader {
                     return Reply::NotLeader;
                 }
             }

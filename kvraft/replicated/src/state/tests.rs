@@ -263,7 +263,7 @@ fn a_table_hashes_only_the_rows_that_have_changed() {
     let mut table: Table<u32, u32> = (0..100_000).zip(0..).collect();
     let steps = |table: &Table<u32, u32>| {
         let attempt = || digest::of_state(table, Budget(10_000)).unwrap().digest;
-        let steps = (1..).find(|_| attempt().is_some()).unwrap();
+        let steps = (1..10_000).find(|_| attempt().is_some()).unwrap();
         assert_eq!(attempt(), Some(of(&table.iter().collect::<BTreeMap<_, _>>())));
         steps
     };
@@ -301,7 +301,7 @@ fn the_path_leads_to_the_first_difference() {
 
 proptest! {
     #[test]
-    fn any_texts_can_be_compared(one in r#"[(){}\[\],: "'\\aé1]{0,14}"#, other in r#"[(){}\[\],: aé1]{0,14}"#) {
+    fn any_texts_can_be_compared(one in r#"[(){}\[\],: "'\\aé1]{0,14}"#, other in r"[(){}\[\],: aé1]{0,14}") {
         let _ = Difference::between(&one, &other, Order::Counts);
     }
 

@@ -11,6 +11,10 @@ pub type Shared<'a, K, V> = Walk<slice::Iter<'a, Row<K, V>>, slice::Iter<'a, Chi
 pub type Editing<'a, K, V> = Walk<slice::IterMut<'a, Row<K, V>>, slice::IterMut<'a, Child<K, V>>>;
 pub type Owning<K, V> = Walk<vec::IntoIter<Row<K, V>>, vec::IntoIter<Child<K, V>>>;
 
+type SharedRest<'a, K, V> = Rest<slice::Iter<'a, Row<K, V>>, slice::Iter<'a, Child<K, V>>>;
+type EditingRest<'a, K, V> = Rest<slice::IterMut<'a, Row<K, V>>, slice::IterMut<'a, Child<K, V>>>;
+type OwningRest<K, V> = Rest<vec::IntoIter<Row<K, V>>, vec::IntoIter<Child<K, V>>>;
+
 /// The entries of a node that aren't visited yet.
 #[derive(Clone)]
 enum Rest<R, C> {
@@ -30,9 +34,7 @@ impl<'a, K, V> Shared<'a, K, V> {
         Self { nodes: [Self::open(root)].into(), open: |(_, child)| Self::open(child) }
     }
 
-    fn open(
-        node: &'a Node<K, V>,
-    ) -> Rest<slice::Iter<'a, Row<K, V>>, slice::Iter<'a, Child<K, V>>> {
+    fn open(node: &'a Node<K, V>) -> SharedRest<'a, K, V> {
         match &node.entries {
             Entries::Rows(rows) => Rest::Rows(rows.iter()),
             Entries::Children(children) => Rest::Children(children.iter()),
@@ -45,9 +47,7 @@ impl<'a, K: Clone, V> Editing<'a, K, V> {
         Self { nodes: [Self::edit(root)].into(), open: |(_, child)| Self::edit(child) }
     }
 
-    fn edit(
-        node: &'a mut Arc<Node<K, V>>,
-    ) -> Rest<slice::IterMut<'a, Row<K, V>>, slice::IterMut<'a, Child<K, V>>> {
+    fn edit(node: &'a mut Arc<Node<K, V>>) -> EditingRest<'a, K, V> {
         match node.edit() {
             Entries::Rows(rows) => Rest::Rows(rows.iter_mut()),
             Entries::Children(children) => Rest::Children(children.iter_mut()),
@@ -61,7 +61,7 @@ impl<K: Clone, V> Owning<K, V> {
         Self { nodes: [Self::take(root)].into(), open: |(_, child)| Self::take(child) }
     }
 
-    fn take(node: Arc<Node<K, V>>) -> Rest<vec::IntoIter<Row<K, V>>, vec::IntoIter<Child<K, V>>> {
+    fn take(node: Arc<Node<K, V>>) -> OwningRest<K, V> {
         match node.into_entries() {
             Entries::Rows(rows) => Rest::Rows(rows.into_iter()),
             Entries::Children(children) => Rest::Children(children.into_iter()),

@@ -65,19 +65,12 @@ pub fn describe_difference(values: [&dyn Value; 2], [one, other]: [&str; 2]) -> 
     } else {
         (values.map(|it| cbor::describe_without_empty_fields(&it.encode())), Order::Ignored)
     };
-    match Difference::between(&texts[0], &texts[1], order) {
-        Some(found) => {
-            let place = found.place();
-            format!(
-                "the first difference is in {place}\n  {one}: {}\n  {other}: {}",
-                found.one, found.other
-            )
-        }
-        None => {
-            let [first, second] = values.map(short);
-            format!("they aren't equal, but look alike\n  {one}: {first}\n  {other}: {second}")
-        }
-    }
+    let Some(found) = Difference::between(&texts[0], &texts[1], order) else {
+        let [first, second] = values.map(short);
+        return format!("they aren't equal, but look alike\n  {one}: {first}\n  {other}: {second}");
+    };
+    let (place, first, second) = (found.place(), found.one, found.other);
+    format!("the first difference is in {place}\n  {one}: {first}\n  {other}: {second}")
 }
 
 pub fn short(value: &(impl Debug + ?Sized)) -> String {

@@ -110,7 +110,7 @@ fn a_cursor_ignores_late_moves_and_deposed_leaders() {
         let to = Cursor { key: vec![key].into(), moves };
         let op = Op::MoveCursor(Box::new(CursorMove { feed: "f".into(), term, to }));
         world.poke(servers[2], |node, cx| {
-            drop(node.begin(cx, Request::move_cursor(op, Permit::default())))
+            drop(node.begin(cx, Request::move_cursor(op, Permit::default())));
         });
         world.run_for(Duration::from_millis(100));
         service(world, servers[2]).cursors().unwrap().of("f").unwrap().key[0]
