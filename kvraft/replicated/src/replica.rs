@@ -188,7 +188,7 @@ impl<M: Machine> Replica<M> {
     /// It has no timeout, and the server goes on trying if the result is dropped. So a program can
     /// call this at each start, or when its operator has checked the new version.
     pub fn upgrade(&self) -> Pending<()> {
-        self.shared.send(0, Request::upgrade)
+        self.shared.send_unlimited(Request::upgrade)
     }
 
     /// Returns who leads, how far this server is, and whether it has ended.
@@ -254,7 +254,8 @@ impl<M: Machine> Shared<M> {
         kind: ReadKind,
         look: impl FnMut(&State<M>) -> Option<Result<T, Error>> + Send + 'static,
     ) -> Pending<T> {
-        self.send(0, |permit| Request::read(kind, look, permit))
+        let make = |permit| Request::read(kind, look, permit);
+        if kind == ReadKind::AsLeader { self.send_unlimited(make) } else { self.send(0, make) }
     }
 
     /// Passes a request of this size to the server's thread, unless too many wait.
@@ -266,7 +267,19 @@ impl<M: Machine> Shared<M> {
         let Some(permit) = self.inbox.permit(bytes) else {
             return Pending::failed(Error::Busy);
         };
-        let (request, pending) = make(permit);
+        self.pass_on(make(permit))
+    }
+
+    /// Passes a request on although many wait. A background task would take [`Error::Busy`] for the
+    /// end of its server.
+    fn send_unlimited<T>(
+        &self,
+        make: impl FnOnce(Permit) -> (Request<M>, Pending<T>),
+    ) -> Pending<T> {
+        self.pass_on(make(Permit::default()))
+    }
+
+    fn pass_on<T>(&self, (request, pending): (Request<M>, Pending<T>)) -> Pending<T> {
         if let Err(request) = self.inbox.send(request) {
             request.refuse();
         }

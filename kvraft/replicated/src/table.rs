@@ -42,14 +42,14 @@ use walk::Walk;
 pub struct Table<K, V> {
     root: Arc<Node<K, V>>,
     len: usize,
-    /// See [`late_rows`](Self::late_rows).
-    late_rows: u64,
+    /// How many rows were inserted since the table was loaded. A feed needs it for a warning.
+    pub(crate) inserts: u64,
 }
 
 impl<K, V> Table<K, V> {
     /// Creates an empty table.
     pub fn new() -> Self {
-        Self { root: Node::new(Entries::Rows(Vec::new())), len: 0, late_rows: 0 }
+        Self { root: Node::new(Entries::Rows(Vec::new())), len: 0, inserts: 0 }
     }
 
     /// Returns the number of rows.
@@ -125,11 +125,6 @@ impl<K, V> Table<K, V> {
         Range(Walk::shared(&self.root).within(&range))
     }
 
-    /// Returns how many rows were inserted below the highest key since the table was loaded.
-    pub(crate) fn late_rows(&self) -> u64 {
-        self.late_rows
-    }
-
     /// Returns the rows of a range without copies of their values.
     pub(crate) fn shared_rows(
         &self,
@@ -145,11 +140,10 @@ impl<K, V> Table<K, V> {
 impl<K: Ord + Clone, V: Clone> Table<K, V> {
     /// Sets the value of a key. Returns the old value.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        let is_late = self.root.last().is_some_and(|(highest, _)| key < *highest);
         let replaced = self.root.insert((key, Arc::new(value)));
         if replaced.is_none() {
             self.len += 1;
-            self.late_rows += u64::from(is_late);
+            self.inserts += 1;
         }
         replaced.map(Arc::unwrap_or_clone)
     }
@@ -244,13 +238,13 @@ impl<K: Ord + Clone, V: Clone> Table<K, V> {
             while self.first_key_value().as_ref().is_some_and(is_low) {
                 moved.extend(self.pop_first());
             }
-            return mem::replace(self, moved);
+        } else {
+            while self.last_key_value().is_some_and(|last| !is_low(&last)) {
+                moved.extend(self.pop_last());
+            }
         }
-        while self.last_key_value().is_some_and(|last| !is_low(&last)) {
-            moved.extend(self.pop_last());
-        }
-        moved.late_rows = 0;
-        moved
+        moved.inserts = self.inserts;
+        if has_fewer_low { mem::replace(self, moved) } else { moved }
     }
 
     /// Returns the rows, in the order of their keys, to change their values.

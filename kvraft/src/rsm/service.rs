@@ -264,7 +264,7 @@ pub trait Service: Clone + Debug {
     fn on_entry(&mut self, _index: Index) {}
 
     /// Returns why the last operation couldn't be applied on this replica, for instance because a
-    /// later program has written it. The server asks after each log entry, and
+    /// later program has written it. The server asks after each log entry and each snapshot, and
     /// [stops](super::Server::has_stopped) if there is a reason. To reject an operation on all
     /// replicas, return an error as its reply instead.
     fn fault(&self) -> Option<&str> {

@@ -6,7 +6,7 @@ use super::machine::Machine;
 use super::service::MachineService;
 use crate::host::dispatch::Cx;
 use crate::host::protocol::Server;
-use crate::state::digest::ReplyDigest;
+use crate::state::digest::Shapes;
 use kvraft::rsm::Message;
 use kvraft::rsm::internal::Envelope;
 use labrpc::{Instant, NodeId};
@@ -39,7 +39,8 @@ struct Report {
     /// The latest ones, each with its index.
     states: Vec<(u64, u64)>,
     /// Those since the last report.
-    replies: Vec<(u64, ReplyDigest)>,
+    replies: Vec<(u64, u32)>,
+    shapes: Shapes,
 }
 
 /// A digest of another server that contradicts this server's.
@@ -57,7 +58,8 @@ struct Peer {
     wants_format_2: bool,
     states: Vec<(u64, u64)>,
     /// The replies to entries that this server hasn't applied yet.
-    ahead: VecDeque<(u64, ReplyDigest)>,
+    ahead: VecDeque<(u64, u32)>,
+    shapes: Shapes,
     dissents: Vec<Dissent>,
 }
 
@@ -91,7 +93,7 @@ impl Comparison {
         let mut has_news = false;
         for (from, envelope) in server.take_reports() {
             if let Ok((report, _)) = labgob::decode_prefix(&envelope.body) {
-                self.on_report(from, report, &server.unrecorded_service().digests, cx.now);
+                self.on_report(from, report, used_initial_state(server), cx.now);
                 has_news = true;
             }
         }
@@ -117,13 +119,13 @@ impl Comparison {
         }
     }
 
-    fn on_report(&mut self, from: NodeId, report: Report, own: &OwnDigests, now: Instant) {
-        let Report { run, wants_format_2, initial, mut states, replies } = report;
+    fn on_report(&mut self, from: NodeId, report: Report, own_initial: Option<u64>, now: Instant) {
+        let Report { run, wants_format_2, initial, mut states, replies, shapes } = report;
         states.truncate(MAX_STATES);
         let known = self.peers.remove(&from).filter(|peer| peer.run == run);
         let (ahead, dissents) = known.map(|it| (it.ahead, it.dissents)).unwrap_or_default();
-        let mut peer = Peer { run, heard_at: now, wants_format_2, states, ahead, dissents };
-        if let (Some(digest), Some(own)) = (initial, own.initial)
+        let mut peer = Peer { run, heard_at: now, wants_format_2, states, ahead, shapes, dissents };
+        if let (Some(digest), Some(own)) = (initial, own_initial)
             && digest != own
         {
             peer.add_dissent(Dissent { index: 0, kind: DifferenceKind::InitialState, digest });
@@ -200,8 +202,9 @@ impl Comparison {
         let report = Report {
             run: *self.run.get_or_insert_with(|| cx.rng.next_u64()),
             wants_format_2,
-            initial: own.initial,
+            initial: used_initial_state(server),
             states: own.states.iter().copied().collect(),
+            shapes: own.shapes.clone(),
             replies: own.replies.range(own.replies.len() - unsent..).copied().collect(),
         };
         let message = Envelope::new(Envelope::REPORT, &report).into_message();
@@ -230,27 +233,30 @@ impl Comparison {
     }
 }
 
+/// Returns the digest of the initial state, if the server has applied its log to that. Until then,
+/// a snapshot may replace it.
+fn used_initial_state<M: Machine>(server: &Server<MachineService<M>>) -> Option<u64> {
+    let replica = server.server();
+    if replica.applied().get() == 0 { None } else { replica.service().service().digests.initial }
+}
+
 impl Peer {
     /// Compares and forgets the replies up to the entry `applied`.
     fn compare_replies(&mut self, own: &OwnDigests, applied: u64) {
         let Some(&(first, _)) = self.ahead.front() else { return };
         let start = own.replies.partition_point(|(index, _)| *index < first);
-        let mut own = own.replies.range(start..).peekable();
+        let mut own_replies = own.replies.range(start..).peekable();
         let known = self.ahead.partition_point(|(index, _)| *index <= applied);
-        let mut dissent = None;
-        for (index, theirs) in self.ahead.drain(..known) {
-            while own.next_if(|(earlier, _)| *earlier < index).is_some() {}
-            if own.peek().is_some_and(|(at, own)| *at == index && own.contradicts(theirs)) {
-                dissent =
-                    Some(Dissent { index, kind: DifferenceKind::Reply, digest: theirs.value() });
-                break;
-            }
-        }
+        let mismatch = self.ahead.drain(..known).find(|&(index, theirs)| {
+            while own_replies.next_if(|(earlier, _)| *earlier < index).is_some() {}
+            own_replies.peek().is_some_and(|&&(at, own)| at == index && own != theirs)
+        });
         // Later replies mostly differ because of the first one, and would displace the states.
-        if let Some(dissent) = dissent
+        if let Some((index, digest)) = mismatch
             && self.dissents.iter().all(|it| it.kind != DifferenceKind::Reply)
+            && self.shapes.agree(&own.shapes)
         {
-            self.add_dissent(dissent);
+            self.add_dissent(Dissent { index, kind: DifferenceKind::Reply, digest: digest.into() });
         }
     }
 

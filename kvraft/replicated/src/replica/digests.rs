@@ -7,7 +7,7 @@
 //! servers have rounds in common.
 
 use super::machine::Machine;
-use crate::state::digest::{self, Budget, ReplyDigest};
+use crate::state::digest::{self, Budget, Shapes};
 use crate::state::frozen::{Frozen, Garbage};
 use serde::Serialize;
 use std::collections::VecDeque;
@@ -17,6 +17,9 @@ const ROUND_SECONDS: u64 = 10;
 
 /// The pause between two digests of a state, for each byte that isn't in tables.
 const PAUSE_PER_BYTE: Duration = Duration::from_micros(1);
+
+/// Copying a root and hashing the copy takes about this many times as long as hashing it.
+const COST_OF_COPY: usize = 4;
 
 /// How much of the rows is hashed in one step.
 const STEP: Budget = Budget(512 << 10);
@@ -34,8 +37,9 @@ pub struct OwnDigests {
     /// `None` once a snapshot has replaced the initial state.
     pub initial: Option<u64>,
     /// The latest ones, each with the index of its entry, in order.
-    pub replies: VecDeque<(u64, ReplyDigest)>,
+    pub replies: VecDeque<(u64, u32)>,
     pub states: VecDeque<(u64, u64)>,
+    pub shapes: Shapes,
     /// How many digests of each kind have been made.
     pub reply_count: u64,
     pub state_count: u64,
@@ -70,12 +74,12 @@ impl OwnDigests {
 
     pub fn on_reply(&mut self, index: u64, reply: &impl Serialize) {
         if self.is_on
-            && let Ok(digest) = ReplyDigest::of(reply)
+            && let Ok(digest) = digest::of_reply(reply, &mut self.shapes)
         {
             if self.replies.len() == MAX_REPLIES {
                 self.replies.pop_front();
             }
-            self.replies.push_back((index, digest));
+            self.replies.push_back((index, digest as u32));
             self.reply_count += 1;
         }
     }
@@ -149,7 +153,10 @@ impl OwnDigests {
         if let Ok(false) = state.hash_rows(&mut budget) {
             return;
         }
-        if let Ok(digest) = state.thaw::<M>().and_then(|machine| digest::of(&machine)) {
+        let digest = state.thaw::<M>().and_then(|machine| digest::of(&machine));
+        // The root now has the rows of the tables within `flatten`.
+        self.root_cost = self.root_cost.max(state.root.len() * COST_OF_COPY);
+        if let Ok(digest) = digest {
             self.add_state(index, changes, digest);
         }
         self.give_up(garbage);

@@ -10,13 +10,13 @@ use super::requests::Request;
 use super::service::MachineService;
 use super::{Replica, Shared};
 use crate::Table;
+use crate::host::thread::lock;
 use crate::state::cbor::{self, STATE_DEPTH};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
 use std::ops::Bound;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 
 const LOG: &str = "replicated::feeds";
 
@@ -57,11 +57,8 @@ impl<M: Machine> Replica<M> {
         name: impl Into<String>,
         select: impl Fn(&M) -> &Table<K, V> + Send + Sync + 'static,
     ) -> Feed<M, K, V> {
-        let source = Source {
-            name: name.into(),
-            select: Box::new(select),
-            late_rows: AtomicU64::new(u64::MAX),
-        };
+        let source =
+            Source { name: name.into(), select: Box::new(select), missed: Mutex::default() };
         Feed { server: Arc::clone(&self.shared), source: Arc::new(source), limit: DEFAULT_LIMIT }
     }
 }
@@ -85,6 +82,8 @@ impl<M: Machine> Replica<M> {
 ///     if send(batch.fencing_token(), batch.iter().collect()).is_ok() {
 ///         // After an error, this leader or the next one gets the rows again.
 ///         let _ = batch.done().wait();
+///     } else {
+///         std::thread::sleep(std::time::Duration::from_secs(1));
 ///     }
 /// }
 /// # }
@@ -100,8 +99,36 @@ type Select<M, K, V> = Box<dyn Fn(&M) -> &Table<K, V> + Send + Sync>;
 struct Source<M, K, V> {
     name: String,
     select: Select<M, K, V>,
-    /// The table's count of [late rows](Table::late_rows) when the feed last looked.
-    late_rows: AtomicU64,
+    missed: Mutex<MissedRows>,
+}
+
+/// Notices the rows that a table gets while its feed finds nothing after the cursor.
+#[derive(Default)]
+struct MissedRows {
+    /// When the feed last found nothing: the term and the cursor's moves, and the table's inserts.
+    last: Option<((u64, u64), u64)>,
+    count: u64,
+}
+
+impl MissedRows {
+    fn on_no_rows(&mut self, feed: &str, position: (u64, u64), inserts: u64) {
+        let Some((last_position, last_inserts)) = self.last.replace((position, inserts)) else {
+            return;
+        };
+        if position != last_position || inserts <= last_inserts {
+            return;
+        }
+        let before = self.count;
+        self.count += inserts - last_inserts;
+        // There is a line each time the count doubles.
+        if self.count.checked_ilog2() != before.checked_ilog2() {
+            log::warn!(target: LOG,
+                "the feed {feed:?} has missed rows, at least {}: their keys aren't above its cursor, \
+                 or they were removed at once. Use keys that grow, such as `at.index`",
+                self.count
+            );
+        }
+    }
 }
 
 impl<M: Machine, K, V> Feed<M, K, V>
@@ -136,11 +163,14 @@ where
     fn batch(&self, service: &MachineService<M>) -> Result<Option<Batch<M, K, V>>, Error> {
         let Some(leadership) = Leadership::of(service) else { return Ok(None) };
         let table = (self.source.select)(&service.machine);
-        self.source.warn_of_late_rows(table);
         let (after, moves) = self.source.cursor(service)?;
         let range = (after.as_ref().map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
         let rows: Vec<_> = table.shared_rows(&range).take(self.limit).cloned().collect();
-        let Some((last, _)) = rows.last() else { return Ok(None) };
+        let Some((last, _)) = rows.last() else {
+            let Source { name, missed, .. } = &*self.source;
+            lock(missed).on_no_rows(name, (leadership.term, moves), table.inserts);
+            return Ok(None);
+        };
         let to = Cursor { key: ops::encode(last).map_err(Error::BadState)?, moves: moves + 1 };
         Ok(Some(Batch {
             server: Arc::clone(&self.server),
@@ -165,18 +195,6 @@ impl<M: Machine, K: DeserializeOwned, V> Source<M, K, V> {
                 "the cursor of the feed {name:?} isn't a key of its table: {why}. Each table \
                  needs a feed with its own name"
             ))),
-        }
-    }
-
-    fn warn_of_late_rows(&self, table: &Table<K, V>) {
-        let (count, before) = (table.late_rows(), self.late_rows.swap(table.late_rows(), Relaxed));
-        // A table that gets such rows all the time gets a line each time their number doubles.
-        if count > before && count.checked_ilog2() != before.checked_ilog2() {
-            log::warn!(target: LOG,
-                "the table of the feed {:?} has got {count} rows below its highest key. The feed \
-                 never delivers a row at or below its cursor. Use keys that grow, such as `at.index`",
-                self.name
-            );
         }
     }
 }

@@ -192,10 +192,6 @@ impl<M: Machine> Service for MachineService<M> {
     type Reply = Reply;
 
     fn apply(&mut self, op: &Op) -> Outcome<Reply> {
-        if self.snapshots.is_loading() {
-            self.fault = Some("the snapshot before it lacks rows".into());
-            return Outcome::Done(Reply::NotLeader);
-        }
         Outcome::Done(match op {
             Op::ReadIndex => Reply::Index(self.position.index),
             Op::Tick(stamp) => {
@@ -221,7 +217,7 @@ impl<M: Machine> Service for MachineService<M> {
     }
 
     fn fault(&self) -> Option<&str> {
-        self.fault.as_deref()
+        if self.snapshots.is_loading() { Some("rows are missing") } else { self.fault.as_deref() }
     }
 
     fn sessions(&mut self, _: &Op) -> Option<&mut Sessions<Reply>> {

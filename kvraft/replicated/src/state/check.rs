@@ -9,46 +9,55 @@
 //! Values lack `PartialEq`, so the second check encodes the decoded value, and compares the bytes.
 
 use super::cbor::{self, Error, Result, STATE_DEPTH};
-use super::difference::{Difference, Order};
+use super::difference::{FirstDifference, Order};
 use super::frozen::Frozen;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+/// A root above this size is compared in only one of this many saves, because the server does
+/// nothing else meanwhile. It is always decoded.
+const LARGE_ROOT: usize = 1 << 20;
+const LARGE_TURNS: u64 = 8;
+
 /// Returns where two encodings differ in more than the order of elements.
-pub fn compare(before: &[u8], after: &[u8]) -> Option<Difference> {
+pub fn compare(before: &[u8], after: &[u8]) -> Option<FirstDifference> {
     if before == after || cbor::unordered_digest(before) == cbor::unordered_digest(after) {
         return None;
     }
-    Difference::between(&cbor::describe(before), &cbor::describe(after), Order::Ignored)
+    FirstDifference::between(&cbor::describe(before), &cbor::describe(after), Order::Ignored)
 }
 
-/// Checks the values of one state while it is saved.
+/// Checks the values of a state while it is saved.
 #[derive(Default)]
 pub struct RoundTrip {
     /// The root, if it has tables.
     root: Vec<u8>,
     /// The place in the root of the table whose rows are checked.
     offset: usize,
+    /// How many roots have been checked.
+    roots: u64,
     buffer: Vec<u8>,
     /// Whether a difference has been found before. Describing one takes long.
     is_known: bool,
     /// The first value that has come back as another one, until it is reported.
-    pub difference: Option<Difference>,
+    pub difference: Option<FirstDifference>,
 }
 
 impl RoundTrip {
     pub fn root<M: Serialize + DeserializeOwned>(&mut self, frozen: &mut Frozen) -> Result {
         let decoded: M = frozen.thaw()?;
         self.root = if frozen.places.is_empty() { Vec::new() } else { frozen.root.clone() };
-        if self.is_known {
+        let is_skipped = frozen.root.len() > LARGE_ROOT && !self.roots.is_multiple_of(LARGE_TURNS);
+        self.roots += 1;
+        if self.is_known || is_skipped {
             return Ok(());
         }
         let mut again = Frozen::new(&decoded)?;
         drop(decoded);
-        if again.places.len() != frozen.places.len() {
-            // The root has got the rows of some tables, so the two can't be compared.
-            again.inline(|_| frozen.places.is_empty())?;
+        if frozen.places.is_empty() {
+            again.inline(|_| true)?;
         }
+        // Otherwise one root has the rows of a table within `flatten`, and the other lacks them.
         if again.places.len() == frozen.places.len() {
             self.note(compare(&frozen.root, &again.root));
         }
@@ -78,7 +87,7 @@ impl RoundTrip {
     fn value<T: Serialize + DeserializeOwned>(
         &mut self,
         bytes: &[u8],
-    ) -> Result<Option<Difference>> {
+    ) -> Result<Option<FirstDifference>> {
         let decoded: T = cbor::decode(bytes, STATE_DEPTH)?;
         if self.is_known {
             return Ok(None);
@@ -88,7 +97,7 @@ impl RoundTrip {
         Ok(compare(bytes, &self.buffer))
     }
 
-    fn note(&mut self, difference: Option<Difference>) {
+    fn note(&mut self, difference: Option<FirstDifference>) {
         if difference.is_some() {
             (self.is_known, self.difference) = (true, difference);
         }

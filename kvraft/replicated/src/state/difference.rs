@@ -23,13 +23,13 @@ pub enum Order {
 
 /// The smallest part in which two values differ.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Difference {
+pub struct FirstDifference {
     path: String,
     pub one: String,
     pub other: String,
 }
 
-impl Difference {
+impl FirstDifference {
     pub fn between(one: &str, other: &str, order: Order) -> Option<Self> {
         if digest(one, order, 0) == digest(other, order, 0) {
             return None;
@@ -59,7 +59,7 @@ impl Difference {
 }
 
 /// Describes a value that has come back as another one.
-impl fmt::Display for Difference {
+impl fmt::Display for FirstDifference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} is {} before, and {} afterwards", self.place(), self.one, self.other)
     }

@@ -10,7 +10,8 @@
 
 use super::cbor::{Error, Result, STATE_DEPTH, too_deep};
 use super::handover::{self, TABLE};
-use serde::{Serialize, Serializer, ser};
+use serde::{Deserialize, Serialize, Serializer, ser};
+use std::collections::BTreeSet;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const EMPTY: u64 = 0;
@@ -68,37 +69,32 @@ pub fn of_row(key: &impl Serialize, value: &impl Serialize, budget: &mut Budget)
     Ok(row)
 }
 
-/// The digest of a reply. A new version of a program may add any field to a reply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
-pub struct ReplyDigest {
-    value: u32,
-    /// The digest of the names of all fields.
-    fields: u32,
-    /// The digest without the contents of structs.
-    outline: u16,
+/// Returns the digest of a reply, and adds the structs in it to `shapes`.
+pub fn of_reply(reply: &impl Serialize, shapes: &mut Shapes) -> Result<u64> {
+    let mut digester = Digester::new(Budget::UNLIMITED);
+    digester.shapes = Some(std::mem::take(shapes));
+    let digest = reply.serialize(&mut digester);
+    *shapes = digester.shapes.unwrap_or_default();
+    digest
 }
 
-impl ReplyDigest {
-    pub fn of(reply: &impl Serialize) -> Result<Self> {
-        let mut digester = Digester::new(Budget::UNLIMITED);
-        let value = reply.serialize(&mut digester)?;
-        let fields = digester.fields as u32;
-        digester.skips_fields = true;
-        let outline = if fields == 0 { value } else { reply.serialize(&mut digester)? };
-        Ok(Self { value: value as u32, fields, outline: outline as u16 })
-    }
+/// The structs that a server has seen in replies: a digest of the name of each, and of the names of
+/// its fields. A new version of a program may add any field to a reply.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct Shapes(BTreeSet<(u64, u64)>);
 
-    pub fn value(self) -> u64 {
-        self.value.into()
-    }
+impl Shapes {
+    /// A struct with `flatten` can have any number of shapes.
+    const MAX: usize = 256;
 
-    /// Returns whether the replies differ in more than the fields that they have.
-    pub fn contradicts(self, other: Self) -> bool {
-        if self.fields == other.fields {
-            self.value != other.value
-        } else {
-            self.outline != other.outline
-        }
+    /// Returns whether equal replies have equal digests at both servers. Several types can have one
+    /// name, and a server that has run for longer may have seen more of them.
+    pub fn agree(&self, other: &Self) -> bool {
+        let names = |one: &Self, other: &Self| -> BTreeSet<u64> {
+            one.0.difference(&other.0).map(|(name, _)| *name).collect()
+        };
+        let are_complete = self.0.len() < Self::MAX && other.0.len() < Self::MAX;
+        are_complete && names(self, other).is_disjoint(&names(other, self))
     }
 }
 
@@ -111,9 +107,8 @@ struct Digester {
     budget: Budget,
     cost: usize,
     depth_left: usize,
-    /// The sum of the digests of all names of fields.
-    fields: u64,
-    skips_fields: bool,
+    /// `None` unless the value is a reply.
+    shapes: Option<Shapes>,
     has_tables: bool,
     /// Whether the budget was too small for a table.
     is_incomplete: bool,
@@ -125,8 +120,7 @@ impl Digester {
             budget,
             cost: 0,
             depth_left: STATE_DEPTH,
-            fields: 0,
-            skips_fields: false,
+            shapes: None,
             has_tables: false,
             is_incomplete: false,
         }
@@ -145,7 +139,7 @@ impl Digester {
     fn open(&mut self, kind: Kind, variant: Option<&str>) -> Result<Contents<'_>> {
         self.depth_left = self.depth_left.checked_sub(1).ok_or_else(too_deep)?;
         let variant = variant.map(|name| self.bytes(TEXT, name.as_bytes()));
-        Ok(Contents { digester: self, kind, variant, sum: EMPTY, key: EMPTY })
+        Ok(Contents { digester: self, kind, variant, sum: EMPTY, key: EMPTY, name: "", fields: 0 })
     }
 }
 
@@ -256,8 +250,8 @@ impl<'a> Serializer for &'a mut Digester {
     fn serialize_map(self, length: Option<usize>) -> Result<Contents<'a>> {
         self.open(if length.is_some() { Kind::Map } else { Kind::Struct }, None)
     }
-    fn serialize_struct(self, _: &str, _: usize) -> Result<Contents<'a>> {
-        self.open(Kind::Struct, None)
+    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Contents<'a>> {
+        Ok(Contents { name, ..self.open(Kind::Struct, None)? })
     }
     fn serialize_struct_variant(
         self,
@@ -297,16 +291,14 @@ struct Contents<'a> {
     sum: u64,
     /// The digest of the next element's key or name. In a tuple, its place.
     key: u64,
+    /// The name of a struct, and the sum of the digests of the names of its fields.
+    name: &'static str,
+    fields: u64,
 }
 
 impl Contents<'_> {
     fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
-        if self.kind == Kind::Struct {
-            self.digester.fields = self.digester.fields.wrapping_add(self.key);
-            if self.digester.skips_fields {
-                return Ok(());
-            }
-        }
+        self.fields = self.fields.wrapping_add(self.key);
         let digest = value.serialize(&mut *self.digester)?;
         if digest != EMPTY || matches!(self.kind, Kind::Sequence | Kind::Map) {
             self.sum = self.sum.wrapping_add(mix(self.key, digest));
@@ -319,6 +311,13 @@ impl Contents<'_> {
 
     fn close(self) -> u64 {
         self.digester.depth_left += 1;
+        if let Some(Shapes(shapes)) = &mut self.digester.shapes
+            && self.kind == Kind::Struct
+            && shapes.len() < Shapes::MAX
+        {
+            let name = xxh3_64_with_seed(self.name.as_bytes(), self.variant.unwrap_or(EMPTY));
+            shapes.insert((name, self.fields));
+        }
         let contents = self.kind.finish(self.sum);
         self.variant.map_or(contents, |name| mix(name, contents))
     }

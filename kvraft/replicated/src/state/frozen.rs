@@ -14,13 +14,22 @@ pub struct Place {
     pub table: Option<Box<dyn AnyTable>>,
     /// The encoded rows, if their type is unknown.
     pub encoded: Vec<u8>,
-    /// Whether a `Table` has taken the rows when the root was last decoded.
-    pub is_claimed: bool,
+    pub visit: Visit,
+}
+
+/// What has happened to a place when the root was last decoded.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Visit {
+    NotReached,
+    /// A `Table` has taken the rows.
+    Claimed,
+    /// Serde has read the empty map without asking for a table, as it does for `flatten`.
+    Passed,
 }
 
 impl Place {
     pub fn new(offset: usize, table: Option<Box<dyn AnyTable>>) -> Self {
-        Self { offset, table, encoded: Vec::new(), is_claimed: false }
+        Self { offset, table, encoded: Vec::new(), visit: Visit::NotReached }
     }
 }
 
@@ -42,13 +51,14 @@ impl Frozen {
     /// Returns a state whose tables share their rows with the frozen ones.
     pub fn thaw<M: DeserializeOwned>(&mut self) -> Result<M> {
         self.inline(|place| place.table.is_none())?;
-        let state = cbor::decode_root(&self.root, &mut self.places);
-        if self.places.iter().all(|place| place.is_claimed) {
-            return state;
+        let is_passed = |place: &Place| place.visit == Visit::Passed;
+        loop {
+            let state = cbor::decode_root(&self.root, &mut self.places);
+            if !self.places.iter().any(is_passed) {
+                return state;
+            }
+            self.inline(is_passed)?;
         }
-        // Serde has read the other places without asking for a table, as it does for `flatten`.
-        self.inline(|place| !place.is_claimed)?;
-        cbor::decode_root(&self.root, &mut self.places)
     }
 
     /// Writes the rows of some places into the root, and forgets these places.

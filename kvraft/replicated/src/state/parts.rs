@@ -11,6 +11,7 @@ use super::handover::AnyRows;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 const BLOCK_HEADER: usize = 16;
 
@@ -111,8 +112,10 @@ impl Loader {
             return Err(Error("the places of its tables are invalid".into()));
         }
         let mut places: Vec<_> = headers.iter().map(|it| Place::new(it.offset, None)).collect();
-        // A type may refuse empty tables. If the error has another cause, it comes again at the end.
-        let without_rows = cbor::decode_root(root, &mut places).ok();
+        // A type may refuse empty tables, or panic at them. An error with another cause comes again
+        // at the end.
+        let decode = AssertUnwindSafe(|| cbor::decode_root(root, &mut places).ok());
+        let without_rows = catch_unwind(decode).unwrap_or(None);
         let rows = headers.iter().map(|it| it.rows).enumerate();
         let loader = Self {
             frozen: Frozen { root: root.to_vec(), places },

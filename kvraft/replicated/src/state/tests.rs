@@ -2,8 +2,8 @@
 
 use super::cbor;
 use super::check::RoundTrip;
-use super::difference::{Difference, Order};
-use super::digest::{self, Budget, ReplyDigest};
+use super::difference::{FirstDifference, Order};
+use super::digest::{self, Budget, Shapes};
 use super::frozen::{Frozen, Garbage};
 use super::parts::{Loader, Saver, TableHeader};
 use crate::Table;
@@ -110,6 +110,34 @@ fn a_type_may_need_its_rows_to_be_decoded() {
         load::<(Checked, Table<u8, Table<u8, u8>>)>(&save_state(&state).unwrap()).unwrap(),
         state
     );
+}
+
+#[test]
+fn a_type_may_panic_without_its_rows() {
+    #[derive(Serialize, Deserialize)]
+    #[serde(from = "Archive<Table<u8, u8>>")]
+    struct Cached {
+        archived: Table<u8, u8>,
+        #[serde(skip)]
+        first: u8,
+    }
+
+    impl From<Archive<Table<u8, u8>>> for Cached {
+        fn from(Archive { archived }: Archive<Table<u8, u8>>) -> Self {
+            Self { first: archived[&0], archived }
+        }
+    }
+
+    let saved = save_state(&Cached { archived: [(0, 9)].into(), first: 9 }).unwrap();
+    assert_eq!(load::<Cached>(&saved).unwrap().first, 9);
+}
+
+#[test]
+fn an_error_in_the_root_costs_no_time_for_rows() {
+    let rows: Table<u32, u32> = (0..1_000).zip(0..).collect();
+    let mut frozen = Frozen::new(&(Content::Wide(u128::MAX), rows)).unwrap();
+    assert!(frozen.thaw::<(Content, Table<u32, u32>)>().is_err());
+    assert!(frozen.root.len() < 100);
 }
 
 #[test]
@@ -249,13 +277,26 @@ fn different_values_have_different_digests() {
 }
 
 #[test]
-fn a_reply_may_get_new_fields() {
-    let old = |sum| ReplyDigest::of(&Ok::<_, Old>(Old { sum })).unwrap();
-    let new = ReplyDigest::of(&Ok::<_, ()>(New { note: Some(3), ..New::default() })).unwrap();
-    assert!(!old(5).contradicts(old(5)) && !old(5).contradicts(new));
-    assert!(old(5).contradicts(old(6)));
-    assert!(old(5).contradicts(ReplyDigest::of(&Err::<(), _>(New::default())).unwrap()));
-    assert!(old(5).contradicts(ReplyDigest::of(&Err::<(), _>(7)).unwrap()));
+fn replies_are_compared_unless_a_struct_has_other_fields() {
+    #[derive(Serialize)]
+    #[serde(rename = "Old")]
+    struct Extended {
+        sum: u32,
+        note: u8,
+    }
+
+    fn shapes(reply: &impl Serialize) -> Shapes {
+        let mut shapes = Shapes::default();
+        assert_eq!(digest::of_reply(reply, &mut shapes).unwrap(), of(reply));
+        shapes
+    }
+
+    let (old, extended) = (Old { sum: 5 }, Extended { sum: 5, note: 3 });
+    assert!(!shapes(&old).agree(&shapes(&extended)));
+    assert!(shapes(&old).agree(&shapes(&(&old, &extended))));
+    assert!(shapes(&Ok::<_, New>(&old)).agree(&shapes(&Err::<Old, _>(New::default()))));
+    let some = Archive { archived: Some(&old) };
+    assert!(shapes(&some).agree(&shapes(&Archive { archived: None::<Old> })));
 }
 
 #[test]
@@ -294,15 +335,18 @@ fn the_path_leads_to_the_first_difference() {
         ("S { set: {1, 2} }", "S { set: {3, 1} }", "`set` is 2 before, and 3 afterwards"),
         ("Ok(1)", "Err(1)", "the whole value is Ok(1) before, and Err(1) afterwards"),
     ] {
-        assert_eq!(Difference::between(one, other, Order::Counts).unwrap().to_string(), expected);
+        assert_eq!(
+            FirstDifference::between(one, other, Order::Counts).unwrap().to_string(),
+            expected
+        );
     }
-    assert_eq!(Difference::between("[1, {2, 3}]", "[{3, 2}, 1]", Order::Ignored), None);
+    assert_eq!(FirstDifference::between("[1, {2, 3}]", "[{3, 2}, 1]", Order::Ignored), None);
 }
 
 proptest! {
     #[test]
     fn any_texts_can_be_compared(one in r#"[(){}\[\],: "'\\aé1]{0,14}"#, other in r"[(){}\[\],: aé1]{0,14}") {
-        let _ = Difference::between(&one, &other, Order::Counts);
+        let _ = FirstDifference::between(&one, &other, Order::Counts);
     }
 
     #[test]

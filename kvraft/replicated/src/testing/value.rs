@@ -1,8 +1,8 @@
 //! States and replies of any version of a machine.
 
 use crate::state::cbor;
-use crate::state::difference::{Difference, Order, shorten};
-use crate::state::digest::{self, ReplyDigest};
+use crate::state::difference::{FirstDifference, Order, shorten};
+use crate::state::digest::{self, Shapes};
 use serde::Serialize;
 use std::any::Any;
 use std::fmt::Debug;
@@ -18,7 +18,7 @@ pub trait Value: Any + Debug {
 
     fn digest(&self) -> Option<u64>;
 
-    fn reply_digest(&self) -> Option<ReplyDigest>;
+    fn shapes(&self) -> Shapes;
 }
 
 impl<T: Serialize + Debug + PartialEq + 'static> Value for T {
@@ -37,8 +37,10 @@ impl<T: Serialize + Debug + PartialEq + 'static> Value for T {
         digest::of(self).ok()
     }
 
-    fn reply_digest(&self) -> Option<ReplyDigest> {
-        ReplyDigest::of(self).ok()
+    fn shapes(&self) -> Shapes {
+        let mut shapes = Shapes::default();
+        let _ = digest::of_reply(self, &mut shapes);
+        shapes
     }
 }
 
@@ -52,10 +54,8 @@ pub fn is_same_state(one: &dyn Value, other: &dyn Value) -> bool {
 }
 
 pub fn is_same_reply(one: &dyn Value, other: &dyn Value) -> bool {
-    one.equals(other).unwrap_or_else(|| match (one.reply_digest(), other.reply_digest()) {
-        (Some(one), Some(other)) => !one.contradicts(other),
-        _ => true,
-    })
+    let are_comparable = || is_same_version(one, other) || one.shapes().agree(&other.shapes());
+    is_same_state(one, other) || !are_comparable()
 }
 
 /// Describes where two values that aren't equal differ first, with a label for each.
@@ -65,7 +65,7 @@ pub fn describe_difference(values: [&dyn Value; 2], [one, other]: [&str; 2]) -> 
     } else {
         (values.map(|it| cbor::describe_without_empty_fields(&it.encode())), Order::Ignored)
     };
-    let Some(found) = Difference::between(&texts[0], &texts[1], order) else {
+    let Some(found) = FirstDifference::between(&texts[0], &texts[1], order) else {
         let [first, second] = values.map(short);
         return format!("they aren't equal, but look alike\n  {one}: {first}\n  {other}: {second}");
     };

@@ -11,7 +11,7 @@ use crate::At;
 use crate::replica::ops::{Op, decode_op};
 use crate::replica::service::{MachineService, reload};
 use crate::state::cbor::{self, STATE_DEPTH};
-use crate::state::difference::{Difference, Order};
+use crate::state::difference::{FirstDifference, Order};
 use crate::state::frozen::Frozen;
 use labrpc::Rng;
 use std::any::Any;
@@ -112,7 +112,7 @@ fn encode_call<M: Testable>(call: &(u64, M::Op)) -> Result<Op, String> {
     let (_, decoded) = decode_op::<Observed<M>>(encoded.of_machine().unwrap_or_default())?;
     let (before, after) = (format!("{op:?}"), format!("{decoded:?}"));
     if before != after
-        && let Some(difference) = Difference::between(&before, &after, Order::Ignored)
+        && let Some(difference) = FirstDifference::between(&before, &after, Order::Ignored)
     {
         return Err(format!("an operation differs after it was encoded and decoded\n{difference}"));
     }

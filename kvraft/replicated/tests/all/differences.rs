@@ -45,6 +45,20 @@ fn different_initial_states_are_reported_and_no_server_stops_without_a_majority(
 }
 
 #[test]
+fn an_initial_state_that_a_snapshot_replaces_raises_no_alarm() {
+    let (cluster, added) = (Cluster::new(1), Cluster::new(1));
+    let first = start::<First>(&cluster, 1);
+    for _ in 0..20 {
+        get(first.call(Op::Seats((0..2_000).collect())));
+    }
+    crate::cluster::wait_for_snapshot(&first);
+    let id = Admin::new(&cluster.peers).add(&added.peers[0], added.path(2), None).unwrap();
+    let second = added.builder(id).start(Till::<First> { sum: 7, ..Till::default() }).unwrap();
+    assert_agrees(&second);
+    assert_agrees(&first);
+}
+
+#[test]
 fn a_changed_operation_is_reported_with_its_index_and_the_minority_may_stop() {
     let cluster = Cluster::new(3);
     let old = [1, 2].map(|id| start::<First>(&cluster, id));

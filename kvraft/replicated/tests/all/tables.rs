@@ -153,9 +153,10 @@ fn a_feed_warns_of_keys_that_do_not_grow_and_refuses_the_cursor_of_another_table
     let feed = server.feed("accounts", |it| &it.accounts);
     open(50);
     get(get(feed.next()).done());
-    open(40);
     let mut next = feed.next();
-    logs::line_with("replicated::feeds: the table of the feed \"accounts\" has got 1 rows below");
+    get(feed.cursor());
+    open(40);
+    logs::line_with("replicated::feeds: the feed \"accounts\" has missed rows, at least 1");
     assert!(next.wait_timeout(Duration::ZERO).is_none());
 
     let by_name: &'static replicated::Table<String, ()> = Box::leak(Box::default());

@@ -61,6 +61,8 @@ fn the_queue_is_bounded() {
         server.call(Op::Count).wait_timeout(Duration::ZERO) == Some(Err(Error::Busy))
     });
     assert_eq!(count.map(|it| it / 100), Some(1_000));
+    assert_eq!(server.upgrade().wait_timeout(Duration::ZERO), None);
+    assert_eq!(server.wait_for_leadership().wait_timeout(Duration::ZERO), None);
 }
 
 #[test]

@@ -130,7 +130,7 @@ impl Snapshots {
         };
         if self.logged_error.as_ref() != Some(&why) {
             log::error!(target: LOG,
-                "the state can't be saved and loaded: {why}. So this server keeps its whole log, \
+                "the state can't be saved and loaded: {why}. So servers keep their whole log, \
                  which grows. Correct how the state is encoded, and start the new program: nothing \
                  is lost"
             );
@@ -207,7 +207,10 @@ impl<M: Machine> MachineService<M> {
 
     pub(super) fn load_first_part(&mut self, part: &[u8]) -> Result<(), labgob::Error> {
         let (Header { position, tables }, root) = Header::decode(part, self.position.level)?;
-        (self.snapshots.saver, self.snapshots.loader) = (None, None);
+        self.snapshots.saver = None;
+        if let Some(interrupted) = self.snapshots.loader.take() {
+            self.garbage.add(interrupted.frozen);
+        }
         if tables.is_empty() {
             let machine = cbor::decode(root, STATE_DEPTH).map_err(invalid)?;
             self.replace_machine(machine);

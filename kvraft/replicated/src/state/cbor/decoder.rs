@@ -4,7 +4,7 @@ use super::{
     ARRAY, BIG_NEGATIVE, BIG_UNSIGNED, BYTES, END, Error, F32, F64, FALSE, MAP, NEGATIVE, NULL,
     Result, SOME, STATE_DEPTH, TAG, TEXT, TRUE, UNSIGNED, too_deep,
 };
-use crate::state::frozen::Place;
+use crate::state::frozen::{Place, Visit};
 use crate::state::handover::{self, TABLE};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeSeed, Error as _, IntoDeserializer, MapAccess, SeqAccess, Visitor};
@@ -39,9 +39,17 @@ pub fn decode_next<'de, T: Deserialize<'de>>(bytes: &mut &'de [u8], depth: usize
 /// state has a table there.
 pub fn decode_root<'de, T: Deserialize<'de>>(root: &'de [u8], places: &mut [Place]) -> Result<T> {
     for place in &mut *places {
-        place.is_claimed = false;
+        place.visit = Visit::NotReached;
     }
-    Decoder { places, ..Decoder::new(root, STATE_DEPTH) }.read_all()
+    let mut decoder = Decoder { places, ..Decoder::new(root, STATE_DEPTH) };
+    let state = decoder.read_all();
+    let read = root.len() - decoder.rest.len();
+    for place in places {
+        if place.visit == Visit::NotReached && place.offset < read {
+            place.visit = Visit::Passed;
+        }
+    }
+    state
 }
 
 pub(super) struct Decoder<'de, 'a> {
@@ -84,8 +92,8 @@ impl<'de> Decoder<'de, '_> {
         }
     }
 
-    fn read_all<T: Deserialize<'de>>(mut self) -> Result<T> {
-        let value = T::deserialize(&mut self)?;
+    fn read_all<T: Deserialize<'de>>(&mut self) -> Result<T> {
+        let value = T::deserialize(&mut *self)?;
         if self.rest.is_empty() { Ok(value) } else { Err(self.unexpected()) }
     }
 
@@ -99,7 +107,8 @@ impl<'de> Decoder<'de, '_> {
         let (result, is_claimed) =
             handover::offer(&mut table, || visitor.visit_newtype_struct(&mut *self));
         let place = &mut self.places[index];
-        (place.table, place.is_claimed) = (table, is_claimed);
+        place.table = table;
+        place.visit = if is_claimed { Visit::Claimed } else { Visit::Passed };
         result
     }
 

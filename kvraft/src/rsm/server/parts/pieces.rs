@@ -83,7 +83,7 @@ impl Joiner {
             let result = joiner.load(service, &part, number == 0);
             result.map_err(|error| format!("part {number} of the state: {error}"))?;
         }
-        if !joiner.is_complete() {
+        if !joiner.is_complete() || service.fault().is_some() {
             return Err("the end of the state is missing".into());
         }
         Ok(())
