@@ -38,14 +38,14 @@ mod replica;
 pub mod resp;
 mod state;
 pub mod table;
-#[cfg(feature = "testing")]
+#[cfg(any(feature = "testing", doc))]
 pub mod testing;
 
 #[doc(inline)]
 pub use host::members::Member;
 #[doc(inline)]
 pub use operator::stopped::BackupReport;
-#[cfg(feature = "tls")]
+#[cfg(any(feature = "tls", doc))]
 pub use replica::builder::create_certificates;
 pub use replica::{
     Replica,

@@ -114,6 +114,7 @@ impl<M: Testable> Simulation<M> {
             clients: Vec::new(),
             invariants: Vec::new(),
             checks: Vec::new(),
+            upgrade_checks: Vec::new(),
         };
         Self { version, earlier: Vec::new(), replaces_servers: false }
     }
@@ -145,6 +146,13 @@ impl<M: Testable> Simulation<M> {
         holds: impl Fn(&M, &M::Op, &M::Reply, &M) -> bool + 'static,
     ) -> Self {
         self.version.checks.push((name.into(), Rc::new(holds)));
+        self
+    }
+
+    /// Adds a condition that each [conversion](Machine::upgrade) must meet. It gets the states before
+    /// and after.
+    pub fn check_upgrade(mut self, name: &str, holds: impl Fn(&M, &M) -> bool + 'static) -> Self {
+        self.version.upgrade_checks.push((name.into(), Rc::new(holds)));
         self
     }
 
@@ -248,6 +256,6 @@ impl<M: Machine> Debug for Simulation<M> {
             .field("checks", &checks.iter().map(|(name, _)| name).collect::<Vec<_>>())
             .field("earlier_versions", &self.earlier.len())
             .field("replaces_servers", &self.replaces_servers)
-            .finish()
+            .finish_non_exhaustive()
     }
 }

@@ -54,10 +54,10 @@ impl Warnings {
             && !std::mem::replace(&mut self.has_logged_stop, true)
         {
             log::error!(target: log_target(LOG),
-                "this server takes no part in the cluster any more, because it can't read {reason}. \
-                 If the servers run different versions of the program, run the latest on all of them, \
-                 and start this one again. If it is a service of your own, its 'load' may not know what \
-                 an older version has saved: correct it, and nothing is lost"
+                "this server takes no part in the cluster any more, because it can't read its data \
+                 ({reason}). If the servers run different versions of the program, run the latest on \
+                 all of them, and start this one again. If the state is of your own type, the program \
+                 may not know what an older version has saved: correct it, and nothing is lost"
             );
         }
         let has_lost_state = server.server().has_lost_state();

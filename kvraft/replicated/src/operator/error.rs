@@ -294,7 +294,7 @@ impl fmt::Display for RestoreError {
             }
             Self::SeveralGroups => f.write_str("it has several groups"),
             Self::PartTooLong => f.write_str("it is damaged"),
-            Self::InvalidPart(why) => write!(f, "it is damaged, or of another service: {why}"),
+            Self::InvalidPart(why) => write!(f, "this program can't read its state: {why}"),
             Self::InvalidState(why) => write!(f, "it is damaged: {why}"),
             Self::WrongChecksum => f.write_str("its checksum is wrong: it is damaged"),
             Self::Folder(error) => error.fmt(f),

@@ -273,7 +273,7 @@ pub fn rejoin(folder: impl AsRef<Path>) -> Result<(), ServerError> {
 ///
 /// # Errors
 /// If a file can't be written, or exists already.
-#[cfg(feature = "tls")]
+#[cfg(any(feature = "tls", doc))]
 pub fn create_certificates(folder: impl AsRef<Path>, servers: u16) -> Result<(), ServerError> {
     runtime::create_certificates(folder.as_ref(), &vec![Vec::new(); servers.into()])
         .map_err(|why| ServerError::new(ServerErrorKind::Io, why))

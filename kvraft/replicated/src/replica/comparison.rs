@@ -1,6 +1,6 @@
 //! Exchanges [digests](super::digests) with the other servers, and finds the differences.
 
-use super::difference::{Difference, DifferenceKind};
+use super::difference::{Difference, DifferenceKind, name_servers};
 use super::digests::{MAX_REPLIES, MAX_STATES, OwnDigests};
 use super::machine::Machine;
 use super::service::MachineService;
@@ -13,6 +13,8 @@ use labrpc::{Instant, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
+
+pub const LOG: &str = "replicated::comparison";
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -34,6 +36,8 @@ const MAX_DISSENTS: usize = FIRST_DISSENTS + MAX_STATES;
 struct Report {
     /// A random number that changes when the sender restarts.
     run: u64,
+    /// The level of the sender's program.
+    level: u16,
     wants_format_2: bool,
     initial: Option<u64>,
     /// The latest ones, each with its index.
@@ -54,6 +58,7 @@ struct Dissent {
 /// What is known of another server since it has started.
 struct Peer {
     run: u64,
+    level: u16,
     heard_at: Instant,
     wants_format_2: bool,
     states: Vec<(u64, u64)>,
@@ -77,6 +82,8 @@ pub struct Comparison {
     /// No idle state is hashed before this time.
     hash_at: Option<Instant>,
     work_at: Option<Instant>,
+    /// The servers of which the log says that they lack this program's level.
+    outdated: Vec<usize>,
     pub difference: Option<Difference>,
     /// The last index at which this server's state was compared with another one's.
     pub compared_up_to: u64,
@@ -107,6 +114,7 @@ impl Comparison {
         if is_due {
             self.report_at = Some(cx.now + REPORT_INTERVAL);
             self.hash_if_idle(service, cx.now);
+            self.log_outdated(M::LEVEL, cx.now);
         }
         self.work(service, cx.now);
         has_news |= self.compared_states != service.digests.state_count;
@@ -120,11 +128,12 @@ impl Comparison {
     }
 
     fn on_report(&mut self, from: NodeId, report: Report, own_initial: Option<u64>, now: Instant) {
-        let Report { run, wants_format_2, initial, mut states, replies, shapes } = report;
+        let Report { run, level, wants_format_2, initial, mut states, replies, shapes } = report;
         states.truncate(MAX_STATES);
         let known = self.peers.remove(&from).filter(|peer| peer.run == run);
         let (ahead, dissents) = known.map(|it| (it.ahead, it.dissents)).unwrap_or_default();
-        let mut peer = Peer { run, heard_at: now, wants_format_2, states, ahead, shapes, dissents };
+        let mut peer =
+            Peer { run, level, heard_at: now, wants_format_2, states, ahead, shapes, dissents };
         if let (Some(digest), Some(own)) = (initial, own_initial)
             && digest != own
         {
@@ -144,6 +153,17 @@ impl Comparison {
             service.hash_state();
             self.hash_at = Some(now + service.digests.pause());
         }
+    }
+
+    fn log_outdated(&mut self, level: u16, now: Instant) {
+        let running = self.peers.iter().filter(|(id, _)| self.has_reported(**id, now));
+        let outdated = running.filter(|(_, peer)| peer.level < level).map(|(id, _)| id.index() + 1);
+        let outdated: Vec<_> = outdated.collect();
+        if outdated != self.outdated && !outdated.is_empty() {
+            let servers = name_servers(&outdated);
+            log::info!(target: LOG, "operations of level {level} wait for the upgrade of {servers}");
+        }
+        self.outdated = outdated;
     }
 
     fn work<M: Machine>(&mut self, service: &mut MachineService<M>, now: Instant) {
@@ -201,6 +221,7 @@ impl Comparison {
         self.sent_replies = own.reply_count;
         let report = Report {
             run: *self.run.get_or_insert_with(|| cx.rng.next_u64()),
+            level: M::LEVEL,
             wants_format_2,
             initial: used_initial_state(server),
             states: own.states.iter().copied().collect(),

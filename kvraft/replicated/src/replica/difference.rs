@@ -34,9 +34,7 @@ pub enum DifferenceKind {
 impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { index, kind, servers, is_in_minority } = self;
-        let numbers: Vec<_> = servers.iter().map(usize::to_string).collect();
-        let plural = if numbers.len() > 1 { "s" } else { "" };
-        write!(f, "this server differs from server{plural} {}, ", numbers.join(" and "))?;
+        write!(f, "this server differs from {}, ", name_servers(servers))?;
         match kind {
             DifferenceKind::InitialState => write!(f, "first in the initial state")?,
             DifferenceKind::Reply => write!(f, "first in the reply to log entry {index}")?,
@@ -47,4 +45,11 @@ impl fmt::Display for Difference {
         }
         Ok(())
     }
+}
+
+/// Returns a text such as "server 2" or "servers 2 and 3".
+pub(super) fn name_servers(numbers: &[usize]) -> String {
+    let plural = if numbers.len() > 1 { "s" } else { "" };
+    let numbers: Vec<_> = numbers.iter().map(usize::to_string).collect();
+    format!("server{plural} {}", numbers.join(" and "))
 }

@@ -5,7 +5,7 @@
 //! [`Requests::send_answers`] after each turn. No answer leaves before that.
 
 use super::commits::CommitAnnouncer;
-use super::comparison::Comparison;
+use super::comparison::{Comparison, LOG};
 use super::difference::Difference;
 use super::duties::{Duties, Needs};
 use super::error::Error;
@@ -26,8 +26,6 @@ use kvraft::rsm::{ClientId, NoAnswer, Once, Outcome, Seq, SessionId, Stamp};
 use labrpc::Instant;
 use raft::{Consensus, Index, Term};
 use std::time::Duration;
-
-const LOG: &str = "replicated::comparison";
 
 pub type State<M> = Once<MachineService<M>>;
 

@@ -22,7 +22,7 @@ mod tests;
 
 pub use decoder::{decode, decode_known, decode_next, decode_root};
 pub use encoder::{encode_into, encode_root};
-#[cfg(feature = "testing")]
+#[cfg(any(feature = "testing", doc))]
 pub use inspect::describe_without_empty_fields;
 pub use inspect::{describe, path_to, unordered_digest};
 

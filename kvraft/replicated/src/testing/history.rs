@@ -131,15 +131,16 @@ fn compare(first: &(dyn Change + 'static), second: &(dyn Change + 'static)) -> R
     if first.at() == second.at() && is_same_call && has_same_state {
         return Ok(());
     }
-    let kind = if is_same_version(states[0], states[1]) { SERVERS_DIFFER } else { VERSIONS_DIFFER };
+    let (kind, labels @ [one, other]) = if is_same_version(states[0], states[1]) {
+        (SERVERS_DIFFER, ["one", "another"])
+    } else {
+        (VERSIONS_DIFFER, states.map(Value::type_name))
+    };
     let details = match (first.call(), second.call()) {
         (Some(one), Some(other)) if has_same_state => {
-            format!(
-                "in the replies, {}",
-                describe_difference([one.reply, other.reply], ["one", "another"])
-            )
+            format!("in the replies, {}", describe_difference([one.reply, other.reply], labels))
         }
-        _ => format!("in the states, {}", describe_difference(states, ["one", "another"])),
+        _ => format!("in the states, {}", describe_difference(states, labels)),
     };
-    Err(format!("{kind}\none has {first}\nanother has {second}\n{details}"))
+    Err(format!("{kind}\n{one} has {first}\n{other} has {second}\n{details}"))
 }

@@ -35,6 +35,8 @@ pub struct Noted<M: Testable> {
     pub at: At,
     pub cause: Cause,
     pub call: Option<NotedCall<M>>,
+    /// `None` for an expiry.
+    pub before: Option<M>,
     pub state: M,
 }
 
@@ -44,7 +46,6 @@ pub struct NotedCall<M: Testable> {
     pub op: Bytes,
     pub op_text: String,
     pub reply: M::Reply,
-    pub before: M,
 }
 
 impl<M: Testable> Observed<M> {
@@ -52,9 +53,9 @@ impl<M: Testable> Observed<M> {
         Self { machine, index: 0, changes: RefCell::default() }
     }
 
-    fn note(&mut self, at: At, cause: Cause, call: Option<NotedCall<M>>) {
+    fn note(&mut self, at: At, cause: Cause, before: Option<M>, call: Option<NotedCall<M>>) {
         self.index = at.index;
-        self.changes.get_mut().push(Noted { at, cause, call, state: self.machine.clone() });
+        self.changes.get_mut().push(Noted { at, cause, call, before, state: self.machine.clone() });
     }
 }
 
@@ -71,8 +72,8 @@ impl<M: Testable> Machine for Observed<M> {
                 resume_unwind(Box::new(text))
             });
         let op = encode(op).unwrap_or_default();
-        let call = NotedCall { number: *number, op, op_text, reply: reply.clone(), before };
-        self.note(at, Cause::Operation, Some(call));
+        let call = NotedCall { number: *number, op, op_text, reply: reply.clone() };
+        self.note(at, Cause::Operation, Some(before), Some(call));
         reply
     }
 
@@ -82,12 +83,13 @@ impl<M: Testable> Machine for Observed<M> {
 
     fn expire(&mut self, at: At) {
         self.machine.expire(at);
-        self.note(at, Cause::Expiry, None);
+        self.note(at, Cause::Expiry, None, None);
     }
 
     fn upgrade(&mut self, at: At) {
+        let before = self.machine.clone();
         self.machine.upgrade(at);
-        self.note(at, Cause::Upgrade(at.level), None);
+        self.note(at, Cause::Upgrade(at.level), Some(before), None);
     }
 
     fn level((_, op): &Self::Op) -> u16 {

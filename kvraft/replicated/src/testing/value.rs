@@ -14,6 +14,8 @@ pub trait Value: Any + Debug {
     /// Returns `None` if the other value is of another version.
     fn equals(&self, other: &dyn Value) -> Option<bool>;
 
+    fn type_name(&self) -> &'static str;
+
     fn encode(&self) -> Vec<u8>;
 
     fn digest(&self) -> Option<u64>;
@@ -24,6 +26,10 @@ pub trait Value: Any + Debug {
 impl<T: Serialize + Debug + PartialEq + 'static> Value for T {
     fn equals(&self, other: &dyn Value) -> Option<bool> {
         Some(self == (other as &dyn Any).downcast_ref::<T>()?)
+    }
+
+    fn type_name(&self) -> &'static str {
+        std::any::type_name::<T>()
     }
 
     fn encode(&self) -> Vec<u8> {

@@ -29,12 +29,15 @@ type Invariant<M> = Rc<dyn Fn(&M) -> bool>;
 type Check<M> =
     Rc<dyn Fn(&M, &<M as crate::Machine>::Op, &<M as crate::Machine>::Reply, &M) -> bool>;
 
+type UpgradeCheck<M> = Rc<dyn Fn(&M, &M) -> bool>;
+
 pub struct Version<M: crate::Machine> {
     /// Takes the number of a server, from 1.
     pub initial: Rc<dyn Fn(usize) -> M>,
     pub clients: Vec<Rc<dyn Fn() -> Next<M>>>,
     pub invariants: Vec<(String, Invariant<M>)>,
     pub checks: Vec<(String, Check<M>)>,
+    pub upgrade_checks: Vec<(String, UpgradeCheck<M>)>,
 }
 
 impl<M: crate::Machine> Clone for Version<M> {
@@ -44,6 +47,7 @@ impl<M: crate::Machine> Clone for Version<M> {
             clients: self.clients.clone(),
             invariants: self.invariants.clone(),
             checks: self.checks.clone(),
+            upgrade_checks: self.upgrade_checks.clone(),
         }
     }
 }
@@ -87,7 +91,7 @@ impl<M: Testable> AnyVersion for Version<M> {
     fn clients(&self) -> Vec<AnyClient> {
         let client = |mut next: Next<M>| -> AnyClient {
             Box::new(move |call, last, rng| {
-                let last = last.map(as_reply::<M>).transpose()?;
+                let last = last.and_then(as_reply::<M>);
                 encode_call::<M>(&(call, next(last.as_ref(), rng)))
             })
         };
@@ -95,14 +99,13 @@ impl<M: Testable> AnyVersion for Version<M> {
     }
 }
 
-/// Returns a reply of any version, as a client of the version `M` gets it.
-fn as_reply<M: Testable>(reply: &dyn Value) -> Result<M::Reply, String> {
-    if let Some(own) = (reply as &dyn Any).downcast_ref::<M::Reply>() {
-        return Ok(own.clone());
+/// Returns a reply of any version for a client of the version `M`. A later level may have replies
+/// that it can't read. No real program of that version runs by then.
+fn as_reply<M: Testable>(reply: &dyn Value) -> Option<M::Reply> {
+    match (reply as &dyn Any).downcast_ref::<M::Reply>() {
+        Some(own) => Some(own.clone()),
+        None => cbor::decode_known(&reply.encode(), STATE_DEPTH).ok(),
     }
-    cbor::decode_known(&reply.encode(), STATE_DEPTH).map_err(|why| {
-        format!("a version can't read a reply of another one\n{}: {why}", short(reply))
-    })
 }
 
 fn encode_call<M: Testable>(call: &(u64, M::Op)) -> Result<Op, String> {
@@ -173,21 +176,27 @@ impl<M: Testable> Change for ChangeOf<M> {
     }
 
     fn check_rules(&self) -> Result<(), String> {
-        let Self { version, noted: Noted { call, state, .. } } = self;
+        let Self { version, noted: Noted { call, before, state, .. } } = self;
         version.check_invariants(state)?;
-        let Some(NotedCall { op, reply, before, .. }) = call else { return Ok(()) };
-        if version.checks.is_empty() {
-            return Ok(());
-        }
-        let op = decode_op::<M>(op)?;
-        let failed = version.checks.iter().find(|(_, holds)| !holds(before, &op, reply, state));
-        let Some((name, _)) = failed else { return Ok(()) };
+        let Some(before) = before else { return Ok(()) };
+        let failed = match call {
+            None => {
+                let mut checks = version.upgrade_checks.iter();
+                checks.find(|(_, holds)| !holds(before, state)).map(|(name, _)| name)
+            }
+            Some(_) if version.checks.is_empty() => None,
+            Some(NotedCall { op, reply, .. }) => {
+                let (op, mut checks) = (decode_op::<M>(op)?, version.checks.iter());
+                checks.find(|(_, holds)| !holds(before, &op, reply, state)).map(|(name, _)| name)
+            }
+        };
+        let Some(name) = failed else { return Ok(()) };
         let change = if before == state {
             "the state is unchanged".into()
         } else {
             describe_difference([before, state], ["before", "after"])
         };
-        Err(format!("the check {name:?} fails\n{} -> {}\n{change}", short(&op), short(reply)))
+        Err(format!("the check {name:?} fails\n{}\n{change}", self as &dyn Change))
     }
 
     fn check_snapshot(&self, count: usize) -> Result<(), String> {

@@ -106,6 +106,7 @@ fn the_order_of_a_hash_set_is_reported_under_writes_although_the_replies_agree()
 
 #[test]
 fn a_correct_upgrade_converts_the_state_once_and_raises_no_alarm() {
+    logs::collect();
     let cluster = Cluster::new(2);
     let [first, second] = [1, 2].map(|id| start::<First>(&cluster, id));
     get(first.call(Op::Seats((0..500).collect())));
@@ -115,6 +116,7 @@ fn a_correct_upgrade_converts_the_state_once_and_raises_no_alarm() {
     let mut upgrade = first.upgrade();
     assert_eq!(get(first.call(Op::Pay(5))).sum, 10);
     assert_agrees(&first);
+    logs::line_with("operations of level 1 wait for the upgrade of server 2");
     assert_eq!((upgrade.wait_timeout(Duration::ZERO), first.status().level), (None, 0));
 
     drop((upgrade, second));

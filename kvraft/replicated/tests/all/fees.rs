@@ -56,6 +56,7 @@ fn the_upgrade_is_safe() {
         .clients(1, |_, rng| rng.below(500))
         .check("a payment is never lost", |before, amount, _reply, after| {
             after.sum >= before.sum + amount
-        });
+        })
+        .check_upgrade("the conversion keeps the sum", |before, after| after.sum == before.sum);
     old.upgrade_to(new).replace_servers().run(0..3);
 }

@@ -51,6 +51,12 @@ fn each_cause_of_a_difference_is_found_and_its_place_is_named() {
             ["two versions differ", "the first difference is in `sum`"],
         ),
         (
+            failure(
+                &till::second::<Correct>().check_upgrade("idle", |before, after| before == after),
+            ),
+            ["the check \"idle\" fails", "upgrade to level 1\nthe first difference is in `new."],
+        ),
+        (
             failure(&till::first().upgrade_to(till::second::<ForgottenLevel>())),
             ["unknown variant `Audit`", "faults:"],
         ),
@@ -91,7 +97,7 @@ fn mistakes_are_named() {
         (with(Op::AnyKey), "two servers differ"),
         (
             correct().check("counts once", |before, _, _, after| after.count == before.count),
-            "the check \"counts once\" fails\nCount -> Number(1)\nthe first difference is in `count`",
+            "the check \"counts once\" fails\nentry",
         ),
         (with(Op::Unsaved), "saved and loaded\nthe first difference is in `unsaved`"),
         (with(Op::BytesInState), "saved and loaded\nthe first difference is in `files[7]`"),

@@ -148,21 +148,21 @@ fn a_request_id_belongs_to_one_operation_also_after_a_restart() {
     let cluster = Cluster::new(1);
     let start = || cluster.builder(1).start(Till::<First>::default()).unwrap();
     let seats = |count| till::Op::Seats((0..count).collect());
-    let mut server = start();
+    let server = start();
     let [pay, reserve] = [(); 2].map(|()| get(server.request_id()));
     let paid = get(server.call_once(pay, till::Op::Pay(5)));
     let reserved = get(server.call_once(reserve, seats(200)));
-    for _ in 0..2 {
+    wait_for_snapshot(&server);
+    let repeat_at = |server: Replica<Till<First>>| {
         for (id, op) in [(pay, till::Op::Pay(700)), (pay, seats(200)), (reserve, seats(201))] {
             assert_eq!(server.call_once(id, op).wait(), Err(Error::ReusedId));
         }
         assert_eq!(get(server.call_once(pay, till::Op::Pay(5))), paid);
         assert_eq!(get(server.call_once(reserve, seats(200))), reserved);
         assert_eq!(get(server.read(|it| (it.sum, it.seats.len()))), (5, 200));
-        wait_for_snapshot(&server);
-        drop(server);
-        server = start();
-    }
+    };
+    repeat_at(server);
+    repeat_at(start());
 }
 
 #[test]

@@ -38,7 +38,7 @@ pub fn describe(bytes: &[u8]) -> String {
 }
 
 /// Does the same, but leaves out the fields that don't count when versions are compared.
-#[cfg(feature = "testing")]
+#[cfg(any(feature = "testing", doc))]
 pub fn describe_without_empty_fields(bytes: &[u8]) -> String {
     describe_as(bytes, Style::WithoutEmptyFields)
 }
