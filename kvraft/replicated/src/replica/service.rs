@@ -278,6 +278,11 @@ impl<M: Machine> Service for MachineService<M> {
     }
 
     fn refuses(&self, op: &Op) -> Option<Reply> {
+        // The sender may not know yet that this server has gone back to an earlier program. Such an
+        // operation waits for its level.
+        if Self::needs(op) > M::LEVEL {
+            return None;
+        }
         let why = decode_op::<M>(op.of_machine()?).err()?;
         Some(Reply::BadOperation(format!(
             "the leader's program can't read it: {why}. A new operation needs a `Machine::level`"

@@ -4,7 +4,7 @@ use super::*;
 use crate::replica::cursors::{Cursor, CursorMove};
 use crate::testing::Simulation;
 use crate::{At, Machine};
-use kvraft::rsm::{ClientId, SessionId};
+use kvraft::rsm::{ClientId, Service, SessionId, Stamp};
 use labrpc::{Network, World};
 use serde::{Deserialize, Serialize};
 
@@ -95,6 +95,15 @@ fn a_snapshot_lacks_the_level_that_its_leader_has_only_proposed() {
     world.poke(leader, |node, cx| drop(node.upgrade(cx)));
     world.run_for(Duration::from_secs(5));
     assert_eq!(servers.map(|id| service(&world, id).machine.machine.upgrades), [1; 3]);
+}
+
+#[test]
+fn a_leader_does_not_refuse_an_operation_of_a_level_that_it_lacks() {
+    let (world, servers) = cluster();
+    let unreadable =
+        |level| Op::Apply { stamp: Stamp::default(), level, term: None, op: vec![0xf5].into() };
+    assert!(service(&world, servers[0]).refuses(&unreadable(1)).is_some());
+    assert!(service(&world, servers[0]).refuses(&unreadable(2)).is_none());
 }
 
 #[test]
