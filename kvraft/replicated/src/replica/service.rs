@@ -22,6 +22,10 @@ const TICK_INTERVAL: Duration = Duration::from_millis(900);
 /// The pause before `expire` is called again for a deadline that it has left.
 const EXPIRE_PAUSE: Duration = Duration::from_millis(10);
 
+/// What an operation is taken to cost beside its own bytes, because it may copy rows of tables. So a
+/// server that catches up applies fewer than a thousand in one step.
+const EXTRA_BYTES: usize = 1 << 10;
+
 /// How many rows one piece of [work](MachineService::work) frees.
 const ROWS_FREED: usize = 4_000;
 
@@ -258,6 +262,10 @@ impl<M: Machine> Service for MachineService<M> {
 
     fn sees_expired(&self, _: &Op, now: Stamp) -> bool {
         self.deadline.is_some_and(|it| it <= self.position.clock.at(now))
+    }
+
+    fn extra_bytes(_: &Op) -> usize {
+        EXTRA_BYTES
     }
 
     fn level(&self) -> u16 {

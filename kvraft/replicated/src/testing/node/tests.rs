@@ -106,6 +106,17 @@ fn a_leader_does_not_refuse_an_operation_of_a_level_that_it_lacks() {
     assert!(service(&world, servers[0]).refuses(&unreadable(2)).is_none());
 }
 
+/// Conditions look at the state again only when this count grows.
+#[test]
+fn each_loaded_snapshot_counts_as_a_change() {
+    let mut service = MachineService::new(Alarm::default()).unwrap();
+    let part = service.first_part();
+    for count in 1..=2 {
+        service.load_part(&part, true).unwrap();
+        assert_eq!(service.changes, count);
+    }
+}
+
 #[test]
 fn a_cursor_ignores_late_moves_and_deposed_leaders() {
     let (mut world, servers) = cluster();
