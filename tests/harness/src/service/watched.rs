@@ -262,6 +262,18 @@ impl<S: Service> Service for Watched<S> {
     fn fixed_addresses(&self) -> Option<&[String]> {
         self.service.fixed_addresses()
     }
+
+    fn identify(op: &S::Op) -> Option<(u64, S::Reply)> {
+        S::identify(op)
+    }
+
+    fn state_level(&mut self) -> Option<&mut u16> {
+        self.service.state_level()
+    }
+
+    fn save_error(&self) -> Option<&str> {
+        self.service.save_error()
+    }
 }
 
 #[cfg(test)]
