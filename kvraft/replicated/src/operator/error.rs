@@ -294,7 +294,8 @@ impl fmt::Display for RestoreError {
             }
             Self::SeveralGroups => f.write_str("it has several groups"),
             Self::PartTooLong => f.write_str("it is damaged"),
-            Self::InvalidPart(why) => write!(f, "this program can't read its state: {why}"),
+            Self::InvalidPart(why) if why.contains("needs a later version") => f.write_str(why),
+            Self::InvalidPart(why) => write!(f, "it is damaged, or of another service: {why}"),
             Self::InvalidState(why) => write!(f, "it is damaged: {why}"),
             Self::WrongChecksum => f.write_str("its checksum is wrong: it is damaged"),
             Self::Folder(error) => error.fmt(f),

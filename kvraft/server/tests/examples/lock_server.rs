@@ -96,8 +96,8 @@ fn metrics_of_the_guide() -> Vec<String> {
     let names = guide.split("kvraft_").skip(1).map(|text| {
         format!("kvraft_{}", text.split(|it| !is_in_name(it)).next().unwrap_or_default())
     });
-    // Only the key/value store has a limit for its data, and groups.
-    let ends = ["_data_bytes", "_group", "_groups", "_slots"];
+    // Only the key/value store has a limit for its data, and groups. Only a `Machine` is compared.
+    let ends = ["_data_bytes", "_group", "_groups", "_slots", "_differing_servers"];
     // These appear only with a change of the membership, and while a server catches up.
     let is_passing = |name: &str| name == "kvraft_learner" || name.starts_with("kvraft_catch_up_");
     names.filter(|name| !ends.iter().any(|end| name.ends_with(end)) && !is_passing(name)).collect()
