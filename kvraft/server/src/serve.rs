@@ -22,7 +22,9 @@ use limits::CommandLimits;
 use logger::time_of_day;
 use replicated::host::dispatch::Direct;
 use replicated::host::{Options, Prepared, Protocol, client_name};
-use runtime::internal::{Identity, PulseOptions, name_unsent_limit, plain_host, send_pulses};
+use runtime::internal::{
+    Identity, PulseOptions, allow_plain_clients, name_unsent_limit, plain_host, send_pulses,
+};
 use std::io::Read;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
@@ -105,6 +107,12 @@ pub struct Serve {
     record: Record,
     #[command(flatten)]
     pub(crate) access: Access,
+    /// Let clients connect without TLS although the server has certificates. It needs a password.
+    ///
+    /// Such clients send the password and all data in plain text, so use this only on a network that
+    /// you trust. Clients with TLS use the same port, and the servers use TLS among each other.
+    #[arg(long)]
+    plain_clients: bool,
     /// How many clients may be connected at a time
     #[arg(long, value_name = "N", default_value_t = 10_000)]
     max_clients: usize,
@@ -250,9 +258,23 @@ impl Serve {
 
     /// Opens the sockets and the folder of a server.
     pub(crate) fn prepare<S: Service, C: Protocol<S>>(&self) -> Result<Prepared, String> {
-        let prepared = Prepared::new::<S, C>(self.options(C::CHECKS_PASSWORD)?, advice::WORDING);
+        let options = self.options(C::CHECKS_PASSWORD)?;
+        if self.plain_clients && options.password.is_none() {
+            return Err(
+                "--plain-clients needs a password, because nothing else would protect the \
+                        data: use --password-file"
+                    .into(),
+            );
+        }
+        let prepared = Prepared::new::<S, C>(options, advice::WORDING);
         let mut prepared = prepared.map_err(|error| advice::explain(&error))?;
         name_unsent_limit(&mut prepared.node, "--max-output");
+        if self.plain_clients {
+            allow_plain_clients(&mut prepared.node);
+            log::warn!(
+                "clients may connect without TLS, and then send their password in plain text"
+            );
+        }
         Ok(prepared)
     }
 

@@ -131,6 +131,8 @@ pub(crate) struct Clients {
     pub max_unsent: usize,
     /// How the log names that limit.
     pub max_unsent_name: &'static str,
+    /// Whether clients may leave out TLS although the node has certificates.
+    pub is_tls_optional: bool,
     /// At least the number of bytes that wait.
     unsent_bytes: usize,
 }
@@ -150,6 +152,7 @@ impl Clients {
             next_look: None,
             max_unsent: MAX_UNSENT,
             max_unsent_name: "the limit",
+            is_tls_optional: false,
             unsent_bytes: 0,
         }
     }

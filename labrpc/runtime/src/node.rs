@@ -433,6 +433,11 @@ pub fn name_unsent_limit(node: &mut Node, name: &'static str) {
     node.clients.max_unsent_name = name;
 }
 
+/// Lets clients connect without TLS, at the same port as those with TLS.
+pub fn allow_plain_clients(node: &mut Node) {
+    node.clients.is_tls_optional = true;
+}
+
 fn token(kind: usize, number: usize) -> Token {
     Token(CONNECTIONS + 3 * number + kind)
 }

@@ -29,12 +29,18 @@ const REPORTS_AFTER_SHORT_READ: bool = cfg!(all(
 /// pieces of at most this size.
 const KEPT: usize = 64 << 10;
 
+/// The first byte of a TLS connection. No command of a Redis client begins with it.
+const TLS_HANDSHAKE: u8 = 0x16;
+
 /// A connection that never blocks. Output that the socket doesn't take yet is kept.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Stream {
     socket: TcpStream,
     /// The state of the encryption, if there is one. It holds up to 16 KiB of input and 64 KiB of
     /// output.
     tls: Option<Box<Connection>>,
+    /// Whether the first byte still has to show if the other side uses `tls`.
+    pub is_tls_optional: bool,
     output: Queue,
     /// Whether a read may return something. The operating system reports only changes. With TLS,
     /// this stays true until both the socket and `tls` are empty.
@@ -50,6 +56,7 @@ impl Stream {
         Self {
             socket,
             tls: tls.map(Box::new),
+            is_tls_optional: false,
             output: Queue::default(),
             readable: false,
             writable: false,
@@ -114,6 +121,10 @@ impl Stream {
     /// Reads what has arrived. Returns `None` if nothing has, and 0 at the end of the input.
     pub fn read(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         while self.readable {
+            if self.is_tls_optional {
+                self.detect_tls()?;
+                continue;
+            }
             let source: &mut dyn Read = match &mut self.tls {
                 Some(tls) => &mut tls.reader(),
                 None => &mut self.socket,
@@ -138,6 +149,23 @@ impl Stream {
             }
         }
         Ok(None)
+    }
+
+    /// Looks at the first byte, if it has arrived, and drops `tls` unless that begins a handshake.
+    fn detect_tls(&mut self) -> io::Result<()> {
+        let mut first = [0];
+        match self.socket.peek(&mut first) {
+            Ok(_) => {
+                self.is_tls_optional = false;
+                if first != [TLS_HANDSHAKE] {
+                    self.tls = None;
+                }
+            }
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.readable = false,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
     }
 
     /// Passes bytes from the socket to TLS, and sends what TLS answers to them. Returns whether

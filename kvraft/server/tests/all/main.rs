@@ -35,6 +35,8 @@ mod own_service;
 mod pieces;
 mod pipelines;
 #[cfg(unix)]
+mod plain_clients;
+#[cfg(unix)]
 mod ports;
 #[cfg(unix)]
 mod program;

@@ -31,7 +31,11 @@ where
             let tls = certificates.as_ref().map(Certificates::accept_client).transpose();
             let stream =
                 tls.and_then(|tls| Stream::register(socket, tls, self.poll.registry(), token));
-            match (stream.map(|stream| self.clients.add(stream, now, place)), address) {
+            let added = stream.map(|mut stream| {
+                stream.is_tls_optional = self.clients.is_tls_optional;
+                self.clients.add(stream, now, place)
+            });
+            match (added, address) {
                 (Ok(client), Ok(address)) => self.frontend.open_from(client, address),
                 // It has gone already.
                 (Ok(client), Err(_)) => self.frontend.open(client),
