@@ -32,6 +32,7 @@ WORDS = {
     "PATTERN": "* a* ? [a-c] *1",
     "OFFSET": "0 1 7 8 13 40 100",
     "WIDTH": "u1 u4 u8 u16 u63 i1 i5 i8 i32 i64 u64",
+    "HLL": "p1 p1 p2 p3",
     "GROUP": "g g g\x00g",
     "CONSUMER": "ann bob b",
 }

@@ -112,10 +112,10 @@ def use_redis_py(port, protocol):
     one.set(key, "token")
     expect(two.evalsha(two.script_load(script), 1, key, "token"), 1)
     try:
-        one.pfadd(key, "x")
-        sys.exit("PFADD was accepted")
+        one.geoadd(key, (1, 2, "x"))
+        sys.exit("GEOADD was accepted")
     except redis.ResponseError as error:
-        print(f"  PFADD: {error}")
+        print(f"  GEOADD: {error}")
 
 
 def send_large_pipelines(port, protocol):

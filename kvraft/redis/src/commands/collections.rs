@@ -1,4 +1,4 @@
-//! The commands for collections and bitmaps, and `LCS`. Only the leader runs them.
+//! The commands for collections, bitmaps and HyperLogLogs, and `LCS`. Only the leader runs them.
 //!
 //! Replicas keep a collection as rows of bytes, and only these modules know what the rows mean.
 //! The layout of each type is a stored format: a new layout needs a new kind in `draft/db.rs`.
@@ -11,6 +11,7 @@
 mod bits;
 mod fields;
 mod hashes;
+mod hyperloglog;
 mod lists;
 mod merge_sort;
 mod places;
@@ -29,6 +30,7 @@ pub const GROUPS: &[(&str, &[Entry])] = &[
     ("sorted-set", sorted_sets::COMMANDS),
     ("stream", streams::COMMANDS),
     ("bitmap", bits::COMMANDS),
+    ("hyperloglog", hyperloglog::COMMANDS),
     ("string", subsequence::COMMANDS),
     ("generic", sort::COMMANDS),
 ];

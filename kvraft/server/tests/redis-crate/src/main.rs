@@ -28,7 +28,7 @@ fn main() -> RedisResult<()> {
     assert_eq!(keys, ["number"]);
     let deleted: usize = three.del(&["a", "crate", "number"])?;
     assert_eq!(deleted, 3);
-    let error = one.pfadd::<_, _, usize>("a", "x").unwrap_err();
+    let error = redis::cmd("GEOPOS").arg("a").exec(&mut one).unwrap_err();
     assert!(error.to_string().contains("unknown command"), "{error}");
     Ok(())
 }

@@ -1,0 +1,229 @@
+//! The string of a HyperLogLog, in the format of Redis.
+//!
+//! The header has `HYLL`, the encoding, three unused bytes, and a cached count in 8 bytes,
+//! little-endian. The highest bit of that count says that it is stale.
+//!
+//! The dense encoding has 6 bits for each register, from the lowest bit of a byte on. The sparse one
+//! has runs of equal registers:
+//!
+//! | bits | registers |
+//! |---|---|
+//! | `00nnnnnn` | n + 1 zeros |
+//! | `01nnnnnn nnnnnnnn` | n + 1 zeros |
+//! | `1vvvvvnn` | n + 1 times the value v + 1 |
+
+use super::estimate::REGISTERS;
+use crate::draft::reply::{Done, ensure};
+
+const MAGIC: &[u8; 4] = b"HYLL";
+const HEADER: usize = 16;
+
+/// The bit for a stale count, in the last byte of the header.
+const STALE: u8 = 0x80;
+
+const REGISTER_BITS: usize = 6;
+const REGISTER_MASK: u16 = (1 << REGISTER_BITS) - 1;
+const DENSE_BYTES: usize = HEADER + REGISTERS * REGISTER_BITS / 8;
+
+const LONG_ZEROS: u8 = 0x40;
+const VALUES: u8 = 0x80;
+const MAX_SHORT_ZEROS: usize = 64;
+const MAX_VALUES: usize = 4;
+
+/// A longer string, or one with a higher value, is dense. Redis has the same default.
+const MAX_SPARSE_BYTES: usize = 3_000;
+const MAX_SPARSE_VALUE: u8 = 32;
+
+const NOT_VALID: &str = "WRONGTYPE Key is not a valid HyperLogLog string value.";
+const CORRUPTED: &str = "INVALIDOBJ Corrupted HLL object detected";
+
+/// A string never becomes sparse again, so `Dense` is the higher one.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Encoding {
+    Sparse,
+    Dense,
+}
+
+/// A string with a valid header.
+#[derive(Clone, Copy)]
+pub struct Stored<'a> {
+    pub encoding: Encoding,
+    pub bytes: &'a [u8],
+}
+
+impl<'a> Stored<'a> {
+    pub fn parse(bytes: &'a [u8]) -> Done<Self> {
+        ensure(bytes.len() >= HEADER && bytes.starts_with(MAGIC), NOT_VALID)?;
+        match bytes[MAGIC.len()] {
+            0 if bytes.len() == DENSE_BYTES => Ok(Self { encoding: Encoding::Dense, bytes }),
+            1 => Ok(Self { encoding: Encoding::Sparse, bytes }),
+            _ => Err(NOT_VALID.into()),
+        }
+    }
+
+    pub fn cached_count(self) -> Option<i64> {
+        let count = i64::from_le_bytes(*self.bytes[..HEADER].last_chunk()?);
+        (count >= 0).then_some(count)
+    }
+
+    /// Raises each register to at least the value that it has here.
+    pub fn merge_into(self, registers: &mut [u8]) -> Done {
+        if self.encoding == Encoding::Dense {
+            for (index, register) in registers.iter_mut().enumerate() {
+                *register = dense_register(self.bytes, index).max(*register);
+            }
+            return Ok(());
+        }
+        let (mut bytes, mut rest) = (self.bytes[HEADER..].iter().copied(), registers);
+        while let Some(byte) = bytes.next() {
+            let (value, more) = match byte {
+                VALUES.. => ((byte >> 2 & 0x1f) + 1, usize::from(byte & 3)),
+                LONG_ZEROS.. => {
+                    let low = bytes.next().ok_or(CORRUPTED)?;
+                    (0, usize::from(u16::from_be_bytes([byte - LONG_ZEROS, low])))
+                }
+                _ => (0, usize::from(byte)),
+            };
+            let run = rest.split_off_mut(..=more).ok_or(CORRUPTED)?;
+            for register in run {
+                *register = value.max(*register);
+            }
+        }
+        ensure(rest.is_empty(), CORRUPTED)
+    }
+}
+
+/// Returns the first byte of a register in a dense string, and its first bit there.
+fn dense_place(index: usize) -> (usize, usize) {
+    let bit = index * REGISTER_BITS;
+    (HEADER + bit / 8, bit % 8)
+}
+
+/// Returns two bytes as a number. The last register has only one.
+fn pair_at(bytes: &[u8], at: usize) -> u16 {
+    u16::from_le_bytes([bytes[at], bytes.get(at + 1).copied().unwrap_or(0)])
+}
+
+fn dense_register(bytes: &[u8], index: usize) -> u8 {
+    let (at, shift) = dense_place(index);
+    (pair_at(bytes, at) >> shift & REGISTER_MASK) as u8
+}
+
+fn set_dense_register(bytes: &mut [u8], index: usize, value: u8) {
+    let (at, shift) = dense_place(index);
+    let pair = pair_at(bytes, at) & !(REGISTER_MASK << shift) | u16::from(value) << shift;
+    for (byte, new) in bytes[at..].iter_mut().zip(pair.to_le_bytes()) {
+        *byte = new;
+    }
+}
+
+/// Raises registers of a dense string to at least these values. Returns the parts of the string that
+/// change, each with its offset.
+pub fn raise_dense(old: &[u8], values: impl Iterator<Item = (usize, u8)>) -> Vec<(usize, Vec<u8>)> {
+    let mut new = old.to_vec();
+    let (mut start, mut end) = (DENSE_BYTES, 0);
+    for (index, value) in values {
+        if value > dense_register(&new, index) {
+            set_dense_register(&mut new, index, value);
+            let (at, _) = dense_place(index);
+            (start, end) = (start.min(at), end.max(DENSE_BYTES.min(at + 2)));
+        }
+    }
+    if start >= end {
+        return Vec::new();
+    }
+    let mut changes = vec![(start, new[start..end].to_vec())];
+    if old[HEADER - 1] & STALE == 0 {
+        changes.push((HEADER - 1, vec![old[HEADER - 1] | STALE]));
+    }
+    changes
+}
+
+/// Returns the string for some registers. It is dense also if a sparse one can't hold them.
+pub fn encode(registers: &[u8], encoding: Encoding) -> Vec<u8> {
+    if encoding == Encoding::Sparse
+        && let Some(sparse) = encode_sparse(registers)
+    {
+        return sparse;
+    }
+    let mut bytes = header(Encoding::Dense);
+    bytes.resize(DENSE_BYTES, 0);
+    for (index, value) in registers.iter().enumerate() {
+        set_dense_register(&mut bytes, index, *value);
+    }
+    bytes
+}
+
+fn encode_sparse(registers: &[u8]) -> Option<Vec<u8>> {
+    let mut bytes = header(Encoding::Sparse);
+    for run in registers.chunk_by(u8::eq) {
+        match (run[0], run.len()) {
+            (0, length @ ..=MAX_SHORT_ZEROS) => bytes.push(length as u8 - 1),
+            (0, length) => {
+                let [high, low] = (length as u16 - 1).to_be_bytes();
+                bytes.extend([LONG_ZEROS | high, low]);
+            }
+            (value @ ..=MAX_SPARSE_VALUE, _) => {
+                let pieces = run.chunks(MAX_VALUES);
+                bytes.extend(pieces.map(|it| VALUES | (value - 1) << 2 | (it.len() as u8 - 1)));
+            }
+            _ => return None,
+        }
+    }
+    (bytes.len() <= MAX_SPARSE_BYTES).then_some(bytes)
+}
+
+fn header(encoding: Encoding) -> Vec<u8> {
+    let mut bytes = MAGIC.to_vec();
+    bytes.push(u8::from(encoding == Encoding::Sparse));
+    bytes.resize(HEADER - 1, 0);
+    bytes.push(STALE);
+    bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::estimate::{estimate, observe};
+    use super::*;
+
+    fn registers_of(bytes: &[u8]) -> Done<Vec<u8>> {
+        let mut registers = vec![0; REGISTERS];
+        Stored::parse(bytes)?.merge_into(&mut registers)?;
+        Ok(registers)
+    }
+
+    #[test]
+    fn both_encodings_keep_all_registers_and_the_estimate_is_close() {
+        let mut registers = vec![0; REGISTERS];
+        let mut dense = encode(&registers, Encoding::Dense);
+        let mut added = 0;
+        for count in [0, 1, 100, 1_500, 2_500, 200_000] {
+            let new: Vec<_> =
+                (added..count).map(|it| observe(format!("e{it}").as_bytes())).collect();
+            for &(index, value) in &new {
+                registers[index] = registers[index].max(value);
+            }
+            for (offset, part) in raise_dense(&dense, new.into_iter()) {
+                dense[offset..offset + part.len()].copy_from_slice(&part);
+            }
+            let smallest = encode(&registers, Encoding::Sparse);
+            assert_eq!(smallest.len() < DENSE_BYTES, count <= 1_500);
+            assert_eq!(registers_of(&smallest).unwrap(), registers);
+            assert_eq!(dense, encode(&registers, Encoding::Dense));
+            assert!((estimate(&registers) - count).abs() <= count / 50, "{count}");
+            added = count;
+        }
+    }
+
+    #[test]
+    fn damaged_strings_are_refused() {
+        let empty = encode(&[0; REGISTERS], Encoding::Sparse);
+        for bytes in
+            [&empty[..9], &empty[..HEADER], &empty[..=HEADER], &[&empty[..], &[0]].concat()]
+        {
+            assert!(registers_of(bytes).is_err(), "{bytes:?}");
+        }
+        let highest = registers_of(&encode(&[63; REGISTERS], Encoding::Sparse)).unwrap();
+        assert_eq!(estimate(&highest), i64::MAX);
+    }
+}
