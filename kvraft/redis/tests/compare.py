@@ -145,7 +145,9 @@ class Case:
             script = self.random.choice(
                 ["return redis.call", "return redis.pcall", "redis.setresp(3) return redis.call"]
             )
-            return [(["eval_ro" if kind < 6 else "eval", script + "(unpack(ARGV))", "0", *words], [words])]
+            # Only in Redis does PFCOUNT write.
+            is_read_only = kind < 6 and words[0] != "pfcount"
+            return [(["eval_ro" if is_read_only else "eval", script + "(unpack(ARGV))", "0", *words], [words])]
         if kind < 25 or BLOCKING.match(words[0]) and (kind < 97 or "1.5" in words or "0.001" not in words):
             queued = [words, self.command()]
             return [(it, [["multi"]]) for it in [["multi"], *queued]] + [(["exec"], queued)]
