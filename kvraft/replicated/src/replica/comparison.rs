@@ -119,10 +119,13 @@ impl Comparison {
         self.work(service, cx.now);
         has_news |= self.compared_states != service.digests.state_count;
         let is_full = service.digests.reply_count >= self.sent_replies + REPLIES_PER_REPORT;
+        let has_differed = self.difference.is_some();
         if has_news || is_due || is_full {
             self.compare(server);
         }
-        if is_due || is_full {
+        // A server in the minority may stop now, and the others must learn why.
+        let is_urgent = !has_differed && self.difference.is_some();
+        if is_due || is_full || is_urgent {
             self.send_report(server, cx, wants_format_2);
         }
     }
