@@ -47,12 +47,12 @@ impl<V> Read<V> {
 }
 
 /// Reads that have arrived together.
-pub struct Batch<V> {
+pub struct ReadBatch<V> {
     reads: Vec<Read<V>>,
     deadline: Instant,
 }
 
-impl<V> Batch<V> {
+impl<V> ReadBatch<V> {
     /// Returns whether its question must put the time into the log.
     pub fn is_timed(&self) -> bool {
         self.reads[0].kind == ReadKind::Timed
@@ -62,7 +62,7 @@ impl<V> Batch<V> {
 /// A batch that may see the state as soon as this server has applied `index`.
 struct Confirmed<V> {
     index: u64,
-    batch: Batch<V>,
+    batch: ReadBatch<V>,
 }
 
 /// All reads of a server, except the batches whose question is under way.
@@ -116,7 +116,7 @@ impl<V> Reads<V> {
     }
 
     /// Returns reads that need the same question to the leader now. Call it until there are none.
-    pub fn next_batch(&mut self, now: Instant, timeout: Duration) -> Option<Batch<V>> {
+    pub fn next_batch(&mut self, now: Instant, timeout: Duration) -> Option<ReadBatch<V>> {
         if now >= self.sweep_at {
             self.sweep_at = now + SWEEP_INTERVAL;
             self.unmet.retain(|it| it.watcher.is_wanted());
@@ -129,24 +129,25 @@ impl<V> Reads<V> {
         let deadline = now + timeout;
         let timed: Vec<_> = self.new.extract_if(.., |it| it.kind == ReadKind::Timed).collect();
         if !timed.is_empty() {
-            return Some(Batch { reads: timed, deadline });
+            return Some(ReadBatch { reads: timed, deadline });
         }
         let (local, others): (Vec<_>, Vec<_>) =
             self.new.drain(..).partition(|it| it.kind == ReadKind::Local);
         if !local.is_empty() {
             // Any index will do, but the server may still have to load its state.
-            self.confirmed.push(Confirmed { index: 0, batch: Batch { reads: local, deadline } });
+            self.confirmed
+                .push(Confirmed { index: 0, batch: ReadBatch { reads: local, deadline } });
         }
-        if others.is_empty() { None } else { Some(Batch { reads: others, deadline }) }
+        if others.is_empty() { None } else { Some(ReadBatch { reads: others, deadline }) }
     }
 
     /// Takes the leader's answer to the question of a batch.
-    pub fn on_index(&mut self, batch: Batch<V>, index: u64) {
+    pub fn on_index(&mut self, batch: ReadBatch<V>, index: u64) {
         self.confirmed.push(Confirmed { index, batch });
     }
 
     /// Takes a batch that has got no index, or not the state with that index, in time.
-    pub fn on_failure(&mut self, batch: Batch<V>) {
+    pub fn on_failure(&mut self, batch: ReadBatch<V>) {
         for read in batch.reads {
             if read.kind == ReadKind::Condition {
                 self.failed.push(read);

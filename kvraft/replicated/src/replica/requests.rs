@@ -12,7 +12,7 @@ use super::error::Error;
 use super::machine::Machine;
 use super::ops::{Op, Reply};
 use super::pending::{Pending, Promise, watcher};
-use super::reads::{Batch, Read, ReadKind, Reads};
+use super::reads::{Read, ReadBatch, ReadKind, Reads};
 use super::request_id::RequestId;
 use super::service::MachineService;
 use super::snapshots::{LongSaves, SnapshotTimer};
@@ -34,12 +34,7 @@ pub enum Request<M: Machine> {
     Operation {
         op: Op,
         id: Option<RequestId>,
-        promise: Promise<M::Reply>,
-        permit: Permit,
-    },
-    MoveCursor {
-        op: Op,
-        promise: Promise<()>,
+        caller: Caller<M>,
         permit: Permit,
     },
     Read(Read<State<M>>),
@@ -50,12 +45,12 @@ pub enum Request<M: Machine> {
 impl<M: Machine> Request<M> {
     pub fn call(op: Op, id: Option<RequestId>, permit: Permit) -> (Self, Pending<M::Reply>) {
         let (promise, pending) = Pending::new();
-        (Self::Operation { op, id, promise, permit }, pending)
+        (Self::Operation { op, id, caller: Caller::Program(promise), permit }, pending)
     }
 
     pub fn move_cursor(op: Op, permit: Permit) -> (Self, Pending<()>) {
         let (promise, pending) = Pending::new();
-        (Self::MoveCursor { op, promise, permit }, pending)
+        (Self::Operation { op, id: None, caller: Caller::Feed(promise), permit }, pending)
     }
 
     pub fn read<T: Send + 'static>(
@@ -83,33 +78,40 @@ impl<M: Machine> Request<M> {
     /// Answers that the server has ended.
     pub fn refuse(self) {
         match self {
-            Self::Operation { promise, .. } => drop(promise.send(Err(Error::Stopped))),
-            Self::MoveCursor { promise, .. } => drop(promise.send(Err(Error::Stopped))),
+            Self::Operation { caller, .. } => caller.answer(Err(Error::Stopped)),
             // A read answers when it is dropped.
             Self::Read(_) | Self::Upgrade(_) => {}
         }
     }
 }
 
+/// Who has sent an operation.
+pub enum Caller<M: Machine> {
+    Program(Promise<M::Reply>),
+    /// A feed that moves its cursor.
+    Feed(Promise<()>),
+}
+
+impl<M: Machine> Caller<M> {
+    fn answer(self, result: Result<Reply, Error>) {
+        // The program may have dropped its side.
+        match (self, result) {
+            (Self::Program(promise), result) => {
+                drop(promise.send(result.and_then(Reply::decode::<M>)));
+            }
+            (Self::Feed(promise), Ok(Reply::Index(_))) => drop(promise.send(Ok(()))),
+            (Self::Feed(promise), result) => {
+                drop(promise.send(result.and_then(Reply::decode::<M>).map(drop)));
+            }
+        }
+    }
+}
+
 /// Who waits for the result of a call to the leader.
 enum Waiter<M: Machine> {
-    Operation { promise: Promise<M::Reply>, has_id: bool, _permit: Permit },
-    MoveCursor { promise: Promise<()>, _permit: Permit },
-    Reads(Batch<State<M>>),
+    Operation { caller: Caller<M>, has_id: bool, _permit: Permit },
+    Reads(ReadBatch<State<M>>),
     Raise,
-}
-
-/// An answer that is sent at the end of the turn, when the status shows its entry.
-struct Unsent<T> {
-    promise: Promise<T>,
-    result: Result<T, Error>,
-}
-
-impl<T> Unsent<T> {
-    fn send(self) {
-        // The program may have dropped its side.
-        let _ = self.promise.send(self.result);
-    }
 }
 
 /// The options of a server that its requests need.
@@ -132,8 +134,8 @@ struct OwnEntry {
 pub struct Requests<M: Machine> {
     calls: Calls<MachineService<M>, Waiter<M>>,
     reads: Reads<State<M>>,
-    unsent: Vec<Unsent<M::Reply>>,
-    unsent_moves: Vec<Unsent<()>>,
+    /// Answers that are sent at the end of the turn, when the status shows their entries.
+    unsent: Vec<(Caller<M>, Result<Reply, Error>)>,
     /// Of the last term in which this server led.
     own_entry: OwnEntry,
     commits: CommitAnnouncer,
@@ -156,7 +158,6 @@ impl<M: Machine> Requests<M> {
             calls: Calls::new(settings.timeout),
             reads: Reads::new(),
             unsent: Vec::new(),
-            unsent_moves: Vec::new(),
             own_entry: OwnEntry::default(),
             commits: CommitAnnouncer::default(),
             snapshots: SnapshotTimer::default(),
@@ -181,15 +182,12 @@ impl<M: Machine> Requests<M> {
     pub fn add(&mut self, requests: impl IntoIterator<Item = Request<M>>, now: Instant) {
         for request in requests {
             match request {
-                Request::Operation { op, id, promise, permit } => {
+                Request::Operation { op, id, caller, permit } => {
                     let waiter =
-                        Waiter::Operation { promise, has_id: id.is_some(), _permit: permit };
+                        Waiter::Operation { caller, has_id: id.is_some(), _permit: permit };
                     // Each id is a session of its own, with a single operation.
                     let once = id.map(|RequestId(session)| (session, Seq::new(1)));
                     self.calls.add(op, once, waiter, now);
-                }
-                Request::MoveCursor { op, promise, permit } => {
-                    self.calls.add(op, None, Waiter::MoveCursor { promise, _permit: permit }, now);
                 }
                 Request::Read(read) => self.reads.add(read),
                 Request::Upgrade(read) => {
@@ -273,16 +271,8 @@ impl<M: Machine> Requests<M> {
                     _ if self.has_ended => drop(batch),
                     _ => self.reads.on_failure(batch),
                 },
-                Waiter::Operation { promise, has_id, .. } => {
-                    let result = decode_result::<M>(result, has_id, self.has_ended);
-                    self.unsent.push(Unsent { promise, result });
-                }
-                Waiter::MoveCursor { promise, .. } => {
-                    let result = match result {
-                        Ok(Outcome::Done(Reply::Index(_))) => Ok(()),
-                        other => decode_result::<M>(other, false, self.has_ended).map(drop),
-                    };
-                    self.unsent_moves.push(Unsent { promise, result });
+                Waiter::Operation { caller, has_id, .. } => {
+                    self.unsent.push((caller, reply_of(result, has_id, self.has_ended)));
                 }
                 Waiter::Raise => self.duties.on_raise_ended(now),
             }
@@ -329,8 +319,9 @@ impl<M: Machine> Requests<M> {
 
     /// Sends the answers.
     pub fn send_answers(&mut self) {
-        self.unsent.drain(..).for_each(Unsent::send);
-        self.unsent_moves.drain(..).for_each(Unsent::send);
+        for (caller, result) in self.unsent.drain(..) {
+            caller.answer(result);
+        }
         self.reads.send_answers();
     }
 
@@ -364,13 +355,9 @@ fn log_difference(difference: Option<&Difference>) {
 
 /// Returns what the program gets for an operation. An error must say "nothing was done" only if
 /// that is certain.
-fn decode_result<M: Machine>(
-    result: CallResult<Reply>,
-    has_id: bool,
-    has_ended: bool,
-) -> Result<M::Reply, Error> {
+fn reply_of(result: CallResult<Reply>, has_id: bool, has_ended: bool) -> Result<Reply, Error> {
     match result {
-        Ok(Outcome::Done(reply) | Outcome::Refused(reply)) => reply.decode::<M>(),
+        Ok(Outcome::Done(reply) | Outcome::Refused(reply)) => Ok(reply),
         Err(Failure::Local(CallError::NotDone)) if !has_ended => Err(Error::Unavailable),
         Err(Failure::Local(CallError::NotDone | CallError::Stopped)) => Err(Error::Stopped),
         Err(Failure::Leader(NoAnswer::Forgotten)) if has_id => Err(Error::Forgotten),
@@ -382,7 +369,6 @@ impl<M: Machine> Drop for Requests<M> {
     fn drop(&mut self) {
         // In its first turn, a single server can have results that aren't durable.
         self.unsent.clear();
-        self.unsent_moves.clear();
         self.calls.finished.clear();
         self.calls.give_up();
         self.take_results(Instant::ZERO);
