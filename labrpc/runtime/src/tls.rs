@@ -6,12 +6,17 @@
 //! directions, and a client that trusts the authority knows that it has reached some server of the
 //! cluster. After a change of the membership, all servers need only the common name.
 
+#![expect(clippy::disallowed_types, reason = "real time says when to read the files again")]
+
 pub(crate) use rustls::Connection;
 
+use crate::logging::{info, warn};
 use rustls::client::{Resumption, verify_server_name};
 use rustls::crypto::CryptoProvider;
+use rustls::pki_types::UnixTime;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::{TLS12, TLS13};
 use rustls::{CertificateError, ClientConfig, ClientConnection, ConfigBuilder, Error};
@@ -21,6 +26,7 @@ use rustls::{
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 /// The file with the certificate of the authority.
 pub(crate) const AUTHORITY: &str = "authority.crt";
@@ -38,42 +44,112 @@ pub(crate) fn file_names(number: u16) -> [String; 2] {
     ["crt", "key"].map(|ending| format!("server-{}.{ending}", number + 1))
 }
 
-/// What a server needs to show who it is, and to check the others.
+/// For clients, the files are read again at most this often.
+const CLIENT_REFRESH: Duration = Duration::from_secs(1);
+
+/// What a server needs to show who it is, and to check the others. New connections use the files
+/// as they are then, so certificates can change without a restart.
 #[derive(Clone, Debug)]
 pub struct Certificates {
     folder: PathBuf,
+    server: u16,
+    current: Arc<Mutex<Current>>,
+}
+
+#[derive(Debug)]
+struct Current {
+    configs: Configs,
+    read_at: Instant,
+    /// Why the files couldn't be used at that time.
+    error: Option<String>,
+}
+
+/// The settings for connections, and from what they were made.
+#[derive(Clone, Debug)]
+struct Configs {
+    authority: Arc<RootCertStore>,
     chain: Vec<CertificateDer<'static>>,
     key: Arc<PrivateKeyDer<'static>>,
-    trust: Arc<Mutex<Trust>>,
+    to_servers: Arc<ClientConfig>,
+    from_servers: Arc<ServerConfig>,
     from_clients: Arc<ServerConfig>,
 }
 
-/// The settings that depend on the authorities.
-#[derive(Clone, Debug)]
-struct Trust {
-    authority: Arc<RootCertStore>,
-    to_servers: Arc<ClientConfig>,
-    from_servers: Arc<ServerConfig>,
-}
-
-impl Trust {
+impl Configs {
     fn new(
         authority: Arc<RootCertStore>,
-        chain: &[CertificateDer<'static>],
-        key: &PrivateKeyDer<'_>,
+        chain: Vec<CertificateDer<'static>>,
+        key: Arc<PrivateKeyDer<'static>>,
     ) -> Result<Self, Error> {
         let mut to_servers = client_config()
             .with_root_certificates(Arc::clone(&authority))
-            .with_client_auth_cert(chain.to_vec(), key.clone_key())?;
+            .with_client_auth_cert(chain.clone(), key.clone_key())?;
         to_servers.resumption = Resumption::disabled();
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(Arc::clone(&authority), provider());
         let mut from_servers = server_config(&[&TLS13])
-            .with_client_cert_verifier(verifier.build().expect("there is an authority"))
-            .with_single_cert(chain.to_vec(), key.clone_key())?;
+            .with_client_cert_verifier(server_verifier(&authority))
+            .with_single_cert(chain.clone(), key.clone_key())?;
         from_servers.send_tls13_tickets = 0;
-        Ok(Self { authority, to_servers: to_servers.into(), from_servers: from_servers.into() })
+        // Windows has no TLS 1.3 before Windows 11 and Server 2022.
+        let from_clients = server_config(&[&TLS12, &TLS13])
+            .with_no_client_auth()
+            .with_single_cert(chain.clone(), key.clone_key())?;
+        Ok(Self {
+            authority,
+            chain,
+            key,
+            to_servers: to_servers.into(),
+            from_servers: from_servers.into(),
+            from_clients: from_clients.into(),
+        })
     }
+
+    /// Reads the certificate and the key of a server.
+    fn load(folder: &Path, server: u16, authority: Arc<RootCertStore>) -> Result<Self, String> {
+        let [certificate, key] = file_names(server).map(|name| folder.join(name));
+        let cannot_use = |why| format!("can't use {}: {why}", certificate.display());
+        let chain = read_certificates(&certificate)?;
+        check_name(&chain[0], Some(server)).map_err(cannot_use)?;
+        let key = PrivateKeyDer::from_pem_file(&key)
+            .map_err(|error| format!("can't read the key {}: {error}", key.display()))?;
+        Self::new(authority, chain, key.into()).map_err(|error| cannot_use(explain(&error)))
+    }
+
+    /// Adds the authorities that the folder has got. The earlier ones count until a restart, because
+    /// other servers may still show their earlier certificates.
+    fn add_authorities(&mut self, folder: &Path) {
+        let mut roots = read_authority(folder).map(|it| it.roots.clone()).unwrap_or_default();
+        roots.retain(|it| !self.authority.roots.contains(it));
+        if roots.is_empty() {
+            return;
+        }
+        roots.extend_from_slice(&self.authority.roots);
+        let authority = RootCertStore { roots }.into();
+        if let Ok(new) = Self::new(authority, self.chain.clone(), Arc::clone(&self.key)) {
+            *self = new;
+        }
+    }
+
+    /// Takes the server's certificate from the folder, if that is another one.
+    fn renew(&mut self, folder: &Path, server: u16) -> Result<(), String> {
+        let [certificate, _] = file_names(server).map(|name| folder.join(name));
+        let chain = read_certificates(&certificate)?;
+        if chain != self.chain {
+            let verifier = server_verifier(&self.authority);
+            if let Err(error) = verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now())
+            {
+                return Err(format!("can't use {}: {}", certificate.display(), explain(&error)));
+            }
+            *self = Self::load(folder, server, Arc::clone(&self.authority))?;
+            info!("uses the new {}", certificate.display());
+        }
+        Ok(())
+    }
+}
+
+/// Returns what checks the certificate of a server that connects.
+fn server_verifier(authority: &Arc<RootCertStore>) -> Arc<dyn ClientCertVerifier> {
+    let builder = WebPkiClientVerifier::builder_with_provider(Arc::clone(authority), provider());
+    builder.build().expect("there is an authority")
 }
 
 impl Certificates {
@@ -83,60 +159,46 @@ impl Certificates {
     /// # Errors
     /// If a file is missing or damaged, or if the certificate is that of another server.
     pub fn load(folder: &Path, server: u16) -> Result<Self, String> {
-        let authority = read_authority(folder)?;
-        let [certificate, key] = file_names(server).map(|name| folder.join(name));
-        let chain = read_certificates(&certificate)?;
-        check_name(&chain[0], Some(server))
-            .map_err(|why| format!("can't use {}: {why}", certificate.display()))?;
-        let key = PrivateKeyDer::from_pem_file(&key)
-            .map_err(|error| format!("can't read the key {}: {error}", key.display()))?;
-        let invalid = |error| format!("can't use {}: {}", certificate.display(), explain(&error));
-        let trust = Trust::new(authority, &chain, &key).map_err(invalid)?;
-        // Windows has no TLS 1.3 before Windows 11 and Server 2022.
-        let from_clients = server_config(&[&TLS12, &TLS13]);
-        let from_clients =
-            from_clients.with_no_client_auth().with_single_cert(chain.clone(), key.clone_key());
-        Ok(Self {
-            folder: folder.into(),
-            chain,
-            key: key.into(),
-            trust: Arc::new(trust.into()),
-            from_clients: Arc::new(from_clients.map_err(invalid)?),
-        })
+        let configs = Configs::load(folder, server, read_authority(folder)?)?;
+        let current = Current { configs, read_at: Instant::now(), error: None };
+        Ok(Self { folder: folder.into(), server, current: Arc::new(current.into()) })
     }
 
-    /// Reads the authorities again, because a new server may have its own. The earlier ones count
-    /// until a restart: running servers still show their earlier certificates.
-    fn trust(&self) -> Trust {
-        let mut trust = self.trust.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut roots = read_authority(&self.folder).map(|it| it.roots.clone()).unwrap_or_default();
-        roots.retain(|it| !trust.authority.roots.contains(it));
-        if !roots.is_empty() {
-            roots.extend_from_slice(&trust.authority.roots);
-            if let Ok(new) = Trust::new(RootCertStore { roots }.into(), &self.chain, &self.key) {
-                *trust = new;
+    /// Returns the settings for a new connection. Reads the files again, unless that was done
+    /// within `max_age`.
+    fn configs(&self, max_age: Duration) -> Configs {
+        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        if current.read_at.elapsed() >= max_age {
+            current.read_at = Instant::now();
+            current.configs.add_authorities(&self.folder);
+            let error = current.configs.renew(&self.folder, self.server).err();
+            if let Some(why) = error.as_ref().filter(|_| error != current.error) {
+                warn!("{why}. The earlier certificate stays in use");
             }
+            current.error = error;
         }
-        trust.clone()
+        current.configs.clone()
     }
 
     /// Begins a connection to a server. It fails if another server answers. `None` stands for any.
     pub(crate) fn connect(&self, server: Option<u16>) -> io::Result<Connection> {
-        let connection =
-            ClientConnection::new(self.trust().to_servers, server.map_or_else(any_name, name));
+        let connection = ClientConnection::new(
+            self.configs(Duration::ZERO).to_servers,
+            server.map_or_else(any_name, name),
+        );
         connection.map(Connection::from).map_err(io::Error::other)
     }
 
     /// Begins a connection that a server has opened. It fails if the other side shows no valid
     /// certificate.
     pub(crate) fn accept_server(&self) -> io::Result<Connection> {
-        let connection = ServerConnection::new(self.trust().from_servers);
+        let connection = ServerConnection::new(self.configs(Duration::ZERO).from_servers);
         connection.map(Connection::from).map_err(io::Error::other)
     }
 
     /// Begins a connection that a client has opened.
     pub(crate) fn accept_client(&self) -> io::Result<Connection> {
-        let connection = ServerConnection::new(Arc::clone(&self.from_clients));
+        let connection = ServerConnection::new(self.configs(CLIENT_REFRESH).from_clients);
         connection.map(Connection::from).map_err(io::Error::other)
     }
 
@@ -149,7 +211,7 @@ impl Certificates {
         &self,
         socket: S,
     ) -> io::Result<impl Read + Write + use<S>> {
-        let connection = ServerConnection::new(Arc::clone(&self.from_clients));
+        let connection = ServerConnection::new(self.configs(CLIENT_REFRESH).from_clients);
         let connection = connection.map_err(io::Error::other)?;
         Ok(Encrypted(rustls::StreamOwned::new(connection, socket)))
     }
@@ -283,6 +345,7 @@ pub(crate) fn explain(error: &Error) -> String {
         Error::InvalidCertificate(
             Invalid::NotValidForName | Invalid::NotValidForNameContext { .. },
         ) => "the certificate belongs to another server".into(),
+        Error::InconsistentKeys(_) => "the key doesn't belong to the certificate".into(),
         Error::AlertReceived(alert) => format!("the other side refuses our certificate: {alert:?}"),
         _ => error.to_string(),
     }
@@ -321,7 +384,26 @@ mod tests {
         }
         let certificates = Certificates::load(own.path(), 0).unwrap();
         std::fs::copy(other.path().join(AUTHORITY), own.path().join(AUTHORITY)).unwrap();
-        assert_eq!([(); 2].map(|()| certificates.trust().authority.len()), [2, 2]);
+        assert_eq!([(); 2].map(|()| certificates.configs(Duration::ZERO).authority.len()), [2, 2]);
+    }
+
+    #[test]
+    fn a_running_server_takes_a_new_certificate_once_it_has_its_key_and_its_authority() {
+        let [own, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        for folder in [&own, &other] {
+            crate::create_certificates(folder.path(), &[Vec::new()]).unwrap();
+        }
+        let certificates = Certificates::load(own.path(), 0).unwrap();
+        let chain = || certificates.configs(Duration::ZERO).chain;
+        let copy =
+            |name: &str| std::fs::copy(other.path().join(name), own.path().join(name)).unwrap();
+        let (old, [certificate, key]) = (chain(), file_names(0));
+        copy(&certificate);
+        assert_eq!(chain(), old);
+        copy(&key);
+        assert_eq!(chain(), old);
+        copy(AUTHORITY);
+        assert_eq!(chain(), read_certificates(&other.path().join(&certificate)).unwrap());
     }
 
     #[test]
