@@ -27,6 +27,7 @@
 
 mod calls;
 mod command;
+mod databases;
 pub mod group;
 #[doc(hidden)]
 pub mod internal;
@@ -40,6 +41,7 @@ mod values;
 
 use crate::rsm::{Outcome, Service, Sessions, Stamp};
 use calls::ExecutorLink;
+use databases::{Databases, Heads};
 use group::{GroupOp, Stage, UNANSWERED};
 use labgob::Bytes;
 use labgob::internal::NO_NUMBER;
@@ -47,9 +49,10 @@ use offer::CallOffer;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use values::{Head, ResponseBudget};
+use values::{DATABASE_MARK, Head, ResponseBudget};
 
 pub use command::{Command, Existing, Expires, OldDeadline};
+pub use databases::DATABASES;
 pub use response::{Failure, Response};
 pub use values::Values;
 
@@ -85,7 +88,7 @@ pub const OVERHEAD: usize = 64;
 /// The state of one replica of the store.
 ///
 /// [`save`](Service::save) encodes all of it. `labgob::encode` leaves out when keys expire, which
-/// are watched, collections, and the [groups](group).
+/// are watched, collections, databases above 0, and the [groups](group).
 ///
 /// ```
 /// use kvraft::rsm::{Outcome, Service};
@@ -103,6 +106,8 @@ pub const OVERHEAD: usize = 64;
 pub struct Store {
     values: Values,
     sessions: Sessions<Response>,
+    #[serde(skip)]
+    databases: Databases,
     /// The limit of [`large`](Store::large).
     #[serde(skip)]
     max_data: Option<usize>,
@@ -126,8 +131,8 @@ impl Store {
         self.max_data
     }
 
-    /// Returns the keys and values of this replica. This is for tests and monitors: it is not a
-    /// linearizable read, because the replica may lack recent writes.
+    /// Returns the keys and values of database 0 at this replica. This is for tests and monitors:
+    /// it is not a linearizable read, because the replica may lack recent writes.
     pub fn values(&self) -> &Values {
         &self.values
     }
@@ -161,14 +166,17 @@ impl Service for Store {
     type Reply = Response;
 
     fn apply(&mut self, command: &Command) -> Outcome<Response> {
-        if let Command::Group { op, stamp } = command {
-            return self.apply_to_group(op, *stamp);
+        match command {
+            Command::Group { op, stamp } => return self.apply_to_group(op, *stamp),
+            Command::In { database, command } => return self.apply_in(*database, command),
+            Command::Tick(_) => self.databases.apply_to_all(command),
+            _ => {}
         }
         if !self.takes_unrouted(command) {
             return Outcome::Refused(UNANSWERED);
         }
         if let Some(effects) = command.effects() {
-            self.executor.on_effects(effects);
+            self.executor.on_effects(0, effects);
         }
         let sessions = (!command.is_read()).then_some(&self.sessions);
         Outcome::Done(self.values.apply_within(command, &mut ResponseBudget::new(sessions)))
@@ -200,7 +208,11 @@ impl Service for Store {
     }
 
     fn time_left(&self, now: Stamp) -> Option<Duration> {
-        self.values.wait(now)
+        let first = self.values.wait(now);
+        if self.databases.is_empty() {
+            return first;
+        }
+        self.databases.wait(now).into_iter().chain(first).min()
     }
 
     fn tick() -> Option<Command> {
@@ -208,11 +220,12 @@ impl Service for Store {
     }
 
     fn state_bytes(&self) -> Option<usize> {
-        Some(self.values.size())
+        Some(self.data_size())
     }
 
     fn sees_expired(&self, command: &Command, now: Stamp) -> bool {
-        self.values.sees_expired(command, now)
+        let (database, command) = command.split_database();
+        self.database(database).sees_expired(command, now)
     }
 
     fn extra_bytes(command: &Command) -> usize {
@@ -230,31 +243,33 @@ impl Service for Store {
 
     #[inline]
     fn runs_at_leader_from(&self, command: &Command) -> Option<u16> {
+        let (_, command) = command.split_database();
         (self.executor.is_present && CallOffer::is_in(command)).then_some(calls::LEVEL)
     }
 
     #[inline]
     fn may_exceed_limits(&self, write: &Command, unapplied: Option<usize>) -> bool {
+        let (database, write) = write.split_database();
         self.executor.is_present
             && self.stage == Stage::Alone
             && large::may_exceed_limits(
-                &self.values,
+                self.database(database),
                 write,
                 unapplied.unwrap_or(large::MAX_LARGE_VALUE),
             )
     }
 
     fn may_span_entries(command: &Command) -> bool {
-        matches!(command, Command::Large(_))
+        matches!(command.split_database(), (_, Command::Large(_)))
     }
 
     #[inline]
     fn asks_for_turn(command: &Command) -> Option<turns::Ask> {
-        turns::Ask::find(command)
+        turns::Ask::find(command.split_database().1)
     }
 
     fn ends_turn(command: &Command) -> bool {
-        turns::compares_versions(command)
+        turns::compares_versions(command.split_database().1)
     }
 
     fn may_change(command: &Command, keys: &BTreeSet<Bytes>) -> bool {
@@ -279,17 +294,19 @@ impl Service for Store {
     }
 
     fn without_room(&self, command: &Command) -> Option<Response> {
-        command.fails_without_room(Failure::NoRoom)
+        command.split_database().1.fails_without_room(Failure::NoRoom)
     }
 
     fn refuses(&self, command: &Command) -> Option<Response> {
         // Only the leader makes a `Done`. From a client, it could change anything unchecked.
         let is_forged = command.effects().is_some();
         let lacks_executor = !self.executor.is_present && command.has_call();
-        if is_forged || lacks_executor {
+        // Each database has the fixed limit, so their sum could exceed a snapshot's.
+        let lacks_databases = self.max_data.is_none() && matches!(command, Command::In { .. });
+        if is_forged || lacks_executor || lacks_databases {
             return Some(UNANSWERED);
         }
-        let size = self.values.size();
+        let size = self.data_size();
         if let Command::Group { op, .. } = command {
             if let Some(refusal) = self.group_refusal(op) {
                 return Some(refusal.into());
@@ -302,11 +319,12 @@ impl Service for Store {
             }
         }
         let is_full = self.max_data.is_some_and(|limit| size >= limit);
-        is_full.then(|| command.fails_without_room(Failure::Full)).flatten()
+        is_full.then(|| command.split_database().1.fails_without_room(Failure::Full)).flatten()
     }
 
     fn save(&self) -> Vec<u8> {
-        if self.values.collections() > 0 || self.values.long_strings > 0 {
+        let has_only_strings = self.values.collections() == 0 && self.values.long_strings == 0;
+        if !has_only_strings || !self.databases.is_empty() {
             let mut copy = self.clone();
             let parts =
                 std::iter::successors(Some(copy.first_part()), |_| copy.next_part(MAX_PAGE));
@@ -340,7 +358,8 @@ impl Service for Store {
 
     fn first_part(&mut self) -> Vec<u8> {
         self.values.freeze();
-        let mut part = labgob::encode(&self.sessions);
+        let mut part = self.databases.freeze().encode();
+        labgob::encode_into(&self.sessions, &mut part);
         if let Some(head) = self.values.head() {
             labgob::encode_into(&head, &mut part);
         }
@@ -349,9 +368,12 @@ impl Service for Store {
     }
 
     fn for_new_cluster(first_part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
-        let (sessions, head) = labgob::decode_prefix::<Sessions<Response>>(first_part)?;
+        let (heads, rest) = Heads::decode(first_part)?;
+        let mut part = heads.for_new_cluster().encode();
+        let (sessions, head) = labgob::decode_prefix::<Sessions<Response>>(rest)?;
         if head.is_empty() {
-            return Ok(first_part.to_vec());
+            part.extend_from_slice(rest);
+            return Ok(part);
         }
         let (mut head, stage) = labgob::decode_prefix::<Head>(head)?;
         let mut store = Self { stage: decode_stage(stage)?, ..Self::default() };
@@ -359,25 +381,30 @@ impl Service for Store {
             membership.detach();
         }
         head.clock = head.clock.for_new_cluster();
-        let mut part = labgob::encode(&(sessions, head));
+        labgob::encode_into(&(sessions, head), &mut part);
         store.save_stage(&mut part);
         Ok(part)
     }
 
     fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
-        self.values.next_part(min_bytes)
+        self.values.next_part(min_bytes).or_else(|| self.databases.next_part(min_bytes))
     }
 
     fn load_part(&mut self, part: &[u8], is_first: bool) -> Result<(), labgob::Error> {
         if !is_first {
-            return self.values.load_part(part);
+            return match part.strip_prefix(&DATABASE_MARK) {
+                Some(rest) => self.databases.load_part(rest),
+                None => self.values.load_part(part),
+            };
         }
+        let (heads, part) = Heads::decode(part)?;
         let (sessions, head) = labgob::decode_prefix(part)?;
         let (head, stage) =
             if head.is_empty() { (Head::default(), head) } else { labgob::decode_prefix(head)? };
         let stage = decode_stage(stage)?;
         self.sessions = sessions;
         self.values.begin_to_load(head);
+        self.databases.begin_to_load(heads, &self.values);
         self.executor.on_gap();
         self.set_stage(stage);
         Ok(())

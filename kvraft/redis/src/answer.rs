@@ -204,11 +204,17 @@ impl Answer {
     }
 
     /// Completes the only command for the answer, just before it is sent.
-    pub fn begin(&mut self, command: &mut Command, node: &dyn NodeInfo, shared: &Shared) {
+    pub fn begin(
+        &mut self,
+        command: &mut Command,
+        node: &dyn NodeInfo,
+        shared: &Shared,
+        database: u8,
+    ) {
         if let (Self::RandomKey { may_wrap: may_wrap @ None, .. }, Command::Scan { after, .. }) =
             (self, command)
         {
-            *after = node.random_key(&mut shared.rng());
+            *after = node.random_key(database, &mut shared.rng());
             *may_wrap = Some(after.is_some());
         }
     }

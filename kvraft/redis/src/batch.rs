@@ -252,7 +252,11 @@ impl Batch {
         }
         let (first, mut commands) = (self.answered, 0);
         while let Some(item) = self.items.get(self.answered).filter(|item| !self.is_pending(item)) {
-            item.write(&self.responses[item.places.clone()], writer, watched, shared);
+            let responses = &self.responses[item.places.clone()];
+            item.write(responses, writer, watched, shared);
+            if !item.is_write && !item.has_offer {
+                shared.stats.on_reads(&self.commands[item.places.clone()], responses);
+            }
             commands += item.waiting_commands();
             self.answered += 1;
         }
@@ -274,7 +278,9 @@ impl Batch {
             let is_pending = self.is_pending(&self.items[number]);
             let item = &mut self.items[number];
             let commands = &self.commands[item.places.clone()];
-            if item.depends_on(Guarantee::NoJoin) || self.size > MAX_COMMAND {
+            // Groups do a command for all keys only alone, and not after a withdrawn offer.
+            let has_lost_offer = item.has_offer && has_command_for_all_keys(commands);
+            if item.depends_on(Guarantee::NoJoin) || has_lost_offer || self.size > MAX_COMMAND {
                 item.give_up(NoAnswer::NoMajority, false, shared);
             } else if is_pending && item.depends_on(Guarantee::OneMoment) {
                 item.error = shared.check_together(&[], commands).err();

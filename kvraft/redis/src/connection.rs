@@ -1,21 +1,28 @@
 //! The state of a client's connection.
 
 mod about;
+mod clients;
+mod databases;
 mod login;
 mod mail;
+mod sentinel;
 
 pub use crate::shared::{MAX_ALL_INPUT, Shared};
+pub(crate) use databases::parse_database;
 #[doc(inline)]
 pub use replicated::host::{NodeInfo, REDIS_VERSION};
 
 use crate::batch::Batch;
 use crate::batch::transaction::Transaction;
 use crate::batch::watched::Watched;
+use crate::clients::{LastCommand, Slot};
 use crate::engine::Engine;
 use crate::mailbox::SharedMailbox;
+use crate::users::{Right, User};
 use replicated::resp::{Parser, Writer};
 use std::mem;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// How many bytes of answers a client gets before others have their turn. Its next commands wait
 /// until then.
@@ -61,15 +68,31 @@ pub struct Connection {
     /// Whether a command since `MULTI` was refused, so that `EXEC` must refuse the whole
     /// transaction.
     pub(crate) is_aborted: bool,
-    pub(crate) is_authenticated: bool,
+    /// Whether `EXEC` is running the commands of its transaction that need no store.
+    pub(crate) is_in_exec: bool,
+    /// Whether the local form of the latest command has [deferred](Self::defer) it.
+    pub(crate) is_deferred: bool,
+    /// `None` until the client has logged in.
+    pub(crate) user: Option<Arc<User>>,
+    /// What that user may do in the selected database.
+    pub(crate) right: Right,
+    /// Whether its login waits, because many others from its address have failed.
+    pub(crate) is_login_delayed: bool,
+    pub(crate) database: u8,
+    /// The database of a `SELECT` that waits for the leader. It is alone in its batch.
+    pub(crate) selecting: Option<u8>,
     /// Whether to close the connection once the output is sent.
     pub(crate) is_closing: bool,
     /// Whether the server has too many clients, and has accepted this one only in case it is
     /// another group.
     pub(crate) is_surplus: bool,
-    pub(crate) id: usize,
-    /// The number by which the runtime knows the connection.
-    pub(crate) number: usize,
+    pub(crate) slot: Slot,
+    /// The count of the server's orders when this connection last looked at its own.
+    pub(crate) orders: u64,
+    pub(crate) last_command: Option<LastCommand>,
+    /// The [indexes](crate::entry::Entry::index) of the commands in the batch.
+    pub(crate) timed_commands: Vec<u16>,
+    pub(crate) has_used_store: bool,
     pub(crate) shared: Rc<Shared>,
     /// `None` if the server has no driver. The connection knows only strings then.
     pub(crate) engine: Option<Rc<Engine>>,
@@ -92,26 +115,43 @@ impl Connection {
     }
 
     pub(crate) fn with_engine(shared: &Rc<Shared>, engine: Option<Rc<Engine>>) -> Self {
-        Self {
+        let mut connection = Self {
             parser: Parser::default(),
             writer: Writer::default(),
             batch: Batch::default(),
             transaction: None,
             watched: Watched::default(),
             is_aborted: false,
-            is_authenticated: shared.password.is_none(),
+            is_in_exec: false,
+            is_deferred: false,
+            user: None,
+            right: Right::None,
+            is_login_delayed: false,
+            database: 0,
+            selecting: None,
             is_closing: false,
             is_surplus: false,
-            id: shared.add_client(),
+            slot: shared.clients.borrow_mut().add(shared.own_time_of_day()),
+            orders: shared.orders.get(),
+            last_command: None,
+            timed_commands: Vec::new(),
+            has_used_store: false,
             shared: Rc::clone(shared),
             engine,
-            number: 0,
             mailbox: None,
             has_input_ended: false,
             is_yielding: false,
             has_written_call: false,
             input: 0,
-        }
+        };
+        connection.set_user(shared.users.get().anonymous());
+        connection
+    }
+
+    /// Lets the local form of a command do nothing for now. The command is read again when the
+    /// batch is answered, or the connection is woken.
+    pub(crate) fn defer(&mut self) {
+        self.is_deferred = true;
     }
 
     /// Tells the other clients how much memory the input of this one takes.
@@ -150,7 +190,8 @@ impl Connection {
         self.watched = Watched::default();
         self.set_name(b"");
         self.writer.is_resp3 = false;
-        self.is_authenticated = self.shared.password.is_none();
+        self.database = 0;
+        self.set_user(self.shared.users.get().anonymous());
         self.writer.status("RESET");
     }
 
@@ -185,7 +226,19 @@ impl Connection {
     pub(crate) fn write_answers(&mut self) -> usize {
         let answered = self.batch.answer(&mut self.writer, &mut self.watched, &self.shared);
         self.count_input();
+        if self.batch.is_empty() && !self.timed_commands.is_empty() {
+            self.count_time();
+        }
         answered
+    }
+
+    /// Counts the time of the batch that has just been answered. Its commands were read together.
+    #[inline]
+    fn count_time(&mut self) {
+        let now = self.shared.now();
+        let time = now.since(self.last_command.map_or(now, |it| it.at));
+        self.shared.stats.on_answered(&self.timed_commands, time);
+        self.timed_commands.clear();
     }
 }
 
@@ -193,6 +246,6 @@ impl Drop for Connection {
     fn drop(&mut self) {
         self.close_mailbox();
         self.shared.count_input(self.input, 0);
-        self.shared.clients.borrow_mut().remove(&self.id);
+        self.shared.clients.borrow_mut().remove(self.slot);
     }
 }

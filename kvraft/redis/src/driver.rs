@@ -1,6 +1,8 @@
 //! Runs the calls that wait at a leader, and advances the hub of every server.
 
 mod executor;
+mod failover;
+mod figures;
 mod leader_clock;
 mod memory;
 mod polls;
@@ -10,8 +12,8 @@ use crate::draft::host::Host;
 use crate::draft::watchdog::Watchdog;
 use crate::engine::Engine;
 use crate::limits::Limits;
-use crate::mailbox::TopicKind;
 use crate::shared::Shared;
+use failover::Failover;
 use kvraft::rsm::Finished;
 use kvraft::rsm::internal::{Execution, ExecutionResults};
 use kvraft::store::group::UNANSWERED;
@@ -22,8 +24,7 @@ use memory::Reclaimer;
 use polls::Polls;
 use raft::Index;
 use replicated::host::Server;
-use replicated::host::dispatch::Kind::{Counter, Gauge, Text};
-use replicated::host::dispatch::{Cx, Figure, Work, figure};
+use replicated::host::dispatch::{Cx, Work};
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
@@ -35,8 +36,11 @@ use std::time::Duration;
 pub struct Driver {
     shared: Rc<Shared>,
     engine: Rc<Engine>,
-    /// With how many servers the cluster has begun.
-    founders: usize,
+    /// The addresses of the servers with which the cluster has begun.
+    founders: Vec<String>,
+    /// The version of the users that the connections know.
+    users_version: u64,
+    failover: Failover,
     /// The results of the latest execution, until the server takes them.
     results: Option<ExecutionResults<Command, Response>>,
     /// Whether the server has calls that are ready to run.
@@ -61,12 +65,15 @@ fn is_catch_up(request: &Command) -> bool {
 }
 
 impl Driver {
-    /// Creates the driver for a server of a cluster that has begun with `founders` servers.
-    pub fn new(shared: &Rc<Shared>, founders: usize) -> Self {
+    /// Creates the driver for a server of a cluster that has begun with the servers at these addresses.
+    pub fn new(shared: &Rc<Shared>, founders: Vec<String>) -> Self {
+        shared.step_time.set(Some(Instant::ZERO));
         Self {
             shared: shared.clone(),
             engine: Rc::default(),
             founders,
+            users_version: shared.users.version(),
+            failover: Failover::default(),
             results: None,
             has_execution: false,
             applied: Index::BEFORE_FIRST,
@@ -96,6 +103,16 @@ impl Driver {
         if cfg!(feature = "types") {
             self.shared.set_limits(limits);
         }
+    }
+
+    /// Sets the number of this server, from 0, so that no client of another one has the same id.
+    pub fn set_server(&self, number: u16) {
+        self.shared.clients.borrow_mut().set_server(number);
+    }
+
+    /// Sets the names that `SENTINEL MASTERS` lists.
+    pub fn set_master_names(&self, names: Vec<String>) {
+        self.shared.sentinel.borrow_mut().names = names.into_iter().collect();
     }
 
     /// Times commands by the system's clock. With `owns_process`, the process exits if a command
@@ -190,6 +207,7 @@ impl Driver {
         cx: &mut Cx<'_, Store>,
         finished: &mut dyn Iterator<Item = Finished<Response>>,
     ) {
+        self.inform_connections(store_of(server), cx.now);
         self.reclaimer.advance(server, cx);
         self.has_execution = server.server().has_execution();
         self.applied = server.server().applied();
@@ -209,9 +227,29 @@ impl Driver {
             }
         }
         self.leader_clock.maybe_ask(server, cx, &self.shared);
+        if self.shared.sentinel.borrow().is_used {
+            self.failover.advance(server, cx, &self.founders, &self.shared, &mut hub);
+        }
         if hub.is_used() {
-            let servers = server.server().members().map_or(self.founders, |it| it.servers.len());
+            let members = server.server().members();
+            let servers = members.map_or(self.founders.len(), |it| it.servers.len());
             hub.advance(server, cx, &self.shared, &self.engine.clock, servers);
+        }
+    }
+
+    /// Tells the connections of the time, of further databases, and of changed users.
+    #[inline]
+    fn inform_connections(&mut self, store: &Store, now: Instant) {
+        let shared = &self.shared;
+        shared.step_time.set(Some(now));
+        if store.has_further_databases() {
+            shared.has_databases.set(true);
+        }
+        let version = shared.users.version();
+        if version != self.users_version {
+            self.users_version = version;
+            shared.orders.set(shared.orders.get() + 1);
+            shared.clients.borrow_mut().wake_all();
         }
     }
 
@@ -250,9 +288,11 @@ impl Driver {
         self.finished.pop_front()
     }
 
-    /// Appends the numbers of the connections that have mail.
+    /// Appends the numbers of the connections that have mail or orders, or may log in.
     #[inline]
     pub fn take_woken(&mut self, clients: &mut Vec<usize>) {
+        self.shared.clients.borrow_mut().take_woken(clients);
+        self.shared.failed_logins.borrow_mut().take_woken(self.shared.now(), clients);
         self.engine.hub.borrow_mut().take_woken(clients);
     }
 
@@ -261,8 +301,13 @@ impl Driver {
         if self.has_execution {
             return Some(Instant::ZERO);
         }
-        let hub = self.engine.hub.borrow().next_wakeup();
-        hub.into_iter().chain(self.reclaimer.next_wakeup()).min()
+        let all = [
+            self.engine.hub.borrow().next_wakeup(),
+            self.reclaimer.next_wakeup(),
+            self.failover.next_wakeup(),
+            self.shared.failed_logins.borrow().next_wakeup(),
+        ];
+        all.into_iter().flatten().min()
     }
 
     /// Notes that the runtime has taken the output of all clients.
@@ -281,81 +326,6 @@ impl Driver {
     /// Returns whether the server can end without losing an element.
     pub fn is_idle(&self) -> bool {
         self.engine.hub.borrow().is_idle()
-    }
-
-    /// Returns its lines of `INFO`.
-    pub fn figures(&self, server: &Server<Store>) -> Vec<Figure> {
-        if !cfg!(feature = "types") {
-            return Vec::new();
-        }
-        let hub = self.engine.hub.borrow();
-        let topics = |kind| hub.subscribers().topics(kind).len();
-        let gauge = |name, value: usize, help| figure(name, Gauge, value, help);
-        let mut figures = vec![
-            gauge(
-                "blocked_clients",
-                hub.blocked_clients(),
-                "Clients of this server that wait in a blocking command.",
-            ),
-            gauge(
-                "pubsub_channels",
-                topics(TopicKind::Channel),
-                "Channels with subscribers at this server.",
-            ),
-            gauge(
-                "pubsubshard_channels",
-                topics(TopicKind::ShardChannel),
-                "Shard channels with subscribers at this server.",
-            ),
-            gauge(
-                "pubsub_patterns",
-                topics(TopicKind::Pattern),
-                "Patterns with subscribers at this server.",
-            ),
-            gauge(
-                "collections",
-                store_of(server).values().collections(),
-                "Keys with hashes, lists, sets, sorted sets or streams.",
-            ),
-            figure(
-                "rounds",
-                Counter,
-                self.executions,
-                "Times that this server has run commands for collections, or scripts, as the \
-                 leader.",
-            ),
-            figure(
-                "round_longest_seconds",
-                Gauge,
-                self.longest_execution.as_secs_f64(),
-                "The longest of these times. Other clients wait meanwhile.",
-            ),
-        ];
-        figures.extend(self.single_group_figures());
-        figures
-    }
-
-    /// Returns what `kvraft join` reads before it ends the leader's path for good.
-    fn single_group_figures(&self) -> Vec<Figure> {
-        let (count, ago, name) = self.shared.single_group_commands();
-        let mut figures = vec![figure(
-            "single_group_commands",
-            Counter,
-            count,
-            "Commands for collections, Lua or pub/sub. Several groups refuse them.",
-        )];
-        if let Some(ago) = ago {
-            // A subscriber may have sent its last command days ago.
-            let is_in_use = self.engine.hub.borrow().has_clients();
-            figures.push(figure(
-                "single_group_seconds_ago",
-                Gauge,
-                if is_in_use { 0 } else { ago.as_secs() },
-                "Time since the last such command; 0 while a client waits or is subscribed.",
-            ));
-            figures.push(figure("single_group_last_command", Text, name, "Its name."));
-        }
-        figures
     }
 }
 

@@ -13,7 +13,8 @@ use crate::engine::Engine;
 use crate::errors::{shown, wrong_arity};
 use crate::scripts::cache::ScriptCache;
 use crate::shared::Shared;
-use kvraft::store::internal::calls::{Call, Mode};
+use crate::users::Right;
+use kvraft::store::internal::calls::{Call, Mode, Shape};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
 use replicated::resp::Arguments;
@@ -33,6 +34,8 @@ type Waits = fn(&[Bytes]) -> Option<Wait>;
 pub struct Entry {
     /// Its name, in lower case.
     pub name: &'static str,
+    /// Its place in the table, which sets this.
+    pub index: u16,
     /// The number of words, with the name. If it is negative, its absolute value is the minimum.
     pub arity: i64,
     pub subcommands: &'static [Subcommand],
@@ -54,7 +57,7 @@ pub struct Entry {
 
     pub in_multi: InMulti,
     pub is_allowed_in_scripts: bool,
-    pub needs_login: bool,
+    pub right: Right,
     /// Whether its local form can run before the store has done the client's earlier commands.
     pub may_run_early: bool,
     /// Whether other groups send it when they connect.
@@ -70,6 +73,8 @@ pub struct Subcommand {
     pub arity: i64,
     /// Replaces the local form of the entry.
     pub local: Option<Local>,
+    /// What it needs beyond the right of the entry.
+    pub right: Right,
 }
 
 /// Which words of a command are keys, as `COMMAND` tells it.
@@ -80,6 +85,19 @@ pub struct KeyPlaces {
     /// If it is negative, it counts from the end.
     pub last: i64,
     pub step: i64,
+    pub movable: Movable,
+}
+
+/// The keys of a command whose places depend on its other words.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Movable {
+    None,
+    /// The word at this place is the number of the keys that follow it.
+    Counted(usize),
+    /// The first half of the words after `STREAMS`.
+    Streams,
+    /// The word after the option `STORE` of `SORT`.
+    Destination,
 }
 
 /// The form of a command that consists of the store's own commands. It works with groups.
@@ -105,6 +123,8 @@ pub enum Route {
     Leader,
     /// Its plain form is right only for strings, if the function says so of these arguments.
     ByLevel(fn(Arguments<'_>) -> bool),
+    /// Its plain form is right only while the store has no database but 0.
+    AllDatabases,
     /// Its plain form is only for the scripts of lock libraries.
     ByScript(fn(Arguments<'_>, &ScriptCache) -> ScriptKind),
     /// Only servers send it, to the leader.
@@ -147,9 +167,10 @@ pub enum Mismatch {
 const fn new(name: &'static str, arity: i64, summary: &'static str, route: Route) -> Entry {
     Entry {
         name,
+        index: 0,
         arity,
         subcommands: &[],
-        keys: KeyPlaces { first: 1, last: 1, step: 1 },
+        keys: KeyPlaces { first: 1, last: 1, step: 1, movable: Movable::None },
         group: "",
         summary,
         mode: Mode::Read,
@@ -161,7 +182,7 @@ const fn new(name: &'static str, arity: i64, summary: &'static str, route: Route
         waits: None,
         in_multi: InMulti::Queued,
         is_allowed_in_scripts: true,
-        needs_login: true,
+        right: Right::Read,
         may_run_early: false,
         begins_links: false,
         changes_scripts: false,
@@ -170,7 +191,7 @@ const fn new(name: &'static str, arity: i64, summary: &'static str, route: Route
 
 /// Describes a command that the connection answers.
 pub const fn local(name: &'static str, arity: i64, summary: &'static str, run: Local) -> Entry {
-    Entry { local: Some(run), ..new(name, arity, summary, Route::Local).no_keys().not_in_scripts() }
+    Entry { arity, local: Some(run), ..container(name, summary, &[]) }
 }
 
 /// Describes a command that has nothing but subcommands, which the connection answers.
@@ -179,7 +200,11 @@ pub const fn container(
     summary: &'static str,
     subcommands: &'static [Subcommand],
 ) -> Entry {
-    new(name, -2, summary, Route::Local).no_keys().not_in_scripts().with(subcommands)
+    new(name, -2, summary, Route::Local)
+        .no_keys()
+        .not_in_scripts()
+        .needs(Right::LoggedIn)
+        .with(subcommands)
 }
 
 /// Describes a command of the store that reads the key after its name.
@@ -201,7 +226,7 @@ pub const fn plain_write(
     summary: &'static str,
     build: Build,
 ) -> Entry {
-    Entry { mode: Mode::Write, ..plain_read(name, arity, summary, build) }
+    Entry { mode: Mode::Write, right: Right::Write, ..plain_read(name, arity, summary, build) }
 }
 
 /// Describes a command of the leader that reads the key after its name.
@@ -211,17 +236,23 @@ pub const fn read(name: &'static str, arity: i64, summary: &'static str, run: On
 
 /// Describes a command of the leader that may change the key after its name.
 pub const fn write(name: &'static str, arity: i64, summary: &'static str, run: OnDraft) -> Entry {
-    Entry { mode: Mode::Write, ..read(name, arity, summary, run) }
+    Entry { mode: Mode::Write, right: Right::Write, ..read(name, arity, summary, run) }
 }
 
 /// Describes a subcommand that its entry's own function handles.
 pub const fn subcommand(name: &'static str, arity: i64) -> Subcommand {
-    Subcommand { name, arity, local: None }
+    Subcommand { name, arity, local: None, right: Right::None }
 }
 
 /// Describes a subcommand that the connection answers.
 pub const fn local_subcommand(name: &'static str, arity: i64, run: Local) -> Subcommand {
-    Subcommand { name, arity, local: Some(run) }
+    Subcommand { local: Some(run), ..subcommand(name, arity) }
+}
+
+impl Subcommand {
+    pub const fn needs(self, right: Right) -> Self {
+        Self { right, ..self }
+    }
 }
 
 /// These change one column of an entry.
@@ -231,17 +262,26 @@ impl Entry {
     }
 
     pub const fn keys(self, first: i64, last: i64) -> Self {
-        Self { keys: KeyPlaces { first, last, step: 1 }, ..self }
+        Self { keys: KeyPlaces { first, last, ..self.keys }, ..self }
     }
 
     /// Says that keys and values alternate.
     pub const fn key_pairs(self) -> Self {
-        Self { keys: KeyPlaces { first: 1, last: -1, step: 2 }, ..self }
+        Self { keys: KeyPlaces { first: 1, last: -1, step: 2, ..self.keys }, ..self }
     }
 
     /// Says that no keys stand at fixed places.
     pub const fn no_keys(self) -> Self {
-        Self { keys: KeyPlaces { first: 0, last: 0, step: 0 }, ..self }
+        Self { keys: KeyPlaces { first: 0, last: 0, step: 0, ..self.keys }, ..self }
+    }
+
+    pub const fn movable_keys(self, movable: Movable) -> Self {
+        Self { keys: KeyPlaces { movable, ..self.keys }, ..self }
+    }
+
+    /// Says that the word at this place counts the keys, and that there are no others.
+    pub const fn counted_keys(self, place: usize) -> Self {
+        self.no_keys().movable_keys(Movable::Counted(place))
     }
 
     /// Says that a read may see keys that it doesn't name.
@@ -294,8 +334,8 @@ impl Entry {
         Self { is_allowed_in_scripts: true, ..self.on_draft(run) }
     }
 
-    pub const fn without_login(self) -> Self {
-        Self { needs_login: false, ..self }
+    pub const fn needs(self, right: Right) -> Self {
+        Self { right, ..self }
     }
 
     pub const fn early(self) -> Self {
@@ -348,6 +388,9 @@ impl Entry {
 
     /// Runs the command at the leader. Its words must have passed the [check](Self::check).
     pub fn run_on_draft(&self, db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+        if self.mode == Mode::Read && self.keys.first == 1 {
+            db.host.shared.stats.on_lookup(db.draft.shape(&words[1]) != Shape::Missing);
+        }
         match (self.on_draft, &self.plain) {
             (Some(run), _) => run(db, words, out),
             (None, Some(plain)) => db.run_plain(plain.build, words, out),

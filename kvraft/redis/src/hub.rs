@@ -11,7 +11,7 @@
 //! | [`shares`] | leaves some elements to the waiters of other servers |
 //! | [`subscribers`] | which client has subscribed to what |
 //! | [`backlog`] | the messages that are applied, but not delivered yet |
-//! | [`queries`] | `PUBSUB`, which needs the subscribers of all servers |
+//! | [`queries`] | `PUBSUB` and `CLIENT`, which need the clients of all servers |
 //! | [`catch_ups`] | finds out when this replica has all that the leader had applied |
 //! | [`operations`] | what the server sends to the leader for these parts |
 //!
@@ -23,7 +23,7 @@ mod backlog;
 mod catch_ups;
 mod dry_run;
 mod operations;
-mod queries;
+pub mod queries;
 mod shares;
 pub mod subscribers;
 pub mod waiters;
@@ -35,17 +35,16 @@ use crate::shared::Shared;
 use backlog::Backlog;
 use catch_ups::{CatchUps, SubscriptionChange};
 use kvraft::rsm::{Finished, NoAnswer, Outcome};
-use kvraft::store::internal::calls::Notifications;
+use kvraft::store::internal::calls::{Message, Mode, Notifications, Published};
 use kvraft::store::{Response, Store};
-use labgob::Bytes;
 use labrpc::Instant;
-use operations::{Next, Operation, OperationKind, OperationResult, Operations};
-use queries::Queries;
+use operations::{Next, Operation, OperationKind, OperationResult, Operations, call};
+use queries::{Queries, Question};
 use raft::Index;
 use replicated::host::Server;
 use replicated::host::dispatch::Cx;
 use replicated::resp::Copied;
-use subscribers::Subscribers;
+use subscribers::{CHANNELS, Subscribers};
 use waiters::{Blocking, Waiters};
 
 /// The waiters and subscribers of one server.
@@ -76,11 +75,11 @@ impl Hub {
         self.catch_ups.add_change(SubscriptionChange { client, command });
     }
 
-    /// Blocks a client until the servers have answered `question`, the words after `PUBSUB`. No
-    /// other query in the cluster may have this `id`.
-    pub fn query(&mut self, client: SharedMailbox, id: u64, question: Vec<Bytes>) {
+    /// Blocks a client until the servers have answered a question. No other query in the cluster
+    /// may have this `id`.
+    pub fn query(&mut self, client: SharedMailbox, id: u64, question: Question, shared: &Shared) {
         self.is_used = true;
-        self.queries.add(client, id, question, &self.subscribers);
+        self.queries.add(client, id, question, &self.subscribers, shared);
     }
 
     /// Ends the wait and the subscriptions of a client, and closes its mailbox.
@@ -125,6 +124,19 @@ impl Hub {
     /// Returns whether the server can end without losing an element.
     pub fn is_idle(&self) -> bool {
         !self.waiters.is_trying() && self.operations.count(OperationKind::PutBack) == 0
+    }
+
+    /// Sends the leader a command without arguments, whose reply isn't needed.
+    pub fn tell_leader(&mut self, name: &str) {
+        self.is_used = true;
+        self.operations.add(OperationKind::Notice, call(vec![name.into()], Mode::Read), None);
+    }
+
+    /// Delivers a message of this server to its own subscribers.
+    pub fn announce(&mut self, channel: &str, text: &str) {
+        self.is_used = true;
+        let message = Message { space: CHANNELS, channel: channel.into(), payload: text.into() };
+        self.backlog.extend(vec![Published { entry: Index::BEFORE_FIRST, database: 0, message }]);
     }
 
     /// Lets no waiter take another element.
@@ -173,7 +185,7 @@ impl Hub {
             OperationKind::Try(id) => self.finish_try(id, &operation, &result, cx.now),
             OperationKind::PutBack => finish_put_back(&operation, &result),
             OperationKind::CatchUp(id) => self.catch_ups.on_result(id, &operation, &result),
-            OperationKind::QueryMessage => Next::End,
+            OperationKind::Notice => Next::End,
         };
         match next {
             Next::Repeat => self.operations.repeat(server, cx, gateway_session, operation),
@@ -195,7 +207,7 @@ impl Hub {
     ) {
         let replica = server.server();
         self.queries.on_time(cx.now);
-        self.deliver_and_confirm(replica.applied());
+        self.deliver_and_confirm(replica.applied(), shared);
 
         if replica.is_cluster_busy(cx.now) {
             self.catch_ups.restart_deadlines(cx.now);
@@ -210,11 +222,11 @@ impl Hub {
 
         self.waiters.wake_finished_copies(replica.service(), &mut self.operations);
         let host = Host { shared, clock, subscribers: &self.subscribers, watchdog: None };
-        let values = replica.service().service().values();
+        let store = replica.service().service();
         self.waiters.set_servers(servers);
-        self.waiters.advance(cx.now, values, &host, &mut self.operations, &mut self.notifier);
+        self.waiters.advance(cx.now, store, &host, &mut self.operations, &mut self.notifier);
 
-        self.queries.advance(cx.now, servers, &mut self.operations, &mut self.notifier);
+        self.queries.advance(cx.now, servers, shared, &mut self.operations, &mut self.notifier);
         self.maybe_catch_up(cx.now, replica.applied());
         self.operations.start_new(server, cx, shared);
     }
@@ -263,14 +275,16 @@ impl Hub {
     ///
     /// A subscription begins or ends at the entry of its catch-up. So the messages up to that entry
     /// go to the old subscribers, then the change is confirmed, and then the later messages follow.
-    fn deliver_and_confirm(&mut self, applied: Index) {
+    fn deliver_and_confirm(&mut self, applied: Index, shared: &Shared) {
         loop {
             self.backlog.deliver(
                 self.catch_ups.last_entry_to_deliver(applied),
                 &self.subscribers,
-                &mut self.queries,
-                &mut self.operations,
                 &mut self.notifier,
+                |message| {
+                    let operations = &mut self.operations;
+                    self.queries.on_message(message, &self.subscribers, shared, operations)
+                },
             );
             let Some(done) = self.catch_ups.pop_done(applied, self.backlog.is_paused()) else {
                 return;

@@ -29,6 +29,8 @@
 //! | `engine`, `hub` | what the leader's path needs of a server; its waiters and subscribers |
 //! | `draft`, `lua` | what a command gets at the leader, and the interpreter for scripts |
 //! | `shared`, `scripts`, [`cursors`] | what all connections of a server share |
+//! | [`users`], `failed_logins`, `clients` | who may connect, and who is connected |
+//! | `sentinel`, `stats` | what a server remembers for `SENTINEL`, `INFO` and `SLOWLOG` |
 //! | `limits`, `mailbox`, `meaning`, `times`, [`glob`], `errors` | small parts that the others share |
 
 #![cfg_attr(not(feature = "types"), allow(dead_code))]
@@ -40,6 +42,7 @@
 
 mod answer;
 mod batch;
+mod clients;
 mod commands;
 pub mod connection;
 pub mod cursors;
@@ -48,6 +51,7 @@ mod driver;
 mod engine;
 mod entry;
 mod errors;
+mod failed_logins;
 pub mod glob;
 mod hub;
 mod inspector;
@@ -59,16 +63,19 @@ mod meaning;
 mod path;
 mod requests;
 mod scripts;
+mod sentinel;
 mod shared;
+mod stats;
 mod table;
 mod times;
+pub mod users;
 
 pub use answer::{CROWDED, FORGOTTEN};
 pub use connection::Connection;
 pub use driver::Driver;
 pub use inspector::{Inspector, answer_inspector, shared_by_inspectors};
 pub use limits::Limits;
-pub use shared::{Shared, SharedWithGroups};
+pub use shared::{Shared, SharedWithGroups, shared_with_users};
 
 // The parser counts the size of a command as the store does.
 const _: () = assert!(replicated::resp::OVERHEAD == kvraft::store::OVERHEAD);

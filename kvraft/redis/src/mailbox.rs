@@ -3,6 +3,7 @@
 //! The runtime owns the connections, so the hub can't write to them. It writes to a client's
 //! [`Mailbox`] instead. The runtime then wakes the connection, which moves the mail to its output.
 
+use crate::users::DatabaseSet;
 use kvraft::rsm::{Seq, SessionId};
 use labgob::Bytes;
 use labrpc::Instant;
@@ -95,7 +96,7 @@ impl SubscriptionCommand {
 pub(crate) enum Blocker {
     /// A blocking command, such as `BLPOP`.
     Waiter(WaiterId),
-    /// `PUBSUB`, which asks the other servers.
+    /// `PUBSUB` or `CLIENT`, which ask the other servers.
     Query,
 }
 
@@ -109,6 +110,8 @@ pub(crate) struct Mailbox {
     /// The size of the commands that aren't answered yet, in bytes.
     pub pending: usize,
     pub blocked_by: Option<Blocker>,
+    /// The client gets only the messages that were published in these.
+    pub databases: DatabaseSet,
     /// The names that the client has subscribed to.
     pub subscriptions: ByKind<BTreeSet<Bytes>>,
     /// Whether the client has left, or must be disconnected.

@@ -34,6 +34,7 @@ pub struct Situation<'a> {
     /// Whether this server knows that the cluster uses the level of collections.
     pub is_level_used: &'a dyn Fn() -> bool,
     pub is_in_transaction: bool,
+    pub database: u8,
     pub scripts: &'a RefCell<ScriptCache>,
 }
 
@@ -65,6 +66,8 @@ pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>)
         Route::ByLevel(depends_on_type) if !depends_on_type(arguments) => anywhere(Path::Store),
         Route::ByLevel(_) if (situation.is_level_used)() => anywhere(Path::Leader),
         Route::ByLevel(_) => anywhere(Path::Offered),
+        Route::AllDatabases if situation.database == 0 => anywhere(Path::Offered),
+        Route::AllDatabases => anywhere(Path::Leader),
         Route::ByScript(kind_of) => match kind_of(arguments, &situation.scripts.borrow()) {
             ScriptKind::Lua => single_group(Path::Leader),
             ScriptKind::Unknown if (situation.is_level_used)() => single_group(Path::Leader),

@@ -11,8 +11,10 @@ use crate::answer::{Answer, CROWDED};
 use crate::batch::Batch;
 use crate::batch::requirements::Requirements;
 use crate::batch::watched::Watched;
+use crate::clients::LastCommand;
 use crate::connection::Connection;
 use crate::entry::{Entry, InMulti};
+use crate::errors::ONLY_DATABASE_0;
 use crate::hub::waiters::Blocking;
 use crate::mailbox::OnceId;
 use crate::path::Path;
@@ -48,11 +50,11 @@ impl Connection {
     /// Handles the received commands, up to the first that must wait for an answer of the store.
     fn read_commands(&mut self, parser: &mut Parser, node: &dyn NodeInfo) {
         let mut batched = 0;
-        while batched < MAX_BATCH && self.accepts_commands() {
+        while batched < MAX_BATCH && self.selecting.is_none() && self.accepts_commands() {
             let max_command = self.shared.max_command();
             let is_behind = !self.batch.is_empty();
             let written = self.writer.output.len();
-            let is_handled = match parser.peek(self.is_authenticated, max_command) {
+            let is_handled = match parser.peek(self.user.is_some(), max_command) {
                 next if self.mailbox.as_ref().is_some_and(|it| it.borrow().holds_back(&next)) => {
                     return;
                 }
@@ -108,6 +110,8 @@ impl Connection {
         if self.answer_subscriber(entry.name, arguments) {
             return true;
         }
+        let (at, subcommand) = (self.shared.now(), command.subcommand);
+        self.last_command = Some(LastCommand { entry, subcommand, at });
         let is_handled = if self.transaction.is_some() {
             self.handle_in_transaction(&command, node)
         } else {
@@ -115,8 +119,50 @@ impl Connection {
         };
         if is_handled {
             self.note_accepted(&command);
+            self.count_call(entry);
         }
         is_handled
+    }
+
+    /// Counts a command for `INFO`. Its time is known when its batch is answered.
+    #[inline]
+    fn count_call(&mut self, entry: &Entry) {
+        // It was counted when it was queued.
+        if self.is_in_exec {
+            return;
+        }
+        self.shared.stats.on_call(entry);
+        if !self.batch.is_empty() {
+            self.timed_commands.push(entry.index);
+        }
+    }
+
+    /// Handles the received commands, and returns the next request for the store.
+    #[inline]
+    fn next_request(&mut self, node: &dyn NodeInfo) -> Option<Command> {
+        while !self.batch.is_waiting() && self.accepts_commands() {
+            if !self.batch.has_begun {
+                // The parser is moved out meanwhile, because the arguments of a command borrow its
+                // bytes.
+                let mut parser = mem::take(&mut self.parser);
+                self.read_commands(&mut parser, node);
+                self.parser = parser;
+            }
+            if self.batch.is_empty() {
+                self.count_input();
+                break;
+            }
+            self.write_answers();
+            if self.database != 0 && self.shared.has_groups() {
+                self.refuse_all(ONLY_DATABASE_0);
+            }
+            if !self.batch.is_empty() {
+                self.has_used_store = true;
+                let (database, is_resp3) = (self.database, self.writer.is_resp3);
+                return Some(self.batch.begin_request(node, &self.shared, database, is_resp3));
+            }
+        }
+        None
     }
 
     /// Handles a command after `MULTI`. Returns `false` if it must wait until the batch is
@@ -172,9 +218,8 @@ impl Connection {
             if !self.batch.is_empty() && !may_overtake {
                 return false;
             }
-            let run = command.local.expect("the command has a local form");
-            run(self, command.arguments, node);
-            return true;
+            command.local()(self, command.arguments, node);
+            return !mem::take(&mut self.is_deferred);
         }
         if command.entry.waits.is_some() {
             if !self.batch.is_empty() {
@@ -218,7 +263,9 @@ impl Connection {
             call.mode = Mode::Try;
         }
         let address = self.await_mail(command.arguments);
-        self.engine().hub.borrow_mut().wait(address, Blocking { call, run, wait, once });
+        let blocking = Blocking { database: self.database, call, run, wait, once };
+        self.engine().hub.borrow_mut().wait(address, blocking);
+        self.has_used_store = true;
         // A client that may have gone must take no job.
         if self.has_input_ended {
             self.stop_waiting();
@@ -231,7 +278,7 @@ impl Protocol<Store> for Connection {
     const CHECKS_PASSWORD: bool = true;
 
     fn data_size(store: &Store) -> Option<(usize, usize)> {
-        Some((store.values().size(), store.max_data()?))
+        Some((store.data_size(), store.max_data()?))
     }
 
     fn keys(store: &Store) -> usize {
@@ -243,10 +290,10 @@ impl Protocol<Store> for Connection {
     }
 
     /// With groups, it draws a slot first. For that of another group, any key of the slot will do.
-    fn random_key(store: &Store, rng: &mut Rng) -> Option<Bytes> {
+    fn random_key(store: &Store, database: u8, rng: &mut Rng) -> Option<Bytes> {
         let anywhere = Bytes::from(&rng.next_u64().to_be_bytes());
         let Some(group) = store.membership() else {
-            return store.values().random_key(rng).cloned();
+            return store.database(database).random_key(rng).cloned();
         };
         if group.slots().get(slot_of(&anywhere)).is(Phase::Serving)
             && let Some(key) = store.values().random_key(rng)
@@ -261,15 +308,15 @@ impl Protocol<Store> for Connection {
     }
 
     fn is_stranger(&self) -> bool {
-        !self.is_authenticated
+        self.user.is_none()
     }
 
     fn set_address(&mut self, address: SocketAddr) {
-        self.shared.change_client(self.id, |client| client.address = Some(address));
+        self.client().address = Some(address);
     }
 
     fn set_number(&mut self, number: usize) {
-        self.number = number;
+        self.client().number = number;
     }
 
     fn on_unsent(&mut self, bytes: usize, now: Instant) -> bool {
@@ -278,6 +325,10 @@ impl Protocol<Store> for Connection {
 
     fn is_yielding(&self) -> bool {
         self.is_yielding
+    }
+
+    fn owes_answer(&self) -> bool {
+        self.is_querying()
     }
 
     fn end_input(&mut self) {
@@ -296,6 +347,9 @@ impl Protocol<Store> for Connection {
         let unread = self.parser.unread();
         let max_command = self.shared.max_command();
         let is_crowded = self.shared.is_crowded();
+        if self.is_login_delayed {
+            return false;
+        }
         if self.batch.is_waiting() && (is_crowded || unread >= MAX_INPUT) {
             return false;
         }
@@ -308,28 +362,20 @@ impl Protocol<Store> for Connection {
 
     fn next_command(&mut self, node: &dyn NodeInfo) -> Option<Command> {
         self.take_mail();
-        self.is_yielding = false;
-        while !self.batch.is_waiting() && self.accepts_commands() {
-            if !self.batch.has_begun {
-                // The parser is moved out meanwhile, because the arguments of a command borrow its
-                // bytes.
-                let mut parser = mem::take(&mut self.parser);
-                self.read_commands(&mut parser, node);
-                self.parser = parser;
-            }
-            if self.batch.is_empty() {
-                self.count_input();
-                break;
-            }
-            self.write_answers();
-            if !self.batch.is_empty() {
-                return Some(self.batch.begin_request(node, &self.shared, self.writer.is_resp3));
-            }
+        if self.orders != self.shared.orders.get() {
+            self.follow_orders();
         }
-        None
+        self.is_yielding = false;
+        let request = self.next_request(node);
+        self.report_activity();
+        request
     }
 
     fn finish(&mut self, result: Result<Response, NoAnswer>) -> usize {
+        if let Some(database) = self.selecting.take() {
+            self.finish_select(database, result);
+            return 1 + self.write_answers();
+        }
         self.batch.finish_request(result, &self.shared);
         self.write_answers()
     }
@@ -341,6 +387,7 @@ impl Protocol<Store> for Connection {
     /// 3. The client sends the pipeline again, and `INCR a` is done twice.
     fn refuse(&mut self) {
         self.batch = Batch::default();
+        self.selecting = None;
         self.writer.error(LOADING);
         self.is_closing = true;
     }

@@ -1,19 +1,22 @@
 //! What all connections of a server share.
 
+use crate::clients::{Clients, Selection, Slot};
 use crate::cursors::Cursors;
+use crate::failed_logins::FailedLogins;
 use crate::limits::Limits;
-use crate::mailbox::{ByKind, TopicKind};
 use crate::scripts::cache::ScriptCache;
+use crate::sentinel::Sentinel;
+use crate::stats::{SlowLog, Stats};
+use crate::users::{CurrentUsers, Users};
 use kvraft::rsm::ClientId;
 use kvraft::slots::slot_of;
 use kvraft::store::Command;
 use kvraft::store::internal::calls::CallOffer;
 use labgob::Bytes;
-use labrpc::Rng;
+use labrpc::{Instant, Rng};
 use std::cell::{Cell, RefCell, RefMut};
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How much memory the input of all clients can take, unless [`Shared::limit_input`] changes it.
@@ -29,25 +32,6 @@ const ALL_KEYS: &str = "CROSSSLOT this store has several groups, so DBSIZE, SCAN
 
 pub(crate) fn has_command_for_all_keys(commands: &[Command]) -> bool {
     commands.iter().any(|command| command.is_for_all_keys() && !CallOffer::is_for_one_key(command))
-}
-
-/// What `CLIENT LIST` shows of a connection.
-#[derive(Default)]
-pub(crate) struct Client {
-    pub address: Option<SocketAddr>,
-    pub name: Vec<u8>,
-    /// The name and the version of its library.
-    pub library: [Vec<u8>; 2],
-    /// How many channels, patterns and shard channels it has subscribed to.
-    pub subscriptions: ByKind<usize>,
-    /// How many bytes of replies and messages wait until it reads.
-    pub unsent: usize,
-}
-
-impl Client {
-    pub fn is_subscribed(&self) -> bool {
-        TopicKind::ALL.iter().any(|&kind| self.subscriptions[kind] > 0)
-    }
 }
 
 /// How the leader's time of day differs from this server's.
@@ -74,12 +58,21 @@ struct Tally {
 
 /// What all connections of a server share.
 pub struct Shared {
-    /// The connections by their ids.
-    pub(crate) clients: RefCell<BTreeMap<usize, Client>>,
-    pub(crate) password: Option<String>,
+    pub(crate) clients: RefCell<Clients>,
+    /// Counts the kills of clients, and the changes of users. Each connection compares this with
+    /// the count that it has seen.
+    pub(crate) orders: Cell<u64>,
+    pub(crate) users: Arc<CurrentUsers>,
+    pub(crate) failed_logins: RefCell<FailedLogins>,
+    pub(crate) sentinel: RefCell<Sentinel>,
+    pub(crate) stats: Stats,
+    pub(crate) slow_log: RefCell<SlowLog>,
+    /// The time of the server's latest step. `None` if it has no driver.
+    pub(crate) step_time: Cell<Option<Instant>>,
+    /// Whether this server knows that clients may use databases above 0, unless there are groups.
+    pub(crate) has_databases: Cell<bool>,
     pub(crate) cursors: RefCell<Cursors>,
     pub(crate) scripts: RefCell<ScriptCache>,
-    last_id: Cell<usize>,
     /// The last id that `new_client` returned.
     last_client: Cell<u64>,
     /// How much memory the input of all clients takes, until it is answered.
@@ -103,13 +96,23 @@ impl Shared {
     /// Creates the state for a server that has just started. Clients need the password, if there is
     /// one. `random` must differ at each start.
     pub fn new(password: Option<String>, random: u64) -> Rc<Self> {
+        Self::with_users(CurrentUsers::new(Users::with_password(password)), random)
+    }
+
+    pub(crate) fn with_users(users: Arc<CurrentUsers>, random: u64) -> Rc<Self> {
         let cursors = RefCell::new(Cursors::new(random));
         Rc::new(Self {
-            password,
+            users,
+            orders: Cell::new(0),
+            failed_logins: RefCell::default(),
+            sentinel: RefCell::default(),
+            stats: Stats::new(),
+            slow_log: RefCell::default(),
+            step_time: Cell::new(None),
+            has_databases: Cell::new(false),
             cursors,
             clients: RefCell::default(),
             scripts: RefCell::default(),
-            last_id: Cell::new(0),
             last_client: Cell::new(random),
             input: Cell::new(0),
             max_input: Cell::new(MAX_ALL_INPUT),
@@ -229,19 +232,23 @@ impl Shared {
         self.input.set(self.input.get() - before + after);
     }
 
-    /// Adds a connection. Returns a number that no other one has.
-    pub(crate) fn add_client(&self) -> usize {
-        let id = self.last_id.get() + 1;
-        self.last_id.set(id);
-        self.clients.borrow_mut().insert(id, Client::default());
-        id
+    /// Returns the time of the server's latest step.
+    #[inline]
+    pub(crate) fn now(&self) -> Instant {
+        self.step_time.get().unwrap_or(Instant::ZERO)
     }
 
-    /// Changes what `CLIENT LIST` shows of a connection.
-    pub(crate) fn change_client(&self, id: usize, change: impl FnOnce(&mut Client)) {
-        if let Some(client) = self.clients.borrow_mut().get_mut(&id) {
-            change(client);
+    /// Returns the clients of this server that a selection means.
+    pub(crate) fn select_clients(&self, selection: &Selection) -> Vec<Slot> {
+        let ago = self.time_of_day().saturating_sub(selection.asked_at);
+        self.clients.borrow().select(selection, self.own_time_of_day().saturating_sub(ago))
+    }
+
+    pub(crate) fn kill(&self, clients: &[Slot]) {
+        for &slot in clients {
+            self.clients.borrow_mut().kill(slot);
         }
+        self.orders.set(self.orders.get() + 1);
     }
 
     /// Returns an id that no other session has, at any server.
@@ -249,6 +256,12 @@ impl Shared {
         self.last_client.set(self.last_client.get().wrapping_add(1));
         ClientId::new(self.last_client.get())
     }
+}
+
+/// Creates the state for a server that has just started, as [`Shared::new`] does, but with users in
+/// place of a password.
+pub fn shared_with_users(users: Arc<CurrentUsers>, random: u64) -> Rc<Shared> {
+    Shared::with_users(users, random)
 }
 
 /// What the links between groups use of [`Shared`]. Programs can rely on the methods of that type,
@@ -261,9 +274,16 @@ impl SharedWithGroups {
         Self(shared)
     }
 
-    /// Returns the password that clients need, and other groups too.
-    pub fn password(&self) -> Option<&str> {
-        self.0.password.as_deref()
+    /// Returns a function that tells the password with which this server logs in at other groups.
+    pub fn password(&self) -> impl Fn() -> Option<String> + use<> {
+        let users = Arc::clone(&self.0.users);
+        move || users.get().admin_password().cloned()
+    }
+
+    /// Returns a number that changes whenever the users do.
+    #[inline]
+    pub fn users_version(&self) -> u64 {
+        self.0.users.version()
     }
 
     /// Returns an id that no other session has, at any server.

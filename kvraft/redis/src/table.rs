@@ -8,10 +8,11 @@ use std::sync::LazyLock;
 /// which the most frequent commands come first.
 static BY_LETTER: LazyLock<[Vec<Entry>; 32]> = LazyLock::new(|| {
     let mut by_letter = [const { Vec::new() }; 32];
+    let mut indexes = 0..;
     for &(group, entries) in commands::GROUPS.iter().copied().flatten() {
-        for entry in entries {
+        for (entry, index) in entries.iter().zip(&mut indexes) {
             let group = if entry.group.is_empty() { group } else { entry.group };
-            by_letter[place_of(entry.name.as_bytes()[0])].push(Entry { group, ..*entry });
+            by_letter[place_of(entry.name.as_bytes()[0])].push(Entry { index, group, ..*entry });
         }
     }
     by_letter
@@ -42,6 +43,11 @@ fn is_named(entry: &Entry, name: &[u8]) -> bool {
         && entry.name.bytes().zip(name).all(|(own, other)| own == other.to_ascii_lowercase())
 }
 
+/// Returns the number of entries.
+pub fn len() -> usize {
+    BY_LETTER.iter().map(Vec::len).sum()
+}
+
 /// Iterates over the commands of clients.
 pub fn all() -> impl Iterator<Item = &'static Entry> {
     BY_LETTER.iter().flatten().filter(|entry| !matches!(entry.route, Route::Internal))
@@ -59,7 +65,9 @@ fn each_command_has_one_entry_with_the_forms_of_its_route() {
             Route::Local | Route::Hub => is_local && entry.plain.is_none(),
             Route::Store | Route::ByLevel(_) => entry.plain.is_some(),
             Route::Leader | Route::Internal => entry.on_draft.is_some(),
-            Route::ByScript(_) => entry.plain.is_some() && entry.on_draft.is_some(),
+            Route::ByScript(_) | Route::AllDatabases => {
+                entry.plain.is_some() && entry.on_draft.is_some()
+            }
         };
         assert!(has_forms, "{name} lacks a form that its route needs");
     }

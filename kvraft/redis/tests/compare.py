@@ -45,9 +45,10 @@ VARYING = {b"idle", b"inactive", b"radix-tree-keys", b"radix-tree-nodes"}
 EXPIRY = {"ttl", "pttl", "expiretime", "pexpiretime"}
 # These describe the server or the connection, so only the type of the reply is the same.
 DESCRIPTIONS = {"hello", "info", "role", "command", "client id", "client info", "client list"}
+DESCRIPTIONS |= {"memory usage", "slowlog len", "slowlog get"}
 
-# The seeds in replies.txt, each with its number of steps. Seeds 4 and 9 have large collections.
-RECORDED = {0: 900, 1: 900, 4: 600, 9: 600}
+# The seeds in replies.txt, each with its number of steps. Seed 2 has databases, and 4 and 9 large collections.
+RECORDED = {0: 900, 1: 900, 2: 300, 4: 600, 9: 600}
 PLAIN_WORD = re.compile(rb"[\w.+*#$>-]+")
 REPEATED_LETTER = re.compile(rb"([a-z])\1{19,}")
 LEGEND = """\
@@ -94,13 +95,15 @@ def templates():
 
 
 class Case:
-    """Draws the commands for an empty store. In one case of five, collections grow to hundreds of elements."""
+    """Draws the commands for an empty store. In one case of five, collections grow to hundreds of elements.
+    In one of three, the client changes its database."""
 
     TEMPLATES = list(templates())
     SCRIPTS = lines("scripts.txt", "--")
 
     def __init__(self, seed):
         self.random, self.is_large, self.id = random.Random(seed), seed % 5 == 4, 1
+        self.has_databases = seed % 3 == 2
 
     def word(self, kind):
         choice, number = self.random.choice, self.random.randrange
@@ -148,6 +151,10 @@ class Case:
             # Only in Redis does PFCOUNT write.
             is_read_only = kind < 6 and words[0] != "pfcount"
             return [(["eval_ro" if is_read_only else "eval", script + "(unpack(ARGV))", "0", *words], [words])]
+        if kind == 25 and self.has_databases:
+            words = ["select", self.random.choice(["0", "1", "1", "63", "64"])]
+            words = self.random.choice([words] * 20 + [["dbsize"], ["flushdb"], ["flushall"]])
+            return [(words, [words])]
         if kind < 25 or BLOCKING.match(words[0]) and (kind < 97 or "1.5" in words or "0.001" not in words):
             queued = [words, self.command()]
             return [(it, [["multi"]]) for it in [["multi"], *queued]] + [(["exec"], queued)]
@@ -373,7 +380,7 @@ def main():
         sys.exit(f"{given.redis} isn't Redis 7.2, whose replies kvraft has: {version.strip()}")
     *our_ports, their_port = range(given.port, given.port + 4)
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
-        options = shlex.split("--bind 127.0.0.1 --save '' --databases 1 --hz 500 --locale-collate C")
+        options = shlex.split("--bind 127.0.0.1 --save '' --databases 64 --hz 500 --locale-collate C")
         start(stack, their_port, given.redis, *options, "--dir", folder)
         if given.record:
             return record(their_port)

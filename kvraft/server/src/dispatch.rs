@@ -7,7 +7,7 @@ use kvraft::rsm::{Finished, Seq, SessionId};
 use kvraft::store::{Command, Response, Store};
 use kvraft_redis::{Connection, Driver, Shared};
 use labrpc::Instant;
-use replicated::host::dispatch::{Cx, Dispatch, Figure, Work};
+use replicated::host::dispatch::{Cx, Dispatch, Figure, Section, Work};
 use replicated::host::health::Health;
 use runtime::Output;
 use runtime::internal::Reserve;
@@ -26,7 +26,7 @@ impl StoreDispatch {
     /// Creates the state for a server that has just started. `servers` are the addresses of its
     /// cluster.
     pub fn new(shared: Rc<Shared>, links: impl Sockets + 'static, servers: Vec<String>) -> Self {
-        let driver = Driver::new(&shared, servers.len());
+        let driver = Driver::new(&shared, servers.clone());
         Self { groups: Groups::new(shared, links, servers), driver }
     }
 
@@ -91,12 +91,11 @@ impl Dispatch<Store> for StoreDispatch {
         self.groups.health(server)
     }
 
-    fn figures(&self, server: &Server) -> Vec<Figure> {
-        self.groups.figures(server)
-    }
-
-    fn client_figures(&self, server: &Server) -> Vec<Figure> {
-        self.driver.figures(server)
+    fn figures(&self, server: &Server, section: Section) -> Vec<Figure> {
+        match section {
+            Section::Groups => self.groups.figures(server),
+            _ => self.driver.figures(server, section),
+        }
     }
 
     fn work(&mut self, server: &Server, work: Work<'_>) -> bool {

@@ -4,7 +4,7 @@ use crate::serve::Serve;
 use crate::serve::advice::explain;
 use kvraft::rsm::{Outcome, Service};
 use kvraft::store::Store;
-use kvraft_redis::{Connection, Inspector, shared_by_inspectors};
+use kvraft_redis::{Inspector, shared_by_inspectors};
 use replicated::host::dispatch::Direct;
 use replicated::host::{Answer, CallError, Protocol};
 
@@ -68,8 +68,7 @@ impl Running<Store> {
     /// # Errors
     /// As [`start`](Running::start).
     pub fn start_store(arguments: &Serve) -> Result<Self, String> {
-        let mut prepared = arguments.prepare::<Store, Connection>()?;
-        let (protocol, store) = arguments.store(&mut prepared, false)?;
+        let (prepared, protocol, store) = arguments.prepare_store(false)?;
         let running = replicated::host::Running::start(prepared, store, protocol);
         running.map(Self).map_err(|error| explain(&error))
     }

@@ -6,6 +6,9 @@ pub(crate) mod folders;
 mod limits;
 mod logger;
 mod signals;
+#[cfg(test)]
+mod tests;
+mod users_file;
 
 pub use folders::prepare_to_rejoin;
 #[doc(inline)]
@@ -16,12 +19,13 @@ use crate::access::Access;
 use crate::dispatch::StoreDispatch;
 use kvraft::rsm::Service;
 use kvraft::store::Store;
-use kvraft_redis::Driver;
 use kvraft_redis::connection::{Connection, Shared};
+use kvraft_redis::users::CurrentUsers;
+use kvraft_redis::{Driver, shared_with_users};
 use limits::CommandLimits;
 use logger::time_of_day;
 use replicated::host::dispatch::Direct;
-use replicated::host::{Options, Prepared, Protocol, client_name};
+use replicated::host::{Options, PasswordCheck, Prepared, Protocol, client_name};
 use runtime::internal::{
     Identity, PulseOptions, allow_plain_clients, name_unsent_limit, plain_host, send_pulses,
 };
@@ -29,6 +33,7 @@ use std::io::Read;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a busy server tells the others that it is alive.
@@ -107,6 +112,23 @@ pub struct Serve {
     record: Record,
     #[command(flatten)]
     pub(crate) access: Access,
+    /// TOML file with the users, their passwords and their permissions, in place of one password.
+    ///
+    /// The server reads it again whenever it changes. Give all servers the same one.
+    #[arg(long, value_name = "FILE")]
+    users_file: Option<PathBuf>,
+    /// The names that SENTINEL MASTERS lists.
+    ///
+    /// Most libraries can use any name for their master. redis-py, and so Celery and RQ, needs one
+    /// of these.
+    #[arg(
+        long,
+        value_name = "NAME,…",
+        value_delimiter = ',',
+        num_args = 1..,
+        default_value = "mymaster"
+    )]
+    master_names: Vec<String>,
     /// Let clients connect without TLS although the server has certificates. It needs a password.
     ///
     /// Such clients send the password and all data in plain text, so use this only on a network that
@@ -225,7 +247,14 @@ impl Serve {
     }
 
     /// Returns the plain options. `checks_password` is [`Protocol::CHECKS_PASSWORD`].
-    fn options(&self, checks_password: bool) -> Result<Options, String> {
+    fn options(
+        &self,
+        checks_password: bool,
+        users: Option<PasswordCheck>,
+    ) -> Result<Options, String> {
+        if self.users_file.is_some() && users.is_none() {
+            return Err("--users-file: only the key/value store has users".into());
+        }
         if self.config.is_some() {
             return Err(
                 "--config: this program doesn't pass its arguments to with_config_file".into()
@@ -242,7 +271,12 @@ impl Serve {
             listen: self.listen.clone(),
             metrics: self.metrics.clone(),
             certificates: self.access.certificates.clone(),
-            password: if checks_password { self.access.password()? } else { None },
+            password: if checks_password && users.is_none() {
+                self.access.password()?
+            } else {
+                None
+            },
+            users,
             data: self.data.clone(),
             has_machine: false,
             record: self.record.record.map(|limit| (limit, kvraft::recorded::program())),
@@ -258,11 +292,14 @@ impl Serve {
 
     /// Opens the sockets and the folder of a server.
     pub(crate) fn prepare<S: Service, C: Protocol<S>>(&self) -> Result<Prepared, String> {
-        let options = self.options(C::CHECKS_PASSWORD)?;
-        if self.plain_clients && options.password.is_none() {
+        self.open::<S, C>(self.options(C::CHECKS_PASSWORD, None)?)
+    }
+
+    fn open<S: Service, C: Protocol<S>>(&self, options: Options) -> Result<Prepared, String> {
+        if self.plain_clients && options.password.is_none() && options.users.is_none() {
             return Err(
                 "--plain-clients needs a password, because nothing else would protect the \
-                        data: use --password-file"
+                        data: use --password-file or --users-file"
                     .into(),
             );
         }
@@ -278,15 +315,32 @@ impl Serve {
         Ok(prepared)
     }
 
-    /// Returns what makes the frontend of the store on the server's thread, and the initial state
-    /// of the store.
-    pub(crate) fn store(
+    /// Starts to follow the file with the users, if there is one.
+    fn users(&self) -> Result<Option<Arc<CurrentUsers>>, String> {
+        let Some(file) = &self.users_file else { return Ok(None) };
+        if !matches!(self.access.password(), Ok(None)) {
+            log::warn!("ignores --password-file and KVRAFT_PASSWORD, because it has --users-file");
+        }
+        users_file::watch(file).map(Some)
+    }
+
+    /// Opens the sockets and the folder of a server of the store. Also returns what makes its
+    /// frontend on the server's thread, and the initial state of the store.
+    pub(crate) fn prepare_store(
         &self,
-        prepared: &mut Prepared,
         owns_process: bool,
-    ) -> Result<(impl FnOnce() -> (Connect, StoreDispatch) + Send + use<>, Store), String> {
+    ) -> Result<(Prepared, impl FnOnce() -> (Connect, StoreDispatch) + Send + use<>, Store), String>
+    {
+        let users = self.users()?;
+        let is_password = users.clone().map(|users| -> PasswordCheck {
+            Arc::new(move |password| users.get().log_in(None, password).is_some())
+        });
+        let options = self.options(true, is_password)?;
+        let password = options.password.clone();
+        let mut prepared = self.open::<Store, Connection>(options)?;
         let random = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
-        let (password, max_input) = (self.access.password()?, self.max_input);
+        let (me, max_input, master_names) =
+            (prepared.me, self.max_input, words(&self.master_names));
         let links = prepared.node.links(self.access.certificates.clone());
         let links = links.map_err(|error| format!("can't wait for events: {error}"))?;
         let servers = prepared.figures.servers.clone();
@@ -297,15 +351,20 @@ impl Serve {
             PulseOptions { interval, max_turn: limits.max_execution() },
         );
         let protocol = move || {
-            let shared = Shared::new(password, random);
+            let shared = match users {
+                Some(users) => shared_with_users(users, random),
+                None => Shared::new(password, random),
+            };
             shared.set_time_of_day(time_of_day);
             shared.limit_input(max_input);
             let mut dispatch = StoreDispatch::new(shared, links, servers);
             dispatch.driver.set_limits(limits);
+            dispatch.driver.set_server(me);
+            dispatch.driver.set_master_names(master_names);
             dispatch.driver.use_real_time(owns_process);
             (Box::new(dispatch.connector()) as Connect, dispatch)
         };
-        Ok((protocol, Driver::store(self.max_data)))
+        Ok((prepared, protocol, Driver::store(self.max_data)))
     }
 }
 
@@ -317,8 +376,9 @@ type Connect = Box<dyn FnMut() -> Connection>;
 /// # Errors
 /// As [`run_service`].
 pub fn run(arguments: &Serve) -> Result<(), String> {
-    let mut prepared = prepare_process::<Store, Connection>(arguments)?;
-    let (protocol, store) = arguments.store(&mut prepared, true)?;
+    logger::install();
+    let (prepared, protocol, store) = arguments.prepare_store(true)?;
+    stop_on_request(&prepared, arguments)?;
     prepared.run(store, protocol()).map_err(|error| advice::explain(&error))?;
     log::info!("stopped");
     Ok(())
@@ -338,16 +398,16 @@ pub fn run_service<S: Service, C: Protocol<S>>(
     service: S,
     connect: impl FnMut() -> C + 'static,
 ) -> Result<(), String> {
-    let prepared = prepare_process::<S, C>(arguments)?;
+    logger::install();
+    let prepared = arguments.prepare::<S, C>()?;
+    stop_on_request(&prepared, arguments)?;
     prepared.run(service, (connect, Direct)).map_err(|error| advice::explain(&error))?;
     log::info!("stopped");
     Ok(())
 }
 
-/// Prepares a server that has its process for itself: with a log, and with signals that stop it.
-fn prepare_process<S: Service, C: Protocol<S>>(arguments: &Serve) -> Result<Prepared, String> {
-    logger::install();
-    let prepared = arguments.prepare::<S, C>()?;
+/// Lets signals stop a server that has its process for itself, and perhaps the end of its input.
+fn stop_on_request(prepared: &Prepared, arguments: &Serve) -> Result<(), String> {
     let stopper = prepared.node.stopper();
     let on_signal = stopper.clone();
     let signals = on_stop(move || on_signal.stop());
@@ -361,7 +421,7 @@ fn prepare_process<S: Service, C: Protocol<S>>(arguments: &Serve) -> Result<Prep
             stopper.stop();
         });
     }
-    Ok(prepared)
+    Ok(())
 }
 
 /// Returns the index of a server in the list of all. `id` is its number there, from 1, or its host
@@ -381,109 +441,4 @@ fn position(id: &str, peers: &[String]) -> Result<u16, String> {
         let count = peers.len();
         format!("--id: '{id}' is neither a number from 1 to {count} nor the host of one server in --peers")
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use clap::Parser;
-
-    fn options(more: &str, checks_password: bool) -> Result<runtime::Options, String> {
-        let arguments = format!("kvraft --id 1 {more}");
-        let arguments = Serve::parse_from(arguments.split(' '));
-        let found = arguments
-            .options(checks_password)?
-            .for_runtime(checks_password, advice::WORDING.warning);
-        found.map(|(options, _)| options).map_err(|error| advice::explain(&error))
-    }
-
-    #[test]
-    fn lists_sizes_and_ids_can_be_written_in_several_ways() {
-        let expected =
-            "--id 2 --peers db1.lan:7001,db2.lan:7001 --max-data 4000000 --log-limit 1048576";
-        let parse = |text: &str| {
-            let arguments = ["kvraft"].into_iter().chain(text.split(' '));
-            let Serve { id, peers, max_data, log_limit, .. } = Serve::try_parse_from(arguments)?;
-            let peers = words(&peers);
-            Ok::<_, clap::Error>((position(&id.unwrap(), &peers), peers, max_data, log_limit))
-        };
-        let expected = parse(expected).unwrap();
-        assert_eq!(expected.0, Ok(1));
-        for text in [
-            "--id db2 --peers db1.lan:7001, db2.lan:7001 --max-data 4MB --log-limit 1MiB",
-            "--id db2.lan --peers db1.lan:7001 db2.lan:7001, --max-data 4_000_000 --log-limit 1Mi",
-            "--id 2 --peers db1.lan:7001 --peers db2.lan:7001 --max-data=4m --log-limit=1024KiB",
-        ] {
-            assert_eq!(parse(text).unwrap(), expected, "{text}");
-        }
-        for (text, why) in [
-            ("--max-data 4,5", "it is not a number of bytes, such as 1000000, 4GB or 512MiB"),
-            ("--log-limit 1K", "1000 is not in 65536..=1073741824"),
-        ] {
-            let why_not = parse(&format!("--id 1 --peers a:1 {text}")).unwrap_err().to_string();
-            assert!(why_not.contains(why), "{why_not}");
-        }
-        for id in ["0", "3", "db", "db3", ""] {
-            let why = position(id, &expected.1).unwrap_err();
-            assert!(
-                why.contains("neither a number from 1 to 2 nor the host of one server"),
-                "{why}"
-            );
-        }
-        assert!(position("db1", &["db1:1", "DB1.:2"].map(String::from)).is_err());
-        for host in ["db2.lan", "DB2.Lan", "db2.lan.", "db2."] {
-            for id in ["DB2", "db2.", "Db2.LAN", "db2.lan."] {
-                assert_eq!(
-                    position(id, &["db1:1".into(), format!("{host}:1")]),
-                    Ok(1),
-                    "{id} {host}"
-                );
-            }
-        }
-    }
-
-    /// A host can have another address after each start, above all a container.
-    #[test]
-    fn a_cluster_remembers_host_names() {
-        let peers = "--peers localhost:7001,127.0.0.1:7002,[::1]:7003";
-        let options = options(peers, true).unwrap();
-        assert_eq!(options.names, ["localhost:17001", "127.0.0.1:17002", "[::1]:17003"]);
-    }
-
-    /// All servers must name the same cluster, while each has a proxy of its own.
-    #[test]
-    fn a_proxy_does_not_change_the_cluster() {
-        let through =
-            "--peers 127.0.0.1:7001,127.0.0.1:7002 --through 127.0.0.1:5001,127.0.0.1:5002";
-        let found = options(through, true).unwrap();
-        assert_eq!(found.names, ["127.0.0.1:17001", "127.0.0.1:17002"]);
-        assert_eq!(found.servers[1].to_string(), "127.0.0.1:5002");
-        assert_eq!(found.listen.port(), 17001);
-        let why = options("--peers 127.0.0.1:7001 --through [::1]:1,[::1]:2", true);
-        assert!(why.unwrap_err().contains("--through has 2 addresses"));
-    }
-
-    #[test]
-    fn other_machines_need_certificates_and_a_password() {
-        let why = options("--peers 192.0.2.1:7001", true).unwrap_err();
-        assert!(why.contains("need certificates"), "{why}");
-        let why = options("--peers 127.0.0.1:7001 --listen 0.0.0.0:7001", true).unwrap_err();
-        assert!(why.contains("need certificates"), "{why}");
-
-        let folder = tempfile::tempdir().unwrap();
-        runtime::create_certificates(folder.path(), &[Vec::new()]).unwrap();
-        let folder = folder.path().display();
-        let open = format!("--peers 192.0.2.1:7001 --certificates {folder}");
-        let with_password = format!("{open} --password-file {folder}/authority.crt");
-        for (arguments, checks_password, clients) in [
-            (&open, true, "127.0.0.1:7001"),
-            (&with_password, true, "192.0.2.1:7001"),
-            (&open, false, "127.0.0.1:7001"),
-        ] {
-            let options = options(arguments, checks_password).unwrap();
-            assert_eq!(options.clients.to_string(), clients);
-            assert_eq!(options.listen.to_string(), "192.0.2.1:17001");
-        }
-        assert!(options(&with_password, false).unwrap_err().contains("has no passwords"));
-    }
 }

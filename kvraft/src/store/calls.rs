@@ -80,6 +80,9 @@ pub enum Effect {
     Clear,
     /// Publishes a message. It is in the log, so all subscribers see the same order.
     Message(Message),
+    /// Deletes the keys of all other databases. Its entry is a [`Command::In`](super::Command::In),
+    /// also for database 0.
+    ClearOthers,
 }
 
 /// A message for subscribers.
@@ -110,7 +113,7 @@ impl Effect {
             | Self::Delete { key }
             | Self::Splice { key, .. }
             | Self::Copy { key, .. } => Some(key),
-            Self::Clear | Self::Message(_) => None,
+            Self::Clear | Self::ClearOthers | Self::Message(_) => None,
         }
     }
 
@@ -121,20 +124,31 @@ impl Effect {
             Self::Splice { rows, .. } => rows.iter().map(|row| row.len() + ROW_OVERHEAD).sum(),
             Self::Copy { from, bytes, .. } => from.len() + super::MAX_VALUE.min(*bytes),
             Self::Message(message) => message.size(),
-            Self::Expire { .. } | Self::Delete { .. } | Self::Clear => 0,
+            Self::Expire { .. } | Self::Delete { .. } | Self::Clear | Self::ClearOthers => 0,
         };
         self.key().map_or(0, |key| key.len()) + bytes + OVERHEAD
     }
+}
+
+/// A message that a replica has applied.
+#[derive(Clone, Debug)]
+pub struct Published {
+    /// The index of its entry.
+    pub entry: Index,
+    /// The database that its sender had selected.
+    pub database: u8,
+    /// The message.
+    pub message: Message,
 }
 
 /// What a replica has applied since its server last looked. The server passes the messages to its
 /// subscribers, and wakes the clients that wait for the keys.
 #[derive(Clone, Debug, Default)]
 pub struct Notifications {
-    /// The published messages, each with the index of its entry.
-    pub messages: Vec<(Index, Message)>,
-    /// Collections that have changed, if the server has asked for them.
-    pub keys: BTreeSet<Bytes>,
+    /// The published messages.
+    pub messages: Vec<Published>,
+    /// Collections that have changed, each after its database, if the server has asked for them.
+    pub keys: BTreeSet<(u8, Bytes)>,
     /// Whether messages and keys are missing: the replica has loaded a snapshot, or the messages
     /// have exceeded [`MAX_NOTIFICATION_BYTES`].
     pub has_gap: bool,
@@ -176,7 +190,7 @@ impl ExecutorLink {
     }
 
     /// Notes what the server's clients may wait for among the effects of an entry.
-    pub fn on_effects(&mut self, effects: &[Effect]) {
+    pub fn on_effects(&mut self, database: u8, effects: &[Effect]) {
         if !self.is_present {
             return;
         }
@@ -188,12 +202,13 @@ impl ExecutorLink {
             match effect {
                 Effect::Message(message) => {
                     let pending = self.notifications.get_or_insert_default();
-                    pending.messages.push((self.entry, message.clone()));
                     pending.size += message.size();
+                    let (entry, message) = (self.entry, message.clone());
+                    pending.messages.push(Published { entry, database, message });
                 }
                 // Only these can give a key the rows for which a client waits.
                 Effect::Splice { key, .. } | Effect::Copy { key, .. } if self.wants_keys => {
-                    self.notifications.get_or_insert_default().keys.insert(key.clone());
+                    self.notifications.get_or_insert_default().keys.insert((database, key.clone()));
                 }
                 _ => {}
             }

@@ -210,6 +210,15 @@ pub enum Command {
     /// A request for the leader, or a `Done`, beyond the fixed limits. No command can contain it.
     #[doc(hidden)]
     Large(Box<Command>),
+    /// Does a command in a numbered database, with the same response. All other commands use
+    /// database 0. No command can contain it, and only a [large](super::Store::large) store without
+    /// groups takes it. Added in version 0.5.0.
+    In {
+        /// The number of the database, below [`DATABASES`](super::DATABASES).
+        database: u8,
+        /// The command.
+        command: Box<Command>,
+    },
 }
 
 /// A condition of [`Command::Set`].

@@ -81,12 +81,17 @@ impl Store {
     }
 
     pub(super) fn apply_to_group(&mut self, op: &GroupOp, stamp: Stamp) -> Outcome<Response> {
-        let Self { values, stage, sessions, .. } = self;
-        let is_unused = values.size() == 0;
+        let is_unused = self.data_size() == 0;
+        let Self { values, databases, stage, sessions, .. } = self;
         let result = match (op, &mut *stage) {
             (GroupOp::Client { route, command }, Stage::Member(membership)) => {
                 let sessions = (!command.is_read()).then_some(&*sessions);
                 membership.serve(values, route, command, &mut ResponseBudget::new(sessions))
+            }
+            (GroupOp::Index | GroupOp::Found(_), _) if databases.size() > 0 => {
+                Err(Refusal::because(
+                    "it has keys in databases above 0, and a store with groups has only database 0",
+                ))
             }
             (GroupOp::Index | GroupOp::Found(_), _) if values.collections() > 0 => {
                 Err(Refusal::because(

@@ -23,7 +23,7 @@ pub mod large {
 /// `store/calls.rs` explains the way of a call.
 pub mod calls {
     pub use crate::store::calls::{
-        Call, Effect, LEVEL, MAX_NOTIFICATION_BYTES, Message, Mode, Notifications,
+        Call, Effect, LEVEL, MAX_NOTIFICATION_BYTES, Message, Mode, Notifications, Published,
     };
     pub use crate::store::offer::CallOffer;
     pub use crate::store::rows::{Iter, ROW_OVERHEAD, Rows};
@@ -44,11 +44,22 @@ impl Store {
         Self { executor: ExecutorLink::present(), ..Self::large(max_data) }
     }
 
+    /// Returns whether a database above 0 has ever been written to.
+    #[inline]
+    pub fn has_further_databases(&self) -> bool {
+        !self.databases.is_empty()
+    }
+
+    /// Returns how many keys have expired since this replica was started.
+    pub fn expiries(&self) -> u64 {
+        self.databases().map(|(_, values)| values.expiries).sum()
+    }
+
     /// Frees some removed rows, on which no response depends. Returns false if there were none.
     /// Each command frees a few, too.
     #[inline]
     pub fn free_garbage(&mut self) -> bool {
-        self.values.free_garbage()
+        self.values.free_garbage() || self.databases.free_garbage()
     }
 
     /// Returns what has been applied since the last call. `wants_keys` decides whether the next

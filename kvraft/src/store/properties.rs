@@ -192,7 +192,7 @@ impl Command {
                 let extra_bytes = effects.len() * EFFECT_COST;
                 Properties { extra_bytes, ..at(stamp, new(NoKey, Stores, calls::LEVEL, 0)) }
             }
-            Self::Large(command) => {
+            Self::Large(command) | Self::In { command, .. } => {
                 let commands = slice::from_ref(&**command);
                 new(Commands { expected: &[], versions: &[], commands }, Reads, large::LEVEL, 0)
             }
@@ -209,7 +209,9 @@ impl Command {
             | Self::Done { stamp, .. }
             | Self::TimeLeft { stamp, .. } => (Some(stamp), &mut []),
             Self::All(commands) => (None, commands),
-            Self::Large(command) => (None, slice::from_mut(&mut **command)),
+            Self::Large(command) | Self::In { command, .. } => {
+                (None, slice::from_mut(&mut **command))
+            }
             Self::When { then, stamp, .. } => (Some(stamp), then),
             Self::Group { op, stamp } => match &mut **op {
                 GroupOp::Client { command, .. } => (Some(stamp), slice::from_mut(command)),
@@ -286,13 +288,39 @@ impl Command {
     pub(super) fn effects(&self) -> Option<&[calls::Effect]> {
         match self {
             Self::Done { effects, .. } => Some(effects),
-            Self::Large(command) => command.effects(),
+            Self::Large(command) | Self::In { command, .. } => command.effects(),
             _ => None,
         }
     }
 
     pub(super) fn scope(&self) -> Scope<'_> {
         self.properties().scope
+    }
+
+    /// Returns the command for a database, unless it names one itself. Database 0 needs no
+    /// [`In`](Command::In).
+    ///
+    /// ```
+    /// use kvraft::store::Command;
+    /// assert_eq!(Command::Count.in_database(0), Command::Count);
+    /// assert_eq!(Command::Count.in_database(3).split_database(), (3, &Command::Count));
+    /// ```
+    #[inline]
+    #[must_use]
+    pub fn in_database(self, database: u8) -> Self {
+        if database == 0 || matches!(self, Self::In { .. }) {
+            return self;
+        }
+        Self::In { database, command: Box::new(self) }
+    }
+
+    /// Returns the database of the command, and what it does there.
+    #[inline]
+    pub fn split_database(&self) -> (u8, &Self) {
+        match self {
+            Self::In { database, command } => (*database, command),
+            command => (0, command),
+        }
     }
 
     /// Returns whether the command is about all keys: `Count`, `Scan` or `Clear`.
@@ -370,6 +398,7 @@ impl Command {
             Self::All(commands) | Self::When { then: commands, .. } => {
                 commands.iter().any(Self::has_call)
             }
+            Self::In { command, .. } => command.has_call(),
             _ => false,
         }
     }

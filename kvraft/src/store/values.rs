@@ -42,6 +42,7 @@ use value::Edit;
 use versions::Versions;
 
 pub(super) use budget::ResponseBudget;
+pub(super) use chunks::DATABASE_MARK;
 pub use draft::Draft;
 pub(super) use frozen::Head;
 pub use index::{KEYS_AT_ONCE, SlotSize};
@@ -94,6 +95,8 @@ pub struct Values {
     /// is the same on all replicas.
     missing_ticks: usize,
     index: Option<Box<Index>>,
+    /// How many keys have expired at this replica. No snapshot has this number.
+    pub(super) expiries: u64,
 }
 
 type Replaced = (KeyMap<Value>, Deadlines);
@@ -116,6 +119,7 @@ impl Values {
             loaded_chunks: Vec::new(),
             missing_ticks: 0,
             index: None,
+            expiries: 0,
         }
     }
 

@@ -71,7 +71,7 @@ fn assert_gap(store: &mut Store) {
     let notifications = store.take_notifications(false).expect("there are some");
     assert!(notifications.has_gap);
     assert_eq!(notifications.messages.len(), 1);
-    assert_eq!(notifications.messages[0].1.payload, "after".into());
+    assert_eq!(notifications.messages[0].message.payload, "after".into());
 }
 
 #[test]

@@ -30,6 +30,8 @@
 //! that comes from the backup. The upper half of the cluster's id is this number. So servers refuse
 //! each other if their backups differ, or if only one has a backup. The lower half is random, so
 //! that two clusters with the same backup refuse each other too.
+//!
+//! The upper half of any other new cluster's id is [fixed](began_after_0_4).
 
 mod changes;
 pub(crate) mod errors;
@@ -68,8 +70,18 @@ const REJOINING_FILE: &str = "rejoining";
 /// The ids of clusters that began with a backup have this bit.
 const RESTORED: u64 = 1 << 63;
 
-/// The random bits in the id of such a cluster.
+/// The upper half of the ids of clusters that began empty. Up to version 0.4.0, it was random.
+const BEGAN_EMPTY: u64 = 0x0500_e3b7 << 32;
+
+/// The random bits in the id of a cluster.
 const RANDOM: u64 = u32::MAX as u64;
+
+/// Returns whether the cluster with this id began empty, with a later version than 0.4.0. Then no
+/// client can depend on a default of those versions. Each server knows the id from its start, also
+/// a new one.
+pub fn began_after_0_4(cluster: u64) -> bool {
+    cluster & !RANDOM == BEGAN_EMPTY
+}
 
 /// Writes into a new folder that its server begins with a backup. `checksum` is the checksum of the
 /// whole backup.
@@ -407,7 +419,7 @@ impl Cluster {
             (Some(id), _) => self.save(Membership::Joined(id)),
             (None, _) if self.me != 0 => Ok(()),
             (None, Some(restored)) => self.save(Membership::Joined(restored | draw() & RANDOM)),
-            (None, None) => self.save(Membership::Joined(draw() & !RESTORED)),
+            (None, None) => self.save(Membership::Joined(BEGAN_EMPTY | draw() & RANDOM)),
         }
     }
 

@@ -34,6 +34,10 @@ pub struct Case {
     /// Each begins at its time, or when the one before has ended.
     pub(crate) changes: Vec<(u64, Change)>,
     pub(crate) clients: Vec<Vec<Pipeline>>,
+    /// The clients take these in turn, and select them on each connection. If there are any, the
+    /// store gets further databases at its start.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) databases: Vec<u8>,
 }
 
 /// The settings of all servers. `None` means that no case reaches the limit.
@@ -109,6 +113,11 @@ impl Case {
         (group * self.servers..(group + 1) * self.servers).map(NodeId::new).collect()
     }
 
+    /// Returns the database of a client.
+    pub(crate) fn database_of(&self, client: usize) -> u8 {
+        self.databases.iter().cycle().nth(client).copied().unwrap_or(0)
+    }
+
     /// Returns whether nothing keeps the servers from answering each command in time.
     pub(crate) fn is_quiet(&self) -> bool {
         let Streams { stalls, breaks, .. } = self.streams;
@@ -135,6 +144,9 @@ impl Case {
             return Err(format!(
                 "{joined} of {groups} groups with {servers} servers have joined: each number must be from 1 to 9"
             ));
+        }
+        if !self.databases.is_empty() && (groups > 1 || !self.has_types) {
+            return Err("a case with databases needs types, and a single group".into());
         }
         let mut has_lost_disk = false;
         for (_, fault) in &self.faults.0 {

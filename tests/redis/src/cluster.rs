@@ -88,6 +88,9 @@ impl Cluster<'_> {
         })?;
         self.operator.build();
         self.wait_for("the first joins", |it| it.operator.is_idle())?;
+        if !self.case.databases.is_empty() {
+            self.insist(1, vec!["DATABASES ENABLE".into()])?;
+        }
         self.run_to(self.world.now() + CATCHING_UP)
     }
 
@@ -95,8 +98,9 @@ impl Cluster<'_> {
         let (case, start) = (self.case, self.world.now());
         self.wires.has_faults = true;
         self.operator.change(start);
-        for pipelines in &case.clients {
-            self.clients.push(Client::new(self.clients.len(), start, pipelines.clone()));
+        for (client, pipelines) in case.clients.iter().enumerate() {
+            let (number, database) = (self.clients.len(), case.database_of(client));
+            self.clients.push(Client::new(number, database, start, pipelines.clone()));
         }
         let end = start + Duration::from_millis(case.fault_phase_ms);
         for (at, fault) in &case.faults.0 {
@@ -144,11 +148,20 @@ impl Cluster<'_> {
 
     /// Repeats a pipeline at each of the first servers, until nothing is refused for the moment.
     fn insist(&mut self, servers: usize, commands: Vec<String>) -> Result<(), Failure> {
+        self.insist_in(0, servers, commands)
+    }
+
+    fn insist_in(
+        &mut self,
+        database: u8,
+        servers: usize,
+        commands: Vec<String>,
+    ) -> Result<(), Failure> {
         let what = format!("answers without errors to {}", commands.join(", "));
         let pipeline = Pipeline { commands, ..Pipeline::default() };
         for server in 0..servers {
             let pipelines = vec![Pipeline { server: Some(server), ..pipeline.clone() }];
-            let mut client = Client::new(self.clients.len(), self.world.now(), pipelines);
+            let mut client = Client::new(self.clients.len(), database, self.world.now(), pipelines);
             client.insists = true;
             self.clients.push(client);
         }

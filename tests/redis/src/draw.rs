@@ -54,6 +54,7 @@ pub fn draw(seed: u64, has_types: bool) -> Case {
         faults: Plan::default(),
         changes: Vec::new(),
         clients: Vec::new(),
+        databases: Vec::new(),
     };
     if has_types {
         return with_types(rng, case, is_quiet);
@@ -112,7 +113,28 @@ fn with_types(rng: &mut Rng, mut case: Case, is_quiet: bool) -> Case {
         case.faults = Plan::new(case.faults.0);
         case.clients.push(vec![Pipeline { at_ms, commands, ..Pipeline::default() }]);
     }
+    if case.groups == 1 && rng.chance(1, 3) {
+        use_databases(rng, &mut case);
+    }
     case
+}
+
+/// Spreads the clients over databases, in which they use the same keys. The oracle checks each
+/// database alone, so no command may reach another one.
+fn use_databases(rng: &mut Rng, case: &mut Case) {
+    case.databases = pick(rng, &[&[1][..], &[0, 1], &[1, 63], &[7, 7, 0], &[2, 2, 1]]).into();
+    for client in 0..case.clients.len() {
+        let database = case.database_of(client);
+        let keep_inside = |word: &str| match word {
+            "FLUSHALL" => "FLUSHDB".into(),
+            // All databases have the same channels.
+            "c" | "d" => format!("{word}{database}"),
+            _ => word.into(),
+        };
+        for command in case.clients[client].iter_mut().flat_map(|it| &mut it.commands) {
+            *command = command.split(' ').map(keep_inside).collect::<Vec<_>>().join(" ");
+        }
+    }
 }
 
 fn faults(rng: &mut Rng, case: &Case) -> Plan {

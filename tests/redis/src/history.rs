@@ -18,6 +18,8 @@ pub fn time_of_day(time: SimTime) -> i64 {
 /// The commands of one connection.
 pub struct Conversation {
     pub server: NodeId,
+    /// Above 0, the first command selects it.
+    pub database: u8,
     pub requests: Vec<Request>,
     /// Whether the server has closed the connection, although nothing broke.
     pub is_closed: bool,

@@ -61,16 +61,31 @@ pub fn check(
     settled: Option<SimTime>,
     end: SimTime,
 ) -> Result<bool, Failure> {
-    let (mut keys, mut consumed, mut has_long_values) = (BTreeSet::new(), BTreeSet::new(), false);
+    let databases: BTreeSet<u8> = history.iter().map(|it| it.database).collect();
+    let has_long_values = {
+        let mut requests = history.iter().flat_map(|it| &it.requests);
+        requests.any(|request| refusals::is_long(request.without_once()))
+    };
+    let mut is_decided = true;
+    for database in databases {
+        let (keys, consumed) = (BTreeSet::new(), BTreeSet::new());
+        let facts = Facts { case, keys, consumed, end, settled, has_long_values };
+        let history: Vec<_> = history.iter().filter(|it| it.database == database).collect();
+        is_decided &= check_database(facts, &history)?;
+    }
+    Ok(is_decided)
+}
+
+/// Checks the connections of one database, as if the store had no others.
+fn check_database(mut facts: Facts<'_>, history: &[&Conversation]) -> Result<bool, Failure> {
+    let Facts { case, ref mut keys, ref mut consumed, .. } = facts;
     for request in history.iter().flat_map(|it| &it.requests) {
         let words = request.without_once();
-        has_long_values |= refusals::is_long(words);
         if let Ok(spec @ Spec { effect: Effect::Stores, .. }) = Spec::find(words) {
             consumed.extend(spec.keys(words).filter(|_| spec.name == "XREADGROUP").cloned());
             keys.extend(spec.keys(words).filter(|key| key.len() <= MAX_KEY).cloned());
         }
     }
-    let facts = Facts { case, keys, consumed, end, settled, has_long_values };
     let (mut ops, mut copies) = (Vec::new(), Vec::new());
     for (number, conversation) in history.iter().enumerate() {
         connection::read(&facts, number, conversation, &mut ops, &mut copies)?;

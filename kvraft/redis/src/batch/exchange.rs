@@ -8,7 +8,7 @@ use crate::meaning::is_unanswered;
 use crate::shared::Shared;
 use kvraft::rsm::NoAnswer;
 use kvraft::store::group::UNANSWERED;
-use kvraft::store::internal::Access;
+use kvraft::store::internal::{Access, large};
 use kvraft::store::{Command, Failure, MAX_COMMAND, Response};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
@@ -30,10 +30,13 @@ impl Batch {
         &mut self,
         node: &dyn NodeInfo,
         shared: &Shared,
+        database: u8,
         is_resp3: bool,
     ) -> Command {
         let first = self.answered;
-        let level = node.level();
+        let used_level = node.level();
+        // All commands of a further database have the same level.
+        let level = if database == 0 { used_level } else { used_level.max(large::LEVEL) };
         let is_first_request = !self.has_begun;
         self.has_begun = true;
 
@@ -42,7 +45,7 @@ impl Batch {
             end = first + 1;
         } else if self.may_split && first + 1 < end {
             if is_first_request && let Some(request) = self.maybe_ask_for_lengths(level) {
-                return request;
+                return request.in_database(database);
             }
             let facts = Facts { lengths: self.lengths.as_ref(), level, is_full: self.is_full };
             end = self.end_of_request(first, facts);
@@ -57,7 +60,7 @@ impl Batch {
             self.items[first].add_scripts(&mut self.commands);
         }
 
-        let (mut command, count) = self.command(end, node, shared);
+        let (mut command, count) = self.command(end, node, shared, database);
         if is_resp3 && (self.has_call || self.has_offer) {
             for_each_call(slice::from_mut(&mut command), &mut |call| call.is_resp3 = true);
         }
@@ -67,7 +70,8 @@ impl Batch {
         if self.is_long_read || (self.size > MAX_COMMAND && self.may_be_large(shared)) {
             command = Command::Large(Box::new(command));
         }
-        self.sent = Some(Sent::Items { end, count, needs_upgrade: command.level() > level });
+        let command = command.in_database(database);
+        self.sent = Some(Sent::Items { end, count, needs_upgrade: command.level() > used_level });
         command
     }
 
@@ -132,11 +136,17 @@ impl Batch {
     }
 
     /// Returns one command for the open commands of the items before `end`, and their number.
-    fn command(&mut self, end: usize, node: &dyn NodeInfo, shared: &Shared) -> (Command, usize) {
+    fn command(
+        &mut self,
+        end: usize,
+        node: &dyn NodeInfo,
+        shared: &Shared,
+        database: u8,
+    ) -> (Command, usize) {
         if let Item { answers: Answers::One(answer), places, .. } = &mut self.items[self.answered]
             && let [command] = &mut self.commands[places.clone()]
         {
-            answer.begin(command, node, shared);
+            answer.begin(command, node, shared, database);
             if end == self.answered + 1 {
                 return (command.clone(), 1);
             }

@@ -214,7 +214,8 @@ pub(super) fn withdraw_offers(commands: &mut [Command]) {
         if let Command::When { then, .. } = command {
             withdraw_offers(then);
         } else if let Some(offer) = CallOffer::from_command(command) {
-            *command = Command::Exists { key: offer.call.words[1].clone() };
+            *command =
+                Command::Exists { key: offer.call.words.get(1).cloned().unwrap_or_default() };
         }
     }
 }

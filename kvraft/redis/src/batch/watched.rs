@@ -31,6 +31,11 @@ pub(crate) struct Watched {
 }
 
 impl Watched {
+    /// Returns the state in which the next transaction does nothing.
+    pub fn failed() -> Self {
+        Self { has_failed: true, ..Self::default() }
+    }
+
     /// Adds keys with the store's responses. Returns the text of an error if there are more than
     /// the store remembers.
     pub fn add(&mut self, keys: &[Bytes], responses: &[Response]) -> Result<(), String> {
@@ -45,7 +50,7 @@ impl Watched {
                 self.size += key.len() + OVERHEAD;
             }
             if self.size > MIN_WATCHED {
-                *self = Self { has_failed: true, ..Self::default() };
+                *self = Self::failed();
                 return Err(format!(
                     "ERR too many watched keys: they can have {MIN_WATCHED} bytes, where each \
                      counts {OVERHEAD} more"

@@ -5,16 +5,16 @@
 use super::arguments::{for_each_key, key};
 use crate::answer::{Answer, Built, RANDOM_PAGE};
 use crate::batch::requirements::Sharing;
+use crate::connection::parse_database;
 use crate::draft::db::{Db, Type};
 use crate::draft::reply::{Done, Out, ensure};
 use crate::draft::words::{Options, integer, is, pattern};
 use crate::engine::Engine;
 use crate::entry::{Entry, Route, plain_read, plain_write, read, write};
-use crate::errors::{
-    NO_SUCH_DATABASE, NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR, too_long_pattern,
-};
+use crate::errors::{NO_SUCH_KEY, NOT_AN_INTEGER, OTHER_DATABASE, SYNTAX_ERROR, too_long_pattern};
 use crate::glob::Pattern;
 use crate::shared::Shared;
+use crate::users::Right;
 use kvraft::store::internal::calls::{Call, Effect, Value};
 use kvraft::store::{Command, Response};
 use labgob::Bytes;
@@ -35,7 +35,7 @@ pub const COMMANDS: &[Entry] = &[
     .keys(1, 2),
     write("renamenx", 3, "key new-key", |db, words, out| out.integer(rename(db, words, false)?))
         .keys(1, 2),
-    write("copy", -3, "source destination [DB 0] [REPLACE]", copy).keys(1, 2),
+    write("copy", -3, "source destination [DB selected] [REPLACE]", copy).keys(1, 2),
     plain_read(
         "scan",
         -2,
@@ -71,10 +71,15 @@ pub const COMMANDS: &[Entry] = &[
         .not_plain_in_multi()
         .on_draft(|db, _, out| out.maybe(db.draft.random_key(&mut db.host.rng()), Out::bulk)),
     plain_read("dbsize", 1, "Returns the number of keys", count).no_keys().group("server"),
-    plain_write("flushdb", -1, "Deletes all keys: FLUSHDB [ASYNC | SYNC]", clear)
+    plain_write("flushdb", -1, "Deletes all keys of the database: FLUSHDB [ASYNC | SYNC]", clear)
         .no_keys()
         .group("server"),
-    plain_write("flushall", -1, "Like FLUSHDB", clear).no_keys().group("server"),
+    plain_write("flushall", -1, "Like FLUSHDB, for all databases", clear)
+        .no_keys()
+        .group("server")
+        .needs(Right::WriteAll)
+        .on_draft(clear_all_databases)
+        .route(Route::AllDatabases),
 ];
 
 fn delete(arguments: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
@@ -130,7 +135,7 @@ fn copy(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     while let Some(name) = options.name() {
         match &*name {
             b"replace" => may_replace = true,
-            b"db" => ensure(integer(options.value()?)? == 0, NO_SUCH_DATABASE)?,
+            b"db" => ensure(parse_database(options.value()?)? == db.database, OTHER_DATABASE)?,
             _ => return Err(SYNTAX_ERROR.into()),
         }
     }
@@ -305,4 +310,14 @@ fn clear(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Bu
     }
     to.push(Command::Clear);
     Ok(Answer::Response)
+}
+
+/// `FLUSHALL`. The leader doesn't know the user of a script, so a script stays in its database.
+fn clear_all_databases(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+    ensure(!(db.has_further_databases && db.is_in_script()), OTHER_DATABASE)?;
+    db.run_plain(clear, words, out)?;
+    if db.has_further_databases {
+        db.clear_others()?;
+    }
+    Ok(())
 }

@@ -7,7 +7,10 @@ use crate::draft::reply::{Done, Limit, Out, ensure};
 use crate::draft::words::integer;
 use crate::engine::Engine;
 use crate::entry::{Entry, InMulti, Route, local, subcommand, write};
+use crate::hub::queries::Question;
 use crate::hub::subscribers::{CHANNELS, MAX_CHANNEL, SHARD_CHANNELS};
+use crate::sentinel::SWITCH_MASTER;
+use crate::users::Right;
 use kvraft::store::internal::calls::{Effect, Message};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
@@ -26,9 +29,9 @@ pub const COMMANDS: &[Entry] = &[
         publish(db, words, out, integer(&words[3])? as u8)
     })
     .route(Route::Internal),
-    subscription("subscribe", -2, "name ..."),
-    subscription("ssubscribe", -2, "name ..."),
-    subscription("psubscribe", -2, "name ..."),
+    subscription("subscribe", -2, "name ...").needs(Right::Read),
+    subscription("ssubscribe", -2, "name ...").needs(Right::Read),
+    subscription("psubscribe", -2, "name ...").needs(Right::Read),
     subscription("unsubscribe", -1, "[name ...]"),
     subscription("sunsubscribe", -1, "[name ...]"),
     subscription("punsubscribe", -1, "[name ...]"),
@@ -46,6 +49,7 @@ pub const COMMANDS: &[Entry] = &[
         subcommand("shardnumsub", -2),
     ])
     .route(Route::Hub)
+    .needs(Right::Read)
     .in_multi(InMulti::Aborts),
 ];
 
@@ -55,6 +59,8 @@ const fn subscription(name: &'static str, arity: i64, summary: &'static str) -> 
 
 fn publish(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, space: u8) -> Done {
     ensure(words[1].len() <= MAX_CHANNEL, Limit::Fixed("has a channel of more than 1024 bytes"))?;
+    // Clients connect to the address in such a message, and send their passwords there.
+    ensure(*words[1] != *SWITCH_MASTER.as_bytes(), "ERR only the servers publish on this channel")?;
     let message = Message { space, channel: words[1].clone(), payload: words[2].clone() };
     out.count(db.host.subscribers.count_receivers(space, &message.channel))?;
     ensure(db.has_time(), Limit::Time)?;
@@ -70,14 +76,14 @@ fn count_receivers(arguments: Arguments<'_>, engine: &Engine, space: u8) -> Buil
 }
 
 fn change_subscriptions(client: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
+    if arguments.from(1).any(|channel| channel == SWITCH_MASTER.as_bytes()) {
+        client.shared.sentinel.borrow_mut().is_used = true;
+    }
     let mailbox = client.await_mail(arguments);
     client.engine().hub.borrow_mut().change_subscriptions(mailbox, arguments.copy());
 }
 
 fn query(client: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
-    let mailbox = client.await_mail(arguments);
-    let id = client.shared.rng().next_u64();
-    let question = arguments.from(1).map(Bytes::from).collect();
-    let engine = client.engine();
-    engine.timed(|| engine.hub.borrow_mut().query(mailbox, id, question));
+    let words = arguments.from(1).map(Bytes::from).collect();
+    client.ask_all_servers(arguments, Question::Subscribers(words));
 }

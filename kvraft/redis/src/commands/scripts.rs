@@ -15,6 +15,7 @@ use crate::scripts::locks::MAX_GROWTH;
 use crate::scripts::locks::table::LockScript;
 use crate::shared::Shared;
 use crate::table;
+use crate::users::Right;
 use kvraft::store::Command;
 use kvraft::store::internal::calls::Call;
 use labgob::Bytes;
@@ -29,14 +30,14 @@ pub const COMMANDS: &[Entry] = &[
         "Runs a script: EVALSHA hash count key [key ...] argument [argument ...]",
         lock_by_name,
     )
-    .no_keys()
+    .counted_keys(2)
     .not_in_scripts()
     .extra(repeated_token)
     .on_draft(|db, words, out| eval(db, words, out, Source::Name, Access::ReadWrite))
     .prepare(attach_text)
     .route(Route::ByScript(kind_of_name)),
     plain_write("eval", -3, "Like EVALSHA, with the text of the script", lock_by_text)
-        .no_keys()
+        .counted_keys(2)
         .not_in_scripts()
         .extra(repeated_token)
         .on_draft(|db, words, out| eval(db, words, out, Source::Text, Access::ReadWrite))
@@ -46,14 +47,14 @@ pub const COMMANDS: &[Entry] = &[
     read("evalsha_ro", -3, "hash count [key ...] [argument ...]", |db, words, out| {
         eval(db, words, out, Source::Name, Access::ReadOnly)
     })
-    .no_keys()
+    .counted_keys(2)
     .any_key()
     .not_in_scripts()
     .prepare(attach_text),
     read("eval_ro", -3, "script count [key ...] [argument ...]", |db, words, out| {
         eval(db, words, out, Source::Text, Access::ReadOnly)
     })
-    .no_keys()
+    .counted_keys(2)
     .any_key()
     .not_in_scripts()
     .prepare(compile_text)
@@ -69,7 +70,7 @@ pub const COMMANDS: &[Entry] = &[
     .with(&[
         subcommand("load", 3),
         subcommand("exists", -3),
-        subcommand("flush", -2),
+        subcommand("flush", -2).needs(Right::Write),
         subcommand("kill", 2),
     ])
     .no_keys()

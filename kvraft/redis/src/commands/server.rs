@@ -1,19 +1,35 @@
 //! Commands about the connection and the server. The folder `connection` has most of their work.
 
-use crate::answer::Answer;
-use crate::connection::Connection;
+use crate::answer::{Answer, Built};
+use crate::batch::requirements::Sharing;
+use crate::connection::{Connection, parse_database};
 use crate::draft::db::Db;
 use crate::draft::reply::{Done, Out, ensure};
-use crate::draft::words::integer;
-use crate::entry::{Entry, InMulti, Route, container, local, local_subcommand, read};
-use crate::errors::{NO_SUCH_DATABASE, wrong_arity};
+use crate::draft::words::{Options, integer};
+use crate::entry::{
+    Entry, InMulti, Route, container, local, local_subcommand, plain_write, read, subcommand,
+};
+use crate::errors::{ONLY_DATABASE_0, OTHER_DATABASE, SYNTAX_ERROR, wrong_arity};
+use crate::shared::Shared;
 use crate::table;
+use crate::users::Right;
+use kvraft::rsm::Stamp;
+use kvraft::store::{Command, OVERHEAD};
 use labgob::Bytes;
 use replicated::host::inspector;
+use replicated::resp::Arguments;
 use std::time::Duration;
 
 /// The command with which a server asks whether a poll changes anything: see `driver/polls.rs`.
 pub const PROBE: &str = "probe-write";
+
+/// The command with which a server asks whether there are further databases: see
+/// `connection/databases.rs`.
+pub const HAS_DATABASES: &str = "has-databases";
+
+/// The command with which a server tells the leader that it sends clients there: see
+/// `driver/failover.rs`.
+pub const NAMED_MASTER: &str = "named-master";
 
 /// How long a probe may take. If it fails, its poll runs again.
 const MAX_PROBE_TIME: Duration = Duration::from_millis(10);
@@ -29,31 +45,30 @@ pub const CONNECTION_COMMANDS: &[Entry] = &[
     })
     .early()
     .in_scripts(|_, words, out| out.bulk(&words[1])),
-    local("select", 2, "Selects a database. There is only number 0", |client, arguments, _| {
-        client.select(arguments);
-    })
-    .early()
-    .in_scripts(select),
-    local("auth", -2, "Logs in: AUTH [default] password", |client, arguments, _| {
+    local("select", 2, "Selects a database, from 0 to 63", Connection::select)
+        .early()
+        .in_scripts(select),
+    local("auth", -2, "Logs in: AUTH [user] password", |client, arguments, _| {
         client.auth(arguments);
     })
-    .without_login()
+    .needs(Right::None)
     .for_links(),
     local(
         "hello",
         -1,
-        "Selects the version of the protocol: HELLO [2 | 3 [AUTH default password] [SETNAME name]]",
+        "Selects the version of the protocol: HELLO [2 | 3 [AUTH user password] [SETNAME name]]",
         |client, arguments, _| client.hello(arguments),
     )
-    .without_login(),
+    .needs(Right::None),
     container(
         "client",
-        "Describes connections: CLIENT ID | INFO | LIST [ID id ...] | GETNAME | SETNAME name | \
-         SETINFO option value",
+        "Describes connections: CLIENT ID | INFO | LIST [ID id ...] | KILL condition value ... | \
+         GETNAME | SETNAME name | SETINFO option value",
         &[
-            local_subcommand("id", 2, |client, _, _| client.writer.count(client.id)),
+            local_subcommand("id", 2, |client, _, _| client.tell_id()),
             local_subcommand("info", 2, |client, _, _| client.describe_self()),
-            local_subcommand("list", -2, |client, arguments, _| client.list_clients(arguments)),
+            local_subcommand("list", -2, Connection::list_clients),
+            local_subcommand("kill", -3, Connection::kill_clients).needs(Right::Admin),
             local_subcommand("getname", 2, |client, _, _| client.get_name()),
             local_subcommand("setname", 3, |client, arguments, _| client.rename(&arguments[2])),
             local_subcommand("setinfo", 4, |client, arguments, _| {
@@ -66,10 +81,10 @@ pub const CONNECTION_COMMANDS: &[Entry] = &[
     .early(),
     local("reset", 1, "Returns the connection to its first state", |client, _, _| client.reset())
         .in_multi(InMulti::AtOnce)
-        .without_login(),
+        .needs(Right::None),
     local("quit", -1, "Closes the connection", |client, _, _| client.quit())
         .in_multi(InMulti::AtOnce)
-        .without_login(),
+        .needs(Right::None),
 ];
 
 pub const SERVER_COMMANDS: &[Entry] = &[
@@ -83,11 +98,67 @@ pub const SERVER_COMMANDS: &[Entry] = &[
             Ok(Answer::Call(None))
         },
     ),
+    read(HAS_DATABASES, 1, "", |db, _, out| out.integer(db.has_further_databases))
+        .no_keys()
+        .route(Route::Internal),
+    read(NAMED_MASTER, 1, "", |db, _, out| {
+        db.host.shared.sentinel.borrow_mut().is_used = true;
+        out.ok()
+    })
+    .no_keys()
+    .route(Route::Internal),
+    plain_write(
+        "databases",
+        -2,
+        "Gives a store from version 0.4.0 or earlier the databases 1 to 63: DATABASES ENABLE",
+        enable_databases,
+    )
+    .with(&[subcommand("enable", 2)])
+    .no_keys()
+    .needs(Right::Admin)
+    .sharing(Sharing::Alone)
+    .in_multi(InMulti::Aborts)
+    .not_in_scripts(),
+    read("memory", -2, "Returns how much a key counts towards --max-data: MEMORY USAGE key", usage)
+        .with(&[subcommand("usage", -3)])
+        .keys(2, 2),
+    container(
+        "slowlog",
+        "Returns the commands that have kept this server busy as the leader: SLOWLOG GET [count] | \
+         LEN | RESET",
+        &[
+            local_subcommand("get", -2, Connection::slow_commands),
+            local_subcommand("len", 2, |client, _, _| {
+                client.writer.count(client.shared.slow_log.borrow().len());
+            }),
+            local_subcommand("reset", 2, |client, _, _| {
+                client.shared.slow_log.borrow_mut().clear();
+                client.writer.status("OK");
+            }),
+        ],
+    )
+    .needs(Right::Admin),
+    container(
+        "sentinel",
+        "Names the leader as the master: SENTINEL GET-MASTER-ADDR-BY-NAME name | MASTER name | \
+         MASTERS | SENTINELS name | REPLICAS name",
+        &[
+            local_subcommand("get-master-addr-by-name", 3, Connection::master_address),
+            local_subcommand("master", 3, Connection::master),
+            local_subcommand("masters", 2, Connection::masters),
+            local_subcommand("sentinels", 3, Connection::sentinels),
+            // Clients that look for a replica fall back on the master.
+            local_subcommand("replicas", 3, |client, _, _| client.writer.array(0)),
+            local_subcommand("slaves", 3, |client, _, _| client.writer.array(0)),
+        ],
+    )
+    .group("sentinel"),
     read(PROBE, -2, "command [argument ...]", probe).no_keys().route(Route::Internal),
     local(
         "command",
         -1,
-        "Describes the commands: COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...]]",
+        "Describes the commands: COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...] | \
+         GETKEYS command [argument ...]]",
         |client, _, _| client.describe_all_commands(),
     )
     .with(&[
@@ -95,12 +166,13 @@ pub const SERVER_COMMANDS: &[Entry] = &[
         local_subcommand("list", 2, |client, _, _| client.list_commands()),
         local_subcommand("info", -2, |client, arguments, _| client.describe_commands(arguments)),
         local_subcommand("docs", -2, |client, arguments, _| client.document_commands(arguments)),
+        local_subcommand("getkeys", -3, |client, arguments, _| client.keys_of_command(arguments)),
     ])
     .early(),
     container(
         "config",
         "Returns settings: CONFIG GET pattern ...",
-        &[local_subcommand("get", -3, |client, arguments, _| client.config(arguments))],
+        &[local_subcommand("get", -3, Connection::config)],
     )
     .early(),
     local(
@@ -108,19 +180,22 @@ pub const SERVER_COMMANDS: &[Entry] = &[
         -1,
         "Saves the state of this server, for a backup: BGSAVE [SCHEDULE]",
         |client, arguments, node| inspector::save(arguments, node, &mut client.writer),
-    ),
+    )
+    .needs(Right::Admin),
     local(
         "snapshotpart",
         -3,
         "Returns a part of the saved state: SNAPSHOTPART id number [GROUP]",
         Connection::snapshot_part,
-    ),
+    )
+    .needs(Right::Admin),
     local(
         "members",
         -1,
         "Returns the servers of the cluster. With arguments, it is for kvraft add, remove and lead",
         |client, arguments, node| inspector::members(arguments, node, &mut client.writer),
-    ),
+    )
+    .needs(Right::Admin),
     local(
         "grouplink",
         1,
@@ -128,6 +203,7 @@ pub const SERVER_COMMANDS: &[Entry] = &[
         |client, _, node| client.link(node),
     )
     .group("cluster")
+    .needs(Right::Admin)
     .in_multi(InMulti::Aborts)
     .for_links(),
     local(
@@ -148,9 +224,31 @@ fn ping(_: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     }
 }
 
-fn select(_: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
-    ensure(integer(&words[1])? == 0, NO_SUCH_DATABASE)?;
+fn select(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+    ensure(parse_database(&words[1])? == db.database, OTHER_DATABASE)?;
     out.ok()
+}
+
+/// Creates database 1 with a write that changes no key.
+fn enable_databases(_: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
+    if shared.has_groups() {
+        return Err(ONLY_DATABASE_0.into());
+    }
+    if !cfg!(feature = "types") {
+        return Err("ERR this program was built without the feature 'types'".into());
+    }
+    to.push(Command::Tick(Stamp::default()).in_database(1));
+    Ok(Answer::Response)
+}
+
+/// `MEMORY USAGE key [SAMPLES count]`. The size is exact, so it needs no samples.
+fn usage(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+    let mut options = Options(&words[3..]);
+    while let Some(name) = options.name() {
+        ensure(*name == *b"samples" && integer(options.value()?)? >= 0, SYNTAX_ERROR)?;
+    }
+    let size = db.draft.get(&words[2]).map(|value| words[2].len() + value.size() + OVERHEAD);
+    out.maybe(size, Out::count)
 }
 
 /// Runs a write, but fails if it changes anything.

@@ -5,6 +5,7 @@ use crate::answer::{Answer, Built};
 use crate::connection::Connection;
 use crate::entry::{Entry, InMulti, local, plain_write};
 use crate::shared::Shared;
+use crate::users::Right;
 use kvraft::store::Command;
 use labgob::Bytes;
 use replicated::resp::Arguments;
@@ -45,6 +46,7 @@ pub const COMMANDS: &[Entry] = &[
         "Does a write once, however often it is sent: ONCE session number command [argument ...]",
         Connection::run_once,
     )
+    .needs(Right::Write)
     .in_multi(InMulti::AtOnce),
 ];
 

@@ -1,17 +1,143 @@
-//! Login, and the choice of the protocol.
+//! Login, the rights of the user, and the choice of the protocol.
 
 use super::Connection;
+use crate::entry::{Entry, Subcommand};
+use crate::table;
+use crate::users::{Right, User};
 use replicated::host::REDIS_VERSION;
-use replicated::host::inspector::{auth, check_login};
+use replicated::host::inspector::{Login, NO_LOGIN, WRONG_PASSWORD, parse_auth};
 use replicated::resp::{Arguments, parse_integer};
+use std::sync::Arc;
+
+const TOO_MANY_FAILURES: &str =
+    "ERR too many logins from this address have failed: log in outside of a transaction";
 
 const NO_LOGIN_IN_HELLO: &str = "NOAUTH HELLO must be called with the client already \
     authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to \
     authenticate the client and select the RESP protocol version at the same time";
 
 impl Connection {
+    pub(crate) fn set_user(&mut self, user: Option<Arc<User>>) {
+        self.right = user.as_ref().map_or(Right::None, |user| user.right_in(self.database));
+        self.client().user = user.as_ref().map(|user| user.name.clone()).unwrap_or_default();
+        if let (Some(user), Some(mailbox)) = (&user, &self.mailbox) {
+            mailbox.borrow_mut().databases = user.databases;
+        }
+        self.user = user;
+    }
+
+    /// Returns the entry by which this client may run a command. Fails with the text of an error.
+    #[inline]
+    pub(crate) fn permit(
+        &self,
+        entry: &'static Entry,
+        subcommand: Option<&Subcommand>,
+        arguments: Arguments<'_>,
+    ) -> Result<&'static Entry, String> {
+        let needed = subcommand.map_or(entry.right, |it| it.right.max(entry.right));
+        if needed <= self.right {
+            return Ok(entry);
+        }
+        self.find_exception(entry, arguments)
+            .ok_or_else(|| self.explain_refusal(entry, subcommand, needed))
+    }
+
+    /// Returns the entry for a command that needs a lesser right with these arguments.
+    #[cold]
+    fn find_exception(
+        &self,
+        entry: &'static Entry,
+        arguments: Arguments<'_>,
+    ) -> Option<&'static Entry> {
+        self.user.as_ref()?;
+        let may_run_scripts = self.right == Right::Read && self.has_leader_path();
+        match entry.name {
+            "eval" if may_run_scripts => table::find(b"eval_ro"),
+            "evalsha" if may_run_scripts => table::find(b"evalsha_ro"),
+            "members" if arguments.len() == 1 => Some(entry),
+            // A connection to a Sentinel selects no database.
+            "subscribe" if arguments.from(1).all(|it| it.starts_with(b"+")) => Some(entry),
+            _ => None,
+        }
+    }
+
+    #[cold]
+    fn explain_refusal(
+        &self,
+        entry: &Entry,
+        subcommand: Option<&Subcommand>,
+        needed: Right,
+    ) -> String {
+        let Some(user) = &self.user else { return NO_LOGIN.into() };
+        let what = match needed {
+            Right::Admin => "the role admin",
+            _ if self.right == Right::LoggedIn => return self.explain_missing_database(),
+            Right::WriteAll => "the role write, in all databases",
+            _ => "the role write",
+        };
+        let name = match subcommand {
+            Some(subcommand) => format!("{}|{}", entry.name, subcommand.name),
+            None => entry.name.into(),
+        };
+        let user = &user.name;
+        format!(
+            "NOPERM User {user} has no permissions to run the '{name}' command: it needs {what}"
+        )
+    }
+
+    pub(super) fn explain_missing_database(&self) -> String {
+        let name = self.client().user.clone();
+        format!("NOPERM User {name} has no permissions for database {}", self.database)
+    }
+
     pub(crate) fn auth(&mut self, arguments: Arguments<'_>) {
-        self.is_authenticated |= auth(arguments, self.shared.password.as_deref(), &mut self.writer);
+        match parse_auth(arguments, self.shared.users.get().anonymous().is_none()) {
+            Ok(login) if self.log_in(login) => self.writer.status("OK"),
+            Ok(_) => {}
+            Err(error) => self.writer.error(error),
+        }
+    }
+
+    /// Returns whether the client has logged in. If not, writes an error, or defers the command.
+    fn log_in(&mut self, (name, password): Login<'_>) -> bool {
+        if self.must_delay_login() {
+            return false;
+        }
+        let users = self.shared.users.get();
+        if let Some(user) = users.log_in(name, password) {
+            self.set_user(Some(user));
+            return true;
+        }
+        let address = self.client().address.map(|it| it.ip());
+        let user = name.and_then(|name| users.named(name));
+        let name = user.as_ref().map(|user| user.name.as_str());
+        self.shared.failed_logins.borrow_mut().add(address, name, self.shared.now());
+        self.writer.error(WRONG_PASSWORD);
+        // With more guesses in its pipeline, it would stay ahead of the other logins that wait.
+        let failed_logins = self.shared.failed_logins.borrow();
+        self.is_closing |= failed_logins.delayed_until(address, self.shared.now()).is_some();
+        false
+    }
+
+    /// Defers or refuses the command, and returns true, if a login from this client's address has
+    /// just failed, like many before it.
+    fn must_delay_login(&mut self) -> bool {
+        // Without a driver, nothing would wake the connection.
+        let Some(now) = self.shared.step_time.get() else { return false };
+        let (address, number) = {
+            let client = self.client();
+            (client.address.map(|it| it.ip()), client.number)
+        };
+        let until = self.shared.failed_logins.borrow().delayed_until(address, now);
+        if self.is_in_exec && until.is_some() {
+            self.writer.error(TOO_MANY_FAILURES);
+            return true;
+        }
+        self.is_login_delayed = until.is_some();
+        let Some(until) = until else { return false };
+        self.shared.failed_logins.borrow_mut().wait(number, until);
+        self.defer();
+        true
     }
 
     pub(crate) fn hello(&mut self, arguments: Arguments<'_>) {
@@ -30,7 +156,7 @@ impl Connection {
             let values = (arguments.get(index + 1), arguments.get(index + 2));
             match (option.to_ascii_lowercase().as_slice(), values) {
                 (b"auth", (Some(user), Some(password))) => {
-                    login = Some((user, password));
+                    login = Some((Some(user), password));
                     index += 3;
                 }
                 (b"setname", (Some(value), _)) => {
@@ -47,13 +173,10 @@ impl Connection {
                 }
             }
         }
-        if let Some(login) = login {
-            if !check_login(login, self.shared.password.as_deref(), &mut self.writer) {
-                return;
-            }
-            self.is_authenticated = true;
+        if login.is_some_and(|login| !self.log_in(login)) {
+            return;
         }
-        if !self.is_authenticated {
+        if self.user.is_none() {
             return self.writer.error(NO_LOGIN_IN_HELLO);
         }
         if let Some(name) = name {
@@ -68,6 +191,7 @@ impl Connection {
 
     /// Writes the answer to `HELLO`.
     fn greet(&mut self) {
+        let id = self.client().id;
         let writer = &mut self.writer;
         writer.map(7);
         // Libraries choose their features by these values, so they are the name and version of
@@ -79,7 +203,7 @@ impl Connection {
         writer.bulk(b"proto");
         writer.integer(if writer.is_resp3 { 3 } else { 2 });
         writer.bulk(b"id");
-        writer.count(self.id);
+        writer.integer(id as i64);
         // Clients can send any command to any server, so no server calls itself a replica.
         for (name, value) in [("mode", "standalone"), ("role", "master")] {
             writer.bulk(name.as_bytes());

@@ -1,7 +1,7 @@
 //! How a connection uses its [`Mailbox`](crate::mailbox::Mailbox).
 
 use super::Connection;
-use crate::mailbox::{ByKind, SharedMailbox, SubscriptionCommand, TopicKind};
+use crate::mailbox::{Blocker, ByKind, SharedMailbox, SubscriptionCommand, TopicKind};
 use labrpc::Instant;
 use replicated::resp::Arguments;
 use std::mem;
@@ -18,9 +18,11 @@ const SOFT_TIME: Duration = Duration::from_secs(60);
 impl Connection {
     /// Notes that the answer to a command will come by mail. Returns the mailbox, for the hub.
     pub(crate) fn await_mail(&mut self, command: Arguments<'_>) -> SharedMailbox {
+        let number = self.client().number;
         let shared = self.mailbox.get_or_insert_default();
         let mut mailbox = shared.borrow_mut();
-        mailbox.number = self.number;
+        mailbox.number = number;
+        mailbox.databases = self.user.as_ref().map(|user| user.databases).unwrap_or_default();
         mailbox.writer.is_resp3 = self.writer.is_resp3;
         mailbox.pending += command.size();
         shared.clone()
@@ -31,9 +33,15 @@ impl Connection {
         self.mailbox.as_ref().map_or(0, |it| it.borrow().pending)
     }
 
+    /// Returns whether the client waits for the answers of the other servers, which come soon.
+    pub(crate) fn is_querying(&self) -> bool {
+        let mailbox = self.mailbox.as_ref();
+        mailbox.is_some_and(|it| matches!(it.borrow().blocked_by, Some(Blocker::Query)))
+    }
+
     /// Closes the connection if it awaits mail, so that a client that may have gone takes no job.
     pub(crate) fn stop_waiting(&mut self) {
-        if self.awaited_mail() > 0 {
+        if self.awaited_mail() > 0 && !self.is_querying() {
             self.is_closing = true;
             self.close_mailbox();
         }
@@ -48,11 +56,9 @@ impl Connection {
         {
             let mut mailbox = shared.borrow_mut();
             if !mailbox.writer.output.is_empty() {
-                self.shared.change_client(self.id, |client| {
-                    for kind in TopicKind::ALL {
-                        client.subscriptions[kind] = mailbox.subscriptions[kind].len();
-                    }
-                });
+                for kind in TopicKind::ALL {
+                    self.client().subscriptions[kind] = mailbox.subscriptions[kind].len();
+                }
             }
             self.writer.output.extend(mem::take(&mut mailbox.writer.output));
             mailbox.writer.is_resp3 = self.writer.is_resp3;
@@ -64,15 +70,17 @@ impl Connection {
     pub(crate) fn close_mailbox(&mut self) {
         if let Some(shared) = self.mailbox.take() {
             self.engine().hub.borrow_mut().leave(&shared);
-            self.shared.change_client(self.id, |client| client.subscriptions = ByKind::default());
+            self.client().subscriptions = ByKind::default();
         }
     }
 
     /// Notes how many bytes the client hasn't read. Returns `false` for a subscriber that is too
     /// slow. Unlike replies, messages keep coming, so they would fill the server's memory.
     pub(crate) fn keeps_up(&mut self, unsent: usize, now: Instant) -> bool {
-        let mut clients = self.shared.clients.borrow_mut();
-        let Some(client) = clients.get_mut(&self.id) else { return true };
+        let mut client = self.client();
+        if client.is_killed && unsent > 0 {
+            return false;
+        }
         let before = mem::replace(&mut client.unsent, unsent);
         let Some(mailbox) = &self.mailbox else { return true };
         let mut mailbox = mailbox.borrow_mut();
@@ -92,7 +100,7 @@ impl Connection {
         log::warn!(
             "disconnected a slow subscriber (id={} addr={} name={}): it has {unsent} bytes of \
              unread messages, and {limit}. Let it read faster, or publish less",
-            self.id,
+            client.id,
             client.address.map(|it| it.to_string()).unwrap_or_default(),
             String::from_utf8_lossy(&client.name),
         );

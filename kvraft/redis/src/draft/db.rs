@@ -6,13 +6,16 @@ use crate::answer::{Answer, Build};
 use crate::errors::WRONG_TYPE;
 use crate::limits::Limits;
 use crate::lua::Interpreter;
+use kvraft::rsm::Stamp;
 use kvraft::store::internal::calls::{Draft, Effect, ROW_OVERHEAD, Rows, Value};
-use kvraft::store::{Command, MAX_KEY, MAX_VALUE, Response};
+use kvraft::store::{Command, MAX_KEY, MAX_VALUE, Response, Store, Values};
 use labgob::Bytes;
 use replicated::resp::Copied;
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
+use std::{mem, vec};
 
 /// After how many bytes of work the clock is read. Each step counts [`STEP`] more.
 const WORK_PER_LOOK: usize = 64 << 10;
@@ -60,7 +63,19 @@ pub struct Spent {
 
 /// A draft of the store, for the commands of an execution.
 pub struct Db<'a> {
+    /// The draft of the selected database.
     pub draft: Draft<'a>,
+    pub database: u8,
+    store: &'a Store,
+    stamp: Stamp,
+    /// The drafts of the other databases that were selected.
+    others: BTreeMap<u8, Draft<'a>>,
+    /// The size of all other databases, after the effects of their drafts.
+    size_of_others: usize,
+    /// Where the draft has got the effect that clears them. It may have been undone since.
+    others_cleared_at: Option<usize>,
+    /// Whether a database above 0 may have keys.
+    pub has_further_databases: bool,
     pub host: &'a Host<'a>,
     /// `None` while a script runs, and in a dry run, which runs no scripts.
     pub interpreter: Option<&'a mut Interpreter>,
@@ -71,21 +86,71 @@ pub struct Db<'a> {
 }
 
 impl<'a> Db<'a> {
+    /// Begins in database 0. `draft` makes the draft of a database.
     pub fn new(
-        mut draft: Draft<'a>,
+        store: &'a Store,
+        draft: fn(&'a Values, Stamp) -> Draft<'a>,
+        stamp: Stamp,
         limits: Limits,
         host: &'a Host<'a>,
         interpreter: Option<&'a mut Interpreter>,
     ) -> Self {
+        let mut draft = draft(store.values(), stamp);
         draft.limit_strings(limits.value);
         Self {
+            size_of_others: store.data_size() - draft.size(),
             draft,
+            database: 0,
+            store,
+            stamp,
+            others: BTreeMap::new(),
+            others_cleared_at: None,
+            has_further_databases: store.has_further_databases(),
             host,
             interpreter,
             limits,
             spent: Spent::default(),
             now: host.shared.time_of_day(),
         }
+    }
+
+    /// Lets the next commands use a database, as the earlier ones have left it.
+    #[inline]
+    pub fn select(&mut self, database: u8) {
+        if database == self.database {
+            return;
+        }
+        let new = if self.draft.is_for_reads() { Draft::for_reads } else { Draft::for_writes };
+        let mut draft = match self.others.remove(&database) {
+            Some(draft) => draft,
+            None => new(self.store.database(database), self.stamp),
+        };
+        draft.limit_strings(self.limits.value);
+        self.size_of_others = self.size() - draft.size();
+        self.others.insert(self.database, mem::replace(&mut self.draft, draft));
+        self.database = database;
+        self.has_further_databases = true;
+    }
+
+    /// Returns the size that all databases have after the effects.
+    #[inline]
+    pub fn size(&self) -> usize {
+        let effect = self.others_cleared_at.and_then(|at| self.draft.effects().get(at));
+        let others = if effect == Some(&Effect::ClearOthers) { 0 } else { self.size_of_others };
+        others + self.draft.size()
+    }
+
+    /// Clears all databases but the selected one. No other request may follow in this execution.
+    pub fn clear_others(&mut self) -> Done {
+        self.others_cleared_at = Some(self.draft.effects().len());
+        self.add(Effect::ClearOthers)
+    }
+
+    /// Ends the drafts, and returns the effects in each database.
+    pub fn into_effects(mut self) -> BTreeMap<u8, vec::IntoIter<Effect>> {
+        self.others.insert(self.database, self.draft);
+        let drafts = self.others.into_iter();
+        drafts.map(|(database, draft)| (database, draft.into_effects().into_iter())).collect()
     }
 
     /// Begins to count for the limits.
@@ -146,7 +211,7 @@ impl<'a> Db<'a> {
         }
         let start = out.writer.output.len();
         // The values that the command reads on its way aren't part of the response.
-        let reply_bytes = std::mem::take(&mut self.spent.reply_bytes);
+        let reply_bytes = mem::take(&mut self.spent.reply_bytes);
         let result = run(self, out);
         self.spent.reply_bytes = reply_bytes;
         match result {

@@ -6,6 +6,7 @@
 //!
 //! An offer doesn't count as a call: it shares a unit with the plain commands around it.
 
+use crate::commands::server::PROBE;
 use crate::draft::db::Db;
 use crate::draft::host::Host;
 use crate::draft::reply::{Done, Limit, Out, is_null};
@@ -13,16 +14,18 @@ use crate::errors::shown;
 use crate::limits::Limits;
 use crate::lua::Interpreter;
 use crate::scripts::cache::Name;
+use crate::stats::SLOW;
 use crate::table;
+use kvraft::rsm::Stamp;
 use kvraft::rsm::internal::Execution;
 use kvraft::store::internal::calls::{self, Call, CallOffer, Draft, Effect, Mode};
 use kvraft::store::internal::{MAX_DELETION, large};
-use kvraft::store::{Command, Failure, MAX_PAGE, MAX_SESSIONS, Response, Store};
+use kvraft::store::{Command, Failure, MAX_PAGE, MAX_SESSIONS, Response, Store, Values};
 use labgob::Bytes;
 use replicated::resp::Writer;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::slice;
 use std::time::Duration;
+use std::{mem, slice};
 
 /// By how much one unit may take the data beyond `--max-data`.
 const MAX_EXCESS: usize = 32 << 20;
@@ -49,8 +52,7 @@ pub fn run_reads(
     host: &Host<'_>,
     interpreter: &mut Interpreter,
 ) -> Vec<Response> {
-    let draft = Draft::for_reads(store.values(), execution.stamp);
-    let mut executor = Executor::new(draft, host, interpreter, store, execution);
+    let mut executor = Executor::new(Draft::for_reads, host, interpreter, store, execution);
     let mut responses = Vec::with_capacity(execution.reads.len());
     for request in &execution.reads {
         if !executor.has_time() {
@@ -71,8 +73,7 @@ pub fn run_writes(
     interpreter: &mut Interpreter,
 ) -> Vec<Result<Command, Response>> {
     let stamp = execution.stamp;
-    let draft = Draft::for_writes(store.values(), stamp);
-    let mut executor = Executor::new(draft, host, interpreter, store, execution);
+    let mut executor = Executor::new(Draft::for_writes, host, interpreter, store, execution);
     let mut outcomes = Vec::with_capacity(execution.writes.len());
     let mut plain = None;
     for request in &execution.writes {
@@ -93,24 +94,21 @@ pub fn run_writes(
             plain = Some((*request).clone());
             break;
         }
-        // Its level may have to be prepared first, and later writes would have run in vain.
-        let is_last = outcome.is_large;
+        // The level of a large entry may have to be prepared first, and later writes would have
+        // run in vain. And no draft shows that its database was cleared from another one.
+        let is_last = outcome.is_large || outcome.clears_others;
         outcomes.push(outcome);
         if is_last {
             break;
         }
     }
 
-    let mut all_effects = executor.db.draft.into_effects().into_iter();
+    let mut all_effects = executor.db.into_effects();
     let mut results = Vec::with_capacity(outcomes.len());
-    for RequestResult { response, effects, needs_entry, is_large, .. } in outcomes {
-        let effects = all_effects.by_ref().take(effects).collect();
-        if !needs_entry {
-            results.push(Err(response));
-            continue;
-        }
-        let done = Command::Done { reply: response, effects, stamp };
-        results.push(Ok(if is_large { Command::Large(Box::new(done)) } else { done }));
+    for outcome in outcomes {
+        let of_database = all_effects.get_mut(&outcome.database).into_iter().flatten();
+        let effects = of_database.take(outcome.effects).collect();
+        results.push(outcome.into_entry(effects, stamp));
     }
     if let Some(mut request) = plain {
         request.stamp(stamp);
@@ -122,6 +120,7 @@ pub fn run_writes(
 /// What a request has done.
 struct RequestResult {
     response: Response,
+    database: u8,
     /// How many effects it has added to the draft.
     effects: usize,
     /// Whether its response is final. If not, a write is refused, and can be repeated under the
@@ -130,6 +129,7 @@ struct RequestResult {
     reply_bytes: usize,
     /// Whether servers below level 4 couldn't take its entry.
     is_large: bool,
+    clears_others: bool,
 }
 
 impl RequestResult {
@@ -139,7 +139,24 @@ impl RequestResult {
         needs_entry: false,
         reply_bytes: 0,
         is_large: false,
+        database: 0,
+        clears_others: false,
     };
+
+    /// Returns what to log, or the response of a request that is refused.
+    fn into_entry(self, effects: Vec<Effect>, stamp: Stamp) -> Result<Command, Response> {
+        if !self.needs_entry {
+            return Err(self.response);
+        }
+        let mut entry = Command::Done { reply: self.response, effects, stamp };
+        if self.is_large {
+            entry = Command::Large(Box::new(entry));
+        }
+        if self.database != 0 || self.clears_others {
+            entry = Command::In { database: self.database, command: Box::new(entry) };
+        }
+        Ok(entry)
+    }
 }
 
 struct Executor<'a> {
@@ -156,10 +173,10 @@ struct Executor<'a> {
 
 impl<'a> Executor<'a> {
     fn new(
-        draft: Draft<'a>,
+        draft: fn(&'a Values, Stamp) -> Draft<'a>,
         host: &'a Host<'a>,
         interpreter: &'a mut Interpreter,
-        store: &Store,
+        store: &'a Store,
         execution: &Execution<'_, Command>,
     ) -> Self {
         let mut limits = host.shared.limits();
@@ -168,7 +185,7 @@ impl<'a> Executor<'a> {
         }
         let now = host.clock();
         Self {
-            db: Db::new(draft, limits, host, Some(interpreter)),
+            db: Db::new(store, draft, execution.stamp, limits, host, Some(interpreter)),
             out: Out::new(Writer::default(), limits.reply),
             now,
             end: now + EXECUTION_TIME,
@@ -183,6 +200,8 @@ impl<'a> Executor<'a> {
 
     /// Runs the units of a request, until one fails, or the request has had its share.
     fn run_request(&mut self, request: &Command, is_logged: bool) -> RequestResult {
+        let (database, request) = request.split_database();
+        self.db.select(database);
         let is_large_request = matches!(request, Command::Large(_));
         let request = if let Command::Large(inner) = request { inner } else { request };
         let commands = if let Command::All(all) = request { all } else { slice::from_ref(request) };
@@ -200,7 +219,7 @@ impl<'a> Executor<'a> {
             }
             let (start, effects) = (responses.len(), self.db.draft.effects().len());
             let result = self.run_unit(unit, &mut responses);
-            self.now = self.db.host.clock();
+            self.stop_clock(unit);
             if let Err(response) = result {
                 self.db.draft.truncate(effects);
                 // An exceeded limit is final. A full store or an empty queue is not.
@@ -231,12 +250,33 @@ impl<'a> Executor<'a> {
         } else {
             responses.remove(0)
         };
+        let effects = &self.db.draft.effects()[first_effect..];
         RequestResult {
             response,
-            effects: self.db.draft.effects().len() - first_effect,
+            database,
+            effects: effects.len(),
+            clears_others: self.db.has_further_databases && effects.contains(&Effect::ClearOthers),
             needs_entry,
             reply_bytes,
             is_large,
+        }
+    }
+
+    /// Notes that a unit has ended, and keeps it for `SLOWLOG` if it was slow.
+    fn stop_clock(&mut self, unit: &[Command]) {
+        let began = mem::replace(&mut self.now, self.db.host.clock());
+        let duration = self.now.saturating_sub(began);
+        if duration < SLOW {
+            return;
+        }
+        let mut log = self.db.host.shared.slow_log.borrow_mut();
+        match unit {
+            [Command::Call(Call { words, .. })] => {
+                let words = words.strip_prefix(&[PROBE.into()]).unwrap_or(words);
+                log.add(words, self.db.now, duration);
+            }
+            [Command::When { .. }] => log.add(&["exec".into()], self.db.now, duration),
+            _ => {}
         }
     }
 
@@ -248,7 +288,7 @@ impl<'a> Executor<'a> {
         responses: &mut Vec<Response>,
     ) -> Result<(), Response> {
         let first_effect = self.db.draft.effects().len();
-        let size_before = self.db.draft.size();
+        let size_before = self.db.size();
         let has_call = unit[0].has_call();
         let mode = if let Command::Call(call) = &unit[0] { Some(call.mode) } else { None };
         let is_exempt = !has_call || mode == Some(Mode::PutBack);
@@ -335,7 +375,7 @@ impl<'a> Executor<'a> {
     fn check_room(&self, first: usize, before: usize) -> Result<(), Failure> {
         let Db { draft, spent, .. } = &self.db;
         let effects = &draft.effects()[first..];
-        let grows = draft.size() > before;
+        let grows = self.db.size() > before;
         if !self.has_room && !effects.is_empty() {
             let only_publishes = effects.iter().all(|it| matches!(it, Effect::Message(_)));
             let needs_room = (grows || only_publishes) && !spent.has_consumed;
@@ -351,7 +391,7 @@ impl<'a> Executor<'a> {
         } else {
             0
         };
-        if grows && draft.size() > self.max_data.saturating_add(excess) {
+        if grows && self.db.size() > self.max_data.saturating_add(excess) {
             return Err(Failure::Full);
         }
         Ok(())

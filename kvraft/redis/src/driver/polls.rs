@@ -148,6 +148,7 @@ fn is_poll(command: &Command) -> bool {
             mode.is_read() || POLLS.iter().any(is_named)
         }
         Command::All(commands) => commands.iter().all(is_poll),
+        Command::In { command, .. } => is_poll(command),
         Command::When { expected, versions, then, .. } => {
             expected.is_empty() && versions.is_empty() && then.iter().all(is_poll)
         }
@@ -168,6 +169,7 @@ fn make_probe(command: &mut Command) {
         Command::All(commands) | Command::When { then: commands, .. } => {
             commands.iter_mut().for_each(make_probe);
         }
+        Command::In { command, .. } => make_probe(command),
         _ => {}
     }
 }

@@ -7,11 +7,9 @@
 //! 2. The leader copies ten gigabytes in one step, and sends no heartbeat meanwhile.
 //! 3. The followers elect another leader.
 
-use super::operations::Operations;
-use super::queries::Queries;
 use super::subscribers::{Receiver, Subscribers, write_message};
 use crate::mailbox::Notifier;
-use kvraft::store::internal::calls::{MAX_NOTIFICATION_BYTES, Message};
+use kvraft::store::internal::calls::{MAX_NOTIFICATION_BYTES, Message, Published};
 use raft::Index;
 use std::collections::VecDeque;
 
@@ -23,8 +21,8 @@ const COPY_COST: usize = 1 << 10;
 
 #[derive(Default)]
 pub struct Backlog {
-    /// Each with the index of its entry, in the order of the log.
-    messages: VecDeque<(Index, Message)>,
+    /// In the order of the log.
+    messages: VecDeque<Published>,
     bytes: usize,
     /// The clients that still lack the first message. Empty until its delivery begins.
     receivers: VecDeque<Receiver>,
@@ -34,15 +32,15 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    pub fn extend(&mut self, messages: Vec<(Index, Message)>) {
-        self.bytes += messages.iter().map(|(_, message)| message.size()).sum::<usize>();
+    pub fn extend(&mut self, messages: Vec<Published>) {
+        self.bytes += messages.iter().map(|it| it.message.size()).sum::<usize>();
         self.messages.extend(messages);
     }
 
     /// Returns whether messages come faster than the server delivers them.
     pub fn is_full(&self) -> bool {
         // One message may be longer than the limit.
-        let first = self.messages.front().map_or(0, |(_, message)| message.size());
+        let first = self.messages.front().map_or(0, |it| it.message.size());
         self.bytes - first > MAX_NOTIFICATION_BYTES
     }
 
@@ -64,15 +62,15 @@ impl Backlog {
     }
 
     /// Delivers the messages up to the entry `last`, or pauses when this turn has done enough.
+    /// `on_message` sees each one first, and returns whether it has taken long.
     pub fn deliver(
         &mut self,
         last: Index,
         subscribers: &Subscribers,
-        queries: &mut Queries,
-        operations: &mut Operations,
         notifier: &mut Notifier,
+        mut on_message: impl FnMut(&Message) -> bool,
     ) {
-        while let Some((entry, message)) = self.messages.front() {
+        while let Some(Published { entry, database, message }) = self.messages.front() {
             let has_begun = !self.receivers.is_empty();
             if *entry > last && !has_begun {
                 break;
@@ -82,11 +80,10 @@ impl Backlog {
                 return;
             }
             if !has_begun {
-                let has_searched = queries.on_message(message, subscribers, operations);
-                if has_searched {
+                if on_message(message) {
                     self.work += WORK_PER_TURN;
                 }
-                subscribers.append_receivers(message, &mut self.receivers);
+                subscribers.append_receivers(message, *database, &mut self.receivers);
                 self.work += subscribers.matching_cost(&message.channel);
             }
             if let Some(Receiver { client, pattern }) = self.receivers.pop_front() {

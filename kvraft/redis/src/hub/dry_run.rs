@@ -5,7 +5,7 @@ use crate::draft::host::Host;
 use crate::draft::reply::{Out, is_null};
 use crate::draft::waiting::Wait;
 use kvraft::rsm::Stamp;
-use kvraft::store::Values;
+use kvraft::store::Store;
 use kvraft::store::internal::calls::Draft;
 use labgob::Bytes;
 use replicated::resp::Writer;
@@ -23,12 +23,17 @@ pub struct DryRun<'a> {
 }
 
 impl<'a> DryRun<'a> {
-    /// Begins with the present values of a replica.
-    pub fn new(values: &'a Values, host: &'a Host<'a>) -> Self {
-        let mut db =
-            Db::new(Draft::for_reads(values, Stamp::default()), host.shared.limits(), host, None);
+    /// Begins with the present state of a replica.
+    pub fn new(store: &'a Store, host: &'a Host<'a>) -> Self {
+        let limits = host.shared.limits();
+        let mut db = Db::new(store, Draft::for_reads, Stamp::default(), limits, host, None);
         db.begin(host.clock() + TIME_LIMIT);
         Self { db }
+    }
+
+    /// Selects the database of the next commands and keys.
+    pub fn select(&mut self, database: u8) {
+        self.db.select(database);
     }
 
     /// Returns whether this key, as it is after the commands so far, can end a wait.

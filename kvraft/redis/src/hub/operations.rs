@@ -38,8 +38,8 @@ pub enum OperationKind {
     PutBack,
     /// Asks how far the leader has applied its log, for the catch-up with this id.
     CatchUp(u64),
-    /// Publishes a question or an answer for `PUBSUB`. Its result isn't needed.
-    QueryMessage,
+    /// Its result isn't needed. Most publish a question or an answer for a query.
+    Notice,
 }
 
 /// What follows the result of an operation.

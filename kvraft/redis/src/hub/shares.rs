@@ -33,10 +33,13 @@ const MAX_UNUSED: Duration = Duration::from_secs(60);
 /// How many queues a server remembers. Applications may use a new key for each reply.
 const MAX_QUEUES: usize = 10_000;
 
+/// The number of a database, and a key there.
+pub type Place = (u8, Bytes);
+
 /// Elements of which each goes to one waiter.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Queue {
-    pub key: Bytes,
+    pub place: Place,
     /// The consumer group, if the key has a stream.
     pub group: Option<Bytes>,
 }
@@ -180,9 +183,9 @@ impl Shares {
     }
 
     /// Forgets the queues that have had no waiters for long.
-    pub fn forget_unused(&mut self, now: Instant, has_waiters: impl Fn(&Bytes) -> bool) {
+    pub fn forget_unused(&mut self, now: Instant, has_waiters: impl Fn(&Place) -> bool) {
         self.queues.retain(|queue, share| {
-            if has_waiters(&queue.key) || matches!(share.hold, Hold::Until(_)) {
+            if has_waiters(&queue.place) || matches!(share.hold, Hold::Until(_)) {
                 share.last_use = now;
             }
             now < share.last_use + MAX_UNUSED

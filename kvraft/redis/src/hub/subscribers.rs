@@ -5,6 +5,7 @@
 
 use crate::glob::matches;
 use crate::mailbox::{ByKind, Mailbox, Notifier, SharedMailbox, SubscriptionCommand, TopicKind};
+use crate::sentinel::SWITCH_MASTER;
 use kvraft::store::internal::calls::Message;
 use labgob::Bytes;
 use replicated::resp::{Arguments, Writer};
@@ -74,11 +75,21 @@ impl Subscribers {
         count
     }
 
-    /// Appends a receiver for each subscription that matches a message.
-    pub fn append_receivers(&self, message: &Message, receivers: &mut VecDeque<Receiver>) {
+    /// Appends a receiver for each subscription that matches a message, if its user may read the
+    /// database in which the message was published.
+    pub fn append_receivers(
+        &self,
+        message: &Message,
+        database: u8,
+        receivers: &mut VecDeque<Receiver>,
+    ) {
+        let is_for_all = *message.channel == *SWITCH_MASTER.as_bytes();
         self.for_each_match(message.space, &message.channel, |clients, pattern| {
             for client in clients.values() {
-                receivers.push_back(Receiver { client: client.clone(), pattern: pattern.cloned() });
+                if is_for_all || client.borrow().databases.contains(database) {
+                    let (client, pattern) = (client.clone(), pattern.cloned());
+                    receivers.push_back(Receiver { client, pattern });
+                }
             }
         });
     }

@@ -25,14 +25,14 @@ mod tries;
 
 use super::dry_run::DryRun;
 use super::operations::{OperationKind, Operations, call};
-use super::shares::{Queue, Shares};
+use super::shares::{Place, Queue, Shares};
 use crate::draft::db::OnDraft;
 use crate::draft::host::Host;
 use crate::draft::waiting::Wait;
 use crate::mailbox::{Blocker, Notifier, OnceId, SharedMailbox, WaiterId};
 use kvraft::rsm::{self, OnceOp, Service};
 use kvraft::store::internal::calls::{Call, Mode};
-use kvraft::store::{Command, Store, Values};
+use kvraft::store::{Command, Store};
 use labgob::Bytes;
 use labrpc::Instant;
 use replicated::resp::Writer;
@@ -48,6 +48,7 @@ enum State {
 
 /// A blocking command of a client.
 pub struct Blocking {
+    pub database: u8,
     /// What each try sends to the leader.
     pub call: Call,
     /// The function of the command, for dry runs.
@@ -67,6 +68,7 @@ struct Waiter {
     id: WaiterId,
     /// `None` if it has left during a try, or has been told that the outcome is unknown.
     client: Option<SharedMailbox>,
+    database: u8,
     call: Call,
     run: OnDraft,
     wait: Wait,
@@ -87,13 +89,18 @@ impl Waiter {
     fn begin_try(&mut self, operations: &mut Operations) {
         self.state = State::Trying;
         self.has_tried = true;
-        operations.add(OperationKind::Try(self.id), Command::Call(self.call.clone()), self.once);
+        let command = Command::Call(self.call.clone()).in_database(self.database);
+        operations.add(OperationKind::Try(self.id), command, self.once);
+    }
+
+    fn places(&self) -> impl Iterator<Item = Place> {
+        self.wait.keys.iter().map(|key| (self.database, key.clone()))
     }
 
     /// Returns the queue from which it takes elements of a key. `None` if it only reads.
     fn queue(&self, key: &Bytes) -> Option<Queue> {
         let takes = !self.call.mode.is_read();
-        takes.then(|| Queue { key: key.clone(), group: self.wait.group.clone() })
+        takes.then(|| Queue { place: (self.database, key.clone()), group: self.wait.group.clone() })
     }
 
     /// Returns whether its server leaves the element of one of its keys to other servers.
@@ -164,10 +171,10 @@ pub struct Waiters {
     /// The waiters whose catch-up has ended since the last step.
     caught_up: Vec<WaiterId>,
     /// The waiters that have slept, by their keys. They keep their place during later tries.
-    by_key: BTreeMap<Bytes, BTreeSet<WaiterId>>,
+    by_key: BTreeMap<Place, BTreeSet<WaiterId>>,
     timers: Timers,
     /// The keys whose waiters must look at the replica again.
-    changed: BTreeSet<Bytes>,
+    changed: BTreeSet<Place>,
     /// Whether any key may have changed.
     must_check_all: bool,
     shares: Shares,
@@ -199,13 +206,15 @@ impl Waiters {
         self.shares.other_servers = servers.saturating_sub(1);
     }
 
-    pub fn add(&mut self, client: SharedMailbox, Blocking { call, run, wait, once }: Blocking) {
+    pub fn add(&mut self, client: SharedMailbox, command: Blocking) {
+        let Blocking { database, call, run, wait, once } = command;
         self.last_id += 1;
         let id = self.last_id;
         client.borrow_mut().blocked_by = Some(Blocker::Waiter(id));
         let waiter = Waiter {
             id,
             client: Some(client),
+            database,
             call,
             run,
             wait,
@@ -245,7 +254,7 @@ impl Waiters {
     }
 
     /// Lets the waiters of these keys look at the replica again.
-    pub fn on_changed(&mut self, mut keys: BTreeSet<Bytes>) {
+    pub fn on_changed(&mut self, mut keys: BTreeSet<Place>) {
         self.changed.append(&mut keys);
     }
 
@@ -293,25 +302,26 @@ impl Waiters {
     pub fn advance(
         &mut self,
         now: Instant,
-        values: &Values,
+        store: &Store,
         host: &Host<'_>,
         operations: &mut Operations,
         notifier: &mut Notifier,
     ) {
         while let Some(queue) = self.shares.pop_expired(now) {
-            self.changed.insert(queue.key);
+            self.changed.insert(queue.place);
             self.caught_up.append(&mut self.deferred);
         }
         let has_changes = self.must_check_all || !self.changed.is_empty();
         let has_arrivals = !self.caught_up.is_empty() || !self.new.is_empty();
         if has_changes || has_arrivals {
-            let dry_run = &mut DryRun::new(values, host);
+            let dry_run = &mut DryRun::new(store, host);
             self.wake(now, dry_run, operations);
             for id in mem::take(&mut self.caught_up) {
                 self.try_or_sleep(id, dry_run, operations);
             }
             for id in mem::take(&mut self.new) {
                 let Some(waiter) = self.all.get_mut(&id) else { continue };
+                dry_run.select(waiter.database);
                 waiter.deadline = waiter.wait.timeout.map(|timeout| now + timeout);
                 if !waiter.is_held(&self.shares) && waiter.tries_at_once(dry_run) {
                     waiter.begin_try(operations);
@@ -321,7 +331,7 @@ impl Waiters {
             }
         }
         while let Some(id) = self.timers.pop_expired(now) {
-            self.on_deadline(id, &mut DryRun::new(values, host), operations, notifier);
+            self.on_deadline(id, &mut DryRun::new(store, host), operations, notifier);
         }
     }
 
@@ -340,8 +350,10 @@ impl Waiters {
             self.shares.forget_unused(now, |key| self.by_key.contains_key(key));
         }
         let mut have_run = BTreeSet::new();
-        for key in mem::take(&mut self.changed) {
-            let Some(ids) = self.by_key.get(&key) else { continue };
+        for place in mem::take(&mut self.changed) {
+            let Some(ids) = self.by_key.get(&place) else { continue };
+            let (database, key) = place;
+            dry_run.select(database);
             for &id in ids {
                 let waiter = self.all.get_mut(&id).expect("a waiter is in both tables");
                 let queue = waiter.queue(&key);
@@ -399,6 +411,7 @@ impl Waiters {
             waiter.was_deferred = true;
             return self.deferred.push(id);
         }
+        dry_run.select(waiter.database);
         let changes = dry_run.changes();
         dry_run.fix_start(&waiter.wait, &mut waiter.call.words);
         if waiter.has_reply(dry_run) {
@@ -412,8 +425,8 @@ impl Waiters {
         waiter.state = State::Asleep;
         waiter.has_slept = true;
         self.timers.start(waiter);
-        for key in &waiter.wait.keys {
-            self.by_key.entry(key.clone()).or_default().insert(id);
+        for place in waiter.places() {
+            self.by_key.entry(place).or_default().insert(id);
         }
     }
 
@@ -426,6 +439,7 @@ impl Waiters {
         notifier: &mut Notifier,
     ) {
         let waiter = self.all.get_mut(&id).expect("only a waiter that sleeps has a timer");
+        dry_run.select(waiter.database);
         if waiter.once.is_some() {
             // The store records the null of a write, unlike that of `Mode::Try`. This uses up the
             // number, so that no late copy of a try takes anything.
@@ -451,12 +465,12 @@ impl Waiters {
         let waiter = self.all.remove(&id)?;
         self.timers.cancel(&waiter);
         if waiter.has_slept {
-            for key in &waiter.wait.keys {
+            for place in waiter.places() {
                 // A command can name a key twice.
-                let Some(ids) = self.by_key.get_mut(key) else { continue };
+                let Some(ids) = self.by_key.get_mut(&place) else { continue };
                 ids.remove(&id);
                 if ids.is_empty() {
-                    self.by_key.remove(key);
+                    self.by_key.remove(&place);
                 }
             }
         }

@@ -1,9 +1,10 @@
 //! `COMMAND`, which shows the command table to clients.
 
 use crate::connection::Connection;
-use crate::entry::{Entry, Route};
+use crate::draft::words::is;
+use crate::entry::{Entry, KeyPlaces, Movable, Route};
 use crate::table;
-use replicated::resp::{Arguments, Writer};
+use replicated::resp::{Arguments, Writer, parse_integer};
 
 impl Connection {
     /// Returns the commands that this client can use.
@@ -55,6 +56,14 @@ impl Connection {
         self.writer.bulks(&names);
     }
 
+    /// `COMMAND GETKEYS command [argument ...]`
+    pub(crate) fn keys_of_command(&mut self, arguments: Arguments<'_>) {
+        match find_keys(arguments.skip(2)) {
+            Ok(keys) => self.writer.bulks(&keys),
+            Err(error) => self.writer.error(error),
+        }
+    }
+
     /// `COMMAND DOCS [name ...]`
     pub(crate) fn document_commands(&mut self, arguments: Arguments<'_>) {
         let mut entries = self.entries();
@@ -74,6 +83,60 @@ impl Connection {
     }
 }
 
+/// Returns the keys among the words of a command, or the error of Redis.
+fn find_keys(words: Arguments<'_>) -> Result<Vec<&[u8]>, &'static str> {
+    const INVALID: &str = "ERR Invalid arguments specified for command";
+    let entry = table::find(&words[0]).ok_or("ERR Invalid command specified")?;
+    let KeyPlaces { first, last, step, movable } = entry.keys;
+    if first == 0 && movable == Movable::None {
+        return Err("ERR The command has no key arguments");
+    }
+    if entry.check(words.get(1), words.len()).is_err() {
+        return Err("ERR Invalid number of arguments specified for command");
+    }
+    let words: Vec<&[u8]> = words.from(0).collect();
+    let mut keys = Vec::new();
+    if first > 0 {
+        let last = if last < 0 { words.len() as i64 + last } else { last };
+        let fixed = words.get(first as usize..=last as usize).ok_or(INVALID)?;
+        keys.extend(fixed.iter().step_by(step as usize));
+    }
+    let more = match movable {
+        Movable::None => Some(&[][..]),
+        Movable::Counted(place) => {
+            let count = parse_integer(words[place]).and_then(|it| usize::try_from(it).ok());
+            count.and_then(|count| words[place + 1..].get(..count))
+        }
+        Movable::Streams => {
+            let after = after_option(&words[1..], "streams", &[("group", 2)]);
+            after.filter(|it| !it.is_empty()).map(|it| &it[..it.len() / 2])
+        }
+        Movable::Destination => {
+            let after = after_option(&words[2..], "store", &[("by", 1), ("get", 1)]);
+            after.and_then(|it| it.get(..1)).or(Some(&[]))
+        }
+    };
+    keys.extend(more.ok_or(INVALID)?);
+    Ok(keys)
+}
+
+/// Returns the words after an option. `others` are the options whose values may look like its name,
+/// each with the number of its values.
+fn after_option<'w, 'a>(
+    mut words: &'w [&'a [u8]],
+    name: &str,
+    others: &[(&str, usize)],
+) -> Option<&'w [&'a [u8]]> {
+    loop {
+        let word = words.split_off_first()?;
+        if is(word, name) {
+            return Some(words);
+        }
+        let values = others.iter().find(|(other, _)| is(word, other)).map_or(0, |it| it.1);
+        words = words.get(values..)?;
+    }
+}
+
 fn describe(entry: &Entry, writer: &mut Writer) {
     writer.array(10);
     writer.bulk(entry.name.as_bytes());
@@ -81,8 +144,12 @@ fn describe(entry: &Entry, writer: &mut Writer) {
     if matches!(entry.route, Route::Local | Route::Hub) {
         writer.set(0);
     } else {
-        writer.set(1);
+        let has_movable_keys = entry.keys.movable != Movable::None;
+        writer.set(1 + usize::from(has_movable_keys));
         writer.status(if entry.is_write() { "write" } else { "readonly" });
+        if has_movable_keys {
+            writer.status("movablekeys");
+        }
     }
     for number in [entry.keys.first, entry.keys.last, entry.keys.step] {
         writer.integer(number);

@@ -4,15 +4,15 @@ use crate::answer::{Answer, Built, Offered};
 use crate::batch::requirements::{Extra, Requirements, Sharing};
 use crate::connection::Connection;
 use crate::engine::Engine;
-use crate::entry::{Entry, InMulti, Local};
+use crate::entry::{Entry, InMulti, Local, Subcommand};
 use crate::path::{self, Choice, Path, Situation};
 use crate::shared::Shared;
 use crate::table;
+use crate::users::Right;
 use kvraft::store::internal::calls::{Call, CallOffer, LEVEL};
 use kvraft::store::{Command, MAX_KEY, OVERHEAD};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
-use replicated::host::inspector::NO_LOGIN;
 use replicated::resp::Arguments;
 use std::fmt::Write;
 
@@ -22,8 +22,7 @@ pub struct Routed<'a> {
     pub arguments: Arguments<'a>,
     pub entry: &'static Entry,
     pub choice: Choice,
-    /// What to run, on the local path.
-    pub local: Option<Local>,
+    pub subcommand: Option<&'static Subcommand>,
 }
 
 impl Connection {
@@ -43,25 +42,25 @@ impl Connection {
     #[inline(always)]
     pub(super) fn route<'a>(
         &self,
-        entry: &'static Entry,
+        mut entry: &'static Entry,
         arguments: Arguments<'a>,
         node: &dyn NodeInfo,
     ) -> Result<Routed<'a>, String> {
         let second = arguments.get(1);
         let subcommand =
             entry.check(second, arguments.len()).map_err(|it| entry.explain(it, second))?;
-        if entry.needs_login && !self.is_authenticated {
-            return Err(NO_LOGIN.into());
+        if self.right != Right::Admin {
+            entry = self.permit(entry, subcommand, arguments)?;
         }
         let situation = Situation {
             has_leader_path: self.has_leader_path(),
-            is_level_used: &|| self.has_written_call || node.level() >= LEVEL,
+            is_level_used: &|| self.has_written_call || self.database != 0 || node.level() >= LEVEL,
+            database: self.database,
             is_in_transaction: self.transaction.is_some(),
             scripts: &self.shared.scripts,
         };
         let choice = path::choose(entry, arguments, situation);
-        let local = subcommand.and_then(|it| it.local).or(entry.local);
-        Ok(Routed { arguments, entry, choice, local })
+        Ok(Routed { arguments, entry, choice, subcommand })
     }
 
     /// Notes what it means for later commands, and for a join, that this one is accepted.
@@ -69,6 +68,8 @@ impl Connection {
     pub(super) fn note_accepted(&mut self, command: &Routed<'_>) {
         if command.choice.needs_single_group {
             self.shared.count_single_group_command(command.entry.name);
+        } else if self.database != 0 {
+            self.shared.count_single_group_command("select");
         }
         if command.choice.path == Path::Leader && command.entry.is_write() {
             self.has_written_call = true;
@@ -77,6 +78,12 @@ impl Connection {
 }
 
 impl Routed<'_> {
+    /// Returns what to run, on the local path.
+    pub fn local(&self) -> Local {
+        let local = self.subcommand.and_then(|it| it.local).or(self.entry.local);
+        local.expect("the command has a local form")
+    }
+
     pub fn in_multi(&self) -> InMulti {
         if self.choice.path == Path::Store && !self.entry.plain_form().works_in_multi {
             InMulti::Aborts
@@ -144,12 +151,12 @@ impl Routed<'_> {
 
     /// Returns the command as the client has sent it, for the leader.
     pub fn call(&self) -> Call {
-        Call {
-            words: self.arguments.from(0).map(Bytes::from).collect(),
-            mode: self.entry.mode,
-            is_resp3: false,
-            has_script: false,
+        let mut words: Vec<Bytes> = self.arguments.from(0).map(Bytes::from).collect();
+        // The script of a user who may only read has got the entry that forbids writes.
+        if !words[0].eq_ignore_ascii_case(self.entry.name.as_bytes()) {
+            words[0] = self.entry.name.into();
         }
+        Call { words, mode: self.entry.mode, is_resp3: false, has_script: false }
     }
 
     fn prepare_call(

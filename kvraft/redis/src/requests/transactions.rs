@@ -3,11 +3,13 @@
 use super::routed::Routed;
 use crate::answer::{Answer, CROWDED, describe};
 use crate::batch::transaction::Transaction;
-use crate::connection::Connection;
+use crate::connection::{Connection, parse_database};
 use crate::entry::Route;
+use crate::errors::OTHER_DATABASE;
 use crate::path::Path;
 use kvraft::rsm::{Seq, SessionId};
 use kvraft::store::{Failure, MAX_COMMAND};
+use replicated::host::inspector::NO_LOGIN;
 use replicated::host::{NodeInfo, Protocol};
 use replicated::resp::{Arguments, Writer, parse_integer};
 use std::mem;
@@ -24,6 +26,11 @@ impl Connection {
 
     /// Keeps a command until `EXEC`.
     pub(super) fn queue(&mut self, command: &Routed<'_>) {
+        let is_select = command.entry.name == "select";
+        if is_select && parse_database(&command.arguments[1]).is_ok_and(|it| it != self.database) {
+            self.refuse_command(OTHER_DATABASE);
+            return;
+        }
         let transaction = self.transaction.as_mut().expect("MULTI has come before");
         let requirements = command.requirements();
         let limit = self.shared.max_command();
@@ -71,6 +78,7 @@ impl Connection {
         let mut size = 0;
         let is_resp3 = self.writer.is_resp3;
         let output = mem::take(&mut self.writer.output);
+        self.is_in_exec = true;
         for answer in answers {
             let Answer::Queued(command) = answer else { continue };
             if size < MAX_COMMAND {
@@ -82,6 +90,7 @@ impl Connection {
             size += written.len();
             *answer = Answer::Known(Writer { output: written, is_resp3: self.writer.is_resp3 });
         }
+        self.is_in_exec = false;
         self.writer = Writer { output, is_resp3 };
     }
 
@@ -119,6 +128,7 @@ impl Connection {
         let session = str::from_utf8(&arguments[1]).ok().and_then(|name| name.parse().ok());
         let session =
             session.ok_or("ERR unknown session: the command SESSION returns a new one")?;
+        let session = self.user.as_ref().ok_or(NO_LOGIN)?.own_session(session);
         let number = parse_integer(&arguments[2]).and_then(|number| number.try_into().ok());
         let number = number.ok_or("ERR invalid command number: expected 0, 1, 2, ...")?;
         let arguments = arguments.skip(3);

@@ -5,6 +5,7 @@ use kvraft::rsm::{Finished, Seq, Service, SessionId};
 use labrpc::{Context, Instant};
 use runtime::Output;
 use runtime::internal::Reserve;
+use std::borrow::Cow;
 
 pub type Cx<'a, S> = Context<'a, ServerMessage<S>>;
 
@@ -12,7 +13,7 @@ pub use runtime::internal::Work;
 
 /// A line of `INFO`, such as the Raft term of the server.
 pub struct Figure {
-    pub(crate) name: &'static str,
+    pub(crate) name: Cow<'static, str>,
     pub(crate) kind: Kind,
     pub(crate) value: String,
     pub(crate) help: &'static str,
@@ -29,7 +30,32 @@ pub enum Kind {
 
 #[expect(clippy::needless_pass_by_value, reason = "most values are numbers")]
 pub fn figure(name: &'static str, kind: Kind, value: impl ToString, help: &'static str) -> Figure {
-    Figure { name, kind, value: value.to_string(), help }
+    Figure { name: name.into(), kind, value: value.to_string(), help }
+}
+
+/// Returns a line that tools for Redis expect. If it is a measurement, the metrics have it under
+/// another name.
+#[expect(clippy::needless_pass_by_value, reason = "most values are numbers")]
+pub fn redis(name: impl Into<Cow<'static, str>>, value: impl ToString) -> Figure {
+    Figure { name: name.into(), kind: Kind::Text, value: value.to_string(), help: "" }
+}
+
+/// A section of `INFO`. Its name is its heading.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Section {
+    Server,
+    Clients,
+    Raft,
+    Disk,
+    Stats,
+    Memory,
+    Persistence,
+    Replication,
+    Cluster,
+    Groups,
+    Keyspace,
+    /// As in Redis, a client must ask for it.
+    Commandstats,
 }
 
 /// Takes the operations of a server's clients to where they are done. By default, that is the
@@ -85,18 +111,8 @@ pub trait Dispatch<S: Service> {
         Ok(SERVES)
     }
 
-    /// Returns its own figures.
-    fn figures(&self, _server: &Server<S>) -> Vec<Figure> {
-        Vec::new()
-    }
-
-    /// Returns its figures for the section `Raft`.
-    fn raft_figures(&self, _server: &Server<S>) -> Vec<Figure> {
-        Vec::new()
-    }
-
-    /// Returns its figures for the section `Clients`.
-    fn client_figures(&self, _server: &Server<S>) -> Vec<Figure> {
+    /// Returns what it adds to a section of `INFO`.
+    fn figures(&self, _server: &Server<S>, _section: Section) -> Vec<Figure> {
         Vec::new()
     }
 

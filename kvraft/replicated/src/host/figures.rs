@@ -36,6 +36,8 @@ pub struct Figures {
     pub(crate) answered: Latencies,
     /// How many requests ended with a `NoAnswer`.
     pub(crate) unanswered: u64,
+    pub(crate) input_bytes: u64,
+    pub(crate) output_bytes: u64,
     pub(crate) leader_changes: u64,
     leader: Option<NodeId>,
     /// Whether the server knows that its cluster has removed it.
@@ -59,6 +61,8 @@ impl Figures {
             unsent: Vec::new(),
             answered: Latencies::default(),
             unanswered: 0,
+            input_bytes: 0,
+            output_bytes: 0,
             leader_changes: 0,
             leader: None,
             is_removed: false,

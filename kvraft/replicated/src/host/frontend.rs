@@ -344,6 +344,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
     fn receive(&mut self, client: usize, bytes: &[u8]) {
         if let Some(Client { connection, .. }) = &mut self.clients[client] {
             connection.receive(bytes);
+            self.figures.input_bytes += bytes.len() as u64;
             self.touched.push(client);
         } else {
             self.dispatch.receive(client, bytes);
@@ -368,7 +369,8 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
     }
 
     fn is_answered(&self, client: usize) -> bool {
-        self.clients[client].as_ref().is_none_or(|client| client.started.is_none())
+        let client = self.clients[client].as_ref();
+        client.is_none_or(|client| client.started.is_none() && !client.connection.owes_answer())
     }
 
     fn close(&mut self, client: usize) {
@@ -419,7 +421,9 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
                 let close =
                     started.is_none() && (connection.is_closing() || self.health.is_removed);
                 let has_more = started.is_none() && !connection.wants_input();
-                return Some(Output { client, bytes: connection.output(), close, has_more });
+                let bytes = connection.output();
+                self.figures.output_bytes += bytes.len() as u64;
+                return Some(Output { client, bytes, close, has_more });
             }
         }
         self.dispatch.next_output()

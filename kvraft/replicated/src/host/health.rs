@@ -140,7 +140,7 @@ impl Questions {
 
 /// Returns the leader, unless the server has stopped hearing from it. Without a majority, no new
 /// term begins, so the gateway keeps the last leader for ever.
-pub(crate) fn live_leader<S: Service>(server: &Server<S>) -> Option<NodeId> {
+pub fn live_leader<S: Service>(server: &Server<S>) -> Option<NodeId> {
     let leader = server.leader()?;
     (server.server().raft().live_leader() == Some(leader)).then_some(leader)
 }

@@ -1,10 +1,10 @@
 //! Figures about a server, for clients that send `INFO` and for monitoring.
 
 use crate::host::dispatch::Kind::{Counter, Gauge, Text};
-use crate::host::dispatch::{Dispatch, Figure, figure};
+use crate::host::dispatch::{Dispatch, Figure, Section, figure, redis};
 use crate::host::figures::{Figures, mean};
 use crate::host::health::live_leader;
-use crate::host::members::{self, Description, Member};
+use crate::host::members::{self, ClusterView, Description, Member};
 use crate::host::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 use kvraft::rsm::Service;
 use kvraft::rsm::internal::CatchUp;
@@ -39,10 +39,11 @@ pub(crate) struct NodeView<'a, S: Service> {
     /// See [`Protocol::keys`] and [`Protocol::expiring_keys`].
     keys: [fn(&S) -> usize; 2],
     /// See [`Protocol::random_key`].
-    random_key: fn(&S, &mut Rng) -> Option<Bytes>,
+    random_key: fn(&S, u8, &mut Rng) -> Option<Bytes>,
     /// How much memory this process uses. The system needs longer for that than for all other
     /// figures.
     memory: OnceCell<Option<u64>>,
+    peak_memory: OnceCell<Option<u64>>,
 }
 
 /// What the server must do for a client's command, besides answering it.
@@ -78,6 +79,7 @@ impl<'a, S: Service> NodeView<'a, S> {
             keys: [C::keys, C::expiring_keys],
             random_key: C::random_key,
             memory: OnceCell::new(),
+            peak_memory: OnceCell::new(),
         }
     }
 
@@ -87,17 +89,21 @@ impl<'a, S: Service> NodeView<'a, S> {
     }
 }
 
-/// A section of `INFO`: its name, and what makes its lines.
-type Section<T> = (&'static str, fn(&T) -> Vec<Figure>);
-
-/// A line that tools for Redis expect. If it is a measurement, the metrics have it under another
-/// name.
-fn redis(name: &'static str, value: impl ToString) -> Figure {
-    figure(name, Text, value, "")
-}
+/// A section of `INFO`, and what makes the lines that any service has.
+type Lines<T> = (Section, fn(&T) -> Vec<Figure>);
 
 fn seconds(time: Duration) -> String {
     format!("{}.{:06}", time.as_secs(), time.subsec_micros())
+}
+
+/// Returns a size as Redis writes it for people, such as `1.50M`.
+fn for_people(bytes: u64) -> String {
+    for (unit, bits) in [('T', 40), ('G', 30), ('M', 20), ('K', 10)] {
+        if bytes >> bits > 0 {
+            return format!("{:.2}{unit}", bytes as f64 / (1_u64 << bits) as f64);
+        }
+    }
+    format!("{bytes}B")
 }
 
 impl<S: Service> NodeInfo for NodeView<'_, S> {
@@ -140,8 +146,13 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
         }
     }
 
-    fn random_key(&self, rng: &mut Rng) -> Option<Bytes> {
-        (self.random_key)(self.service(), rng)
+    fn cluster(&self) -> ClusterView {
+        let view = ClusterView::new(self.server, self.me, &self.figures.servers);
+        ClusterView { id: self.figures.cluster, ..view }
+    }
+
+    fn random_key(&self, database: u8, rng: &mut Rng) -> Option<Bytes> {
+        (self.random_key)(self.service(), database, rng)
     }
 
     fn part(&self, set: u64, number: u32) -> Option<Vec<u8>> {
@@ -151,10 +162,11 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
 
     fn info(&self, section: Option<&str>) -> String {
         let mut text = String::new();
-        for (name, figures) in Self::SECTIONS {
-            if section.is_none_or(|section| section.eq_ignore_ascii_case(name)) {
-                let _ = write!(text, "# {name}\r\n");
-                for Figure { name, value, .. } in figures(self) {
+        for lines @ (heading, _) in Self::SECTIONS {
+            let is_named = |name: &str| name.eq_ignore_ascii_case(&format!("{heading:?}"));
+            if section.map_or(heading != Section::Commandstats, is_named) {
+                let _ = write!(text, "# {heading:?}\r\n");
+                for Figure { name, value, .. } in self.figures_of(lines) {
                     let _ = write!(text, "{name}:{value}\r\n");
                 }
                 text.push_str("\r\n");
@@ -167,24 +179,31 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
 impl<S: Service> NodeView<'_, S> {
     /// The sections of `INFO`. Only those that a client wants are made, because it can ask for
     /// thousands at a time.
-    const SECTIONS: [Section<Self>; 11] = [
-        ("Server", Self::about_server),
-        ("Clients", Self::about_clients),
-        ("Raft", Self::about_raft),
-        ("Disk", Self::about_disk),
-        ("Stats", Self::about_requests),
-        ("Memory", Self::about_memory),
-        ("Persistence", |view| vec![redis("loading", u8::from(view.writes().is_none()))]),
-        ("Replication", Self::about_replication),
-        ("Cluster", |_| vec![redis("cluster_enabled", 0)]),
-        ("Groups", |view| view.dispatch.figures(view.server)),
-        ("Keyspace", Self::about_keys),
+    const SECTIONS: [Lines<Self>; 12] = [
+        (Section::Server, Self::about_server),
+        (Section::Clients, Self::about_clients),
+        (Section::Raft, Self::about_raft),
+        (Section::Disk, Self::about_disk),
+        (Section::Stats, Self::about_requests),
+        (Section::Memory, Self::about_memory),
+        (Section::Persistence, |view| vec![redis("loading", u8::from(view.writes().is_none()))]),
+        (Section::Replication, Self::about_replication),
+        (Section::Cluster, |_| vec![redis("cluster_enabled", 0)]),
+        (Section::Groups, |_| Vec::new()),
+        (Section::Keyspace, Self::about_keys),
+        (Section::Commandstats, |_| Vec::new()),
     ];
+
+    fn figures_of(&self, (section, common): Lines<Self>) -> Vec<Figure> {
+        let mut figures = common(self);
+        figures.append(&mut self.dispatch.figures(self.server, section));
+        figures
+    }
 
     /// Returns the figures in the text format of Prometheus.
     pub fn metrics(&self) -> String {
         let mut text = String::new();
-        let figures = Self::SECTIONS.iter().flat_map(|(_, figures)| figures(self));
+        let figures = Self::SECTIONS.into_iter().flat_map(|lines| self.figures_of(lines));
         for Figure { name, kind, value, help } in figures {
             let (suffix, kind) = match kind {
                 Counter => ("_total", "counter"),
@@ -219,7 +238,7 @@ impl<S: Service> NodeView<'_, S> {
     }
 
     fn memory(&self) -> Option<u64> {
-        *self.memory.get_or_init(memory)
+        *self.memory.get_or_init(|| process_memory("VmRSS:"))
     }
 
     #[rustfmt::skip]
@@ -234,6 +253,7 @@ impl<S: Service> NodeView<'_, S> {
             figure("process_id", Text, std::process::id(), ""),
             figure("tcp_port", Text, self.figures.port, ""),
             figure("uptime_in_seconds", Gauge, uptime, "Time since the server has started."),
+            redis("uptime_in_days", uptime / 86_400),
         ];
         figures.extend(self.memory().map(|it| figure("memory_bytes", Gauge, it, "Memory in use.")));
         figures.push(redis("redis_mode", "standalone"));
@@ -243,12 +263,20 @@ impl<S: Service> NodeView<'_, S> {
     /// Redis refuses writes when `used_memory` reaches `maxmemory`. Here, the size of the data
     /// matters.
     fn about_memory(&self) -> Vec<Figure> {
-        let data = (self.data_size)(self.service());
-        let data = data
-            .into_iter()
-            .flat_map(|(bytes, limit)| [redis("used_memory", bytes), redis("maxmemory", limit)]);
-        let rss = self.memory().map(|bytes| redis("used_memory_rss", bytes));
-        data.chain(rss).chain([redis("maxmemory_policy", "noeviction")]).collect()
+        let mut sizes = Vec::new();
+        if let Some((bytes, limit)) = (self.data_size)(self.service()) {
+            sizes.extend([("used_memory", bytes as u64), ("maxmemory", limit as u64)]);
+        }
+        sizes.extend(self.memory().map(|bytes| ("used_memory_rss", bytes)));
+        let peak = self.peak_memory.get_or_init(|| process_memory("VmHWM:"));
+        sizes.extend(peak.map(|bytes| ("used_memory_peak", bytes)));
+        let mut figures = Vec::new();
+        for (name, bytes) in sizes {
+            figures.push(redis(name, bytes));
+            figures.push(redis(format!("{name}_human"), for_people(bytes)));
+        }
+        figures.push(redis("maxmemory_policy", "noeviction"));
+        figures
     }
 
     /// Clients can send writes to any server, so each one describes itself as a primary without
@@ -270,9 +298,7 @@ impl<S: Service> NodeView<'_, S> {
     }
 
     fn about_clients(&self) -> Vec<Figure> {
-        let connected =
-            figure("connected_clients", Gauge, self.status.clients, "Connections from clients.");
-        [connected].into_iter().chain(self.dispatch.client_figures(self.server)).collect()
+        vec![figure("connected_clients", Gauge, self.status.clients, "Connections from clients.")]
     }
 
     #[rustfmt::skip]
@@ -300,8 +326,7 @@ impl<S: Service> NodeView<'_, S> {
             figure("removed", Gauge, u64::from(self.figures.is_removed), "1 if the cluster has removed this server."),
             figure("connected_servers", Gauge, connected, "Connections to other servers, also to learners."),
             figure("refused_messages", Counter, server.refused(), "Invalid messages from servers."),
-        ].into_iter().chain(self.about_members(&members)).chain(self.about_catch_up())
-            .chain(self.dispatch.raft_figures(self.server)).collect()
+        ].into_iter().chain(self.about_members(&members)).chain(self.about_catch_up()).collect()
     }
 
     /// Returns the progress of this server, but only while it catches up with its leader.
@@ -402,16 +427,21 @@ impl<S: Service> NodeView<'_, S> {
             figure("latency_mean_seconds", Gauge, mean, "Mean time of recent requests."),
             figure("latency_p99_seconds", Gauge, p99, "Time within which 99 % of them were answered."),
             figure("step_longest_seconds", Gauge, seconds(self.status.longest_step), "Time of the longest step. The server does nothing else meanwhile."),
+            figure("input_bytes", Counter, self.figures.input_bytes, "Bytes that clients have sent."),
+            figure("output_bytes", Counter, self.figures.output_bytes, "Bytes for clients."),
+            redis("total_net_input_bytes", self.figures.input_bytes),
+            redis("total_net_output_bytes", self.figures.output_bytes),
             redis("total_commands_processed", answered + unanswered),
             redis("instantaneous_ops_per_sec", format!("{per_second:.0}")),
         ]
     }
 }
 
-/// Returns how much memory this process uses, in bytes. Returns `None` if the system isn't Linux.
-fn memory() -> Option<u64> {
+/// Returns a size from the status of this process, in bytes. Returns `None` if the system isn't
+/// Linux.
+fn process_memory(field: &str) -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    let line = status.lines().find_map(|line| line.strip_prefix(field))?;
     let kilobytes: u64 = line.trim().strip_suffix(" kB")?.parse().ok()?;
     Some(kilobytes * 1024)
 }

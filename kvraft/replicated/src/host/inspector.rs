@@ -9,40 +9,37 @@ pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
 
 pub const NO_KEYS: &str = "ERR this server has no keys: its service has a protocol of its own";
 
-const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+pub const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 
-/// Answers `AUTH`, and returns whether the client has logged in. `expected` is the server's
-/// password.
-pub fn auth(arguments: Arguments<'_>, expected: Option<&str>, writer: &mut Writer) -> bool {
-    let login = match arguments.len() {
-        2 if expected.is_none() => Err(
+/// The name of a user, if the client has sent one, and a password.
+pub type Login<'a> = (Option<&'a [u8]>, &'a [u8]);
+
+/// Reads the arguments of `AUTH`. Fails with the text of an error.
+pub fn parse_auth(arguments: Arguments<'_>, has_password: bool) -> Result<Login<'_>, &'static str> {
+    match (arguments.get(1), arguments.get(2), arguments.len()) {
+        (_, _, 2) if !has_password => Err(
             "ERR AUTH <password> called without any password configured for the default user. Are \
              you sure your configuration is correct?",
         ),
-        2 => Ok((b"default".as_slice(), &arguments[1])),
-        3 => Ok((&arguments[1], &arguments[2])),
+        (Some(password), _, 2) => Ok((None, password)),
+        (name, Some(password), 3) => Ok((name, password)),
         _ => Err(SYNTAX_ERROR),
-    };
-    let login = login.inspect_err(|error| writer.error(error));
-    let is_valid = login.is_ok_and(|login| check_login(login, expected, writer));
-    if is_valid {
-        writer.status("OK");
     }
-    is_valid
 }
 
-/// Returns whether a user and a password are right. If not, writes an error.
-pub fn check_login(
-    (user, password): (&[u8], &[u8]),
-    expected: Option<&str>,
-    writer: &mut Writer,
-) -> bool {
-    let is_valid =
-        expected.is_none_or(|it| is_equal(it.as_bytes(), password)) && user == b"default";
-    if !is_valid {
-        writer.error(WRONG_PASSWORD);
+/// Answers `AUTH` at a server with a single user, and returns whether the client has logged in.
+/// `expected` is the server's password.
+pub(crate) fn auth(arguments: Arguments<'_>, expected: Option<&str>, writer: &mut Writer) -> bool {
+    let result = parse_auth(arguments, expected.is_some()).and_then(|(name, password)| {
+        let is_valid = expected.is_none_or(|it| is_equal(it.as_bytes(), password))
+            && name.is_none_or(|name| name == b"default");
+        if is_valid { Ok(()) } else { Err(WRONG_PASSWORD) }
+    });
+    match result {
+        Ok(()) => writer.status("OK"),
+        Err(error) => writer.error(error),
     }
-    is_valid
+    result.is_ok()
 }
 
 /// Answers `INFO`.
@@ -50,8 +47,11 @@ pub fn info(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) 
     // Each section is shown once. Otherwise, repeated names could make the answer huge.
     let name = |name: &[u8]| String::from_utf8_lossy(name).to_ascii_lowercase();
     let sections: BTreeSet<String> = arguments.from(1).map(name).collect();
-    let is_all = |name: &String| matches!(name.as_str(), "all" | "default" | "everything");
-    writer.text(&if sections.is_empty() || sections.iter().any(is_all) {
+    let has = |name: &str| sections.contains(name);
+    let is_all = has("all") || has("everything") || (has("default") && has("commandstats"));
+    writer.text(&if is_all {
+        node.info(None) + &node.info(Some("commandstats"))
+    } else if sections.is_empty() || has("default") {
         node.info(None)
     } else {
         sections.iter().map(|section| node.info(Some(section))).collect()

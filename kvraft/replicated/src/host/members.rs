@@ -55,6 +55,27 @@ impl Member {
     }
 }
 
+/// What a server knows of its cluster. Servers have their numbers from 1.
+#[derive(Clone, Debug, Default)]
+pub struct ClusterView {
+    /// The id of the cluster, or 0 if it isn't known.
+    pub id: u64,
+    pub me: usize,
+    /// `None` if this server hears no leader.
+    pub leader: Option<Member>,
+    pub members: Vec<Member>,
+}
+
+impl ClusterView {
+    /// Returns the view of server `me`, without the id.
+    pub fn new<S: Service>(server: &Server<S>, me: NodeId, founders: &[String]) -> Self {
+        let members = Member::all(server.server().members(), founders);
+        let leader = live_leader(server).map(number);
+        let leader = members.iter().find(|it| Some(it.id) == leader).cloned();
+        Self { id: 0, me: number(me), leader, members }
+    }
+}
+
 /// The answer to `MEMBERS` without arguments. Servers have their numbers from 1.
 ///
 /// ```text

@@ -2,6 +2,7 @@
 
 use crate::host::addresses::{Addresses, Explain, client_name, only_here, server_address};
 use crate::host::error::HostError;
+use crate::host::password::PasswordCheck;
 use kvraft::rsm::internal::is_same_address;
 use kvraft::rsm::{Config, Reads};
 use runtime::internal::Identity;
@@ -33,6 +34,8 @@ pub struct Options {
     pub metrics: Option<String>,
     pub certificates: Option<PathBuf>,
     pub password: Option<String>,
+    /// Checks the passwords of a server that has users in place of `password`.
+    pub users: Option<PasswordCheck>,
     pub data: PathBuf,
     /// Whether the server is a `Replica`.
     pub has_machine: bool,
@@ -129,7 +132,7 @@ impl Options {
             return Err(HostError::Proxies { proxies: through.len(), servers: peers.len() });
         }
         let (Addresses { servers, names, listen }, files) = self.find_place(explain)?;
-        let mut clients = if checks_password && self.password.is_some() {
+        let mut clients = if checks_password && (self.password.is_some() || self.users.is_some()) {
             listen.clone()
         } else {
             only_here(&listen, checks_password, explain)

@@ -1,10 +1,19 @@
 //! The comparison of passwords.
 
 use std::hint::black_box;
+use std::sync::Arc;
+
+/// Returns whether a client may log in with a password.
+pub type PasswordCheck = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
+
+/// Returns the check for a single password.
+pub(crate) fn only(password: String) -> PasswordCheck {
+    Arc::new(move |guess| is_equal(password.as_bytes(), guess))
+}
 
 /// Compares a guess with the password. This takes the same time for all guesses of the same length,
 /// so an attacker can't measure how much of a guess is right.
-pub(crate) fn is_equal(password: &[u8], guess: &[u8]) -> bool {
+pub fn is_equal(password: &[u8], guess: &[u8]) -> bool {
     let pairs = guess.iter().zip(password.iter().cycle());
     let difference = pairs.fold(0, |difference, (a, b)| black_box(difference | (a ^ b)));
     difference == 0 && password.len() == guess.len()

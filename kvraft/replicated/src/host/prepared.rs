@@ -8,6 +8,7 @@ use crate::host::frontend::GatewayFrontend;
 use crate::host::health::{self, Questions};
 use crate::host::monitoring::{Monitoring, Pages, Published, ports};
 use crate::host::options::Options;
+use crate::host::password;
 use crate::host::program::{Program, WithProgram};
 use crate::host::protocol::Protocol;
 use kvraft::recorded::Setup;
@@ -25,7 +26,7 @@ pub struct Prepared {
     /// What it knows of itself so far.
     pub figures: Figures,
     /// Its number, from 0.
-    pub(crate) me: u16,
+    pub me: u16,
     pub(crate) wording: Wording,
     questions: Questions,
     is_recorded: bool,
@@ -65,10 +66,13 @@ impl Prepared {
         node.limit_unsent(options.max_output);
         // The password of a `Replica` is only for operators, and each server may have its own.
         if !options.has_machine {
-            node.compare_password(options.password.as_deref());
+            // The passwords of users change while servers run, so only their presence counts.
+            let users = options.users.is_some().then_some("users");
+            node.compare_password(options.password.as_deref().or(users));
         }
         let (health, questions) = health::connect(node.stopper());
-        let (health, password) = (Arc::new(health), options.password);
+        let health = Arc::new(health);
+        let password = options.users.or(options.password.map(password::only));
         let pages = Pages { figures: Published::default(), health, certificates, password };
         let monitoring = match &options.metrics {
             Some(address) => ports::start(address, checks_password, &pages)?,

@@ -1,5 +1,6 @@
 //! What a client's protocol and its server need from each other.
 
+use crate::host::members::ClusterView;
 use kvraft::rsm::{Gateway, NoAnswer, Seq, Service, SessionId};
 use labgob::Bytes;
 use labrpc::{Instant, Process, Rng};
@@ -50,9 +51,9 @@ pub trait Protocol<S: Service> {
         0
     }
 
-    /// Returns a random place among the keys of this server's own replica.
+    /// Returns a random place among the keys of a database, at this server's own replica.
     #[doc(hidden)]
-    fn random_key(_service: &S, _rng: &mut Rng) -> Option<Bytes> {
+    fn random_key(_service: &S, _database: u8, _rng: &mut Rng) -> Option<Bytes> {
         None
     }
 
@@ -86,6 +87,12 @@ pub trait Protocol<S: Service> {
     /// clients get their turn. [`wants_input`](Self::wants_input) must then be false. The server
     /// serves the others, and calls [`receive`](Self::receive) without bytes.
     fn is_yielding(&self) -> bool {
+        false
+    }
+
+    /// Returns whether an answer will come soon although no operation is under way. The connection
+    /// stays open for it after the client's input has ended.
+    fn owes_answer(&self) -> bool {
         false
     }
 
@@ -179,9 +186,15 @@ pub trait NodeInfo {
         "refused this server can't change its cluster".into()
     }
 
+    /// Returns the servers of the cluster, and its leader.
+    #[doc(hidden)]
+    fn cluster(&self) -> ClusterView {
+        ClusterView::default()
+    }
+
     /// See [`Protocol::random_key`].
     #[doc(hidden)]
-    fn random_key(&self, _rng: &mut Rng) -> Option<Bytes> {
+    fn random_key(&self, _database: u8, _rng: &mut Rng) -> Option<Bytes> {
         None
     }
 

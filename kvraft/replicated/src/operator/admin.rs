@@ -10,7 +10,7 @@
     reason = "this client waits for real servers"
 )]
 
-use super::client::Client;
+use super::client::{Client, ClientError};
 use super::error::{AdminError, Delay, Unusable, system_error};
 use crate::host::addresses::{client_name, find_here, need_same_port, server_name};
 use crate::host::folder::JOURNAL;
@@ -246,7 +246,13 @@ impl MembershipClient {
         waiting: &mut Waiting,
     ) -> Result<Option<u16>, AdminError> {
         for _ in 0..POLLS_PER_SERVER {
-            let Ok(answer) = ask(&mut client, command) else { return Ok(None) };
+            let answer = match ask(&mut client, command) {
+                Ok(answer) => answer,
+                Err(why @ Unusable::Client(ClientError::NeedsAdmin)) => {
+                    return Err(AdminError::NoUsableServer(vec![(server.into(), why)]));
+                }
+                Err(_) => return Ok(None),
+            };
             match answer.split_once(' ') {
                 Some(("done", id)) => {
                     let Ok(id @ 1..) = id.parse() else {

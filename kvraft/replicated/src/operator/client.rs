@@ -21,6 +21,8 @@ pub enum ClientError {
     /// The server uses TLS, and this client doesn't.
     UsesTls,
     NeedsPassword,
+    /// The user of the password lacks the permission.
+    NeedsAdmin,
     TooManyClients,
     /// The server has been removed from its cluster.
     Removed,
@@ -43,6 +45,7 @@ impl ClientError {
         }
         match line.split_once(' ') {
             Some(("-NOAUTH", _)) => Self::NeedsPassword,
+            Some(("-NOPERM", _)) => Self::NeedsAdmin,
             Some(("-ERR", "max number of clients reached")) => Self::TooManyClients,
             Some(("-ERR", REMOVED)) => Self::Removed,
             Some(("-ERR", rest)) if rest.starts_with("unknown command") => {
@@ -75,6 +78,7 @@ impl fmt::Display for ClientError {
         f.write_str(match self {
             Self::UsesTls => "it uses TLS",
             Self::NeedsPassword => "it needs a password",
+            Self::NeedsAdmin => "it needs the password of a user with the role admin",
             Self::TooManyClients => "it has as many clients as it allows",
             Self::Removed => REMOVED,
             Self::UnknownCommand(text) | Self::Other(text) | Self::Certificates(text) => text,

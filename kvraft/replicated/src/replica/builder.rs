@@ -54,6 +54,7 @@ impl<M: Machine> Builder<M> {
             metrics: None,
             certificates: None,
             password: None,
+            users: None,
             data: format!("replica-{id}").into(),
             has_machine: true,
             record: None,

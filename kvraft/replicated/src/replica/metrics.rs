@@ -4,7 +4,7 @@ use super::Shared;
 use super::machine::Machine;
 use super::service::MachineService;
 use crate::host::dispatch::Kind::{Gauge, Text};
-use crate::host::dispatch::{Dispatch, Figure, figure};
+use crate::host::dispatch::{Dispatch, Figure, Section, figure};
 use crate::host::protocol::Server;
 use std::sync::Arc;
 
@@ -13,7 +13,10 @@ pub struct WithMetrics<M: Machine>(pub(super) Arc<Shared<M>>);
 
 impl<M: Machine> Dispatch<MachineService<M>> for WithMetrics<M> {
     #[rustfmt::skip]
-    fn raft_figures(&self, _: &Server<MachineService<M>>) -> Vec<Figure> {
+    fn figures(&self, _: &Server<MachineService<M>>, section: Section) -> Vec<Figure> {
+        if section != Section::Raft {
+            return Vec::new();
+        }
         let status = self.0.status.get();
         let differing = status.difference.as_ref().map_or(0, |it| it.servers.len());
         let mut figures = vec![

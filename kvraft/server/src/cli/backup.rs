@@ -34,8 +34,9 @@ const LACKS_DATA: u8 = 3;
 const NO_LEADER: &str = "these servers know no leader that answers, so the backup could lack the \
     latest writes. See 'kvraft status', and try again. If a majority is gone for good, use --folder";
 
-const THEN_START: &str =
-    "Restore the same file for all servers of the new cluster, then start them.";
+const THEN_START: &str = "\
+Restore the same file for all servers of the new cluster, then start them.
+If the old cluster had the databases 1 to 63, send the new one DATABASES ENABLE.";
 
 /// The time between two checks of a server, and how many without any progress are an error.
 const WAIT: Duration = Duration::from_millis(50);
@@ -275,7 +276,8 @@ fn wait_for_state(client: &mut Client, commit: u64) -> Result<Info, String> {
         }
         if applied.is_some_and(|applied| applied >= commit)
             // The server refuses while it saves a state. Then the loop tries again.
-            && let Err(ClientError::Io(error)) = client.command(&["BGSAVE"])
+            && let Err(error @ (ClientError::Io(_) | ClientError::NeedsAdmin)) =
+                client.command(&["BGSAVE"])
         {
             return Err(error.to_string());
         }

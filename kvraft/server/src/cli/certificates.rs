@@ -75,7 +75,7 @@ pub fn run(arguments: &Certificates) -> Result<(), String> {
 const RENEWAL: &str = "\
 To avoid an outage, do it in this order:
   1. Append the new authority.crt to the old one, on all servers and clients.
-  2. Replace the .crt and .key files of the servers, and restart one server at a time.
+  2. Replace the .crt and .key files of the servers. If their names differ, restart one server at a time.
   3. Remove the old CA from authority.crt everywhere, and restart one server at a time.";
 
 fn present_members(arguments: &Certificates) -> Result<Servers, String> {

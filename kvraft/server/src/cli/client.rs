@@ -127,6 +127,19 @@ pub fn number(info: &Info, key: &str) -> Option<u64> {
     info.get(key)?.parse().ok()
 }
 
+/// Returns a number from a field such as `db0:keys=1,expires=0`.
+pub fn part(info: &Info, field: &str, name: &str) -> Option<u64> {
+    let mut parts = info.get(field)?.split(',').filter_map(|it| it.split_once('='));
+    parts.find(|it| it.0 == name)?.1.parse().ok()
+}
+
+/// Returns the number of keys in each database that has some.
+pub fn keys_by_database(info: &Info) -> BTreeMap<u32, u64> {
+    let keys =
+        |name: &String| Some((name.strip_prefix("db")?.parse().ok()?, part(info, name, "keys")?));
+    info.keys().filter_map(keys).collect()
+}
+
 /// Returns the role of a server: `leader`, `follower`, `stopped` if it has left the cluster after
 /// an error, `rejoins` if it has lost its folder and can't vote yet, `learner` if it is new, or `?`
 /// if it knows no leader.

@@ -219,8 +219,8 @@ fn check_settled(servers: Vec<String>, access: &Access) -> Result<(), String> {
     }
 }
 
-const ONLY_STRINGS: &str = "A join ends collections, Lua and pub/sub, and can't be undone. Move \
-    these clients to another cluster first";
+const ONLY_STRINGS: &str = "A join ends collections, Lua, pub/sub and the databases above 0, and \
+    can't be undone. Move these clients to another cluster first";
 
 /// Commands of one kind that the clients of a store have sent.
 struct RecentUse<'a> {

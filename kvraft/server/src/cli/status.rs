@@ -1,6 +1,7 @@
 //! `kvraft status`: asks all servers for their state.
 
 mod cluster;
+mod databases;
 mod groups;
 mod names;
 mod roster;
@@ -220,13 +221,15 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
     let largest = |(count, store): (_, &Store)| slots::largest(&mut admin, &store.overview, count);
     let largest_slots = arguments.slots.zip(store.as_ref()).map(largest);
     let rows: Vec<_> = clusters.iter().flat_map(table::rows).collect();
+    let databases = clusters.first().map(|it| databases::of(&it.states)).unwrap_or_default();
     if arguments.json {
         let has_majority = clusters.iter().all(Cluster::serves);
-        let document = Document { servers: &rows, has_majority, groups, largest_slots };
+        let document = Document { servers: &rows, has_majority, databases, groups, largest_slots };
         let document = serde_json::to_string_pretty(&document);
         print_line!("{}", document.map_err(|error| error.to_string())?)?;
     } else {
         table::print(&rows)?;
+        databases::print(&databases)?;
         if let Some(groups) = groups {
             print_line!("")?;
             groups.print()?;
@@ -294,6 +297,8 @@ struct Document<'a> {
     servers: &'a [table::Row<'a>],
     /// False if the clients of a cluster, or of any group, get no answers.
     has_majority: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    databases: Vec<databases::Database>,
     #[serde(flatten)]
     groups: Option<Groups>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -5,6 +5,7 @@
 //! a reply](kvraft_groups::Request). Replies can come in any order.
 
 use kvraft::store::MAX_COMMAND;
+use replicated::operator::client::ClientError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -101,6 +102,7 @@ pub fn explain(answer: &str) -> String {
         _ if ["-NOAUTH", "-WRONGPASS", "-ERR AUTH"].iter().any(|it| answer.starts_with(it)) => {
             "its password differs: all groups need the same one".into()
         }
+        _ if answer.starts_with("-NOPERM") => ClientError::NeedsAdmin.to_string(),
         _ if answer.starts_with("-ERR unknown command") => {
             "its program knows no groups: update it to version 0.3.0 or later".into()
         }

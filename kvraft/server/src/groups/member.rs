@@ -78,6 +78,8 @@ struct Incoming {
     long: Vec<(u64, usize)>,
     /// Whether its next requests wait for these.
     is_held_back: bool,
+    /// The version of the users with which it has logged in.
+    users_version: u64,
     output: Vec<u8>,
     is_closing: bool,
 }
@@ -115,6 +117,7 @@ fn has_short_response(command: &Command) -> bool {
         | Command::Call(_)
         | Command::Done { .. }
         | Command::Large(_)
+        | Command::In { .. }
         | Command::Watch { .. } => false,
     }
 }
@@ -127,7 +130,7 @@ impl Groups {
         let servers = (0..).map(NodeId::new).zip(servers).collect();
         Self {
             member: Member::new(servers, shared.new_client().get()).with_reliable_links(),
-            outgoing: Outgoing::new(Box::new(links), shared.password()),
+            outgoing: Outgoing::new(Box::new(links), Box::new(shared.password())),
             shared,
             incoming: BTreeMap::new(),
             by_client: BTreeMap::new(),
@@ -313,13 +316,19 @@ impl Groups {
     pub fn add_link(&mut self, client: usize, output: Vec<u8>) {
         self.last_link += 1;
         self.by_client.insert(client, self.last_link);
-        self.incoming.insert(self.last_link, Incoming { client, output, ..Incoming::default() });
+        let users_version = self.shared.users_version();
+        let link = Incoming { client, users_version, output, ..Incoming::default() };
+        self.incoming.insert(self.last_link, link);
         self.with_output.push(self.last_link);
     }
 
     pub fn receive(&mut self, client: usize, bytes: &[u8]) {
         if let Some(number) = self.by_client.get(&client) {
             let link = self.incoming.get_mut(number).expect("a link is in both tables");
+            if link.users_version != self.shared.users_version() && !link.is_closing {
+                link.close("the users have changed, so it must log in again");
+                self.with_output.push(*number);
+            }
             link.input.receive(if link.is_closing { &[] } else { bytes });
             self.with_input.push(*number);
         }

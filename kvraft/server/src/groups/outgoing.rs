@@ -80,8 +80,10 @@ impl Sockets for Links {
 
 pub struct Outgoing {
     sockets: Box<dyn Sockets>,
-    /// The commands that begin a link, and the answers that they must get.
-    greeting: (Vec<u8>, Vec<u8>),
+    /// Returns the password for a new link. It can change, but not come or go.
+    password: Box<dyn Fn() -> Option<String>>,
+    /// The answers that the commands at the beginning of a link must get.
+    answers: Vec<u8>,
     links: BTreeMap<usize, Link>,
     by_address: BTreeMap<String, usize>,
     /// When and why the last link to an address has failed, until another one is open.
@@ -104,20 +106,19 @@ struct Link {
 }
 
 impl Outgoing {
-    pub fn new(sockets: Box<dyn Sockets>, password: Option<&str>) -> Self {
-        let (mut greeting, mut answers) = (Writer::default(), Writer::default());
-        let login = password.map(|password| vec!["AUTH", password]);
-        for command in login.into_iter().chain([vec![link::COMMAND]]) {
-            greeting.bulks(&command);
-            answers.status("OK");
-        }
+    pub fn new(sockets: Box<dyn Sockets>, password: Box<dyn Fn() -> Option<String>>) -> Self {
+        let answers = b"+OK\r\n".repeat(if password().is_some() { 2 } else { 1 });
         let (links, by_address, failures, dropped, refused) = Default::default();
-        let greeting = (greeting.output, answers.output);
-        Self { sockets, greeting, links, by_address, failures, dropped, refused }
+        Self { sockets, password, answers, links, by_address, failures, dropped, refused }
     }
 
     fn open(&mut self, now: Instant, address: &str, asker: Option<Asker>) -> usize {
-        let number = self.sockets.open(now, address, self.greeting.0.clone());
+        let mut greeting = Writer::default();
+        if let Some(password) = (self.password)() {
+            greeting.bulks(&["AUTH", &password]);
+        }
+        greeting.bulks(&[link::COMMAND]);
+        let number = self.sockets.open(now, address, greeting.output);
         let (address, opening) = (address.into(), Some((Vec::new(), now + GREETING_LIMIT)));
         let (input, output) = Default::default();
         self.links.insert(number, Link { address, opening, asker, input, output, unsent: 0 });
@@ -171,12 +172,12 @@ impl Outgoing {
         if self.links.is_empty() {
             return;
         }
-        let Self { sockets, links, greeting, failures, .. } = self;
+        let Self { sockets, links, answers, failures, .. } = self;
         let mut ended = BTreeMap::new();
         sockets.read(now, &mut |number, bytes| {
             let link = links.get_mut(&number).expect("each socket has a link");
             let was_opening = link.opening.is_some();
-            match bytes.and_then(|bytes| link.receive(bytes, &greeting.1, &mut take)) {
+            match bytes.and_then(|bytes| link.receive(bytes, answers, &mut take)) {
                 Err(why) => drop(ended.entry(number).or_insert(Err(why))),
                 Ok(()) if !was_opening || link.opening.is_some() => {}
                 Ok(()) if link.asker.is_some() => drop(ended.insert(number, Ok(()))),

@@ -82,7 +82,7 @@ fn read(file: &str, command: &Command) -> Result<Table, String> {
 }
 
 /// Decodes a text. Programs on Windows may write UTF-16, or a mark at the beginning.
-fn decode(bytes: &[u8]) -> Option<String> {
+pub(super) fn decode(bytes: &[u8]) -> Option<String> {
     let utf_16 = |number: fn([u8; 2]) -> u16| {
         let numbers = bytes[2..].chunks_exact(2).map(|pair| number([pair[0], pair[1]]));
         char::decode_utf16(numbers).collect::<Result<_, _>>().ok()

@@ -53,6 +53,15 @@ impl Machine {
         self.start_after(":", id, &self.peers(), more)
     }
 
+    /// Starts three servers, and waits until each can write.
+    pub fn start_three(&self, more: &[&str]) -> Vec<KillOnDrop> {
+        let servers = [1, 2, 3].map(|id| KillOnDrop(self.start(id, more)));
+        for number in 1..=3 {
+            assert!(wait_for(60, || self.client(number).ask("DEL nothing") == "0"));
+        }
+        servers.into()
+    }
+
     /// Starts one of these servers after a shell command.
     pub fn start_after(&self, before: &str, id: u16, peers: &str, more: &[&str]) -> Child {
         start(self.path(id).as_ref(), before, id, peers, more)
@@ -197,6 +206,23 @@ impl Client {
     pub fn ask(&mut self, command: &str) -> String {
         self.send(command);
         self.answer()
+    }
+
+    /// Checks the beginning of the answer to each of some commands.
+    #[track_caller]
+    pub fn expect(&mut self, steps: &[(&str, &str)]) {
+        for (command, expected) in steps {
+            let answer = self.ask(command);
+            assert!(answer.starts_with(expected), "{command} is answered with {answer}");
+        }
+    }
+
+    /// Waits until the server closes the connection, which must have no more answers.
+    #[track_caller]
+    pub fn expect_end(&mut self) {
+        let mut rest = String::new();
+        self.0.read_to_string(&mut rest).unwrap();
+        assert_eq!(rest, "");
     }
 
     pub fn answer(&mut self) -> String {

@@ -9,6 +9,10 @@ mod answers;
 mod backup;
 #[cfg(unix)]
 mod catch_up;
+#[cfg(all(unix, feature = "types"))]
+mod clients;
+#[cfg(all(unix, feature = "types"))]
+mod databases;
 #[path = "../../../../tests/process/deadline.rs"]
 mod deadline;
 mod frontend;
@@ -49,6 +53,8 @@ mod reexports;
 mod released;
 mod scan;
 mod scripts;
+#[cfg(all(unix, feature = "types"))]
+mod sentinel;
 mod server;
 #[cfg(all(unix, feature = "types"))]
 mod sizes;
@@ -59,5 +65,7 @@ mod status;
 mod text;
 #[cfg(all(unix, feature = "types"))]
 mod types;
+#[cfg(all(unix, feature = "types"))]
+mod users;
 #[cfg(all(unix, feature = "types"))]
 mod workers;

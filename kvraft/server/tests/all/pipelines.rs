@@ -34,8 +34,8 @@ impl NodeInfo for Node<'_> {
         self.1
     }
 
-    fn random_key(&self, rng: &mut Rng) -> Option<Bytes> {
-        Connection::random_key(self.0, rng)
+    fn random_key(&self, database: u8, rng: &mut Rng) -> Option<Bytes> {
+        Connection::random_key(self.0, database, rng)
     }
 }
 

@@ -19,6 +19,9 @@ const NOT_COMPARED: &[(&str, &str, &str)] = &[
     ("members", "Redis doesn't have it", "all/members.rs"),
     ("grouplink", "Redis doesn't have it", "all/groups.rs"),
     ("snapshotpart", "Redis doesn't have it", "all/backup.rs"),
+    ("databases", "Redis doesn't have it", "all/databases.rs"),
+    ("databases|enable", "Redis doesn't have it", "all/databases.rs"),
+    ("sentinel", "only a Sentinel has it", "all/sentinel.rs"),
     ("bgsave", "the reply names a snapshot", "all/backup.rs"),
     ("cluster", "a single Redis refuses it", "all/groups.rs"),
     ("script|kill", "its only reply is an error", "scripts/locks.txt"),
@@ -67,6 +70,7 @@ fn every_command_has_a_recorded_reply() {
 
     let mut missing: BTreeSet<&str> =
         commands.iter().copied().filter(|name| !recorded.contains(*name)).collect();
+    missing.retain(|name| !name.starts_with("sentinel|"));
     for (name, why, test) in NOT_COMPARED {
         assert!(missing.remove(name), "remove {name} from NOT_COMPARED ({why}; see {test})");
     }

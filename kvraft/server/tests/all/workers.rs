@@ -50,7 +50,7 @@ fn a_subscriber_that_does_not_read_is_listed_and_then_disconnected() {
             break;
         }
         let list = publisher.ask("CLIENT LIST TYPE pubsub");
-        let line = list.lines().find(|it| it.contains("name=stuck flags=P"));
+        let line = list.lines().find(|it| it.contains("name=stuck ") && it.contains("flags=P"));
         was_listed |= line.is_some_and(|it| it.contains(" sub=1 ") && !it.contains(" omem=0 "));
     }
     assert!(was_listed);

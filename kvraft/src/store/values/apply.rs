@@ -27,7 +27,7 @@ impl Values {
             return self.run(command, budget, 0).unwrap_or_else(Response::Failed);
         }
         if let Some(stamp) = command.stamped() {
-            self.deadlines.advance(stamp);
+            self.expiries += self.deadlines.advance(stamp) as u64;
         }
         self.free_expired(if matches!(command, Command::Tick(_)) { FREED_BY_TICK } else { 2 });
         let result = self.run(command, budget, 0);
@@ -98,6 +98,7 @@ impl Values {
             | Command::Group { .. }
             | Command::Call(_)
             | Command::Large(_)
+            | Command::In { .. }
             | Command::Done { .. } => {
                 return Err(Failure::Nested);
             }

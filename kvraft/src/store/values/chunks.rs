@@ -17,6 +17,9 @@ const MARK: [u8; 2] = [NO_NUMBER, NO_NUMBER];
 const MORE: u8 = 0;
 const LAST: u8 = 1;
 
+/// Begins a part of a database above 0. The number of that database follows.
+pub const DATABASE_MARK: [u8; 3] = [NO_NUMBER, NO_NUMBER, 2];
+
 /// The least length of a chunk's contents.
 const MIN_BYTES: usize = 64 << 10;
 

@@ -103,13 +103,14 @@ impl Deadlines {
         old
     }
 
-    /// Advances the clock, and counts the keys that expire.
-    pub fn advance(&mut self, stamp: Stamp) {
+    /// Advances the clock, and returns how many keys expire by that.
+    pub fn advance(&mut self, stamp: Stamp) -> usize {
         self.clock.advance(stamp);
-        let now = self.now();
+        let (now, before) = (self.now(), self.expired);
         while let Some(first) = self.ahead.first_entry().filter(|first| *first.key() <= now) {
             self.expired += first.remove();
         }
+        self.expired - before
     }
 
     /// Returns how long the leader can wait before it tells the time. Returns `None` if it needn't.

@@ -98,7 +98,9 @@ impl<'a> Edit<'a> {
             Effect::Splice { kind, at, remove, ref rows, .. } => {
                 (Self::Splice { kind, at, remove, rows }, Expires::Keep)
             }
-            Effect::Copy { .. } | Effect::Clear | Effect::Message(_) => return None,
+            Effect::Copy { .. } | Effect::Clear | Effect::ClearOthers | Effect::Message(_) => {
+                return None;
+            }
         })
     }
 

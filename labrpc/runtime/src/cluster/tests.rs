@@ -67,7 +67,7 @@ fn a_cluster_is_created_when_all_servers_are_there() {
     assert_eq!(a.missing(), ["c:1"]);
     talk(&mut [&mut a, &mut b, &mut c]).unwrap();
     for (me, server) in [a, b, c].iter().enumerate() {
-        assert_eq!(server.membership, Membership::Complete(7));
+        assert_eq!(server.membership, Membership::Complete(BEGAN_EMPTY | 7));
         // It needs no other server from now on.
         assert!(load(&folders[me], me as u16).is_complete());
     }
@@ -80,8 +80,8 @@ fn an_interrupted_creation_goes_on() {
     a.on_hello(2, Membership::None, || 7).unwrap();
     b.on_hello(2, Membership::None, || 8).unwrap();
     b.on_hello(0, a.membership, || 8).unwrap();
-    assert_eq!(a.membership, Membership::Joined(7));
-    assert_eq!(b.membership, Membership::Joined(7));
+    assert_eq!(a.membership, Membership::Joined(BEGAN_EMPTY | 7));
+    assert_eq!(b.membership, Membership::Joined(BEGAN_EMPTY | 7));
     drop((a, b, c));
     let [mut a, mut b, mut c] = load_all(&folders);
     talk(&mut [&mut a, &mut b]).unwrap();
@@ -94,7 +94,7 @@ fn an_interrupted_creation_goes_on() {
 fn a_power_cut_undoes_no_step_of_the_creation() {
     let recorded = Recorded::new(new_folder(), Options::default(), Rng::new(1));
     let mut cluster = Cluster::load(recorded.path(), 0, &servers(), || 6).unwrap();
-    let (none, joined) = (Membership::None, Membership::Joined(7));
+    let (none, joined) = (Membership::None, Membership::Joined(BEGAN_EMPTY | 7));
     for (server, theirs) in [(1, none), (2, none), (1, joined), (2, joined)] {
         let before = cluster.membership;
         cluster.on_hello(server, theirs, || 7).unwrap();

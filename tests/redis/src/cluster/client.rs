@@ -16,6 +16,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 pub struct Client {
     number: usize,
+    pub database: u8,
     start: SimTime,
     /// The first one is under way, or next.
     pipelines: VecDeque<Pipeline>,
@@ -43,12 +44,13 @@ struct Line {
 }
 
 impl Client {
-    pub fn new(number: usize, start: SimTime, pipelines: Vec<Pipeline>) -> Self {
+    pub fn new(number: usize, database: u8, start: SimTime, pipelines: Vec<Pipeline>) -> Self {
         let pipelines = pipelines.into_iter().filter(|it| !it.commands.is_empty()).collect();
         let (insists, wake_at, connections, line, history) = Default::default();
         let (server, session) = (number, "none".into());
         let mut client = Self {
             number,
+            database,
             start,
             pipelines,
             insists,
@@ -129,7 +131,9 @@ impl Client {
             unreachable!("the client is connected");
         };
         let (pipeline, mut bytes) = (&self.pipelines[0], Vec::new());
-        for command in &pipeline.commands {
+        let is_first = conversation.requests.is_empty();
+        let select = (is_first && self.database > 0).then(|| format!("SELECT {}", self.database));
+        for command in select.iter().chain(&pipeline.commands) {
             let mut words = words(command);
             for word in &mut words {
                 match &word[..] {
@@ -181,6 +185,7 @@ impl Client {
                 let (server, requests) = (line.stream.server, Vec::new());
                 self.history.push(Conversation {
                     server,
+                    database: self.database,
                     requests,
                     is_closed: false,
                     is_half_closed: false,

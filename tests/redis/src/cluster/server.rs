@@ -121,6 +121,7 @@ fn config(me: usize, limits: Limits) -> rsm::Config {
     let options = replicated::host::Options {
         election_timeout: Duration::from_millis(500),
         has_machine: false,
+        users: None,
         segment_bytes: 0,
         me: me as u16,
         peers: Vec::new(),

@@ -6,6 +6,7 @@ use crate::words::TYPED_KEYS;
 use kvraft::rsm::{Service, Stamp};
 use kvraft::store::internal::calls::{Draft, Value};
 use labrpc::NodeId;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// After this time without faults, late bytes have arrived, and lost requests have been repeated.
@@ -28,10 +29,11 @@ impl Cluster<'_> {
         self.run_to(self.world.now() + CATCHING_UP)?;
         self.settled = Some(self.world.now());
         let reads = ["TYPE K", "LRANGE K 0 -1", "ZRANGE K 0 -1", "XREAD STREAMS K 0"];
-        self.insist(
-            1,
-            TYPED_KEYS.iter().flat_map(|key| reads.map(|it| it.replace('K', key))).collect(),
-        )?;
+        let reads = TYPED_KEYS.iter().flat_map(|key| reads.map(|it| it.replace('K', key)));
+        let databases: BTreeSet<u8> = self.case.databases.iter().copied().chain([0]).collect();
+        for database in databases {
+            self.insist_in(database, 1, reads.clone().collect())?;
+        }
         let group = self.case.group(0);
         self.wait_for("replicas at the same entry", |it| {
             let applied = |id: &NodeId| it.world.node(*id)?.applied();
@@ -41,7 +43,7 @@ impl Cluster<'_> {
             group.iter().filter_map(|id| Some(self.world.node(*id)?.store())).collect();
         let states: Vec<_> = stores
             .iter()
-            .map(|it| (it.save(), it.values().size(), it.values().collections()))
+            .map(|it| (it.save(), it.data_size(), it.values().collections()))
             .collect();
         if states.iter().any(|it| *it != states[0]) {
             return Err(Failure { property: "equal replicas", facts: format!("{stores:?}") });
@@ -51,9 +53,10 @@ impl Cluster<'_> {
 
     pub(super) fn check_waiters(&mut self) -> Result<(), Failure> {
         let now = self.world.now();
-        for number in 0..self.case.clients.len().min(self.clients.len()) {
+        for number in 0..self.clients.len() {
             let client = &self.clients[number];
-            let waiting = client.unanswered().filter(|(id, it)| self.has_element(*id, it));
+            let waiting =
+                client.unanswered().filter(|(id, it)| self.has_element(*id, client.database, it));
             let since = waiting.map(|_| client.beside_element_since.unwrap_or(now));
             if let Some((_, request)) =
                 waiting.filter(|_| since.is_some_and(|it| now > it + MAX_SLEEP))
@@ -65,7 +68,7 @@ impl Cluster<'_> {
         Ok(())
     }
 
-    fn has_element(&self, server: NodeId, request: &Request) -> bool {
+    fn has_element(&self, server: NodeId, database: u8, request: &Request) -> bool {
         let words = request.without_once();
         let (kind, keys) = match &words[0][..] {
             b"BLPOP" | b"BRPOP" => (1, &words[1..]),
@@ -74,7 +77,7 @@ impl Cluster<'_> {
             _ => return false,
         };
         let Some(node) = self.world.node(server) else { return false };
-        let values = Draft::for_reads(node.store().values(), Stamp::default());
+        let values = Draft::for_reads(node.store().database(database), Stamp::default());
         keys.iter()
             .any(|key| matches!(values.get(key), Some(Value::Collection(it)) if it.kind == kind))
     }

@@ -137,6 +137,11 @@ impl<'a> Reader<'a, '_> {
         } else if request.is_for_subscribers() {
             return Ok(());
         }
+        self.read_by_name(request)
+    }
+
+    fn read_by_name(&mut self, request: &'a Request) -> Checked {
+        let words = &request.words[..];
         let (name, is_open) = (words[0].to_ascii_uppercase(), self.transaction.is_some());
         match (&name[..], &words[1..]) {
             (b"MULTI", []) if is_open => expect_error(request, "ERR MULTI calls can not be nested"),
@@ -171,6 +176,13 @@ impl<'a> Reader<'a, '_> {
             (b"HELLO" | b"SESSION" | b"SCAN", _) if is_open => {
                 Err(request.failure("model", "the model doesn't know this in a transaction"))
             }
+            (b"DATABASES", [_]) => Ok(()),
+            (b"SELECT", [_]) if self.place.1 == 1 && self.conversation.database > 0 => {
+                self.select_first(request)
+            }
+            (b"SELECT", [number]) if is_open && **number != *b"0" => {
+                self.refuse(request, "ERR a command, a script or a transaction")
+            }
             (b"HELLO", [version]) => self.hello(request, version),
             (b"SESSION", []) => match request.reply() {
                 None | Some(Reply::Bulk(_)) => Ok(()),
@@ -189,6 +201,15 @@ impl<'a> Reader<'a, '_> {
             transaction.is_aborted = true;
         }
         expect_error(request, error)
+    }
+
+    /// A server that can't tell whether there are databases must do nothing more for the client.
+    fn select_first(&mut self, request: &Request) -> Checked {
+        if request.reply().is_some_and(|reply| reply.is_error("NOMAJORITY")) {
+            self.is_closing = true;
+            return refusals::check_trouble(self.facts, request);
+        }
+        expect(request, &Reply::ok())
     }
 
     fn hello(&mut self, request: &Request, version: &[u8]) -> Checked {

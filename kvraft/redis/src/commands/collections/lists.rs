@@ -33,14 +33,14 @@ pub const COMMANDS: &[Entry] = &[
     write("brpop", -3, "key ... timeout", |db, words, out| ends::pop_first(db, words, out, Right))
         .keys(1, -2)
         .waits(|words| ends::wait_to_pop_first(words, Right)),
-    write("lmpop", -4, "count key ... LEFT | RIGHT [COUNT count]", ends::pop_many).no_keys(),
+    write("lmpop", -4, "count key ... LEFT | RIGHT [COUNT count]", ends::pop_many).counted_keys(1),
     write(
         "blmpop",
         -5,
         "timeout count key ... LEFT | RIGHT [COUNT count]",
         ends::pop_many_blocking,
     )
-    .no_keys()
+    .counted_keys(2)
     .waits(ends::wait_to_pop_many),
     write("lmove", 5, "source destination LEFT | RIGHT LEFT | RIGHT", ends::move_element)
         .keys(1, 2),

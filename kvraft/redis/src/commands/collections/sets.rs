@@ -26,7 +26,7 @@ pub const COMMANDS: &[Entry] = &[
     read("sunion", -2, "key ...", |db, words, out| list(db, words, out, Union)).keys(1, -1),
     read("sinter", -2, "key ...", |db, words, out| list(db, words, out, Intersection)).keys(1, -1),
     read("sdiff", -2, "key ...", |db, words, out| list(db, words, out, Difference)).keys(1, -1),
-    read("sintercard", -3, "count key ... [LIMIT limit]", count_common).no_keys(),
+    read("sintercard", -3, "count key ... [LIMIT limit]", count_common).counted_keys(1),
     read("smembers", 2, "key", members),
     read("scard", 2, "key", length),
     read("sismember", 3, "key member", contains),

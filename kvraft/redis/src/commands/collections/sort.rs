@@ -7,7 +7,7 @@ use super::sorted_sets::layout::Scores;
 use crate::draft::db::{Db, Type};
 use crate::draft::reply::{Done, Limit, Out, ensure};
 use crate::draft::words::{Options, lenient_float};
-use crate::entry::{Entry, read, write};
+use crate::entry::{Entry, Movable, read, write};
 use crate::errors::SYNTAX_ERROR;
 use labgob::Bytes;
 use std::ops::Range;
@@ -26,7 +26,8 @@ pub const COMMANDS: &[Entry] = &[
         "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA] \
          [STORE destination]",
         |db, words, out| sort(db, words, out, Store::Allowed),
-    ),
+    )
+    .movable_keys(Movable::Destination),
     read(
         "sort_ro",
         -2,

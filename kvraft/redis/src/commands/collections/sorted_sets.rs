@@ -16,7 +16,7 @@ use crate::draft::db::Db;
 use crate::draft::db::Type::SortedSet;
 use crate::draft::reply::{Done, Out, format_double};
 use crate::draft::words::has_flag;
-use crate::entry::{Entry, read, write};
+use crate::entry::{Entry, Movable, read, write};
 use crate::errors::wrong_arity;
 use labgob::Bytes;
 use layout::{Scored, Scores, decode_score, remove_ranks};
@@ -48,14 +48,14 @@ pub const COMMANDS: &[Entry] = &[
     })
     .keys(1, -2)
     .waits(popping::wait_to_pop_first),
-    write("zmpop", -4, "count key ... MIN | MAX [COUNT count]", popping::pop_many).no_keys(),
+    write("zmpop", -4, "count key ... MIN | MAX [COUNT count]", popping::pop_many).counted_keys(1),
     write(
         "bzmpop",
         -5,
         "timeout count key ... MIN | MAX [COUNT count]",
         popping::pop_many_blocking,
     )
-    .no_keys()
+    .counted_keys(2)
     .waits(popping::wait_to_pop_many),
     write(
         "zrangestore",
@@ -66,24 +66,27 @@ pub const COMMANDS: &[Entry] = &[
     .keys(1, 2),
     write("zunionstore", -4, WEIGHTED_STORE_SYNTAX, |db, words, out| {
         combining::store(db, words, out, Union)
-    }),
+    })
+    .movable_keys(Movable::Counted(2)),
     write("zinterstore", -4, WEIGHTED_STORE_SYNTAX, |db, words, out| {
         combining::store(db, words, out, Intersection)
-    }),
+    })
+    .movable_keys(Movable::Counted(2)),
     write("zdiffstore", -4, "destination count key ...", |db, words, out| {
         combining::store(db, words, out, Difference)
-    }),
+    })
+    .movable_keys(Movable::Counted(2)),
     read("zunion", -3, WEIGHTED_SYNTAX, |db, words, out| combining::list(db, words, out, Union))
-        .no_keys(),
+        .counted_keys(1),
     read("zinter", -3, WEIGHTED_SYNTAX, |db, words, out| {
         combining::list(db, words, out, Intersection)
     })
-    .no_keys(),
+    .counted_keys(1),
     read("zdiff", -3, "count key ... [WITHSCORES]", |db, words, out| {
         combining::list(db, words, out, Difference)
     })
-    .no_keys(),
-    read("zintercard", -3, "count key ... [LIMIT limit]", combining::count_common).no_keys(),
+    .counted_keys(1),
+    read("zintercard", -3, "count key ... [LIMIT limit]", combining::count_common).counted_keys(1),
     read(
         "zrange",
         -4,

@@ -21,7 +21,7 @@ use super::places::Direction::{Backward, Forward};
 use crate::draft::db::Db;
 use crate::draft::reply::{Done, Out};
 use crate::draft::words::is;
-use crate::entry::{Entry, read, subcommand, write};
+use crate::entry::{Entry, Movable, read, subcommand, write};
 use labgob::Bytes;
 
 pub const COMMANDS: &[Entry] = &[
@@ -43,6 +43,7 @@ pub const COMMANDS: &[Entry] = &[
     }),
     read("xread", -4, "[COUNT count] [BLOCK milliseconds] STREAMS key ... id ...", reading::read)
         .no_keys()
+        .movable_keys(Movable::Streams)
         .waits(reading::wait),
     write(
         "xreadgroup",
@@ -51,6 +52,7 @@ pub const COMMANDS: &[Entry] = &[
         reading::read,
     )
     .no_keys()
+    .movable_keys(Movable::Streams)
     .waits(reading::wait),
     write("xgroup", -2, GROUP_SYNTAX, manage_group).keys(2, 2).with(&[
         subcommand("create", -5),

@@ -31,7 +31,8 @@ impl Waiter {
             return;
         }
         if let Some(words) = self.wait.put_back(reply) {
-            operations.add(OperationKind::PutBack, call(words, Mode::PutBack), None);
+            let command = call(words, Mode::PutBack).in_database(self.database);
+            operations.add(OperationKind::PutBack, command, None);
         }
     }
 }
@@ -54,8 +55,7 @@ impl Waiters {
     ) {
         let waiter = self.all.get_mut(&id).expect(STAYS);
         if !waiter.call.mode.is_read() {
-            let awaited = waiter.wait.keys.iter().filter(|key| self.by_key.contains_key(*key));
-            self.changed.extend(awaited.cloned());
+            self.changed.extend(waiter.places().filter(|it| self.by_key.contains_key(it)));
         }
         if let Some(Race { queue, began }) = waiter.race.take() {
             match outcome.reply() {

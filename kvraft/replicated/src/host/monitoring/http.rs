@@ -2,7 +2,7 @@
 //! that a request may lack the header `Host`: the health checks of load balancers often do.
 
 use super::pages::Pages;
-use crate::host::password::is_equal;
+use crate::host::password::PasswordCheck;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::borrow::Cow;
@@ -135,16 +135,16 @@ impl<'a> Request<'a> {
     }
 
     /// Returns whether the request has the password, for any user or as a token.
-    fn has_password(&self, password: &str) -> bool {
+    fn has_password(&self, is_password: &PasswordCheck) -> bool {
         let Some((scheme, value)) = self.authorization.split_once(' ') else { return false };
         let value = value.trim_start();
         if scheme.eq_ignore_ascii_case("bearer") {
-            return is_equal(password.as_bytes(), value.as_bytes());
+            return is_password(value.as_bytes());
         }
         let login = BASE64_STANDARD.decode(value).unwrap_or_default();
         let colon = login.iter().position(|byte| *byte == b':');
         scheme.eq_ignore_ascii_case("basic")
-            && colon.is_some_and(|colon| is_equal(password.as_bytes(), &login[colon + 1..]))
+            && colon.is_some_and(|colon| is_password(&login[colon + 1..]))
     }
 }
 
@@ -222,7 +222,7 @@ mod tests {
     fn pages(figures: &str, password: Option<&str>) -> Pages {
         let published = Published::default();
         published.set(figures.into());
-        let password = password.map(String::from);
+        let password = password.map(|it| crate::host::password::only(it.into()));
         Pages {
             figures: published,
             health: Arc::new(|| Ok(crate::host::health::SERVES)),

@@ -1,6 +1,7 @@
 //! What a server gives to monitoring.
 
 use crate::host::health::Health;
+use crate::host::password::PasswordCheck;
 use runtime::Certificates;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -38,5 +39,5 @@ pub(crate) struct Pages {
     /// With certificates, clients can use HTTPS.
     pub certificates: Option<Certificates>,
     /// If there is a password, clients need it for the figures, and HTTPS.
-    pub password: Option<String>,
+    pub password: Option<PasswordCheck>,
 }

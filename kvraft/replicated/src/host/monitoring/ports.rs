@@ -14,10 +14,10 @@ pub(crate) fn start(
 ) -> Result<Vec<Monitoring>, HostError> {
     let found = find_here(address).map_err(HostError::Metrics)?;
     let has_certificates = pages.certificates.is_some();
-    let password = password(pages.password.as_deref(), has_certificates, checks_password, &found)?;
+    let password = password(pages.password.as_ref(), has_certificates, checks_password, &found)?;
     let start = |address: SocketAddr| {
         // Programs on this machine need no password.
-        let password = password.filter(|_| !address.ip().is_loopback()).map(String::from);
+        let password = password.filter(|_| !address.ip().is_loopback()).cloned();
         Monitoring::start(address, Pages { password, ..pages.clone() }).map_err(|error| {
             HostError::Metrics(AddressError::CannotListen { address, why: error.to_string() })
         })
@@ -26,12 +26,12 @@ pub(crate) fn start(
 }
 
 /// Returns the password for other machines, if they can reach one of these addresses.
-fn password<'a>(
-    password: Option<&'a str>,
+fn password<P>(
+    password: Option<P>,
     has_certificates: bool,
     checks_password: bool,
     found: &[SocketAddr],
-) -> Result<Option<&'a str>, HostError> {
+) -> Result<Option<P>, HostError> {
     let Some(open) = found.iter().find(|it| !it.ip().is_loopback()) else { return Ok(None) };
     if checks_password && password.is_some() && has_certificates {
         return Ok(password);

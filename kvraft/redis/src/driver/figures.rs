@@ -1,0 +1,118 @@
+//! What the store adds to `INFO` and to the metrics.
+
+use super::{Driver, store_of};
+use crate::mailbox::TopicKind;
+use kvraft::store::Store;
+use replicated::host::Server;
+use replicated::host::dispatch::Kind::{Counter, Gauge, Text};
+use replicated::host::dispatch::{Figure, Section, figure, redis};
+
+impl Driver {
+    /// Returns its lines of a section of `INFO`.
+    pub fn figures(&self, server: &Server<Store>, section: Section) -> Vec<Figure> {
+        match section {
+            Section::Clients => self.client_figures(server),
+            Section::Stats => self.request_figures(store_of(server)),
+            Section::Keyspace => further_databases(store_of(server)),
+            Section::Commandstats => self.shared.stats.by_command(),
+            _ => Vec::new(),
+        }
+    }
+
+    #[rustfmt::skip]
+    fn request_figures(&self, store: &Store) -> Vec<Figure> {
+        let (stats, failed_logins) = (&self.shared.stats, self.shared.failed_logins.borrow().total);
+        vec![
+            figure("keyspace_hits", Counter, stats.hits.get(), "Reads that have found their key."),
+            figure("keyspace_misses", Counter, stats.misses.get(), "Reads that haven't."),
+            figure("expired_keys", Counter, store.expiries(), "Keys whose TTL has ended."),
+            figure("failed_logins", Counter, failed_logins, "Logins with a wrong name or password."),
+            redis("evicted_keys", 0),
+            redis("total_connections_received", self.shared.clients.borrow().total),
+        ]
+    }
+
+    fn client_figures(&self, server: &Server<Store>) -> Vec<Figure> {
+        if !cfg!(feature = "types") {
+            return Vec::new();
+        }
+        let hub = self.engine.hub.borrow();
+        let topics = |kind| hub.subscribers().topics(kind).len();
+        let gauge = |name, value: usize, help| figure(name, Gauge, value, help);
+        let mut figures = vec![
+            gauge(
+                "blocked_clients",
+                hub.blocked_clients(),
+                "Clients of this server that wait in a blocking command.",
+            ),
+            gauge(
+                "pubsub_channels",
+                topics(TopicKind::Channel),
+                "Channels with subscribers at this server.",
+            ),
+            gauge(
+                "pubsubshard_channels",
+                topics(TopicKind::ShardChannel),
+                "Shard channels with subscribers at this server.",
+            ),
+            gauge(
+                "pubsub_patterns",
+                topics(TopicKind::Pattern),
+                "Patterns with subscribers at this server.",
+            ),
+            gauge(
+                "collections",
+                store_of(server).databases().map(|(_, values)| values.collections()).sum(),
+                "Keys with hashes, lists, sets, sorted sets or streams.",
+            ),
+            figure(
+                "rounds",
+                Counter,
+                self.executions,
+                "Times that this server has run commands for collections, or scripts, as the \
+                 leader.",
+            ),
+            figure(
+                "round_longest_seconds",
+                Gauge,
+                self.longest_execution.as_secs_f64(),
+                "The longest of these times. Other clients wait meanwhile.",
+            ),
+        ];
+        figures.extend(self.single_group_figures());
+        figures
+    }
+
+    /// Returns what `kvraft join` reads before it ends the leader's path for good.
+    fn single_group_figures(&self) -> Vec<Figure> {
+        let (count, ago, name) = self.shared.single_group_commands();
+        let mut figures = vec![figure(
+            "single_group_commands",
+            Counter,
+            count,
+            "Commands for collections, Lua, pub/sub or databases. Several groups refuse them.",
+        )];
+        if let Some(ago) = ago {
+            // A subscriber may have sent its last command days ago.
+            let is_in_use = self.engine.hub.borrow().has_clients();
+            figures.push(figure(
+                "single_group_seconds_ago",
+                Gauge,
+                if is_in_use { 0 } else { ago.as_secs() },
+                "Time since the last such command; 0 while a client waits or is subscribed.",
+            ));
+            figures.push(figure("single_group_last_command", Text, name, "Its name."));
+        }
+        figures
+    }
+}
+
+/// Returns a line for each database above 0 that has keys.
+fn further_databases(store: &Store) -> Vec<Figure> {
+    let mut figures = Vec::new();
+    for (number, values) in store.databases().skip(1).filter(|(_, values)| !values.is_empty()) {
+        let line = format!("keys={},expires={},avg_ttl=0", values.len(), values.expiring());
+        figures.push(redis(format!("db{number}"), line));
+    }
+    figures
+}

@@ -1,0 +1,148 @@
+//! What a server counts for `INFO` and `SLOWLOG`.
+
+use crate::entry::Entry;
+use crate::table;
+use kvraft::store::{Command, Response};
+use labgob::Bytes;
+use replicated::host::dispatch::{Figure, redis};
+use replicated::resp::Writer;
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// A command that keeps the leader busy for this long is slow. The numbers are those of Redis.
+pub const SLOW: Duration = Duration::from_millis(10);
+pub const MAX_SLOW_COMMANDS: usize = 128;
+const MAX_WORDS: usize = 32;
+const MAX_WORD_BYTES: usize = 128;
+
+#[derive(Clone, Default)]
+struct CommandStats {
+    calls: Cell<u64>,
+    nanos: Cell<u64>,
+}
+
+pub struct Stats {
+    /// By [`Entry::index`].
+    commands: Box<[CommandStats]>,
+    pub hits: Cell<u64>,
+    pub misses: Cell<u64>,
+}
+
+#[inline]
+fn add(counter: &Cell<u64>, amount: u64) {
+    counter.set(counter.get().wrapping_add(amount));
+}
+
+impl Stats {
+    pub fn new() -> Self {
+        let commands = vec![CommandStats::default(); table::len()].into();
+        Self { commands, hits: Cell::new(0), misses: Cell::new(0) }
+    }
+
+    #[inline]
+    pub fn on_call(&self, entry: &Entry) {
+        add(&self.commands[usize::from(entry.index)].calls, 1);
+    }
+
+    /// Divides the time that a pipeline has waited for the store among its commands.
+    #[inline]
+    pub fn on_answered(&self, commands: &[u16], time: Duration) {
+        let share = time.as_nanos() as u64 / commands.len() as u64;
+        for &index in commands {
+            add(&self.commands[usize::from(index)].nanos, share);
+        }
+    }
+
+    #[inline]
+    pub fn on_lookup(&self, is_hit: bool) {
+        add(if is_hit { &self.hits } else { &self.misses }, 1);
+    }
+
+    /// Counts the keys that plain reads have looked up.
+    #[inline]
+    pub fn on_reads(&self, commands: &[Command], responses: &[Response]) {
+        for pair in commands.iter().zip(responses) {
+            match pair {
+                (Command::Get { .. }, Response::Value(value)) => self.on_lookup(value.is_some()),
+                (Command::Exists { .. }, Response::Integer(count)) => self.on_lookup(*count > 0),
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns the section `Commandstats` of `INFO`.
+    pub fn by_command(&self) -> Vec<Figure> {
+        let mut figures = Vec::new();
+        for entry in table::all() {
+            let stats = &self.commands[usize::from(entry.index)];
+            let (calls, micros) = (stats.calls.get(), stats.nanos.get() / 1_000);
+            if calls > 0 {
+                let mean = micros as f64 / calls as f64;
+                let line = format!("calls={calls},usec={micros},usec_per_call={mean:.2}");
+                figures.push(redis(format!("cmdstat_{}", entry.name), line));
+            }
+        }
+        figures
+    }
+}
+
+struct SlowCommand {
+    id: usize,
+    time_of_day: Duration,
+    duration: Duration,
+    words: Vec<Vec<u8>>,
+}
+
+/// The latest slow commands that this server has run as the leader. The newest comes first.
+#[derive(Default)]
+pub struct SlowLog {
+    commands: VecDeque<SlowCommand>,
+    next_id: usize,
+}
+
+impl SlowLog {
+    pub fn add(&mut self, words: &[Bytes], time_of_day: Duration, duration: Duration) {
+        let shown = if words.len() > MAX_WORDS { MAX_WORDS - 1 } else { words.len() };
+        let mut kept: Vec<_> = words[..shown].iter().map(|word| shorten(word)).collect();
+        if shown < words.len() {
+            kept.push(format!("... ({} more arguments)", words.len() - shown).into());
+        }
+        self.commands.truncate(MAX_SLOW_COMMANDS - 1);
+        let command = SlowCommand { id: self.next_id, time_of_day, duration, words: kept };
+        self.commands.push_front(command);
+        self.next_id += 1;
+    }
+
+    pub fn len(&self) -> usize {
+        self.commands.len()
+    }
+
+    pub fn clear(&mut self) {
+        self.commands.clear();
+    }
+
+    /// Writes the answer to `SLOWLOG GET`.
+    pub fn write(&self, count: usize, writer: &mut Writer) {
+        writer.array(count.min(self.len()));
+        for command in self.commands.iter().take(count) {
+            writer.array(6);
+            writer.count(command.id);
+            writer.integer(command.time_of_day.as_secs() as i64);
+            writer.integer(command.duration.as_micros() as i64);
+            writer.bulks(&command.words);
+            // The leader knows neither the address nor the name of the client.
+            writer.bulk(b"");
+            writer.bulk(b"");
+        }
+    }
+}
+
+fn shorten(word: &[u8]) -> Vec<u8> {
+    match word.split_at_checked(MAX_WORD_BYTES) {
+        Some((start, rest @ [_, ..])) => {
+            [start, format!("... ({} more bytes)", rest.len()).as_bytes()].concat()
+        }
+        _ => word.into(),
+    }
+}

@@ -1,0 +1,73 @@
+//! Numbered databases on real servers.
+
+use crate::machine::{KillOnDrop, Machine, fails, start_new, stop, succeeds, wait_for};
+
+#[test]
+fn a_new_store_has_databases_that_survive_a_restart_and_a_backup() {
+    let (machine, _, server) = start_new(&[]);
+    machine.client(1).expect(&[
+        ("CONFIG GET databases", "databases 64"),
+        ("SET a zero", "OK"),
+        ("SELECT 63", "OK"),
+        ("SET a last EX 8999", "OK"),
+        ("RPUSH b 1 2", "2"),
+    ]);
+    let (address, backup) = (machine.address(1), machine.path("backup"));
+    let keyspace = machine.client(1).ask("INFO keyspace");
+    assert!(keyspace.contains("db0:keys=1,") && keyspace.contains("db63:keys=2,expires=1,"));
+    succeeds(&format!("status {address}"), "63                  2            1");
+    succeeds(&format!("backup {backup} {address}"), "");
+    stop(server);
+    succeeds(&format!("restore {backup} {}", machine.path(2)), "");
+
+    for number in [1, 2] {
+        let _server = KillOnDrop(machine.start_alone(number, &[]));
+        assert!(wait_for(60, || machine.client(number).ask("GET a") == "zero"));
+        machine.client(number).expect(&[
+            ("SELECT 63", "OK"),
+            ("GET a", "last"),
+            ("TTL a", "8"),
+            ("LRANGE b 0 -1", "1 2"),
+        ]);
+    }
+}
+
+/// A backup doesn't tell which version has founded its store.
+#[test]
+fn a_restored_store_without_databases_gets_them_from_its_operator() {
+    let (machine, _, server) = start_new(&[]);
+    machine.client(1).expect(&[("SET a 1", "OK")]);
+    let backup = machine.path("backup");
+    succeeds(&format!("backup {backup} {}", machine.address(1)), "");
+    stop(server);
+    succeeds(&format!("restore {backup} {}", machine.path(2)), "");
+    let _server = KillOnDrop(machine.start_alone(2, &[]));
+    assert!(wait_for(60, || machine.client(2).ask("GET a") == "1"));
+    let mut client = machine.client(2);
+    assert!(client.ask("SELECT 1").contains("DATABASES ENABLE"));
+    assert!(client.ask("INFO server").contains("folder_level:0"));
+    client.expect(&[
+        ("GET a", "1"),
+        ("CONFIG GET databases", "databases 1"),
+        ("DATABASES ENABLE", "OK"),
+        ("SELECT 1", "OK"),
+        ("GET a", "nil"),
+    ]);
+}
+
+#[test]
+fn a_join_ends_further_databases_and_refuses_their_keys() {
+    let machine = Machine::new();
+    let _servers = [1, 2].map(|number| KillOnDrop(machine.start_group(number, &[])));
+    assert!(wait_for(60, || machine.client(1).ask("DEL a") == "0"));
+    let mut client = machine.client(1);
+    client.expect(&[("SELECT 1", "OK"), ("SET a 1", "OK")]);
+    let join = format!("join {} --store {}", machine.address(2), machine.address(1));
+    fails(&join, "the last one was SELECT");
+    fails(&format!("{join} --force"), "it has keys in databases above 0");
+    client.expect(&[("DEL a", "1")]);
+    succeeds(&format!("{join} --force"), "");
+    let refusal = "ERR DB index is out of range: a store with groups";
+    client.expect(&[("SET a 1", refusal), ("SELECT 2", refusal), ("SELECT 0", "OK")]);
+    client.expect(&[("GET a", "nil"), ("FLUSHALL", "OK"), ("DATABASES ENABLE", refusal)]);
+}
