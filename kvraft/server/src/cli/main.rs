@@ -5,8 +5,8 @@ mod advice;
 mod backup;
 mod certificates;
 mod client;
+mod export;
 mod groups;
-#[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "its servers are real")]
 mod import;
 #[expect(clippy::disallowed_types, reason = "this command looks for free ports")]
 mod local;
@@ -18,6 +18,8 @@ mod output;
 mod readiness;
 #[expect(clippy::disallowed_types, reason = "this command waits for real servers")]
 mod status;
+#[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "its servers are real")]
+mod transfer;
 
 use clap::{Parser, Subcommand};
 use kvraft_server::access::Access;
@@ -40,7 +42,7 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Run one server of a cluster
-    Serve(serve::Serve),
+    Serve(Box<serve::Serve>),
     /// Show the leader, how far each server is, and the groups with their slots
     #[command(after_help = status::EXIT_STATUS)]
     Status(status::Status),
@@ -74,6 +76,12 @@ enum Command {
     /// options for TLS and the password are those of the cluster.
     #[command(after_help = import::EXIT_STATUS)]
     Import(import::Import),
+    /// Copy the keys of a cluster into a running Redis, with their types and TTLs
+    ///
+    /// The cluster is only read. Stop its clients first: the keys are copied one after the other.
+    /// The options for TLS and the password are those of the cluster.
+    #[command(after_help = export::EXIT_STATUS)]
+    Export(export::Export),
     /// Prepare a new data directory for a server that has lost its own
     ///
     /// All other servers must have kept their folders, and the cluster needs three servers or more.
@@ -101,7 +109,7 @@ fn arguments() -> Result<Vec<OsString>, String> {
         Some("serve") => with_config_file(arguments),
         Some(
             "status" | "backup" | "add" | "remove" | "lead" | "join" | "leave" | "move" | "balance"
-            | "import",
+            | "import" | "export",
         ) => Ok(Access::with_variables(arguments)),
         _ => Ok(arguments),
     }
@@ -117,6 +125,7 @@ fn run(Arguments { command, local }: Arguments) -> Result<ExitCode, String> {
         }
         Some(Command::Status(status)) => return status::run(&status),
         Some(Command::Import(import)) => return import::run(&import),
+        Some(Command::Export(export)) => return export::run(&export),
         Some(Command::Add(add)) => members::add(&add),
         Some(Command::Remove(server)) => members::remove(&server),
         Some(Command::Lead(server)) => members::lead(&server),

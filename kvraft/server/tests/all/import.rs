@@ -1,6 +1,7 @@
 //! `kvraft import`, from a real Redis, if `redis-server` is installed.
 
 mod equality;
+mod export;
 mod memory;
 
 use crate::deadline;
@@ -121,7 +122,7 @@ fn it_names_what_it_leaves_out() {
         "XADD x 1 f 1; XGROUP CREATE x g 0; XREADGROUP GROUP g a STREAMS x >; XDEL x 1; SELECT 2; \
          SET a 1",
     );
-    let parts = ["\"list\"", "\"long\"", "kkk\"…", "\"x g 1-0\"", "database 2"];
+    let parts = ["\"list\"", "\"long\"", "kkk\"…", "\"x g 1-0\"", "keys copied: 2"];
     expect(import(&machine.address(REDIS), &machine.address(1)).spawn(), 3, &parts);
     expect_soon(machine.port(1), "KEYS *", "x");
 }
@@ -202,7 +203,7 @@ fn it_warns_of_a_redis_cluster_and_of_writes() {
 #[test]
 fn a_batch_that_is_half_done_has_an_error_code_of_its_own() {
     let (_machine, port, server) = start_new(&[]);
-    let script = include_bytes!("../../src/cli/import/steps.lua");
+    let script = include_bytes!("../../src/cli/transfer/steps.lua");
     let mut words: Vec<&[u8]> = vec![b"EVAL", script];
     words.extend("1 draft 0 0 3 RPUSH draft a 3 SADD draft b".split(' ').map(str::as_bytes));
     let mut client = Client::new(port);

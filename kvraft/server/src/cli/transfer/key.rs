@@ -1,4 +1,4 @@
-//! What the import knows about a key of the source, and why it may stop copying one.
+//! What is known about a key of the source, and why it may stop copying one.
 
 use super::report::{CHANGED, CLOSES, FORBIDDEN};
 use super::source::{CUT_OFF, Source};
@@ -97,7 +97,7 @@ impl Key<'_> {
         self.likely_bytes()
     }
 
-    /// Returns the TTL for the cluster.
+    /// Returns the TTL for the target.
     pub fn millis_left(&self) -> Result<Option<String>, Stop> {
         let Some(ttl) = self.ttl else { return Ok(None) };
         Ok(Some((ttl.millis_left().ok_or(Stop::Vanished)? + 1).to_string()))
@@ -108,7 +108,7 @@ impl Key<'_> {
 pub enum Stop {
     Vanished,
     LeftOut(String),
-    /// The import ends.
+    /// The whole copy ends.
     Failed(String),
 }
 
@@ -122,7 +122,7 @@ pub fn ensure(condition: bool, why: &str) -> Result<(), Stop> {
     if condition { Ok(()) } else { Err(Stop::LeftOut(why.into())) }
 }
 
-/// Tells the errors that concern one key from those that end the import.
+/// Tells the errors that concern one key from those that end the whole copy.
 pub fn check(source: &Source, reply: &Reply) -> Result<(), Stop> {
     let Some(error) = reply.error() else { return Ok(()) };
     Err(match reply.code() {

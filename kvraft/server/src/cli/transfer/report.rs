@@ -1,5 +1,6 @@
-//! What an import has copied, and what it has left out.
+//! What an import or an export has copied, and what it has left out.
 
+use super::Direction;
 use super::wire::Reply;
 use crate::output::print_line;
 use std::collections::BTreeMap;
@@ -8,7 +9,6 @@ use std::collections::BTreeMap;
 const NAMES: usize = 20;
 const NAME_BYTES: usize = 100;
 
-pub const EXISTS: &str = "keys that the cluster has already (--replace overwrites them)";
 pub const LONG_NAME: &str = "keys whose names have more than 64 KiB";
 pub const IN_GROUPS: &str = "collections, because a store with groups has only strings";
 pub const CHANGED: &str = "keys that changed while they were read";
@@ -25,53 +25,82 @@ pub const CLOSES: &str = "keys at which the source closes the connection (raise 
 pub const UNMEASURED: &str = "collections that may not fit into the source's free memory (allow \
     EVAL_RO, which measures their elements, or raise maxmemory, or add --free-memory)";
 
-/// The heading of keys that aren't left out, but left over.
-pub const ONLY_IN_CLUSTER: &str =
-    "only in the cluster: keys that the source lacks (the import deletes none)";
+/// How many keys are under a heading, and the first of them.
+#[derive(Clone, Default)]
+pub struct Named {
+    count: usize,
+    names: Vec<String>,
+}
 
-#[derive(Default)]
 pub struct Report {
+    direction: Direction,
+    /// The target's database of the next keys.
+    pub database: u32,
     pub copied: u64,
     /// Keys that expired or were deleted before they were copied.
     pub vanished: u64,
-    /// For each heading, a count and the first keys.
-    named: BTreeMap<String, (usize, Vec<String>)>,
+    by_heading: BTreeMap<String, Named>,
     /// Other reasons why the copy is incomplete.
     pub warnings: Vec<String>,
 }
 
 impl Report {
+    pub fn new(direction: Direction) -> Self {
+        Self {
+            direction,
+            database: 0,
+            copied: 0,
+            vanished: 0,
+            by_heading: BTreeMap::new(),
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Returns the heading of keys that aren't left out, but left over.
+    pub fn only_at_target(&self) -> String {
+        let (target, name) = (self.direction.target(), self.direction.name());
+        format!("only in {target}: keys that the source lacks (the {name} deletes none)")
+    }
+
+    pub fn on_existing(&mut self, key: &[u8]) {
+        let target = self.direction.target();
+        self.leave_out(key, &format!("keys that {target} has already (--replace overwrites them)"));
+    }
+
     pub fn leave_out(&mut self, key: &[u8], why: &str) {
         self.name(key, &format!("left out: {why}"));
     }
 
     pub fn on_refused(&mut self, key: &[u8], reply: &Reply) {
         let error = reply.error().unwrap_or_default();
-        self.leave_out(key, &format!("keys that the cluster refuses ({error})"));
+        self.leave_out(key, &format!("keys that {} refuses ({error})", self.direction.target()));
     }
 
-    pub fn forget(&mut self, heading: &str) {
-        self.named.remove(heading);
+    /// Returns the keys under a heading.
+    pub fn under(&mut self, heading: &str) -> &mut Named {
+        self.by_heading.entry(heading.into()).or_default()
     }
 
     pub fn name(&mut self, key: &[u8], heading: &str) {
-        let (count, names) = self.named.entry(heading.into()).or_default();
+        let database = self.database;
+        let Named { count, names } = self.under(heading);
         *count += 1;
         if names.len() < NAMES {
             let (start, rest) = key.split_at(key.len().min(NAME_BYTES));
             let name = str::from_utf8(start)
                 .map_or_else(|_| format!("\"{}\"", start.escape_ascii()), |it| format!("{it:?}"));
-            names.push(name + if rest.is_empty() { "" } else { "…" });
+            let name = name + if rest.is_empty() { "" } else { "…" };
+            names.push(if database == 0 { name } else { format!("{name} in database {database}") });
         }
     }
 
-    /// Counts a key that was sent to the cluster.
+    /// Counts a key that was sent to the target.
     pub fn on_sent(&mut self, key: &[u8], is_stored: bool) {
-        if is_stored { self.copied += 1 } else { self.leave_out(key, EXISTS) }
+        if is_stored { self.copied += 1 } else { self.on_existing(key) }
     }
 
     pub fn is_complete(&self) -> bool {
-        self.named.is_empty() && self.warnings.is_empty()
+        self.by_heading.values().all(|it| it.count == 0) && self.warnings.is_empty()
     }
 
     pub fn print(&self) -> Result<(), String> {
@@ -79,7 +108,8 @@ impl Report {
         if self.vanished > 0 {
             print_line!("keys that expired or were deleted meanwhile: {}", self.vanished)?;
         }
-        for (heading, (count, names)) in &self.named {
+        for (heading, Named { count, names }) in self.by_heading.iter().filter(|it| it.1.count > 0)
+        {
             print_line!("{heading}: {count}\n  {}", names.join("\n  "))?;
             if *count > NAMES {
                 print_line!("  and {} more", count - NAMES)?;

@@ -4,7 +4,7 @@
 //! it, and some providers hide it. Then the calls of commands decide. They can't decide alone,
 //! because a write such as `LPOP` may change nothing.
 
-use crate::client::{Info, number};
+use crate::client::{Info, number, part};
 
 /// Commands that change data whenever they succeed, or nearly.
 const SURE_WRITES: &str = "append decr decrby flushall flushdb getset hincrby hincrbyfloat hmset \
@@ -38,12 +38,6 @@ pub enum Writes {
     /// Clients have sent these commands, which may have changed nothing.
     Possible(Vec<String>),
     Unknown,
-}
-
-/// Returns a number from a field such as `db0:keys=1,expires=0`.
-pub fn part(info: &Info, field: &str, name: &str) -> Option<u64> {
-    let mut parts = info.get(field)?.split(',').filter_map(|it| it.split_once('='));
-    parts.find(|it| it.0 == name)?.1.parse().ok()
 }
 
 fn is_in(list: &str, name: &str) -> bool {

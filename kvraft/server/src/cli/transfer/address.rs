@@ -1,8 +1,15 @@
-//! The address of the source. No error repeats it, because it may contain a password.
+//! Where a Redis or a server of the cluster is, and how to log in there. No error repeats the
+//! address of Redis, because it may contain a password.
+
+use super::tls;
+use super::wire::{Command, command};
+use replicated::operator::client::{Client, ClientError};
+use std::path::PathBuf;
+use std::time::Duration;
 
 const FORMS: &str = "write HOST:PORT or redis://USER:PASSWORD@HOST:PORT/DATABASE";
 
-#[derive(Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Address {
     /// The host and the port.
     pub server: String,
@@ -11,27 +18,44 @@ pub struct Address {
     pub password: Vec<u8>,
     pub database: Option<u32>,
     pub has_tls: bool,
+    /// `None` for Redis.
+    cluster: Option<ClusterAccess>,
+}
+
+#[derive(Clone, Debug)]
+struct ClusterAccess {
+    certificates: Option<PathBuf>,
+    password: Option<String>,
 }
 
 impl Address {
+    pub fn of_cluster(
+        server: String,
+        certificates: Option<PathBuf>,
+        password: Option<String>,
+    ) -> Self {
+        Self { server, cluster: Some(ClusterAccess { certificates, password }), ..Self::default() }
+    }
+
+    /// Reads the address of Redis. An error lacks its subject.
     pub fn parse(text: &str) -> Result<Self, String> {
         let (scheme, rest) = text.trim().split_once("://").unwrap_or(("redis", text.trim()));
         let has_tls = match &*scheme.to_ascii_lowercase() {
             "redis" | "valkey" => false,
             "rediss" | "valkeys" => true,
-            _ => return Err(format!("the source has an unknown scheme: {FORMS}")),
+            _ => return Err(format!("has an unknown scheme: {FORMS}")),
         };
         let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
         // For `redis-cli` too, a single word is the password.
         let (user, password) = login.split_once(':').unwrap_or(("", login));
         if rest.contains('?') || login.contains("password=") {
-            return Err(format!("the source can't have options: {FORMS}"));
+            return Err(format!("can't have options: {FORMS}"));
         }
         let (server, database) = rest.split_once('/').unwrap_or((rest, ""));
         let database = Some(database.trim_end_matches('/')).filter(|it| !it.is_empty());
         let with_port = server.rsplit_once(':').filter(|_| !server.ends_with(']'));
         let (host, port) = with_port.unwrap_or((server, "6379"));
-        let invalid = |part| format!("the source has an invalid {part}: {FORMS}");
+        let invalid = |part| format!("has an invalid {part}: {FORMS}");
         let signs: &[u8] = if host.starts_with('[') { b"[]:.%" } else { b".-_" };
         let is_name = host.bytes().all(|it| it.is_ascii_alphanumeric() || signs.contains(&it));
         if !is_name || host.bytes().all(|it| it.is_ascii_digit()) {
@@ -43,7 +67,52 @@ impl Address {
             password: unescape(password),
             database: database.map(str::parse).transpose().map_err(|_| invalid("database"))?,
             has_tls,
+            cluster: None,
         })
+    }
+
+    /// Takes the password from the variable of `redis-cli`, unless the address has one.
+    pub fn with_password_of_variable(mut self) -> Self {
+        if self.password.is_empty() {
+            let variable = std::env::var_os("REDISCLI_AUTH").unwrap_or_default();
+            self.password = variable.into_encoded_bytes();
+        }
+        self
+    }
+
+    pub fn is_cluster(&self) -> bool {
+        self.cluster.is_some()
+    }
+
+    /// Connects. The caller then sends the [greeting](Self::greeting).
+    pub fn open(&self, timeout: Duration) -> Result<Client, ClientError> {
+        match &self.cluster {
+            Some(ClusterAccess { certificates, password }) => {
+                let (certificates, password) = (certificates.as_deref(), password.as_deref());
+                let mut client =
+                    Client::with_timeout(&self.server, certificates, password, timeout)?;
+                // Its error says if a password or TLS is missing.
+                client.command(&["PING"])?;
+                Ok(client)
+            }
+            None if self.has_tls => tls::connect(&self.server, timeout).map_err(ClientError::Io),
+            None => Client::with_timeout(&self.server, None, None, timeout),
+        }
+    }
+
+    /// Returns the commands that log in at Redis, and select the database.
+    pub fn greeting(&self) -> Vec<Command> {
+        let Self { user, password, database, .. } = self;
+        let mut commands = Vec::new();
+        if !user.is_empty() {
+            commands.push(command!["AUTH", user, password]);
+        } else if !password.is_empty() {
+            commands.push(command!["AUTH", password]);
+        }
+        if let Some(database @ 1..) = database {
+            commands.push(command!["SELECT", database.to_string()]);
+        }
+        commands
     }
 }
 

@@ -1,14 +1,14 @@
-//! Writes keys to the cluster in batches.
+//! Writes keys to the target in batches.
 //!
 //! A string is a plain `SET`, which can be repeated, and works with groups. A collection grows
 //! under a temporary name, and is then renamed. A script does many such steps together, so that one
-//! `ONCE` covers them.
+//! `ONCE` covers them at a cluster.
 
-use super::Import;
-use super::cluster::{Cluster, MAX_BULK, accepted};
+use super::Direction;
+use super::link::{Link, MAX_BULK};
 use super::report::{DELETED_ENTRY, Report};
 use super::wire::{Command, Reply, command, size};
-use crate::client::has_groups;
+use crate::client::{Info, has_groups, number};
 use kvraft::store::{MAX_KEY, MAX_VALUE};
 use std::mem;
 use std::rc::Rc;
@@ -22,11 +22,13 @@ const BATCH_WORDS: usize = 2_000;
 const SCRIPT_BYTES: usize = 2 * BATCH_BYTES;
 const SCRIPT_WORDS: usize = 7_000;
 
-pub struct Target<'a> {
-    pub cluster: Cluster<'a>,
+pub struct Target {
+    pub link: Link,
+    /// Its answer to `INFO` before the copy.
+    pub info: Info,
     pub replace: bool,
     pub has_groups: bool,
-    /// The size of the largest value or element that the cluster takes.
+    /// The size of the largest value or element that the target takes.
     pub max_value: usize,
     pub report: Report,
     /// The temporary name of the collection that is being copied.
@@ -34,7 +36,7 @@ pub struct Target<'a> {
     has_draft: bool,
     /// The collection that new steps belong to.
     key: Rc<[u8]>,
-    /// The last collection of which the cluster has refused a step. Its other steps are dropped.
+    /// The last collection of which the target has refused a step. Its other steps are dropped.
     refused: Option<Rc<[u8]>>,
     batch: Batch,
     session: Reply,
@@ -56,24 +58,34 @@ struct Step {
     name: Vec<u8>,
 }
 
-impl<'a> Target<'a> {
-    pub fn connect(options: &'a Import) -> Result<Self, String> {
+impl Target {
+    pub fn connect(mut link: Link, replace: bool) -> Result<Self, String> {
         let id = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
-        let mut cluster = Cluster::new(options)?;
         // A server that has just started knows its groups only after a read.
-        cluster.pipeline(&[command!["DBSIZE"]])?;
-        let info = cluster.pipeline(&[command!["INFO"]])?[0].info();
-        if !info.contains_key("leader_id") {
-            return Err(format!("--cluster: {} isn't a kvraft server", cluster.server()));
+        let count = link.ask(command!["DBSIZE"])?;
+        if count.code() == Some("NOAUTH") {
+            let server = link.server();
+            return Err(format!(
+                "{server} needs a password: put it into the variable REDISCLI_AUTH"
+            ));
         }
-        let max_value = max_value(&cluster.ask(command!["CONFIG", "GET", "proto-max-bulk-len"])?);
+        let info = link.pipeline(&[command!["INFO"]])?[0].info();
+        check_kind(&link, &info)?;
+        let max_value = max_value(&link.ask(command!["CONFIG", "GET", "proto-max-bulk-len"])?);
+        let direction = link.direction;
         Ok(Self {
-            cluster,
-            replace: options.replace,
+            link,
+            replace,
             has_groups: has_groups(&info),
-            max_value,
-            report: Report::default(),
-            draft: format!("kvraft-import:{id:x}").into(),
+            info,
+            // Some providers refuse `CONFIG`.
+            max_value: max_value.unwrap_or(if direction == Direction::Import {
+                MAX_VALUE
+            } else {
+                MAX_BULK
+            }),
+            report: Report::new(direction),
+            draft: format!("kvraft-{}:{id:x}", direction.name()).into(),
             has_draft: false,
             key: Rc::default(),
             refused: None,
@@ -128,14 +140,14 @@ impl<'a> Target<'a> {
 
     pub fn flush(&mut self) -> Result<(), String> {
         let Batch { strings, steps, .. } = mem::take(&mut self.batch);
-        for (set, reply) in strings.iter().zip(self.cluster.repeat(&strings)?) {
+        for (set, reply) in strings.iter().zip(self.link.repeat(&strings)?) {
             if reply.code() == Some("ERR") {
                 self.report.on_refused(&set[1], &reply);
                 continue;
             }
             // An attempt without an answer may have stored it.
-            let is_stored = accepted(reply)? != Reply::Null
-                || self.cluster.ask(command!["GET", set[1]])?.bytes() == set[2];
+            let is_stored = self.link.accepted(reply)? != Reply::Null
+                || self.link.ask(command!["GET", set[1]])?.bytes() == set[2];
             self.report.on_sent(&set[1], is_stored);
         }
         self.run_steps(&steps)
@@ -160,7 +172,7 @@ impl<'a> Target<'a> {
             }
             return steps.chunks(steps.len().div_ceil(2)).try_for_each(|it| self.run_steps(it));
         }
-        for (step, result) in steps.iter().zip(accepted(reply)?.items()) {
+        for (step, result) in steps.iter().zip(self.link.accepted(reply)?.items()) {
             let has_effect = result.number() == Some(1);
             if step.command[0] == b"finish" {
                 self.report.on_sent(&step.key, has_effect);
@@ -194,39 +206,58 @@ impl<'a> Target<'a> {
         if reply.code() == Some("ERR") {
             return self.on_refused(self.key.clone(), &reply);
         }
-        accepted(reply)?;
+        self.link.accepted(reply)?;
         // The script gives the draft a TTL. Without one, the command has created it anew.
         if self.has_draft
-            && self.cluster.pipeline(&[command!["PTTL", self.draft]])?[0].number().is_none()
+            && self.link.pipeline(&[command!["PTTL", self.draft]])?[0].number().is_none()
         {
-            return Err("the temporary key of the import has expired or was deleted".into());
+            return Err("the temporary key has expired or was deleted".into());
         }
         self.has_draft = true;
-        accepted(self.run_script(&[])?).map(|_| ())
+        let reply = self.run_script(&[])?;
+        self.link.accepted(reply).map(|_| ())
     }
 
     fn on_refused(&mut self, key: Rc<[u8]>, error: &Reply) -> Result<(), String> {
         self.report.on_refused(&key, error);
         (self.refused, self.has_draft) = (Some(key), false);
-        accepted(self.run_once(command!["DEL", self.draft])?).map(|_| ())
+        let reply = self.run_once(command!["DEL", self.draft])?;
+        self.link.accepted(reply).map(|_| ())
     }
 
     fn run_once(&mut self, command: Command) -> Result<Reply, String> {
-        if self.number == 0 {
-            self.session = accepted(self.cluster.ask(command!["SESSION"])?)?;
-        }
         self.number += 1;
+        if self.link.direction == Direction::Export {
+            return self.link.ask(command);
+        }
+        if self.number == 1 {
+            self.session = self.link.pipeline(&[command!["SESSION"]])?.remove(0);
+        }
         let mut once = command!["ONCE", self.session, self.number.to_string()];
         once.extend(command);
-        self.cluster.ask(once)
+        self.link.ask(once)
+    }
+
+    /// Returns a line for the report if Redis has evicted keys to make room for the copy.
+    pub fn evictions(&mut self) -> Result<Option<String>, String> {
+        if self.link.direction == Direction::Import {
+            return Ok(None);
+        }
+        let after = self.link.ask(command!["INFO", "stats"])?.info();
+        let [before, after] =
+            [&self.info, &after].map(|it| number(it, "evicted_keys").unwrap_or(0));
+        let count = after.saturating_sub(before);
+        Ok((count > 0).then(|| {
+            format!("Redis has evicted {count} keys meanwhile. Raise its maxmemory, and repeat.")
+        }))
     }
 
     /// Tries to delete the draft that a failure may have left.
     pub fn close(mut self) -> Report {
         if self.number > 0 {
-            self.cluster.try_once(command!["DEL", self.draft]);
+            self.link.try_once(command!["DEL", self.draft]);
         }
-        for server in self.cluster.hung {
+        for server in self.link.hung {
             self.report.warnings.push(format!(
                 "{server} hung, and may still store some strings again. Restart it before clients \
                  write."
@@ -236,17 +267,34 @@ impl<'a> Target<'a> {
     }
 }
 
-/// Reads the answer to `CONFIG GET proto-max-bulk-len`. Falls back on the limit of all versions.
-fn max_value(reply: &Reply) -> usize {
+/// Checks that the target is what the command writes to.
+fn check_kind(link: &Link, info: &Info) -> Result<(), String> {
+    let mode = info.get("redis_mode").or(info.get("server_mode")).map(String::as_str);
+    let why = match (link.direction, info.contains_key("leader_id"), mode) {
+        (Direction::Import, true, _) => return Ok(()),
+        (Direction::Import, false, _) => {
+            return Err(format!("--cluster: {} isn't a kvraft server", link.server()));
+        }
+        (_, true, _) => "a kvraft server. Name Redis first, and the cluster after --cluster",
+        (_, _, Some("sentinel")) => "a Sentinel, which has no keys. Name its master",
+        (_, _, Some("cluster")) => "a node of a Redis Cluster, which takes only some keys",
+        _ if info.get("role").is_some_and(|it| it == "slave") => "a replica. Name its master",
+        _ => return Ok(()),
+    };
+    Err(format!("the target {} is {why}", link.server()))
+}
+
+/// Reads the answer to `CONFIG GET proto-max-bulk-len`.
+fn max_value(reply: &Reply) -> Option<usize> {
     let told = reply.at(1).number().and_then(|it| usize::try_from(it).ok());
-    told.filter(|it| (MAX_KEY..=MAX_BULK).contains(it)).unwrap_or(MAX_VALUE)
+    told.filter(|it| (MAX_KEY..=MAX_BULK).contains(it))
 }
 
 #[test]
 fn only_a_plausible_limit_counts() {
     let answer = |text: &str| Reply::Array(vec![Reply::Null, Reply::Bytes(text.into())]);
-    assert_eq!(max_value(&answer("67108864")), 64 << 20);
+    assert_eq!(max_value(&answer("67108864")), Some(64 << 20));
     for reply in [answer("0"), answer("-1"), answer("1mb"), answer("99999999999"), Reply::Null] {
-        assert_eq!(max_value(&reply), 8 << 20);
+        assert_eq!(max_value(&reply), None);
     }
 }

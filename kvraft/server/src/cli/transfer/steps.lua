@@ -5,7 +5,7 @@
 local function run_steps()
   local draft, results, at = KEYS[1], {}, 3
   if redis.call('EXISTS', draft) ~= tonumber(ARGV[1]) then
-    error({err = 'the temporary key of the import has expired or was deleted'})
+    error({err = 'the temporary key has expired or was deleted'})
   end
   while at <= #ARGV do
     local last, name, result = at + ARGV[at], ARGV[at + 1], 1
@@ -26,7 +26,7 @@ local function run_steps()
     end
     results[#results + 1], at = result, last + 1
   end
-  -- An import that is killed leaves nothing behind for long.
+  -- A program that is killed leaves nothing behind for long.
   results[#results + 1] = redis.call('EXPIRE', draft, 3600)
   return results
 end

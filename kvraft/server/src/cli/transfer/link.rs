@@ -1,10 +1,12 @@
-//! The connection to the cluster, which repeats commands at another server if there is no answer.
+//! The connection to the target. If a server of the cluster doesn't answer, commands are repeated
+//! at another one. Redis has no `ONCE`, so nothing is repeated there.
 
-use super::Import;
-use super::wire::{Command, Reply, exchange, size};
+use super::Direction;
+use super::address::Address;
+use super::databases::Selected;
+use super::wire::{Command, Reply, command, exchange, size};
 use crate::advice;
 use kvraft_redis::{CROWDED, FORGOTTEN};
-use kvraft_server::serve::words;
 use replicated::operator::client::{Client, ClientError};
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
@@ -16,33 +18,59 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// No server takes a longer value.
 pub const MAX_BULK: usize = 512 << 20;
 
-pub struct Cluster<'a> {
-    options: &'a Import,
+pub struct Link {
+    pub direction: Direction,
     /// The first one is in use.
-    servers: Vec<String>,
-    password: Option<String>,
+    servers: Vec<Address>,
+    /// For how long commands are repeated.
+    wait: Duration,
     client: Option<Client>,
     timeout: Duration,
     /// The servers that have got strings, and haven't answered.
     pub hung: Vec<String>,
 }
 
-impl<'a> Cluster<'a> {
-    pub fn new(options: &'a Import) -> Result<Self, String> {
-        let (servers, password) = (words(&options.cluster), options.access.password()?);
-        if servers.is_empty() {
-            return Err("--cluster names no server".into());
-        }
-        Ok(Self { options, servers, password, client: None, timeout: TIMEOUT, hung: Vec::new() })
+impl Link {
+    pub fn new(direction: Direction, servers: Vec<Address>, wait: Duration) -> Self {
+        Self { direction, servers, wait, client: None, timeout: TIMEOUT, hung: Vec::new() }
     }
 
     pub fn server(&self) -> &str {
-        &self.servers[0]
+        &self.servers[0].server
+    }
+
+    /// Returns a server of the cluster that can read.
+    pub fn find_server(mut self) -> Result<Address, String> {
+        self.ask(command!["EXISTS", ""])?;
+        Ok(self.servers.swap_remove(0))
+    }
+
+    pub fn select(&mut self, database: u32) -> Result<Selected, String> {
+        if self.servers[0].database.unwrap_or(0) == database {
+            return Ok(Selected::Done);
+        }
+        if let Reply::Error(error) = self.ask(command!["SELECT", database.to_string()])? {
+            // The cluster may have left the earlier database nevertheless.
+            self.client = None;
+            return Ok(Selected::Refused(error));
+        }
+        for server in &mut self.servers {
+            server.database = Some(database);
+        }
+        Ok(Selected::Done)
+    }
+
+    /// Fails if a reply is an error.
+    pub fn accepted(&self, reply: Reply) -> Result<Reply, String> {
+        match reply {
+            Reply::Error(error) => Err(format!("{} answers: {error}", self.direction.target())),
+            reply => Ok(reply),
+        }
     }
 
     /// Like [`repeat`](Self::repeat), but fails if a command is refused.
     pub fn pipeline(&mut self, commands: &[Command]) -> Result<Vec<Reply>, String> {
-        self.repeat(commands)?.into_iter().map(accepted).collect()
+        self.repeat(commands)?.into_iter().map(|reply| self.accepted(reply)).collect()
     }
 
     /// Like [`repeat`](Self::repeat), for one command.
@@ -56,6 +84,11 @@ impl<'a> Cluster<'a> {
         let timeout = TIMEOUT + Duration::from_secs(largest as u64 >> 20);
         if timeout > self.timeout {
             (self.timeout, self.client) = (timeout, None);
+        }
+        if !self.servers[0].is_cluster() {
+            let result = self.attempt(commands);
+            return result
+                .map_err(|error| format!("can't use Redis at {}: {error}", self.server()));
         }
         let (start, mut refusals) = (Instant::now(), 0);
         loop {
@@ -76,7 +109,7 @@ impl<'a> Cluster<'a> {
                 }
             };
             self.client = None;
-            if start.elapsed() > self.options.wait || refusals == self.servers.len() {
+            if start.elapsed() > self.wait || refusals == self.servers.len() {
                 return Err(format!("can't use the cluster: {}: {why}", self.server()));
             }
             self.servers.rotate_left(1);
@@ -88,11 +121,12 @@ impl<'a> Cluster<'a> {
         if let Some(client) = &mut self.client {
             return Ok(exchange(client, commands, MAX_BULK)?);
         }
-        let certificates = self.options.access.certificates.as_deref();
-        let password = self.password.as_deref();
-        let mut client = Client::with_timeout(self.server(), certificates, password, self.timeout)?;
-        // Its error says if a password or TLS is missing.
-        client.command(&["PING"])?;
+        let mut client = self.servers[0].open(self.timeout)?;
+        for reply in exchange(&mut client, &self.servers[0].greeting(), MAX_BULK)? {
+            if let Some(error) = reply.error() {
+                return Err(std::io::Error::other(error).into());
+            }
+        }
         Ok(exchange(self.client.insert(client), commands, MAX_BULK)?)
     }
 
@@ -101,14 +135,6 @@ impl<'a> Cluster<'a> {
         if let Some(client) = &mut self.client {
             let _ = exchange(client, &[command], MAX_BULK);
         }
-    }
-}
-
-/// Fails if a reply is an error.
-pub fn accepted(reply: Reply) -> Result<Reply, String> {
-    match reply {
-        Reply::Error(error) => Err(format!("the cluster answers: {error}")),
-        reply => Ok(reply),
     }
 }
 
@@ -133,7 +159,7 @@ fn only_errors_that_can_pass_are_repeated() {
         (FORGOTTEN, false),
         (CROWDED, true),
         ("OOM command not allowed: the store has reached --max-data", false),
-        ("IMPORT the temporary key of the import has expired or was deleted", false),
+        ("IMPORT the temporary key has expired or was deleted", false),
     ] {
         assert_eq!(is_transient(&Reply::Error(line.into())), expected, "{line}");
     }

@@ -15,8 +15,8 @@ impl Copier<'_> {
         // Only this creates a stream that has never had an entry.
         self.target.step(command!["XGROUP", "CREATE", draft, "", "0", "MKSTREAM"])?;
         self.target.step(command!["XGROUP", "DESTROY", draft, ""])?;
-        let mut pieces = Pieces::of(key, &self.source);
-        while let Some(piece) = pieces.next(&mut self.source)? {
+        let mut pieces = Pieces::of(key, self.source);
+        while let Some(piece) = pieces.next(self.source)? {
             for entry in piece.items() {
                 (count, last) = (count + 1, entry.at(0).bytes().to_vec());
                 let mut add = command!["XADD", draft, last];
@@ -30,7 +30,7 @@ impl Copier<'_> {
                 self.show_elements(key, count);
             }
         }
-        let info = read_info(&mut self.source, key, command!["XINFO", "STREAM", key.name])?;
+        let info = read_info(self.source, key, command!["XINFO", "STREAM", key.name])?;
         ensure(info.field("length").number() == Some(count), CHANGED)?;
         ensure(info.field("last-entry").at(0).bytes() == last, CHANGED)?;
         let mut set_id = command!["XSETID", draft, info.field("last-generated-id")];
@@ -40,7 +40,7 @@ impl Copier<'_> {
         if info.field("iids-tracked").number() > Some(0) {
             self.target.report.leave_out(key.name, PRODUCER_IDS);
         }
-        let groups = read_info(&mut self.source, key, command!["XINFO", "GROUPS", key.name])?;
+        let groups = read_info(self.source, key, command!["XINFO", "GROUPS", key.name])?;
         groups.items().iter().try_for_each(|group| self.copy_group(key, group))
     }
 
@@ -52,7 +52,7 @@ impl Copier<'_> {
         self.target.step(create)?;
         let ask = command!["XINFO", "CONSUMERS", key.name, group];
         let mut longest_name = 0;
-        for consumer in read_info(&mut self.source, key, ask)?.items() {
+        for consumer in read_info(self.source, key, ask)?.items() {
             let name = consumer.field("name");
             longest_name = longest_name.max(name.bytes().len() as u64);
             self.target.step(command!["XGROUP", "CREATECONSUMER", draft, group, name])?;

@@ -1,8 +1,6 @@
-//! Remembers the keys of the source, and finds those that only the cluster has.
+//! Remembers the keys of the source, and finds those that only the target has.
 
-use super::cluster::accepted;
 use super::key::Ttl;
-use super::report::ONLY_IN_CLUSTER;
 use super::source::Source;
 use super::target::Target;
 use super::wire::{Reply, command};
@@ -10,10 +8,10 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::{Duration, Instant};
 
-/// The import learns a TTL a little late, so the source may drop a key this much earlier.
+/// A TTL is known a little late, so the source may drop a key this much earlier.
 const TTL_SLACK: Duration = Duration::from_secs(1);
 
-/// How often a scan of the cluster starts, at most. A cursor is lost with its server.
+/// How often a scan of the target starts, at most. A cursor is lost with its server.
 const SCANS: usize = 10;
 
 /// Stands for a name, which can have 64 KiB. With 128 bits, no two names have the same one.
@@ -52,23 +50,21 @@ impl Seen {
         self.0.remove(&fingerprint(name));
     }
 
-    /// Adds the keys that only the cluster has to the report.
-    pub fn report_others(
-        &self,
-        source: &mut Source,
-        target: &mut Target<'_>,
-    ) -> Result<(), String> {
+    /// Adds the keys that only the target has to the report.
+    pub fn report_others(&self, source: &mut Source, target: &mut Target) -> Result<(), String> {
+        let heading = target.report.only_at_target();
+        let of_other_databases = target.report.under(&heading).clone();
         let (mut cursor, mut scans) = (b"0".to_vec(), 1);
         loop {
-            let page = target.cluster.ask(command!["SCAN", cursor, "COUNT", "1000"])?;
+            let page = target.link.ask(command!["SCAN", cursor, "COUNT", "1000"])?;
             if page.code() == Some("ERR") && scans < SCANS {
-                target.report.forget(ONLY_IN_CLUSTER);
+                *target.report.under(&heading) = of_other_databases.clone();
                 (cursor, scans) = (b"0".to_vec(), scans + 1);
                 continue;
             }
-            let page = accepted(page)?;
+            let page = target.link.accepted(page)?;
             for name in self.others(source, page.at(1).items())? {
-                target.report.name(name.bytes(), ONLY_IN_CLUSTER);
+                target.report.name(name.bytes(), &heading);
             }
             if page.at(0).number().unwrap_or(0) == 0 {
                 return Ok(());

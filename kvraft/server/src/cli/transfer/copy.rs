@@ -1,9 +1,8 @@
 //! Copies the keys of the source: small ones in pipelines, and large ones in pieces.
 
-use super::changes::part;
 use super::key::{Key, Stop, Ttl, Type, check, ensure};
 use super::pieces::{PAGE, Piece, Pieces};
-use super::report::{CHANGED, EXISTS, FIELD_TTLS, HIDDEN_FIELD_TTLS, IN_GROUPS, LONG_NAME};
+use super::report::{CHANGED, FIELD_TTLS, HIDDEN_FIELD_TTLS, IN_GROUPS, LONG_NAME};
 use super::seen::Seen;
 use super::source::{CUT_OFF, Read, Source};
 use super::target::{BATCH_BYTES, Target};
@@ -23,18 +22,20 @@ enum FieldTtls {
     Unknown,
 }
 
+/// Copies the selected database.
 pub struct Copier<'a> {
-    pub source: Source,
-    pub target: Target<'a>,
+    pub source: &'a mut Source,
+    pub target: &'a mut Target,
     progress: Progress,
     seen: Seen,
     field_ttls: FieldTtls,
 }
 
 impl<'a> Copier<'a> {
-    pub fn new(mut source: Source, target: Target<'a>) -> Self {
+    pub fn new(source: &'a mut Source, target: &'a mut Target) -> Self {
         source.max_value = target.max_value;
         let field_ttls = match source.before.hashes_with_field_ttls(&source.database()) {
+            _ if source.address.is_cluster() => FieldTtls::None,
             Some(0) => FieldTtls::None,
             Some(_) => FieldTtls::Some,
             None => FieldTtls::Unknown,
@@ -42,18 +43,13 @@ impl<'a> Copier<'a> {
         Self { source, target, progress: Progress::default(), seen: Seen::default(), field_ttls }
     }
 
-    /// Removes the line with the progress.
-    pub fn finish(self) -> (Source, Target<'a>) {
-        (self.source, self.target)
-    }
-
-    pub fn copy_all(&mut self) -> Result<(), String> {
-        let total = part(&self.source.before.info, &self.source.database(), "keys");
+    /// `total` is the number of keys, if that is known.
+    pub fn copy_all(mut self, total: Option<u64>) -> Result<(), String> {
         let total = total.map_or_else(String::new, |it| format!(" of {it}"));
         let mut pages = Pieces::of_names();
         loop {
             self.progress.show(&format!("{}{total} keys", self.seen.count()));
-            let page = match pages.next(&mut self.source) {
+            let page = match pages.next(self.source) {
                 Ok(Some(page)) => page,
                 Ok(None) | Err(Stop::Vanished) => break,
                 Err(Stop::Failed(why)) => return Err(why),
@@ -66,8 +62,8 @@ impl<'a> Copier<'a> {
             let keys = self.survey(&names)?;
             self.copy_keys(keys)?;
         }
-        self.progress.show("looking for keys that only the cluster has");
-        self.seen.report_others(&mut self.source, &mut self.target)
+        self.progress.show("looking for keys that only the target has");
+        self.seen.report_others(self.source, self.target)
     }
 
     /// Returns the keys to copy, with their types, TTLs and sizes.
@@ -85,12 +81,12 @@ impl<'a> Copier<'a> {
         }
         if !self.target.replace {
             let asks: Vec<_> = known.iter().map(|it| command!["EXISTS", it.name]).collect();
-            let replies = self.target.cluster.pipeline(&asks)?;
+            let replies = self.target.link.pipeline(&asks)?;
             for (key, reply) in std::mem::take(&mut known).into_iter().zip(replies) {
                 if reply.number() == Some(0) {
                     known.push(key);
                 } else {
-                    self.target.report.leave_out(key.name, EXISTS);
+                    self.target.report.on_existing(key.name);
                 }
             }
         }
@@ -102,7 +98,7 @@ impl<'a> Copier<'a> {
         let (mut usages, mut keys) = (self.source.pipeline(asks)?.into_iter(), Vec::new());
         for (mut key, length) in known.into_iter().zip(lengths) {
             key.length = length.number().unwrap_or(0);
-            let mut result = check(&self.source, &length);
+            let mut result = check(self.source, &length);
             if key.kind == Type::String {
                 result = result.and(self.check_size(key.length));
             } else {
@@ -119,8 +115,8 @@ impl<'a> Copier<'a> {
         millis: &Reply,
         kind: &Reply,
     ) -> Result<Key<'k>, Stop> {
-        check(&self.source, millis)?;
-        check(&self.source, kind)?;
+        check(self.source, millis)?;
+        check(self.source, kind)?;
         if kind.bytes() == b"none" || millis.bytes() == b"-2" {
             return Err(Stop::Vanished);
         }
@@ -176,7 +172,7 @@ impl<'a> Copier<'a> {
             Some(reply) => reply,
             None => self.read_large_string(key)?,
         };
-        check(&self.source, &value)?;
+        check(self.source, &value)?;
         if value == Reply::Null {
             return Err(Stop::Vanished);
         }
@@ -216,7 +212,7 @@ impl<'a> Copier<'a> {
                     continue;
                 }
             }
-            check(&self.source, &range)?;
+            check(self.source, &range)?;
             if range.bytes().is_empty() {
                 break;
             }
@@ -227,10 +223,10 @@ impl<'a> Copier<'a> {
 
     fn copy_elements(&mut self, key: &Key<'_>, first: Option<Reply>) -> Result<(), Stop> {
         let mut pieces =
-            if first.is_some() { Pieces::of_small(key) } else { Pieces::of(key, &self.source) };
+            if first.is_some() { Pieces::of_small(key) } else { Pieces::of(key, self.source) };
         let mut next = match first {
-            Some(reply) => Some(pieces.accept(&self.source, reply, PAGE)?),
-            None => pieces.next(&mut self.source)?,
+            Some(reply) => Some(pieces.accept(self.source, reply, PAGE)?),
+            None => pieces.next(self.source)?,
         };
         let (mut count, mut reads, mut loss) = (0, 0, None);
         while let Some(piece) = next {
@@ -243,7 +239,7 @@ impl<'a> Copier<'a> {
             if reads > 1 {
                 self.show_elements(key, count);
             }
-            next = pieces.next(&mut self.source)?;
+            next = pieces.next(self.source)?;
         }
         // A key that expires between two pieces seems to end there.
         let length = if reads == 1 {
@@ -308,12 +304,12 @@ impl<'a> Copier<'a> {
         if count == 0 { Ok(()) } else { Ok(self.target.step(step)?) }
     }
 
-    /// Fails if the cluster wouldn't take a value or an element of this size.
+    /// Fails if the target wouldn't take a value or an element of this size.
     pub fn check_size(&self, bytes: u64) -> Result<(), Stop> {
-        let limit = self.target.max_value;
+        let (limit, target) = (self.target.max_value, self.target.link.direction.target());
         if bytes > limit as u64 {
             return Err(Stop::LeftOut(format!(
-                "keys with a value or element above the cluster's limit of {limit} bytes"
+                "keys with a value or element above {target}'s limit of {limit} bytes"
             )));
         }
         Ok(())
@@ -327,7 +323,7 @@ impl<'a> Copier<'a> {
     /// Sends a command about one key, whose reply is known to fit.
     pub fn read(&mut self, command: Command) -> Result<Reply, Stop> {
         let reply = self.source.read(command)?;
-        check(&self.source, &reply).map(|()| reply)
+        check(self.source, &reply).map(|()| reply)
     }
 
     /// Reports a key that isn't copied, and returns `None` for it.
@@ -337,7 +333,7 @@ impl<'a> Copier<'a> {
             Err(Stop::Failed(why)) => return Err(why),
             Err(Stop::Vanished) => {
                 self.target.report.vanished += 1;
-                // The cluster may have it from an earlier import.
+                // The target may have it from an earlier copy.
                 self.seen.remove(key);
             }
             Err(Stop::LeftOut(why)) => self.target.report.leave_out(key, &why),

@@ -1,16 +1,18 @@
-//! What a scan of one database can't have copied, and what has happened to the source meanwhile.
+//! What a scan of the keys can't have copied, and what has happened to the source meanwhile.
 
-use super::changes::{Counters, Writes, part};
+use super::changes::{Counters, Writes};
 use super::source::Source;
 use super::wire::command;
-use crate::client::{Info, number};
-use crate::output::warn;
+use crate::client::{Info, number, part};
 
 const IMPORT_AGAIN: &str = "Stop its clients, and import again into an empty cluster.";
 
-/// Returns the lines for the report.
-pub fn collect(source: &mut Source) -> Result<Vec<String>, String> {
+/// Returns the lines for the report, after these databases were copied.
+pub fn collect(source: &mut Source, databases: &[u32]) -> Result<Vec<String>, String> {
     let after = source.counters()?;
+    if source.address.is_cluster() {
+        return Ok(Vec::from_iter(writes_to_cluster(&source.before.info, &after.info)));
+    }
     if after.info.is_empty() {
         let line = "The source refuses INFO, so it may have other databases, or may have been \
                     written to.";
@@ -24,22 +26,12 @@ pub fn collect(source: &mut Source) -> Result<Vec<String>, String> {
         );
     }
     lines.extend(evictions(source, &after.info));
-    lines.extend(writes(source, &after));
+    lines.extend(databases.iter().find_map(|number| writes(source, &after, *number)));
     Ok(lines)
 }
 
 fn left_out(source: &mut Source, info: &Info) -> Result<Vec<String>, String> {
-    let (mut lines, own) = (Vec::new(), source.database());
-    for name in info.keys().filter(|it| **it != own) {
-        if let Some(other) = name.strip_prefix("db").and_then(|it| it.parse::<u32>().ok()) {
-            let keys = part(info, name, "keys").unwrap_or(0);
-            let line = format!(
-                "left out: keys of database {other} (add /{other} to the source to copy them): \
-                 {keys}"
-            );
-            if source.address.database.is_some() { warn(&line) } else { lines.push(line) }
-        }
-    }
+    let mut lines = Vec::new();
     if let Some(count @ 1..) = number(info, "number_of_functions") {
         lines.push(format!("left out: functions, which the store can't run: {count}"));
     }
@@ -84,8 +76,16 @@ fn evictions(source: &Source, after: &Info) -> Option<String> {
     None
 }
 
-fn writes(source: &Source, after: &Counters) -> Option<String> {
-    Some(match after.writes_since(&source.before, &source.database()) {
+/// A cluster counts its writes, also those that have changed nothing.
+fn writes_to_cluster(before: &Info, after: &Info) -> Option<String> {
+    const WRITES: &str = "master_repl_offset";
+    let line = "The cluster has got writes meanwhile, so the copy may miss or double data. Stop its \
+                clients, and export again into an empty Redis.";
+    (before.get(WRITES) != after.get(WRITES)).then(|| line.into())
+}
+
+fn writes(source: &Source, after: &Counters, database: u32) -> Option<String> {
+    Some(match after.writes_since(&source.before, &format!("db{database}")) {
         Writes::None => return None,
         Writes::Sure => format!(
             "The source was written to meanwhile, so the copy may miss or double data. \

@@ -5,7 +5,7 @@ use replicated::operator::client::{CLOSED, Client};
 use replicated::resp::Writer;
 use std::io::{self, BufRead, ErrorKind, Read, Write};
 
-/// No reply that the import asks for has more levels of arrays.
+/// No reply that is asked for has more levels of arrays.
 const MAX_DEPTH: usize = 8;
 
 const MAX_LINE: u64 = 1 << 20;

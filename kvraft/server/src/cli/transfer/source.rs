@@ -1,13 +1,15 @@
-//! The connection to Redis, which only reads, and keeps its pipelines within Redis's free memory.
+//! The connection to the source, which only reads, and keeps its pipelines within the source's free
+//! memory.
 
 use super::address::Address;
 use super::changes::Counters;
+use super::databases::Selected;
 use super::memory::{Memory, SETTINGS};
 use super::tls;
 use super::wire::{Command, Reply, command, exchange, size};
 use crate::client::{Info, number};
 use kvraft::store::MAX_VALUE;
-use replicated::operator::client::{Client, ClientError};
+use replicated::operator::client::Client;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
@@ -38,13 +40,13 @@ pub struct Source {
     pub address: Address,
     client: Client,
     has_answered: bool,
-    /// Its state before the import.
+    /// Its state before the copy.
     pub before: Counters,
     pub memory: Memory,
     memory_read_at: Instant,
     /// The names of the commands that were sent in pipelines.
     used: BTreeSet<Vec<u8>>,
-    /// Longer values are cut, because the cluster wouldn't take them.
+    /// Longer values are cut, because the target wouldn't take them.
     pub max_value: usize,
     pub refuses_scripts: bool,
 }
@@ -63,7 +65,10 @@ impl Source {
             refuses_scripts: false,
         };
         let info = source.log_in()?;
-        if info.contains_key("leader_id") {
+        if source.address.is_cluster() && !info.contains_key("leader_id") {
+            return Err(format!("--cluster: {} isn't a kvraft server", source.address.server));
+        }
+        if !source.address.is_cluster() && info.contains_key("leader_id") {
             return Err(source.failure(
                 "it is a kvraft server. Name Redis first, and the cluster after --cluster. To \
                  copy a cluster, use 'kvraft backup'",
@@ -95,19 +100,7 @@ impl Source {
 
     /// Returns the answer to `INFO`, which is empty if the user may not ask for it.
     fn log_in(&mut self) -> Result<Info, String> {
-        let Address { user, password, database, .. } = &self.address;
-        let variable = std::env::var_os("REDISCLI_AUTH").unwrap_or_default().into_encoded_bytes();
-        let password = if password.is_empty() { &variable } else { password };
-        let mut commands = Vec::new();
-        if !user.is_empty() {
-            commands.push(command!["AUTH", user, password]);
-        } else if !password.is_empty() {
-            commands.push(command!["AUTH", password]);
-        }
-        if let Some(database @ 1..) = database {
-            commands.push(command!["SELECT", database.to_string()]);
-        }
-        for command in commands {
+        for command in self.address.greeting() {
             let reply = self.exchange(&[command]).map_err(|error| self.broken(&error))?.remove(0);
             if let Some(error) = reply.error() {
                 return Err(self.failure(error));
@@ -118,6 +111,34 @@ impl Source {
             Reply::Error(error) if reply.code() == Some("NOAUTH") => Err(self.failure(error)),
             _ => Ok(reply.info()),
         }
+    }
+
+    pub fn select(&mut self, database: u32) -> Result<Selected, String> {
+        // Some providers refuse `SELECT`.
+        if self.address.database.unwrap_or(0) == database {
+            return Ok(Selected::Done);
+        }
+        let reply = self.ask(command!["SELECT", database.to_string()])?;
+        match (reply.error(), reply.code()) {
+            (None, _) => self.address.database = Some(database),
+            (Some(error), Some("ERR")) => return Ok(Selected::Refused(error.into())),
+            (Some(error), Some("NOPERM")) => {
+                // The cluster has left the earlier database nevertheless.
+                self.reconnect()?;
+                return Ok(Selected::Refused(error.into()));
+            }
+            (Some(error), _) => return Err(self.failure(error)),
+        }
+        Ok(Selected::Done)
+    }
+
+    fn reconnect(&mut self) -> Result<(), String> {
+        self.client = open(&self.address)?;
+        // A cursor means something else to another process.
+        if self.log_in()?.get("run_id") != self.before.info.get("run_id") {
+            return Err(self.failure("it has restarted, or another server has taken its address"));
+        }
+        Ok(())
     }
 
     fn exchange(&mut self, commands: &[Command]) -> io::Result<Vec<Reply>> {
@@ -137,11 +158,7 @@ impl Source {
         {
             return Err(self.broken(&error));
         }
-        self.client = open(&self.address)?;
-        // A cursor means something else to another process.
-        if self.log_in()?.get("run_id") != self.before.info.get("run_id") {
-            return Err(self.failure("it has restarted, or another server has taken its address"));
-        }
+        self.reconnect()?;
         Ok(None)
     }
 
@@ -260,7 +277,7 @@ impl Source {
         Ok(Counters { info, calls: self.ask(command!["INFO", "commandstats"])?.info() })
     }
 
-    /// Returns the name that `INFO` has for the database that is copied.
+    /// Returns the name that `INFO` has for the selected database.
     pub fn database(&self) -> String {
         format!("db{}", self.address.database.unwrap_or(0))
     }
@@ -277,6 +294,7 @@ impl Source {
             Some("MOVED" | "ASK") => {
                 ". Import each master of this Redis Cluster, while no slots move"
             }
+            _ if self.address.is_cluster() => "",
             _ if !self.has_answered && !self.address.has_tls => ". If it uses TLS, write rediss://",
             _ => "",
         };
@@ -284,11 +302,7 @@ impl Source {
     }
 }
 
-fn open(Address { server, has_tls, .. }: &Address) -> Result<Client, String> {
-    let client = if *has_tls {
-        tls::connect(server, TIMEOUT).map_err(ClientError::Io)
-    } else {
-        Client::with_timeout(server, None, None, TIMEOUT)
-    };
-    client.map_err(|error| format!("can't connect to the source {server}: {error}"))
+fn open(address: &Address) -> Result<Client, String> {
+    let server = &address.server;
+    address.open(TIMEOUT).map_err(|error| format!("can't connect to the source {server}: {error}"))
 }

@@ -1,0 +1,93 @@
+//! Decides which databases are copied, and copies one after the other.
+
+use super::copy::Copier;
+use super::source::Source;
+use super::target::Target;
+use super::wire::command;
+use crate::client::keys_by_database;
+use crate::output::warn;
+use kvraft::store::DATABASES;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The databases that the user wants.
+pub enum Choice {
+    All,
+    Listed(BTreeSet<u32>),
+    /// One database, which gets another number at the target.
+    Renumbered {
+        from: u32,
+        to: u32,
+    },
+}
+
+/// The result of `SELECT`.
+pub enum Selected {
+    Done,
+    /// The server lacks or forbids the database, and has answered with this error.
+    Refused(String),
+}
+
+/// The number of keys in each database.
+type Sizes = BTreeMap<u32, u64>;
+
+/// Counts the keys of a cluster. Its `INFO` would lack what its server hasn't applied yet.
+fn count_keys(source: &mut Source) -> Result<Sizes, String> {
+    let mut sizes = keys_by_database(&source.before.info);
+    for number in 0..DATABASES.into() {
+        if let Selected::Refused(_) = source.select(number)? {
+            continue;
+        }
+        let reply = source.ask(command!["DBSIZE"])?;
+        match reply.number() {
+            Some(0) => drop(sizes.remove(&number)),
+            Some(count) => drop(sizes.insert(number, count)),
+            None if reply.code() == Some("NOPERM") => {}
+            None => return Err(source.failure(reply.error().unwrap_or_default())),
+        }
+    }
+    Ok(sizes)
+}
+
+/// Returns the numbers that the copied databases have at the source.
+pub fn copy(choice: &Choice, source: &mut Source, target: &mut Target) -> Result<Vec<u32>, String> {
+    let is_cluster = source.address.is_cluster();
+    let sizes =
+        if is_cluster { count_keys(source)? } else { keys_by_database(&source.before.info) };
+    let numbers: BTreeMap<u32, u32> = match choice {
+        // Database 0 can have keys although `INFO` is refused, or has left them out.
+        Choice::All => sizes.keys().chain(&[0]).map(|number| (*number, *number)).collect(),
+        Choice::Listed(list) => list.iter().map(|number| (*number, *number)).collect(),
+        Choice::Renumbered { from, to } => [(*from, *to)].into(),
+    };
+    let mut copied = Vec::new();
+    for (&from, &to) in &numbers {
+        let keys = sizes.get(&from).copied();
+        let refusal = match (source.select(from)?, target.link.select(to)?) {
+            (Selected::Refused(error), _) => format!("the source refuses ({error})"),
+            (_, Selected::Refused(error)) => {
+                format!("{} refuses as number {to} ({error})", target.link.direction.target())
+            }
+            (Selected::Done, Selected::Done) => {
+                target.report.database = to;
+                Copier::new(source, target).copy_all(keys)?;
+                copied.push(from);
+                continue;
+            }
+        };
+        let keys = keys.unwrap_or(0);
+        let line = format!("left out: keys of database {from}, which {refusal}: {keys}");
+        target.report.warnings.push(line);
+    }
+    for (number, keys) in sizes.iter().filter(|(number, _)| !numbers.contains_key(number)) {
+        warn(&format!("left out: keys of database {number}, which wasn't chosen: {keys}"));
+    }
+    if matches!(choice, Choice::All) {
+        for (number, keys) in keys_by_database(&target.info) {
+            if !numbers.contains_key(&number) {
+                let heading = target.report.only_at_target();
+                target.report.warnings.push(format!("{heading}, in database {number}: {keys}"));
+            }
+        }
+    }
+    Ok(copied)
+}

@@ -1,0 +1,85 @@
+//! `kvraft export`, and databases in both directions.
+
+use super::{REDIS, expect, fill, import, repeat, start_redis};
+use crate::groups::expect_soon;
+use crate::machine::{KillOnDrop, Machine, program};
+use std::process::{Command, Stdio};
+
+fn export(target: &str, machine: &Machine) -> Command {
+    let mut command = program();
+    command.args(["export", target, "--cluster", &machine.address(1), "--wait", "5m"]);
+    command.env_remove("REDISCLI_AUTH").stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
+}
+
+#[test]
+fn redis_to_the_cluster_and_back_gives_equal_data() {
+    let Some((machine, _redis, mut redis)) = start_redis(&["--enable-debug-command", "local"])
+    else {
+        return;
+    };
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    for database in [0, 15] {
+        fill(&mut redis, &format!("SELECT {database}; SET number {database} EX 90000"));
+        for words in [
+            "'RPUSH', 'l', i",
+            "'HSET', 'h', i, -i",
+            "'SADD', 's', 'm' .. i",
+            "'ZADD', 'z', i / 7, i",
+            "'XADD', 'x', i, 'f', i",
+            "'PFADD', 'visitors', i",
+            "'SET', i, i",
+        ] {
+            repeat(&mut redis, 1_100 + database, words);
+        }
+        fill(
+            &mut redis,
+            r#"SET "\xff\r\n" "\x00"; SET "" ""; EXPIRE l 90000; ZADD z -inf low; XDEL x 1100;
+            XGROUP CREATE x g 0; XREADGROUP GROUP g a COUNT 600 STREAMS x >; XACK x g 2;
+            XCLAIM x g b 0 3 RETRYCOUNT 7; XGROUP CREATE empty g $ MKSTREAM"#,
+        );
+    }
+    // The digest has all keys and values, and tells which have TTLs.
+    let reads = ["DEBUG DIGEST", "XINFO GROUPS x", "XPENDING x g", "XINFO GROUPS empty"];
+    let before = reads.map(|read| redis.ask(read));
+    let address = machine.address(REDIS);
+    expect(import(&address, &machine.address(1)).spawn(), 0, &["keys copied: 2235\n"]);
+
+    fill(&mut redis, "FLUSHALL");
+    expect(export(&address, &machine).spawn(), 0, &["keys copied: 2235\n"]);
+    assert_eq!(reads.map(|read| redis.ask(read)), before);
+    assert!(redis.ask("TTL l").parse::<u32>().unwrap() > 80_000);
+    assert!(redis.ask("XPENDING x g 3 3 1").ends_with(" 7"));
+
+    let mut cluster = machine.client(1);
+    cluster.expect(&[("SELECT 15", "OK")]);
+    for command in ["PFADD visitors x y z", "PFCOUNT visitors"] {
+        assert_eq!(cluster.ask(command), redis.ask(command));
+    }
+}
+
+#[test]
+fn an_export_says_what_it_leaves_out() {
+    let Some((machine, _redis, mut redis)) = start_redis(&["--requirepass", "secret"]) else {
+        return;
+    };
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    expect_soon(machine.port(1), "SET a new", "OK");
+    fill(&mut machine.client(1), "SELECT 2; RPUSH b 1; SELECT 40; SET c 1");
+    fill(&mut redis, "AUTH secret; SELECT 3; SET d 1; SELECT 2; SET b old");
+    expect(export(&machine.address(REDIS), &machine).spawn(), 1, &["REDISCLI_AUTH"]);
+    expect(export(&machine.address(1), &machine).spawn(), 1, &["is a kvraft server"]);
+
+    let address = format!("redis://secret@{}", machine.address(REDIS));
+    let parts = [
+        "keys copied: 1\n",
+        "keys that Redis has already (--replace overwrites them): 1\n  \"b\" in database 2",
+        "keys of database 40, which Redis refuses as number 40 (ERR DB index is out of range): 1",
+        "(the export deletes none), in database 3: 1",
+    ];
+    expect(export(&address, &machine).spawn(), 3, &parts);
+    let mut chosen = export(&address, &machine);
+    expect(chosen.args(["--database", "2", "--replace"]).spawn(), 0, &["40, which wasn't chosen"]);
+    expect(export(&format!("{address}/9"), &machine).spawn(), 0, &["keys copied: 1\n"]);
+    redis.expect(&[("LRANGE b 0 -1", "1"), ("SELECT 9", "OK"), ("GET a", "new")]);
+}
