@@ -7,13 +7,16 @@ import sys
 from celery import Celery
 from producer import produce, record
 
-app = Celery(broker=f"redis://127.0.0.1:{os.environ['PORT']}/0")
+sentinels = ";".join(f"sentinel://127.0.0.1:{port}/0" for port in os.environ["SENTINELS"].split())
+app = Celery(broker=sentinels or f"redis://127.0.0.1:{os.environ['PORT']}/0")
 app.conf.update(
     task_acks_late=True,
     task_reject_on_worker_lost=True,
     broker_connection_max_retries=None,
     broker_channel_error_retry=True,
     broker_transport_options={
+        "master_name": "jobs",
+        "sentinel_kwargs": {"socket_timeout": 1},
         "socket_timeout": 10,
         "visibility_timeout": 5,
         "unacked_restore_interval": 2,

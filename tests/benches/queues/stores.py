@@ -1,4 +1,4 @@
-"""Three kvraft servers, or three Redis servers with Sentinel, behind one load balancer."""
+"""Three kvraft servers, or three Redis servers with Sentinel, behind one load balancer or found by Sentinel."""
 
 import asyncio
 import itertools
@@ -47,10 +47,11 @@ async def ask(port: int, command: str) -> str:
 
 
 class Store(ExitStack, ABC):
-    """Owns the processes, tasks and ports of a run. Clients connect to `port`."""
+    """Owns the processes, tasks and ports of a run. Clients connect to `port`, or ask the Sentinels."""
 
-    def __init__(self, program: str, folder: Path, port: int) -> None:
+    def __init__(self, program: str, folder: Path, port: int, uses_sentinel: bool) -> None:
         super().__init__()
+        self.uses_sentinel = uses_sentinel
         self.program, self.folder, self.port = program, folder, port
         self.ports = [port + 1 + it for it in SERVERS]
         self.servers: dict[int, subprocess.Popen[bytes]] = {}
@@ -62,6 +63,9 @@ class Store(ExitStack, ABC):
 
     @abstractmethod
     def start_server(self, server: int) -> None: ...
+
+    @abstractmethod
+    def sentinel_ports(self) -> list[int]: ...
 
     @abstractmethod
     async def start_alone(self) -> int:
@@ -90,8 +94,8 @@ class Store(ExitStack, ABC):
     def background(self, work: Coroutine[None, None, None]) -> None:
         self.callback(asyncio.create_task(work).cancel)
 
-    async def link(self, port: int, target: int, cut_with: set[int]) -> None:
-        proxy = Proxy(lambda: target)
+    async def link(self, port: int, target: int, cut_with: set[int], has_clients: bool = False) -> None:
+        proxy = Proxy(lambda: target, self.pops if has_clients and self.uses_sentinel else None)
         self.links.append((cut_with, proxy))
         self.callback((await asyncio.start_server(proxy.serve, HOST, port)).close)
 
@@ -148,9 +152,16 @@ class Kvraft(Store):
     def link_port(self, source: int, target: int) -> int:
         return self.port + 7 + 3 * source + target
 
+    def sentinel_ports(self) -> list[int]:
+        """Clients reach the servers through proxies, which count the broken pops."""
+        return [self.link_port(it, it) for it in SERVERS]
+
     def start_server(self, server: int) -> None:
         options = [f"--id={server + 1}", f"--data=data{server}", f"--metrics={HOST}:{self.ports[server] + 3}"]
-        options += ["--peers", ",".join(f"{HOST}:{it}" for it in self.ports)]
+        peers = self.sentinel_ports() if self.uses_sentinel else self.ports
+        options += ["--peers", ",".join(f"{HOST}:{it}" for it in peers)]
+        if self.uses_sentinel:
+            options += [f"--listen={HOST}:{self.ports[server]}", "--master-names=jobs"]
         if self.links:
             options += ["--through", ",".join(f"{HOST}:{self.link_port(server, it)}" for it in SERVERS)]
         self.servers[server] = self.spawn(f"server{server}", self.program, "serve", *options)
@@ -164,6 +175,7 @@ class Kvraft(Store):
         for source, target in itertools.permutations(SERVERS, 2):
             await self.link(self.link_port(source, target), self.ports[target] + PEER_OFFSET, {source, target})
         for server in SERVERS:
+            await self.link(self.link_port(server, server), self.ports[server], set(), has_clients=True)
             self.background(self.check(server))
 
     async def check(self, server: int) -> None:
@@ -186,6 +198,9 @@ class Kvraft(Store):
 
 class Redis(Store):
     """A Sentinel listens 3 ports above each server. Sentinels and replicas reach a server 6 ports above its own."""
+
+    def sentinel_ports(self) -> list[int]:
+        return [port + 3 for port in self.ports]
 
     def spawn_redis(self, name: str, port: int, lines: list[str], *options: str) -> subprocess.Popen[bytes]:
         config = self.folder / name / "redis.conf"
@@ -213,7 +228,7 @@ class Redis(Store):
         lines = [f"sentinel monitor jobs {HOST} {self.ports[0] + 6} 2"]
         lines += ["sentinel down-after-milliseconds jobs 2000", "sentinel failover-timeout jobs 5000"]
         for server, port in enumerate(self.ports):
-            await self.link(port + 6, port, {server})
+            await self.link(port + 6, port, {server}, has_clients=True)
             self.spawn_redis(f"sentinel{server}", port + 3, lines, "--sentinel")
         self.background(self.check())
 
