@@ -207,18 +207,16 @@ impl Service for Store {
         command.stamp(stamp);
     }
 
+    #[inline]
     fn time_left(&self, now: Stamp) -> Option<Duration> {
-        let first = self.values.wait(now);
-        if self.databases.is_empty() {
-            return first;
-        }
-        self.databases.wait(now).into_iter().chain(first).min()
+        if self.databases.is_empty() { self.values.wait(now) } else { self.wait_of_all(now) }
     }
 
     fn tick() -> Option<Command> {
         Some(Command::Tick(Stamp::default()))
     }
 
+    #[inline]
     fn state_bytes(&self) -> Option<usize> {
         Some(self.data_size())
     }

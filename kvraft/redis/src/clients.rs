@@ -217,11 +217,8 @@ impl Clients {
     }
 
     /// Moves the numbers of the connections with new orders to the end of `connections`.
-    #[inline]
     pub fn take_woken(&mut self, connections: &mut Vec<usize>) {
-        if !self.woken.is_empty() {
-            connections.append(&mut self.woken);
-        }
+        connections.append(&mut self.woken);
     }
 }
 

@@ -291,9 +291,17 @@ impl Driver {
     /// Appends the numbers of the connections that have mail or orders, or may log in.
     #[inline]
     pub fn take_woken(&mut self, clients: &mut Vec<usize>) {
+        let shared = &self.shared;
+        if shared.orders.get() > 0 || shared.failed_logins.borrow().next_wakeup().is_some() {
+            self.take_rarely_woken(clients);
+        }
+        self.engine.hub.borrow_mut().take_woken(clients);
+    }
+
+    #[cold]
+    fn take_rarely_woken(&self, clients: &mut Vec<usize>) {
         self.shared.clients.borrow_mut().take_woken(clients);
         self.shared.failed_logins.borrow_mut().take_woken(self.shared.now(), clients);
-        self.engine.hub.borrow_mut().take_woken(clients);
     }
 
     /// Returns when to call [`advance`](Self::advance) at the latest.
@@ -329,6 +337,7 @@ impl Driver {
     }
 }
 
+#[inline]
 fn store_of(server: &Server<Store>) -> &Store {
     server.server().service().service()
 }

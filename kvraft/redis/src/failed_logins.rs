@@ -91,12 +91,12 @@ impl FailedLogins {
         self.logged = Some((now, self.total));
     }
 
+    #[inline]
     pub fn next_wakeup(&self) -> Option<Instant> {
         self.wake_at
     }
 
     /// Appends the connections that may try again. Those that must still wait say so again.
-    #[inline]
     pub fn take_woken(&mut self, now: Instant, connections: &mut Vec<usize>) {
         if self.wake_at.take_if(|at| *at <= now).is_some() {
             connections.append(&mut self.waiting);

@@ -182,6 +182,8 @@ impl Notifier {
     /// Moves the numbers of the connections with new mail to the end of `clients`.
     #[inline]
     pub fn take_woken(&mut self, clients: &mut Vec<usize>) {
-        clients.append(&mut self.woken);
+        if !self.woken.is_empty() {
+            clients.append(&mut self.woken);
+        }
     }
 }

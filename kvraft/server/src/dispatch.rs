@@ -102,6 +102,7 @@ impl Dispatch<Store> for StoreDispatch {
         self.driver.work(server, work)
     }
 
+    #[inline]
     fn take_woken(&mut self, clients: &mut Vec<usize>) {
         self.driver.take_woken(clients);
     }

@@ -41,7 +41,12 @@ impl Store {
     /// Returns the [size](Values::size) of all databases.
     #[inline]
     pub fn data_size(&self) -> usize {
-        self.values.size() + self.databases.size()
+        self.values.size() + if self.databases.is_empty() { 0 } else { self.databases.size() }
+    }
+
+    /// Returns how long the leader can wait before it tells the time. Returns `None` if it needn't.
+    pub(super) fn wait_of_all(&self, now: Stamp) -> Option<Duration> {
+        self.databases().filter_map(|(_, values)| values.wait(now)).min()
     }
 
     pub(super) fn apply_in(&mut self, database: u8, command: &Command) -> Outcome<Response> {
@@ -88,20 +93,15 @@ impl Databases {
         self.0.is_empty()
     }
 
-    #[inline]
+    #[inline(never)]
     pub fn size(&self) -> usize {
-        if self.is_empty() { 0 } else { self.0.values().map(Values::size).sum() }
+        self.0.values().map(Values::size).sum()
     }
 
     pub fn apply_to_all(&mut self, command: &Command) {
         for values in self.0.values_mut() {
             values.apply(command);
         }
-    }
-
-    /// Returns how long the leader can wait before it tells the time. Returns `None` if it needn't.
-    pub fn wait(&self, now: Stamp) -> Option<Duration> {
-        self.0.values().filter_map(|values| values.wait(now)).min()
     }
 
     /// Frees some removed keys and rows. Returns false if there were none.

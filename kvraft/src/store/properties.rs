@@ -395,12 +395,16 @@ impl Command {
     pub fn has_call(&self) -> bool {
         match self {
             Self::Call(_) | Self::Large(_) => true,
-            Self::All(commands) | Self::When { then: commands, .. } => {
-                commands.iter().any(Self::has_call)
-            }
-            Self::In { command, .. } => command.has_call(),
+            Self::All(commands) | Self::When { then: commands, .. } => Self::any_has_call(commands),
+            Self::In { command, .. } => Self::any_has_call(slice::from_ref(command)),
             _ => false,
         }
+    }
+
+    /// Takes the recursion out of [`has_call`](Self::has_call), which can then be inlined.
+    #[inline(never)]
+    fn any_has_call(commands: &[Self]) -> bool {
+        commands.iter().any(Self::has_call)
     }
 
     /// Returns what the command does to all keys, if it is about all of them.
