@@ -172,7 +172,9 @@ impl Certificates {
             current.read_at = Instant::now();
             current.configs.add_authorities(&self.folder);
             let error = current.configs.renew(&self.folder, self.server).err();
-            if let Some(why) = error.as_ref().filter(|_| error != current.error) {
+            if error != current.error
+                && let Some(why) = &error
+            {
                 warn!("{why}. The earlier certificate stays in use");
             }
             current.error = error;

@@ -17,7 +17,7 @@ pub(crate) fn start(
     let password = password(pages.password.as_ref(), has_certificates, checks_password, &found)?;
     let start = |address: SocketAddr| {
         // Programs on this machine need no password.
-        let password = password.filter(|_| !address.ip().is_loopback()).cloned();
+        let password = if address.ip().is_loopback() { None } else { password.cloned() };
         Monitoring::start(address, Pages { password, ..pages.clone() }).map_err(|error| {
             HostError::Metrics(AddressError::CannotListen { address, why: error.to_string() })
         })
