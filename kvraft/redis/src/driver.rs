@@ -65,7 +65,7 @@ fn is_catch_up(request: &Command) -> bool {
 }
 
 impl Driver {
-    /// Creates the driver for a server of a cluster that has begun with the servers at these addresses.
+    /// Creates the driver. The cluster has begun with the servers at these addresses.
     pub fn new(shared: &Rc<Shared>, founders: Vec<String>) -> Self {
         shared.step_time.set(Some(Instant::ZERO));
         Self {

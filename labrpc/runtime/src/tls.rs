@@ -114,8 +114,8 @@ impl Configs {
         Self::new(authority, chain, key.into()).map_err(|error| cannot_use(explain(&error)))
     }
 
-    /// Adds the authorities that the folder has got. The earlier ones count until a restart, because
-    /// other servers may still show their earlier certificates.
+    /// Adds the authorities that the folder has got. The earlier ones count until a restart,
+    /// because other servers may still show their earlier certificates.
     fn add_authorities(&mut self, folder: &Path) {
         let mut roots = read_authority(folder).map(|it| it.roots.clone()).unwrap_or_default();
         roots.retain(|it| !self.authority.roots.contains(it));
