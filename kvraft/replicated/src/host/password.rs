@@ -1,10 +1,11 @@
 //! The comparison of passwords.
 
 use std::hint::black_box;
+use std::panic::RefUnwindSafe;
 use std::sync::Arc;
 
 /// Returns whether a client may log in with a password.
-pub type PasswordCheck = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
+pub type PasswordCheck = Arc<dyn Fn(&[u8]) -> bool + Send + Sync + RefUnwindSafe>;
 
 /// Returns the check for a single password.
 pub(crate) fn only(password: String) -> PasswordCheck {
