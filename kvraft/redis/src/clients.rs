@@ -75,7 +75,9 @@ impl Client {
             ('x', activity.queued.is_some()),
             ('b', activity.is_blocked),
         ] {
-            flags.extend(is_set.then_some(flag));
+            if is_set {
+                flags.push(flag);
+            }
         }
         let flags = if flags.is_empty() { "N" } else { &flags };
         let age = time_of_day.saturating_sub(self.opened).as_secs();
@@ -127,9 +129,12 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// `age` is for how long the client had been connected when the question was asked. A client
-    /// that came later is never meant: a server that starts finds old questions in its log.
-    fn contains(&self, client: &Client, age: Option<Duration>) -> bool {
+    /// Returns whether a client meets all conditions. `asked_at` is by this server's own clock.
+    fn contains(&self, client: &Client, asked_at: Duration) -> bool {
+        // A server that starts finds old questions in its log. They don't mean its new clients.
+        if client.opened > asked_at.saturating_add(CLOCK_TOLERANCE) {
+            return false;
+        }
         let is_asker = client.id == self.asker;
         let is_visible = is_asker || self.databases.contains(client.activity.database);
         if !is_visible || (is_asker && self.skips_asker) {
@@ -137,7 +142,7 @@ impl Selection {
         }
         let kind = if client.is_subscribed() { "pubsub" } else { "normal" };
         let has_address = |address: &String| address.parse().ok() == client.address;
-        age.is_some_and(|age| age >= self.min_age)
+        asked_at.saturating_sub(client.opened) >= self.min_age
             && self.ids.as_ref().is_none_or(|ids| ids.contains(&client.id))
             && self.address.as_ref().is_none_or(|it| client.address.is_some() && has_address(it))
             && self.user.as_ref().is_none_or(|user| *user == client.user)
@@ -182,19 +187,15 @@ impl Clients {
         self.free.push(slot);
     }
 
-    /// Returns the selected clients, in the order of their ids. `asked_at` is that of the
-    /// selection, by this server's own clock.
+    /// Returns the selected clients. `asked_at` is that of the selection, by this server's clock.
     pub fn select(&self, selection: &Selection, asked_at: Duration) -> Vec<Slot> {
         let mut slots = Vec::new();
         for (index, client) in self.slots.iter().enumerate() {
             let Some(client) = client else { continue };
-            let was_there = client.opened <= asked_at.saturating_add(CLOCK_TOLERANCE);
-            let age = was_there.then(|| asked_at.saturating_sub(client.opened));
-            if !client.is_killed && selection.contains(client, age) {
+            if !client.is_killed && selection.contains(client, asked_at) {
                 slots.push(Slot(index));
             }
         }
-        slots.sort_by_key(|slot| self[*slot].id);
         slots
     }
 

@@ -292,6 +292,7 @@ impl Driver {
     #[inline]
     pub fn take_woken(&mut self, clients: &mut Vec<usize>) {
         let shared = &self.shared;
+        // Most servers never kill a client, change their users or delay a login.
         if shared.orders.get() > 0 || shared.failed_logins.borrow().next_wakeup().is_some() {
             self.take_rarely_woken(clients);
         }

@@ -95,7 +95,7 @@ pub fn run_writes(
             break;
         }
         // The level of a large entry may have to be prepared first, and later writes would have
-        // run in vain. And no draft shows that its database was cleared from another one.
+        // run in vain. After `FLUSHALL`, the other databases' drafts would still have their keys.
         let is_last = outcome.is_large || outcome.clears_others;
         outcomes.push(outcome);
         if is_last {
