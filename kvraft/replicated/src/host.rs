@@ -17,6 +17,7 @@
 //! | `info` | the answer to `INFO`, and the metrics |
 //! | `members` | the membership, and the command `MEMBERS` |
 //! | `figures` | counts requests and their latencies |
+//! | `last_backup` | keeps the time of the last good backup |
 //! | `monitoring` | serves `/metrics` and `/health` |
 //! | `addresses` | where the servers are, and where this one listens |
 //! | `error` | why a server can't run, and what its log warns of |
@@ -41,6 +42,7 @@ pub mod health;
 pub(crate) mod inbox;
 mod info;
 pub mod inspector;
+mod last_backup;
 pub(crate) mod members;
 pub(crate) mod monitoring;
 pub(crate) mod options;

@@ -6,6 +6,8 @@ pub(crate) mod folders;
 mod limits;
 mod logger;
 mod signals;
+#[expect(clippy::disallowed_methods, reason = "it waits for real servers")]
+mod start;
 #[cfg(test)]
 mod tests;
 mod users_file;
@@ -14,6 +16,8 @@ pub use folders::prepare_to_rejoin;
 #[doc(inline)]
 pub use replicated::host::host_and_port;
 pub use signals::on_stop;
+#[doc(hidden)]
+pub use start::Start;
 
 use crate::access::Access;
 use crate::dispatch::StoreDispatch;
@@ -319,7 +323,7 @@ impl Serve {
     fn users(&self) -> Result<Option<Arc<CurrentUsers>>, String> {
         let Some(file) = &self.users_file else { return Ok(None) };
         if !matches!(self.access.password(), Ok(None)) {
-            log::warn!("ignores --password-file and KVRAFT_PASSWORD, because it has --users-file");
+            log::info!("clients log in by --users-file, not by --password-file or KVRAFT_PASSWORD");
         }
         users_file::watch(file).map(Some)
     }
@@ -409,8 +413,15 @@ pub fn run_service<S: Service, C: Protocol<S>>(
 /// Lets signals stop a server that has its process for itself, and perhaps the end of its input.
 fn stop_on_request(prepared: &Prepared, arguments: &Serve) -> Result<(), String> {
     let stopper = prepared.node.stopper();
-    let on_signal = stopper.clone();
-    let signals = on_stop(move || on_signal.stop());
+    on_stop_request(arguments, move || stopper.stop())
+}
+
+/// Calls `stop` at each signal that asks for it, and perhaps at the end of the input.
+fn on_stop_request(
+    arguments: &Serve,
+    stop: impl Fn() + Clone + Send + 'static,
+) -> Result<(), String> {
+    let signals = on_stop(stop.clone());
     #[cfg(unix)]
     let signals = signals.and_then(|()| signals::ignore_hangups());
     signals.map_err(|error| format!("can't handle signals: {error}"))?;
@@ -418,7 +429,7 @@ fn stop_on_request(prepared: &Prepared, arguments: &Serve) -> Result<(), String>
         #[expect(clippy::disallowed_methods, reason = "reading may block for ever")]
         std::thread::spawn(move || {
             let _ = std::io::stdin().read_to_end(&mut Vec::new());
-            stopper.stop();
+            stop();
         });
     }
     Ok(())

@@ -122,6 +122,21 @@ impl<S: Service> OfflineState<S> {
         Self { state: Once::after_writes(service, writes), level: 0, skipped: Vec::new() }
     }
 
+    /// Loads the parts of a saved state. `service` must be in its initial state.
+    pub fn of_parts(service: S, parts: impl IntoIterator<Item = Vec<u8>>) -> Result<Self, String> {
+        let mut loaded = Self { state: Once::new(service), level: 0, skipped: Vec::new() };
+        let (mut joiner, mut count) = (Joiner::default(), 0);
+        for part in parts {
+            let level = joiner.load(&mut loaded.state, &part, count == 0);
+            loaded.use_level(level.map_err(|error| format!("part {count}: {error}"))?)?;
+            count += 1;
+        }
+        if count == 0 || !joiner.is_complete() || loaded.state.fault().is_some() {
+            return Err("the end of the state is missing".into());
+        }
+        Ok(loaded)
+    }
+
     fn use_level(&mut self, level: u16) -> Result<(), String> {
         if level > self.state.level() {
             return Err(format!("it has level {level}, and needs a later version of the program"));

@@ -47,7 +47,9 @@ pub use changes::Roster;
 pub(crate) use hello::{Details, Hello};
 pub use identity::{Identity, Standing};
 pub(crate) use new_folder::check_ready;
-pub use new_folder::{fill_new_folder, try_fill_new_folder};
+pub use new_folder::{
+    BACKUP_TIME_FILE, FolderState, discard_folder, fill_new_folder, try_fill_new_folder,
+};
 
 use crate::error::Error;
 use crate::journal::{read_durably, replace_file};

@@ -301,6 +301,13 @@ fn delete_old(folder: &Path, limit: u64, keeps_latest: bool) -> io::Result<u64> 
     Ok(used)
 }
 
+/// Deletes all recordings of a server that doesn't run.
+pub(crate) fn delete_recordings(folder: &Path) -> io::Result<()> {
+    // Only a crash leaves this file.
+    let _ = fs::remove_file(folder.join(NEXT));
+    find(folder)?.into_iter().try_for_each(|(_, path, _)| fs::remove_file(path))
+}
+
 /// Returns the number, the path and the size of each recording, the oldest first.
 fn find(folder: &Path) -> io::Result<Vec<(u64, PathBuf, u64)>> {
     let mut found = Vec::new();

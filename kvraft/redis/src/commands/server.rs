@@ -190,6 +190,13 @@ pub const SERVER_COMMANDS: &[Entry] = &[
     )
     .needs(Right::Admin),
     local(
+        "backupdone",
+        1,
+        "Notes the time of a good backup, for the metric backup_age_seconds",
+        |client, _, node| inspector::backup_done(node, &mut client.writer),
+    )
+    .needs(Right::Admin),
+    local(
         "members",
         -1,
         "Returns the servers of the cluster. With arguments, it is for kvraft add, remove and lead",

@@ -1,5 +1,6 @@
 //! Figures that a server collects about its clients and its leaders.
 
+use crate::host::last_backup::LastBackup;
 use crate::host::monitoring::Published;
 use labrpc::{Instant, NodeId};
 use log::info;
@@ -43,6 +44,8 @@ pub struct Figures {
     /// Whether the server knows that its cluster has removed it.
     pub(crate) is_removed: bool,
     pub(crate) has_hanging_disk: bool,
+    /// `None` in a simulated server.
+    pub(crate) last_backup: Option<LastBackup>,
     /// Two earlier copies of `answered`, each with its time.
     earlier: [(Instant, Latencies); 2],
 }
@@ -67,6 +70,7 @@ impl Figures {
             leader: None,
             is_removed: false,
             has_hanging_disk: false,
+            last_backup: None,
             earlier: [(); 2].map(|()| (Instant::ZERO, Latencies::default())),
         }
     }

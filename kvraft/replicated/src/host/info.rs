@@ -4,6 +4,7 @@ use crate::host::dispatch::Kind::{Counter, Gauge, Text};
 use crate::host::dispatch::{Dispatch, Figure, Section, figure, redis};
 use crate::host::figures::{Figures, mean};
 use crate::host::health::live_leader;
+use crate::host::last_backup::LastBackup;
 use crate::host::members::{self, ClusterView, Description, Member};
 use crate::host::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 use kvraft::rsm::Service;
@@ -122,6 +123,12 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
             self.effect.set(Some(Effect::Save));
         }
         can_save
+    }
+
+    fn note_backup(&self) {
+        if let Some(last_backup) = &self.figures.last_backup {
+            last_backup.set_to_now();
+        }
     }
 
     fn link(&self) -> bool {
@@ -398,6 +405,8 @@ impl<S: Service> NodeView<'_, S> {
             figure("data_bytes", Gauge, bytes, "Size of all keys and values."),
             figure("max_data_bytes", Gauge, limit, "From this size on, writes are refused."),
         ]);
+        let backup_age = self.figures.last_backup.as_ref().and_then(LastBackup::age_seconds);
+        let backup_age = backup_age.map(|age| figure("backup_age_seconds", Gauge, age, "Time since the last good backup that this server knows of."));
         data.chain([
             figure("log_bytes", Gauge, self.disk.raft_state_bytes(), "Size of the log since the latest snapshot."),
             figure("disk_bytes", Gauge, disk_bytes, "Size of the data folder."),
@@ -411,7 +420,7 @@ impl<S: Service> NodeView<'_, S> {
             figure("sync_seconds", Counter, seconds(*sync_time), "Time that all syncs took."),
             figure("sync_mean_seconds", Gauge, seconds(mean(*sync_time, *syncs)), "Mean time of a sync."),
             figure("sync_longest_seconds", Gauge, seconds(*longest_sync), "Time of the longest sync."),
-        ]).collect()
+        ]).chain(backup_age).collect()
     }
 
     #[rustfmt::skip]

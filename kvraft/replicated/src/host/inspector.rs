@@ -84,6 +84,12 @@ pub fn snapshot_part(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut
     }
 }
 
+/// Answers `BACKUPDONE`, with which `kvraft backup` reports its success.
+pub fn backup_done(node: &dyn NodeInfo, writer: &mut Writer) {
+    node.note_backup();
+    writer.status("OK");
+}
+
 /// Answers `MEMBERS`, with which an [`Admin`](crate::Admin) reads and changes the list of servers.
 pub fn members(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) {
     let words: Vec<_> =

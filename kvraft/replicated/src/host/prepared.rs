@@ -6,6 +6,7 @@ use crate::host::figures::Figures;
 use crate::host::folder::{is_for_machine, mark_for_machine};
 use crate::host::frontend::GatewayFrontend;
 use crate::host::health::{self, Questions};
+use crate::host::last_backup::LastBackup;
 use crate::host::monitoring::{Monitoring, Pages, Published, ports};
 use crate::host::options::Options;
 use crate::host::password;
@@ -81,6 +82,7 @@ impl Prepared {
         let mut figures = Figures::new(port, pages.figures);
         (figures.servers, figures.election_timeout) = (options.peers, options.election_timeout);
         figures.names = names;
+        figures.last_backup = Some(LastBackup::read(&options.data));
         let (is_recorded, has_machine) = (options.record.is_some(), options.has_machine);
         assert!(!(is_recorded && has_machine), "a replay would not embed the server");
         Ok(Self {

@@ -174,6 +174,9 @@ pub trait NodeInfo {
         false
     }
 
+    /// Notes that a good backup of the cluster has just been made. By default, does nothing.
+    fn note_backup(&self) {}
+
     /// Makes the connection a link from another group, once its output is sent. Returns whether
     /// that is possible. By default, it never is.
     fn link(&self) -> bool {

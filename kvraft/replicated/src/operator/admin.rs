@@ -69,6 +69,11 @@ impl MembershipClient {
         Ok(self.describe()?.members)
     }
 
+    /// Returns whether a committed membership lacks a server that was a member.
+    pub fn has_removed(&self, id: usize) -> Result<bool, AdminError> {
+        Ok(self.describe()?.has_removed(id))
+    }
+
     pub fn add(
         &self,
         address: &str,

@@ -4,8 +4,10 @@
 //! little-endian). A length of zero ends the parts. The last 4 bytes are the CRC-32 of everything
 //! before.
 
+use super::error::RestoreError::Incomplete;
 use super::error::{BackupError, RestoreError, system_error};
 use crc32fast::Hasher;
+use kvraft::rsm::internal::OfflineState;
 use kvraft::rsm::{Restore, Service, level_of_state};
 use labrpc::Persister;
 use raft::Index;
@@ -118,6 +120,77 @@ impl<W: Write> BackupWriter<W> {
     }
 }
 
+/// Reads the backup of one cluster.
+struct BackupReader {
+    file: Checked<BufReader<File>>,
+    /// The last log entry that the state covers.
+    up_to: Index,
+}
+
+impl BackupReader {
+    /// Reads the header of the backup that begins at `start` in a file.
+    fn open(file: &Path, start: u64) -> Result<Self, RestoreError> {
+        let mut file = File::open(file).map_err(RestoreError::CannotOpen)?;
+        // A pipe can't seek, not even to its start.
+        if start > 0 {
+            file.seek(SeekFrom::Start(start)).map_err(Incomplete)?;
+        }
+        let mut file = Checked { inner: BufReader::new(file), checksum: Hasher::new() };
+        let header = file.read(HEADER.len() as u64).map_err(Incomplete)?;
+        if header == SEVERAL_HEADER {
+            return Err(RestoreError::SeveralGroups);
+        }
+        if header != HEADER && header != LATER_HEADER {
+            return Err(RestoreError::UnknownFormat);
+        }
+        let up_to = Index::new(file.number().map_err(Incomplete)?);
+        Ok(Self { file, up_to })
+    }
+
+    /// Returns `None` after the last part.
+    fn next_part(&mut self) -> Result<Option<Vec<u8>>, RestoreError> {
+        match self.file.number().map_err(Incomplete)? {
+            0 => Ok(None),
+            length if length > MAX_PART => Err(RestoreError::PartTooLong),
+            length => self.file.read(length).map(Some).map_err(Incomplete),
+        }
+    }
+
+    /// Compares the checksum after the last part, and returns it.
+    fn finish(mut self) -> Result<u32, RestoreError> {
+        let checksum = self.file.checksum.clone().finalize();
+        if self.file.read(4).map_err(Incomplete)? != checksum.to_le_bytes() {
+            return Err(RestoreError::WrongChecksum);
+        }
+        Ok(checksum)
+    }
+}
+
+/// Loads the backup that begins at `start` in a file, as a restored server would. `service` must be
+/// in its initial state.
+pub fn load_backup<S: Service>(
+    file: &Path,
+    start: u64,
+    service: S,
+) -> Result<OfflineState<S>, RestoreError> {
+    let (mut reader, mut read_error) = (BackupReader::open(file, start)?, None);
+    let mut parts = std::iter::from_fn(|| {
+        reader.next_part().unwrap_or_else(|error| {
+            read_error = Some(error);
+            None
+        })
+    })
+    .fuse();
+    let state = OfflineState::of_parts(service, &mut parts);
+    // If the state is invalid, the checksum tells whether the file is to blame.
+    parts.for_each(drop);
+    if let Some(error) = read_error {
+        return Err(error);
+    }
+    reader.finish()?;
+    state.map_err(RestoreError::CannotLoad)
+}
+
 /// Creates the file of a backup, which gets its name when `write` has filled it.
 pub fn create_backup<T>(
     path: &Path,
@@ -126,10 +199,7 @@ pub fn create_backup<T>(
     if path.exists() {
         return Err(BackupError::Exists(path.into()));
     }
-    // Without a slash at the end.
-    let mut unfinished = path.components().collect::<PathBuf>().into_os_string();
-    unfinished.push(".unfinished");
-    let unfinished = Path::new(&unfinished);
+    let unfinished = &unfinished_name(path);
     let write_and_rename = || {
         let mut file = create_secret(unfinished)?;
         let value = write(&mut file)?;
@@ -142,6 +212,14 @@ pub fn create_backup<T>(
         let _ = std::fs::remove_file(unfinished);
         BackupError::Unfinished { file: path.into(), cause: Box::new(cause) }
     })
+}
+
+/// Returns the name that a backup has until it is complete.
+pub fn unfinished_name(path: &Path) -> PathBuf {
+    // Without a slash at the end.
+    let mut name = path.components().collect::<PathBuf>().into_os_string();
+    name.push(".unfinished");
+    name.into()
 }
 
 /// Creates a file that other users can't read.
@@ -177,32 +255,11 @@ pub fn fill_folder<S: Service>(
     service: S,
     options: JournalOptions,
 ) -> Result<(), RestoreError> {
-    use RestoreError::Incomplete;
-    let mut file = File::open(file).map_err(RestoreError::CannotOpen)?;
-    // A pipe can't seek, not even to its start.
-    if start > 0 {
-        file.seek(SeekFrom::Start(start)).map_err(Incomplete)?;
-    }
-    let mut file = Checked { inner: BufReader::new(file), checksum: Hasher::new() };
-    let header = file.read(HEADER.len() as u64).map_err(Incomplete)?;
-    if header == SEVERAL_HEADER {
-        return Err(RestoreError::SeveralGroups);
-    }
-    if header != HEADER && header != LATER_HEADER {
-        return Err(RestoreError::UnknownFormat);
-    }
-    let up_to = Index::new(file.number().map_err(Incomplete)?);
+    let mut reader = BackupReader::open(file, start)?;
+    let up_to = reader.up_to;
     let mut journal = Journal::open(folder, options).map_err(system_error)?;
     let mut restore = Restore::new(service);
-    loop {
-        let length = file.number().map_err(Incomplete)?;
-        if length == 0 {
-            break;
-        }
-        if length > MAX_PART {
-            return Err(RestoreError::PartTooLong);
-        }
-        let part = file.read(length).map_err(Incomplete)?;
+    while let Some(part) = reader.next_part()? {
         let added = restore.add(&mut journal, &part);
         added.map_err(|error| RestoreError::InvalidPart(error.to_string()))?;
         while journal.parts_in_progress() > MAX_IN_PROGRESS {
@@ -210,10 +267,7 @@ pub fn fill_folder<S: Service>(
             std::thread::sleep(Duration::from_millis(1));
         }
     }
-    let checksum = file.checksum.clone().finalize();
-    if file.read(4).map_err(Incomplete)? != checksum.to_le_bytes() {
-        return Err(RestoreError::WrongChecksum);
-    }
+    let checksum = reader.finish()?;
     let finished = restore.finish(&mut journal, up_to);
     finished.map_err(|error| RestoreError::InvalidState(error.to_string()))?;
     journal.sync().map_err(system_error)?;

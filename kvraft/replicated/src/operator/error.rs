@@ -280,6 +280,8 @@ pub enum RestoreError {
     /// The parts make no complete state, for this reason.
     InvalidState(String),
     WrongChecksum,
+    /// The checksum is right, but the service can't load the state, for this reason.
+    CannotLoad(String),
     /// The data directory isn't empty, is in use or can't be written.
     Folder(runtime::Error),
 }
@@ -298,6 +300,10 @@ impl fmt::Display for RestoreError {
             Self::InvalidPart(why) => write!(f, "it is damaged, or of another service: {why}"),
             Self::InvalidState(why) => write!(f, "it is damaged: {why}"),
             Self::WrongChecksum => f.write_str("its checksum is wrong: it is damaged"),
+            Self::CannotLoad(why) => write!(
+                f,
+                "its checksum is right, but it is of another service or a later version: {why}"
+            ),
             Self::Folder(error) => error.fmt(f),
         }
     }

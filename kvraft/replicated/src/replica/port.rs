@@ -67,6 +67,7 @@ impl<S: Service> Protocol<S> for OperatorPort {
                 b"info" => inspector::info(command, node, writer),
                 b"members" => inspector::members(command, node, writer),
                 b"bgsave" => inspector::save(command, node, writer),
+                b"backupdone" => inspector::backup_done(node, writer),
                 b"snapshotpart" if command.len() == 3 => {
                     inspector::snapshot_part(command, node, writer);
                 }

@@ -1,24 +1,22 @@
-//! `kvraft backup` saves the state of a cluster to a file, and `kvraft restore` starts a new
-//! cluster from that file. `kvraft rejoin` prepares a folder for a server that has lost its own.
+//! `kvraft backup` saves the state of a cluster to a file.
 
 mod folders;
+mod series;
 mod slots;
 
 use crate::client::{Answer, Client, Info, Servers, has_groups, number, role};
 use crate::output::{Progress, print_line, warn};
+use crate::spool::{Spool, is_stream};
 use crate::status::is_outdated;
 use crate::{admin, advice};
-use kvraft::store::Store;
 use kvraft_server::access::Access;
-use kvraft_server::serve::prepare_to_rejoin;
-use kvraft_server::{BackupWriter, GroupsWriter, groups_in_backup, restore_group};
-use replicated::operator::backup::create_backup;
+use kvraft_server::{BackupWriter, GroupsWriter, verify_backup};
+use replicated::operator::backup::{create_backup, unfinished_name};
 use replicated::operator::client::ClientError;
 use replicated::operator::{BackupReport, OnLoss};
-use runtime::fill_new_folder;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, IsTerminal, Seek, SeekFrom};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -34,10 +32,6 @@ const LACKS_DATA: u8 = 3;
 const NO_LEADER: &str = "these servers know no leader that answers, so the backup could lack the \
     latest writes. See 'kvraft status', and try again. If a majority is gone for good, use --folder";
 
-const THEN_START: &str = "\
-Restore the same file for all servers of the new cluster, then start them.
-If the old cluster had the databases 1 to 63, send the new one DATABASES ENABLE.";
-
 /// The time between two checks of a server, and how many without any progress are an error.
 const WAIT: Duration = Duration::from_millis(50);
 const MAX_WAITS: u32 = 2400;
@@ -47,8 +41,16 @@ const STEPS_DOWN: Duration = Duration::from_secs(2);
 
 #[derive(clap::Args)]
 pub struct Backup {
-    /// The file to write. It must not exist
+    /// The file to write, which must not exist, or - for standard output. With --keep, a directory
     file: PathBuf,
+    /// Write a file with the time in its name, and then delete all but the latest N of these files
+    #[arg(long, value_name = "N", conflicts_with = "folder")]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+    keep: Option<u16>,
+    /// Count the backup as good only if 'kvraft verify' accepts it. That needs as much memory as a
+    /// server
+    #[arg(long)]
+    verify: bool,
     /// Read the folders of stopped servers instead, as when a majority is gone for good. Name the
     /// remaining folders of all groups, or their parent, such as kvraft-data. They are only read
     #[arg(long, value_name = "FOLDER", num_args = 1.., conflicts_with = "named")]
@@ -61,50 +63,96 @@ pub struct Backup {
     servers: Servers,
 }
 
-#[derive(clap::Args)]
-pub struct Restore {
-    /// The backup
-    file: PathBuf,
-    /// A new or empty folder for the data of each server, such as kvraft-data/1 kvraft-data/2
-    /// kvraft-data/3
-    ///
-    /// If the backup has several groups, the first group gets the first folders, and each gets as
-    /// many.
-    #[arg(value_name = "FOLDER", required = true)]
-    folders: Vec<PathBuf>,
-    /// Restore only this group of the backup, into all folders
-    #[arg(long, value_name = "N")]
-    group: Option<u64>,
-}
-
-#[derive(clap::Args)]
-pub struct Rejoin {
-    /// A new or empty folder for its data
-    folder: PathBuf,
-}
-
-pub fn backup(Backup { file, folder, salvage, servers }: &Backup) -> Result<ExitCode, String> {
-    let mut status = ExitCode::SUCCESS;
-    if folder.is_empty() {
-        create_backup(file, |file| Ok(save_store(file, servers)?))
-            .map_err(|error| advice::backup(&error))?;
-    } else {
-        let mut progress = Progress::default();
-        progress.show("reads the folders, and applies the latest log");
-        let on_loss = if *salvage { OnLoss::Salvage } else { OnLoss::Refuse };
-        let report = create_backup(file, |file| folders::save(file, folder, on_loss))
-            .map_err(|error| advice::backup(&error))?;
-        drop(progress);
-        show_report(&report);
-        if !report.losses.is_empty() {
-            status = ExitCode::from(LACKS_DATA);
+pub fn backup(backup: &Backup) -> Result<ExitCode, String> {
+    let Backup { file: target, keep, servers, .. } = backup;
+    let saved = match keep {
+        None if is_stream(target) => {
+            let spool = Spool::for_output()?;
+            let saved = save(backup, &spool.file())?;
+            spool.send()?;
+            saved
         }
+        None if target.is_dir() => {
+            let folder = target.display();
+            return Err(format!(
+                "{folder} exists, and is a directory: name a file, or add --keep N"
+            ));
+        }
+        None => {
+            let saved = save(backup, target)?;
+            show_size(target)?;
+            saved
+        }
+        Some(_) if is_stream(target) => return Err("--keep needs a directory, not -".into()),
+        Some(keep) => save_in_series(backup, target, (*keep).into())?,
+    };
+    report_success(&saved.servers, &servers.access)?;
+    let lacks_data = saved.report.is_some_and(|report| !report.losses.is_empty());
+    Ok(if lacks_data { ExitCode::from(LACKS_DATA) } else { ExitCode::SUCCESS })
+}
+
+/// A backup that is written.
+struct Saved {
+    /// The running servers whose state it has.
+    servers: Vec<String>,
+    /// What the folders of stopped servers had.
+    report: Option<BackupReport>,
+}
+
+fn save(backup: &Backup, path: &Path) -> Result<Saved, String> {
+    let write = |file: &mut File| {
+        let saved = if backup.folder.is_empty() {
+            Saved { servers: save_store(file, &backup.servers)?, report: None }
+        } else {
+            let mut progress = Progress::default();
+            progress.show("reads the folders, and applies the latest log");
+            let on_loss = if backup.salvage { OnLoss::Salvage } else { OnLoss::Refuse };
+            let report = folders::save(file, &backup.folder, on_loss)?;
+            Saved { servers: Vec::new(), report: Some(report) }
+        };
+        // The file gets its name only afterwards, so a bad one never counts as a backup.
+        if backup.verify {
+            let mut progress = Progress::default();
+            progress.show("loads the backup, to verify it");
+            verify_backup(&unfinished_name(path)).map_err(io::Error::other)?;
+        }
+        Ok(saved)
+    };
+    let saved = create_backup(path, write).map_err(|error| advice::backup(&error))?;
+    if let Some(report) = &saved.report {
+        show_report(report);
     }
+    Ok(saved)
+}
+
+fn save_in_series(backup: &Backup, folder: &Path, keep: usize) -> Result<Saved, String> {
+    let file = series::next_file(folder)?;
+    let saved = save(backup, &file)?;
+    show_size(&file)?;
+    let deleted = series::delete_old(folder, &file, keep)
+        .map_err(|error| format!("can't delete old backups in {}: {error}", folder.display()))?;
+    for file in deleted {
+        print_line!("{}: deleted", file.display())?;
+    }
+    Ok(saved)
+}
+
+fn show_size(file: &Path) -> Result<(), String> {
     let bytes = fs::metadata(file)
         .map_err(|error| format!("can't read {}: {error}", file.display()))?
         .len();
-    print_line!("{}: {:.1} MB", file.display(), bytes.div_ceil(100_000) as f64 / 10.0)?;
-    Ok(status)
+    print_line!("{}: {:.1} MB", file.display(), bytes.div_ceil(100_000) as f64 / 10.0)
+}
+
+/// Tells the servers of the backup, for their metric `backup_age_seconds`. One that has the time is
+/// enough for the alert, and versions up to 0.4.0 don't know the command.
+fn report_success(servers: &[String], access: &Access) -> Result<(), String> {
+    Servers::new(servers.to_vec(), access.clone()).each(|answer| {
+        if let Ok((_, mut client)) = answer {
+            let _ = client.command(&["BACKUPDONE"]);
+        }
+    })?;
+    Ok(())
 }
 
 fn show_report(report: &BackupReport) {
@@ -129,19 +177,24 @@ fn show_report(report: &BackupReport) {
     }
 }
 
-fn save_store(file: &mut File, servers: &Servers) -> io::Result<()> {
+/// Returns the addresses of the servers whose state it has saved.
+fn save_store(file: &mut File, servers: &Servers) -> io::Result<Vec<String>> {
     let answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
     let in_groups =
         answers.iter().filter(|(_, it)| it.as_ref().is_ok_and(|(info, _)| has_groups(info)));
     match &in_groups.map(|(server, _)| server.clone()).collect::<Vec<_>>()[..] {
-        [] => save_cluster(file, servers, answers, None),
+        [] => {
+            let addresses = answers.iter().map(|(address, _)| address.clone()).collect();
+            save_cluster(file, servers, answers, None)?;
+            Ok(addresses)
+        }
         known => save_groups(file, known, &servers.access),
     }
 }
 
 /// Saves all groups, one after the other. No slot may move meanwhile: it could be in the backups of
 /// two groups, or in none.
-fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result<()> {
+fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result<Vec<String>> {
     let mut admin = admin::connect(access).map_err(io::Error::other)?;
     let overview = admin::overview(&mut admin, known).map_err(io::Error::other)?;
     for group in overview.plan.living() {
@@ -159,7 +212,7 @@ fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result
         let result = writer.add(group.number, save);
         result.map_err(|error| io::Error::other(format!("group {}: {error}", group.number)))?;
     }
-    Ok(())
+    Ok(overview.plan.groups.iter().flat_map(|group| group.servers.clone()).collect())
 }
 
 /// Appends the state of one cluster to a file. If it is a group, the state must have this version
@@ -308,49 +361,4 @@ fn write(file: &mut File, client: &mut Client, info: &Info) -> io::Result<bool> 
     }
     file.finish()?.into_inner().map_err(io::IntoInnerError::into_error)?;
     Ok(true)
-}
-
-pub fn restore(Restore { file, folders, group }: &Restore) -> Result<(), String> {
-    let mut all = groups_in_backup(file)?;
-    all.sort_unstable();
-    if all.is_empty() && group.is_none_or(|group| group == 1) {
-        for folder in folders {
-            kvraft_server::restore(file, folder, Store::default())?;
-            print_line!("{}: restored", folder.display())?;
-        }
-        return print_line!("{THEN_START}");
-    }
-    let numbers = all.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
-    let groups = group.map_or(all.clone(), |group| vec![group]);
-    if group.is_some_and(|group| !all.contains(&group))
-        || !folders.len().is_multiple_of(groups.len())
-    {
-        let has = if all.is_empty() { "no groups".into() } else { format!("the groups {numbers}") };
-        return Err(format!(
-            "{} has {has}. Name as many folders for each group, or one of the groups with --group",
-            file.display()
-        ));
-    }
-    for (group, folders) in groups.iter().zip(folders.chunks(folders.len() / groups.len())) {
-        for folder in folders {
-            restore_group(file, *group, folder)?;
-            print_line!("{}: group {group} restored", folder.display())?;
-        }
-    }
-    if all.len() == 1 {
-        return print_line!("{THEN_START}");
-    }
-    print_line!(
-        "Restore the same file for all servers of the groups {numbers}, and start each group as a cluster. Then let each \
-         further group join the first, with 'kvraft join'. On one machine, 'kvraft --groups {}' does both.",
-        all.len()
-    )
-}
-
-pub fn rejoin(Rejoin { folder }: &Rejoin) -> Result<(), String> {
-    fill_new_folder(folder, prepare_to_rejoin)
-        .map_err(|error| format!("can't prepare {}: {error}", folder.display()))?;
-    print_line!(
-        "Start the server with this folder while all others run. Its old folder is useless from then on."
-    )
 }

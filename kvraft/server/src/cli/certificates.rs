@@ -28,6 +28,10 @@ pub struct Certificates {
     /// hosts of the present members
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',')]
     cluster: Vec<String>,
+    /// Further names by which clients reach any server, such as that of a load balancer. A name can
+    /// begin with '*.'
+    #[arg(long, value_name = "HOST,…", value_delimiter = ',')]
+    hosts: Vec<String>,
     /// The folder to write to
     #[arg(long, value_name = "FOLDER")]
     out: PathBuf,
@@ -48,7 +52,7 @@ pub fn run(arguments: &Certificates) -> Result<(), String> {
     let mut hosts = BTreeMap::new();
     for (&number, address) in &servers {
         let host = address.as_deref().map(host).transpose()?;
-        hosts.insert(number, Vec::from_iter(host));
+        hosts.insert(number, host.into_iter().chain(words(&arguments.hosts)).collect());
     }
     runtime::Certificates::create_for(&arguments.out, &hosts)?;
 

@@ -16,6 +16,8 @@ mod memory;
 mod output;
 #[expect(clippy::disallowed_types, reason = "the commands that use it wait for real servers")]
 mod readiness;
+mod restore;
+mod spool;
 #[expect(clippy::disallowed_types, reason = "this command waits for real servers")]
 mod status;
 #[expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "its servers are real")]
@@ -43,6 +45,13 @@ struct Arguments {
 enum Command {
     /// Run one server of a cluster
     Serve(Box<serve::Serve>),
+    /// Run one server, and first found, join or rejoin the cluster, as its data directory needs
+    ///
+    /// This is for containers, which start with the same options every time. A server without data
+    /// joins the cluster if one answers, and replaces a member with the same address. It founds a
+    /// new cluster only when all servers in --peers run and have no data. The data of a server that
+    /// the cluster has removed is deleted, and the server joins again.
+    Start(Box<serve::Start>),
     /// Show the leader, how far each server is, and the groups with their slots
     #[command(after_help = status::EXIT_STATUS)]
     Status(status::Status),
@@ -50,6 +59,8 @@ enum Command {
     Add(members::Add),
     /// Remove a server from the cluster's membership, alive or dead
     Remove(members::Chosen),
+    /// Remove all servers from the cluster's membership, except the named ones
+    Shrink(members::Shrink),
     /// Transfer the leadership to another server
     Lead(members::Chosen),
     /// Add a group to the store, and move its share of the keys there
@@ -69,7 +80,11 @@ enum Command {
     #[command(after_help = backup::EXIT_STATUS)]
     Backup(backup::Backup),
     /// Prepare the data directories of a new cluster from a backup
-    Restore(backup::Restore),
+    Restore(restore::Restore),
+    /// Check that a backup is complete, and that this program can load it. No cluster is needed
+    ///
+    /// It needs as much memory as a server with this data.
+    Verify(restore::Verify),
     /// Copy the keys of a running Redis into a cluster, with their types and TTLs
     ///
     /// Redis is only read. Stop its clients first: the keys are copied one after the other. The
@@ -87,7 +102,7 @@ enum Command {
     /// All other servers must have kept their folders, and the cluster needs three servers or more.
     /// Start the server with the new folder while all others run. The old folder is useless from
     /// then on. Once the servers have changed, use 'kvraft add' instead.
-    Rejoin(backup::Rejoin),
+    Rejoin(restore::Rejoin),
     /// Make a certificate authority (CA) and the TLS certificates for servers on several machines
     Certificates(certificates::Certificates),
 }
@@ -107,15 +122,22 @@ fn arguments() -> Result<Vec<OsString>, String> {
     let arguments: Vec<_> = std::env::args_os().collect();
     match arguments.get(1).and_then(|command| command.to_str()) {
         Some("serve") => with_config_file(arguments),
+        Some("start") => serve::Start::with_config_file(arguments),
         Some(
-            "status" | "backup" | "add" | "remove" | "lead" | "join" | "leave" | "move" | "balance"
-            | "import" | "export",
+            "status" | "backup" | "add" | "remove" | "shrink" | "lead" | "join" | "leave" | "move"
+            | "balance" | "import" | "export",
         ) => Ok(Access::with_variables(arguments)),
         _ => Ok(arguments),
     }
 }
 
 fn run(Arguments { command, local }: Arguments) -> Result<ExitCode, String> {
+    let handles_signals = matches!(command, None | Some(Command::Serve(_) | Command::Start(_)));
+    if std::process::id() == 1 && !handles_signals {
+        // The first process of a container would ignore them.
+        serve::on_stop(|| std::process::exit(spool::INTERRUPTED))
+            .map_err(|error| format!("can't handle signals: {error}"))?;
+    }
     let done = match command {
         None => local::run(&local),
         Some(Command::Serve(serve)) => {
@@ -123,19 +145,26 @@ fn run(Arguments { command, local }: Arguments) -> Result<ExitCode, String> {
             memory::keep_returning();
             serve::run(&serve)
         }
+        Some(Command::Start(start)) => {
+            #[cfg(feature = "mimalloc")]
+            memory::keep_returning();
+            start.run(advice::admin)
+        }
         Some(Command::Status(status)) => return status::run(&status),
         Some(Command::Import(import)) => return import::run(&import),
         Some(Command::Export(export)) => return export::run(&export),
         Some(Command::Add(add)) => members::add(&add),
         Some(Command::Remove(server)) => members::remove(&server),
+        Some(Command::Shrink(shrink)) => members::shrink(&shrink),
         Some(Command::Lead(server)) => members::lead(&server),
         Some(Command::Join(join)) => groups::join(&join),
         Some(Command::Leave(leave)) => groups::leave(&leave),
         Some(Command::Move(slots)) => groups::move_slots(&slots),
         Some(Command::Balance(balance)) => groups::balance(&balance),
         Some(Command::Backup(backup)) => return backup::backup(&backup),
-        Some(Command::Restore(restore)) => backup::restore(&restore),
-        Some(Command::Rejoin(rejoin)) => backup::rejoin(&rejoin),
+        Some(Command::Restore(restore)) => restore::restore(&restore),
+        Some(Command::Verify(verify)) => restore::verify(&verify),
+        Some(Command::Rejoin(rejoin)) => restore::rejoin(&rejoin),
         Some(Command::Certificates(certificates)) => certificates::run(&certificates),
     };
     done.map(|()| ExitCode::SUCCESS)

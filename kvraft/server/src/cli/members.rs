@@ -1,14 +1,16 @@
-//! `kvraft add`, `remove` and `lead` change the membership of a cluster while it serves.
+//! `kvraft add`, `remove`, `shrink` and `lead` change the membership of a cluster while it serves.
 
 use crate::advice;
 use crate::client::{DEFAULT_SERVERS, Servers};
 use crate::local::folders::{DEFAULT_DATA, NewServer, next_place};
 use crate::output::{print_line, warn};
 use crate::status::Roster;
+use kvraft::rsm::internal::is_same_address;
 use kvraft_server::access::Access;
 use kvraft_server::serve::words;
 use replicated::Member;
 use replicated::operator::MembershipClient;
+use runtime::internal::FolderState;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -52,6 +54,18 @@ pub struct Chosen {
     number: usize,
     #[command(flatten)]
     cluster: Cluster,
+}
+
+#[derive(clap::Args)]
+pub struct Shrink {
+    /// Addresses of all servers that stay. Each must be a voter
+    #[arg(value_name = "HOST:PORT,…", value_delimiter = ',', required = true)]
+    staying: Vec<String>,
+    /// Give up if a removal isn't possible within this time
+    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = labrpc::parse_time_option)]
+    wait: Duration,
+    #[command(flatten)]
+    access: Access,
 }
 
 impl Cluster {
@@ -105,6 +119,14 @@ pub fn add(Add { address, folder, data, replaces, cluster }: &Add) -> Result<(),
         _ => next_place(data)?,
     };
     let client = cluster.configure(client)?;
+    // A script may run this command before every start.
+    if matches!(FolderState::of(&folder), Ok(FolderState::Restored)) && client.members().is_err() {
+        return print_line!(
+            "{} has a backup, with which a new cluster begins, so no server is added. Start it \
+             with --id and --peers.",
+            folder.display()
+        );
+    }
     let added = client.add(&address, &folder, *replaces);
     let number =
         added.map_err(|error| format!("can't add {address}: {}", advice::admin(&error)))?;
@@ -150,6 +172,43 @@ pub fn remove(Chosen { number, cluster }: &Chosen) -> Result<(), String> {
         print_line!("{}.", roster.show_tolerance())?;
     }
     Ok(())
+}
+
+pub fn shrink(Shrink { staying, wait, access }: &Shrink) -> Result<(), String> {
+    let cluster = Cluster { servers: words(staying), wait: *wait, access: access.clone() };
+    let client = cluster.client()?;
+    let members = client.members().map_err(|error| {
+        format!("can't ask the cluster for its members: {}", advice::admin(&error))
+    })?;
+    let stays = |member: &Member| cluster.servers.iter().any(|it| is_at(member, it));
+    let (staying, mut leaving): (Vec<_>, Vec<_>) = members.iter().cloned().partition(stays);
+    // Otherwise a typing error would remove a server that should stay.
+    for address in &cluster.servers {
+        if !staying.iter().any(|member| member.is_voter && is_at(member, address)) {
+            let voters = members.iter().filter(|it| it.is_voter).map(|it| it.address.as_str());
+            return Err(format!(
+                "{address} isn't a voter, so nothing is removed. The voters are {}",
+                voters.collect::<Vec<_>>().join(", ")
+            ));
+        }
+    }
+    // Dead servers go first, because the majority may need the others until then.
+    let addresses = leaving.iter().map(|it| it.address.clone()).collect();
+    let states = Servers::new(addresses, access.clone()).states()?;
+    leaving.sort_by_key(|it| states.iter().any(|(at, state)| *at == it.address && state.is_ok()));
+    for Member { id, address, .. } in &leaving {
+        let result = client.remove(*id);
+        result.map_err(|error| format!("can't remove server {id}: {}", advice::admin(&error)))?;
+        print_line!("Server {id} at {address} is removed. Stop it.")?;
+    }
+    match cluster.roster(&staying) {
+        Some(roster) => print_line!("{}.", roster.show_tolerance()),
+        None => print_line!("The cluster has only the named servers."),
+    }
+}
+
+fn is_at(member: &Member, address: &str) -> bool {
+    is_same_address(&member.address, address)
 }
 
 pub fn lead(Chosen { number, cluster }: &Chosen) -> Result<(), String> {

@@ -7,7 +7,7 @@
 use crate::{BackupWriter, restore};
 use kvraft::store::Store;
 use replicated::operator::RestoreError;
-use replicated::operator::backup::{SEVERAL_HEADER, cannot_restore, fill_folder};
+use replicated::operator::backup::{SEVERAL_HEADER, cannot_restore, fill_folder, load_backup};
 use runtime::fill_new_folder;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -101,4 +101,23 @@ pub fn restore_group(file: &Path, group: u64, folder: &Path) -> Result<(), Strin
         })
     };
     restore().map_err(cannot_restore(file))
+}
+
+/// Checks a backup of the key/value store without a cluster, and returns its number of keys. It
+/// loads the state of one group at a time, so it needs as much memory as a server.
+///
+/// # Errors
+/// If the file can't be read, is damaged, or needs a later version.
+pub fn verify_backup(file: &Path) -> Result<usize, String> {
+    let mut starts: Vec<_> = find_groups(file)?.into_iter().map(|(_, start)| start).collect();
+    if starts.is_empty() {
+        starts.push(0);
+    }
+    let mut keys = 0;
+    for start in starts {
+        let state = load_backup(file, start, Store::large(usize::MAX));
+        let state = state.map_err(|error| error.to_string())?;
+        keys += state.service().databases().map(|(_, values)| values.len()).sum::<usize>();
+    }
+    Ok(keys)
 }

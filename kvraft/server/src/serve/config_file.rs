@@ -1,7 +1,7 @@
 //! Options that aren't on the command line, but in a file or in environment variables.
 
 use crate::access::Access;
-use crate::serve::Serve;
+use crate::serve::{Serve, Start};
 use clap::{Args, Command, CommandFactory};
 use std::ffi::OsString;
 use std::{env, fs};
@@ -16,7 +16,14 @@ use toml::{Table, Value};
 pub fn with_config_file(
     arguments: impl IntoIterator<Item = OsString>,
 ) -> Result<Vec<OsString>, String> {
-    complete(arguments.into_iter().collect(), |name| env::var_os(name))
+    complete(&Serve::command(), arguments.into_iter().collect(), |name| env::var_os(name))
+}
+
+impl Start {
+    /// Does what [`with_config_file`] does, for the options of this command.
+    pub fn with_config_file(arguments: Vec<OsString>) -> Result<Vec<OsString>, String> {
+        complete(&Self::command(), arguments, |name| env::var_os(name))
+    }
 }
 
 impl Access {
@@ -32,15 +39,15 @@ impl Access {
 
 /// Does the work of [`with_config_file`]. `variable` returns the value of an environment variable.
 fn complete(
+    command: &Command,
     mut arguments: Vec<OsString>,
     variable: impl Fn(&str) -> Option<OsString>,
 ) -> Result<Vec<OsString>, String> {
-    let command = Serve::command();
     let mut options = match take_config(&mut arguments).or_else(|| find("config", &variable)) {
-        Some(file) => read(&file, &command)?,
+        Some(file) => read(&file, command)?,
         None => Table::new(),
     };
-    options.extend(in_variables(&command, variable));
+    options.extend(in_variables(command, variable));
     add(&mut arguments, &options);
     Ok(arguments)
 }
@@ -244,9 +251,9 @@ mod tests {
             "KVRAFT_MAX_CLIENTS" => Some("7".into()),
             _ => None,
         };
-        let arguments = complete(vec!["kvraft".into()], variable).unwrap();
+        let arguments = complete(&Serve::command(), vec!["kvraft".into()], variable).unwrap();
         assert_eq!(arguments, ["kvraft", "--id=1", "--max-clients=7"]);
         let missing = vec!["kvraft".into(), "--config=missing".into()];
-        assert!(complete(missing, variable).is_err(), "the command line wins");
+        assert!(complete(&Serve::command(), missing, variable).is_err(), "the command line wins");
     }
 }

@@ -4,6 +4,7 @@
 
 mod damage;
 mod folders;
+mod schedule;
 
 use crate::deadline;
 use crate::machine::{

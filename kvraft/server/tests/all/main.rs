@@ -61,6 +61,8 @@ mod sizes;
 #[cfg(unix)]
 mod slow_disks;
 #[cfg(unix)]
+mod start;
+#[cfg(unix)]
 mod status;
 mod text;
 #[cfg(all(unix, feature = "types"))]

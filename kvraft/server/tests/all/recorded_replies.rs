@@ -19,6 +19,7 @@ const NOT_COMPARED: &[(&str, &str, &str)] = &[
     ("members", "Redis doesn't have it", "all/members.rs"),
     ("grouplink", "Redis doesn't have it", "all/groups.rs"),
     ("snapshotpart", "Redis doesn't have it", "all/backup.rs"),
+    ("backupdone", "Redis doesn't have it", "all/backup/schedule.rs"),
     ("databases", "Redis doesn't have it", "all/databases.rs"),
     ("databases|enable", "Redis doesn't have it", "all/databases.rs"),
     ("sentinel", "only a Sentinel has it", "all/sentinel.rs"),

@@ -32,6 +32,7 @@ const DIFFERENCES: &[(&str, Same, &str)] = &[
     ("once", Nothing, "Redis doesn't have it"),
     ("members", Nothing, "Redis doesn't have it"),
     ("snapshotpart", Nothing, "Redis doesn't have it"),
+    ("backupdone", Nothing, "Redis doesn't have it"),
     ("grouplink", Nothing, "Redis doesn't have it"),
     ("databases", Nothing, "Redis doesn't have it"),
     ("sentinel", Nothing, "Redis has it only as a Sentinel"),

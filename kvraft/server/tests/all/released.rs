@@ -176,6 +176,7 @@ fn check_expected(folder: &Path, port: u16) {
 fn start_restored(backup: &Path, ports: &[u16]) -> Vec<Child> {
     let folder = |port: &u16| backup.with_extension(port.to_string()).display().to_string();
     let folders: Vec<String> = ports.iter().map(folder).collect();
+    succeeds(&format!("verify {}", backup.display()), "good, with");
     succeeds(&format!("restore {} {}", backup.display(), folders.join(" ")), "");
     let start = |port| start(folder(port).as_ref(), ":", 1, &format!("127.0.0.1:{port}"), &[]);
     ports.iter().map(start).collect()

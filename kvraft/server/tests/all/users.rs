@@ -32,8 +32,8 @@ const HARMLESS: &str = "client client|getname client|id client|info client|list 
     unsubscribe unwatch";
 
 /// Those that a writer with some databases may not use.
-const POWERFUL: &str = "bgsave client|kill databases databases|enable flushall grouplink members \
-    slowlog slowlog|get slowlog|len slowlog|reset snapshotpart";
+const POWERFUL: &str = "backupdone bgsave client|kill databases databases|enable flushall \
+    grouplink members slowlog slowlog|get slowlog|len slowlog|reset snapshotpart";
 
 fn is_in(list: &str, name: &str) -> bool {
     list.split(' ').any(|it| it == name)

@@ -8,10 +8,11 @@
 //! batches, and no file `cluster`. Such a server has never voted or taken an entry, so its files
 //! count as nothing.
 
-use super::{FILE, Identity, errors};
+use super::{FILE, Identity, REJOINING_FILE, RESTORED_FILE, errors};
 use crate::error::Error;
 use crate::journal::{create_folder, is_journal_file, is_unused_file, lock_folder};
 use crate::journal::{rename_durably, replace_file};
+use crate::recording::delete_recordings;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,8 +23,63 @@ const NOT_READY: &str = "This folder isn't ready. Run 'kvraft restore' or 'kvraf
 /// File systems create this folder in their root.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// The files beside the journal that can be there after an interrupted attempt.
-const NAMES: [&str; 5] = [FILE, "rejoining", "rejoining.new", "restored", "restored.new"];
+/// The files beside the journal that can be there after an interrupted attempt, or in a folder that
+/// is discarded.
+const NAMES: [&str; 6] =
+    [FILE, "rejoining", "rejoining.new", "restored", "restored.new", BACKUP_TIME_FILE];
+
+/// The file with the time of the cluster's last backup.
+pub const BACKUP_TIME_FILE: &str = "backed-up";
+
+/// How far a data folder is on its way into a cluster.
+#[derive(Debug)]
+pub enum FolderState {
+    /// It is missing, or its server has never been in a cluster.
+    Empty,
+    /// It is being filled, or its filling was interrupted.
+    Unfinished,
+    /// It has a backup, with which a new cluster begins.
+    Restored,
+    /// It is prepared for a server that has lost its earlier folder.
+    Rejoining,
+    /// It belongs to a cluster.
+    Used(Identity),
+}
+
+impl FolderState {
+    /// Looks at a folder, which another process may be filling.
+    ///
+    /// # Errors
+    /// If the file `cluster` is damaged, or can't be read.
+    pub fn of(folder: &Path) -> Result<Self, Error> {
+        let file = folder.join(FILE);
+        let unreadable = |why| Error::from(format!("can't read {}: {why}", file.display()));
+        match fs::read_to_string(&file) {
+            Ok(text) if text == NOT_READY => Ok(Self::Unfinished),
+            Ok(text) => Identity::parse(&text).map(Self::Used).map_err(unreadable),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(unreadable(error.to_string()))
+            }
+            Err(_) if folder.join(RESTORED_FILE).exists() => Ok(Self::Restored),
+            Err(_) if folder.join(REJOINING_FILE).exists() => Ok(Self::Rejoining),
+            Err(_) => Ok(Self::Empty),
+        }
+    }
+}
+
+/// Gives up the folder of a removed server, so that [`fill_new_folder`] deletes its data. Files that
+/// no server has written stay, and make that function fail.
+///
+/// # Errors
+/// If the folder is in use, or can't be written.
+pub fn discard_folder(folder: &Path) -> Result<(), Error> {
+    let _lock = lock_folder(folder).map_err(|error| error.to_string())?;
+    let discard = || {
+        delete_recordings(folder)?;
+        replace_file(&folder.join(FILE), NOT_READY)
+    };
+    discard().map_err(|error| format!("can't write to {}: {error}", folder.display()).into())
+}
 
 /// Fills the data folder of a new server. The folder must be empty or missing, unless an earlier
 /// attempt was interrupted, or a server has started there without ever joining a cluster: then it

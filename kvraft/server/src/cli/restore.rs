@@ -1,0 +1,103 @@
+//! `kvraft restore` starts a new cluster from a backup, and `kvraft verify` checks that it could.
+//! `kvraft rejoin` prepares a folder for a server that has lost its own.
+
+use crate::output::{Progress, print_line};
+use crate::spool::with_input;
+use kvraft::store::Store;
+use kvraft_server::serve::prepare_to_rejoin;
+use kvraft_server::{groups_in_backup, restore_group, verify_backup};
+use runtime::fill_new_folder;
+use std::path::{Path, PathBuf};
+
+const THEN_START: &str = "\
+Restore the same file for all servers of the new cluster, then start them.
+If the old cluster had the databases 1 to 63, send the new one DATABASES ENABLE.";
+
+#[derive(clap::Args)]
+pub struct Restore {
+    /// The backup, or - for standard input
+    file: PathBuf,
+    /// A new or empty folder for the data of each server, such as kvraft-data/1 kvraft-data/2
+    /// kvraft-data/3
+    ///
+    /// If the backup has several groups, the first group gets the first folders, and each gets as
+    /// many.
+    #[arg(value_name = "FOLDER", required = true)]
+    folders: Vec<PathBuf>,
+    /// Restore only this group of the backup, into all folders
+    #[arg(long, value_name = "N")]
+    group: Option<u64>,
+}
+
+#[derive(clap::Args)]
+pub struct Verify {
+    /// The backup, or - for standard input
+    file: PathBuf,
+}
+
+#[derive(clap::Args)]
+pub struct Rejoin {
+    /// A new or empty folder for its data
+    folder: PathBuf,
+}
+
+pub fn restore(Restore { file, folders, group }: &Restore) -> Result<(), String> {
+    with_input(file, |file| restore_file(file, folders, *group))
+}
+
+fn restore_file(file: &Path, folders: &[PathBuf], group: Option<u64>) -> Result<(), String> {
+    let mut all = groups_in_backup(file)?;
+    all.sort_unstable();
+    if all.is_empty() && group.is_none_or(|group| group == 1) {
+        for folder in folders {
+            kvraft_server::restore(file, folder, Store::default())?;
+            print_line!("{}: restored", folder.display())?;
+        }
+        return print_line!("{THEN_START}");
+    }
+    let numbers = all.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+    let groups = group.map_or(all.clone(), |group| vec![group]);
+    if group.is_some_and(|group| !all.contains(&group))
+        || !folders.len().is_multiple_of(groups.len())
+    {
+        let has = if all.is_empty() { "no groups".into() } else { format!("the groups {numbers}") };
+        return Err(format!(
+            "{} has {has}. Name as many folders for each group, or one of the groups with --group",
+            file.display()
+        ));
+    }
+    for (group, folders) in groups.iter().zip(folders.chunks(folders.len() / groups.len())) {
+        for folder in folders {
+            restore_group(file, *group, folder)?;
+            print_line!("{}: group {group} restored", folder.display())?;
+        }
+    }
+    if all.len() == 1 {
+        return print_line!("{THEN_START}");
+    }
+    print_line!(
+        "Restore the same file for all servers of the groups {numbers}, and start each group as a cluster. Then let each \
+         further group join the first, with 'kvraft join'. On one machine, 'kvraft --groups {}' does both.",
+        all.len()
+    )
+}
+
+pub fn verify(Verify { file }: &Verify) -> Result<(), String> {
+    let verdict = with_input(file, |file| {
+        let mut progress = Progress::default();
+        progress.show("loads the backup");
+        match verify_backup(file) {
+            Ok(keys) => Ok(format!("good, with {keys} {}", if keys == 1 { "key" } else { "keys" })),
+            Err(why) => Err(format!("{} isn't a good backup: {why}", file.display())),
+        }
+    })?;
+    print_line!("{}: {verdict}", file.display())
+}
+
+pub fn rejoin(Rejoin { folder }: &Rejoin) -> Result<(), String> {
+    fill_new_folder(folder, prepare_to_rejoin)
+        .map_err(|error| format!("can't prepare {}: {error}", folder.display()))?;
+    print_line!(
+        "Start the server with this folder while all others run. Its old folder is useless from then on."
+    )
+}

@@ -1,0 +1,82 @@
+//! Backups on standard input and output pass through a temporary file.
+//!
+//! The writer of a backup goes back in its file, and a reader may need the file once for each
+//! server. So also nothing reaches the output before the backup is complete.
+
+use kvraft_server::serve::on_stop;
+use std::fs::{self, File};
+use std::io::{self, IsTerminal, Write};
+use std::path::{Path, PathBuf};
+use tempfile::TempDir;
+
+/// The exit status after a signal, as shells report Ctrl-C.
+pub const INTERRUPTED: i32 = 130;
+
+/// Returns whether a file name stands for standard input or output.
+pub fn is_stream(file: &Path) -> bool {
+    file == Path::new("-")
+}
+
+/// The name of a file that is deleted with this value, or at a signal.
+pub struct Spool(TempDir);
+
+impl Spool {
+    fn new() -> Result<Self, String> {
+        let folder = tempfile::Builder::new().prefix("kvraft-").tempdir();
+        let folder = folder.map_err(|error| {
+            format!("can't make a temporary file: {error}. Name another directory in TMPDIR")
+        })?;
+        let path = folder.path().to_path_buf();
+        let on_signal = on_stop(move || {
+            let _ = fs::remove_dir_all(&path);
+            std::process::exit(INTERRUPTED);
+        });
+        on_signal.map_err(|error| format!("can't handle signals: {error}"))?;
+        Ok(Self(folder))
+    }
+
+    pub fn for_output() -> Result<Self, String> {
+        if io::stdout().is_terminal() {
+            return Err("a backup isn't text: send the output to a file or a pipe".into());
+        }
+        Self::new()
+    }
+
+    pub fn file(&self) -> PathBuf {
+        self.0.path().join("backup")
+    }
+
+    /// Copies the file to standard output.
+    pub fn send(&self) -> Result<(), String> {
+        let send = || {
+            let mut output = io::stdout().lock();
+            io::copy(&mut File::open(self.file())?, &mut output)?;
+            output.flush()
+        };
+        send().map_err(|error| format!("can't write the backup to standard output: {error}"))
+    }
+}
+
+/// Calls a function with a file, or for `-` with a copy of standard input.
+pub fn with_input<T>(
+    file: &Path,
+    read: impl FnOnce(&Path) -> Result<T, String>,
+) -> Result<T, String> {
+    if !is_stream(file) {
+        return read(file);
+    }
+    if io::stdin().is_terminal() {
+        return Err("standard input is a terminal: send a backup to it, as in '< FILE'".into());
+    }
+    let spool = Spool::new()?;
+    let copy = spool.file();
+    let name = copy.display().to_string();
+    let mut options = File::options();
+    #[cfg(unix)]
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    let copied = options.write(true).create_new(true).open(&copy);
+    copied.and_then(|mut copy| io::copy(&mut io::stdin().lock(), &mut copy)).map_err(|error| {
+        format!("can't copy standard input to {name}: {error}. TMPDIR can name another directory")
+    })?;
+    read(&copy).map_err(|why| why.replace(&name, "standard input"))
+}

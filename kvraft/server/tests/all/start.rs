@@ -1,0 +1,165 @@
+//! `kvraft start` takes the same options through the life of a cluster.
+
+use crate::machine::{KillOnDrop, Machine, fails, program, stop, succeeds, wait_for};
+use crate::members::settle;
+use std::fs::{self, File};
+use std::process::{Child, Stdio};
+
+/// Starts a server of three, with two spare ones.
+fn start(machine: &Machine, number: u16, more: &[&str]) -> Child {
+    start_in(machine, number, &machine.path(number), more)
+}
+
+fn start_in(machine: &Machine, number: u16, folder: &str, more: &[&str]) -> Child {
+    let mut command = program();
+    command.args(["start", "--stop-with-input", "--record", "--id", &number.to_string()]);
+    command.args(["--data", folder]).args(more).env("KVRAFT_PEERS", machine.peers());
+    command.env("KVRAFT_SPARE_PEERS", [4, 5].map(|it| machine.address(it)).join(","));
+    let log = File::create(format!("{folder}.log")).unwrap();
+    command.stdin(Stdio::piped()).stderr(log).spawn().unwrap()
+}
+
+fn expect_log(machine: &Machine, folder: &str, part: &str) {
+    let log = || fs::read_to_string(machine.path(folder) + ".log").unwrap();
+    assert!(wait_for(120, || log().contains(part)), "{}", log());
+}
+
+/// Founds a cluster that has the key `a`.
+fn found(machine: &Machine) -> [Child; 3] {
+    let servers = [1, 2, 3].map(|number| start(machine, number, &[]));
+    succeeds(&format!("status --wait 2m {}", machine.peers()), "");
+    assert!(wait_for(60, || machine.client(1).ask("SET a 1") == "OK"));
+    servers
+}
+
+fn expect_data(machine: &Machine, number: u16) {
+    settle(machine, number);
+    assert!(wait_for(60, || machine.client(number).ask("GET a") == "1"));
+}
+
+fn lose_volume(machine: &Machine, number: u16, server: Child) {
+    drop(KillOnDrop(server));
+    fs::remove_dir_all(machine.path(number)).unwrap();
+}
+
+fn voters(machine: &Machine) -> usize {
+    machine.client(1).ask("MEMBERS").matches("voter").count()
+}
+
+#[test]
+fn a_server_without_data_waits_for_a_cluster_that_is_down() {
+    let machine = Machine::new();
+    let [first, second, third] = found(&machine);
+    stop(first);
+    stop(second);
+    lose_volume(&machine, 3, third);
+    let third = start(&machine, 3, &[]);
+    expect_log(&machine, "3", "needs all others to start");
+    let others = [1, 2].map(|number| start(&machine, number, &[]));
+    expect_log(&machine, "3", "joins the cluster as server 4");
+    expect_data(&machine, 3);
+
+    // A second container with the same options leaves the first alone.
+    let copy = start_in(&machine, 3, &machine.path("copy"), &[]);
+    expect_log(&machine, "copy", "another server runs at");
+    stop(copy);
+    assert!(machine.client(1).ask("MEMBERS").contains("highest 4"));
+    stop(third);
+    others.into_iter().for_each(stop);
+}
+
+#[test]
+fn two_empty_servers_found_no_second_cluster() {
+    let machine = Machine::new();
+    let [first, second, third] = found(&machine);
+    stop(first);
+    lose_volume(&machine, 2, second);
+    lose_volume(&machine, 3, third);
+    let empty = [2, 3].map(|number| start(&machine, number, &[]));
+    for folder in ["2", "3"] {
+        expect_log(&machine, folder, "founds a new cluster if all");
+    }
+    fails(&format!("status --wait 3s {}", machine.peers()), "");
+    let first = start(&machine, 1, &[]);
+    expect_log(&machine, "2", "If the majority is gone for good");
+    empty.into_iter().for_each(stop);
+    stop(first);
+    for number in [2, 3] {
+        let identity = fs::read_to_string(machine.path(number) + "/cluster").unwrap_or_default();
+        assert!(!identity.starts_with("cluster"), "{identity}");
+    }
+}
+
+#[test]
+fn spare_servers_come_and_go_with_their_old_directories() {
+    let machine = Machine::new();
+    let servers = found(&machine);
+    let [fourth, fifth] = [4, 5].map(|number| start(&machine, number, &[]));
+    expect_data(&machine, 4);
+    expect_data(&machine, 5);
+    assert!(wait_for(60, || voters(&machine) == 5));
+    succeeds(&format!("backup {} {}", machine.path("file"), machine.address(4)), "");
+
+    let shrink = format!("shrink --wait 2m {}", machine.peers());
+    fails(&format!("{shrink},127.0.0.1:1"), "127.0.0.1:1 isn't a voter, so nothing is removed");
+    // Only one of the two learns of its removal.
+    stop(fifth);
+    succeeds(&shrink, &format!("at {} is removed", machine.address(4)));
+    expect_log(&machine, "4", "has been removed");
+    stop(fourth);
+    assert!(wait_for(60, || voters(&machine) == 3));
+    succeeds(&shrink, "");
+
+    let spares = [4, 5].map(|number| start(&machine, number, &[]));
+    for number in [4, 5] {
+        expect_log(&machine, &number.to_string(), "because the cluster has removed");
+        expect_data(&machine, number);
+    }
+    spares.into_iter().chain(servers).for_each(stop);
+}
+
+#[test]
+fn servers_that_must_not_be_empty_wait_for_a_restore() {
+    let (machine, file) = (Machine::new(), "file");
+    let servers = found(&machine);
+    succeeds(&format!("backup {} {}", machine.path(file), machine.peers()), "");
+    for (number, server) in (1..).zip(servers) {
+        lose_volume(&machine, number, server);
+    }
+    let servers = [1, 2, 3, 4].map(|number| start(&machine, number, &["--never-empty"]));
+    for number in 1..=3 {
+        expect_log(&machine, &number.to_string(), "it has --never-empty");
+    }
+    for number in 1..=3 {
+        succeeds(&format!("restore {} {}", machine.path(file), machine.path(number)), "restored");
+    }
+    for number in 1..=4 {
+        expect_data(&machine, number);
+    }
+    servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn options_that_could_mix_up_servers_are_refused() {
+    let machine = Machine::new();
+    let (folder, peers) = (machine.path(1), machine.peers());
+    let start = format!("start --data {folder} --peers {peers}");
+    fails(&format!("{start} --id 1 --spare-peers a:1,b:1,c:1"), "spare servers must be fewer");
+    fails(&format!("{start} --id db9"), "in --peers or --spare-peers");
+    fails(&format!("{start} --id 1 --users-file users"), "the password of an admin");
+    found(&machine).into_iter().for_each(stop);
+    fails(&format!("{start} --id 2"), &format!("belongs to the server at {}", machine.address(1)));
+}
+
+#[test]
+fn add_leaves_a_restored_directory_to_its_new_cluster() {
+    let machine = Machine::new();
+    let servers = found(&machine);
+    let (file, folder) = (machine.path("file"), machine.path("restored"));
+    succeeds(&format!("backup {file} {}", machine.peers()), "");
+    succeeds(&format!("restore {file} {folder}"), "");
+    let add = format!("add {} {folder} --cluster {}", machine.address(1), machine.peers());
+    fails(&add, "isn't empty");
+    servers.into_iter().for_each(stop);
+    succeeds(&add, "no server is added");
+}
