@@ -17,6 +17,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import urllib.parse
 import urllib.request
 from contextlib import ExitStack, suppress
 from itertools import combinations, cycle
@@ -27,7 +28,8 @@ from clients import expect, free_port, run
 ROOT = Path(__file__).resolve().parents[3]
 PROGRAM = Path(sys.argv[1]).resolve()
 MONITORING = "docs/operate/MONITORING.md"
-RULES = ROOT / "docs/operate/alerts.yml"
+DEPLOY = ROOT / "kvraft/server/deploy"
+RULES = DEPLOY / "chart/monitoring/alerts.yml"
 ALERTS = re.findall(r"- alert: Kvraft(\w+)", RULES.read_text())
 
 # Servers 0 to 2 are the cluster of the manual. The others are clusters of one server, which join it.
@@ -207,14 +209,47 @@ def use_redis_cli():
     print("redis-cli: ok")
 
 
-def check_unit():
-    unit = (ROOT / "kvraft/server/debian/kvraft.service").read_text()
-    Path("kvraft.service").write_text(unit.replace("/usr/bin/kvraft", str(PROGRAM)))
-    command = ["systemd-analyze", "verify", "./kvraft.service"]
+def check_units():
+    units = [ROOT / "kvraft/server/debian/kvraft.service", *DEPLOY.glob("systemd/kvraft-backup.*")]
+    for unit in units:
+        Path(unit.name).write_text(unit.read_text().replace("/usr/bin/kvraft", str(PROGRAM)))
+    command = ["systemd-analyze", "verify", *(f"./{unit.name}" for unit in units)]
     result = subprocess.run(command, capture_output=True, text=True, timeout=360)
     # A setting that systemd doesn't know is only a warning.
     expect([line for line in result.stderr.splitlines() if "kvraft" in line or result.returncode != 0], [])
-    print("the unit for systemd: ok")
+    print("the units for systemd: ok")
+
+
+def run_backup_unit():
+    """Runs the commands of the timer's service, with all lines of its configuration."""
+    settings = re.sub(r"^#(?=\w)", "", (DEPLOY / "systemd/backup.env").read_text(), flags=re.M)
+    settings = settings.replace("127.0.0.1:7001", ",".join(map(address, CLUSTER)))
+    settings = settings.replace("/etc/kvraft/", "").replace("/etc/kvraft", "certificates")
+    unit = (DEPLOY / "systemd/kvraft-backup.service").read_text().replace("/var/backups/kvraft", "backups")
+    commands = "\n".join(re.findall(r"^ExecStart\w*=-?/usr/bin/(.*)", unit, re.M))
+    run("bash", "-aec", settings + commands, timeout=300)
+    expect(len(list(Path("backups").glob("*.backup"))), 1)
+    wait_for("the servers know of the backup", lambda: all("kvraft_backup_age_seconds" in scrape(it) for it in CLUSTER))
+    print("the backup of the timer: ok")
+
+
+def check_dashboard():
+    """Runs each query of the dashboard, with the values that Grafana would give its variables."""
+
+    def has_numbers(query):
+        Client(port(0)).ask("INCR dashboard")
+        answer = json.loads(get(PROMETHEUS, f"/api/v1/query?{urllib.parse.urlencode({'query': query})}"))
+        return any(it["value"][1] != "NaN" for it in answer["data"]["result"])
+
+    dashboard = json.loads((RULES.parent / "dashboard.json").read_text())
+    metric, label = re.fullmatch(r"label_values\((.*), (.*)\)", dashboard["templating"]["list"][1]["query"]).groups()
+    jobs = json.loads(get(PROMETHEUS, f"/api/v1/label/{label}/values?match[]={metric}"))["data"]
+    expect(jobs, ["by-name", "kvraft"])
+    queries = [target["expr"] for panel in dashboard["panels"] for target in panel.get("targets", [])]
+    for query in queries:
+        query = query.replace("$job", "kvraft").replace("$__rate_interval", "1m")
+        wait_for(f"{query} has a result", lambda query=query: has_numbers(query))
+    print(f"{len(queries)} queries of the dashboard: ok")
 
 
 def use_exporter():
@@ -401,6 +436,7 @@ class Alerts:
             ("HighLatency", slow),
             ("SlowDisk", {"kvraft_syncs_total": "0+100x20", "kvraft_sync_seconds_total": "0+20x20"}),
             ("DataNearLimit", {"kvraft_data_bytes": f"{limit * 0.95}+0x20"}),
+            (None, {"kvraft_backup_age_seconds": "100000+60x20"}),
             ("DiskFull", {"kvraft_disk_has_room": "1+0x5 0+0x14"}),
             ("GroupUnreachable", {"kvraft_unreachable_groups": "0+0x5 1+0x14"}),
             ("MoveStuck", {"kvraft_leaving_slots": "0+0x5 9+0x14", "kvraft_served_slots": "900+0x5 891+0x14"}),
@@ -425,8 +461,12 @@ class Alerts:
 
     def check(self, is_complete):
         if is_complete:
-            expect(self.fired, set(ALERTS))
+            # That alert is about a whole job, so only the unit tests fire it.
+            expect(self.fired | {"NoBackup"}, set(ALERTS))
         run("promtool", "check", "rules", str(RULES))
+        unit_tests = DEPLOY / "tests/alerts-test.yml"
+        expect(set(re.findall(r'alertname="Kvraft(\w+)"', unit_tests.read_text())), set(ALERTS))
+        run("promtool", "test", "rules", str(unit_tests), timeout=300)
         Path("tests.yml").write_text(json.dumps({"rule_files": [str(RULES)], "tests": self.tests}))
         run("promtool", "test", "rules", "tests.yml", timeout=300)
         print(f"{len(ALERTS)} alerts in {len(self.tests)} situations: ok")
@@ -464,7 +504,7 @@ def use_alerts(links):
 def main():
     os.environ["PATH"] = f"{PROGRAM.parent}{os.pathsep}{os.environ['PATH']}"
     if have("systemd-analyze"):
-        check_unit()
+        check_units()
     if not have("openssl"):
         return
     links = Links() if have("haproxy") else None
@@ -478,8 +518,10 @@ def main():
         use_exporter()
     if links:
         use_balancer(links)
+    run_backup_unit()
     if has_prometheus:
         check_prometheus()
+        check_dashboard()
     if have("promtool"):
         use_alerts(links)
 

@@ -90,7 +90,7 @@ fn get(server: &Server, request: &str) -> std::io::Result<String> {
 fn metrics_of_the_guide() -> Vec<String> {
     let guide = concat!(
         include_str!("../../../../docs/operate/MONITORING.md"),
-        include_str!("../../../../docs/operate/alerts.yml")
+        include_str!("../../deploy/chart/monitoring/alerts.yml")
     );
     let is_in_name = |it: char| it.is_ascii_lowercase() || it == '_';
     let names = guide.split("kvraft_").skip(1).map(|text| {
@@ -98,8 +98,10 @@ fn metrics_of_the_guide() -> Vec<String> {
     });
     // Only the key/value store has a limit for its data, and groups. Only a `Machine` is compared.
     let ends = ["_data_bytes", "_group", "_groups", "_slots", "_differing_servers"];
-    // These appear only with a change of the membership, and while a server catches up.
-    let is_passing = |name: &str| name == "kvraft_learner" || name.starts_with("kvraft_catch_up_");
+    // These appear only with a change of the membership, after a backup, and while a server
+    // catches up.
+    let passing = ["kvraft_learner", "kvraft_backup_", "kvraft_catch_up_"];
+    let is_passing = |name: &str| passing.iter().any(|start| name.starts_with(start));
     names.filter(|name| !ends.iter().any(|end| name.ends_with(end)) && !is_passing(name)).collect()
 }
 

@@ -1,5 +1,5 @@
 # Prometheus alert rules for kvraft, and for servers of your own that use `replicated` or
-# `kvraft-server`. MONITORING.md says what to do about each alert.
+# `kvraft-server`. docs/operate/MONITORING.md says what to do about each alert.
 groups:
   - name: kvraft
     rules:
@@ -138,3 +138,13 @@ groups:
         for: 1m
         annotations:
           summary: A move of slots from the group of {{ $labels.instance }} is stuck
+
+      # One server that knows of a recent backup is enough. A new cluster gets a day for its first.
+      - alert: KvraftNoBackup
+        expr: |
+          min by (job) (kvraft_backup_age_seconds) > 26 * 3600
+          or (max by (job) (kvraft_uptime_in_seconds) > 26 * 3600
+            unless on (job) kvraft_backup_age_seconds)
+        for: 15m
+        annotations:
+          summary: "{{ $labels.job }} has had no good backup for more than 26 hours"

@@ -1,0 +1,93 @@
+# Publishes a release for a tag such as v0.4.0. docs/operate/CONTAINERS.md names its settings.
+name: release
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  build:
+    strategy:
+      matrix:
+        include:
+          - { architecture: amd64, runner: ubuntu-24.04 }
+          - { architecture: arm64, runner: ubuntu-24.04-arm }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    env:
+      ARCHITECTURE: ${{ matrix.architecture }}
+    steps:
+      - uses: actions/checkout@v4
+      - name: Check that the tag is the version
+        run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" kvraft/server/Cargo.toml
+      # Programs that are built on Debian 12 run on all later systems.
+      - name: Build the programs and the Debian package
+        run: |
+          docker run --rm --volume "$PWD:/source" --workdir /source rust:1-bookworm bash -ec '
+            git config --global --add safe.directory /source
+            cargo build --release --locked --package kvraft-server --package lab
+            target/release/lab run 2a
+            kvraft/server/debian/build target/release
+            kvraft/server/deploy/image/pack target/release/kvraft program'
+      - name: Build the image
+        run: |
+          docker build --file kvraft/server/deploy/image/Dockerfile --build-context program=program \
+            --tag "kvraft:${GITHUB_REF_NAME#v}" .
+          docker run --rm "kvraft:${GITHUB_REF_NAME#v}" --version
+      - name: Collect the files
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          mkdir files unpacked
+          cp target/release/*.deb files
+          dpkg-deb --extract files/*.deb unpacked
+          tar --create --gzip --file "files/kvraft-$version-linux-$ARCHITECTURE.tar.gz" LICENSE-APACHE \
+            --directory unpacked/usr/bin kvraft lab --directory ../share/doc/kvraft copyright
+          docker save "kvraft:$version" | gzip >"files/kvraft-$version-image-$ARCHITECTURE.tar.gz"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.architecture }}
+          path: files
+
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with:
+          path: files
+          merge-multiple: true
+      - name: Push the image for both processors
+        if: vars.REGISTRY != ''
+        env:
+          REGISTRY: ${{ vars.REGISTRY }}
+          REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          image=$REGISTRY/kvraft:$version
+          docker login --username "$REGISTRY_USER" --password-stdin "${REGISTRY%%/*}" <<<"$REGISTRY_PASSWORD"
+          for architecture in amd64 arm64; do
+            docker load --input "files/kvraft-$version-image-$architecture.tar.gz"
+            docker tag "kvraft:$version" "$image-$architecture"
+            docker push "$image-$architecture"
+          done
+          docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          rm files/*-image-*
+      - name: Publish the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          helm package kvraft/server/deploy/chart --destination files
+          cp kvraft/server/deploy/kubernetes.yaml files
+          (cd files && sha256sum -- *) >SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --verify-tag --notes "See CHANGELOG.md." files/* SHA256SUMS

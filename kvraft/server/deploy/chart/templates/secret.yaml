@@ -1,0 +1,28 @@
+{{- if not .Values.existingSecret }}
+{{- $name := include "kvraft.name" . }}
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "kvraft.metadata" (list . "" "server") | nindent 2 }}
+data:
+{{- with lookup "v1" "Secret" .Release.Namespace $name }}
+  {{- toYaml .data | nindent 2 }}
+{{- else }}
+  {{- /* All pods mount this Secret, so one key with the names of all servers loses nothing. */}}
+  {{- $service := printf "%s.%s" $name .Release.Namespace }}
+  {{- $domain := include "kvraft.domain" . }}
+  {{- $hosts := list "server.cluster" "localhost" $name $service (printf "%s.svc" $service) }}
+  {{- $hosts = concat $hosts (list (printf "%s.svc.cluster.local" $service) (printf "*.%s" $domain)) }}
+  {{- range untilStep 1 8 1 }}
+  {{- $hosts = append $hosts (printf "server-%d.cluster" .) }}
+  {{- end }}
+  {{- $authority := genCA "authority" 36500 }}
+  {{- $server := genSignedCert "server.cluster" (list "127.0.0.1") $hosts 36500 $authority }}
+  password: {{ randAlphaNum 43 | b64enc }}
+  authority.crt: {{ $authority.Cert | b64enc }}
+  {{- range untilStep 1 8 1 }}
+  server-{{ . }}.crt: {{ $server.Cert | b64enc }}
+  server-{{ . }}.key: {{ $server.Key | b64enc }}
+  {{- end }}
+{{- end }}
+{{- end }}

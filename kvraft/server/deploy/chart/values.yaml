@@ -1,0 +1,77 @@
+# docs/operate/DEPLOY.md explains this chart.
+
+image:
+  # The registry to which you have pushed the image, with its path if it has one.
+  registry: ""
+  repository: kvraft
+  # By default, the appVersion of the chart.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# From 3 to 7 servers. An even number survives no more failures than the odd number below it.
+replicas: 3
+
+# Turn this on after the first start. Servers that have all lost their volumes then wait for a
+# restore, instead of founding an empty cluster.
+neverEmpty: false
+
+# Options of `kvraft serve`, such as `plain-clients: true` or `master-names: [jobs]`.
+options:
+  max-data: 1GB
+
+# A Secret with the password and the certificates. Without one, the chart makes them at the first
+# install. Tools that render the chart without the cluster, such as Argo CD, need a Secret.
+existingSecret: ""
+
+# The volume of each server needs room for twice max-data, and for the Raft log.
+storage:
+  size: 8Gi
+  className: ""
+
+# A server needs 1.5 times max-data of memory when it is full.
+resources:
+  requests:
+    cpu: 100m
+    memory: 256Mi
+
+# "required" leaves a server pending rather than putting two on one node.
+antiAffinity: preferred
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+priorityClassName: ""
+
+# On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+
+backups:
+  enabled: true
+  schedule: "0 3 * * *"
+  keep: 7
+  # The volume needs room for one backup more than `keep`.
+  storage:
+    size: 10Gi
+    className: ""
+  # Each backup is loaded to verify it, which needs as much memory as a server.
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+  # A container that runs after each good backup, such as rclone. It has the backups at
+  # /var/backups/kvraft, and needs no name.
+  upload: {}
+
+monitoring:
+  # A ServiceMonitor and a PrometheusRule, which need the Prometheus Operator, and a ConfigMap with
+  # the dashboard for Grafana's sidecar.
+  enabled: false
+  # The labels by which your Prometheus selects these, such as `release: prometheus`.
+  labels: {}
