@@ -1,10 +1,17 @@
 //! Looks up host names, and compares them.
 
+use labrpc::Instant;
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::thread::Builder;
 use std::time::Duration;
+
+/// After this time without an answer, a name is looked up once more.
+const REPEAT_AFTER: Duration = Duration::from_secs(1);
+
+/// The most lookups of one name at a time. Each has a thread.
+const MAX_PENDING: usize = 16;
 
 /// A host name that is looked up in a thread, because the resolver of the system may hang for
 /// minutes.
@@ -36,6 +43,38 @@ impl Lookup {
     }
 }
 
+/// The lookups of one name that have no answer yet, the oldest first.
+///
+/// One lookup must not hold up the next:
+///
+/// 1. A container ends, and a server looks up its name.
+/// 2. The name server doesn't know it, and asks another one, which never answers.
+/// 3. The container is back with a new address, but the lookup hangs for half a minute.
+#[derive(Default)]
+pub(crate) struct Lookups(Vec<(Instant, Lookup)>);
+
+impl Lookups {
+    /// Starts a lookup, unless a recent one may still answer.
+    pub fn ask(&mut self, now: Instant, start: impl FnOnce() -> Lookup) {
+        let is_due = self.0.last().is_none_or(|(began, _)| now.since(*began) >= REPEAT_AFTER);
+        if is_due && self.0.len() < MAX_PENDING {
+            self.0.push((now, start()));
+        }
+    }
+
+    /// Returns the result of the latest lookup that has one. Forgets the earlier lookups, whose
+    /// results would be out of date.
+    pub fn take(&mut self) -> Option<io::Result<Vec<SocketAddr>>> {
+        for at in (0..self.0.len()).rev() {
+            if let Some(result) = self.0[at].1.wait(Duration::ZERO) {
+                self.0.drain(..=at);
+                return Some(result);
+            }
+        }
+        None
+    }
+}
+
 /// Returns a host name in the form in which names are compared: in lower case, and without a dot at
 /// its end.
 pub fn plain_host(host: &str) -> String {
@@ -49,4 +88,23 @@ pub(crate) fn are_same_servers(a: &[impl AsRef<str>], b: &[String]) -> bool {
         (plain_host(host), port)
     }
     a.iter().map(|it| plain(it.as_ref())).eq(b.iter().map(|it| plain(it)))
+}
+
+#[test]
+fn a_lookup_that_hangs_does_not_hold_up_the_next() {
+    let (mut lookups, mut answerers) = (Lookups::default(), Vec::new());
+    for tenths in 0..1000 {
+        lookups.ask(Instant::ZERO + Duration::from_millis(100 * tenths), || {
+            let (send, found) = mpsc::channel();
+            answerers.push(send);
+            Lookup(found)
+        });
+        assert_eq!(answerers.len(), (1 + tenths as usize / 10).min(MAX_PENDING));
+        assert!(lookups.take().is_none());
+    }
+    let [old, new] = ["192.0.2.1:1", "192.0.2.2:1"].map(|it| it.parse().unwrap());
+    answerers[0].send(Ok(vec![old])).unwrap();
+    answerers[1].send(Ok(vec![new])).unwrap();
+    assert_eq!(lookups.take().unwrap().unwrap(), [new]);
+    assert!(lookups.take().is_none());
 }

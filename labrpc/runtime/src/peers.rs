@@ -390,8 +390,8 @@ impl Peers {
             warn!("no connection to server {} at {}: {why}", number + 1, peer.place());
             peer.trouble = why.to_string();
         }
-        if peer.lookup.is_none() && (is_host_name(name) || peer.address.is_none()) {
-            peer.lookup = Some(Lookup::start(name));
+        if is_host_name(name) || peer.address.is_none() {
+            peer.lookups.ask(now, || Lookup::start(name));
         }
         peer.state = State::Waiting(now + peer.pause);
         peer.pause = (peer.pause * 2).min(RETRY.end);

@@ -2,7 +2,7 @@
 
 use super::OTHER_MACHINE;
 use crate::frame::{FrameReader, Held, Kind, Messages};
-use crate::lookup::Lookup;
+use crate::lookup::Lookups;
 use crate::pulse::SharedStream;
 use crate::stream::Stream;
 use labrpc::Instant;
@@ -23,7 +23,7 @@ pub(super) struct Outgoing {
     /// `None` until the name of the server has been found.
     pub address: Option<SocketAddr>,
     /// Looks up the name of the server, which may have another address now.
-    pub lookup: Option<Lookup>,
+    pub lookups: Lookups,
     pub state: State,
     /// How long to wait before the next attempt.
     pub pause: Duration,
@@ -76,7 +76,7 @@ impl Outgoing {
         Self {
             name: name.into(),
             address,
-            lookup: None,
+            lookups: Lookups::default(),
             state,
             pause,
             trouble: String::new(),
@@ -89,8 +89,7 @@ impl Outgoing {
 
     /// Returns the address to try now. After a failure, that is the next one of a host name.
     pub fn next_address(&mut self, is_encrypted: bool) -> io::Result<SocketAddr> {
-        if let Some(found) = self.lookup.as_ref().and_then(|it| it.wait(Duration::ZERO)) {
-            self.lookup = None;
+        if let Some(found) = self.lookups.take() {
             match found.and_then(|found| choose(found, self.address, is_encrypted)) {
                 Ok(address) => self.address = Some(address),
                 Err(error) if self.address.is_none() => return Err(error),
@@ -169,7 +168,7 @@ mod tests {
     fn a_name_that_was_unknown_is_found_later() {
         let mut peer = Outgoing::new("localhost:1", None);
         assert!(peer.next_address(false).is_err());
-        peer.lookup = Some(Lookup::start("localhost:1"));
+        peer.lookups.ask(Instant::ZERO, || crate::Lookup::start("localhost:1"));
         while peer.next_address(false).is_err() {
             std::thread::yield_now();
         }
