@@ -1,6 +1,6 @@
 //! Tests the program `grader`.
 //!
-//! The tests that compile submissions take minutes, and only `.ci/run` runs them.
+//! The tests that compile submissions take minutes, and only `.ci/tools` runs them.
 
 #[path = "grader/course.rs"]
 mod course;
