@@ -96,6 +96,8 @@ pub(crate) struct Description {
     pub replaces: BTreeMap<usize, usize>,
     /// The highest number that a committed membership has given.
     highest: usize,
+    /// The servers whose removal isn't committed yet, so that a new leader may undo it.
+    leaving: Vec<usize>,
 }
 
 impl Description {
@@ -107,10 +109,15 @@ impl Description {
                 replaces.insert(number(member.id), number(old));
             }
         }
+        let members = Member::all(latest, &figures.servers);
+        let mut leaving: Vec<_> =
+            Member::all(committed, &figures.servers).iter().map(|it| it.id).collect();
+        leaving.retain(|id| members.iter().all(|member| member.id != *id));
         Self {
+            leaving,
             id: figures.cluster,
             founders: figures.names.clone(),
-            members: Member::all(latest, &figures.servers),
+            members,
             replaces,
             highest: committed.map_or(figures.servers.len(), |it| number(it.highest)),
         }
@@ -126,6 +133,7 @@ impl Description {
             members: Vec::new(),
             replaces: BTreeMap::new(),
             highest: 0,
+            leaving: Vec::new(),
         };
         for line in lines {
             description.parse_line(line);
@@ -149,14 +157,16 @@ impl Description {
                     self.replaces.insert(id, old);
                 }
             }
+            ["leaving", _] => self.leaving.push(id),
             ["highest", _] => self.highest = id,
             _ => {}
         }
     }
 
-    /// Returns whether a server was a member once. Numbers are never given twice.
+    /// Returns whether the removal of a server is committed. Numbers are never given twice.
     pub fn has_removed(&self, id: usize) -> bool {
-        id <= self.highest && self.members.iter().all(|member| member.id != id)
+        let is_member = self.members.iter().any(|member| member.id == id);
+        id <= self.highest && !is_member && !self.leaving.contains(&id)
     }
 }
 
@@ -168,6 +178,9 @@ impl fmt::Display for Description {
         }
         for (new, old) in &self.replaces {
             writeln!(f, "replaces {new} {old}")?;
+        }
+        for id in &self.leaving {
+            writeln!(f, "leaving {id}")?;
         }
         writeln!(f, "highest {}", self.highest)
     }
@@ -278,4 +291,12 @@ fn log_members(members: &[Member]) {
     };
     let servers: Vec<_> = members.iter().map(describe).collect();
     log::info!(target: LOG, "the servers are {}", servers.join(", "));
+}
+
+#[test]
+fn a_removal_counts_only_when_it_is_committed() {
+    let text = "cluster 0000000000000007 a:1\nvoter 1 a:1\nleaving 3\nhighest 3\n";
+    let description = Description::parse(text).unwrap();
+    assert_eq!([1, 2, 3, 4].map(|id| description.has_removed(id)), [false, true, false, false]);
+    assert_eq!(description.to_string(), text);
 }

@@ -95,6 +95,14 @@ impl fmt::Display for AdminError {
     }
 }
 
+impl AdminError {
+    /// Returns why the servers that were asked are of no use, if that is the error.
+    pub fn unusable_servers(&self) -> impl Iterator<Item = &Unusable> {
+        let failures = if let Self::NoUsableServer(all) = self { &all[..] } else { &[] };
+        failures.iter().map(|(_, why)| why)
+    }
+}
+
 impl std::error::Error for AdminError {}
 
 impl From<runtime::Error> for AdminError {
@@ -114,7 +122,7 @@ pub enum Unusable {
 
 impl Unusable {
     /// Returns whether the server runs, but waiting doesn't make it usable.
-    pub(crate) fn is_refusal(&self) -> bool {
+    pub fn is_refusal(&self) -> bool {
         match self {
             Self::Client(ClientError::Removed) | Self::NoClusterId => false,
             Self::Client(ClientError::Io(error)) if error.kind() == io::ErrorKind::InvalidInput => {
@@ -122,6 +130,16 @@ impl Unusable {
             }
             Self::Client(error) => error.is_refusal(),
             Self::OtherCluster => true,
+        }
+    }
+
+    /// Returns whether a program has accepted the connection, and kept it open or answered.
+    pub fn is_listening(&self) -> bool {
+        match self {
+            Self::Client(ClientError::Io(error)) => {
+                self.is_refusal() || error.kind() == io::ErrorKind::WouldBlock
+            }
+            _ => true,
         }
     }
 }

@@ -14,6 +14,7 @@ use kvraft_server::{BackupWriter, GroupsWriter, verify_backup};
 use replicated::operator::backup::{create_backup, unfinished_name};
 use replicated::operator::client::ClientError;
 use replicated::operator::{BackupReport, OnLoss};
+use series::Series;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, IsTerminal, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
@@ -23,7 +24,7 @@ use std::time::Duration;
 pub const EXIT_STATUS: &str = "\
 Exit status:
   0  the backup is written
-  1  no backup is written
+  1  no backup is written, or it is, but an old one can't be deleted
   2  an option is wrong
   3  with --salvage: the backup is written, but lacks data";
 
@@ -65,28 +66,30 @@ pub struct Backup {
 
 pub fn backup(backup: &Backup) -> Result<ExitCode, String> {
     let Backup { file: target, keep, servers, .. } = backup;
-    let saved = match keep {
-        None if is_stream(target) => {
-            let spool = Spool::for_output()?;
-            let saved = save(backup, &spool.file())?;
-            spool.send()?;
-            saved
-        }
+    let (mut spool, mut series) = (None, None);
+    let file = match keep {
+        Some(_) if is_stream(target) => return Err("--keep needs a directory, not -".into()),
+        Some(keep) => series.insert(Series::open(target, (*keep).into())?).next.clone(),
+        None if is_stream(target) => spool.insert(Spool::for_output()?).file(),
         None if target.is_dir() => {
             let folder = target.display();
             return Err(format!(
                 "{folder} exists, and is a directory: name a file, or add --keep N"
             ));
         }
-        None => {
-            let saved = save(backup, target)?;
-            show_size(target)?;
-            saved
-        }
-        Some(_) if is_stream(target) => return Err("--keep needs a directory, not -".into()),
-        Some(keep) => save_in_series(backup, target, (*keep).into())?,
+        None => target.clone(),
     };
+    let saved = save(backup, &file)?;
+    if let Some(spool) = &spool {
+        spool.send()?;
+    }
     report_success(&saved.servers, &servers.access)?;
+    if spool.is_none() {
+        show_size(&file)?;
+    }
+    if let Some(series) = series {
+        series.delete_old()?;
+    }
     let lacks_data = saved.report.is_some_and(|report| !report.losses.is_empty());
     Ok(if lacks_data { ExitCode::from(LACKS_DATA) } else { ExitCode::SUCCESS })
 }
@@ -125,18 +128,6 @@ fn save(backup: &Backup, path: &Path) -> Result<Saved, String> {
     Ok(saved)
 }
 
-fn save_in_series(backup: &Backup, folder: &Path, keep: usize) -> Result<Saved, String> {
-    let file = series::next_file(folder)?;
-    let saved = save(backup, &file)?;
-    show_size(&file)?;
-    let deleted = series::delete_old(folder, &file, keep)
-        .map_err(|error| format!("can't delete old backups in {}: {error}", folder.display()))?;
-    for file in deleted {
-        print_line!("{}: deleted", file.display())?;
-    }
-    Ok(saved)
-}
-
 fn show_size(file: &Path) -> Result<(), String> {
     let bytes = fs::metadata(file)
         .map_err(|error| format!("can't read {}: {error}", file.display()))?
@@ -144,8 +135,8 @@ fn show_size(file: &Path) -> Result<(), String> {
     print_line!("{}: {:.1} MB", file.display(), bytes.div_ceil(100_000) as f64 / 10.0)
 }
 
-/// Tells the servers of the backup, for their metric `backup_age_seconds`. One that has the time is
-/// enough for the alert, and versions up to 0.4.0 don't know the command.
+/// Tells the servers of the backup, for their metric `backup_age_seconds`. A server may fail to
+/// hear it: the alert needs only one server, and versions up to 0.4.0 don't know the command.
 fn report_success(servers: &[String], access: &Access) -> Result<(), String> {
     Servers::new(servers.to_vec(), access.clone()).each(|answer| {
         if let Ok((_, mut client)) = answer {

@@ -7,6 +7,7 @@ use kvraft_server::serve::{host_and_port, words};
 use replicated::operator::MembershipClient;
 use runtime::LAST_YEAR;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -52,7 +53,8 @@ pub fn run(arguments: &Certificates) -> Result<(), String> {
     let mut hosts = BTreeMap::new();
     for (&number, address) in &servers {
         let host = address.as_deref().map(host).transpose()?;
-        hosts.insert(number, host.into_iter().chain(words(&arguments.hosts)).collect());
+        let further = words(&arguments.hosts).into_iter().map(|it| without_port(&it));
+        hosts.insert(number, host.into_iter().chain(further).collect());
     }
     runtime::Certificates::create_for(&arguments.out, &hosts)?;
 
@@ -103,4 +105,19 @@ fn present_members(arguments: &Certificates) -> Result<Servers, String> {
 fn host(peer: &str) -> Result<String, String> {
     let (host, _) = host_and_port(peer).map_err(|why| format!("--peers: {why}"))?;
     Ok(host.trim_start_matches('[').trim_end_matches(']').to_string())
+}
+
+/// Drops the port of an address, because a certificate has only hosts.
+fn without_port(text: &str) -> String {
+    match text.rsplit_once(':') {
+        Some((host, _)) if text.parse::<IpAddr>().is_err() => host.replace(['[', ']'], ""),
+        _ => text.into(),
+    }
+}
+
+#[test]
+fn further_hosts_may_have_ports() {
+    for (text, host) in [("lb:7001", "lb"), ("*.db", "*.db"), ("::1", "::1"), ("[::1]:1", "::1")] {
+        assert_eq!(without_port(text), host);
+    }
 }

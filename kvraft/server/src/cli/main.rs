@@ -135,8 +135,7 @@ fn run(Arguments { command, local }: Arguments) -> Result<ExitCode, String> {
     let handles_signals = matches!(command, None | Some(Command::Serve(_) | Command::Start(_)));
     if std::process::id() == 1 && !handles_signals {
         // The first process of a container would ignore them.
-        serve::on_stop(|| std::process::exit(spool::INTERRUPTED))
-            .map_err(|error| format!("can't handle signals: {error}"))?;
+        spool::exit_on_signal()?;
     }
     let done = match command {
         None => local::run(&local),

@@ -192,10 +192,18 @@ pub fn shrink(Shrink { staying, wait, access }: &Shrink) -> Result<(), String> {
             ));
         }
     }
-    // Dead servers go first, because the majority may need the others until then.
-    let addresses = leaving.iter().map(|it| it.address.clone()).collect();
+    let addresses = members.iter().map(|it| it.address.clone()).collect();
     let states = Servers::new(addresses, access.clone()).states()?;
-    leaving.sort_by_key(|it| states.iter().any(|(at, state)| *at == it.address && state.is_ok()));
+    let runs = |member: &Member| states.iter().any(|(at, it)| is_at(member, at) && it.is_ok());
+    if let Some(down) = staying.iter().find(|member| !runs(member)).filter(|_| !leaving.is_empty())
+    {
+        return Err(format!(
+            "{} is to stay, but doesn't answer, so nothing is removed. Start or replace it first",
+            down.address
+        ));
+    }
+    // Dead servers go first, because the majority may need the others until then.
+    leaving.sort_by_key(runs);
     for Member { id, address, .. } in &leaving {
         let result = client.remove(*id);
         result.map_err(|error| format!("can't remove server {id}: {}", advice::admin(&error)))?;

@@ -83,15 +83,15 @@ fn restore_file(file: &Path, folders: &[PathBuf], group: Option<u64>) -> Result<
 }
 
 pub fn verify(Verify { file }: &Verify) -> Result<(), String> {
-    let verdict = with_input(file, |file| {
+    let keys = with_input(file, |file| {
+        if !file.is_file() {
+            return Err(format!("there is no file {}. For a pipe, write -", file.display()));
+        }
         let mut progress = Progress::default();
         progress.show("loads the backup");
-        match verify_backup(file) {
-            Ok(keys) => Ok(format!("good, with {keys} {}", if keys == 1 { "key" } else { "keys" })),
-            Err(why) => Err(format!("{} isn't a good backup: {why}", file.display())),
-        }
+        verify_backup(file).map_err(|why| format!("can't use {}: {why}", file.display()))
     })?;
-    print_line!("{}: {verdict}", file.display())
+    print_line!("The backup is good, with {keys} {}.", if keys == 1 { "key" } else { "keys" })
 }
 
 pub fn rejoin(Rejoin { folder }: &Rejoin) -> Result<(), String> {

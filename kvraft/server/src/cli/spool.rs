@@ -1,16 +1,31 @@
 //! Backups on standard input and output pass through a temporary file.
 //!
 //! The writer of a backup goes back in its file, and a reader may need the file once for each
-//! server. So also nothing reaches the output before the backup is complete.
+//! server. Besides, nothing reaches the output before the backup is complete.
 
 use kvraft_server::serve::on_stop;
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use tempfile::TempDir;
 
 /// The exit status after a signal, as shells report Ctrl-C.
-pub const INTERRUPTED: i32 = 130;
+const INTERRUPTED: i32 = 130;
+
+/// The temporary directory of this process.
+static FOLDER: OnceLock<PathBuf> = OnceLock::new();
+
+/// Lets a signal delete the temporary directory, and end the process.
+pub fn exit_on_signal() -> Result<(), String> {
+    let handled = on_stop(|| {
+        if let Some(folder) = FOLDER.get() {
+            let _ = fs::remove_dir_all(folder);
+        }
+        std::process::exit(INTERRUPTED);
+    });
+    handled.map_err(|error| format!("can't handle signals: {error}"))
+}
 
 /// Returns whether a file name stands for standard input or output.
 pub fn is_stream(file: &Path) -> bool {
@@ -26,12 +41,8 @@ impl Spool {
         let folder = folder.map_err(|error| {
             format!("can't make a temporary file: {error}. Name another directory in TMPDIR")
         })?;
-        let path = folder.path().to_path_buf();
-        let on_signal = on_stop(move || {
-            let _ = fs::remove_dir_all(&path);
-            std::process::exit(INTERRUPTED);
-        });
-        on_signal.map_err(|error| format!("can't handle signals: {error}"))?;
+        FOLDER.set(folder.path().into()).expect("a command has one spool");
+        exit_on_signal()?;
         Ok(Self(folder))
     }
 

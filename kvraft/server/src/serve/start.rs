@@ -5,21 +5,23 @@
 //! |---|---|---|
 //! | of a member | serve | serve |
 //! | of a removed server | discard it, and join | wait |
-//! | restored | found the cluster | found the cluster |
+//! | from `restore` or `rejoin` | serve, as at a first start | the same |
+//! | half filled | join | wait |
 //! | empty | join, in place of a member with the same address | offer to found a cluster |
 //!
 //! Silence never decides that the cluster is new. A server that offers to found one only listens,
-//! and the runtime founds it when *all* of `--peers` have said that they are empty too. These
-//! servers are a majority of any earlier cluster, because the spare servers are fewer. So no earlier
-//! cluster can serve beside the new one.
+//! and the runtime founds it when *all* of `--peers` have said that they are empty too. The spare
+//! servers are fewer. So if all of `--peers` were members of an earlier cluster, they were its
+//! majority, and it can't serve beside the new one.
 
-use super::{Serve, advice, logger, on_stop_request, position, words};
+use super::{Serve, advice, host_and_port, logger, on_stop_request, position, words};
 use kvraft::rsm::internal::is_same_address;
 use replicated::host::{HostError, client_name};
-use replicated::operator::{AdminError, MembershipClient};
+use replicated::operator::{AdminError, MembershipClient, Unusable};
 use runtime::internal::{FolderState, Identity, discard_folder};
 use runtime::{Remedy, Stopper};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
@@ -55,9 +57,9 @@ impl Start {
     pub fn run(self, explain: fn(&AdminError) -> String) -> Result<(), String> {
         logger::install();
         let mut starter = Starter::new(self, explain)?;
-        let shutdown = Arc::clone(&starter.shutdown);
-        on_stop_request(&starter.serve, move || Shutdown::request(&shutdown))?;
-        while !starter.shutdown.lock().unwrap_or_else(PoisonError::into_inner).is_requested {
+        let shutdown = starter.shutdown.clone();
+        on_stop_request(&starter.serve, move || shutdown.request())?;
+        while !starter.shutdown.lock().is_requested {
             starter.step()?;
         }
         log::info!("stopped");
@@ -66,24 +68,56 @@ impl Start {
 }
 
 /// Stops whatever runs when a signal arrives. Process 1 ignores a signal that it doesn't handle.
+#[derive(Clone, Default)]
+struct Shutdown(Arc<Mutex<ShutdownState>>);
+
 #[derive(Default)]
-struct Shutdown {
+struct ShutdownState {
     is_requested: bool,
     server: Option<Stopper>,
 }
 
 impl Shutdown {
-    fn request(shutdown: &Mutex<Self>) {
-        let mut shutdown = shutdown.lock().unwrap_or_else(PoisonError::into_inner);
-        shutdown.is_requested = true;
-        if let Some(server) = &shutdown.server {
+    fn lock(&self) -> MutexGuard<'_, ShutdownState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn request(&self) {
+        let mut state = self.lock();
+        state.is_requested = true;
+        if let Some(server) = &state.server {
             server.stop();
         } else {
-            // The next start repeats a step that is interrupted.
+            // Each step on the data directory survives a crash.
             log::info!("stopped");
             std::process::exit(0);
         }
     }
+}
+
+/// Why a server with an empty data directory must not found a cluster.
+#[derive(Clone, Copy)]
+enum Obstacle {
+    IsSpare,
+    NeverEmpty,
+    KnowsCluster,
+}
+
+impl Obstacle {
+    fn text(self) -> &'static str {
+        match self {
+            Self::IsSpare => "it is a spare server",
+            Self::NeverEmpty => "it has --never-empty. 'kvraft restore' can fill the directory",
+            Self::KnowsCluster => "a cluster has answered before",
+        }
+    }
+}
+
+/// How the run of a server has ended.
+enum End {
+    Stopped,
+    /// A member of a cluster has refused the data directory. This is the runtime's advice.
+    Refused(String),
 }
 
 struct Starter {
@@ -95,9 +129,8 @@ struct Starter {
     number: Option<usize>,
     /// Asks the other listed servers.
     cluster: MembershipClient,
-    /// Why this server must not found an empty cluster.
-    obstacle: Option<&'static str>,
-    shutdown: Arc<Mutex<Shutdown>>,
+    obstacle: Option<Obstacle>,
+    shutdown: Shutdown,
     explain: fn(&AdminError) -> String,
     /// The last reason to wait that the log has.
     logged: String,
@@ -116,10 +149,12 @@ impl Starter {
                 peers.len()
             ));
         }
-        let mut others = [&peers[..], &spares].concat();
-        for address in &others {
-            super::host_and_port(address).map_err(|why| format!("--peers: {why}"))?;
+        for (option, addresses) in [("--peers", &peers), ("--spare-peers", &spares)] {
+            for address in addresses {
+                host_and_port(address).map_err(|why| format!("{option}: {why}"))?;
+            }
         }
+        let mut others = [&peers[..], &spares].concat();
         let id = serve.id.as_deref().unwrap_or_default();
         let index = position(id, &others).map_err(|why| format!("{why} or --spare-peers"))?;
         let index = usize::from(index);
@@ -134,35 +169,47 @@ impl Starter {
                 .into());
         }
         let obstacle = match number {
-            None => Some("it is a spare server"),
-            Some(_) if never_empty => Some("it has --never-empty. 'kvraft restore' can fill it"),
+            None => Some(Obstacle::IsSpare),
+            Some(_) if never_empty => Some(Obstacle::NeverEmpty),
             Some(_) => None,
         };
-        let (shutdown, logged) = (Arc::default(), String::new());
+        let (shutdown, logged) = (Shutdown::default(), String::new());
         Ok(Self { serve, peers, address, number, cluster, obstacle, shutdown, explain, logged })
     }
 
     /// Does the next thing that the data directory needs. That can be to run the server.
     fn step(&mut self) -> Result<(), String> {
-        match FolderState::of(&self.serve.data).map_err(|it| advice::explain_runtime(&it))? {
+        let folder = self.serve.data.display().to_string();
+        let state = FolderState::of(&self.serve.data);
+        match state.map_err(|error| advice::explain_runtime(&error))? {
             FolderState::Used(own) => self.continue_with(&own),
-            FolderState::Restored | FolderState::Rejoining => self.begin_prepared(),
-            state => {
-                let silence = match self.cluster.members() {
-                    Ok(_) => return self.join(),
-                    Err(error) => (self.explain)(&error),
-                };
-                let is_unfinished = matches!(state, FolderState::Unfinished);
-                match self.obstacle {
-                    None if !is_unfinished => return self.offer_to_found(&silence),
-                    None => self.wait("for the cluster, or for 'kvraft restore' to end", &silence),
-                    Some(why) => self.wait(
-                        &format!("for the cluster, because its data directory is empty, and {why}"),
-                        &silence,
-                    ),
-                }
+            FolderState::Empty => self.begin_empty(),
+            FolderState::Unfinished => {
+                let Err(error) = self.cluster.members() else { return self.join() };
+                let event = format!(
+                    "for the cluster, or for a restore, to fill the rest of {folder}. If neither \
+                     will come, delete that directory"
+                );
+                self.wait(&event, &(self.explain)(&error));
                 Ok(())
             }
+            FolderState::Restored | FolderState::Rejoining if self.number.is_none() => {
+                Err(format!(
+                    "{folder} is prepared, but a spare server joins only with an empty data directory. \
+                 Delete that directory"
+                ))
+            }
+            FolderState::Restored => match self.run_listed(|_| ())? {
+                End::Stopped => Ok(()),
+                End::Refused(_) => Err(format!(
+                    "{folder} has a backup, but a cluster runs at the other addresses. To join \
+                     it, delete that directory. To restore, stop its servers, and restore all"
+                )),
+            },
+            FolderState::Rejoining => match self.run_listed(|_| ())? {
+                End::Stopped => Ok(()),
+                End::Refused(advice) => Err(advice),
+            },
         }
     }
 
@@ -179,47 +226,55 @@ impl Starter {
         let id = usize::from(own.me) + 1;
         let mut cluster = self.cluster.clone();
         cluster.cluster = Some(own.cluster());
-        let silence = match cluster.has_removed(id) {
+        let doubt = match cluster.has_removed(id) {
             Ok(true) => {
                 log::warn!("discards {folder}, because the cluster has removed its server {id}");
                 return discard_folder(&self.serve.data).map_err(|error| error.to_string());
             }
             Ok(false) => "the server that answers lags".into(),
+            Err(error)
+                if error.unusable_servers().any(|it| matches!(it, Unusable::OtherCluster)) =>
+            {
+                log::warn!(
+                    "the servers that answer are of another cluster than {folder}, as after a \
+                     restore. To join them, stop this server, and delete that directory"
+                );
+                (self.explain)(&error)
+            }
             Err(error) => (self.explain)(&error),
         };
         if own.standing.is_removed {
-            let event = format!(
-                "for its cluster to confirm that {folder} is of a removed server. If that cluster \
-                 is gone, delete the directory"
-            );
-            self.wait(&event, &silence);
+            self.wait(&format!("for its cluster to confirm the removal of server {id}"), &doubt);
             return Ok(());
         }
-        // The data directory knows both, and its numbers differ from the positions in the list.
+        // The data directory has the server's number, which may differ from its place in the list.
         (self.serve.id, self.serve.peers) = (None, Vec::new());
-        self.run_server(|_| ())?.map_err(|error| advice::explain(&error))
+        match self.run_server(|_| ())? {
+            End::Stopped => Ok(()),
+            End::Refused(advice) => Err(advice),
+        }
     }
 
-    fn begin_prepared(&mut self) -> Result<(), String> {
-        if self.number.is_none() {
-            return Err(format!(
-                "{} is prepared, but a spare server joins only with an empty data directory. \
-                 Delete its files",
-                self.serve.data.display()
-            ));
+    fn begin_empty(&mut self) -> Result<(), String> {
+        let Err(error) = self.cluster.members() else { return self.join() };
+        let reasons = (self.explain)(&error);
+        if error.unusable_servers().any(Unusable::is_refusal) {
+            self.wait("for a server that runs, but refuses it", &reasons);
+        } else if let Some(obstacle) = self.obstacle {
+            let event = format!("for the cluster, because it has no data, and {}", obstacle.text());
+            self.wait(&event, &reasons);
+        } else {
+            log::info!("has no data, and founds a new cluster if all of --peers have none");
+            log::debug!("{reasons}");
+            self.offer_to_found()?;
         }
-        self.use_peers();
-        self.run_server(|_| ())?.map_err(|error| advice::explain(&error))
+        Ok(())
     }
 
     /// Adds this server to the cluster, which replaces a member with the same address.
     fn join(&mut self) -> Result<(), String> {
-        self.obstacle = Some("a cluster has answered");
-        // A second container with the same options must not replace the first.
-        let mut predecessor = MembershipClient::new(vec![self.address.clone()]);
-        predecessor.certificates.clone_from(&self.cluster.certificates);
-        predecessor.password.clone_from(&self.cluster.password);
-        if predecessor.members().is_ok() {
+        self.obstacle.get_or_insert(Obstacle::KnowsCluster);
+        if self.is_address_taken() {
             self.wait("for its address", &format!("another server runs at {}", self.address));
             return Ok(());
         }
@@ -235,56 +290,63 @@ impl Starter {
         Ok(())
     }
 
+    /// A second container with the same options must not replace the first, even if that hangs.
+    fn is_address_taken(&self) -> bool {
+        let mut client = MembershipClient::new(vec![self.address.clone()]);
+        client.certificates.clone_from(&self.cluster.certificates);
+        client.password.clone_from(&self.cluster.password);
+        match client.members() {
+            Ok(_) => true,
+            Err(error) => error.unusable_servers().any(Unusable::is_listening),
+        }
+    }
+
     /// Runs the server with an empty data directory, and stops it again if a cluster turns up.
-    fn offer_to_found(&mut self, silence: &str) -> Result<(), String> {
-        log::info!(
-            "has no data, and founds a new cluster if all of --peers have none. No cluster \
-             answers: {silence}"
-        );
-        self.use_peers();
+    fn offer_to_found(&mut self) -> Result<(), String> {
         let (cluster, folder) = (self.cluster.clone(), self.serve.data.clone());
-        let is_empty = move || matches!(FolderState::of(&folder), Ok(FolderState::Empty));
-        let is_still_empty = is_empty.clone();
         let watch = move |server: Stopper| {
-            while !server.is_stopping() && is_empty() {
+            while !server.is_stopping() && is_empty(&folder) {
                 // A new cluster answers only when all its servers have filled their directories.
-                if cluster.members().is_ok() && is_empty() {
+                if cluster.members().is_ok() && is_empty(&folder) {
                     server.stop();
                 }
                 thread::sleep(PAUSE);
             }
         };
-        match self.run_server(|server| drop(thread::spawn(move || watch(server))))? {
-            // The server was greeted by a member before the cluster has answered.
-            Err(HostError::Runtime(error))
-                if is_still_empty()
-                    && matches!(error.remedy(), Some(Remedy::Rejoin(_) | Remedy::AddServer)) =>
-            {
-                self.obstacle = Some("a cluster has answered");
-                Ok(())
+        match self.run_listed(|server| drop(thread::spawn(move || watch(server))))? {
+            End::Stopped => {}
+            // A member has reached this server before `watch` has reached the member.
+            End::Refused(_) if is_empty(&self.serve.data) => {
+                self.obstacle = Some(Obstacle::KnowsCluster);
             }
-            result => result.map_err(|error| advice::explain(&error)),
+            End::Refused(advice) => return Err(advice),
         }
+        Ok(())
     }
 
-    fn use_peers(&mut self) {
+    /// Runs a server whose data directory doesn't say yet which one it is.
+    fn run_listed(&mut self, on_start: impl FnOnce(Stopper)) -> Result<End, String> {
         self.serve.id = self.number.map(|number| number.to_string());
         self.serve.peers.clone_from(&self.peers);
+        self.run_server(on_start)
     }
 
-    /// Runs the server until it ends. The outer error says why it can't start.
-    fn run_server(&self, on_start: impl FnOnce(Stopper)) -> Result<Result<(), HostError>, String> {
+    fn run_server(&self, on_start: impl FnOnce(Stopper)) -> Result<End, String> {
         let (prepared, protocol, store) = self.serve.prepare_store(true)?;
         let server = prepared.node.stopper();
-        let set_server = |server| {
-            self.shutdown.lock().unwrap_or_else(PoisonError::into_inner).server = server;
-        };
-        set_server(Some(server.clone()));
+        self.shutdown.lock().server = Some(server.clone());
         on_start(server.clone());
         let result = prepared.run(store, protocol());
         server.stop();
-        set_server(None);
-        Ok(result)
+        self.shutdown.lock().server = None;
+        let Err(error) = result else { return Ok(End::Stopped) };
+        let remedy = if let HostError::Runtime(error) = &error { error.remedy() } else { None };
+        match remedy {
+            Some(Remedy::Rejoin(_) | Remedy::AddServer) => {
+                Ok(End::Refused(advice::explain(&error)))
+            }
+            _ => Err(advice::explain(&error)),
+        }
     }
 
     /// Pauses, and logs why if that has changed.
@@ -296,4 +358,8 @@ impl Starter {
         }
         thread::sleep(PAUSE);
     }
+}
+
+fn is_empty(folder: &Path) -> bool {
+    matches!(FolderState::of(folder), Ok(FolderState::Empty))
 }

@@ -104,6 +104,7 @@ fn spare_servers_come_and_go_with_their_old_directories() {
     fails(&format!("{shrink},127.0.0.1:1"), "127.0.0.1:1 isn't a voter, so nothing is removed");
     // Only one of the two learns of its removal.
     stop(fifth);
+    fails(&format!("{shrink},{}", machine.address(5)), "is to stay, but doesn't answer");
     succeeds(&shrink, &format!("at {} is removed", machine.address(4)));
     expect_log(&machine, "4", "has been removed");
     stop(fourth);
@@ -137,6 +138,48 @@ fn servers_that_must_not_be_empty_wait_for_a_restore() {
         expect_data(&machine, number);
     }
     servers.into_iter().for_each(stop);
+}
+
+#[test]
+fn a_restore_does_not_get_into_a_directory_that_is_being_filled() {
+    let machine = Machine::new();
+    let (file, folder) = (machine.path("file"), machine.path("new"));
+    let [first, second, third] = found(&machine);
+    succeeds(&format!("backup {file} {}", machine.peers()), "");
+    let filled = runtime::fill_new_folder(folder.as_ref(), |_| {
+        fails(&format!("restore {file} {folder}"), "another process is preparing");
+        Ok(())
+    });
+    assert_eq!(filled, Ok(()));
+
+    lose_volume(&machine, 3, third);
+    succeeds(&format!("restore {file} {}", machine.path(3)), "restored");
+    let _third = KillOnDrop(start(&machine, 3, &[]));
+    expect_log(&machine, "3", "has a backup, but a cluster runs");
+    [first, second].into_iter().for_each(stop);
+}
+
+#[test]
+fn a_server_with_users_joins_with_the_password_of_an_admin() {
+    let machine = Machine::new();
+    let [users, password, wrong] = ["users", "password", "wrong"].map(|name| machine.path(name));
+    fs::write(&users, "[ops]\npasswords = ['secret']\nrole = 'admin'").unwrap();
+    fs::write(&password, "secret").unwrap();
+    fs::write(&wrong, "guess").unwrap();
+    let start_with = |number, password| {
+        start(&machine, number, &["--users-file", &users, "--password-file", password])
+    };
+    let status = format!("status --wait 2m {} --password-file {password}", machine.peers());
+    let [first, second, third] = [1, 2, 3].map(|number| start_with(number, &password));
+    succeeds(&status, "");
+    lose_volume(&machine, 3, third);
+    let third = start_with(3, &wrong);
+    expect_log(&machine, "3", "for a server that runs, but refuses it");
+    stop(third);
+    let third = start_with(3, &password);
+    expect_log(&machine, "3", "joins the cluster as server 4");
+    succeeds(&status, "");
+    [first, second, third].into_iter().for_each(stop);
 }
 
 #[test]

@@ -7,9 +7,16 @@
 //! A service manager may have started a server with the empty folder. That leaves a journal without
 //! batches, and no file `cluster`. Such a server has never voted or taken an entry, so its files
 //! count as nothing.
+//!
+//! One process at a time fills a folder, from the first file to the last:
+//!
+//! 1. `add` marks the folder as not ready, and waits for the cluster.
+//! 2. `restore` takes that for an interrupted attempt, and writes a backup there.
+//! 3. `add` writes the identity. The new member begins with the state of another cluster.
 
 use super::{FILE, Identity, REJOINING_FILE, RESTORED_FILE, errors};
 use crate::error::Error;
+use crate::folder_lock::FolderLock;
 use crate::journal::{create_folder, is_journal_file, is_unused_file, lock_folder};
 use crate::journal::{rename_durably, replace_file};
 use crate::recording::delete_recordings;
@@ -105,6 +112,13 @@ pub fn try_fill_new_folder<T, E: From<Error>>(
     };
     let is_missing = !folder.exists();
     create_folder(folder).map_err(failed)?;
+    let _filling = FolderLock::try_new(folder).ok_or_else(|| {
+        Error::from(format!(
+            "another process is preparing {}. That can be a server which joins a cluster that \
+             still runs. Stop that process, or all servers of that cluster",
+            folder.display()
+        ))
+    })?;
     let marker = folder.join(FILE);
     // A crash may leave this file. The server replaces it when it joins its cluster.
     let unused = marker.with_extension("new");

@@ -1,43 +1,78 @@
 //! A directory with the latest backups of a store, whose names tell their times.
 
+use crate::output::print_line;
+use runtime::internal::FolderLock;
 use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use time::OffsetDateTime;
 
 /// The name of a backup, with `0` for each digit. Such names sort by their times.
 const PATTERN: &str = "kvraft-00000000T000000Z.backup";
 
-/// Creates the directory, and returns the name for a backup that begins now.
-pub fn next_file(folder: &Path) -> Result<PathBuf, String> {
-    runtime::create_folder(folder)
-        .map_err(|error| format!("can't make the directory {}: {error}", folder.display()))?;
+pub struct Series {
+    folder: PathBuf,
+    keep: usize,
+    /// The file for the new backup.
+    pub next: PathBuf,
+    _lock: FolderLock,
+}
+
+impl Series {
+    /// Creates the directory, and deletes what interrupted backups have left there. That could
+    /// fill the disk, so that no further backup succeeds.
+    pub fn open(folder: &Path, keep: usize) -> Result<Self, String> {
+        runtime::create_folder(folder)
+            .map_err(|error| format!("can't make the directory {}: {error}", folder.display()))?;
+        let lock = FolderLock::try_new(folder)
+            .ok_or_else(|| format!("another backup into {} is running", folder.display()))?;
+        for file in find(folder, &format!("{PATTERN}.unfinished"))? {
+            delete(&file)?;
+        }
+        let mut next = folder.join(name_for_now());
+        if next.exists() {
+            #[expect(clippy::disallowed_methods, reason = "the next second has another name")]
+            std::thread::sleep(Duration::from_secs(1));
+            next = folder.join(name_for_now());
+        }
+        Ok(Self { folder: folder.into(), keep, next, _lock: lock })
+    }
+
+    /// Deletes the oldest backups, once the new one is written.
+    pub fn delete_old(self) -> Result<(), String> {
+        let mut old = find(&self.folder, PATTERN)?;
+        // If the clock was set back, the new backup doesn't have the highest name.
+        old.retain(|file| *file != self.next);
+        old.truncate((old.len() + 1).saturating_sub(self.keep));
+        old.iter().try_for_each(|file| delete(file))
+    }
+}
+
+fn name_for_now() -> String {
     #[expect(clippy::disallowed_types, reason = "the name tells the time of day")]
     let since_1970 = std::time::SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let now = OffsetDateTime::UNIX_EPOCH + since_1970;
     let ((year, month, day), (hour, minute, second)) = (now.to_calendar_date(), now.to_hms());
-    let date = format!("{year:04}{:02}{day:02}", u8::from(month));
-    Ok(folder.join(format!("kvraft-{date}T{hour:02}{minute:02}{second:02}Z.backup")))
+    let month = u8::from(month);
+    format!("kvraft-{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z.backup")
 }
 
-/// Deletes the oldest backups beside `latest` until `keep` are left, and the remains of earlier
-/// attempts. Returns the files.
-pub fn delete_old(folder: &Path, latest: &Path, keep: usize) -> io::Result<Vec<PathBuf>> {
-    let (mut others, mut old) = (Vec::new(), Vec::new());
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        let shape = name.replace(|it: char| it.is_ascii_digit(), "0");
-        // If the clock was set back, the latest backup doesn't have the highest name.
-        if shape == PATTERN && path != latest {
-            others.push(path);
-        } else if shape.strip_suffix(".unfinished") == Some(PATTERN) && *path < *latest {
-            old.push(path);
+/// Returns the files whose names match a pattern, the oldest first.
+fn find(folder: &Path, pattern: &str) -> Result<Vec<PathBuf>, String> {
+    let unreadable = |error| format!("can't read {}: {error}", folder.display());
+    let mut files = Vec::new();
+    for entry in fs::read_dir(folder).map_err(unreadable)? {
+        let entry = entry.map_err(unreadable)?;
+        let name = entry.file_name();
+        if name.to_string_lossy().replace(|it: char| it.is_ascii_digit(), "0") == pattern {
+            files.push(entry.path());
         }
     }
-    others.sort();
-    others.truncate((others.len() + 1).saturating_sub(keep));
-    old.append(&mut others);
-    old.iter().try_for_each(fs::remove_file)?;
-    Ok(old)
+    files.sort();
+    Ok(files)
+}
+
+fn delete(file: &Path) -> Result<(), String> {
+    fs::remove_file(file).map_err(|error| format!("can't delete {}: {error}", file.display()))?;
+    print_line!("{}: deleted", file.display())
 }

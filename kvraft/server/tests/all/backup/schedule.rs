@@ -28,7 +28,8 @@ fn a_series_keeps_the_latest_backups_and_all_other_files() {
     for name in [&oldest, &old, &future, &unfinished, &other] {
         File::create(format!("{folder}/{name}")).unwrap();
     }
-    let before = names_in(&folder);
+    let mut before = names_in(&folder);
+    before.retain(|name| *name != unfinished);
     fails(&format!("backup {folder} {}", machine.address(1)), "add --keep N");
     fails(&format!("backup {folder} --keep 1 {}", machine.address(2)), "is not finished");
     assert_eq!(names_in(&folder), before);
