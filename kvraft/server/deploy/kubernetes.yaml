@@ -153,7 +153,7 @@ spec:
             - name: KVRAFT_LISTEN
               value: "0.0.0.0:7001"
             - name: KVRAFT_MAX_DATA
-              value: "1GB"
+              value: "512MB"
           ports:
             - { name: redis, containerPort: 7001 }
             - { name: raft, containerPort: 17001 }
@@ -168,7 +168,7 @@ spec:
           resources:
             requests:
               cpu: 100m
-              memory: 256Mi
+              memory: 768Mi
           volumeMounts:
             - { name: data, mountPath: /var/lib/kvraft }
             - { name: secrets, mountPath: /etc/kvraft, readOnly: true }
@@ -258,7 +258,10 @@ spec:
             requests: { cpu: 1m, memory: 8Mi }
           volumeMounts:
             - { name: backups, mountPath: /var/backups/kvraft }
+            - { name: tmp, mountPath: /tmp }
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: backups
           persistentVolumeClaim:
             claimName: kvraft-backups
@@ -330,7 +333,7 @@ spec:
               resources:
                 requests:
                   cpu: 100m
-                  memory: 256Mi
+                  memory: 768Mi
               volumeMounts:
                 - { name: backups, mountPath: /var/backups/kvraft }
                 - { name: secrets, mountPath: /etc/kvraft, readOnly: true }

@@ -461,8 +461,8 @@ class Alerts:
 
     def check(self, is_complete):
         if is_complete:
-            # That alert is about a whole job, so only the unit tests fire it.
-            expect(self.fired | {"NoBackup"}, set(ALERTS))
+            # Two alerts are about a whole job, so only the unit tests fire them.
+            expect(self.fired | {"NoBackup", "Absent"}, set(ALERTS))
         run("promtool", "check", "rules", str(RULES))
         unit_tests = DEPLOY / "tests/alerts-test.yml"
         expect(set(re.findall(r'alertname="Kvraft(\w+)"', unit_tests.read_text())), set(ALERTS))

@@ -18,7 +18,7 @@ neverEmpty: false
 
 # Options of `kvraft serve`, such as `plain-clients: true` or `master-names: [jobs]`.
 options:
-  max-data: 1GB
+  max-data: 512MB
 
 # A Secret with the password and the certificates. Without one, the chart makes them at the first
 # install. Tools that render the chart without the cluster, such as Argo CD, need a Secret.
@@ -33,7 +33,7 @@ storage:
 resources:
   requests:
     cpu: 100m
-    memory: 256Mi
+    memory: 768Mi
 
 # "required" leaves a server pending rather than putting two on one node.
 antiAffinity: preferred
@@ -64,7 +64,7 @@ backups:
   resources:
     requests:
       cpu: 100m
-      memory: 256Mi
+      memory: 768Mi
   # A container that runs after each good backup, such as rclone. It has the backups at
   # /var/backups/kvraft, and needs no name.
   upload: {}

@@ -8,6 +8,7 @@ x-container: &container
   image: ${KVRAFT_IMAGE:-kvraft:0.4.0}
   # The service `secrets` pulls or builds the image.
   pull_policy: never
+  stop_grace_period: 30s
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]
@@ -26,7 +27,6 @@ x-options: &options
 x-server: &server
   <<: *container
   restart: unless-stopped
-  stop_grace_period: 30s
   depends_on:
     secrets: { condition: service_completed_successfully }
   networks:

@@ -1,6 +1,7 @@
 # Unit tests of the alert rules: promtool test rules alerts-test.yml
 #
-# Each test has a sample a minute, and lists all alerts that fire after twenty minutes.
+# Each test has a sample a minute, and lists all alerts that fire after twenty minutes. Most have no
+# series `up`, so only the last test looks at KvraftAbsent.
 rule_files: [../chart/monitoring/alerts.yml]
 tests:
   - name: A server that was removed may be stopped
@@ -10,7 +11,7 @@ tests:
       - { series: 'up{job="kvraft",instance="b"}', values: 1 0x19 }
       - { series: 'kvraft_removed{job="kvraft",instance="b"}', values: 1 stale }
     promql_expr_test:
-      - expr: &firing count by (alertname, instance) (ALERTS{alertstate="firing"})
+      - expr: &firing count by (alertname, instance) (ALERTS{alertstate="firing",alertname!="KvraftAbsent"})
         eval_time: 20m
         exp_samples:
           - { labels: '{alertname="KvraftDown",instance="a"}', value: 1 }
@@ -230,3 +231,14 @@ tests:
       - expr: *firing
         eval_time: 20m
         exp_samples: []
+
+  - name: All targets are gone
+    interval: 1m
+    input_series:
+      - { series: 'up{job="kvraft",instance="a"}', values: 1x9 stale }
+    promql_expr_test:
+      - { expr: ALERTS, eval_time: 9m, exp_samples: [] }
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="KvraftAbsent"}', value: 1 }

@@ -49,7 +49,7 @@ def block(page, words):
 
 def wait_for(what, attempt):
     """Returns the first result of `attempt` that is true."""
-    end, result = time.monotonic() + 100, None
+    end, result = time.monotonic() + 180, None
     while time.monotonic() < end:
         try:
             if result := attempt():

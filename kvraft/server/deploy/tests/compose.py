@@ -94,15 +94,17 @@ def expect_greeting(expected):
 def replace_and_restart():
     shell(block("CONTAINERS.md", "docker volume rm kvraft_data-2"))
     expect_greeting("hello")
+    say("a lost volume: ok")
     shell(block("CONTAINERS.md", "--force-recreate"))
     expect_greeting("hello")
+    say("a rolling restart: ok")
     run("docker", "compose", "stop")
     for service in [*SERVERS, "backups"]:
         expect(run("podman", "inspect", "--format={{.State.ExitCode}}", container(service)), "0\n")
     run("docker", "compose", "down")
     run("docker", "compose", "up", "--detach", "--wait")
     expect_greeting("hello")
-    say("a lost volume, a rolling restart, and a stop of all: ok")
+    say("a stop of all: ok")
 
 
 def back_up_and_restore():

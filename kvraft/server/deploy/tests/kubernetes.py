@@ -103,7 +103,8 @@ def check_names_in_certificate():
     address = endpoints("kvraft")[0]["addresses"][0]
     shell("kubectl get secret kvraft --output 'jsonpath={.data.authority\\.crt}' | base64 -d > authority.crt")
     for name in ("kvraft.kvraft.svc", "kvraft-1.kvraft-servers.kvraft.svc", "server.cluster"):
-        shell(f"openssl s_client -connect {address}:7001 -CAfile authority.crt -verify_hostname {name} -verify_return_error")
+        options = f"-CAfile authority.crt -verify_hostname {name} -verify_return_error"
+        shell(f"openssl s_client -connect {address}:7001 {options}")
 
 
 def use_manifest():
@@ -147,7 +148,7 @@ def install_and_scale(writer):
 def upgrade_image(writer):
     before = pod_ids()
     run("podman", "tag", IMAGE, "localhost/kvraft:next")
-    shell("VERSION=next\n" + block("CONTAINERS.md", "image.tag="))
+    shell("VERSION=next\n" + block("CONTAINERS.md", "image.tag=$VERSION"))
     writer.check("a rolling upgrade", 3)
     expect(pod_ids() & before, set())
 
@@ -159,12 +160,14 @@ def back_up_and_restore(writer):
     os.environ["BACKUP"] = shell(block("DEPLOY.md", "first-backup")).split()[-1]
     expect("backup_age_seconds" in connect().info("disk"), True)
     shell(block("CONTAINERS.md", "cat $BACKUP"))
-    stop, rest = block("CONTAINERS.md", "--replicas 0").split("kubectl scale statefulset/kvraft --replicas 3")
-    shell(stop)
+    upgrade("--set=neverEmpty=false")
+    shell(block("CONTAINERS.md", "kubectl delete statefulset"))
     # The writes since the backup are lost with the volumes.
     del writer.answered[saved:]
-    shell(f"kubectl scale statefulset/kvraft --replicas 3{rest}")
+    shell(block("CONTAINERS.md", "for pod in"))
     writer.check("a restore", 3)
+    upgrade("--set=replicas=4")
+    writer.check("replicas=4, after the restore", 4)
 
 
 def monitor():
@@ -192,6 +195,15 @@ def monitor():
     say("the resources for monitoring: ok")
 
 
+def reinstall(writer):
+    before = api(f"/api/v1{NAMESPACE}/secrets/kvraft")["data"]
+    upgrade("--set=replicas=3")
+    run("helm", "uninstall", "kvraft", "--wait", "--cascade=foreground")
+    shell(block("DEPLOY.md", "helm install"))
+    writer.check("a new installation with the old volumes", 3)
+    expect(api(f"/api/v1{NAMESPACE}/secrets/kvraft")["data"] == before, True)
+
+
 def main():
     with workspace():
         os.environ["REGISTRY"] = "localhost"
@@ -205,6 +217,7 @@ def main():
         upgrade_image(writer)
         back_up_and_restore(writer)
         monitor()
+        reinstall(writer)
 
 
 if __name__ == "__main__":

@@ -148,3 +148,10 @@ groups:
         for: 15m
         annotations:
           summary: "{{ $labels.job }} has had no good backup for more than 26 hours"
+
+      # In Kubernetes, a pod that doesn't run is no target, so `KvraftDown` can't fire for it.
+      - alert: KvraftAbsent
+        expr: absent(up{job="kvraft"})
+        for: 5m
+        annotations:
+          summary: "Prometheus knows no server of {{ $labels.job }}"

@@ -35,7 +35,10 @@ spec:
             requests: { cpu: 1m, memory: 8Mi }
           volumeMounts:
             - { name: backups, mountPath: /var/backups/kvraft }
+            - { name: tmp, mountPath: /tmp }
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: backups
           persistentVolumeClaim:
             claimName: {{ $name }}-backups
@@ -88,9 +91,9 @@ spec:
           {{- with .Values.backups.upload }}
           {{- $mount := dict "name" "backups" "mountPath" "/var/backups/kvraft" "readOnly" true }}
           {{- $defaults := include "kvraft.containerSecurity" $ | fromYaml }}
-          {{- $defaults = merge $defaults (dict "name" "upload" "volumeMounts" (list $mount)) }}
+          {{- $mounts := dict "volumeMounts" (append (.volumeMounts | default list) $mount) }}
           containers:
-            {{- list (mergeOverwrite $defaults .) | toYaml | nindent 12 }}
+            {{- list (mergeOverwrite $defaults (dict "name" "upload") . $mounts) | toYaml | nindent 12 }}
           {{- end }}
           volumes:
             - name: backups

@@ -4,6 +4,9 @@ apiVersion: v1
 kind: Secret
 metadata:
   {{- include "kvraft.metadata" (list . "" "server") | nindent 2 }}
+  annotations:
+    # The volumes outlast the release, and so must the password of their clients.
+    helm.sh/resource-policy: keep
 data:
 {{- with lookup "v1" "Secret" .Release.Namespace $name }}
   {{- toYaml .data | nindent 2 }}
