@@ -62,7 +62,8 @@ pub struct Shrink {
     #[arg(value_name = "HOST:PORT,…", value_delimiter = ',', required = true)]
     staying: Vec<String>,
     /// Give up if a removal isn't possible within this time
-    #[arg(long, value_name = "TIME", default_value = "15s", value_parser = labrpc::parse_time_option)]
+    #[arg(long, value_name = "TIME", default_value = "15s")]
+    #[arg(value_parser = labrpc::parse_time_option)]
     wait: Duration,
     #[command(flatten)]
     access: Access,
@@ -195,7 +196,8 @@ pub fn shrink(Shrink { staying, wait, access }: &Shrink) -> Result<(), String> {
     let addresses = members.iter().map(|it| it.address.clone()).collect();
     let states = Servers::new(addresses, access.clone()).states()?;
     let runs = |member: &Member| states.iter().any(|(at, it)| is_at(member, at) && it.is_ok());
-    if let Some(down) = staying.iter().find(|member| !runs(member)).filter(|_| !leaving.is_empty())
+    if !leaving.is_empty()
+        && let Some(down) = staying.iter().find(|member| !runs(member))
     {
         return Err(format!(
             "{} is to stay, but doesn't answer, so nothing is removed. Start or replace it first",

@@ -76,8 +76,9 @@ fn restore_file(file: &Path, folders: &[PathBuf], group: Option<u64>) -> Result<
         return print_line!("{THEN_START}");
     }
     print_line!(
-        "Restore the same file for all servers of the groups {numbers}, and start each group as a cluster. Then let each \
-         further group join the first, with 'kvraft join'. On one machine, 'kvraft --groups {}' does both.",
+        "Restore the same file for all servers of the groups {numbers}, and start each group as \
+         a cluster. Then let each further group join the first, with 'kvraft join'. On one \
+         machine, 'kvraft --groups {}' does both.",
         all.len()
     )
 }
@@ -98,6 +99,7 @@ pub fn rejoin(Rejoin { folder }: &Rejoin) -> Result<(), String> {
     fill_new_folder(folder, prepare_to_rejoin)
         .map_err(|error| format!("can't prepare {}: {error}", folder.display()))?;
     print_line!(
-        "Start the server with this folder while all others run. Its old folder is useless from then on."
+        "Start the server with this folder while all others run. Its old folder is useless from \
+         then on."
     )
 }

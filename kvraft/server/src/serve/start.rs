@@ -34,7 +34,7 @@ const PAUSE: Duration = Duration::from_secs(1);
     mut_arg("id", |it| it.required(true).value_name("HOST")
         .help("This server's host name in --peers or --spare-peers, or its number there, from 1")),
     mut_arg("peers", |it| it.required(true).long_help(None)
-        .help("Addresses of the servers that the cluster should have, in the same order everywhere")),
+        .help("Addresses of the servers that the cluster should have, always in the same order")),
 )]
 pub struct Start {
     #[command(flatten)]
@@ -195,8 +195,8 @@ impl Starter {
             }
             FolderState::Restored | FolderState::Rejoining if self.number.is_none() => {
                 Err(format!(
-                    "{folder} is prepared, but a spare server joins only with an empty data directory. \
-                 Delete that directory"
+                    "{folder} is prepared, but a spare server joins only with an empty data \
+                     directory. Delete that directory"
                 ))
             }
             FolderState::Restored => match self.run_listed(|_| ())? {

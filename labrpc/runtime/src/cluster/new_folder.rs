@@ -74,8 +74,8 @@ impl FolderState {
     }
 }
 
-/// Gives up the folder of a removed server, so that [`fill_new_folder`] deletes its data. Files that
-/// no server has written stay, and make that function fail.
+/// Gives up the folder of a removed server, so that [`fill_new_folder`] deletes its data. Files
+/// that no server has written stay, and make that function fail.
 ///
 /// # Errors
 /// If the folder is in use, or can't be written.
