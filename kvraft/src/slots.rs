@@ -45,6 +45,18 @@ pub fn slot_of(key: &[u8]) -> Slot {
     tag.unwrap_or(key).iter().fold(0, add) % SLOTS
 }
 
+/// Returns the slot in which a whole database lives. Added in version 0.5.0.
+///
+/// The slot has the bits of the number in reverse order. So the first databases spread evenly over
+/// any number of groups.
+///
+/// ```
+/// assert_eq!([0, 1, 2, 3].map(kvraft::slots::slot_of_database), [0, 8192, 4096, 12288]);
+/// ```
+pub fn slot_of_database(number: u8) -> Slot {
+    Slot::from(number).reverse_bits() >> (Slot::BITS - SLOTS.ilog2())
+}
+
 /// A value for each slot. Neighbours with equal values are stored together, as a *run*.
 ///
 /// ```

@@ -146,10 +146,18 @@ impl Store {
     }
 
     fn set_stage(&mut self, stage: Stage) {
-        if stage != Stage::Alone {
+        self.stage = stage;
+        if self.has_whole_layout() {
+            self.values.end_index();
+        } else if self.stage != Stage::Alone {
             self.values.begin_index();
         }
-        self.stage = stage;
+        self.find_served_databases();
+    }
+
+    /// Returns whether the store has groups, and a whole database 0.
+    fn has_whole_layout(&self) -> bool {
+        self.membership().is_some() && self.is_whole(0)
     }
 }
 
@@ -168,15 +176,21 @@ impl Service for Store {
     fn apply(&mut self, command: &Command) -> Outcome<Response> {
         match command {
             Command::Group { op, stamp } => return self.apply_to_group(op, *stamp),
-            Command::In { database, command } => return self.apply_in(*database, command),
-            Command::Tick(_) => self.databases.apply_to_all(command),
+            Command::In { database, command } if self.has_kept(*database) => {
+                return Outcome::Done(self.apply_in(*database, command));
+            }
+            Command::In { .. } => return Outcome::Refused(UNANSWERED),
+            Command::Tick(_) => {
+                self.databases.tick(command);
+                if !self.serves(0) {
+                    return Outcome::Done(Response::Stored);
+                }
+            }
+            _ if !self.takes_unrouted(command) => return Outcome::Refused(UNANSWERED),
             _ => {}
         }
-        if !self.takes_unrouted(command) {
-            return Outcome::Refused(UNANSWERED);
-        }
         if let Some(effects) = command.effects() {
-            self.executor.on_effects(0, effects);
+            self.on_effects(0, effects);
         }
         let sessions = (!command.is_read()).then_some(&self.sessions);
         Outcome::Done(self.values.apply_within(command, &mut ResponseBudget::new(sessions)))
@@ -209,7 +223,8 @@ impl Service for Store {
 
     #[inline]
     fn time_left(&self, now: Stamp) -> Option<Duration> {
-        if self.databases.is_empty() { self.values.wait(now) } else { self.wait_of_all(now) }
+        let has_one = self.databases.is_empty() && self.serves(0);
+        if has_one { self.values.wait(now) } else { self.wait_of_all(now) }
     }
 
     fn tick() -> Option<Command> {
@@ -223,7 +238,7 @@ impl Service for Store {
 
     fn sees_expired(&self, command: &Command, now: Stamp) -> bool {
         let (database, command) = command.split_database();
-        self.database(database).sees_expired(command, now)
+        self.serves(database) && self.database(database).sees_expired(command, now)
     }
 
     fn extra_bytes(command: &Command) -> usize {
@@ -249,7 +264,8 @@ impl Service for Store {
     fn may_exceed_limits(&self, write: &Command, unapplied: Option<usize>) -> bool {
         let (database, write) = write.split_database();
         self.executor.is_present
-            && self.stage == Stage::Alone
+            && self.is_whole(database)
+            && !matches!(write, Command::Group { .. })
             && large::may_exceed_limits(
                 self.database(database),
                 write,
@@ -258,7 +274,10 @@ impl Service for Store {
     }
 
     fn may_span_entries(command: &Command) -> bool {
-        matches!(command.split_database(), (_, Command::Large(_)))
+        match command.split_database().1 {
+            Command::Group { op, .. } => matches!(**op, GroupOp::Receive(_)),
+            command => matches!(command, Command::Large(_)),
+        }
     }
 
     #[inline]
@@ -300,7 +319,7 @@ impl Service for Store {
         let is_forged = command.effects().is_some();
         let lacks_executor = !self.executor.is_present && command.has_call();
         // Each database has the fixed limit, so their sum could exceed a snapshot's.
-        let lacks_databases = self.max_data.is_none() && matches!(command, Command::In { .. });
+        let lacks_databases = self.max_data.is_none() && command.level() >= large::LEVEL;
         if is_forged || lacks_executor || lacks_databases {
             return Some(UNANSWERED);
         }
@@ -309,10 +328,9 @@ impl Service for Store {
             if let Some(refusal) = self.group_refusal(op) {
                 return Some(refusal.into());
             }
-            if let (GroupOp::Ready { bytes: bytes @ 1.., .. }, Some(limit)) = (&**op, self.max_data)
-            {
+            if let (Some(bytes @ 1..), Some(limit)) = (op.needed_room(), self.max_data) {
                 let is_full =
-                    (size as u64).saturating_add(*bytes) > group::op::limit_for_moves(limit as u64);
+                    (size as u64).saturating_add(bytes) > group::op::limit_for_moves(limit as u64);
                 return is_full.then_some(Response::Failed(Failure::Full));
             }
         }
@@ -322,7 +340,7 @@ impl Service for Store {
 
     fn save(&self) -> Vec<u8> {
         let has_only_strings = self.values.collections() == 0 && self.values.long_strings == 0;
-        if !has_only_strings || !self.databases.is_empty() {
+        if !has_only_strings || !self.databases.is_empty() || self.has_whole_layout() {
             let mut copy = self.clone();
             let parts =
                 std::iter::successors(Some(copy.first_part()), |_| copy.next_part(MAX_PAGE));
@@ -355,11 +373,11 @@ impl Service for Store {
     }
 
     fn first_part(&mut self) -> Vec<u8> {
-        self.values.freeze();
-        let mut part = self.databases.freeze().encode();
+        let mut part = self.freeze_databases().encode();
         labgob::encode_into(&self.sessions, &mut part);
-        if let Some(head) = self.values.head() {
-            labgob::encode_into(&head, &mut part);
+        let head = self.values.head();
+        if head.is_some() || self.stage != Stage::Alone {
+            labgob::encode_into(&head.unwrap_or_default(), &mut part);
         }
         self.save_stage(&mut part);
         part
@@ -401,8 +419,7 @@ impl Service for Store {
             if head.is_empty() { (Head::default(), head) } else { labgob::decode_prefix(head)? };
         let stage = decode_stage(stage)?;
         self.sessions = sessions;
-        self.values.begin_to_load(head);
-        self.databases.begin_to_load(heads, &self.values);
+        self.begin_to_load_databases(head, heads);
         self.executor.on_gap();
         self.set_stage(stage);
         Ok(())

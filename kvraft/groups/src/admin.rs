@@ -27,7 +27,7 @@ use crate::view::is_fulfilled_by;
 use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
 use kvraft::slots::Slot;
 use kvraft::store::Response;
-use kvraft::store::group::{Group, GroupId, GroupOp, Membership, Plan, Refusal, Standing};
+use kvraft::store::group::{Group, GroupId, GroupOp, Layout, Membership, Plan, Refusal, Standing};
 use labrpc::Rng;
 use plans::{find, find_living, spread, without};
 use std::collections::BTreeMap;
@@ -77,6 +77,8 @@ pub struct Admin<T> {
     pub transport: T,
     /// The [speed](Plan::speed) for the plans that it makes. `None` keeps the present one.
     pub speed: Option<u64>,
+    /// The layout of a store that gets its first groups by a join. Added in version 0.5.0.
+    pub layout: Layout,
     rng: Rng,
     client: ClientId,
     seq: Seq,
@@ -111,7 +113,8 @@ impl<T: Transport> Admin<T> {
     pub fn new(transport: T, seed: u64) -> Self {
         let mut rng = Rng::new(seed);
         let client = ClientId::random(&mut rng);
-        Self { transport, speed: None, rng, client, seq: Seq::default(), writes: 0 }
+        let layout = Layout::Strings;
+        Self { transport, speed: None, layout, rng, client, seq: Seq::default(), writes: 0 }
     }
 
     async fn ask(&mut self, server: &str, to: Option<Name>, ask: Ask) -> Result<Reply, String> {
@@ -289,7 +292,7 @@ impl<T: Transport> Admin<T> {
         self.change_if_room(&now, plan).await
     }
 
-    /// Moves some slots to a group.
+    /// Moves some slots to a group, with the [databases](kvraft::slots::slot_of_database) in them.
     pub async fn try_move_slots(
         &mut self,
         servers: &[String],

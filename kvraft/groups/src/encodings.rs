@@ -53,7 +53,11 @@ impl Outcome {
             Answer::Refused(it) => Some(Refusal::of(&it).map_or(Self::Full(it), Self::Refused)),
             Answer::None(why) => Some(Self::Unknown(why)),
             Answer::NoGroup => Some(Self::NoGroup),
-            Answer::OtherGroup | Answer::Survey(_) | Answer::Reached(_) | Answer::Sizes(_) => None,
+            Answer::OtherGroup
+            | Answer::Survey(_)
+            | Answer::Reached(_)
+            | Answer::Sizes(_)
+            | Answer::Busy => None,
         }
     }
 }

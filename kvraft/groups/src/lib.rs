@@ -16,7 +16,8 @@
 //! | `failure_detector` | finds the groups that don't answer, so their commands fail at once |
 //! | `condition` | what clients can expect, for monitoring |
 //! | `router` | splits a client's command, and finds the groups for its parts |
-//! | `mover` | lets a leader move slots to where the plan wants them |
+//! | `visits` | requests that wait at a server of a database's group, for waiters and subscribers |
+//! | `mover` | lets a leader move slots and their databases to where the plan wants them |
 //! | [`admin`] | what operators ask for: join, leave, move, balance |
 //!
 //! Unlike in lab 4B, groups don't go through the same configurations. Each slot moves on its own,
@@ -51,6 +52,7 @@ mod mover;
 mod router;
 mod rpcs;
 mod view;
+mod visits;
 mod voters;
 
 pub use message::{Answer, Ask, Reply, Request, Survey};
@@ -67,10 +69,12 @@ use labrpc::{Context, Instant, NodeId, Rng};
 use message::Sizes;
 use mover::Mover;
 use raft::Consensus;
-use router::Router;
+use router::{Router, Sender};
 use rpcs::{Caller, Ended, Rpcs, deadline};
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 use view::View;
+use visits::{Visitor, Visits, as_visit};
 use voters::Voters;
 
 type Cx<'a, R> = Context<'a, MessageOf<Once<Store>, R>>;
@@ -82,6 +86,18 @@ const MAX_REQUESTS: usize = 100_000;
 /// their counts to it. At the highest number, a slot could no longer tell which sessions are older
 /// than its arrival.
 const MAX_LEAD: u64 = 1 << 32;
+
+/// How often a server tells other groups that its leader is busy.
+const BUSY_INTERVAL: Duration = Duration::from_millis(300);
+
+/// An operation of another server, which the gateway does.
+struct Forwarded {
+    sender: usize,
+    /// The id of its request.
+    id: u64,
+    /// Whether it is for a whole database. Its sender then knows [`Answer::Busy`].
+    is_in_database: bool,
+}
 
 /// What a server does for its store beside its [`Gateway`]. While its cluster is on its own, it
 /// only passes commands on.
@@ -97,9 +113,11 @@ pub struct Member {
     health: Health,
     router: Router,
     mover: Mover,
-    /// The sessions of the gateway that do operations of other servers, each with the sender and
-    /// the id of its request.
-    requests: BTreeMap<usize, (usize, u64)>,
+    /// By the session of the gateway.
+    requests: BTreeMap<usize, Forwarded>,
+    /// When their senders may next be told that the leader is busy.
+    tell_busy_at: Instant,
+    visits: Visits,
     replies: VecDeque<(usize, Reply)>,
     finished: VecDeque<Finished<Response>>,
 }
@@ -107,6 +125,17 @@ pub struct Member {
 /// Returns what a server's replica knows of the groups, or `None` if its cluster is on its own.
 pub fn membership<R: Consensus>(gateway: &Gateway<Store, R>) -> Option<&Membership> {
     gateway.server().service().service().membership()
+}
+
+/// Returns a command as groups take it: in an [`In`](Command::In) exactly if its database is whole.
+fn routed_form<R: Consensus>(gateway: &Gateway<Store, R>, command: Command) -> Command {
+    let is_whole = gateway.server().service().service().is_whole(0);
+    match command {
+        Command::In { database: 0, command } if !is_whole => *command,
+        Command::In { .. } => command,
+        _ if is_whole => Command::In { database: 0, command: Box::new(command) },
+        _ => command,
+    }
 }
 
 impl Member {
@@ -123,6 +152,8 @@ impl Member {
             router: Router::new(rng.next_u64()),
             mover: Mover::new(rng.next_u64()),
             requests: BTreeMap::new(),
+            tell_busy_at: Instant::ZERO,
+            visits: Visits::default(),
             replies: VecDeque::new(),
             finished: VecDeque::new(),
         }
@@ -148,7 +179,7 @@ impl Member {
     /// Starts a client's command in a [session](Gateway::open) of the gateway. `once` is the
     /// client's own session, if it has one.
     ///
-    /// With groups, the commands in an [`All`](Command::All) are done at one moment only if they
+    /// In a split database 0, the commands in an [`All`](Command::All) are done at one moment only if they
     /// have the same [slot](Command::slot). Each slot keeps their order. If only some groups
     /// answer, the other commands get the response
     /// [`UNANSWERED`](kvraft::store::group::UNANSWERED). So does a `When`, or a command with
@@ -162,7 +193,7 @@ impl Member {
         once: Option<(SessionId, Seq)>,
     ) {
         if membership(gateway).is_some() {
-            self.router.start(cx.now, session, command, once);
+            self.router.start(cx.now, session, routed_form(gateway, command), once, Sender::Client);
         } else {
             gateway.start_in(cx, session, command, once);
         }
@@ -226,11 +257,14 @@ impl Member {
                 self.view.is_urgent = true;
                 TRY_AGAIN
             }
-            Ask::Do(op)
-                if matches!(op.op, Command::Group { .. }) && self.requests.len() < MAX_REQUESTS =>
-            {
+            Ask::Do(_) if self.requests.len() + self.visits.len() >= MAX_REQUESTS => TRY_AGAIN,
+            Ask::Do(op) if as_visit(&op.op).is_some() => {
+                return self.visits.add(Visitor::Other(from, id), op.op);
+            }
+            Ask::Do(op) if matches!(op.op, Command::Group { .. }) => {
                 let session = gateway.open();
-                self.requests.insert(session, (from, id));
+                let is_in_database = !matches!(op.op.split_database().1, Command::Group { .. });
+                self.requests.insert(session, Forwarded { sender: from, id, is_in_database });
                 return gateway.start_once(cx, session, op);
             }
             Ask::Probe(group) => {
@@ -269,6 +303,7 @@ impl Member {
                 Answer::Reached(Ok(())) if reply.id == SECOND_OPINION => {
                     self.health.on_reached(now);
                 }
+                Answer::Busy => self.on_progress(now, from),
                 answer => {
                     if matches!(answer, Answer::Done(_)) {
                         self.on_progress(now, from);
@@ -295,7 +330,11 @@ impl Member {
         let Some(membership) = membership(gateway) else { return };
         let me = membership.me();
         self.view.on_step(membership, gateway.server().service().writes());
-        self.rpcs.on_wakeup(cx, &mut self.view, gateway.is_busy(cx.now));
+        let is_leader_busy = gateway.server().is_cluster_busy(cx.now);
+        if is_leader_busy {
+            self.maybe_tell_busy(gateway, cx.now);
+        }
+        self.rpcs.on_wakeup(cx, &mut self.view, is_leader_busy || gateway.is_busy(cx.now));
         self.view.ask(cx.now, me, &mut self.rpcs.requests);
         self.view.contacts.suspects.extend(gateway.leader().is_none().then_some(me));
         self.detector.advance(cx.now, &mut self.view, &mut self.rpcs);
@@ -325,18 +364,33 @@ impl Member {
             &self.detector,
             &mut self.finished,
         );
-        self.mover.advance(cx, gateway.server(), &mut self.view, &mut self.rpcs);
-        self.rpcs.send(gateway, cx, &self.view, me);
+        self.mover.advance(cx, gateway, &mut self.view, &mut self.rpcs);
+        self.rpcs.send(gateway, cx, &self.view, me, &mut self.visits);
         let others =
             self.voters.servers.iter().filter(|(id, _)| *id != cx.me).map(|(_, address)| address);
         self.rpcs.requests.extend(self.health.ask(cx.now, &self.view, &self.detector, others));
     }
 
+    /// Tells other groups to keep waiting. A script may take longer than their clients would wait.
+    fn maybe_tell_busy<R: Consensus>(&mut self, gateway: &Gateway<Store, R>, now: Instant) {
+        if now < self.tell_busy_at {
+            return;
+        }
+        self.tell_busy_at = now + BUSY_INTERVAL;
+        let mut senders = BTreeMap::new();
+        for request in self.requests.values().filter(|it| it.is_in_database) {
+            senders.insert(request.sender, request.id);
+        }
+        for (sender, id) in senders {
+            self.reply(gateway, sender, id, Answer::Busy);
+        }
+    }
+
     fn take_results<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant) {
         let mut ended = Vec::new();
         while let Some((session, outcome)) = gateway.next_finished() {
-            if let Some((to, id)) = self.requests.remove(&session) {
-                self.reply(gateway, to, id, outcome.into());
+            if let Some(Forwarded { sender, id, .. }) = self.requests.remove(&session) {
+                self.reply(gateway, sender, id, outcome.into());
             } else if let Some(id) = self.rpcs.local.remove(&session) {
                 self.rpcs.on_answer(now, id, None, outcome.into());
             } else {

@@ -74,6 +74,9 @@ pub enum Answer {
     /// The sizes of the server's replica.
     #[doc(hidden)]
     Sizes(Box<Sizes>),
+    /// The answer to an operation in a whole database comes later: the leader does long work. Added
+    /// in version 0.5.0.
+    Busy,
 }
 
 /// How much a replica has, and how much it can take.
@@ -92,10 +95,10 @@ pub struct Sizes {
 impl Sizes {
     pub(super) fn of(store: &Store, disk: &dyn Persister, with_slots: bool) -> Self {
         Self {
-            bytes: store.values().size() as u64,
+            bytes: store.data_size() as u64,
             max_data: store.max_data().map_or(u64::MAX, |limit| limit as u64),
             free_bytes: if disk.has_room() { disk.free_bytes() } else { 0 },
-            slots: if with_slots { store.values().describe_slots().collect() } else { Vec::new() },
+            slots: if with_slots { store.describe_slots() } else { Vec::new() },
         }
     }
 }
@@ -125,7 +128,7 @@ pub struct Survey {
     pub servers: Vec<String>,
     /// What it knows of the groups, or `None` if its cluster is on its own.
     pub membership: Option<Membership>,
-    /// The number of its keys, also those of slots that it doesn't serve.
+    /// The number of its keys in all databases, also those of slots that it doesn't serve.
     pub keys: u64,
     /// The size of these keys and their values.
     pub bytes: u64,
@@ -139,19 +142,18 @@ impl Survey {
         servers: &[(NodeId, String)],
     ) -> Self {
         let store = gateway.server().service().service();
-        let values = store.values();
         let to_give = |membership: &Membership| -> usize {
             let elsewhere =
                 membership.plan().wishes.runs().filter(|(_, it)| **it != membership.me());
             let here = elsewhere.flat_map(|(slots, _)| membership.slots().within(slots));
             let kept = here.filter(|(_, it)| it.is(Phase::Serving) || it.is(Phase::Leaving));
-            kept.map(|(slots, _)| values.slot_sizes(&slots).map(|it| it.1).sum::<usize>()).sum()
+            kept.map(|(slots, _)| store.bytes_to_send(&slots)).sum()
         };
         Self {
             servers: servers.iter().map(|(_, address)| address.clone()).collect(),
             membership: store.membership().cloned(),
-            keys: values.len() as u64,
-            bytes: values.size() as u64,
+            keys: store.databases().map(|(_, values)| values.len() as u64).sum(),
+            bytes: store.data_size() as u64,
             bytes_to_give: store.membership().map_or(0, to_give) as u64,
         }
     }

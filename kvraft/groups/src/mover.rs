@@ -2,29 +2,36 @@
 //!
 //! The leader has a *lane* for each group, with one operation at a time. So a dead group stops only
 //! the moves to itself. The lane for its own group adopts plans, and deletes what it has given
-//! away. All that matters is in the logs: a new leader finds there what to do.
+//! away. All that matters is in the logs: a new leader finds there what to do. It only has to begin
+//! the copy of a database again.
+
+mod own;
+mod transfer;
 
 use super::encodings::Outcome;
 use super::rpcs::{Caller, Rpcs, deadline};
-use super::view::{View, is_fulfilled};
-use kvraft::handover::Phase;
-use kvraft::rsm::{ClientId, Once, OnceOp, Seq, Server, SessionId};
-use kvraft::slots::{BySlot, Slot};
-use kvraft::store::group::{GroupId, GroupOp, Membership, Standing};
+use super::view::View;
+use kvraft::rsm::{ClientId, Gateway, OnceOp, Seq, SessionId};
+use kvraft::slots::{Slot, slot_of_database};
+use kvraft::store::Store;
+use kvraft::store::group::{GroupId, GroupOp, Plan, Refusal};
 use kvraft::store::internal::Receipt;
-use kvraft::store::{Store, Values};
+use kvraft::store::internal::copy::{Broken, Outgoing, drop_unwanted_copy};
 use labgob::Bytes;
 use labrpc::{Context, Instant};
 use litemap::LiteMap;
+use own::Own;
 use raft::Consensus;
+use std::mem;
 use std::ops::Range;
 use std::time::Duration;
+use transfer::{Next, ParcelSize, Transfer};
 
 /// The size of a parcel. Servers do nothing else while they store one.
 const PARCEL_BYTES: usize = 1 << 20;
 
 /// Small slots move together, up to a parcel divided by this. The clients of all of them wait for
-/// the move.
+/// the move. The keys of a database travel in such portions, too.
 const BATCHES_PER_PARCEL: usize = 4;
 
 /// How long a lane waits when there is nothing to do, or after a refusal.
@@ -32,7 +39,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) struct Mover {
     pub parcel_bytes: usize,
-    /// The client id of the latest lane.
+    /// The id of the latest lane or copy.
     last_id: u64,
     lanes: LiteMap<GroupId, Lane>,
     /// When to look for work. `None` unless this server leads.
@@ -42,6 +49,8 @@ pub(super) struct Mover {
     /// The size of those slots. The pause after them follows from it, and from the plan's current
     /// speed.
     given_bytes: u64,
+    /// The databases whose latest copy has failed because clients wrote too fast, and when.
+    pub outrun: LiteMap<u8, Instant>,
 }
 
 struct Lane {
@@ -52,15 +61,22 @@ struct Lane {
     resume_at: Instant,
     /// The version of the latest plan that the group has confirmed.
     told: u64,
+    transfer: Option<Transfer>,
 }
 
-/// The current or the last operation of a lane. All but `Idle` and `Tell` have a range of slots,
-/// and the number of these slots.
+/// The current or the last operation of a lane. Those with a range of slots also have the number of
+/// these slots.
 #[derive(Clone, Debug, PartialEq)]
 enum Step {
     Idle,
     /// Sends the plan with this version.
     Tell(u64),
+    /// Asks whether the receiver has room for the lane's database.
+    AskForRoom,
+    /// Sends a parcel of that database.
+    Copy,
+    /// The receiver has refused that parcel for good.
+    Abandon,
     /// Asks whether the receiver is ready. The number is the present one.
     Ask(Range<Slot>, u64),
     Give(Range<Slot>, u64),
@@ -69,12 +85,8 @@ enum Step {
     Forget(Range<Slot>, u64),
 }
 
-/// The state of this leader's replica.
-#[derive(Clone, Copy)]
-struct Own<'a> {
-    group: &'a Membership,
-    values: &'a Values,
-}
+/// A step, the group that does it, and its operation.
+type Work = (Step, GroupId, GroupOp);
 
 impl Mover {
     pub fn new(random: u64) -> Self {
@@ -85,16 +97,53 @@ impl Mover {
             look_at: None,
             given_since: Instant::ZERO,
             given_bytes: 0,
+            outrun: LiteMap::new(),
         }
+    }
+
+    fn new_id(&mut self) -> u64 {
+        self.last_id = self.last_id.wrapping_add(1);
+        self.last_id
+    }
+
+    fn lane(&mut self, to: GroupId) -> &mut Lane {
+        self.lanes.get_mut(&to).expect("the group has a lane")
+    }
+
+    /// Returns how many databases this server copies to other groups.
+    pub fn copies(&self) -> usize {
+        self.lanes.values().filter(|lane| lane.transfer.is_some()).count()
     }
 
     pub fn on_outcome<M>(&mut self, cx: &mut Context<'_, M>, to: GroupId, outcome: Outcome) {
         let Some(lane) = self.lanes.get_mut(&to) else { return };
         (lane.is_busy, self.look_at) = (false, Some(cx.now));
-        lane.step = match (std::mem::replace(&mut lane.step, Step::Idle), outcome) {
+        lane.step = match (mem::replace(&mut lane.step, Step::Idle), outcome) {
             (Step::Tell(version), Outcome::Done(_)) => {
                 lane.told = version;
                 Step::Idle
+            }
+            (Step::AskForRoom, Outcome::Done(_)) => {
+                if let Some(transfer) = &mut lane.transfer {
+                    transfer.on_room();
+                }
+                Step::Idle
+            }
+            (Step::Copy, Outcome::Done(response)) => {
+                if let (Some(transfer), Some(receipt)) = (&mut lane.transfer, Receipt::of(response))
+                {
+                    transfer.on_receipt(&receipt);
+                    if transfer.is_complete() {
+                        let (database, _) = transfer.copy.target();
+                        cx.note("database is copied", format_args!("{database} to {to}"));
+                    }
+                }
+                Step::Idle
+            }
+            (Step::Copy, why @ (Outcome::Full(_) | Outcome::Refused(Refusal::Because(_)))) => {
+                cx.note("copy begins again", format_args!("at {to}: {why:?}"));
+                lane.resume_at = cx.now + PAUSE;
+                Step::Abandon
             }
             (Step::Ask(slots, number), Outcome::Done(_)) => Step::Give(slots, number),
             (Step::Send(slots, number, _), Outcome::Done(response)) => {
@@ -120,97 +169,112 @@ impl Mover {
     pub fn advance<M, R: Consensus>(
         &mut self,
         cx: &mut Context<'_, M>,
-        server: &Server<Once<Store>, R>,
+        gateway: &mut Gateway<Store, R>,
         view: &mut View,
         rpcs: &mut Rpcs,
     ) {
-        let store = server.service().service();
-        let leads = server.leading_term().is_some() && !server.is_loading();
+        let leads = gateway.server().leading_term().is_some() && !gateway.server().is_loading();
+        let store = gateway.unrecorded_service();
         let Some(group) = store.membership().filter(|_| leads) else {
-            if self.look_at.take().is_some() {
-                // When this server leads again, the receiver may no longer be ready.
-                for (_, lane) in &mut self.lanes {
-                    lane.step = Step::Idle;
-                }
-            }
-            return;
+            return self.stop(store);
         };
         if self.look_at.is_some_and(|at| cx.now < at) {
             return;
         }
         self.look_at = Some(cx.now + PAUSE);
-        let (own, me) = (Own { group, values: store.values() }, group.me());
-        let others = group.plan().living().map(|it| it.id).filter(|id| *id != me);
-        for to in others.chain([me]) {
-            let lane = self.lanes.entry(to).or_insert_with(|| {
-                self.last_id = self.last_id.wrapping_add(1);
-                let (client, seq) = (ClientId::new(self.last_id), Seq::default());
-                Lane { client, seq, step: Step::Idle, is_busy: false, resume_at: cx.now, told: 0 }
-            });
+        let me = group.me();
+        let others: Vec<_> = group.plan().living().map(|it| it.id).filter(|id| *id != me).collect();
+        self.end_useless_copies(cx, store);
+        for to in others.into_iter().chain([me]) {
+            if !self.lanes.contains_key(&to) {
+                let lane = Lane::new(ClientId::new(self.new_id()), cx.now);
+                self.lanes.insert(to, lane);
+            }
+            let lane = self.lane(to);
             if lane.is_busy || cx.now < lane.resume_at {
                 continue;
             }
-            let step = std::mem::replace(&mut lane.step, Step::Idle);
+            let step = mem::replace(&mut lane.step, Step::Idle);
             let next = if to == me {
-                own.next_own_op(view).map(|op| (Step::Idle, me, op))
+                let op = Own::of(store).next_own_op(view);
+                op.or_else(|| drop_unwanted_copy(store, self.new_id()))
+                    .map(|op| (Step::Idle, me, op))
             } else {
-                self.next_step(cx.now, own, to, step, view)
+                self.next_step(cx, store, to, step, view)
             };
             let Some((step, group, op)) = next else { continue };
-            let lane = self.lanes.get_mut(&to).expect("it was there");
+            let lane = self.lane(to);
             (lane.step, lane.is_busy, lane.seq) = (step, true, lane.seq.next());
             // The receiver of a parcel raises its count to this one, which is at least that of the
             // parcel.
             let session = SessionId { client: lane.client, since: view.writes };
             let deadline = deadline(cx.now, labgob::encoded_len(&op));
-            rpcs.start(
-                Caller::Mover(to),
-                group,
-                OnceOp { session, seq: lane.seq, op: op.into() },
-                deadline,
-            );
+            let op = OnceOp { session, seq: lane.seq, op: op.into() };
+            rpcs.start(Caller::Mover(to), group, op, deadline);
         }
     }
 
-    /// Returns the next step of the moves to a group, the group that does it, and the operation.
-    fn next_step(
+    /// Forgets all that was under way. When this server leads again, the receivers may no longer
+    /// be ready.
+    fn stop(&mut self, store: &mut Store) {
+        if self.look_at.take().is_some() {
+            self.outrun.clear();
+            for (_, lane) in &mut self.lanes {
+                lane.step = Step::Idle;
+                lane.end_transfer(store);
+            }
+        }
+    }
+
+    /// Ends the copies that are broken, or whose databases no longer move to their groups.
+    fn end_useless_copies<M>(&mut self, cx: &mut Context<'_, M>, store: &mut Store) {
+        for (to, lane) in &mut self.lanes {
+            let Some(transfer) = &lane.transfer else { continue };
+            let (database, number) = transfer.copy.target();
+            let own = Own::of(store);
+            let is_wanted = own.number_of_move(database, *to) == Some(number)
+                && own.group.plan().group(*to).is_some()
+                && lane.step != Step::Abandon;
+            // A receiver can't have a database that is still served here.
+            let is_confused = transfer.is_complete() && store.serves(database);
+            let state = transfer.copy.check(store);
+            if state == Err(Broken::Outrun) {
+                cx.note("database is written too fast", format_args!("{database}"));
+                self.outrun.insert(database, cx.now);
+            }
+            if !is_wanted || is_confused || state.is_err() {
+                lane.end_transfer(store);
+            }
+        }
+        let group = Own::of(store).group;
+        self.outrun.retain(|database, _| {
+            let wish = *group.plan().wishes.get(slot_of_database(*database));
+            store.serves(*database) && wish != group.me()
+        });
+    }
+
+    /// Returns the next step of the moves to a group.
+    fn next_step<M>(
         &mut self,
-        now: Instant,
-        own: Own<'_>,
+        cx: &mut Context<'_, M>,
+        store: &mut Store,
         to: GroupId,
         step: Step,
         view: &mut View,
-    ) -> Option<(Step, GroupId, GroupOp)> {
-        let Own { group, values } = own;
-        let (me, plan) = (group.me(), group.plan());
-        let size = |slots| values.slot_sizes(slots).map(|(_, size)| size as u64).sum::<u64>();
+    ) -> Option<Work> {
+        let own = Own::of(store);
+        let (me, plan) = (own.group.me(), own.group.plan());
         if let Step::Forget(slots, number) = step {
             return Some((Step::Idle, me, GroupOp::Forget { slots, number }));
         }
         if own.is_back() {
             return None;
         }
-        if let Some((slots, it)) =
-            group.slots().runs().find(|(_, it)| it.is(Phase::Leaving) && it.group == to)
-        {
-            let number = it.place.number;
-            let after = match step {
-                Step::Send(sent, of, after) if (&sent, of) == (&slots, number) => after,
-                _ => None,
-            };
-            let parcel =
-                group.parcel(values, slots.start, after.clone(), (self.parcel_bytes, view.writes));
-            return Some((Step::Send(slots, number, after), to, GroupOp::Take(parcel)));
+        if let Some((slots, number)) = own.leaving_for(to) {
+            return Some(self.send_given(cx, store, to, (slots, number), step, view));
         }
-        let pause = Duration::from_secs_f64(self.given_bytes as f64 / plan.speed.max(1) as f64);
-        let may_give_at = self.given_since + pause;
         if let Step::Give(slots, number) = step {
-            // Another lane may have given slots since this one asked.
-            if now >= may_give_at {
-                self.given_since = now;
-                self.given_bytes = 0;
-            }
-            self.given_bytes += size(&slots);
+            self.spend(cx.now, plan, size_of_keys(store, &slots));
             return Some((Step::Idle, me, GroupOp::Give { slots, number, to }));
         }
         // A group fetches plans only from those that it knows. They may all be down, or lack
@@ -219,19 +283,130 @@ impl Mover {
         if known.is_some_and(|version| version < plan.version) {
             return Some((Step::Tell(plan.version), to, GroupOp::Adopt(plan.clone())));
         }
-        let (slots, number) = own.next_slots(to, self.parcel_bytes / BATCHES_PER_PARCEL)?;
+
+        // Databases come last, and those that are written too fast after all others.
+        let copied = self.lanes[&to].transfer.as_ref().map(|it| it.copy.target().0);
+        let slots = own.next_slots(to, self.parcel_bytes / BATCHES_PER_PARCEL);
+        let database = match (copied, &slots) {
+            (None, None) => {
+                let databases = own.databases_for(to).into_iter();
+                Some(databases.min_by_key(|it| self.outrun.get(it))?)
+            }
+            _ => copied,
+        };
         if !view.is_known_to_all(plan, to) {
             view.is_urgent = true;
             return None;
         }
-        if now < may_give_at {
-            self.look_at = self.look_at.min(Some(may_give_at));
+        if let Some(database) = database {
+            return self.copy(cx.now, store, to, database);
+        }
+        let (slots, number) = slots?;
+        if cx.now < self.may_give_at(plan) {
+            self.wait_for_speed(plan);
             return None;
         }
         // Once the slots are given, they can't return. If the receiver were full or dead, no group
         // would serve them.
-        let ready = GroupOp::Ready { version: plan.version, bytes: size(&slots) };
+        let ready = ready(plan, size_of_keys(store, &slots));
         Some((Step::Ask(slots, number), to, ready))
+    }
+
+    /// Returns the next step of copying a database that is still served.
+    fn copy(&mut self, now: Instant, store: &mut Store, to: GroupId, database: u8) -> Option<Work> {
+        let own = Own::of(store);
+        let (plan, number) = (own.group.plan().clone(), own.number_of_move(database, to)?);
+        let slots = slot_of_database(database)..slot_of_database(database) + 1;
+        let (size, may_walk) = (self.parcel_size(), now >= self.may_give_at(&plan));
+        match self.transfer(store, to, database, number).next(store, size, may_walk) {
+            Next::Send(parcel, new_bytes) => {
+                self.spend(now, &plan, new_bytes);
+                Some((Step::Copy, to, parcel))
+            }
+            Next::AskForRoom => {
+                Some((Step::AskForRoom, to, ready(&plan, store.bytes_to_send(&slots))))
+            }
+            Next::Wait => {
+                self.wait_for_speed(&plan);
+                None
+            }
+            Next::Give(bytes) => {
+                let ready = ready(&plan, bytes + size_of_keys(store, &slots));
+                Some((Step::Ask(slots, number - 1), to, ready))
+            }
+        }
+    }
+
+    /// Returns the next parcel of slots that are given. Their database comes before their keys.
+    fn send_given<M>(
+        &mut self,
+        cx: &mut Context<'_, M>,
+        store: &mut Store,
+        to: GroupId,
+        (slots, number): (Range<Slot>, u64),
+        step: Step,
+        view: &View,
+    ) -> Work {
+        if let Some(&database) = store.databases_in(slots.clone()).first() {
+            if self.lanes[&to].transfer.is_none() {
+                cx.note("copies a database that is given", format_args!("{database}"));
+            }
+            let size = self.parcel_size();
+            let transfer = self.transfer(store, to, database, number);
+            if !transfer.is_complete() {
+                return (Step::Copy, to, transfer.copy.next_parcel(store, size.changes, size.keys));
+            }
+        }
+        let after = match step {
+            Step::Send(sent, of, after) if (&sent, of) == (&slots, number) => after,
+            _ => None,
+        };
+        let limits = (self.parcel_bytes, view.writes);
+        let parcel =
+            Own::of(store).group.parcel(store.values(), slots.start, after.clone(), limits);
+        (Step::Send(slots, number, after), to, GroupOp::Take(parcel))
+    }
+
+    /// Returns the copy for a move. Begins it if the lane has none, or another one.
+    fn transfer(
+        &mut self,
+        store: &mut Store,
+        to: GroupId,
+        database: u8,
+        number: u64,
+    ) -> &mut Transfer {
+        let id = self.new_id();
+        let lane = self.lane(to);
+        if lane.transfer.as_ref().is_some_and(|it| it.copy.target() != (database, number)) {
+            lane.end_transfer(store);
+        }
+        let begin = || Transfer::new(Outgoing::begin(store, database, number, id));
+        lane.transfer.get_or_insert_with(begin)
+    }
+
+    fn parcel_size(&self) -> ParcelSize {
+        let changes = self.parcel_bytes.max(1);
+        ParcelSize { changes, keys: changes.div_ceil(BATCHES_PER_PARCEL) }
+    }
+
+    /// Returns when the plan's speed allows the next keys.
+    fn may_give_at(&self, plan: &Plan) -> Instant {
+        self.given_since
+            + Duration::from_secs_f64(self.given_bytes as f64 / plan.speed.max(1) as f64)
+    }
+
+    fn wait_for_speed(&mut self, plan: &Plan) {
+        self.look_at = self.look_at.min(Some(self.may_give_at(plan)));
+    }
+
+    /// Counts bytes towards the plan's speed.
+    fn spend(&mut self, now: Instant, plan: &Plan, bytes: usize) {
+        // Another lane may have given slots since this one asked.
+        if now >= self.may_give_at(plan) {
+            self.given_since = now;
+            self.given_bytes = 0;
+        }
+        self.given_bytes += bytes as u64;
     }
 
     pub fn next_wakeup(&self) -> Option<Instant> {
@@ -239,103 +414,35 @@ impl Mover {
     }
 }
 
-impl Own<'_> {
-    /// Returns the next slots for a group, and their number: one slot, or as many as have `bytes`
-    /// together.
-    fn next_slots(self, to: GroupId, bytes: usize) -> Option<(Range<Slot>, u64)> {
-        let wished = self.group.plan().wishes.runs().filter(|(_, wish)| **wish == to);
-        let mut here = wished.flat_map(|(slots, _)| self.group.slots().within(slots));
-        let (slots, it) = here.find(|(_, it)| it.is(Phase::Serving))?;
-        let mut total = 0;
-        let too_much = self.values.slot_sizes(&slots).find(|(_, size)| {
-            total += size;
-            total > bytes && total > *size
-        });
-        Some((slots.start..too_much.map_or(slots.end, |(slot, _)| slot), it.place.number))
+impl Lane {
+    fn new(client: ClientId, now: Instant) -> Self {
+        Self {
+            client,
+            seq: Seq::default(),
+            step: Step::Idle,
+            is_busy: false,
+            resume_at: now,
+            told: 0,
+            transfer: None,
+        }
     }
 
-    /// Returns what the group has to do in its own log, apart from moves.
-    fn next_own_op(self, view: &mut View) -> Option<GroupOp> {
-        let (plan, me) = (self.group.plan(), self.group.me());
-        if let Some(later) = view.plan.as_ref().filter(|it| it.version > plan.version) {
-            return Some(GroupOp::Adopt(later.clone()));
+    /// Ends the copy, if there is one. The answer to its last operation then means nothing.
+    fn end_transfer(&mut self, store: &mut Store) {
+        let Some(transfer) = self.transfer.take() else { return };
+        transfer.copy.end(store);
+        // A slot that is given without its copy would wait for a whole new one.
+        if !matches!(self.step, Step::Send(..) | Step::Forget(..)) {
+            self.step = Step::Idle;
         }
-        if self.group.leftovers(self.values).is_some() {
-            return Some(GroupOp::DELETE_LEFTOVERS);
-        }
-        if let Some(op) = self.forget_replaced(view).filter(|_| !self.is_back()) {
-            return Some(op);
-        }
-        if !self.group.is_living() {
-            return None;
-        }
-        view.groups.insert(me, self.group.clone());
-        if let Some(op) = self.after_loss(view) {
-            return Some(op);
-        }
-        let is_first = plan.living().next().is_some_and(|first| first.id == me);
-        if !is_first || plan.groups.iter().all(|it| it.standing == Standing::Stays) {
-            return None;
-        }
-        view.is_urgent = true;
-        let mut next = plan.clone();
-        next.groups.retain(|it| it.standing == Standing::Stays);
-        next.version += 1;
-        is_fulfilled(plan, &view.groups)
-            .then_some(GroupOp::Change { previous: plan.version, plan: next })
     }
+}
 
-    /// Returns what to do about slots that a lost group had, or was about to get or to give.
-    ///
-    /// Once all other groups know of the loss, none gives a slot to the lost group or takes one
-    /// from it. So the numbers of such slots stay as they are, and all groups agree on an heir: the
-    /// one that knows the highest number. It may still have the keys.
-    ///
-    /// All surveys must have the present plan, not only its era:
-    ///
-    /// 1. Long after a loss, B gives a slot to C. C gives it to D, and leaves the store.
-    /// 2. B gets the plan without C, but its survey of D is older than the move. It would serve the
-    ///    slot beside D.
-    fn after_loss(self, view: &View) -> Option<GroupOp> {
-        let (plan, me) = (self.group.plan(), self.group.me());
-        if plan.era() == 0 {
-            return None;
-        }
-        // The highest number of each slot, whether a living group has it under that number, and the
-        // heir.
-        let mut latest = BySlot::<Option<(u64, bool, GroupId)>>::default();
-        for id in plan.living().map(|it| it.id) {
-            let group = view.groups.get(&id).filter(|it| it.plan().version == plan.version)?;
-            for (slots, it) in group.slots().runs() {
-                let found = (it.place.number, plan.group(it.group).is_some());
-                let is_later =
-                    |old: &Option<(u64, bool, _)>| old.is_none_or(|old| (old.0, old.1) < found);
-                latest.update(slots, |old| is_later(old).then_some(Some((found.0, found.1, id))));
-            }
-        }
-        let (slots, _) =
-            latest.runs().find(|(_, it)| matches!(it, Some((_, false, id)) if *id == me))?;
-        Some(GroupOp::Revive { slots, era: plan.era() })
-    }
+/// Returns the size of the keys in some slots, without their databases.
+fn size_of_keys(store: &Store, slots: &Range<Slot>) -> usize {
+    store.values().slot_sizes(slots).map(|(_, size)| size).sum()
+}
 
-    /// Returns whether the group is lost, and back. It keeps what it has, for people to look at.
-    fn is_back(self) -> bool {
-        !self.group.is_living() && self.group.slots().runs().any(|(_, it)| it.is(Phase::Serving))
-    }
-
-    /// Forgets a copy whose receiver has left or is lost, once a group of the plan knows a later
-    /// move. No confirmation will come.
-    fn forget_replaced(self, view: &View) -> Option<GroupOp> {
-        let plan = self.group.plan();
-        let runs = self.group.slots().runs();
-        let mut unconfirmed =
-            runs.filter(|(_, it)| it.is(Phase::Leaving) && plan.group(it.group).is_none());
-        unconfirmed.find_map(|(slots, it)| {
-            let number = it.place.number;
-            let groups = plan.living().filter_map(|it| view.groups.get(&it.id));
-            let mut known = groups.flat_map(|group| group.slots().within(slots.clone()));
-            let (slots, _) = known.find(|(_, it)| it.place.number > number)?;
-            Some(GroupOp::Forget { slots, number })
-        })
-    }
+fn ready(plan: &Plan, bytes: usize) -> GroupOp {
+    plan.guard(GroupOp::Ready { version: plan.version, bytes: bytes as u64 })
 }

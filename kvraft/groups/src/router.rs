@@ -4,6 +4,8 @@
 //! pieces have the same number in the client's session. The next pass begins when all are answered,
 //! with the commands whose slots have moved. A second piece under way to the same group could
 //! overtake the first, which would then be refused as superseded.
+//!
+//! A command for a whole database has one slot, so it is never split.
 
 use super::MAX_LEAD;
 use super::encodings::Outcome;
@@ -11,10 +13,10 @@ use super::failure_detector::FailureDetector;
 use super::rpcs::{Caller, Rpcs, deadline};
 use super::view::View;
 use kvraft::rsm::{self, ClientId, Finished, NoAnswer, OnceOp, Seq, SessionId};
-use kvraft::slots::{SLOTS, Slot, slot_of};
+use kvraft::slots::{SLOTS, Slot, slot_of, slot_of_database};
 use kvraft::store::group::{GroupId, GroupOp, Refusal, Route, UNANSWERED};
 use kvraft::store::internal::{Walk, Walked};
-use kvraft::store::{Command, Response};
+use kvraft::store::{Command, DATABASES, Response};
 use labrpc::{Context, Instant};
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -31,6 +33,19 @@ pub(super) struct Router {
     jobs: BTreeMap<usize, Job>,
     /// When the jobs that have no piece under way go on.
     due: BTreeSet<(Instant, usize)>,
+    /// The [kept](Sender::Server) jobs that have ended without an answer.
+    unanswered: BTreeMap<usize, Job>,
+}
+
+/// Who has started a command.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Sender {
+    Client,
+    /// The router keeps the command if it gets no answer, so that it can be
+    /// [repeated](Router::repeat).
+    Server,
+    /// The command is being repeated. It also waits for a silent group.
+    ServerAgain,
 }
 
 /// A client's command.
@@ -48,6 +63,9 @@ struct Job {
     deadline: Instant,
     is_any_done: bool,
     why_unanswered: NoAnswer,
+    sender: Sender,
+    /// The latest piece of a kept job, unless it is known not to be done.
+    in_doubt: Option<(GroupId, OnceOp<Command>)>,
 }
 
 #[derive(Default)]
@@ -67,7 +85,13 @@ struct Part {
 
 impl Router {
     pub fn new(random: u64) -> Self {
-        Self { first_id: random, passes: Vec::new(), jobs: BTreeMap::new(), due: BTreeSet::new() }
+        Self {
+            first_id: random,
+            passes: Vec::new(),
+            jobs: BTreeMap::new(),
+            due: BTreeSet::new(),
+            unanswered: BTreeMap::new(),
+        }
     }
 
     pub fn start(
@@ -76,16 +100,17 @@ impl Router {
         session: usize,
         command: Command,
         once: Option<(SessionId, Seq)>,
+        sender: Sender,
     ) {
-        let deadline = deadline(now, command.size());
+        let deadline = deadline(now, size(&command));
         // A client's own number stands for one request.
-        let is_valid = once.is_none() || command.slot().is_some();
+        let is_valid = once.is_none() || slot_of_command(&command).is_some();
         let (commands, is_all) = match command {
             Command::All(commands) => (commands, true),
             command => (vec![command], false),
         };
         let part = |command: Command| {
-            let slot = command.slot();
+            let slot = slot_of_command(&command);
             let is_valid = is_valid && (slot.is_some() || command.is_for_all_keys());
             Part { command, slot, response: (!is_valid).then_some(UNANSWERED) }
         };
@@ -99,14 +124,33 @@ impl Router {
             deadline,
             is_any_done: false,
             why_unanswered: NoAnswer::NoMajority,
+            sender,
+            in_doubt: None,
         };
         let old = self.jobs.insert(session, job);
         assert!(old.is_none(), "session {session} does one command at a time");
         self.due.insert((now, session));
     }
 
+    /// Goes on with a kept command that has got no answer. It still takes effect at most once,
+    /// because only the group that may have done it can send it elsewhere.
+    pub fn repeat(&mut self, now: Instant, rpcs: &mut Rpcs, session: usize) {
+        let mut job = self.unanswered.remove(&session).expect("the command has got no answer");
+        job.sender = Sender::ServerAgain;
+        job.deadline = deadline(now, size(&job.parts[0].command));
+        job.first_open = 0;
+        if let Some((group, op)) = job.in_doubt.clone() {
+            let id = rpcs.restart(Caller::Client(session), group, op, job.deadline);
+            job.pieces.push((id, vec![0]));
+        } else {
+            self.due.insert((now, session));
+        }
+        self.jobs.insert(session, job);
+    }
+
     /// Stops waiting for the command of a session. Returns whether there was one.
     pub fn cancel(&mut self, rpcs: &mut Rpcs, session: usize) -> bool {
+        self.unanswered.remove(&session);
         let Some(job) = self.jobs.remove(&session) else { return false };
         for (id, _) in job.pieces {
             rpcs.cancel(id);
@@ -125,6 +169,9 @@ impl Router {
         let Some(job) = self.jobs.get_mut(&session) else { return };
         let Some(piece) = job.pieces.iter().position(|(it, _)| *it == id) else { return };
         let (_, parts) = job.pieces.swap_remove(piece);
+        if matches!(outcome, Outcome::Refused(Refusal::Moved(_)) | Outcome::Misrouted) {
+            job.in_doubt = None;
+        }
         match outcome {
             Outcome::Done(response) => {
                 job.is_any_done = true;
@@ -172,9 +219,13 @@ impl Router {
                 job.cursor = Cursor::default();
             }
             if job.first_open == job.parts.len() || now >= job.deadline {
-                let job = self.jobs.remove(&session).expect("it was there");
-                finished.push_back((session, job.into_outcome()));
-            } else if job.give_up_silent(view, detector) {
+                let mut job = self.jobs.remove(&session).expect("it was there");
+                let outcome = job.take_outcome();
+                if job.sender != Sender::Client && outcome.is_err() {
+                    self.unanswered.insert(session, job);
+                }
+                finished.push_back((session, outcome));
+            } else if job.sender != Sender::ServerAgain && job.give_up_silent(view, detector) {
                 self.due.insert((now, session));
             } else {
                 self.begin_pass(now, view, rpcs, session);
@@ -200,8 +251,12 @@ impl Router {
             slots.sort_unstable();
             slots.dedup();
             let route = Route { slots, own_since: job.once.map(|_| of.since) };
-            let op = GroupOp::Client { route, command: job.command(&parts) }.into();
+            let op = Command::from(GroupOp::Client { route, command: job.command(&parts) });
             let op = OnceOp { session: of, seq, op };
+            // With a session of its own, a command can be repeated anywhere.
+            if job.sender != Sender::Client && job.once.is_none() && !op.op.is_read() {
+                job.in_doubt = Some((group, op.clone()));
+            }
             job.pieces.push((rpcs.start(Caller::Client(session), group, op, job.deadline), parts));
         }
         if job.pieces.is_empty() {
@@ -213,6 +268,21 @@ impl Router {
     pub fn next_wakeup(&self) -> Option<Instant> {
         self.due.first().map(|(at, _)| *at)
     }
+}
+
+/// Returns the slot that a command needs, if that is a single one.
+fn slot_of_command(command: &Command) -> Option<Slot> {
+    match command {
+        Command::In { database, .. } => Some(slot_of_database(*database % DATABASES)),
+        // `DATABASES ENABLE` creates database 1.
+        _ if command.asks_for_databases() => Some(slot_of_database(1)),
+        _ => command.slot(),
+    }
+}
+
+/// Returns about how many bytes a command has. Its own size leaves out the words of calls.
+fn size(command: &Command) -> usize {
+    if command.has_call() { labgob::encoded_len(command) } else { command.size() }
 }
 
 /// What one group gets in a pass.
@@ -322,8 +392,8 @@ impl Job {
         };
     }
 
-    fn into_outcome(self) -> Result<rsm::Outcome<Response>, NoAnswer> {
-        let responses = self.parts.into_iter().map(|part| part.response.unwrap_or(UNANSWERED));
+    fn take_outcome(&mut self) -> Result<rsm::Outcome<Response>, NoAnswer> {
+        let responses = self.parts.iter_mut().map(|it| it.response.take().unwrap_or(UNANSWERED));
         let mut responses: Vec<_> = responses.collect();
         if !responses.is_empty() && responses.iter().all(|it| *it == UNANSWERED) {
             return Err(self.why_unanswered);

@@ -7,9 +7,11 @@
 use super::contacts::Trouble;
 use super::encodings::{Outcome, SECOND_OPINION};
 use super::view::View;
+use super::visits::{Visitor, Visits, as_visit};
 use super::{Answer, Ask, Cx, Request};
 use kvraft::rsm::{Gateway, NoAnswer, OnceOp};
 use kvraft::store::group::{GroupId, GroupOp, Refusal};
+use kvraft::store::internal::MAX_VISIT;
 use kvraft::store::{Command, Store};
 use labrpc::Instant;
 use raft::Consensus;
@@ -140,6 +142,19 @@ impl Rpcs {
         self.by_id.insert(self.last_id, rpc);
         self.unsent.push(self.last_id);
         self.last_id
+    }
+
+    /// Does what [`start`](Self::start) does, for an operation of which copies may have left.
+    pub fn restart(
+        &mut self,
+        caller: Caller,
+        group: GroupId,
+        op: OnceOp<Command>,
+        deadline: Instant,
+    ) -> u64 {
+        let id = self.start(caller, group, op, deadline);
+        self.by_id.get_mut(&id).expect("it is new").copies = 1;
+        id
     }
 
     /// Stops waiting for an RPC. Its operation may still be done.
@@ -294,11 +309,17 @@ impl Rpcs {
         cx: &mut Cx<'_, R>,
         view: &View,
         me: GroupId,
+        visits: &mut Visits,
     ) {
         self.close_abandoned(gateway);
         for id in std::mem::take(&mut self.unsent) {
             let Some(rpc) = self.by_id.get_mut(&id) else { continue };
-            let timer = if rpc.group == me {
+            let is_visit = as_visit(&rpc.op.op).is_some();
+            let timeout = REQUEST_TIMEOUT + if is_visit { MAX_VISIT } else { Duration::ZERO };
+            let timer = if rpc.group == me && is_visit {
+                visits.add(Visitor::Own(id), rpc.op.op.clone());
+                cx.now + timeout
+            } else if rpc.group == me {
                 // The gateway repeats the operation itself.
                 let session = gateway.open();
                 gateway.start_once(cx, session, rpc.op.clone());
@@ -317,12 +338,17 @@ impl Rpcs {
                     }
                 }
                 rpc.sent = Some(Sent::To(address.clone()));
-                cx.now + REQUEST_TIMEOUT * (1 + (labgob::encoded_len(&rpc.op) >> 20) as u32)
+                cx.now + timeout + REQUEST_TIMEOUT * (labgob::encoded_len(&rpc.op) >> 20) as u32
             } else {
                 cx.now + MAX_PAUSE
             };
             self.set_timer(id, timer);
         }
+    }
+
+    /// Returns whether an RPC has begun or ended, and that isn't handled yet.
+    pub fn has_work(&self) -> bool {
+        !self.unsent.is_empty() || !self.finished.is_empty()
     }
 
     pub fn next_wakeup(&self) -> Option<Instant> {

@@ -1,6 +1,7 @@
 //! Makes the answers to clients from the responses of the store.
 
 use crate::errors::{INFINITE, NOT_A_FLOAT, NOT_AN_INTEGER, OVERFLOW, WRONG_TYPE};
+use crate::flush::Flush;
 use crate::glob::Pattern;
 use crate::meaning::Condition;
 use crate::scripts::locks::Reply;
@@ -95,7 +96,7 @@ pub(crate) enum Answer {
     /// random one is drawn.
     RandomKey { found: Vec<Bytes>, may_wrap: Option<bool> },
     /// The answer is `OK` when all groups have deleted their keys.
-    Cleared { has_begun: bool },
+    Cleared(Flush),
     /// The answer is a number that may have a fraction.
     Float,
     /// The answer is the part of a value between two places, which count from the end if they are
@@ -156,15 +157,15 @@ pub(crate) struct Needs {
     pub guarantee: Guarantee,
 }
 
-/// What a store with a single group always gives, and one with several groups may not.
+/// What a whole database always gives, and one that groups have split may not.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Guarantee {
     None,
     /// The store must do the commands at one moment, so with groups, their keys must be in one
     /// slot.
     OneMoment,
-    /// The store must not get groups before the response. That changes the order of the keys, and
-    /// groups run no calls.
+    /// The database must not be split before the response. That changes the order of the keys, and
+    /// ends calls.
     NoJoin,
 }
 
@@ -175,7 +176,7 @@ impl Answer {
             Self::Response
             | Self::OneOf(_)
             | Self::RandomKey { .. }
-            | Self::Cleared { .. }
+            | Self::Cleared(_)
             | Self::Float
             | Self::Range(_)
             | Self::TimeLeft { .. } => (1, Guarantee::None),
@@ -221,8 +222,8 @@ impl Answer {
 
     /// Returns the error for a command without a response, if the usual one would mislead.
     pub fn unanswered(&self) -> Option<&'static str> {
-        let Self::Cleared { has_begun } = self else { return None };
-        Some(if *has_begun { SOME_CLEARED } else { NONE_CLEARED })
+        let Self::Cleared(flush) = self else { return None };
+        Some(if flush.has_begun() { SOME_CLEARED } else { NONE_CLEARED })
     }
 
     /// Returns what to ask the store next, if its response isn't enough for the answer.
@@ -255,10 +256,7 @@ impl Answer {
                     Some(Command::Scan { after: Some(keys.last()?.clone()), limit })
                 }
             }
-            (Self::Cleared { has_begun: has_begun @ false }, Response::Integer(_)) => {
-                *has_begun = true;
-                Some(Command::Clear)
-            }
+            (Self::Cleared(flush), _) => flush.next(response, shared),
             _ => None,
         }
     }
@@ -326,7 +324,7 @@ impl Answer {
             (Self::Call(_) | Self::Published(_) | Self::KeysOfType(_), [it]) => {
                 Self::write_reply(it, writer);
             }
-            (Self::Response | Self::Float | Self::Cleared { .. }, [response])
+            (Self::Response | Self::Float | Self::Cleared(_), [response])
             | (Self::First, [response, _]) => {
                 write_response(response, writer);
             }

@@ -68,8 +68,8 @@ pub(crate) struct Batch {
     pub once: Option<OnceId>,
     /// Whether that command is `GETDEL` or `GETEX`, whose earlier copy may have taken another path.
     pub once_has_two_forms: bool,
-    /// Whether the commands were made for a store with groups.
-    has_groups: bool,
+    /// Whether the commands were made for a database that groups have split.
+    is_split: bool,
     /// Whether an item may keep others out of its request. Plain reads don't.
     may_split: bool,
     /// Whether an item has a call.
@@ -152,8 +152,9 @@ impl Batch {
         self.changes_connection |= matches!(answer, Answer::Watch(_));
         // A command for all keys visits the groups in several steps, so it goes alone. Otherwise
         // one group might refuse the commands before it while another does those after it.
-        let is_walk = shared.has_groups() && has_command_for_all_keys(&self.commands[start..]);
-        let sharing = if is_walk { Sharing::Alone } else { sharing };
+        let is_walk = shared.is_split() && has_command_for_all_keys(&self.commands[start..]);
+        let is_alone = is_walk || matches!(answer, Answer::Cleared(_));
+        let sharing = if is_alone { Sharing::Alone } else { sharing };
         let item = self.push(Answers::One(answer), is_write, sharing, shared);
         if extra.has_time_of_day {
             let (commands, since) = (0..item.places.len(), shared.time_of_day());
@@ -173,7 +174,7 @@ impl Batch {
         self.size += size;
         self.input += input;
         self.changes_connection |= has_local;
-        if shared.has_groups() {
+        if shared.is_split() {
             withdraw_offers(&mut commands);
         }
         let has_call = commands.iter().any(Command::has_call);
@@ -226,7 +227,7 @@ impl Batch {
         let has_offer = answers.has_offer();
         self.has_offer |= has_offer;
         self.may_split |= is_write || has_call || sharing == Sharing::Alone;
-        self.has_groups = shared.has_groups();
+        self.is_split = shared.is_split();
         self.items.push(Item {
             answers,
             places,
@@ -247,8 +248,8 @@ impl Batch {
             self.responses.resize(self.commands.len(), Response::Stored);
             self.is_open.resize(self.commands.len(), true);
         }
-        if self.has_groups != shared.has_groups() {
-            self.on_first_join(shared);
+        if self.is_split != shared.is_split() {
+            self.on_split(shared);
         }
         let (first, mut commands) = (self.answered, 0);
         while let Some(item) = self.items.get(self.answered).filter(|item| !self.is_pending(item)) {
@@ -271,8 +272,8 @@ impl Batch {
     }
 
     /// Ends the items that groups can't do as they were made.
-    fn on_first_join(&mut self, shared: &Shared) {
-        self.has_groups = true;
+    fn on_split(&mut self, shared: &Shared) {
+        self.is_split = true;
         withdraw_offers(&mut self.commands);
         for number in self.answered..self.items.len() {
             let is_pending = self.is_pending(&self.items[number]);

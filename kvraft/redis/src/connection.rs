@@ -168,10 +168,16 @@ impl Connection {
         mem::swap(&mut self.writer.output, output);
     }
 
+    /// Lets the limits and the rules of this client's database apply, until another client enters.
+    #[inline]
+    pub(crate) fn enter(&self) {
+        self.shared.select(Some(self.database));
+    }
+
     /// Returns whether the leader can run this client's commands.
     #[inline]
     pub(crate) fn has_leader_path(&self) -> bool {
-        self.engine.is_some() && !self.shared.has_groups()
+        self.engine.is_some() && !self.shared.is_split()
     }
 
     pub(crate) fn engine(&self) -> &Engine {
@@ -191,6 +197,7 @@ impl Connection {
         self.set_name(b"");
         self.writer.is_resp3 = false;
         self.database = 0;
+        self.enter();
         self.set_user(self.shared.users.get().anonymous());
         self.writer.status("RESET");
     }

@@ -11,12 +11,12 @@ use crate::connection::Connection;
 use crate::draft::host::Host;
 use crate::draft::watchdog::Watchdog;
 use crate::engine::Engine;
+use crate::hub::Router;
 use crate::limits::Limits;
 use crate::shared::Shared;
 use failover::Failover;
 use kvraft::rsm::Finished;
 use kvraft::rsm::internal::{Execution, ExecutionResults};
-use kvraft::store::group::UNANSWERED;
 use kvraft::store::{Command, Response, Store};
 use labrpc::Instant;
 use leader_clock::LeaderClock;
@@ -59,9 +59,10 @@ pub struct Driver {
     watchdog: Option<Watchdog>,
 }
 
-/// Returns whether a request only asks how far the leader has applied its log.
+/// Returns whether a request only asks how far the leader has applied its log. In a database of a
+/// store with groups, it asks for the count of messages instead.
 fn is_catch_up(request: &Command) -> bool {
-    matches!(request, Command::Call(call) if call.words.is_empty())
+    matches!(request.split_database().1, Command::Call(call) if call.words.is_empty())
 }
 
 impl Driver {
@@ -142,11 +143,7 @@ impl Driver {
         if !execution.writes.is_empty() && self.answered < replica.applied() {
             return false;
         }
-        self.results = Some(if store_of(server).membership().is_some() {
-            refuse(&execution, replica.applied())
-        } else {
-            self.execute(server, &execution)
-        });
+        self.results = Some(self.execute(server, &execution));
         true
     }
 
@@ -155,12 +152,13 @@ impl Driver {
         server: &Server<Store>,
         execution: &Execution<'_, Command>,
     ) -> ExecutionResults<Command, Response> {
+        self.shared.select(None);
         let began = self.engine.clock.now();
         let hub = self.engine.hub.borrow();
         let host = Host {
             shared: &self.shared,
             clock: &self.engine.clock,
-            subscribers: hub.subscribers(),
+            audience: hub.audience(),
             watchdog: self.watchdog.as_ref(),
         };
         let interpreter = &mut self.engine.interpreter.borrow_mut();
@@ -174,7 +172,11 @@ impl Driver {
         let mut is_awaited = false;
         for (response, request) in reads.iter_mut().zip(&execution.reads) {
             if is_catch_up(request) {
-                *response = Response::Integer(applied.get().cast_signed());
+                let target = match request {
+                    Command::Group { .. } => store_of(server).messages(request.split_database().0),
+                    _ => applied.get(),
+                };
+                *response = Response::Integer(target.cast_signed());
                 is_awaited = true;
             }
         }
@@ -198,29 +200,35 @@ impl Driver {
         }
     }
 
-    /// Frees memory, and advances the hub. `finished` yields the results of the gateway; those that
-    /// it takes but doesn't need come out of [`next_finished`](Self::next_finished).
+    /// Frees memory, and advances the hub. The results that it takes from the router but doesn't
+    /// need come out of [`next_finished`](Self::next_finished).
     #[inline]
     pub fn advance(
         &mut self,
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,
-        finished: &mut dyn Iterator<Item = Finished<Response>>,
+        router: &mut dyn Router,
     ) {
         self.inform_connections(store_of(server), cx.now);
         self.reclaimer.advance(server, cx);
         self.has_execution = server.server().has_execution();
         self.applied = server.server().applied();
         let mut hub = self.engine.hub.borrow_mut();
+        if self.shared.has_groups() {
+            hub.use_groups();
+            while let Some((visit, database, question)) = router.next_visit() {
+                hub.on_visit(visit, database, &question, cx.now);
+            }
+        }
         if let Some(notifications) =
             server.unrecorded_service().take_notifications(hub.has_waiters())
         {
-            hub.on_notifications(*notifications);
+            hub.on_notifications(*notifications, cx.now);
         }
         if hub.is_used() || self.polls.is_used() || self.leader_clock.is_asking() {
-            for result in finished {
+            while let Some(result) = router.next_finished() {
                 let for_client = hub
-                    .on_finished(server, cx, result)
+                    .on_finished(server, cx, router, result)
                     .and_then(|it| self.leader_clock.on_finished(server, cx.now, &self.shared, it))
                     .and_then(|it| self.polls.on_finished(it));
                 self.finished.extend(for_client);
@@ -233,7 +241,7 @@ impl Driver {
         if hub.is_used() {
             let members = server.server().members();
             let servers = members.map_or(self.founders.len(), |it| it.servers.len());
-            hub.advance(server, cx, &self.shared, &self.engine.clock, servers);
+            hub.advance(server, cx, router, (&self.shared, &self.engine.clock), servers);
         }
     }
 
@@ -241,6 +249,7 @@ impl Driver {
     #[inline]
     fn inform_connections(&mut self, store: &Store, now: Instant) {
         let shared = &self.shared;
+        shared.select(None);
         shared.step_time.set(Some(now));
         if store.has_further_databases() {
             shared.has_databases.set(true);
@@ -341,17 +350,4 @@ impl Driver {
 #[inline]
 fn store_of(server: &Server<Store>) -> &Store {
     server.server().service().service()
-}
-
-/// Refuses calls that were on their way when the store got groups.
-fn refuse(
-    execution: &Execution<'_, Command>,
-    applied: Index,
-) -> ExecutionResults<Command, Response> {
-    ExecutionResults {
-        reads: vec![UNANSWERED; execution.reads.len()],
-        writes: vec![Err(UNANSWERED); execution.writes.len()],
-        applied,
-        is_awaited: false,
-    }
 }

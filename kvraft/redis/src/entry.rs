@@ -115,7 +115,7 @@ pub struct Plain {
 pub enum Route {
     /// The connection answers it.
     Local,
-    /// The connection passes it to the server's hub, which groups don't have.
+    /// The connection passes it to the server's hub.
     Hub,
     /// It has a plain form that is always right.
     Store,
@@ -125,6 +125,8 @@ pub enum Route {
     ByLevel(fn(Arguments<'_>) -> bool),
     /// Its plain form is right only while the store has no database but 0.
     AllDatabases,
+    /// Its plain form is good only if this server's own replica has the database.
+    OwnReplica,
     /// Its plain form is only for the scripts of lock libraries.
     ByScript(fn(Arguments<'_>, &ScriptCache) -> ScriptKind),
     /// Only servers send it, to the leader.
@@ -361,9 +363,9 @@ impl Entry {
         !self.mode.is_read()
     }
 
-    /// Returns whether a store with groups has the command, at least for some arguments.
+    /// Returns whether a database that groups have split has the command, at least for some arguments.
     #[inline]
-    pub fn works_with_groups(&self) -> bool {
+    pub fn works_when_split(&self) -> bool {
         !matches!(self.route, Route::Hub | Route::Leader | Route::Internal)
     }
 

@@ -11,8 +11,6 @@ pub const OVERFLOW: &str = "ERR increment or decrement would overflow";
 pub const INFINITE: &str = "ERR increment would produce NaN or Infinity";
 pub const NO_SUCH_KEY: &str = "ERR no such key";
 pub const NO_SUCH_DATABASE: &str = "ERR DB index is out of range";
-pub const ONLY_DATABASE_0: &str =
-    "ERR DB index is out of range: a store with groups has only database 0";
 pub const OTHER_DATABASE: &str =
     "ERR a command, a script or a transaction can use only the selected database";
 pub const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";

@@ -1,49 +1,63 @@
 //! Keeps a server's waiters and subscribers up to date with the log.
 //!
-//! A client that waits or subscribes stays at its own server, which may be a follower. The driver
-//! tells the hub what that server's replica has applied, and the hub writes to the mailboxes of the
-//! clients. Its parts are:
+//! A client that waits or subscribes stays at its own server, which may be a follower, or belong to
+//! another group than its database. The driver tells the hub what that server's replica has
+//! applied, and the hub writes to the mailboxes of the clients. Its parts are:
 //!
 //! | part | job |
 //! |---|---|
 //! | [`waiters`] | the clients in a blocking command, such as `BLPOP` |
 //! | [`dry_run`] | runs their commands on this replica, to see which are worth sending |
 //! | [`shares`] | leaves some elements to the waiters of other servers |
+//! | [`channels`] | joins the next four parts |
 //! | [`subscribers`] | which client has subscribed to what |
 //! | [`backlog`] | the messages that are applied, but not delivered yet |
 //! | [`queries`] | `PUBSUB` and `CLIENT`, which need the clients of all servers |
 //! | [`catch_ups`] | finds out when this replica has all that the leader had applied |
-//! | [`operations`] | what the server sends to the leader for these parts |
+//! | [`feeds`], [`archive`] | with groups: bring the messages of a database to any server |
+//! | [`visits`] | with groups: what a server asks a server of another group |
+//! | [`operations`] | what the server sends for these parts |
 //!
 //! The hub makes two promises. No client keeps waiting while one of its keys has an element for it.
 //! A subscriber gets each message exactly once, from the confirmation of its subscription on. If a
 //! server can't keep a promise, it disconnects the client, whose library then reconnects.
 
+mod archive;
 mod backlog;
 mod catch_ups;
+mod channels;
 mod dry_run;
+mod feeds;
 mod operations;
 pub mod queries;
 mod shares;
 pub mod subscribers;
+mod visits;
 pub mod waiters;
+
+pub use operations::Router;
 
 use crate::draft::host::{Clock, Host};
 use crate::mailbox::{Blocker, Notifier, SharedMailbox, WaiterId};
 use crate::meaning::is_unanswered;
 use crate::shared::Shared;
-use backlog::Backlog;
-use catch_ups::{CatchUps, SubscriptionChange};
+use archive::Archive;
+use catch_ups::{MAX_LAG, SubscriptionChange};
+use channels::Channels;
+use feeds::Feed;
+use kvraft::rsm::internal::Envelope;
 use kvraft::rsm::{Finished, NoAnswer, Outcome};
 use kvraft::store::internal::calls::{Message, Mode, Notifications, Published};
-use kvraft::store::{Response, Store};
+use kvraft::store::{DATABASES, Response, Store};
 use labrpc::Instant;
 use operations::{Next, Operation, OperationKind, OperationResult, Operations, call};
-use queries::{Queries, Question};
+use queries::Question;
 use raft::Index;
 use replicated::host::Server;
 use replicated::host::dispatch::Cx;
 use replicated::resp::Copied;
+use std::collections::BTreeMap;
+use std::iter;
 use subscribers::{CHANNELS, Subscribers};
 use waiters::{Blocking, Waiters};
 
@@ -51,14 +65,62 @@ use waiters::{Blocking, Waiters};
 #[derive(Default)]
 pub struct Hub {
     waiters: Waiters,
-    subscribers: Subscribers,
-    backlog: Backlog,
-    queries: Queries,
-    catch_ups: CatchUps,
+    audience: Audience,
+    archive: Archive,
     operations: Operations,
     notifier: Notifier,
     is_used: bool,
     is_stopping: bool,
+}
+
+/// All subscribers of a server.
+pub struct Audience {
+    /// Follows the server's own log. With groups, only the clients of Sentinel subscribe here.
+    own: Channels,
+    /// By database.
+    feeds: BTreeMap<u8, Feed>,
+    has_groups: bool,
+}
+
+impl Default for Audience {
+    fn default() -> Self {
+        Self { own: Channels::new(None), feeds: BTreeMap::new(), has_groups: false }
+    }
+}
+
+impl Audience {
+    /// Returns how often this server would deliver a message that is published in a database.
+    pub fn count_receivers(&self, database: u8, space: u8, channel: &[u8]) -> usize {
+        let channels = if self.has_groups {
+            self.feeds.get(&database).map(|feed| &feed.channels)
+        } else {
+            Some(&self.own)
+        };
+        channels.map_or(0, |it| it.subscribers.count_receivers(space, channel))
+    }
+
+    pub fn subscribers(&self) -> impl Iterator<Item = &Subscribers> {
+        self.all().map(|it| &it.subscribers)
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Channels> {
+        iter::once(&self.own).chain(self.feeds.values().map(|feed| &feed.channels))
+    }
+
+    fn all_mut(&mut self) -> impl Iterator<Item = &mut Channels> {
+        iter::once(&mut self.own).chain(self.feeds.values_mut().map(|feed| &mut feed.channels))
+    }
+
+    fn feed(&mut self, database: u8) -> &mut Feed {
+        self.feeds.entry(database).or_insert_with(|| Feed::new(database))
+    }
+
+    fn channels(&mut self, feed: Option<u8>) -> &mut Channels {
+        match feed {
+            Some(database) => &mut self.feed(database).channels,
+            None => &mut self.own,
+        }
+    }
 }
 
 // For the connections.
@@ -72,14 +134,22 @@ impl Hub {
     /// Takes a command that subscribes or unsubscribes. It takes effect after the next catch-up.
     pub fn change_subscriptions(&mut self, client: SharedMailbox, command: Copied) {
         self.is_used = true;
-        self.catch_ups.add_change(SubscriptionChange { client, command });
+        let feed = client.borrow().feed;
+        self.audience.channels(feed).catch_ups.add_change(SubscriptionChange { client, command });
     }
 
-    /// Blocks a client until the servers have answered a question. No other query in the cluster
-    /// may have this `id`.
-    pub fn query(&mut self, client: SharedMailbox, id: u64, question: Question, shared: &Shared) {
+    /// Blocks a client until the servers have answered a question: those that follow a feed, or
+    /// those of this cluster. No other query in the store may have this `id`.
+    pub fn query(
+        &mut self,
+        client: SharedMailbox,
+        (feed, id): (Option<u8>, u64),
+        question: Question,
+        shared: &Shared,
+    ) {
         self.is_used = true;
-        self.queries.add(client, id, question, &self.subscribers, shared);
+        let Channels { queries, subscribers, .. } = self.audience.channels(feed);
+        queries.add(client, id, question, subscribers, shared);
     }
 
     /// Ends the wait and the subscriptions of a client, and closes its mailbox.
@@ -89,11 +159,11 @@ impl Hub {
         if let Some(Blocker::Waiter(id)) = mailbox.blocked_by {
             self.waiters.leave(id);
         }
-        self.subscribers.leave(&mut mailbox);
+        self.audience.channels(mailbox.feed).subscribers.leave(&mut mailbox);
     }
 
-    pub fn subscribers(&self) -> &Subscribers {
-        &self.subscribers
+    pub fn audience(&self) -> &Audience {
+        &self.audience
     }
 }
 
@@ -111,14 +181,14 @@ impl Hub {
         !self.waiters.is_empty()
     }
 
-    /// Returns whether any client waits or is subscribed.
-    pub fn has_clients(&self) -> bool {
-        self.has_waiters() || !self.subscribers.is_empty()
-    }
-
     /// Returns how many clients have found nothing, and wait.
     pub fn blocked_clients(&self) -> usize {
         self.waiters.blocked()
+    }
+
+    /// Returns how many clients wait or are subscribed in database 0.
+    pub fn clients_in_database_0(&self) -> usize {
+        self.waiters.count_in(0) + self.audience.own.subscribers.count_in(0)
     }
 
     /// Returns whether the server can end without losing an element.
@@ -129,14 +199,29 @@ impl Hub {
     /// Sends the leader a command without arguments, whose reply isn't needed.
     pub fn tell_leader(&mut self, name: &str) {
         self.is_used = true;
-        self.operations.add(OperationKind::Notice, call(vec![name.into()], Mode::Read), None);
+        self.operations.add(OperationKind::Notice, None, call(vec![name.into()], Mode::Read), None);
     }
 
     /// Delivers a message of this server to its own subscribers.
     pub fn announce(&mut self, channel: &str, text: &str) {
         self.is_used = true;
-        let message = Message { space: CHANNELS, channel: channel.into(), payload: text.into() };
-        self.backlog.extend(vec![Published { entry: Index::BEFORE_FIRST, database: 0, message }]);
+        for channels in self.audience.all_mut() {
+            let message =
+                Message { space: CHANNELS, channel: channel.into(), payload: text.into() };
+            let entry = Index::BEFORE_FIRST;
+            channels.backlog.add(Published { entry, database: 0, number: None, message });
+        }
+    }
+
+    /// Notes that the store has groups. Channels belong to their databases from then on.
+    #[inline]
+    pub fn use_groups(&mut self) {
+        if !self.audience.has_groups {
+            self.audience.has_groups = true;
+            self.audience.own.drop_messages("the store has got groups", &mut self.notifier);
+            self.audience.own.catch_ups.drop_changes(&mut self.notifier);
+            self.waiters.check_all();
+        }
     }
 
     /// Lets no waiter take another element.
@@ -153,21 +238,51 @@ impl Hub {
     /// Notes that the runtime has taken the output of all clients.
     #[inline]
     pub fn on_output(&mut self) {
-        self.backlog.begin_turn();
+        for channels in self.audience.all_mut() {
+            channels.backlog.begin_turn();
+        }
     }
 
     /// Takes the messages and the changed keys that the replica has applied.
-    pub fn on_notifications(&mut self, notifications: Notifications) {
-        if notifications.has_gap || self.backlog.is_full() {
-            self.drop_messages(
-                "it has loaded a snapshot, or can't deliver messages as fast as they come",
-            );
+    pub fn on_notifications(&mut self, notifications: Notifications, now: Instant) {
+        let own = &mut self.audience.own;
+        let has_gap = notifications.has_gap || own.backlog.is_full();
+        if has_gap {
+            let why =
+                "this server has loaded a snapshot, or can't deliver them as fast as they come";
+            own.drop_messages(why, &mut self.notifier);
+        }
+        if has_gap || notifications.has_move {
             self.waiters.check_all();
+            self.archive.has_news = true;
         }
         // Also a server without clients answers the queries of others, which come as messages.
         self.is_used |= !notifications.messages.is_empty();
         self.waiters.on_changed(notifications.keys);
-        self.backlog.extend(notifications.messages);
+        for published in notifications.messages {
+            match published.number {
+                Some(number) => {
+                    self.archive.add((published.database, number), published.message, now)
+                }
+                None => own.backlog.add(published),
+            }
+        }
+    }
+
+    /// Takes a visit of a server, whose answer goes to the [`Router`].
+    pub fn on_visit(&mut self, visit: u64, database: u8, question: &Envelope, now: Instant) {
+        self.is_used = true;
+        match question.open() {
+            _ if database >= DATABASES => self.operations.answer(visit, None),
+            Ok(visits::Question::Wait { call, timeout, has_tried, once }) => {
+                let (place, operations) = ((visit, database), &mut self.operations);
+                self.waiters.add_guest(place, call, timeout, has_tried, once, operations);
+            }
+            Ok(visits::Question::Messages { after }) => {
+                self.archive.add_fetch(visit, (database, after), now);
+            }
+            Err(_) => self.operations.answer(visit, None),
+        }
     }
 
     /// Takes the result of one of the hub's own operations. Returns any other result.
@@ -175,23 +290,39 @@ impl Hub {
         &mut self,
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,
+        router: &mut dyn Router,
         finished: Finished<Response>,
     ) -> Option<Finished<Response>> {
         let (gateway_session, result) = finished;
         let Some(operation) = self.operations.take(gateway_session) else {
             return Some((gateway_session, result));
         };
+        if operation.needs_route(&result, server.server().service().service()) {
+            router.close(server, gateway_session);
+            self.operations.add_again(operation);
+            return None;
+        }
         let next = match operation.kind() {
             OperationKind::Try(id) => self.finish_try(id, &operation, &result, cx.now),
+            OperationKind::Visit(id) => self.finish_visit(id, &operation, &result, cx.now),
             OperationKind::PutBack => finish_put_back(&operation, &result),
-            OperationKind::CatchUp(id) => self.catch_ups.on_result(id, &operation, &result),
+            OperationKind::CatchUp { feed, id } => {
+                self.audience.channels(feed).catch_ups.on_result(id, &operation, &result)
+            }
+            OperationKind::Fetch { database, after } => {
+                let feed = self.audience.feed(database);
+                if operation.may_repeat(&result) && feed.is_at(after) {
+                    Next::Repeat
+                } else {
+                    feed.on_fetched(after, visits::Answer::of(&result), &mut self.notifier);
+                    Next::End
+                }
+            }
             OperationKind::Notice => Next::End,
         };
         match next {
-            Next::Repeat => self.operations.repeat(server, cx, gateway_session, operation),
-            Next::End => {
-                server.close(gateway_session);
-            }
+            Next::Repeat => self.operations.repeat(server, cx, router, gateway_session, operation),
+            Next::End => router.close(server, gateway_session),
         }
         None
     }
@@ -201,47 +332,69 @@ impl Hub {
         &mut self,
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,
-        shared: &Shared,
-        clock: &Clock,
+        router: &mut dyn Router,
+        (shared, clock): (&Shared, &Clock),
         servers: usize,
     ) {
-        let replica = server.server();
-        self.queries.on_time(cx.now);
-        self.deliver_and_confirm(replica.applied(), shared);
+        let Self { waiters, audience, archive, operations, notifier, .. } = self;
+        let (replica, now) = (server.server(), cx.now);
+        let store = replica.service().service();
+        let own = &mut audience.own;
+        own.queries.on_time(now);
+        waiters.on_caught_up(own.deliver_and_confirm(
+            replica.applied(),
+            shared,
+            operations,
+            notifier,
+        ));
 
-        if replica.is_cluster_busy(cx.now) {
-            self.catch_ups.restart_deadlines(cx.now);
+        if replica.is_cluster_busy(now) {
+            audience.all_mut().for_each(|it| it.catch_ups.restart_deadlines(now));
         }
-        if self.catch_ups.is_overdue(cx.now) {
-            self.disconnect_after_lag();
+        if audience.own.catch_ups.is_overdue(now) {
+            let why = "this server hasn't caught up with a leader for ten seconds";
+            audience.own.disconnect(why, notifier);
+            waiters.disconnect(operations, notifier);
         }
         // A replica that loads a snapshot has only some of its keys.
         if self.is_stopping || replica.is_loading() || !replica.has_state() {
-            self.waiters.disconnect(&mut self.notifier);
+            waiters.disconnect(operations, notifier);
         }
 
-        self.waiters.wake_finished_copies(replica.service(), &mut self.operations);
-        let host = Host { shared, clock, subscribers: &self.subscribers, watchdog: None };
-        let store = replica.service().service();
-        self.waiters.set_servers(servers);
-        self.waiters.advance(cx.now, store, &host, &mut self.operations, &mut self.notifier);
+        waiters.wake_finished_copies(replica.service(), operations);
+        let host = Host { shared, clock, audience, watchdog: None };
+        waiters.set_servers(servers);
+        waiters.advance(now, store, &host, operations, notifier);
 
-        self.queries.advance(cx.now, servers, shared, &mut self.operations, &mut self.notifier);
-        self.maybe_catch_up(cx.now, replica.applied());
-        self.operations.start_new(server, cx, shared);
+        for feed in audience.feeds.values_mut() {
+            feed.advance(now, (store, archive), shared, operations, notifier);
+        }
+        archive.advance(now, store, server.leader().is_some(), operations);
+        audience.own.queries.advance(now, servers, shared, operations, notifier);
+        self.maybe_catch_up(now, replica.applied());
+        self.operations.start_new(server, cx, router, shared);
     }
 
     /// Returns when to call [`advance`](Self::advance) at the latest.
     pub fn next_wakeup(&self) -> Option<Instant> {
-        if self.backlog.is_paused() {
-            return Some(Instant::ZERO);
-        }
-        let deadlines = [
-            self.catch_ups.next_deadline(),
-            self.waiters.next_deadline(),
-            self.queries.next_deadline(),
-        ];
-        deadlines.into_iter().flatten().min()
+        let of_channels = self.audience.all().filter_map(Channels::next_wakeup);
+        of_channels.chain(self.waiters.next_deadline()).chain(self.archive.next_deadline()).min()
+    }
+
+    fn finish_visit(
+        &mut self,
+        id: WaiterId,
+        operation: &Operation,
+        result: &OperationResult,
+        now: Instant,
+    ) -> Next {
+        let Self { waiters, operations, notifier, .. } = self;
+        let Some(answer) = visits::Answer::of(result) else {
+            let may_repeat = operation.may_repeat(result) && operation.age(now) < MAX_LAG;
+            return waiters.on_failed_visit(id, may_repeat, operations, notifier);
+        };
+        waiters.on_visited(id, answer, now, operations, notifier);
+        Next::End
     }
 
     fn finish_try(
@@ -252,7 +405,7 @@ impl Hub {
         now: Instant,
     ) -> Next {
         match result {
-            // The store has got groups, which run no such command. A repetition would be useless.
+            // The store has got groups, which split the database. A repetition would be useless.
             Ok(outcome) if is_unanswered(outcome.reply()) => {
                 self.waiters.on_no_answer(id, NoAnswer::NoMajority, false, &mut self.notifier)
             }
@@ -271,67 +424,24 @@ impl Hub {
         }
     }
 
-    /// Delivers messages and changes subscriptions, in the order of the log.
-    ///
-    /// A subscription begins or ends at the entry of its catch-up. So the messages up to that entry
-    /// go to the old subscribers, then the change is confirmed, and then the later messages follow.
-    fn deliver_and_confirm(&mut self, applied: Index, shared: &Shared) {
-        loop {
-            self.backlog.deliver(
-                self.catch_ups.last_entry_to_deliver(applied),
-                &self.subscribers,
-                &mut self.notifier,
-                |message| {
-                    let operations = &mut self.operations;
-                    self.queries.on_message(message, &self.subscribers, shared, operations)
-                },
-            );
-            let Some(done) = self.catch_ups.pop_done(applied, self.backlog.is_paused()) else {
-                return;
-            };
-            self.waiters.on_caught_up(done.waiters);
-            for SubscriptionChange { client, command } in done.changes {
-                self.subscribers.change(&client, command.arguments(), &mut self.notifier);
-            }
-        }
-    }
-
     /// Begins a catch-up if a client needs one, or if the periodic check is due.
     fn maybe_catch_up(&mut self, now: Instant, applied: Index) {
-        let is_check = self.catch_ups.take_due_check(now);
+        let Channels { catch_ups, subscribers, .. } = &mut self.audience.own;
+        let is_check = catch_ups.take_due_check(now);
         if is_check {
             // Notifications omit deleted and expired keys, but those can end a wait too.
             self.waiters.check_all();
         }
-        if self.has_clients() {
-            self.catch_ups.schedule_check(now);
+        if !self.waiters.is_empty() || !subscribers.is_empty() {
+            catch_ups.schedule_check(now);
         }
-        let is_requested = self.catch_ups.has_new_changes() || self.waiters.needs_catch_up();
-        let begins_for_clients = is_requested && self.catch_ups.has_room();
+        let is_requested = catch_ups.has_new_changes() || self.waiters.needs_catch_up();
+        let begins_for_clients = is_requested && catch_ups.has_room();
         // Any catch-up under way serves as the check.
-        let begins_for_check = is_check && self.catch_ups.is_empty();
+        let begins_for_check = is_check && catch_ups.is_empty();
         if begins_for_clients || begins_for_check {
-            self.catch_ups.begin(now, applied, self.waiters.take_behind(), &mut self.operations);
+            catch_ups.begin(now, applied, self.waiters.take_behind(), &mut self.operations);
         }
-    }
-
-    /// Disconnects the clients of a replica that gets no entries.
-    fn disconnect_after_lag(&mut self) {
-        self.drop_messages("it hasn't caught up with a leader for ten seconds");
-        self.catch_ups.abandon(&mut self.notifier);
-        self.waiters.disconnect(&mut self.notifier);
-    }
-
-    /// Drops the messages that aren't delivered yet, and disconnects all subscribers.
-    fn drop_messages(&mut self, why: &str) {
-        if !self.subscribers.is_empty() {
-            log::warn!(
-                "disconnected the subscribers of this server, because they would miss messages: \
-                 {why}"
-            );
-        }
-        self.subscribers.disconnect(&mut self.notifier);
-        self.backlog.clear();
     }
 }
 

@@ -11,7 +11,8 @@
 //! | leader | `LPUSH`, `EVAL` | the leader runs it on a draft of the store, and logs its effects |
 //!
 //! For a few commands, such as `GETDEL`, the leader makes the last choice between two paths.
-//! Only the first two paths work with groups, and without the feature `types`.
+//! Only the first two paths work in a database that groups have split, and without the feature
+//! `types`.
 //!
 //! The modules are listed from the client down. Two things point upwards: a script looks up its
 //! commands in the table, and `draft` writes the answers of plain forms and counts subscribers.
@@ -25,7 +26,7 @@
 //! | `table`, `commands`, `entry` | the command table: its index, its entries, and their type |
 //! | [`connection`] | the state of a client |
 //! | `batch` | takes a pipeline to the store, in as few requests as possible |
-//! | `answer` | makes the answers from the responses of the store |
+//! | `answer`, `flush` | make the answers from the responses of the store |
 //! | `engine`, `hub` | what the leader's path needs of a server; its waiters and subscribers |
 //! | `draft`, `lua` | what a command gets at the leader, and the interpreter for scripts |
 //! | `shared`, `scripts`, [`cursors`] | what all connections of a server share |
@@ -52,6 +53,7 @@ mod engine;
 mod entry;
 mod errors;
 mod failed_logins;
+mod flush;
 pub mod glob;
 mod hub;
 mod inspector;
@@ -73,6 +75,7 @@ pub mod users;
 pub use answer::{CROWDED, FORGOTTEN};
 pub use connection::Connection;
 pub use driver::Driver;
+pub use hub::Router;
 pub use inspector::{Inspector, answer_inspector, shared_by_inspectors};
 pub use limits::Limits;
 pub use shared::{Shared, SharedWithGroups, shared_with_users};

@@ -29,7 +29,7 @@ impl Limits {
     /// largest one.
     pub const SIZE_RANGE: RangeInclusive<usize> = MAX_COMMAND..=1 << 30;
 
-    /// What servers below level 4 can handle, and what a store with groups can.
+    /// What servers below level 4 can handle, and what a database that groups have split can.
     pub(crate) const FIXED: Self = Self {
         value: MAX_VALUE,
         request: MAX_COMMAND,
@@ -55,7 +55,7 @@ impl Limits {
         }
     }
 
-    /// Returns whether these limits come from options. In a store with groups, they are fixed.
+    /// Returns whether these limits come from options. In a split database, they are fixed.
     pub(crate) fn has_options(self) -> bool {
         self != Self::FIXED
     }

@@ -112,6 +112,10 @@ pub(crate) struct Mailbox {
     pub blocked_by: Option<Blocker>,
     /// The client gets only the messages that were published in these.
     pub databases: DatabaseSet,
+    /// The database that it had selected when it last subscribed.
+    pub selected: u8,
+    /// The database to which its subscriptions belong, if they are in a feed.
+    pub feed: Option<u8>,
     /// The names that the client has subscribed to.
     pub subscriptions: ByKind<BTreeSet<Bytes>>,
     /// Whether the client has left, or must be disconnected.

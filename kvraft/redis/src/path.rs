@@ -22,15 +22,16 @@ pub enum Path {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Choice {
     pub path: Path,
-    /// Whether a store with groups would refuse the command.
-    pub needs_single_group: bool,
+    /// Whether a database that groups have split would refuse the command.
+    pub needs_whole_database: bool,
 }
 
 /// What the path depends on, beside the command.
 #[derive(Clone, Copy)]
 pub struct Situation<'a> {
-    /// Whether the leader's path is open: the server has a driver, and the store has no groups.
+    /// Whether the leader's path is open: the server has a driver, and the database is whole.
     pub has_leader_path: bool,
+    pub has_groups: bool,
     /// Whether this server knows that the cluster uses the level of collections.
     pub is_level_used: &'a dyn Fn() -> bool,
     pub is_in_transaction: bool,
@@ -52,25 +53,28 @@ pub struct Situation<'a> {
 /// case, it gets both forms.
 #[inline]
 pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>) -> Choice {
-    let anywhere = |path| Choice { path, needs_single_group: false };
-    let single_group = |path| Choice { path, needs_single_group: true };
+    let anywhere = |path| Choice { path, needs_whole_database: false };
+    let if_whole = |path| Choice { path, needs_whole_database: true };
     match entry.route {
         Route::Local => anywhere(Path::Local),
-        Route::Hub => single_group(Path::Local),
-        Route::Leader | Route::Internal => single_group(Path::Leader),
+        Route::Hub => if_whole(Path::Local),
+        Route::Leader | Route::Internal => if_whole(Path::Leader),
         _ if !situation.has_leader_path => anywhere(Path::Store),
         _ if situation.is_in_transaction && !entry.plain_form().works_in_multi => {
-            single_group(Path::Leader)
+            if_whole(Path::Leader)
         }
         Route::Store => anywhere(Path::Store),
         Route::ByLevel(depends_on_type) if !depends_on_type(arguments) => anywhere(Path::Store),
         Route::ByLevel(_) if (situation.is_level_used)() => anywhere(Path::Leader),
         Route::ByLevel(_) => anywhere(Path::Offered),
+        Route::OwnReplica if situation.has_groups => anywhere(Path::Leader),
+        Route::OwnReplica => anywhere(Path::Store),
+        Route::AllDatabases if situation.has_groups => anywhere(Path::Store),
         Route::AllDatabases if situation.database == 0 => anywhere(Path::Offered),
         Route::AllDatabases => anywhere(Path::Leader),
         Route::ByScript(kind_of) => match kind_of(arguments, &situation.scripts.borrow()) {
-            ScriptKind::Lua => single_group(Path::Leader),
-            ScriptKind::Unknown if (situation.is_level_used)() => single_group(Path::Leader),
+            ScriptKind::Lua => if_whole(Path::Leader),
+            ScriptKind::Unknown if (situation.is_level_used)() => if_whole(Path::Leader),
             ScriptKind::Unknown | ScriptKind::WithoutLua => anywhere(Path::Store),
         },
     }

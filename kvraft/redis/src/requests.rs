@@ -14,7 +14,6 @@ use crate::batch::watched::Watched;
 use crate::clients::LastCommand;
 use crate::connection::Connection;
 use crate::entry::{Entry, InMulti};
-use crate::errors::ONLY_DATABASE_0;
 use crate::hub::waiters::Blocking;
 use crate::mailbox::OnceId;
 use crate::path::Path;
@@ -153,9 +152,6 @@ impl Connection {
                 break;
             }
             self.write_answers();
-            if self.database != 0 && self.shared.has_groups() {
-                self.refuse_all(ONLY_DATABASE_0);
-            }
             if !self.batch.is_empty() {
                 self.has_used_store = true;
                 let (database, is_resp3) = (self.database, self.writer.is_resp3);
@@ -241,9 +237,9 @@ impl Connection {
     fn add_to_batch(&mut self, command: &Routed<'_>, requirements: Requirements) {
         self.batch.add(command.arguments, requirements, &self.shared, |to| {
             let built = command.build(&self.shared, self.engine.as_deref(), to);
-            // Groups would take the wish for a turn for a command on all keys.
+            // A split database would take the wish for a turn for a command on all keys.
             if let Ok(Answer::Watch(keys)) = &built
-                && !self.shared.has_groups()
+                && !self.shared.is_split()
             {
                 to.extend(self.watched.ask_for_turn(keys));
             }
@@ -282,14 +278,15 @@ impl Protocol<Store> for Connection {
     }
 
     fn keys(store: &Store) -> usize {
-        store.values().len()
+        if store.serves(0) { store.values().len() } else { 0 }
     }
 
     fn expiring_keys(store: &Store) -> usize {
-        store.values().expiring()
+        if store.serves(0) { store.values().expiring() } else { 0 }
     }
 
-    /// With groups, it draws a slot first. For that of another group, any key of the slot will do.
+    /// With groups, only a split database needs this. It draws a slot first. For that of another
+    /// group, any key of the slot will do.
     fn random_key(store: &Store, database: u8, rng: &mut Rng) -> Option<Bytes> {
         let anywhere = Bytes::from(&rng.next_u64().to_be_bytes());
         let Some(group) = store.membership() else {
@@ -344,6 +341,7 @@ impl Protocol<Store> for Connection {
     }
 
     fn wants_input(&self) -> bool {
+        self.enter();
         let unread = self.parser.unread();
         let max_command = self.shared.max_command();
         let is_crowded = self.shared.is_crowded();
@@ -361,6 +359,7 @@ impl Protocol<Store> for Connection {
     }
 
     fn next_command(&mut self, node: &dyn NodeInfo) -> Option<Command> {
+        self.enter();
         self.take_mail();
         if self.orders != self.shared.orders.get() {
             self.follow_orders();
@@ -372,6 +371,7 @@ impl Protocol<Store> for Connection {
     }
 
     fn finish(&mut self, result: Result<Response, NoAnswer>) -> usize {
+        self.enter();
         if let Some(database) = self.selecting.take() {
             self.finish_select(database, result);
             return 1 + self.write_answers();

@@ -4,6 +4,7 @@
 //! asks again when its connection breaks.
 
 use replicated::host::host_and_port;
+use replicated::resp::Arguments;
 use std::collections::BTreeSet;
 
 /// The channel on which a Sentinel announces a new master.
@@ -37,4 +38,11 @@ impl Sentinel {
 pub fn ip_and_port(address: &str) -> [String; 2] {
     let (host, port) = host_and_port(address).unwrap_or((address, 0));
     [host.trim_matches(['[', ']']).into(), port.to_string()]
+}
+
+/// Returns whether a command subscribes only to what a Sentinel announces. Its client selects no
+/// database.
+pub fn is_for_sentinel(arguments: Arguments<'_>) -> bool {
+    let is_event = |channel: &[u8]| channel.starts_with(b"+") || channel.starts_with(b"-");
+    arguments.from(1).all(is_event) && arguments.from(1).any(|it| it == SWITCH_MASTER.as_bytes())
 }

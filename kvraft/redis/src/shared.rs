@@ -11,6 +11,7 @@ use crate::users::{CurrentUsers, Users};
 use kvraft::rsm::ClientId;
 use kvraft::slots::slot_of;
 use kvraft::store::Command;
+use kvraft::store::group::Layout;
 use kvraft::store::internal::calls::CallOffer;
 use labgob::Bytes;
 use labrpc::{Instant, Rng};
@@ -69,7 +70,7 @@ pub struct Shared {
     pub(crate) slow_log: RefCell<SlowLog>,
     /// The time of the server's latest step. `None` if it has no driver.
     pub(crate) step_time: Cell<Option<Instant>>,
-    /// Whether this server knows that clients may use databases above 0, unless there are groups.
+    /// Whether this server knows that clients may use databases above 0.
     pub(crate) has_databases: Cell<bool>,
     pub(crate) cursors: RefCell<Cursors>,
     pub(crate) scripts: RefCell<ScriptCache>,
@@ -84,10 +85,15 @@ pub struct Shared {
     /// Whether a client has sent `TIME`.
     pub(crate) is_time_asked: Cell<bool>,
     rng: RefCell<Rng>,
-    has_groups: Cell<bool>,
-    /// The commands that have needed keys of several slots at one moment.
+    /// `None` unless the store has groups.
+    layout: Cell<Option<Layout>>,
+    /// See [`select`](Self::select).
+    selected: Cell<Option<u8>>,
+    /// The messages that have reached a subscriber in another database.
+    crossing: Cell<Tally>,
+    /// The commands in database 0 that have needed keys of several slots at one moment.
     cross_slot: Cell<Tally>,
-    /// The other commands that a store with groups would refuse, and the name of the last one.
+    /// The other commands that it would refuse if it were split, and the name of the last one.
     single_group: Cell<Tally>,
     last_single_group: Cell<&'static str>,
 }
@@ -121,7 +127,9 @@ impl Shared {
             clock_offset: Cell::new(ClockOffset::None),
             is_time_asked: Cell::new(false),
             rng: RefCell::new(Rng::new(random)),
-            has_groups: Cell::new(false),
+            layout: Cell::new(None),
+            selected: Cell::new(None),
+            crossing: Cell::default(),
             cross_slot: Cell::default(),
             single_group: Cell::default(),
             last_single_group: Cell::default(),
@@ -153,17 +161,38 @@ impl Shared {
         self.time_of_day.get()()
     }
 
+    #[inline]
     pub(crate) fn has_groups(&self) -> bool {
-        self.has_groups.get()
+        self.layout.get().is_some()
+    }
+
+    /// Sets the database of the client that is served from now on. `None` stands for the server's
+    /// own work, which is always in whole databases.
+    #[inline]
+    pub(crate) fn select(&self, database: Option<u8>) {
+        self.selected.set(database);
+    }
+
+    pub(crate) fn selected(&self) -> Option<u8> {
+        self.selected.get()
+    }
+
+    /// Returns whether groups have split the selected database.
+    #[inline]
+    pub(crate) fn is_split(&self) -> bool {
+        self.layout.get().is_some_and(|it| it != Layout::Whole) && self.selected() == Some(0)
     }
 
     /// Checks that the store can compare watched keys and do commands at one moment, and returns
-    /// the text of an error otherwise. Counts those that several groups can't.
+    /// the text of an error otherwise. Counts those that a split database 0 can't.
     pub(crate) fn check_together(
         &self,
         watched: &[(Bytes, i64)],
         commands: &[Command],
     ) -> Result<(), &'static str> {
+        if self.selected() != Some(0) || self.layout.get() == Some(Layout::Whole) {
+            return Ok(());
+        }
         let mut first = None;
         let mut is_same = |slot| *first.get_or_insert(slot) == slot;
         let is_one_slot = watched.iter().all(|(key, _)| is_same(slot_of(key)))
@@ -179,7 +208,17 @@ impl Shared {
         Err(if has_command_for_all_keys(commands) { ALL_KEYS } else { CROSS_SLOT })
     }
 
-    /// Counts a command that a store with groups would refuse, whatever its keys are.
+    pub(crate) fn count_crossing_message(&self) {
+        self.add_to(&self.crossing);
+    }
+
+    /// Returns how many messages have reached a subscriber in another database, and the time since
+    /// the last one.
+    pub(crate) fn crossing_messages(&self) -> (u64, Option<Duration>) {
+        self.read(&self.crossing)
+    }
+
+    /// Counts a command that a split database 0 would refuse, whatever its keys are.
     pub(crate) fn count_single_group_command(&self, name: &'static str) {
         self.add_to(&self.single_group);
         self.last_single_group.set(name);
@@ -206,10 +245,10 @@ impl Shared {
         self.rng.borrow_mut()
     }
 
-    /// Returns the limits for a command. Those of a store with groups are fixed.
+    /// Returns the limits for a command. Those of a split database are fixed.
     #[inline]
     pub(crate) fn limits(&self) -> Limits {
-        self.limits.get()
+        if self.is_split() { Limits::FIXED } else { self.limits.get() }
     }
 
     pub(crate) fn set_limits(&self, limits: Limits) {
@@ -296,17 +335,22 @@ impl SharedWithGroups {
         self.0.has_groups()
     }
 
-    /// Notes that the store has groups. Its keys are in the order of their slots from then on, so
-    /// old cursors would miss some.
-    pub fn use_groups(&self) {
-        if !self.0.has_groups.replace(true) {
-            self.0.set_limits(Limits::FIXED);
+    /// Notes that the store has groups. The keys of a split database are in the order of their
+    /// slots from then on, so old cursors would miss some.
+    pub fn use_groups(&self, layout: Layout) {
+        if self.0.layout.replace(Some(layout)).is_some() {
+            return;
+        }
+        self.0.has_databases.set(layout != Layout::Strings);
+        if layout != Layout::Whole {
             self.0.cursors.replace(Cursors::new(self.0.rng().next_u64()));
         }
     }
 
     /// Returns whether the store can do a command at one moment.
     pub fn is_atomic(&self, command: &Command) -> bool {
+        let (database, command) = command.split_database();
+        self.0.select(Some(database));
         self.0.check_together(&[], std::slice::from_ref(command)).is_ok()
     }
 

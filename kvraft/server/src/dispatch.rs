@@ -11,14 +11,13 @@ use replicated::host::dispatch::{Cx, Dispatch, Figure, Section, Work};
 use replicated::host::health::Health;
 use runtime::Output;
 use runtime::internal::Reserve;
-use std::iter;
 use std::rc::Rc;
 
 /// The [`Dispatch`] of the key/value store.
 pub struct StoreDispatch {
     /// Takes commands to the groups that have their keys.
     groups: Groups,
-    /// Runs collections, scripts and pub/sub, while the store has a single group.
+    /// Runs collections, scripts and pub/sub.
     pub(crate) driver: Driver,
 }
 
@@ -28,6 +27,14 @@ impl StoreDispatch {
     pub fn new(shared: Rc<Shared>, links: impl Sockets + 'static, servers: Vec<String>) -> Self {
         let driver = Driver::new(&shared, servers.clone());
         Self { groups: Groups::new(shared, links, servers), driver }
+    }
+
+    /// Moves slots and databases in parcels of about this size, to test long copies.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_parcel_bytes(mut self, bytes: usize) -> Self {
+        self.groups.member = self.groups.member.with_parcel_bytes(bytes);
+        self
     }
 
     /// Returns a function that creates the state for a client of this server.
@@ -61,9 +68,14 @@ impl Dispatch<Store> for StoreDispatch {
         // The results of an execution are valid only until the server takes another step.
         self.driver.finish_execution(server, cx);
         self.groups.advance(server, cx);
-        self.driver.advance(server, cx, &mut iter::from_fn(|| self.groups.member.next_finished()));
+        self.driver.advance(server, cx, &mut self.groups);
         while let Some((session, command)) = self.driver.next_repeat() {
             self.groups.member.start(server, cx, session, command, None);
+        }
+        // What the driver has started should leave in this turn.
+        if self.groups.has_work(cx.now) {
+            self.groups.advance(server, cx);
+            self.driver.advance(server, cx, &mut self.groups);
         }
     }
 

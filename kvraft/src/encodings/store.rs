@@ -43,6 +43,21 @@ impl Envelope {
     }
 }
 
+#[doc(hidden)]
+impl Command {
+    /// Returns the question whether a group has databases above 0. The response is 1 or 0. A group
+    /// of version 0.4.0 returns a page of no keys.
+    pub fn ask_for_databases() -> Self {
+        Envelope::new(Envelope::HAS_DATABASES, &()).into_command()
+    }
+
+    /// Returns whether the command is [that question](Self::ask_for_databases).
+    #[inline]
+    pub fn asks_for_databases(&self) -> bool {
+        Envelope::from_command(self).is_some_and(|it| it.kind == Envelope::HAS_DATABASES)
+    }
+}
+
 impl Response {
     /// The response to a command that no group has answered. It may have been done, or may
     /// still be done.

@@ -65,6 +65,13 @@ impl Envelope {
     /// level.
     pub const REPORT: u32 = 5;
 
+    /// A command that asks a group whether it has databases above 0. It needs no level.
+    pub const HAS_DATABASES: u32 = 6;
+
+    /// A command that waits at a server of a database's group, and never reaches a leader: see
+    /// `hub/visits.rs` of `kvraft-redis`. It has level 4, and so has the response of this kind.
+    pub const VISIT: u32 = 7;
+
     /// Encodes a body.
     pub fn new(kind: u32, body: &impl Serialize) -> Self {
         Self { kind, body: labgob::encode(body).into() }

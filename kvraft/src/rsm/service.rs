@@ -1,7 +1,7 @@
 //! The interface of a replicated service.
 
 use super::turns::Ask;
-use super::{Sessions, Stamp};
+use super::{ClientId, Sessions, Stamp};
 use labgob::Bytes;
 use raft::Index;
 use serde::Serialize;
@@ -312,6 +312,13 @@ pub trait Service: Clone + Debug {
     /// Returns the turn for which an operation asks: see `rsm/turns.rs`.
     #[doc(hidden)]
     fn asks_for_turn(_op: &Self::Op) -> Option<Ask> {
+        None
+    }
+
+    /// Returns who has sent an operation, if several clients may pass on the operations of one
+    /// sender.
+    #[doc(hidden)]
+    fn sender(_op: &Self::Op) -> Option<ClientId> {
         None
     }
 

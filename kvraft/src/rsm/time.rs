@@ -66,6 +66,10 @@ pub struct ClusterClock {
     term: Term,
     /// The time of the last stamp before that term.
     term_began: Duration,
+    /// For how long the leader of that term had led when the clock came from another cluster. The
+    /// store saves this itself.
+    #[serde(skip)]
+    pub(crate) offset: Duration,
 }
 
 impl ClusterClock {
@@ -73,12 +77,20 @@ impl ClusterClock {
     /// applies the operation.
     pub fn advance(&mut self, stamp: Stamp) -> Duration {
         if stamp.term > self.term {
-            (self.term, self.term_began) = (stamp.term, self.now);
+            (self.term, self.term_began, self.offset) = (stamp.term, self.now, Duration::ZERO);
         }
         if stamp.term == self.term {
-            self.now = self.now.max(self.term_began.saturating_add(stamp.led_for));
+            let passed = stamp.led_for.saturating_sub(self.offset);
+            self.now = self.now.max(self.term_began.saturating_add(passed));
         }
         self.now
+    }
+
+    /// Goes on from the time of another cluster's clock, at the moment of a stamp. Without the
+    /// offset, a leader that has led for ten days would add these.
+    #[cfg(feature = "store")]
+    pub(crate) fn resume(&mut self, now: Duration, stamp: Stamp) {
+        *self = Self { now, term: stamp.term, term_began: now, offset: stamp.led_for };
     }
 
     /// Returns the time of the last operation with a stamp.

@@ -56,6 +56,9 @@ enum Phase<O> {
 
 #[derive(Clone, Debug)]
 struct Turn<O> {
+    /// The [sender](Service::sender) that has the turn.
+    owner: ClientId,
+    /// The client that has passed on its latest request.
     client: ClientId,
     keys: BTreeSet<Bytes>,
     phase: Phase<O>,
@@ -68,6 +71,10 @@ impl<O> Turn<O> {
     fn is_active(&self) -> bool {
         !matches!(self.phase, Phase::Resting)
     }
+}
+
+fn owner<S: Service>(kept: &Kept<S::Op>) -> ClientId {
+    S::sender(&kept.request.op).unwrap_or(kept.request.client)
 }
 
 /// What turns must know of the leader's other requests.
@@ -115,8 +122,9 @@ impl<O> Turns<O> {
         kept: Kept<O>,
         ask: Option<Ask>,
     ) -> Option<Kept<O>> {
-        let client = kept.request.client;
-        if let Some(own) = self.given.iter_mut().find(|it| it.client == client && it.is_active()) {
+        let owner = owner::<S>(&kept);
+        if let Some(own) = self.given.iter_mut().find(|it| it.owner == owner && it.is_active()) {
+            own.client = kept.request.client;
             // A client can watch its keys with several commands.
             if let Some(ask) = ask {
                 own.keys.extend(ask.keys);
@@ -161,7 +169,7 @@ impl<O> Turns<O> {
         }
         // `others` doesn't know of the ready requests yet, and they must precede a new turn.
         if ready.is_empty() {
-            self.begin_turns(now, &mut ready);
+            self.begin_turns::<S>(now, &mut ready);
             self.advance_phases(now, others, &mut ready);
         }
         ready
@@ -195,11 +203,12 @@ impl<O> Turns<O> {
     }
 
     /// Gives turns to the clients whose keys are free. One that has waited too long goes without.
-    fn begin_turns(&mut self, now: Instant, ready: &mut Vec<Kept<O>>) {
+    fn begin_turns<S: Service<Op = O>>(&mut self, now: Instant, ready: &mut Vec<Kept<O>>) {
         for (ask, kept) in mem::take(&mut self.asking) {
             let is_free = self.given.iter().all(|it| it.keys.is_disjoint(&ask.keys));
             if is_free && self.given.len() < MAX_TURNS {
                 self.given.push(Turn {
+                    owner: owner::<S>(&kept),
                     client: kept.request.client,
                     keys: ask.keys,
                     phase: Phase::Beginning(kept),

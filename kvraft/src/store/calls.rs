@@ -58,8 +58,7 @@ impl Mode {
     }
 }
 
-/// A change that needs no decision: a replica makes it without looking at any condition. Each names
-/// its keys, so that groups can check their slots one day.
+/// A change that needs no decision: a replica makes it without looking at any condition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "each variant explains its fields")]
 pub enum Effect {
@@ -81,7 +80,7 @@ pub enum Effect {
     /// Publishes a message. It is in the log, so all subscribers see the same order.
     Message(Message),
     /// Deletes the keys of all other databases. Its entry is a [`Command::In`](super::Command::In),
-    /// also for database 0.
+    /// also for database 0. A store with groups never has it.
     ClearOthers,
 }
 
@@ -137,6 +136,8 @@ pub struct Published {
     pub entry: Index,
     /// The database that its sender had selected.
     pub database: u8,
+    /// With groups: its place among all messages of that database, from 1.
+    pub number: Option<u64>,
     /// The message.
     pub message: Message,
 }
@@ -152,6 +153,8 @@ pub struct Notifications {
     /// Whether messages and keys are missing: the replica has loaded a snapshot, or the messages
     /// have exceeded [`MAX_NOTIFICATION_BYTES`].
     pub has_gap: bool,
+    /// Whether the group has begun or stopped to serve a database.
+    pub has_move: bool,
     /// The size of `messages`.
     size: usize,
 }
@@ -189,8 +192,16 @@ impl ExecutorLink {
         self.notifications = Some(Box::new(gap));
     }
 
-    /// Notes what the server's clients may wait for among the effects of an entry.
-    pub fn on_effects(&mut self, database: u8, effects: &[Effect]) {
+    /// Notes that a database has come or gone.
+    pub fn on_move(&mut self) {
+        if self.is_present {
+            self.notifications.get_or_insert_default().has_move = true;
+        }
+    }
+
+    /// Notes what the server's clients may wait for among the effects of an entry. With groups,
+    /// `number` is that of the database's last message before them.
+    pub fn on_effects(&mut self, database: u8, effects: &[Effect], mut number: Option<u64>) {
         if !self.is_present {
             return;
         }
@@ -204,7 +215,8 @@ impl ExecutorLink {
                     let pending = self.notifications.get_or_insert_default();
                     pending.size += message.size();
                     let (entry, message) = (self.entry, message.clone());
-                    pending.messages.push(Published { entry, database, message });
+                    number = number.map(|last| last + 1);
+                    pending.messages.push(Published { entry, database, number, message });
                 }
                 // Only these can give a key the rows for which a client waits.
                 Effect::Splice { key, .. } | Effect::Copy { key, .. } if self.wants_keys => {

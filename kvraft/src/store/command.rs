@@ -211,8 +211,8 @@ pub enum Command {
     #[doc(hidden)]
     Large(Box<Command>),
     /// Does a command in a numbered database, with the same response. All other commands use
-    /// database 0. No command can contain it, and only a [large](super::Store::large) store without
-    /// groups takes it. Added in version 0.5.0.
+    /// database 0. Only a [`GroupOp::Client`] can contain it, and only a
+    /// [large](super::Store::large) store takes it. Added in version 0.5.0.
     In {
         /// The number of the database, below [`DATABASES`](super::DATABASES).
         database: u8,

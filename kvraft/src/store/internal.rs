@@ -4,7 +4,7 @@
 //! | user | what it needs |
 //! |---|---|
 //! | `kvraft-redis` | [`calls`], [`large`]; [`Access`] and [`MAX_DELETION`], to divide a pipeline; [`Ask`] |
-//! | `kvraft-groups` | [`Walk`], the results of a group's operations, and the sizes of slots |
+//! | `kvraft-groups` | [`Walk`], the results of a group's operations, the sizes of slots, and [`copy`] |
 //!
 //! The same holds for the variants `Command::Call`, `Command::Done` and `Command::Large`, and for
 //! the hidden methods of `Command` at the end of `properties.rs`.
@@ -13,6 +13,15 @@ pub use super::group::op::{IndexProgress, Receipt, Walked, limit_for_moves};
 pub use super::properties::{Access, MAX_DELETION, Walk};
 pub use super::turns::Ask;
 pub use super::values::SlotSize;
+
+/// For how long a server keeps a [visit](crate::rsm::internal::Envelope::VISIT) waiting.
+pub const MAX_VISIT: Duration = Duration::from_secs(1);
+
+/// How a leader copies a database to another group: see `store/group/copy.rs`.
+pub mod copy {
+    pub use crate::store::group::copy::{Broken, Outgoing, drop_unwanted_copy};
+    pub use crate::store::values::MAX_BACKLOG;
+}
 
 /// The level and the ceiling of what exceeds the store's fixed limits: see `store/large.rs`.
 pub mod large {
@@ -31,11 +40,14 @@ pub mod calls {
 }
 
 use super::calls::{ExecutorLink, Notifications};
-use super::group::{GroupId, Plan, Stage};
-use super::{Store, Values};
-use crate::slots::BySlot;
+use super::group::{GroupId, Plan, UNANSWERED};
+use super::{Command, Response, Store, Values};
+use crate::rsm::Stamp;
+use crate::slots::{BySlot, SLOTS, Slot, slot_of_database};
 use labgob::Bytes;
 use labrpc::Rng;
+use std::ops::Range;
+use std::time::Duration;
 
 #[doc(hidden)]
 impl Store {
@@ -72,9 +84,67 @@ impl Store {
     /// Makes this group agree with the other groups of a backup. `owners` has the number and the
     /// owner of each slot. Deletes the keys of other owners, and those of incomplete slots.
     pub fn settle_slots(&mut self, plan: &Plan, owners: &BySlot<(u64, GroupId)>) {
-        if let Stage::Member(membership) = &mut self.stage {
-            membership.settle(&mut self.values, plan, owners);
+        if self.membership().is_none() {
+            return;
         }
+        for database in self.databases_in(0..SLOTS) {
+            if self.databases.extras(database).incoming.is_some() {
+                self.drop_database(database);
+            }
+        }
+        self.with_split_keys(|membership, values| membership.settle(values, plan, owners));
+        self.follow_slots(Stamp::default());
+    }
+
+    /// Returns why the leader must not run a request. An execution never reaches `apply`, which
+    /// checks the route of other commands.
+    #[inline]
+    pub fn refuses_to_run(&self, request: &Command) -> Option<Response> {
+        match request {
+            Command::Group { op, .. } => self.group_refusal(op).map(Response::from),
+            _ if self.has_kept(request.split_database().0) => None,
+            _ => Some(UNANSWERED),
+        }
+    }
+
+    /// Returns how many messages were published in a database since the store has had groups.
+    pub fn messages(&self, database: u8) -> u64 {
+        self.databases.extras(database).messages
+    }
+
+    /// Returns the whole databases in some slots. Each must be copied before its slot moves.
+    pub fn databases_in(&self, slots: Range<Slot>) -> Vec<u8> {
+        self.databases_within(slots).collect()
+    }
+
+    /// Returns the size of some slots with their databases, without what a copy has sent already.
+    pub fn bytes_to_send(&self, slots: &Range<Slot>) -> usize {
+        let mut bytes = self.values.slot_sizes(slots).map(|(_, size)| size).sum();
+        for database in self.databases_within(slots.clone()) {
+            let values = self.database(database);
+            let sent = values.backlog.as_ref().map_or(0, |it| it.walked_bytes);
+            bytes += values.size().saturating_sub(sent);
+        }
+        bytes
+    }
+
+    /// Returns the slots that have keys, with their databases, in order.
+    pub fn describe_slots(&self) -> Vec<SlotSize> {
+        let mut slots: Vec<SlotSize> = self.values.slots_with_keys().collect();
+        for database in self.databases_within(0..SLOTS) {
+            let (values, slot) = (self.database(database), slot_of_database(database));
+            if values.size() == 0 || self.membership().is_none() && database == 0 {
+                continue;
+            }
+            let at = slots.partition_point(|it| it.slot < slot);
+            if slots.get(at).is_none_or(|it| it.slot != slot) {
+                slots.insert(at, SlotSize { slot, keys: 0, bytes: 0, example: Bytes::default() });
+            }
+            slots[at].keys += values.len() as u64;
+            slots[at].bytes += values.size() as u64;
+            slots[at].example = format!("(database {database})").as_str().into();
+        }
+        slots
     }
 }
 
@@ -89,10 +159,5 @@ impl Values {
     /// Returns a key that may have expired, or `None` if there is none.
     pub fn random_key(&self, rng: &mut Rng) -> Option<&Bytes> {
         self.draw_key(rng)
-    }
-
-    /// Iterates over the slots that have keys. Returns nothing unless the store has groups.
-    pub fn describe_slots(&self) -> impl Iterator<Item = SlotSize> {
-        self.slots_with_keys()
     }
 }

@@ -183,7 +183,7 @@ impl Command {
                 let effect = if op.command().is_some() { Reads } else { Stores };
                 let is_long = matches!(op.command(), None | Some(Self::Clear));
                 let extra_bytes = if is_long { KEYS_AT_ONCE * OVERHEAD } else { 0 };
-                Properties { extra_bytes, ..new(Group(op), effect, group::LEVEL, 0) }
+                Properties { extra_bytes, ..new(Group(op), effect, op.level(), 0) }
             }
             Self::Call(Call { mode, .. }) => {
                 new(NoKey, if mode.is_read() { Reads } else { Stores }, calls::LEVEL, 0)
@@ -289,6 +289,7 @@ impl Command {
         match self {
             Self::Done { effects, .. } => Some(effects),
             Self::Large(command) | Self::In { command, .. } => command.effects(),
+            Self::Group { op, .. } => op.in_database()?.effects(),
             _ => None,
         }
     }
@@ -314,10 +315,12 @@ impl Command {
         Self::In { database, command: Box::new(self) }
     }
 
-    /// Returns the database of the command, and what it does there.
+    /// Returns the database of the command, and what it does there. For a client's command in a
+    /// whole database of a [group](super::group), that leaves out the route.
     #[inline]
     pub fn split_database(&self) -> (u8, &Self) {
-        match self {
+        let routed = if let Self::Group { op, .. } = self { op.in_database() } else { None };
+        match routed.unwrap_or(self) {
             Self::In { database, command } => (*database, command),
             command => (0, command),
         }
@@ -361,8 +364,7 @@ impl Command {
         match self.scope() {
             // The leader decides when it knows the effects.
             _ if self.has_call() => None,
-            Scope::Group(GroupOp::Ready { .. }) => Some(failed),
-            // A parcel is never refused: no group would serve its slots.
+            Scope::Group(op) if op.needed_room().is_some() => Some(failed),
             Scope::Group(op) => op.command()?.fails_without_room(failure),
             Scope::Commands { commands, .. } => {
                 self.needs_room(is_long()).then(|| Response::All(vec![failed; commands.len()]))
@@ -397,6 +399,9 @@ impl Command {
             Self::Call(_) | Self::Large(_) => true,
             Self::All(commands) | Self::When { then: commands, .. } => Self::any_has_call(commands),
             Self::In { command, .. } => Self::any_has_call(slice::from_ref(command)),
+            Self::Group { op, .. } => {
+                Self::any_has_call(op.in_database().map_or(&[], slice::from_ref))
+            }
             _ => false,
         }
     }

@@ -1,6 +1,7 @@
 //! The keys and values of a store, and the tables beside them.
 
 mod apply;
+mod backlog;
 mod blocks;
 mod budget;
 mod chunks;
@@ -41,6 +42,8 @@ use text::Text;
 use value::Edit;
 use versions::Versions;
 
+pub use backlog::MAX_BACKLOG;
+pub(super) use backlog::{Backlog, Change};
 pub(super) use budget::ResponseBudget;
 pub(super) use chunks::DATABASE_MARK;
 pub use draft::Draft;
@@ -95,6 +98,8 @@ pub struct Values {
     /// is the same on all replicas.
     missing_ticks: usize,
     index: Option<Box<Index>>,
+    /// What this replica has to send of the values, while it copies them to another group.
+    pub(super) backlog: Option<Box<Backlog>>,
     /// How many keys have expired at this replica. No snapshot has this number.
     pub(super) expiries: u64,
 }
@@ -119,6 +124,7 @@ impl Values {
             loaded_chunks: Vec::new(),
             missing_ticks: 0,
             index: None,
+            backlog: None,
             expiries: 0,
         }
     }
@@ -177,6 +183,9 @@ impl Values {
         self.blocks = Blocks::default();
         self.versions.clear();
         self.index.as_deref_mut().map(Index::clear);
+        if let Some(backlog) = &mut self.backlog {
+            backlog.on_clear();
+        }
         match &mut self.frozen {
             Some(frozen) if frozen.cleared.is_none() => frozen.cleared = Some(old),
             _ => self.replaced.push(old),
@@ -300,7 +309,7 @@ impl Values {
     }
 
     /// Commands and effects change single keys only through this function. It keeps size, frozen
-    /// values, versions, deadlines, blocks and index in step with them.
+    /// values, versions, deadlines, blocks, index and backlog in step with them.
     fn change_within(
         &mut self,
         key: &Bytes,
@@ -347,6 +356,9 @@ impl Values {
             old = self.deadlines.set(key, new);
         }
         self.update_tables(key, [before, after], [old, new]);
+        if let Some(backlog) = &mut self.backlog {
+            backlog.on_change(key, edit, self.deadlines.get(key));
+        }
         if new.is_some() && self.deadlines.is_expired(key) {
             self.remove(key);
         }

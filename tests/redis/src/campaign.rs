@@ -1,6 +1,6 @@
 //! Runs and checks cases.
 
-use crate::case::Case;
+use crate::case::{Case, Kind};
 use crate::cluster::{self, Run};
 use crate::events::{self, Counts};
 use crate::history::{Failure, Request};
@@ -74,7 +74,7 @@ pub struct Summary {
     pub failed: Vec<u64>,
     /// The seeds of those that are [undecided](Outcome::is_undecided).
     pub undecided: Vec<u64>,
-    has_types: bool,
+    kind: Kind,
     fingerprint: Fingerprint,
     events: Counts,
 }
@@ -82,7 +82,7 @@ pub struct Summary {
 impl Summary {
     /// Returns the answers and other events that never occurred.
     pub fn missing_events(&self) -> Vec<&'static str> {
-        events::all(self.has_types)
+        events::all(self.kind)
             .into_iter()
             .filter(|event| !self.events.contains_key(event))
             .collect()
@@ -91,7 +91,7 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for event in events::all(self.has_types) {
+        for event in events::all(self.kind) {
             let count = self.events.get(event).map_or("NEVER".into(), u64::to_string);
             writeln!(f, "{count:>10}  {event}")?;
         }
@@ -108,14 +108,15 @@ impl fmt::Display for Summary {
 /// seeds, and can end the campaign.
 pub fn campaign(
     seeds: Range<u64>,
-    has_types: bool,
+    kind: impl Into<Kind>,
     jobs: usize,
     mut report: impl FnMut(u64, &Outcome) -> ControlFlow<()>,
 ) -> Summary {
-    let mut summary = Summary { has_types, ..Summary::default() };
+    let kind = kind.into();
+    let mut summary = Summary { kind, ..Summary::default() };
     let seed = |number| seeds.start + number as u64;
     let count = seeds.end.saturating_sub(seeds.start) as usize;
-    let work = |number| run(&draw(seed(number), has_types));
+    let work = |number| run(&draw(seed(number), kind));
     let _ = process::workers::in_order(jobs, count, work, |number, outcome: Outcome| {
         summary.cases += 1;
         summary.failed.extend(outcome.failure.as_ref().map(|_| seed(number)));

@@ -1,8 +1,27 @@
 //! Everything that decides a run, and its file.
 
 use crate::history::Failure;
+use kvraft::store::DATABASES;
 use labrpc::{Fault, Network, NodeId, Plan};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+/// What the random cases of a campaign have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Kind {
+    /// Only strings, in one group or in several.
+    #[default]
+    Strings,
+    /// Also collections, Lua and pub/sub, in one group.
+    Types,
+    /// All of these, in databases that move between groups.
+    Moves,
+}
+
+impl From<bool> for Kind {
+    fn from(has_types: bool) -> Self {
+        if has_types { Self::Types } else { Self::Strings }
+    }
+}
 
 /// A store, its clients and its faults. The same case always gives the same run.
 ///
@@ -38,6 +57,19 @@ pub struct Case {
     /// store gets further databases at its start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) databases: Vec<u8>,
+    /// What the first join makes of the databases.
+    #[serde(default)]
+    pub(crate) layout: Layout,
+}
+
+/// See [`kvraft::store::group::Layout`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Layout {
+    #[default]
+    Strings,
+    Split,
+    Whole,
 }
 
 /// The settings of all servers. `None` means that no case reaches the limit.
@@ -52,6 +84,9 @@ pub struct Limits {
     /// How far each server's time of day is ahead of that of the server before it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_skew_ms: Option<u64>,
+    /// The size of the parcels in which slots and databases move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parcel_bytes: Option<usize>,
 }
 
 /// What happens to the connections of clients, and to the links between groups. Each number is a
@@ -74,6 +109,7 @@ pub enum Change {
     Join(u16),
     Leave(u16),
     Move { slot: u16, to: u16 },
+    MoveDatabase { database: u8, to: u16 },
     Balance,
 }
 
@@ -118,6 +154,11 @@ impl Case {
         self.databases.iter().cycle().nth(client).copied().unwrap_or(0)
     }
 
+    /// Returns whether groups may split a database.
+    pub(crate) fn may_split(&self, database: u8) -> bool {
+        self.groups > 1 && database == 0 && self.layout != Layout::Whole
+    }
+
     /// Returns whether nothing keeps the servers from answering each command in time.
     pub(crate) fn is_quiet(&self) -> bool {
         let Streams { stalls, breaks, .. } = self.streams;
@@ -145,8 +186,8 @@ impl Case {
                 "{joined} of {groups} groups with {servers} servers have joined: each number must be from 1 to 9"
             ));
         }
-        if !self.databases.is_empty() && (groups > 1 || !self.has_types) {
-            return Err("a case with databases needs types, and a single group".into());
+        if !self.databases.is_empty() && !self.has_types {
+            return Err("a case with databases needs types".into());
         }
         let mut has_lost_disk = false;
         for (_, fault) in &self.faults.0 {
@@ -167,6 +208,7 @@ impl Case {
         let is_invalid = |change: &Change| match *change {
             Change::Join(group) | Change::Leave(group) => group >= groups,
             Change::Move { slot, to } => to >= groups || slot >= kvraft::slots::SLOTS,
+            Change::MoveDatabase { database, to } => to >= groups || database >= DATABASES,
             Change::Balance => false,
         };
         match self.changes.iter().find(|(_, change)| is_invalid(change)) {

@@ -3,9 +3,10 @@
 
 mod commands;
 mod large;
+mod moves;
 mod types;
 
-use crate::case::{Case, Change, Ending, Limits, Pipeline, Streams};
+use crate::case::{Case, Change, Ending, Kind, Layout, Limits, Pipeline, Streams};
 use crate::words::{KEYS, words};
 use commands::Commands;
 use kvraft::slots::slot_of;
@@ -23,9 +24,9 @@ fn at(millis: u64) -> SimTime {
     SimTime::ZERO + Duration::from_millis(millis)
 }
 
-/// Returns the case for a seed: one with only strings, or one that also has collections, Lua and
-/// pub/sub.
-pub fn draw(seed: u64, has_types: bool) -> Case {
+/// Returns the case of a kind for a seed.
+pub fn draw(seed: u64, kind: impl Into<Kind>) -> Case {
+    let kind = kind.into();
     let rng = &mut Rng::stream(seed, [3, 0, 0]);
     let groups = pick(rng, &[1, 1, 1, 2, 2, 2, 3]);
     let is_quiet = rng.chance(1, 5);
@@ -33,16 +34,16 @@ pub fn draw(seed: u64, has_types: bool) -> Case {
     let mut case = Case {
         failure: Vec::new(),
         seed,
-        has_types,
+        has_types: kind != Kind::Strings,
         groups,
         joined: if is_quiet || rng.chance(2, 3) { groups } else { groups.max(2) - 1 },
         servers: pick(rng, &[1, 3, 3]),
         limits: Limits {
-            clock_skew_ms: None,
             max_data: rng.chance(1, 3).then(|| rng.between(130..420) as usize),
             max_input: rng.chance(1, 8).then(|| pick(rng, &[0, 50_000])),
             log_limit: rng.chance(1, 2).then(|| 2_048 << rng.below(5)),
             sessions: rng.chance(1, 8).then(|| rng.between(1..5) as usize),
+            ..Limits::default()
         },
         network: if rng.chance(1, 2) {
             Network::reliable()
@@ -55,9 +56,12 @@ pub fn draw(seed: u64, has_types: bool) -> Case {
         changes: Vec::new(),
         clients: Vec::new(),
         databases: Vec::new(),
+        layout: Layout::Strings,
     };
-    if has_types {
-        return with_types(rng, case, is_quiet);
+    match kind {
+        Kind::Strings => {}
+        Kind::Types => return with_types(rng, case, is_quiet),
+        Kind::Moves => return moves::fill(rng, case, is_quiet),
     }
     if !is_quiet {
         case.streams.stalls = pick(rng, &[0, 0, 10, 40]);
@@ -114,21 +118,21 @@ fn with_types(rng: &mut Rng, mut case: Case, is_quiet: bool) -> Case {
         case.clients.push(vec![Pipeline { at_ms, commands, ..Pipeline::default() }]);
     }
     if case.groups == 1 && rng.chance(1, 3) {
-        use_databases(rng, &mut case);
+        case.databases = pick(rng, &[&[1][..], &[0, 1], &[1, 63], &[7, 7, 0], &[2, 2, 1]]).into();
+        keep_in_databases(&mut case);
     }
     case
 }
 
-/// Spreads the clients over databases, in which they use the same keys. The oracle checks each
-/// database alone, so no command may reach another one.
-fn use_databases(rng: &mut Rng, case: &mut Case) {
-    case.databases = pick(rng, &[&[1][..], &[0, 1], &[1, 63], &[7, 7, 0], &[2, 2, 1]]).into();
+/// Lets no command reach another database, because the oracle checks each one alone. The clients of
+/// all databases use the same keys.
+fn keep_in_databases(case: &mut Case) {
+    let shares_channels = case.joined == 1;
     for client in 0..case.clients.len() {
         let database = case.database_of(client);
         let keep_inside = |word: &str| match word {
             "FLUSHALL" => "FLUSHDB".into(),
-            // All databases have the same channels.
-            "c" | "d" => format!("{word}{database}"),
+            "c" | "d" if shares_channels => format!("{word}{database}"),
             _ => word.into(),
         };
         for command in case.clients[client].iter_mut().flat_map(|it| &mut it.commands) {

@@ -1,8 +1,10 @@
 //! Counts which answers and refusals occurred. Random cases that never reach one prove nothing
 //! about it.
 
+use crate::case::Kind;
 use crate::history::Conversation;
 use crate::model::{COMMANDS, SCRIPTS, Spec, TYPED, lua};
+use crate::oracle::SPLIT;
 use crate::reply::Reply;
 use crate::words::is;
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,7 +57,7 @@ const NOTES: &[&str] =
 /// The errors and notes that cases with types must reach.
 const WITH_TYPES: &[&str] = &[
     "ERR nothing was done",
-    "ERR unknown command…without groups",
+    SPLIT,
     "NOGROUP",
     "NOSCRIPT",
     "OOM command not allowed: the disks",
@@ -64,6 +66,15 @@ const WITH_TYPES: &[&str] = &[
     "UNKNOWN outcome: the servers remember",
     "WRONGTYPE",
     "reads after a tick",
+];
+
+/// The notes that cases with moves must reach.
+const WITH_MOVES: &[&str] = &[
+    "copies a database that is given",
+    "copy begins again",
+    "database is copied",
+    "group is silent",
+    "link breaks in a reply",
 ];
 
 const MESSAGE: &str = "message";
@@ -75,9 +86,10 @@ const RESP3: &str = "null of RESP3";
 const UNANSWERED: &str = "connection ends before an answer";
 
 /// Returns all events: errors, commands that succeed, and some others.
-pub fn all(has_types: bool) -> Vec<&'static str> {
+pub fn all(kind: Kind) -> Vec<&'static str> {
     let others = [EXEC_DONE, EXEC_PREVENTED, REPEATED, RESP3, UNANSWERED];
-    if has_types {
+    if kind != Kind::Strings {
+        let of_kind = if kind == Kind::Moves { WITH_MOVES } else { &[SPLIT] };
         let commands = TYPED
             .iter()
             .chain(lua::LUA.iter().map(|it| &it.0))
@@ -85,6 +97,8 @@ pub fn all(has_types: bool) -> Vec<&'static str> {
             .filter(|it| *it != lua::GREEDY);
         return WITH_TYPES
             .iter()
+            .filter(|it| **it != SPLIT)
+            .chain(of_kind)
             .copied()
             .chain(commands)
             .chain(others)

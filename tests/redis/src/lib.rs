@@ -26,7 +26,7 @@ mod shrink;
 mod words;
 
 pub use campaign::{Outcome, Summary, campaign, run, run_with_log};
-pub use case::Case;
+pub use case::{Case, Kind};
 pub use draw::draw;
 pub use history::{EPOCH_MS, Failure};
 pub use shrink::shrink;

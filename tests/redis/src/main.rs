@@ -1,7 +1,7 @@
 //! The program `redis`: runs random cases, or one from a file.
 
 use clap::Parser;
-use redis::{Case, Failure, campaign, draw, run_with_log, shrink};
+use redis::{Case, Failure, Kind, campaign, draw, run_with_log, shrink};
 use std::io::{IsTerminal, stderr};
 use std::num::NonZeroUsize;
 use std::ops::ControlFlow;
@@ -25,6 +25,9 @@ struct Arguments {
     /// Run cases with collections, Lua, blocking commands and pub/sub
     #[arg(long)]
     types: bool,
+    /// Run such cases in databases that move between groups
+    #[arg(long)]
+    moves: bool,
     /// How many threads to use [default: one for each core]
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
@@ -36,6 +39,12 @@ struct Arguments {
     no_shrink: bool,
     #[command(subcommand)]
     command: Option<Command>,
+}
+
+impl Arguments {
+    fn kind(&self) -> Kind {
+        if self.moves { Kind::Moves } else { self.types.into() }
+    }
 }
 
 #[derive(clap::Subcommand)]
@@ -90,7 +99,7 @@ fn fuzz(arguments: &Arguments) -> Result<u8, String> {
     };
     let mut result = Ok(());
     let summary =
-        campaign(first..first.saturating_add(count), arguments.types, jobs, |seed, outcome| {
+        campaign(first..first.saturating_add(count), arguments.kind(), jobs, |seed, outcome| {
             if let Some(failure) = &outcome.failure {
                 progress("");
                 result = report(seed, failure.clone(), arguments);
@@ -113,7 +122,7 @@ fn fuzz(arguments: &Arguments) -> Result<u8, String> {
 /// Prints a failure, and writes its case to a file.
 fn report(seed: u64, mut failure: Failure, arguments: &Arguments) -> Result<(), String> {
     println!("seed {seed}: {failure}");
-    let mut case = draw(seed, arguments.types);
+    let mut case = draw(seed, arguments.kind());
     if !arguments.no_shrink {
         (case, failure) = shrink(case, failure);
         println!("after shrinking: {failure}");

@@ -25,6 +25,9 @@ use labgob::Bytes;
 use labrpc::SimTime;
 use std::collections::BTreeSet;
 
+/// The error for a command that a split database lacks.
+pub const SPLIT: &str = "ERR unknown command…has split over its groups";
+
 /// Something that takes effect at one moment, if at all.
 #[derive(Clone)]
 struct Op {
@@ -43,6 +46,8 @@ struct Op {
 /// What the check of a run knows beforehand.
 struct Facts<'a> {
     case: &'a Case,
+    /// Whether groups may split the database.
+    may_split: bool,
     /// The keys that may ever have had a value.
     keys: BTreeSet<Bytes>,
     /// The keys of `XREADGROUP`. Even an empty try changes them, because it notes its consumer.
@@ -69,7 +74,8 @@ pub fn check(
     let mut is_decided = true;
     for database in databases {
         let (keys, consumed) = (BTreeSet::new(), BTreeSet::new());
-        let facts = Facts { case, keys, consumed, end, settled, has_long_values };
+        let may_split = case.may_split(database);
+        let facts = Facts { case, may_split, keys, consumed, end, settled, has_long_values };
         let history: Vec<_> = history.iter().filter(|it| it.database == database).collect();
         is_decided &= check_database(facts, &history)?;
     }
@@ -93,7 +99,7 @@ fn check_database(mut facts: Facts<'_>, history: &[&Conversation]) -> Result<boo
     }
     ops.extend(once::join(copies)?);
     let parts =
-        if case.groups > 1 && !case.has_types { slots::split(&facts, &ops) } else { vec![ops] };
+        if facts.may_split && !case.has_types { slots::split(&facts, &ops) } else { vec![ops] };
     let mut is_decided = true;
     for part in parts {
         is_decided &= search::explain(&facts, &part)?;

@@ -20,6 +20,7 @@ const SIMPLER: &[fn(&mut Case)] = &[
     |it| it.limits.max_input = None,
     |it| it.limits.log_limit = None,
     |it| it.limits.sessions = None,
+    |it| it.limits.parcel_bytes = None,
     |it| it.network = Network::reliable(),
     |it| (it.groups, it.joined) = (it.groups - 1, it.joined.min(it.groups - 1)),
     |it| it.servers = 1,

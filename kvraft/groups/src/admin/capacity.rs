@@ -10,7 +10,7 @@ use crate::message::Sizes;
 use crate::{Answer, Ask, Name, Survey};
 use kvraft::handover::Phase;
 use kvraft::slots::{SLOTS, Slot};
-use kvraft::store::group::{GroupId, Plan};
+use kvraft::store::group::{GroupId, Layout, Plan};
 use kvraft::store::internal::{SlotSize, limit_for_moves};
 use std::ops::Range;
 
@@ -79,7 +79,7 @@ impl<T: Transport> Admin<T> {
     }
 
     /// Checks that a new group has room for its share of a cluster that has just sorted its keys by
-    /// slot.
+    /// slot, or keeps database 0 whole.
     pub(super) async fn check_first_share(
         &mut self,
         first: &Plan,
@@ -93,7 +93,11 @@ impl<T: Transport> Admin<T> {
         // The new group has no name yet, and any will do.
         let id = GroupId::default();
         let size = planned_size(&with_group(first, id, new), id, &sizes);
-        self.check_size("the new group", new, size).await.map_err(|error| {
+        let result = self.check_size("the new group", new, size).await;
+        if first.layout() == Layout::Whole {
+            return result;
+        }
+        result.map_err(|error| {
             error.with_note(
                 "The folders of the first cluster are marked for groups, so programs before 0.3.0 \
                  refuse them",

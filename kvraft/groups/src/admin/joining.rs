@@ -3,7 +3,8 @@
 //! A cluster that has become a group can't go back. So all checks that are possible come first:
 //!
 //! 1. Check that the new cluster may join, that all servers reach each other, and that it has room.
-//! 2. If the old cluster is on its own, it sorts its keys by slot, and *founds* the store.
+//! 2. If the old cluster is on its own, it *founds* the store. Unless database 0 stays whole, it
+//!    sorts its keys by slot first.
 //! 3. The new cluster *enters*: it gets a name, but has no slots.
 //! 4. The next plan gives it its share.
 //!
@@ -12,7 +13,9 @@
 use super::plans::with_group;
 use super::{Admin, Error, ErrorKind, NoReply, Overview, Transport};
 use crate::{Answer, Ask, Request, Survey};
-use kvraft::store::group::{Group, GroupId, GroupOp, KEYS_AT_ONCE, Membership, Plan, Standing};
+use kvraft::store::group::{
+    Group, GroupId, GroupOp, KEYS_AT_ONCE, Layout, Membership, Plan, Standing,
+};
 use kvraft::store::internal::IndexProgress;
 
 impl<T: Transport> Admin<T> {
@@ -54,8 +57,10 @@ impl<T: Transport> Admin<T> {
             }
             now.plan
         } else {
-            // The sizes of slots are known only after the keys are sorted. Until then, assume half.
-            self.check_size("the new group", &new.servers, old.bytes / 2).await?;
+            if self.layout != Layout::Whole {
+                // The sizes of slots are known only after the keys are sorted. Assume half.
+                self.check_size("the new group", &new.servers, old.bytes / 2).await?;
+            }
             self.found(&old, &new.servers).await?
         };
         let id = match known_id {
@@ -97,7 +102,7 @@ impl<T: Transport> Admin<T> {
     /// Returns the plan.
     async fn found(&mut self, first: &Survey, new: &[String]) -> Result<Plan, Error> {
         let mut done = 0;
-        loop {
+        while self.layout != Layout::Whole {
             let response = self.submit(&first.servers, None, GroupOp::Index).await?;
             if IndexProgress::of(&response) == IndexProgress::Complete {
                 break;
@@ -111,15 +116,17 @@ impl<T: Transport> Admin<T> {
             self.check_addresses(new).await?;
         }
         let plan = Plan::new(GroupId::new(self.rng.next_u64()), first.servers.clone());
+        let plan = plan.with_layout(self.layout);
         self.check_first_share(&plan, new).await?;
-        self.submit(&first.servers, None, GroupOp::Found(plan.clone())).await?;
+        self.submit(&first.servers, None, plan.guard(GroupOp::Found(plan.clone()))).await?;
         Ok(plan)
     }
 
     /// Makes a cluster a group without slots, and returns its name.
     async fn enter(&mut self, new: &Survey, plan: &Plan) -> Result<GroupId, String> {
         let me = GroupId::new(self.rng.next_u64());
-        self.submit(&new.servers, None, GroupOp::Enter { me, plan: plan.clone() }).await?;
+        let enter = plan.guard(GroupOp::Enter { me, plan: plan.clone() });
+        self.submit(&new.servers, None, enter).await?;
         // Another program may have given it a name first. Then this request fails, since it names
         // the group.
         let adopt = GroupOp::Adopt(plan.clone());

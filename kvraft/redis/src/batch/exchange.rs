@@ -303,15 +303,15 @@ impl Batch {
         (next, count)
     }
 
-    /// A command whose value can't be measured fails at once, and so do all if a cluster on its own
-    /// doesn't answer. Otherwise they would wait as long again.
+    /// A command whose value can't be measured fails at once, and so do all if the only group of a
+    /// whole database doesn't answer. Otherwise they would wait as long again.
     fn take_lengths(
         &mut self,
         keys: BTreeSet<Bytes>,
         result: Result<Response, NoAnswer>,
         shared: &Shared,
     ) {
-        let is_all_down = result.is_err() && !shared.has_groups();
+        let is_all_down = result.is_err() && !shared.is_split();
         let responses =
             if let Ok(Response::All(responses)) = result { responses } else { Vec::new() };
         let length = |(key, response)| match response {

@@ -12,6 +12,7 @@ use crate::draft::words::{Options, integer, is, pattern};
 use crate::engine::Engine;
 use crate::entry::{Entry, Route, plain_read, plain_write, read, write};
 use crate::errors::{NO_SUCH_KEY, NOT_AN_INTEGER, OTHER_DATABASE, SYNTAX_ERROR, too_long_pattern};
+use crate::flush::Flush;
 use crate::glob::Pattern;
 use crate::shared::Shared;
 use crate::users::Right;
@@ -69,12 +70,13 @@ pub const COMMANDS: &[Entry] = &[
         .any_key()
         .sharing(Sharing::Alone)
         .not_plain_in_multi()
-        .on_draft(|db, _, out| out.maybe(db.draft.random_key(&mut db.host.rng()), Out::bulk)),
+        .on_draft(|db, _, out| out.maybe(db.draft.random_key(&mut db.host.rng()), Out::bulk))
+        .route(Route::OwnReplica),
     plain_read("dbsize", 1, "Returns the number of keys", count).no_keys().group("server"),
     plain_write("flushdb", -1, "Deletes all keys of the database: FLUSHDB [ASYNC | SYNC]", clear)
         .no_keys()
         .group("server"),
-    plain_write("flushall", -1, "Like FLUSHDB, for all databases", clear)
+    plain_write("flushall", -1, "Like FLUSHDB, for all databases", clear_all)
         .no_keys()
         .group("server")
         .needs(Right::WriteAll)
@@ -297,23 +299,35 @@ fn count(_: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
     Ok(Answer::Response)
 }
 
-/// Groups delete their keys one after the other. So with groups, a count first shows that all of
-/// them answer.
-fn clear(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
+fn check_flush(arguments: Arguments<'_>) -> Result<(), &'static str> {
     let is_known = |option: &[u8]| is(option, "async") || is(option, "sync");
-    if arguments.len() > 2 || !arguments.from(1).all(is_known) {
-        return Err(SYNTAX_ERROR.into());
-    }
-    if shared.has_groups() {
-        to.push(Command::Count);
-        return Ok(Answer::Cleared { has_begun: false });
+    if arguments.len() > 2 || !arguments.from(1).all(is_known) { Err(SYNTAX_ERROR) } else { Ok(()) }
+}
+
+fn clear(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
+    check_flush(arguments)?;
+    if shared.is_split() {
+        let (flush, first) = Flush::of_database_0(shared);
+        to.push(first);
+        return Ok(Answer::Cleared(flush));
     }
     to.push(Command::Clear);
     Ok(Answer::Response)
 }
 
+fn clear_all(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
+    if !shared.has_groups() {
+        return clear(arguments, shared, to);
+    }
+    check_flush(arguments)?;
+    let (flush, first) = Flush::of_all(shared);
+    to.push(first);
+    Ok(Answer::Cleared(flush))
+}
+
 /// `FLUSHALL`. The leader doesn't know the user of a script, so a script stays in its database.
 fn clear_all_databases(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+    ensure(!db.has_groups(), OTHER_DATABASE)?;
     ensure(!(db.has_further_databases && db.is_in_script()), OTHER_DATABASE)?;
     db.run_plain(clear, words, out)?;
     if db.has_further_databases {

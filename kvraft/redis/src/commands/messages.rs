@@ -10,6 +10,7 @@ use crate::entry::{Entry, InMulti, Route, local, subcommand, write};
 use crate::hub::queries::Question;
 use crate::hub::subscribers::{CHANNELS, MAX_CHANNEL, SHARD_CHANNELS};
 use crate::sentinel::SWITCH_MASTER;
+use crate::shared::Shared;
 use crate::users::Right;
 use kvraft::store::internal::calls::{Effect, Message};
 use labgob::Bytes;
@@ -19,11 +20,15 @@ use replicated::resp::Arguments;
 pub const COMMANDS: &[Entry] = &[
     write("publish", 3, "channel message", |db, words, out| publish(db, words, out, CHANNELS))
         .no_keys()
-        .prepare(|arguments, _, _, engine| count_receivers(arguments, engine, CHANNELS)),
+        .prepare(|arguments, _, shared, engine| {
+            count_receivers(arguments, shared, engine, CHANNELS)
+        }),
     write("spublish", 3, "channel message", |db, words, out| {
         publish(db, words, out, SHARD_CHANNELS)
     })
-    .prepare(|arguments, _, _, engine| count_receivers(arguments, engine, SHARD_CHANNELS)),
+    .prepare(|arguments, _, shared, engine| {
+        count_receivers(arguments, shared, engine, SHARD_CHANNELS)
+    }),
     // With this, servers ask each other about their subscribers, in spaces that no client has.
     write("publish-in", 4, "channel message space", |db, words, out| {
         publish(db, words, out, integer(&words[3])? as u8)
@@ -54,7 +59,9 @@ pub const COMMANDS: &[Entry] = &[
 ];
 
 const fn subscription(name: &'static str, arity: i64, summary: &'static str) -> Entry {
-    local(name, arity, summary, change_subscriptions).route(Route::Hub).in_multi(InMulti::Aborts)
+    local(name, arity, summary, Connection::change_subscriptions)
+        .route(Route::Hub)
+        .in_multi(InMulti::Aborts)
 }
 
 fn publish(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, space: u8) -> Done {
@@ -62,25 +69,17 @@ fn publish(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, space: u8) -> Done {
     // Clients connect to the address in such a message, and send their passwords there.
     ensure(*words[1] != *SWITCH_MASTER.as_bytes(), "ERR only the servers publish on this channel")?;
     let message = Message { space, channel: words[1].clone(), payload: words[2].clone() };
-    out.count(db.host.subscribers.count_receivers(space, &message.channel))?;
+    out.count(db.host.audience.count_receivers(db.database, space, &message.channel))?;
     ensure(db.has_time(), Limit::Time)?;
     db.add(Effect::Message(message))
 }
 
 /// As in Redis Cluster, a client learns how many subscribers its own server has.
 #[expect(clippy::unnecessary_wraps, reason = "the table gives the function its type")]
-fn count_receivers(arguments: Arguments<'_>, engine: &Engine, space: u8) -> Built {
-    let channel = &arguments[1];
-    let count = engine.timed(|| engine.hub.borrow().subscribers().count_receivers(space, channel));
+fn count_receivers(arguments: Arguments<'_>, shared: &Shared, engine: &Engine, space: u8) -> Built {
+    let (database, hub) = (shared.selected().unwrap_or(0), engine.hub.borrow());
+    let count = engine.timed(|| hub.audience().count_receivers(database, space, &arguments[1]));
     Ok(Answer::Published(count))
-}
-
-fn change_subscriptions(client: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {
-    if arguments.from(1).any(|channel| channel == SWITCH_MASTER.as_bytes()) {
-        client.shared.sentinel.borrow_mut().is_used = true;
-    }
-    let mailbox = client.await_mail(arguments);
-    client.engine().hub.borrow_mut().change_subscriptions(mailbox, arguments.copy());
 }
 
 fn query(client: &mut Connection, arguments: Arguments<'_>, _: &dyn NodeInfo) {

@@ -166,9 +166,9 @@ fn learn_lock(
 ) -> Result<(Name, &'static LockScript), String> {
     let unknown = |script: &str| {
         format!(
-            "ERR unknown script {script}: a store with groups, or without the feature 'types', has \
-             no Lua, and runs only the scripts of some lock libraries. docs/use/CLIENTS.md lists \
-             them, and shows a lock and a rate limit without scripts"
+            "ERR unknown script {script}: a database that groups have split, or a program without \
+             the feature 'types', has no Lua, and runs only the scripts of some lock libraries. \
+             docs/use/CLIENTS.md lists them, and shows a lock and a rate limit without scripts"
         )
     };
     if text.len() > MAX_LOCK_SCRIPT {
@@ -192,7 +192,7 @@ fn script_without_lua(arguments: Arguments<'_>, shared: &Shared, _: &mut Vec<Com
             let cache = shared.scripts.borrow();
             let can_run = |name: Name| {
                 cache.lock_named(name).is_some()
-                    || (cache.text(name).is_some() && !shared.has_groups())
+                    || (cache.text(name).is_some() && !shared.is_split())
             };
             writer.array(arguments.len() - 2);
             for name in arguments.from(2) {

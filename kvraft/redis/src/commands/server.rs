@@ -9,7 +9,7 @@ use crate::draft::words::{Options, integer};
 use crate::entry::{
     Entry, InMulti, Route, container, local, local_subcommand, plain_write, read, subcommand,
 };
-use crate::errors::{ONLY_DATABASE_0, OTHER_DATABASE, SYNTAX_ERROR, wrong_arity};
+use crate::errors::{OTHER_DATABASE, SYNTAX_ERROR, wrong_arity};
 use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
@@ -237,10 +237,7 @@ fn select(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 }
 
 /// Creates database 1 with a write that changes no key.
-fn enable_databases(_: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
-    if shared.has_groups() {
-        return Err(ONLY_DATABASE_0.into());
-    }
+fn enable_databases(_: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
     if !cfg!(feature = "types") {
         return Err("ERR this program was built without the feature 'types'".into());
     }

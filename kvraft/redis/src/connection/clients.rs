@@ -131,7 +131,7 @@ impl Connection {
         }
         // A question to the others is in the log. An upgraded store that has used only strings
         // must not get a higher level from a command that it had before.
-        let may_ask = self.has_leader_path() && (node.level() >= LEVEL || self.has_databases(node));
+        let may_ask = self.can_ask_cluster() && (node.level() >= LEVEL || self.has_databases(node));
         let asks_others = may_ask && !self.is_in_exec;
         self.ask_about_clients(arguments, selection, ClientAction::List, asks_others);
     }
@@ -144,10 +144,15 @@ impl Connection {
                 self.writer.error("ERR CLIENT KILL is not possible in a transaction");
             }
             Ok(action) => {
-                self.ask_about_clients(arguments, selection, action, self.has_leader_path());
+                self.ask_about_clients(arguments, selection, action, self.can_ask_cluster());
             }
             Err(error) => self.writer.error(&error),
         }
+    }
+
+    /// Returns whether a question can reach all servers. Groups have no log in common.
+    fn can_ask_cluster(&self) -> bool {
+        self.has_leader_path() && !self.shared.has_groups()
     }
 
     fn ask_about_clients(
@@ -172,7 +177,7 @@ impl Connection {
     /// Lets the client wait until all servers have answered a question.
     pub(crate) fn ask_all_servers(&mut self, command: Arguments<'_>, question: Question) {
         let mailbox = self.await_mail(command);
-        let id = self.shared.rng().next_u64();
+        let id = (self.feed(), self.shared.rng().next_u64());
         let engine = self.engine();
         engine.timed(|| engine.hub.borrow_mut().query(mailbox, id, question, &self.shared));
     }

@@ -14,12 +14,12 @@ use crate::answer::{Answer, NO_MAJORITY};
 use crate::batch::requirements::{Extra, Requirements, Sharing};
 use crate::batch::{Batch, watched::Watched};
 use crate::commands::server::HAS_DATABASES;
-use crate::errors::{NO_SUCH_DATABASE, NOT_AN_INTEGER, ONLY_DATABASE_0};
+use crate::errors::{NO_SUCH_DATABASE, NOT_AN_INTEGER};
 use crate::meaning::is_unanswered;
 use crate::users::Right;
 use kvraft::rsm::NoAnswer;
 use kvraft::store::internal::calls::{Call, CallOffer, Mode};
-use kvraft::store::{DATABASES, Response};
+use kvraft::store::{Command, DATABASES, Response};
 use replicated::host::NodeInfo;
 use replicated::resp::{Arguments, parse_integer};
 use runtime::internal::began_after_0_4;
@@ -33,14 +33,23 @@ pub(crate) fn parse_database(word: &[u8]) -> Result<u8, &'static str> {
     number.ok().filter(|it| *it < DATABASES).ok_or(NO_SUCH_DATABASE)
 }
 
+/// Returns whether a leader or a group has answered that there are further databases.
+fn is_yes(response: &Response) -> bool {
+    match response {
+        Response::Value(Some(reply)) => **reply == *b":1\r\n",
+        other => *other == Response::Integer(1),
+    }
+}
+
 impl Connection {
     /// Returns whether this server knows that clients can use all databases.
     pub(crate) fn has_databases(&self, node: &dyn NodeInfo) -> bool {
-        if !self.has_leader_path() {
+        if self.engine.is_none() {
             return false;
         }
         let known = &self.shared.has_databases;
-        known.set(known.get() || began_after_0_4(node.cluster().id));
+        // A new cluster may have joined an old store.
+        known.set(known.get() || (!self.shared.has_groups() && began_after_0_4(node.cluster().id)));
         known.get()
     }
 
@@ -55,26 +64,27 @@ impl Connection {
             self.defer();
         } else if database == 0 || self.has_databases(node) {
             self.switch_to(database);
-        } else if self.has_leader_path() {
+        } else if self.engine.is_some() {
             self.ask_for_databases(arguments);
             self.selecting = Some(database);
         } else {
-            self.writer.error(if self.engine.is_some() {
-                ONLY_DATABASE_0
-            } else {
-                NO_SUCH_DATABASE
-            });
+            self.writer.error(NO_SUCH_DATABASE);
         }
     }
 
     /// Offers the question as a call. A leader that doesn't accept calls has no further databases.
+    /// With groups, the question goes to that of database 1.
     fn ask_for_databases(&mut self, arguments: Arguments<'_>) {
         let words = vec![HAS_DATABASES.into()];
         let call = Call { words, mode: Mode::Read, is_resp3: false, has_script: false };
         let requirements =
             Requirements { is_write: false, sharing: Sharing::Alone, extra: Extra::default() };
         self.batch.add(arguments, requirements, &self.shared, |to| {
-            to.push(CallOffer { call, replaces: 0 }.into_command());
+            to.push(if self.shared.has_groups() {
+                Command::ask_for_databases()
+            } else {
+                CallOffer { call, replaces: 0 }.into_command()
+            });
             Ok(Answer::Response)
         });
     }
@@ -83,7 +93,7 @@ impl Connection {
     pub(crate) fn finish_select(&mut self, database: u8, result: Result<Response, NoAnswer>) {
         self.batch = Batch::default();
         match result {
-            Ok(Response::Value(Some(reply))) if *reply == *b":1\r\n" => {
+            Ok(response) if is_yes(&response) => {
                 self.shared.has_databases.set(true);
                 self.switch_to(database);
             }
@@ -100,6 +110,7 @@ impl Connection {
     /// so none runs in the wrong database.
     fn switch_to(&mut self, database: u8) {
         self.database = database;
+        self.enter();
         self.right = self.user.as_ref().map_or(Right::None, |user| user.right_in(database));
         // A key of the same name may have the same version in this database.
         if self.watched.size > 0 {

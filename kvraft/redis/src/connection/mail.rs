@@ -2,7 +2,9 @@
 
 use super::Connection;
 use crate::mailbox::{Blocker, ByKind, SharedMailbox, SubscriptionCommand, TopicKind};
+use crate::sentinel::{SWITCH_MASTER, is_for_sentinel};
 use labrpc::Instant;
+use replicated::host::NodeInfo;
 use replicated::resp::Arguments;
 use std::mem;
 use std::time::Duration;
@@ -15,7 +17,41 @@ const HARD_LIMIT: usize = 32 << 20;
 const SOFT_LIMIT: usize = 8 << 20;
 const SOFT_TIME: Duration = Duration::from_secs(60);
 
+const OTHER_FEED: &str = "ERR this store has several groups, so channels belong to their database. \
+    This connection has subscribed in another one: unsubscribe first, or use a new connection";
+
 impl Connection {
+    /// Passes a command that subscribes or unsubscribes to the hub.
+    pub(crate) fn change_subscriptions(&mut self, arguments: Arguments<'_>, _: &dyn NodeInfo) {
+        if arguments.from(1).any(|channel| channel == SWITCH_MASTER.as_bytes()) {
+            self.shared.sentinel.borrow_mut().is_used = true;
+        }
+        let subscribes = SubscriptionCommand::find(&arguments[0]).is_some_and(|it| it.subscribes);
+        let needs_feed = subscribes && !is_for_sentinel(arguments);
+        let wanted = if needs_feed { self.feed() } else { None };
+        let in_use = self.mailbox.as_ref().map(|it| it.borrow());
+        let present = in_use.filter(|it| it.pending > 0 || it.is_subscribed()).map(|it| it.feed);
+        if needs_feed && present.is_some_and(|it| it != wanted) {
+            // The earlier commands may end the other subscriptions.
+            return if self.awaited_mail() > 0 {
+                self.defer()
+            } else {
+                self.writer.error(OTHER_FEED)
+            };
+        }
+        let mailbox = self.await_mail(arguments);
+        mailbox.borrow_mut().feed = present.unwrap_or(wanted);
+        if subscribes {
+            mailbox.borrow_mut().selected = self.database;
+        }
+        self.engine().hub.borrow_mut().change_subscriptions(mailbox, arguments.copy());
+    }
+
+    /// Returns the database whose channels this client uses. `None` if all share their channels.
+    pub(crate) fn feed(&self) -> Option<u8> {
+        self.shared.has_groups().then_some(self.database)
+    }
+
     /// Notes that the answer to a command will come by mail. Returns the mailbox, for the hub.
     pub(crate) fn await_mail(&mut self, command: Arguments<'_>) -> SharedMailbox {
         let number = self.client().number;

@@ -132,6 +132,10 @@ impl<'a> Db<'a> {
         self.has_further_databases = true;
     }
 
+    pub fn has_groups(&self) -> bool {
+        self.store.membership().is_some()
+    }
+
     /// Returns the size that all databases have after the effects.
     #[inline]
     pub fn size(&self) -> usize {

@@ -1,7 +1,7 @@
 //! What a command needs of its server, beside the data.
 
 use super::watchdog::Watchdog;
-use crate::hub::subscribers::Subscribers;
+use crate::hub::Audience;
 use crate::shared::Shared;
 use labrpc::Rng;
 use std::cell::Cell;
@@ -45,7 +45,7 @@ impl Clock {
 pub struct Host<'a> {
     pub shared: &'a Shared,
     pub clock: &'a Clock,
-    pub subscribers: &'a Subscribers,
+    pub audience: &'a Audience,
     /// Learns of each reading of the clock. A command that reads it doesn't hang.
     pub watchdog: Option<&'a Watchdog>,
 }

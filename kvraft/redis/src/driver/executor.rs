@@ -6,7 +6,7 @@
 //!
 //! An offer doesn't count as a call: it shares a unit with the plain commands around it.
 
-use crate::commands::server::PROBE;
+use crate::commands::server::{NAMED_MASTER, PROBE};
 use crate::draft::db::Db;
 use crate::draft::host::Host;
 use crate::draft::reply::{Done, Limit, Out, is_null};
@@ -18,6 +18,7 @@ use crate::stats::SLOW;
 use crate::table;
 use kvraft::rsm::Stamp;
 use kvraft::rsm::internal::Execution;
+use kvraft::store::group::{GroupOp, Route};
 use kvraft::store::internal::calls::{self, Call, CallOffer, Draft, Effect, Mode};
 use kvraft::store::internal::{MAX_DELETION, large};
 use kvraft::store::{Command, Failure, MAX_PAGE, MAX_SESSIONS, Response, Store, Values};
@@ -58,11 +59,27 @@ pub fn run_reads(
         if !executor.has_time() {
             break;
         }
+        if let Some(refusal) = store.refuses_to_run(request).filter(|_| !is_about_server(request)) {
+            responses.push(refusal);
+            continue;
+        }
         responses.push(executor.run_request(request, false).response);
         // A read must change nothing, even if a faulty server has sent a write as a read.
         executor.db.draft.truncate(0);
     }
     responses
+}
+
+/// Returns whether a read needs no database: it is a catch-up, or what a follower asks its leader.
+fn is_about_server(request: &Command) -> bool {
+    let Command::Call(Call { words, .. }) = request else { return false };
+    words.first().is_none_or(|name| **name == *b"time" || **name == *NAMED_MASTER.as_bytes())
+}
+
+/// Returns the route of a request in a store with groups.
+fn route_of(request: &Command) -> Option<&Route> {
+    let Command::Group { op, .. } = request else { return None };
+    if let GroupOp::Client { route, .. } = &**op { Some(route) } else { None }
 }
 
 /// Returns what to log for the first writes of an execution, or why they are refused.
@@ -80,8 +97,12 @@ pub fn run_writes(
         if !executor.has_time() {
             break;
         }
+        if let Some(refusal) = store.refuses_to_run(request) {
+            outcomes.push(RequestResult::refused(refusal));
+            continue;
+        }
         if matches!(request, Command::Large(_)) && execution.common_level < large::LEVEL {
-            outcomes.push(RequestResult::TOO_LARGE);
+            outcomes.push(RequestResult::refused(Response::Failed(Failure::TooLarge)));
             continue;
         }
         let outcome = executor.run_request(request, true);
@@ -105,10 +126,10 @@ pub fn run_writes(
 
     let mut all_effects = executor.db.into_effects();
     let mut results = Vec::with_capacity(outcomes.len());
-    for outcome in outcomes {
+    for (outcome, request) in outcomes.into_iter().zip(&execution.writes) {
         let of_database = all_effects.get_mut(&outcome.database).into_iter().flatten();
         let effects = of_database.take(outcome.effects).collect();
-        results.push(outcome.into_entry(effects, stamp));
+        results.push(outcome.into_entry(effects, stamp, route_of(request)));
     }
     if let Some(mut request) = plain {
         request.stamp(stamp);
@@ -133,18 +154,28 @@ struct RequestResult {
 }
 
 impl RequestResult {
-    const TOO_LARGE: Self = Self {
-        response: Response::Failed(Failure::TooLarge),
-        effects: 0,
-        needs_entry: false,
-        reply_bytes: 0,
-        is_large: false,
-        database: 0,
-        clears_others: false,
-    };
+    fn refused(response: Response) -> Self {
+        Self {
+            response,
+            effects: 0,
+            needs_entry: false,
+            reply_bytes: 0,
+            is_large: false,
+            database: 0,
+            clears_others: false,
+        }
+    }
 
     /// Returns what to log, or the response of a request that is refused.
-    fn into_entry(self, effects: Vec<Effect>, stamp: Stamp) -> Result<Command, Response> {
+    ///
+    /// The entry keeps the route of its request. A bare one wouldn't raise the group's count of
+    /// writes to that of the request, and `Once` would skip it.
+    fn into_entry(
+        self,
+        effects: Vec<Effect>,
+        stamp: Stamp,
+        route: Option<&Route>,
+    ) -> Result<Command, Response> {
         if !self.needs_entry {
             return Err(self.response);
         }
@@ -152,8 +183,11 @@ impl RequestResult {
         if self.is_large {
             entry = Command::Large(Box::new(entry));
         }
-        if self.database != 0 || self.clears_others {
+        if self.database != 0 || self.clears_others || route.is_some() {
             entry = Command::In { database: self.database, command: Box::new(entry) };
+        }
+        if let Some(route) = route {
+            entry = GroupOp::Client { route: route.clone(), command: entry }.into();
         }
         Ok(entry)
     }

@@ -53,9 +53,8 @@ impl Failover {
             );
         }
         let is_due = self.told_at.is_none_or(|at| cx.now >= at + TELL_INTERVAL);
-        let has_calls = cfg!(feature = "types") && !shared.has_groups();
         let mut sentinel = shared.sentinel.borrow_mut();
-        if sentinel.has_named_leader && is_due && leader != cx.me && has_calls {
+        if sentinel.has_named_leader && is_due && leader != cx.me && cfg!(feature = "types") {
             sentinel.has_named_leader = false;
             self.told_at = Some(cx.now);
             hub.tell_leader(NAMED_MASTER);

@@ -2,7 +2,7 @@
 
 use super::{Driver, store_of};
 use crate::mailbox::TopicKind;
-use kvraft::store::Store;
+use kvraft::store::{Store, Values};
 use replicated::host::Server;
 use replicated::host::dispatch::Kind::{Counter, Gauge, Text};
 use replicated::host::dispatch::{Figure, Section, figure, redis};
@@ -37,7 +37,7 @@ impl Driver {
             return Vec::new();
         }
         let hub = self.engine.hub.borrow();
-        let topics = |kind| hub.subscribers().topics(kind).len();
+        let topics = |kind| hub.audience().subscribers().map(|it| it.topics(kind).len()).sum();
         let gauge = |name, value: usize, help| figure(name, Gauge, value, help);
         let mut figures = vec![
             gauge(
@@ -62,7 +62,7 @@ impl Driver {
             ),
             gauge(
                 "collections",
-                store_of(server).databases().map(|(_, values)| values.collections()).sum(),
+                served_databases(store_of(server)).map(|(_, values)| values.collections()).sum(),
                 "Keys with hashes, lists, sets, sorted sets or streams.",
             ),
             figure(
@@ -79,38 +79,44 @@ impl Driver {
                 "The longest of these times. Other clients wait meanwhile.",
             ),
         ];
-        figures.extend(self.single_group_figures());
+        figures.extend(self.figures_for_join());
         figures
     }
 
-    /// Returns what `kvraft join` reads before it ends the leader's path for good.
-    fn single_group_figures(&self) -> Vec<Figure> {
+    /// Returns what `kvraft join` reads before it splits database 0, and separates the channels.
+    #[rustfmt::skip]
+    fn figures_for_join(&self) -> Vec<Figure> {
         let (count, ago, name) = self.shared.single_group_commands();
-        let mut figures = vec![figure(
-            "single_group_commands",
-            Counter,
-            count,
-            "Commands for collections, Lua, pub/sub or databases. Several groups refuse them.",
-        )];
+        let (crossing, crossing_ago) = self.shared.crossing_messages();
+        let waiting = self.engine.hub.borrow().clients_in_database_0();
+        let mut figures = vec![
+            figure("single_group_commands", Counter, count, "Commands for collections, Lua or pub/sub in database 0. It refuses them once it is split."),
+            figure("single_group_clients", Gauge, waiting, "Waiting clients and subscriptions in database 0."),
+            figure("cross_database_messages", Counter, crossing, "Messages that have reached a subscriber in another database. With groups, they don't."),
+        ];
         if let Some(ago) = ago {
             // A subscriber may have sent its last command days ago.
-            let is_in_use = self.engine.hub.borrow().has_clients();
-            figures.push(figure(
-                "single_group_seconds_ago",
-                Gauge,
-                if is_in_use { 0 } else { ago.as_secs() },
-                "Time since the last such command; 0 while a client waits or is subscribed.",
-            ));
+            let seconds = if waiting > 0 { 0 } else { ago.as_secs() };
+            figures.push(figure("single_group_seconds_ago", Gauge, seconds, "Time since the last such command; 0 while a client waits or is subscribed."));
             figures.push(figure("single_group_last_command", Text, name, "Its name."));
+        }
+        if let Some(ago) = crossing_ago {
+            figures.push(figure("cross_database_seconds_ago", Gauge, ago.as_secs(), "Time since the last such message."));
         }
         figures
     }
 }
 
+fn served_databases(store: &Store) -> impl Iterator<Item = (u8, &Values)> {
+    store.databases().filter(|(number, _)| store.serves(*number))
+}
+
 /// Returns a line for each database above 0 that has keys.
 fn further_databases(store: &Store) -> Vec<Figure> {
     let mut figures = Vec::new();
-    for (number, values) in store.databases().skip(1).filter(|(_, values)| !values.is_empty()) {
+    for (number, values) in
+        served_databases(store).filter(|(it, values)| *it > 0 && !values.is_empty())
+    {
         let line = format!("keys={},expires={},avg_ttl=0", values.len(), values.expiring());
         figures.push(redis(format!("db{number}"), line));
     }

@@ -53,7 +53,7 @@ impl LeaderClock {
         shared: &Shared,
     ) {
         let Some(leader) = server.leader() else { return };
-        if leader == cx.me || shared.has_groups() {
+        if leader == cx.me {
             self.asked = None;
             return shared.clock_offset.set(ClockOffset::None);
         }

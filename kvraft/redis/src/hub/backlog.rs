@@ -9,6 +9,7 @@
 
 use super::subscribers::{Receiver, Subscribers, write_message};
 use crate::mailbox::Notifier;
+use crate::shared::Shared;
 use kvraft::store::internal::calls::{MAX_NOTIFICATION_BYTES, Message, Published};
 use raft::Index;
 use std::collections::VecDeque;
@@ -32,9 +33,9 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    pub fn extend(&mut self, messages: Vec<Published>) {
-        self.bytes += messages.iter().map(|it| it.message.size()).sum::<usize>();
-        self.messages.extend(messages);
+    pub fn add(&mut self, published: Published) {
+        self.bytes += published.message.size();
+        self.messages.push_back(published);
     }
 
     /// Returns whether messages come faster than the server delivers them.
@@ -49,6 +50,7 @@ impl Backlog {
         self.messages = VecDeque::new();
         self.bytes = 0;
         self.receivers = VecDeque::new();
+        self.is_paused = false;
     }
 
     /// Returns whether the latest [`deliver`](Self::deliver) has left messages for the next turn.
@@ -67,10 +69,11 @@ impl Backlog {
         &mut self,
         last: Index,
         subscribers: &Subscribers,
+        shared: &Shared,
         notifier: &mut Notifier,
         mut on_message: impl FnMut(&Message) -> bool,
     ) {
-        while let Some(Published { entry, database, message }) = self.messages.front() {
+        while let Some(Published { entry, database, message, .. }) = self.messages.front() {
             let has_begun = !self.receivers.is_empty();
             if *entry > last && !has_begun {
                 break;
@@ -83,7 +86,7 @@ impl Backlog {
                 if on_message(message) {
                     self.work += WORK_PER_TURN;
                 }
-                subscribers.append_receivers(message, *database, &mut self.receivers);
+                subscribers.append_receivers(message, *database, shared, &mut self.receivers);
                 self.work += subscribers.matching_cost(&message.channel);
             }
             if let Some(Receiver { client, pattern }) = self.receivers.pop_front() {

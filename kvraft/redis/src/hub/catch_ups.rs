@@ -27,7 +27,7 @@ use std::time::Duration;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// If a catch-up takes this long, the server disconnects its waiters and subscribers.
-const MAX_LAG: Duration = Duration::from_secs(10);
+pub const MAX_LAG: Duration = Duration::from_secs(10);
 
 /// How many catch-ups can be under way. Clients that come meanwhile share the next one.
 const MAX_CATCH_UPS: usize = 8;
@@ -64,6 +64,8 @@ struct CatchUp {
 /// The catch-ups of a server. They end in the order in which they began.
 #[derive(Default)]
 pub struct CatchUps {
+    /// The database whose count of messages stands for the log, if they are those of a feed.
+    feed: Option<u8>,
     under_way: VecDeque<CatchUp>,
     last_id: u64,
     /// These wait for the next catch-up. One under way may have asked the leader before they came.
@@ -72,6 +74,20 @@ pub struct CatchUps {
 }
 
 impl CatchUps {
+    pub fn new(feed: Option<u8>) -> Self {
+        Self { feed, ..Self::default() }
+    }
+
+    /// Returns the entry of the oldest catch-up, once the leader has named it.
+    pub fn first_target(&self) -> Option<Index> {
+        if let Target::Known(entry) = self.under_way.front()?.target { Some(entry) } else { None }
+    }
+
+    /// Returns whether any client waits for a change of its subscriptions.
+    pub fn has_changes(&self) -> bool {
+        self.has_new_changes() || self.under_way.iter().any(|it| !it.clients.changes.is_empty())
+    }
+
     /// Returns whether no catch-up is under way.
     pub fn is_empty(&self) -> bool {
         self.under_way.is_empty()
@@ -115,7 +131,8 @@ impl CatchUps {
             clients: Clients { waiters, changes: mem::take(&mut self.new_changes) },
         });
         // The leader's driver answers a call without words with its last applied entry.
-        operations.add(OperationKind::CatchUp(self.last_id), call(Vec::new(), Mode::Read), None);
+        let kind = OperationKind::CatchUp { feed: self.feed, id: self.last_id };
+        operations.add(kind, self.feed, call(Vec::new(), Mode::Read), None);
     }
 
     /// Takes the leader's answer. A catch-up that never gets one becomes overdue.
@@ -124,7 +141,10 @@ impl CatchUps {
             // It was abandoned.
             return Next::End;
         };
-        if let Ok(Outcome::Done(Response::Integer(entry))) = result {
+        // A database counts its messages anew if its group is lost. Its feed must not go on then.
+        if let Ok(Outcome::Done(Response::Integer(entry))) = result
+            && matches!(catch_up.target, Target::AtLeast(it) if it.get() <= entry.unsigned_abs())
+        {
             catch_up.target = Target::Known(Index::new(entry.unsigned_abs()));
         }
         if operation.may_repeat(result) { Next::Repeat } else { Next::End }
@@ -176,10 +196,19 @@ impl CatchUps {
 
     /// Ends all catch-ups under way, and disconnects the clients whose changes waited for them.
     pub fn abandon(&mut self, notifier: &mut Notifier) {
+        self.next_check = None;
         for catch_up in self.under_way.drain(..) {
             for change in catch_up.clients.changes {
                 notifier.disconnect(&change.client);
             }
+        }
+    }
+
+    /// Disconnects all clients that wait for a change of their subscriptions.
+    pub fn drop_changes(&mut self, notifier: &mut Notifier) {
+        let lists = self.under_way.iter_mut().map(|it| &mut it.clients.changes);
+        for change in lists.chain([&mut self.new_changes]).flat_map(mem::take) {
+            notifier.disconnect(&change.client);
         }
     }
 

@@ -5,9 +5,12 @@
 //! 1. A client leaves while its pop is under way, and the gateway drops the call with the session.
 //! 2. The pop is committed. Its result reaches no one, so the element is lost.
 
+use super::visits::Answer;
 use crate::mailbox::{OnceId, WaiterId};
+use crate::meaning::is_unanswered;
 use crate::shared::Shared;
-use kvraft::rsm::{ClientId, NoAnswer, OnceOp, Outcome, Seq, SessionId};
+use kvraft::rsm::internal::Envelope;
+use kvraft::rsm::{ClientId, Finished, NoAnswer, OnceOp, Outcome, Seq, SessionId};
 use kvraft::store::internal::calls::{Call, Mode};
 use kvraft::store::{Command, Response, Store};
 use labgob::Bytes;
@@ -15,6 +18,7 @@ use labrpc::Instant;
 use replicated::host::Server;
 use replicated::host::dispatch::Cx;
 use std::collections::BTreeMap;
+use std::mem;
 use std::time::Duration;
 
 /// How long the gateway waits for a majority before it gives up.
@@ -24,6 +28,40 @@ const GATEWAY_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_REPEATS: u32 = 100;
 
 pub type OperationResult = Result<Outcome<Response>, NoAnswer>;
+
+/// What stands between a server's clients and its gateway, and knows where the databases are.
+pub trait Router {
+    /// Returns the next result of any session of the gateway.
+    fn next_finished(&mut self) -> Option<Finished<Response>>;
+
+    /// Takes a command to the group of its database. The store must have groups.
+    fn start(
+        &mut self,
+        server: &Server<Store>,
+        now: Instant,
+        session: usize,
+        command: Command,
+        once: Option<(SessionId, Seq)>,
+    );
+
+    /// Sends such a command again, after it has got no answer. It takes effect at most once.
+    fn repeat(&mut self, now: Instant, session: usize);
+
+    /// Frees a session of the gateway.
+    fn close(&mut self, server: &mut Server<Store>, session: usize);
+
+    /// Returns the next visit of a server: its id, its database, and its question.
+    fn next_visit(&mut self) -> Option<(u64, u8, Envelope)>;
+
+    /// Answers a visit. Without an answer, the visitor asks again where the database is by now.
+    fn end_visit(
+        &mut self,
+        server: &Server<Store>,
+        now: Instant,
+        id: u64,
+        answer: Option<Envelope>,
+    );
+}
 
 /// Returns a command that the leader runs.
 pub fn call(words: Vec<Bytes>, mode: Mode) -> Command {
@@ -36,8 +74,12 @@ pub enum OperationKind {
     Try(WaiterId),
     /// Returns to the store what a try has popped for a client that has left.
     PutBack,
-    /// Asks how far the leader has applied its log, for the catch-up with this id.
-    CatchUp(u64),
+    /// Asks another group when the command of this waiter is worth a try.
+    Visit(WaiterId),
+    /// Asks how far the leader has applied its log, or how many messages the database of a feed has.
+    CatchUp { feed: Option<u8>, id: u64 },
+    /// Asks another group for the messages after this number.
+    Fetch { database: u8, after: u64 },
     /// Its result isn't needed. Most publish a question or an answer for a query.
     Notice,
 }
@@ -50,17 +92,25 @@ pub enum Next {
     End,
 }
 
-/// An operation that the gateway doesn't know yet.
-struct NewOperation {
+/// What an operation does.
+struct Request {
     kind: OperationKind,
+    /// `None` if it is for the leader of this server, whatever databases that has.
+    database: Option<u8>,
     command: Command,
     once: Option<OnceId>,
 }
 
 /// An operation that has been started.
 pub struct Operation {
-    kind: OperationKind,
-    request: OnceOp<Command>,
+    request: Request,
+    /// Its session and its number, unless the router numbers it.
+    ///
+    /// The router can't take the numbers of the hub, as if they were those of a client's `ONCE`:
+    ///
+    /// 1. A client leaves during its pop, and the put-back starts while the database moves.
+    /// 2. The new group refuses it as older than the arrival of the slot. The job is lost.
+    number: Option<OnceId>,
     /// When it was first sent.
     began: Instant,
     repeats: u32,
@@ -68,7 +118,25 @@ pub struct Operation {
 
 impl Operation {
     pub fn kind(&self) -> OperationKind {
-        self.kind
+        self.request.kind
+    }
+
+    pub fn age(&self, now: Instant) -> Duration {
+        now.since(self.began)
+    }
+
+    /// Returns whether it had no route, and was refused because the store has got groups and its
+    /// database has moved.
+    pub fn needs_route(&self, result: &OperationResult, store: &Store) -> bool {
+        let is_refused = matches!(result, Ok(Outcome::Refused(it)) if is_unanswered(it));
+        let can_be_routed = |database| store.membership().is_some() && store.is_whole(database);
+        is_refused && self.number.is_some() && self.request.database.is_some_and(can_be_routed)
+    }
+
+    fn send(&self, server: &mut Server<Store>, cx: &mut Cx<'_, Store>, gateway_session: usize) {
+        let (session, seq) = self.number.expect("the router doesn't have it");
+        let op = self.request.command.clone();
+        server.start_once(cx, gateway_session, OnceOp { session, seq, op });
     }
 
     /// Returns whether a repetition may bring the answer that `result` lacks.
@@ -92,47 +160,82 @@ struct Numbering {
 
 #[derive(Default)]
 pub struct Operations {
-    new: Vec<NewOperation>,
+    new: Vec<Request>,
     /// By the session of the gateway.
     under_way: BTreeMap<usize, Operation>,
     /// By the session of the gateway. It stays for the next operation that gets the session.
     numberings: BTreeMap<usize, Numbering>,
+    /// The answers to visits, with their ids.
+    answers: Vec<(u64, Option<Answer>)>,
+    /// The guests that would begin a try.
+    trying_guests: Vec<WaiterId>,
 }
 
 impl Operations {
-    /// Queues an operation. With `once`, it runs under the session and the number of its client.
-    pub fn add(&mut self, kind: OperationKind, command: Command, once: Option<OnceId>) {
-        self.new.push(NewOperation { kind, command, once });
+    /// Queues an operation in a database, or with `None` for this server's own leader. With `once`,
+    /// it runs under the session and the number of its client.
+    pub fn add(
+        &mut self,
+        kind: OperationKind,
+        database: Option<u8>,
+        command: Command,
+        once: Option<OnceId>,
+    ) {
+        let command = command.in_database(database.unwrap_or(0));
+        self.new.push(Request { kind, database, command, once });
+    }
+
+    /// Queues an operation that has surely not been done.
+    pub fn add_again(&mut self, operation: Operation) {
+        self.new.push(operation.request);
+    }
+
+    /// Queues the answer to a visit.
+    pub fn answer(&mut self, visit: u64, answer: Option<Answer>) {
+        self.answers.push((visit, answer));
+    }
+
+    pub fn add_trying_guest(&mut self, id: WaiterId) {
+        self.trying_guests.push(id);
+    }
+
+    pub fn take_trying_guests(&mut self) -> Vec<WaiterId> {
+        mem::take(&mut self.trying_guests)
     }
 
     /// Returns how many operations of a kind are queued or under way.
     pub fn count(&self, kind: OperationKind) -> usize {
         let new = self.new.iter().filter(|it| it.kind == kind).count();
-        new + self.under_way.values().filter(|it| it.kind == kind).count()
+        new + self.under_way.values().filter(|it| it.kind() == kind).count()
     }
 
-    /// Gives the queued operations to the gateway.
+    /// Gives the queued operations and answers to the gateway or the router.
     pub fn start_new(
         &mut self,
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,
+        router: &mut dyn Router,
         shared: &Shared,
     ) {
-        for NewOperation { kind, command, once } in self.new.drain(..) {
+        for (visit, answer) in self.answers.drain(..) {
+            router.end_visit(server, cx.now, visit, answer.map(Answer::into_envelope));
+        }
+        for request in self.new.drain(..) {
             let gateway_session = server.open();
-            let numbering = self
-                .numberings
-                .entry(gateway_session)
-                .or_insert_with(|| Numbering { client: shared.new_client(), last: Seq::default() });
-            numbering.last = numbering.last.next();
-            let since = server.server().service().writes();
-            let own_session = SessionId { client: numbering.client, since };
-            let (session, seq) = once.unwrap_or((own_session, numbering.last));
-
-            let request = OnceOp { session, seq, op: command };
-            server.start_once(cx, gateway_session, request.clone());
-            self.under_way
-                .insert(gateway_session, Operation { kind, request, began: cx.now, repeats: 0 });
+            let mut operation = Operation { request, number: None, began: cx.now, repeats: 0 };
+            let Request { database, command, once, .. } = &operation.request;
+            let store = server.server().service();
+            if database.is_some() && store.service().membership().is_some() {
+                router.start(server, cx.now, gateway_session, command.clone(), *once);
+            } else {
+                let new = || Numbering { client: shared.new_client(), last: Seq::default() };
+                let numbering = self.numberings.entry(gateway_session).or_insert_with(new);
+                numbering.last = numbering.last.next();
+                let own_session = SessionId { client: numbering.client, since: store.writes() };
+                operation.number = Some(once.unwrap_or((own_session, numbering.last)));
+                operation.send(server, cx, gateway_session);
+            }
+            self.under_way.insert(gateway_session, operation);
         }
     }
 
@@ -146,10 +249,15 @@ impl Operations {
         &mut self,
         server: &mut Server<Store>,
         cx: &mut Cx<'_, Store>,
+        router: &mut dyn Router,
         gateway_session: usize,
         mut operation: Operation,
     ) {
-        server.start_once(cx, gateway_session, operation.request.clone());
+        if operation.number.is_some() {
+            operation.send(server, cx, gateway_session);
+        } else {
+            router.repeat(cx.now, gateway_session);
+        }
         operation.repeats += 1;
         self.under_way.insert(gateway_session, operation);
     }

@@ -6,6 +6,8 @@
 //! 2. Each other server applies that message, and publishes its counts.
 //! 3. The first server adds them up. It answers the client when it has the counts of all servers,
 //!    or after half a second.
+//!
+//! With groups, `PUBSUB` asks the servers that follow the [feed](super::feeds) of its database.
 
 mod question;
 
@@ -73,6 +75,8 @@ impl Query {
 /// The queries of this server's clients, and its budget for the queries of other servers.
 #[derive(Default)]
 pub struct Queries {
+    /// The database in which questions and answers are published, if the store has groups.
+    feed: Option<u8>,
     by_id: BTreeMap<Bytes, Query>,
     /// The size of the answers to other servers in the period that ends at `period_end`.
     returned: usize,
@@ -80,6 +84,14 @@ pub struct Queries {
 }
 
 impl Queries {
+    pub fn new(feed: Option<u8>) -> Self {
+        Self { feed, ..Self::default() }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+
     /// Blocks a client until its question is answered.
     pub fn add(
         &mut self,
@@ -126,7 +138,7 @@ impl Queries {
         let room = MAX_RETURNED.saturating_sub(self.returned).max(SHORT_ANSWER);
         let answer = labgob::encode(&question.answer(subscribers, shared, room));
         self.returned += answer.len();
-        publish(operations, ANSWERS, id, answer);
+        publish(operations, self.feed, ANSWERS, id, answer);
         !subscribers.is_empty() || matches!(question, Question::Clients(..))
     }
 
@@ -149,7 +161,7 @@ impl Queries {
             if query.deadline.is_none() {
                 query.deadline = Some(now + TIMEOUT);
                 let (space, payload) = query.question.encode();
-                publish(operations, space, id, payload);
+                publish(operations, self.feed, space, id, payload);
             }
             true
         });
@@ -160,8 +172,8 @@ impl Queries {
     }
 }
 
-fn publish(operations: &mut Operations, space: u8, id: &Bytes, payload: Vec<u8>) {
+fn publish(operations: &mut Operations, feed: Option<u8>, space: u8, id: &Bytes, payload: Vec<u8>) {
     let space = Bytes::from(space.to_string().as_str());
     let words = vec!["publish-in".into(), id.clone(), payload.into(), space];
-    operations.add(OperationKind::Notice, call(words, Mode::Write), None);
+    operations.add(OperationKind::Notice, feed, call(words, Mode::Write), None);
 }

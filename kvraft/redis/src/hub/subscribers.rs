@@ -6,6 +6,7 @@
 use crate::glob::matches;
 use crate::mailbox::{ByKind, Mailbox, Notifier, SharedMailbox, SubscriptionCommand, TopicKind};
 use crate::sentinel::SWITCH_MASTER;
+use crate::shared::Shared;
 use kvraft::store::internal::calls::Message;
 use labgob::Bytes;
 use replicated::resp::{Arguments, Writer};
@@ -68,6 +69,15 @@ impl Subscribers {
         self.topics[kind].get(name).map_or(0, Clients::len)
     }
 
+    /// Returns how many subscriptions were made in a database, other than those to a Sentinel.
+    pub fn count_in(&self, database: u8) -> usize {
+        let topics = TopicKind::ALL.iter().flat_map(|kind| &self.topics[*kind]);
+        let clients = topics.flat_map(|(_, clients)| clients.values()).map(|it| it.borrow());
+        let is_of_sentinel =
+            |it: &Mailbox| it.subscriptions.channels.contains(SWITCH_MASTER.as_bytes());
+        clients.filter(|it| it.selected == database && !is_of_sentinel(it)).count()
+    }
+
     /// Returns how often a message would be delivered.
     pub fn count_receivers(&self, space: u8, channel: &[u8]) -> usize {
         let mut count = 0;
@@ -81,12 +91,17 @@ impl Subscribers {
         &self,
         message: &Message,
         database: u8,
+        shared: &Shared,
         receivers: &mut VecDeque<Receiver>,
     ) {
         let is_for_all = *message.channel == *SWITCH_MASTER.as_bytes();
         self.for_each_match(message.space, &message.channel, |clients, pattern| {
             for client in clients.values() {
-                if is_for_all || client.borrow().databases.contains(database) {
+                let mailbox = client.borrow();
+                if is_for_all || mailbox.databases.contains(database) {
+                    if !is_for_all && mailbox.selected != database {
+                        shared.count_crossing_message();
+                    }
                     let (client, pattern) = (client.clone(), pattern.cloned());
                     receivers.push_back(Receiver { client, pattern });
                 }

@@ -9,6 +9,7 @@
 //! | catching up | the replica has caught up | trying if it has an element, otherwise asleep |
 //! | asleep | a key changes, or the timeout passes | trying, or the client gets null |
 //! | trying | the leader answers | the client gets the reply; after null, catching up |
+//! | [visiting](guests) | another group answers | trying, visiting, or the client gets null |
 //!
 //! Before a waiter sleeps, the replica catches up with the leader. Otherwise:
 //!
@@ -21,11 +22,13 @@
 //! 1. A try is committed. Before its reply arrives, the timeout passes, and the client gets null.
 //! 2. The element has left the list, and no client has it.
 
+mod guests;
 mod tries;
 
 use super::dry_run::DryRun;
 use super::operations::{OperationKind, Operations, call};
 use super::shares::{Place, Queue, Shares};
+use super::visits::Answer;
 use crate::draft::db::OnDraft;
 use crate::draft::host::Host;
 use crate::draft::waiting::Wait;
@@ -36,7 +39,7 @@ use kvraft::store::{Command, Store};
 use labgob::Bytes;
 use labrpc::Instant;
 use replicated::resp::Writer;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,6 +47,7 @@ enum State {
     CatchingUp,
     Asleep,
     Trying,
+    Visiting,
 }
 
 /// A blocking command of a client.
@@ -68,6 +72,8 @@ struct Waiter {
     id: WaiterId,
     /// `None` if it has left during a try, or has been told that the outcome is unknown.
     client: Option<SharedMailbox>,
+    /// The id of its visit, if it is a guest. It has no client then.
+    visit: Option<u64>,
     database: u8,
     call: Call,
     run: OnDraft,
@@ -89,8 +95,19 @@ impl Waiter {
     fn begin_try(&mut self, operations: &mut Operations) {
         self.state = State::Trying;
         self.has_tried = true;
-        let command = Command::Call(self.call.clone()).in_database(self.database);
-        operations.add(OperationKind::Try(self.id), command, self.once);
+        if self.visit.is_some() {
+            return operations.add_trying_guest(self.id);
+        }
+        let command = Command::Call(self.call.clone());
+        operations.add(OperationKind::Try(self.id), Some(self.database), command, self.once);
+    }
+
+    /// Begins the try at the timeout of a command with `ONCE`. The store records the null of a
+    /// write, unlike that of `Mode::Try`. This uses up the number, so that no late copy of a try
+    /// takes anything.
+    fn begin_last_try(&mut self, operations: &mut Operations) {
+        self.call.mode = Mode::Write;
+        self.begin_try(operations);
     }
 
     fn places(&self) -> impl Iterator<Item = Place> {
@@ -121,6 +138,10 @@ impl Waiter {
 
     /// Returns whether a new waiter tries before the replica has caught up.
     fn tries_at_once(&self, dry_run: &DryRun<'_>) -> bool {
+        // This is a guest whose try has just found nothing, so the replica may lag.
+        if self.has_tried {
+            return false;
+        }
         // With `ONCE`, the leader may have the result of an earlier copy of the command.
         if self.once.is_some() {
             return true;
@@ -180,6 +201,8 @@ pub struct Waiters {
     shares: Shares,
     /// The waiters that have caught up during a hold. They must not overtake those that are held.
     deferred: Vec<WaiterId>,
+    /// Keys that count as changed at a later time, in the order of time.
+    rechecks: VecDeque<(Instant, Place)>,
 }
 
 impl Waiters {
@@ -190,7 +213,12 @@ impl Waiters {
 
     /// Returns how many clients have found nothing, and wait.
     pub fn blocked(&self) -> usize {
-        self.all.values().filter(|it| it.has_slept && it.client.is_some()).count()
+        let with_client = self.all.values().filter(|it| it.client.is_some());
+        with_client.filter(|it| it.has_slept || it.state == State::Visiting).count()
+    }
+
+    pub fn count_in(&self, database: u8) -> usize {
+        self.all.values().filter(|it| it.database == database && it.client.is_some()).count()
     }
 
     pub fn is_trying(&self) -> bool {
@@ -198,7 +226,11 @@ impl Waiters {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        self.timers.next_deadline().into_iter().chain(self.shares.next_deadline()).min()
+        let recheck = self.rechecks.front().map(|(at, _)| *at);
+        [self.timers.next_deadline(), self.shares.next_deadline(), recheck]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
     /// Sets how many servers the cluster has.
@@ -207,13 +239,19 @@ impl Waiters {
     }
 
     pub fn add(&mut self, client: SharedMailbox, command: Blocking) {
+        let waiter = self.insert(command);
+        client.borrow_mut().blocked_by = Some(Blocker::Waiter(waiter.id));
+        waiter.client = Some(client);
+    }
+
+    fn insert(&mut self, command: Blocking) -> &mut Waiter {
         let Blocking { database, call, run, wait, once } = command;
         self.last_id += 1;
         let id = self.last_id;
-        client.borrow_mut().blocked_by = Some(Blocker::Waiter(id));
         let waiter = Waiter {
             id,
-            client: Some(client),
+            client: None,
+            visit: None,
             database,
             call,
             run,
@@ -227,8 +265,8 @@ impl Waiters {
             race: None,
             has_stray_copy: false,
         };
-        self.all.insert(id, waiter);
         self.new.push(id);
+        self.all.entry(id).or_insert(waiter)
     }
 
     /// Notes that a client has left. During a try, its waiter stays, to put back what the try gets.
@@ -242,15 +280,22 @@ impl Waiters {
     }
 
     /// Disconnects all waiters but those with a try under way.
-    pub fn disconnect(&mut self, notifier: &mut Notifier) {
+    pub fn disconnect(&mut self, operations: &mut Operations, notifier: &mut Notifier) {
         let idle = self.all.values().filter(|it| it.state != State::Trying);
         let idle: Vec<WaiterId> = idle.map(|it| it.id).collect();
         for id in idle {
-            if let Some(client) = self.remove(id) {
-                notifier.disconnect(&client);
-            }
+            self.dismiss(id, operations, notifier);
         }
         self.new.clear();
+    }
+
+    /// Removes a waiter without an answer. Its client, or the server of a guest, has to try again.
+    fn dismiss(&mut self, id: WaiterId, operations: &mut Operations, notifier: &mut Notifier) {
+        match self.remove(id) {
+            Some(Waiter { client: Some(client), .. }) => notifier.disconnect(&client),
+            Some(Waiter { visit: Some(visit), .. }) => operations.answer(visit, None),
+            _ => {}
+        }
     }
 
     /// Lets the waiters of these keys look at the replica again.
@@ -311,19 +356,30 @@ impl Waiters {
             self.changed.insert(queue.place);
             self.caught_up.append(&mut self.deferred);
         }
+        while self.rechecks.front().is_some_and(|(at, _)| *at <= now) {
+            self.changed.extend(self.rechecks.pop_front().map(|(_, place)| place));
+        }
+        if self.must_check_all {
+            self.follow_databases(now, store, operations, notifier);
+        }
         let has_changes = self.must_check_all || !self.changed.is_empty();
         let has_arrivals = !self.caught_up.is_empty() || !self.new.is_empty();
         if has_changes || has_arrivals {
             let dry_run = &mut DryRun::new(store, host);
-            self.wake(now, dry_run, operations);
+            self.wake(now, store, dry_run, operations);
             for id in mem::take(&mut self.caught_up) {
-                self.try_or_sleep(id, dry_run, operations);
+                if self.all.get(&id).is_some_and(|it| store.serves(it.database)) {
+                    self.try_or_sleep(id, dry_run, operations);
+                } else {
+                    self.send_on(id, now, operations, notifier);
+                }
             }
             for id in mem::take(&mut self.new) {
                 let Some(waiter) = self.all.get_mut(&id) else { continue };
                 dry_run.select(waiter.database);
                 waiter.deadline = waiter.wait.timeout.map(|timeout| now + timeout);
-                if !waiter.is_held(&self.shares) && waiter.tries_at_once(dry_run) {
+                let may_try = store.serves(waiter.database) && !waiter.is_held(&self.shares);
+                if may_try && waiter.tries_at_once(dry_run) {
                     waiter.begin_try(operations);
                 } else {
                     self.behind.push(id);
@@ -333,6 +389,14 @@ impl Waiters {
         while let Some(id) = self.timers.pop_expired(now) {
             self.on_deadline(id, &mut DryRun::new(store, host), operations, notifier);
         }
+        for id in mem::take(&mut self.behind) {
+            // A guest catches up first, because its database may just have arrived.
+            match self.all.get(&id) {
+                Some(it) if store.serves(it.database) || it.visit.is_some() => self.behind.push(id),
+                _ => self.send_on(id, now, operations, notifier),
+            }
+        }
+        self.send_back_guests(now, operations);
     }
 
     /// Begins a try for each element of a changed key that no try under way will take.
@@ -343,7 +407,13 @@ impl Waiters {
     /// 1. A list gets one element, and the first of 500 waiters tries.
     /// 2. Before that try is applied, the key is checked again, and still has the element.
     /// 3. Each such check wakes another waiter, whose try is an entry in the log that gets nothing.
-    fn wake(&mut self, now: Instant, dry_run: &mut DryRun<'_>, operations: &mut Operations) {
+    fn wake(
+        &mut self,
+        now: Instant,
+        store: &Store,
+        dry_run: &mut DryRun<'_>,
+        operations: &mut Operations,
+    ) {
         let checks_all = mem::take(&mut self.must_check_all);
         if checks_all {
             self.changed.extend(self.by_key.keys().cloned());
@@ -353,6 +423,9 @@ impl Waiters {
         for place in mem::take(&mut self.changed) {
             let Some(ids) = self.by_key.get(&place) else { continue };
             let (database, key) = place;
+            if !store.serves(database) {
+                continue;
+            }
             dry_run.select(database);
             for &id in ids {
                 let waiter = self.all.get_mut(&id).expect("a waiter is in both tables");
@@ -369,7 +442,7 @@ impl Waiters {
                     continue;
                 }
                 // It looks at the replica anyway when it has caught up.
-                if waiter.state == State::CatchingUp {
+                if matches!(waiter.state, State::CatchingUp | State::Visiting) {
                     continue;
                 }
                 if waiter.state == State::Asleep
@@ -440,14 +513,13 @@ impl Waiters {
     ) {
         let waiter = self.all.get_mut(&id).expect("only a waiter that sleeps has a timer");
         dry_run.select(waiter.database);
-        if waiter.once.is_some() {
-            // The store records the null of a write, unlike that of `Mode::Try`. This uses up the
-            // number, so that no late copy of a try takes anything.
-            waiter.call.mode = Mode::Write;
-            waiter.begin_try(operations);
+        if waiter.once.is_some() && waiter.visit.is_none() {
+            waiter.begin_last_try(operations);
         } else if waiter.has_chance(dry_run) && waiter.has_reply(dry_run) {
             // It has left this element to another waiter, whose try may fail. Null would be wrong.
             waiter.begin_try(operations);
+        } else if waiter.visit.is_some() {
+            self.answer_guest(id, Answer::Nothing, operations);
         } else {
             self.answer(id, notifier, Writer::null_array);
         }
@@ -455,13 +527,12 @@ impl Waiters {
 
     /// Removes a waiter, and answers its client if it still has one.
     fn answer(&mut self, id: WaiterId, notifier: &mut Notifier, write: impl FnOnce(&mut Writer)) {
-        if let Some(client) = self.remove(id) {
+        if let Some(client) = self.remove(id).and_then(|it| it.client) {
             notifier.answer(&client, write);
         }
     }
 
-    /// Removes a waiter, and returns its client.
-    fn remove(&mut self, id: WaiterId) -> Option<SharedMailbox> {
+    fn remove(&mut self, id: WaiterId) -> Option<Waiter> {
         let waiter = self.all.remove(&id)?;
         self.timers.cancel(&waiter);
         if waiter.has_slept {
@@ -474,6 +545,6 @@ impl Waiters {
                 }
             }
         }
-        waiter.client
+        Some(waiter)
     }
 }

@@ -10,7 +10,7 @@ impl Connection {
     /// Returns the commands that this client can use.
     fn entries(&self) -> Vec<&'static Entry> {
         let has_all = self.has_leader_path();
-        table::all().filter(|entry| has_all || entry.works_with_groups()).collect()
+        table::all().filter(|entry| has_all || entry.works_when_split()).collect()
     }
 
     /// `COMMAND COUNT`
@@ -36,7 +36,7 @@ impl Connection {
         self.writer.array(arguments.len() - 2);
         for name in arguments.from(2) {
             match table::find(name) {
-                Some(entry) if has_all || entry.works_with_groups() => {
+                Some(entry) if has_all || entry.works_when_split() => {
                     describe(entry, &mut self.writer);
                 }
                 _ => self.writer.null(),

@@ -4,8 +4,9 @@ use crate::answer::{Answer, Built, Offered};
 use crate::batch::requirements::{Extra, Requirements, Sharing};
 use crate::connection::Connection;
 use crate::engine::Engine;
-use crate::entry::{Entry, InMulti, Local, Subcommand};
+use crate::entry::{Entry, InMulti, Local, Route, Subcommand};
 use crate::path::{self, Choice, Path, Situation};
+use crate::sentinel::is_for_sentinel;
 use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
@@ -31,8 +32,8 @@ impl Connection {
     #[inline(always)]
     pub(super) fn find(&self, arguments: Arguments<'_>) -> Result<&'static Entry, String> {
         match table::find(&arguments[0]) {
-            Some(entry) if entry.works_with_groups() || self.has_leader_path() => Ok(entry),
-            Some(entry) if self.engine.is_some() => Err(unknown_with_groups(entry)),
+            Some(entry) if entry.works_when_split() || self.has_leader_path() => Ok(entry),
+            Some(entry) if self.engine.is_some() => find_when_split(entry, arguments),
             _ => Err(unknown_command(arguments)),
         }
     }
@@ -54,6 +55,7 @@ impl Connection {
         }
         let situation = Situation {
             has_leader_path: self.has_leader_path(),
+            has_groups: self.shared.has_groups(),
             is_level_used: &|| self.has_written_call || self.database != 0 || node.level() >= LEVEL,
             database: self.database,
             is_in_transaction: self.transaction.is_some(),
@@ -66,10 +68,9 @@ impl Connection {
     /// Notes what it means for later commands, and for a join, that this one is accepted.
     #[inline]
     pub(super) fn note_accepted(&mut self, command: &Routed<'_>) {
-        if command.choice.needs_single_group {
+        let is_for_0 = command.choice.needs_whole_database && self.database == 0;
+        if is_for_0 && !is_for_sentinel(command.arguments) {
             self.shared.count_single_group_command(command.entry.name);
-        } else if self.database != 0 {
-            self.shared.count_single_group_command("select");
         }
         if command.choice.path == Path::Leader && command.entry.is_write() {
             self.has_written_call = true;
@@ -172,13 +173,20 @@ impl Routed<'_> {
     }
 }
 
+/// Refuses a command that needs a whole database, unless it is for the server as a Sentinel.
 #[cold]
-fn unknown_with_groups(entry: &Entry) -> String {
-    format!(
-        "ERR unknown command '{}' in a store with groups, which has only strings and the scripts \
-         of lock libraries. Use a cluster without groups",
+fn find_when_split(
+    entry: &'static Entry,
+    arguments: Arguments<'_>,
+) -> Result<&'static Entry, String> {
+    if matches!(entry.route, Route::Hub) && is_for_sentinel(arguments) {
+        return Ok(entry);
+    }
+    Err(format!(
+        "ERR unknown command '{}' in database 0, which this store has split over its groups. It has \
+         only strings and the scripts of lock libraries. SELECT another database",
         entry.name
-    )
+    ))
 }
 
 /// Returns the error of Redis for an unknown command, with 128 bytes of its arguments.

@@ -27,7 +27,9 @@ impl Connection {
     /// Keeps a command until `EXEC`.
     pub(super) fn queue(&mut self, command: &Routed<'_>) {
         let is_select = command.entry.name == "select";
-        if is_select && parse_database(&command.arguments[1]).is_ok_and(|it| it != self.database) {
+        let selects_other =
+            is_select && parse_database(&command.arguments[1]).is_ok_and(|it| it != self.database);
+        if selects_other || self.clears_other_groups(command) {
             self.refuse_command(OTHER_DATABASE);
             return;
         }
@@ -53,6 +55,13 @@ impl Connection {
             });
         }
         self.writer.status("QUEUED");
+    }
+
+    /// Returns whether a command in a whole database is a `FLUSHALL` that takes many requests.
+    fn clears_other_groups(&self, command: &Routed<'_>) -> bool {
+        matches!(command.entry.route, Route::AllDatabases)
+            && self.shared.has_groups()
+            && !self.shared.is_split()
     }
 
     pub(crate) fn exec(&mut self, node: &dyn NodeInfo) {
@@ -136,6 +145,9 @@ impl Connection {
         let command = self.route(entry, arguments, node)?;
         if !entry.is_write() {
             return Err(format!("ERR ONCE is only for writes: send {} without it", entry.name));
+        }
+        if self.clears_other_groups(&command) {
+            return Err("ERR with groups, FLUSHALL is not possible with ONCE: send it alone".into());
         }
         let once = Some((session, Seq::new(number)));
         if !self.maybe_block(&command, once) {

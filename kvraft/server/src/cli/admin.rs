@@ -108,8 +108,9 @@ pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, 
             .show(&format!("{slots} slots with {:.1} MB still have to move", bytes as f64 / 1e6));
         if let Some(waited) = timer.ends(began.elapsed(), slots, bytes, overview.plan.speed) {
             return Err(format!(
-                "no slot has moved for {} s. 'kvraft status' shows what is missing: a group may be down or full, or a low \
-                 --speed makes it pause after a large slot. The moves go on as soon as they can",
+                "no slot has moved for {} s. 'kvraft status' shows what is missing: a group may be \
+                 down or full, a database may be written faster than it is copied, or a low --speed \
+                 makes a group pause after a large slot. The moves go on as soon as they can",
                 waited.as_secs()
             ));
         }

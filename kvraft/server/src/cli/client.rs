@@ -1,6 +1,7 @@
 //! A client for commands that ask servers, such as `kvraft status`.
 
 use crate::advice;
+use kvraft::store::DATABASES;
 use kvraft_groups::admin::NoReply;
 use kvraft_groups::{Ask, Reply, Request};
 use kvraft_server::access::Access;
@@ -181,15 +182,20 @@ impl Client {
         Ok(parse_info(&text))
     }
 
-    /// Checks that a client of this server can read in all slots. `DBSIZE` goes through all of
-    /// them.
+    /// Checks that a client of this server can read in all slots. In a split database, `DBSIZE`
+    /// goes through all of them. Otherwise only the slots of the databases have keys.
     pub fn read_all_slots(&mut self) -> Result<(), String> {
-        let mut count_keys = || {
+        let is_whole = self.info()?.get("database_0").is_some_and(|it| it == "whole");
+        let mut count_keys = |database: u8| {
+            if database > 0 {
+                self.command(&["SELECT", &database.to_string()])?;
+            }
             self.0.send(&["DBSIZE"])?;
             self.wait(LONG_WAITS)?;
-            self.0.answer()
+            self.0.answer().map(drop)
         };
-        let Err(error) = count_keys() else { return Ok(()) };
+        let mut databases = 0..if is_whole { DATABASES } else { 1 };
+        let Err(error) = databases.try_for_each(&mut count_keys) else { return Ok(()) };
         match error.error_reply().and_then(|line| line[1..].split(' ').next()) {
             Some(code) => Err(format!("its clients get {code} for a count of all keys")),
             None => Err(Failure::of(error).into()),

@@ -1,20 +1,22 @@
 //! `kvraft join`, `leave`, `move` and `balance`: change which groups a store has, and where its
-//! slots are.
+//! slots and databases are.
+
+mod join;
+mod losses;
+
+pub use join::{Join, choose_layout, join};
 
 use crate::admin::{self, Admin, finish, show_servers, wait_for_rest, wished_slots};
-use crate::client::{DEFAULT_SERVERS, Info, Servers, has_groups, number};
+use crate::client::DEFAULT_SERVERS;
 use crate::output::{print_line, warn};
 use crate::readiness::{wait_for_former_groups, wait_until_heard, wait_until_served};
-use kvraft::slots::{SLOTS, Slot};
-use kvraft::store::group::{Group, Plan, Standing};
+use kvraft::slots::{SLOTS, Slot, slot_of_database};
+use kvraft::store::DATABASES;
+use kvraft::store::group::{Group, Layout, Plan, Standing};
 use kvraft_groups::Survey;
 use kvraft_server::access::Access;
 use kvraft_server::serve::{host_and_port, size, words};
 use std::ops::Range;
-
-/// `join` warns of commands that groups refuse if they are younger than this, in seconds. A job may
-/// run only once a day.
-const LATELY: u64 = 25 * 3600;
 
 /// The store that a command changes.
 #[derive(clap::Args)]
@@ -40,18 +42,6 @@ pub struct Change {
 }
 
 #[derive(clap::Args)]
-pub struct Join {
-    /// Addresses of servers of the new group: a running cluster without keys
-    #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
-    servers: Vec<String>,
-    /// Join even if clients have lately sent commands that several groups refuse
-    #[arg(long)]
-    force: bool,
-    #[command(flatten)]
-    change: Change,
-}
-
-#[derive(clap::Args)]
 pub struct Leave {
     /// The number of the group, as 'kvraft status' shows it, or several as in 1,2
     #[arg(value_name = "GROUP", value_delimiter = ',', required = true)]
@@ -68,8 +58,11 @@ pub struct Leave {
 pub struct Move {
     /// Slots from 0 to 16383, such as 0-99,200. The command CLUSTER KEYSLOT returns the slot of a
     /// key
-    #[arg(value_delimiter = ',', required = true, value_parser = parse_slots)]
+    #[arg(value_delimiter = ',', required_unless_present = "database", value_parser = parse_slots)]
     slots: Vec<Range<Slot>>,
+    /// Databases from 0 to 63, such as 3 or 1,2. Each is copied while it is served
+    #[arg(long, aliases = ["databases", "db"], value_name = "N,…", value_delimiter = ',', value_parser = parse_database)]
+    database: Vec<u8>,
     /// The number of the group that gets them
     #[arg(long, value_name = "GROUP")]
     to: u32,
@@ -89,6 +82,14 @@ fn parse_slots(text: &str) -> Result<Range<Slot>, String> {
         .map(|(first, last): (Slot, Slot)| first..last + 1);
     slots
         .ok_or_else(|| format!("expected a slot from 0 to {}, or several as in 100-199", SLOTS - 1))
+}
+
+fn parse_database(text: &str) -> Result<u8, String> {
+    let text = text.trim();
+    let number = text.strip_prefix("db").unwrap_or(text).parse().ok();
+    number.filter(|it| *it < DATABASES).ok_or_else(|| {
+        format!("expected a database from 0 to {}, or several as in 1,2", DATABASES - 1)
+    })
 }
 
 fn addresses(list: &[String]) -> Result<Vec<String>, String> {
@@ -189,144 +190,6 @@ fn report(
     }
 }
 
-pub fn join(Join { servers, force, change }: &Join) -> Result<(), String> {
-    let new = addresses(servers)?;
-    let (mut admin, before) = change.store.connect()?;
-    // Only a leader knows of a replacement that is half done.
-    let joining = finish(admin.survey(&new, None))?;
-    let access = &change.store.access;
-    check_settled([&before.servers[..], &joining.servers].concat(), access)?;
-    check_commands([&before, &joining], access, *force)?;
-    let (plan, id) = finish(admin.join(&before.servers, &new))?;
-    report(&mut admin, &before, &plan, change, |last| last.group(id).is_some())
-}
-
-/// Refuses a cluster whose addresses are about to change. The plan would keep the old ones.
-fn check_settled(servers: Vec<String>, access: &Access) -> Result<(), String> {
-    let is_changing = |it: &Info| {
-        !has_groups(it) && (it.contains_key("learners") || it.contains_key("changes_wait"))
-    };
-    match Servers::new(servers, access.clone())
-        .states()?
-        .iter()
-        .find(|it| it.1.as_ref().is_ok_and(is_changing))
-    {
-        Some((server, _)) => Err(format!(
-            "the cluster of {server} changes its servers. Start the new one or remove it: see \
-             'kvraft status {server}'"
-        )),
-        None => Ok(()),
-    }
-}
-
-const ONLY_STRINGS: &str = "A join ends collections, Lua, pub/sub and the databases above 0, and \
-    can't be undone. Move these clients to another cluster first";
-
-/// Commands of one kind that the clients of a store have sent.
-struct RecentUse<'a> {
-    /// The sum over the servers that have got such a command lately.
-    count: u64,
-    seconds_ago: u64,
-    /// The `INFO` of the server that has got the last one.
-    latest: &'a Info,
-}
-
-/// Reads the metrics `KIND_commands` and `KIND_seconds_ago`. Returns `None` if no server has got
-/// such a command lately.
-fn recent_use<'a>(infos: &'a [Info], kind: &str) -> Option<RecentUse<'a>> {
-    let mut found: Option<RecentUse<'a>> = None;
-    for info in infos {
-        let count = number(info, &format!("{kind}_commands")).unwrap_or(0);
-        let Some(seconds_ago) = number(info, &format!("{kind}_seconds_ago")) else { continue };
-        if seconds_ago >= LATELY {
-            continue;
-        }
-        let all = found.get_or_insert(RecentUse { count: 0, seconds_ago, latest: info });
-        all.count += count;
-        if seconds_ago < all.seconds_ago {
-            all.seconds_ago = seconds_ago;
-            all.latest = info;
-        }
-    }
-    found
-}
-
-/// Returns whether a server of version 0.4.0 has run commands that groups lack. That version
-/// doesn't count them, but its leader counts how often it has run any.
-fn has_uncounted_use(info: &Info) -> bool {
-    !info.contains_key("single_group_commands") && is_positive(info, "rounds")
-}
-
-/// Returns whether a server has subscribers or blocked clients. Their commands may be old.
-fn has_waiting_clients(info: &Info) -> bool {
-    let gauges = ["blocked_clients", "pubsub_channels", "pubsubshard_channels", "pubsub_patterns"];
-    gauges.iter().any(|name| is_positive(info, name))
-}
-
-fn is_positive(info: &Info, metric: &str) -> bool {
-    number(info, metric).is_some_and(|count| count > 0)
-}
-
-/// Warns if groups would refuse what the clients of two clusters have sent lately. There is no way
-/// back to a cluster without groups.
-fn check_commands(clusters: [&Survey; 2], access: &Access, force: bool) -> Result<(), String> {
-    let mut warnings = Vec::new();
-    let mut infos = Vec::new();
-    for cluster in clusters {
-        if cluster.membership.is_some() {
-            continue;
-        }
-        let states = Servers::new(cluster.servers.clone(), access.clone()).states()?;
-        if states.iter().all(|(_, info)| info.is_err()) {
-            let servers = cluster.servers.join(",");
-            warnings
-                .push(format!("{servers} didn't say in time what clients have sent. Try again"));
-            continue;
-        }
-        for (server, info) in states {
-            match info {
-                Ok(info) => infos.push(info),
-                Err(_) => warn(&format!(
-                    "kvraft: {server} doesn't answer, so the commands of its clients aren't checked"
-                )),
-            }
-        }
-    }
-
-    if infos.iter().any(has_waiting_clients) {
-        warnings.push(format!("clients are subscribed or blocked right now. {ONLY_STRINGS}"));
-    }
-    if let Some(RecentUse { count, seconds_ago, latest }) = recent_use(&infos, "single_group") {
-        let name = latest.get("single_group_last_command").map_or("unknown", String::as_str);
-        warnings.push(format!(
-            "clients have sent commands that a store with groups lacks: {count} so far, and the \
-             last one was {}, {seconds_ago} s ago. {ONLY_STRINGS}",
-            name.to_ascii_uppercase()
-        ));
-    }
-    if infos.iter().any(has_uncounted_use) {
-        warnings.push(format!(
-            "clients have used collections, Lua or pub/sub, and a server's version can't tell \
-             when. {ONLY_STRINGS}"
-        ));
-    }
-    if let Some(RecentUse { count, seconds_ago, .. }) = recent_use(&infos, "cross_slot") {
-        warnings.push(format!(
-            "clients have sent commands that need keys of several slots at one moment, such as \
-             MSET or a transaction: {count} so far, the last one {seconds_ago} s ago. With groups, \
-             these fail with CROSSSLOT. Give such keys the same hash tag, as in {{user-7}}:name"
-        ));
-    }
-    if !force && !warnings.is_empty() {
-        let warnings = warnings.join(". Also, ");
-        return Err(format!("{warnings}. Nothing has changed; --force joins nevertheless"));
-    }
-    for warning in warnings {
-        warn(&format!("kvraft: {warning}"));
-    }
-    Ok(())
-}
-
 /// Says which groups give their slots away. Fails if one can't, because it was given up.
 fn announce_leave(plan: &Plan, numbers: &[u32]) -> Result<(), String> {
     for group in plan.groups.iter().filter(|it| numbers.contains(&it.number)) {
@@ -388,9 +251,24 @@ pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), Strin
     Ok(())
 }
 
-pub fn move_slots(Move { slots, to, change }: &Move) -> Result<(), String> {
+pub fn move_slots(Move { slots, database, to, change }: &Move) -> Result<(), String> {
     let (mut admin, before) = change.store.connect()?;
-    let plan = finish(admin.move_slots(&before.servers, slots, *to))?;
+    let is_split = before.membership.as_ref().is_some_and(|it| it.plan().layout() != Layout::Whole);
+    if is_split && database.contains(&0) {
+        return Err(format!(
+            "this store has split database 0 over all slots. Move some of them, as in 'kvraft move \
+             0-99 --to {to}'"
+        ));
+    }
+    let mut slots = slots.clone();
+    for number in database {
+        let slot = slot_of_database(*number);
+        slots.push(slot..slot + 1);
+    }
+    let plan = finish(admin.move_slots(&before.servers, &slots, *to))?;
+    for number in database {
+        print_line!("Database {number} lives in slot {}.", slot_of_database(*number))?;
+    }
     let is_kept = |last: &Plan| {
         slots.iter().all(|it| last.wishes.within(it.clone()).eq(plan.wishes.within(it.clone())))
     };
@@ -407,20 +285,4 @@ pub fn balance(change: &Change) -> Result<(), String> {
         last.living()
             .all(|group| share(group.id).abs_diff(usize::from(SLOTS) / last.living().count()) <= 1)
     })
-}
-
-#[test]
-fn an_old_server_that_has_run_scripts_keeps_a_join_from_passing() {
-    let has_use = |text: &str| has_uncounted_use(&crate::client::parse_info(text.as_bytes()));
-    assert!(has_use("rounds:1\npubsub_channels:0"));
-    assert!(!has_use("rounds:0\npubsub_channels:0"));
-    assert!(!has_use("rounds:1\nsingle_group_commands:0"));
-}
-
-#[test]
-fn a_waiting_client_keeps_a_join_from_passing_in_any_version() {
-    let has_clients = |text: &str| has_waiting_clients(&crate::client::parse_info(text.as_bytes()));
-    assert!(has_clients("rounds:0\npubsub_channels:2"));
-    assert!(has_clients("single_group_commands:1\nblocked_clients:1"));
-    assert!(!has_clients("blocked_clients:0\npubsub_channels:0"));
 }

@@ -5,7 +5,7 @@ pub mod folders;
 
 use crate::admin::{self, Admin, finish};
 use crate::client::{Client, Info, number, role};
-use crate::groups::print_plan;
+use crate::groups::{choose_layout, print_plan};
 use crate::output::{print_line, warn};
 use folders::{DEFAULT_DATA, changed_list, is_free};
 use kvraft::store::group::{Membership, Plan};
@@ -31,6 +31,9 @@ pub struct Local {
     /// How many groups to start. Each has a part of the keys
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
     groups: u16,
+    /// With --groups, keep database 0 in one group, with collections, Lua and pub/sub
+    #[arg(long, requires = "groups")]
+    whole: bool,
     /// How many servers to start for each group
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     servers: u16,
@@ -104,7 +107,7 @@ pub fn run(arguments: &Local) -> Result<(), String> {
             return stop_all(servers);
         }
     }
-    match join_all(&groups, password.as_deref()) {
+    match join_all(&groups, password.as_deref(), arguments.whole) {
         Ok(plan) => drop(plan.as_ref().map(print_plan)),
         Err(why) => return stop_all(servers).and(Err(why)),
     }
@@ -176,8 +179,16 @@ fn print_server(Server { number, address, process, id, .. }: &Server, role: &str
 
 /// Lets the groups join the first one, unless they have done so before. Returns the plan, if the
 /// store has groups.
-fn join_all(groups: &[&[String]], password: Option<&str>) -> Result<Option<Plan>, String> {
+fn join_all(
+    groups: &[&[String]],
+    password: Option<&str>,
+    wants_whole: bool,
+) -> Result<Option<Plan>, String> {
     let mut admin = admin::connect(&Access::default())?;
+    if groups.len() > 1 {
+        let first = finish(admin.survey(groups[0], None))?;
+        admin.layout = choose_layout(&first, groups.concat(), &Access::default(), wants_whole)?;
+    }
     for group in &groups[1..] {
         let survey = finish(admin.survey(group, None))?;
         // A restored group knows no addresses. One that has left stays out.
@@ -210,10 +221,10 @@ fn check_first(
     for _ in 0..START_LIMIT.as_millis() / POLL.as_millis() {
         // Unlike a survey, a read waits until the leader has applied its log.
         let count = Client::connect(&servers[0], None, password)?.command(&["DBSIZE"]);
-        let has_groups = finish(admin.survey(servers, None))?.membership.is_some();
+        let survey = finish(admin.survey(servers, None))?;
         match count.ok().flatten() {
-            _ if has_groups => return Ok(()),
-            Some(count) if count == b"0" => return Ok(()),
+            _ if survey.membership.is_some() => return Ok(()),
+            Some(count) if count == b"0" && survey.keys == 0 => return Ok(()),
             Some(_) => {
                 return Err("the data folder has a single cluster with keys, and there is no way back from groups. \
                      Choose another --data, or start it without --groups and add a group with 'kvraft join'"

@@ -67,10 +67,13 @@ enum Command {
     ///
     /// The group is a new cluster, which runs already. A cluster that has been on its own becomes
     /// group 1. A group that is still leaving stays.
+    ///
+    /// Each database lives whole in one group. Only database 0 can be split over all groups, and
+    /// then has only strings. The first join decides that for good: it splits, unless told --whole.
     Join(groups::Join),
     /// Move the keys of a group to the others, and remove it from the store
     Leave(groups::Leave),
-    /// Move some slots to a group
+    /// Move some databases or slots to a group
     Move(groups::Move),
     /// Give each group the same number of slots
     Balance(groups::Change),

@@ -208,6 +208,12 @@ fn warn_of_servers(clusters: &[Cluster], store: Option<&Store>) {
                 "kvraft: {server} gets no answer from another group, so some commands of its clients fail"
             ));
         }
+        if let Some(numbers) = info.as_ref().ok().and_then(|it| it.get("outrun_database_numbers")) {
+            warn(&format!(
+                "kvraft: {server} can't move database {numbers}: clients write faster than it is \
+                 copied. It keeps trying. Write less, or move the database back"
+            ));
+        }
     }
 }
 
@@ -221,7 +227,7 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
     let largest = |(count, store): (_, &Store)| slots::largest(&mut admin, &store.overview, count);
     let largest_slots = arguments.slots.zip(store.as_ref()).map(largest);
     let rows: Vec<_> = clusters.iter().flat_map(table::rows).collect();
-    let databases = clusters.first().map(|it| databases::of(&it.states)).unwrap_or_default();
+    let databases = databases::of(&clusters, store.as_ref().map(|it| &it.overview.plan));
     if arguments.json {
         let has_majority = clusters.iter().all(Cluster::serves);
         let document = Document { servers: &rows, has_majority, databases, groups, largest_slots };

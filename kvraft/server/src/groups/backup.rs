@@ -117,7 +117,9 @@ pub fn verify_backup(file: &Path) -> Result<usize, String> {
     for start in starts {
         let state = load_backup(file, start, Store::large(usize::MAX));
         let state = state.map_err(|error| error.to_string())?;
-        keys += state.service().databases().map(|(_, values)| values.len()).sum::<usize>();
+        let store = state.service();
+        let served = store.databases().filter(|(number, _)| store.serves(*number));
+        keys += served.map(|(_, values)| values.len()).sum::<usize>();
     }
     Ok(keys)
 }

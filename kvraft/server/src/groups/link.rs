@@ -5,6 +5,7 @@
 //! a reply](kvraft_groups::Request). Replies can come in any order.
 
 use kvraft::store::MAX_COMMAND;
+use kvraft_redis::Limits;
 use replicated::operator::client::ClientError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -15,8 +16,12 @@ pub const COMMAND: &str = "GROUPLINK";
 /// How much longer than its command a frame can be.
 pub(crate) const MAX_OVERHEAD: usize = 1 << 20;
 
-/// The largest length of a frame.
+/// The largest length of a frame, unless it is for a whole database.
 pub const MAX_FRAME: usize = MAX_COMMAND + MAX_OVERHEAD;
+
+/// The largest length of any frame. In a whole database, commands, replies and values have the
+/// limits of the options.
+pub(crate) const MAX_LONG_FRAME: usize = *Limits::SIZE_RANGE.end() + MAX_FRAME;
 
 /// How much memory for input is kept between frames.
 const KEPT_BYTES: usize = 64 << 10;
@@ -78,7 +83,7 @@ impl Frames {
             }
             if let Some(frame) = rest.get(..length) {
                 self.start += 4 + length;
-                let message = labgob::decode(frame).map(Some);
+                let message = labgob::internal::decode_long(frame).map(Some);
                 return message.map_err(|error| format!("a message can't be decoded: {error}"));
             }
             missing = length.min(RESERVED_BYTES).saturating_sub(rest.len());

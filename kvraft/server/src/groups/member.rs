@@ -1,16 +1,19 @@
 //! Drives the [`Member`] of a server with real connections, so that its cluster can be one of
 //! several groups.
 
-use super::link::{Frames, MAX_FRAME, MAX_OVERHEAD, write_frame};
+use super::link::{Frames, MAX_FRAME, MAX_LONG_FRAME, MAX_OVERHEAD, write_frame};
 use super::outgoing::{News, Outgoing, Sockets};
 use kvraft::handover::Phase;
-use kvraft::store::{Command, Store, group};
-use kvraft_groups::internal::Condition;
+use kvraft::rsm::internal::Envelope;
+use kvraft::rsm::{Finished, Seq, SessionId};
+use kvraft::store::group::Layout;
+use kvraft::store::{Command, Response, Store, group};
+use kvraft_groups::internal::{Condition, Visit, as_visit};
 use kvraft_groups::{Answer, Ask, Member, Request, membership};
-use kvraft_redis::{Shared, SharedWithGroups};
+use kvraft_redis::{Router, Shared, SharedWithGroups};
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, Index};
-use replicated::host::dispatch::Kind::{Counter, Gauge};
+use replicated::host::dispatch::Kind::{Counter, Gauge, Text};
 use replicated::host::dispatch::{Cx, Figure, figure};
 use replicated::host::health::{Health, SERVES};
 use runtime::Output;
@@ -98,7 +101,11 @@ fn has_short_response(command: &Command) -> bool {
         | Command::Add { .. }
         | Command::Delete { .. } => true,
         Command::All(commands) => commands.iter().all(has_short_response),
+        // Visits wait. If 64 of them kept a link from being read, the push that wakes them couldn't
+        // arrive.
+        Command::Group { .. } if as_visit(command).is_some() => true,
         Command::Group { op, .. } => op.command().is_none_or(has_short_response),
+        Command::In { command, .. } => has_short_response(command),
         // These count as long. That only limits how many are under way together.
         Command::Get { .. }
         | Command::Set { .. }
@@ -117,7 +124,6 @@ fn has_short_response(command: &Command) -> bool {
         | Command::Call(_)
         | Command::Done { .. }
         | Command::Large(_)
-        | Command::In { .. }
         | Command::Watch { .. } => false,
     }
 }
@@ -153,7 +159,7 @@ impl Groups {
             server.leader().is_some() && commit > Index::BEFORE_FIRST && replica.applied() >= commit
         };
         if let Some(group) = membership(server) {
-            self.shared.use_groups();
+            self.shared.use_groups(group.plan().layout());
             self.servers = group.plan().living().map(|it| it.servers.len().max(1)).sum();
         } else if !self.incoming.is_empty() {
             let is_taken = self.member.condition(self.now).is_taken_for_group;
@@ -168,6 +174,7 @@ impl Groups {
     }
 
     fn read_links(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
+        let max_frame = if self.shared.has_groups() { MAX_LONG_FRAME } else { MAX_FRAME };
         for number in std::mem::take(&mut self.with_input) {
             let Some(link) = self.incoming.get_mut(&number) else { continue };
             link.heard_at = Some(cx.now);
@@ -177,7 +184,7 @@ impl Groups {
                     break;
                 }
                 let unread = link.input.unread();
-                match link.input.next(MAX_FRAME) {
+                match link.input.next(max_frame) {
                     Ok(None) => break,
                     Ok(Some(Request { id, ask: Ask::Reach(address), .. })) => {
                         self.outgoing.try_to_reach(cx.now, &address, (number, id));
@@ -242,13 +249,24 @@ impl Groups {
             let Some(link) = self.incoming.get_mut(&number) else { continue };
             self.with_output.extend(link.output.is_empty().then_some(number));
             write_frame(&reply, &mut link.output);
-            if let Some(at) = link.long.iter().position(|(id, _)| *id == reply.id) {
+            if reply.answer != Answer::Busy
+                && let Some(at) = link.long.iter().position(|(id, _)| *id == reply.id)
+            {
                 link.long.swap_remove(at);
             }
         }
     }
 
+    /// Returns whether there is something to do since the last [`advance`](Self::advance).
+    #[inline]
+    pub fn has_work(&self, now: Instant) -> bool {
+        self.shared.has_groups() && self.member.has_work(now)
+    }
+
     pub fn next_wakeup(&self) -> Option<Instant> {
+        if self.has_work(self.now) {
+            return Some(self.now);
+        }
         self.outgoing.next_wakeup(self.now).into_iter().chain(self.member.next_wakeup()).min()
     }
 
@@ -257,8 +275,8 @@ impl Groups {
     }
 
     pub fn is_atomic(&self, server: &Server, command: &Command) -> bool {
-        if membership(server).is_some() {
-            self.shared.use_groups();
+        if let Some(group) = membership(server) {
+            self.shared.use_groups(group.plan().layout());
         }
         command.is_for_all_keys() || self.shared.is_atomic(command)
     }
@@ -290,11 +308,12 @@ impl Groups {
         let mut figures = vec![
             figure("groups", Gauge, membership(server).map_or(1, |it| it.plan().living().count()), "Groups of the store."),
             figure("taken_for_group", Gauge, u8::from(condition.is_taken_for_group), "1 if this cluster knows no groups, but the servers of a store take it for one of theirs."),
-            figure("cross_slot_commands", Counter, count, "Commands that need keys of several slots at one moment. Several groups refuse them."),
+            figure("cross_slot_commands", Counter, count, "Commands in database 0 that need keys of several slots at one moment. It refuses them once it is split."),
         ];
         figures.extend(ago.map(|ago| figure("cross_slot_seconds_ago", Gauge, ago.as_secs(), "Time since the last such command.")));
         if let Some(group) = membership(server) {
             let slots = |phase| group.slots().runs().filter(|(_, it)| it.is(phase)).map(|(run, _)| run.len()).sum::<usize>();
+            let outrun = self.member.outrun_databases();
             figures.extend([
                 figure("group", Gauge, group.plan().group(group.me()).map_or(0, |it| it.number), "Number of this server's group; 0 if it isn't in the store."),
                 figure("plan_version", Gauge, group.plan().version, "Grows when groups join or leave, or slots should move."),
@@ -303,7 +322,14 @@ impl Groups {
                 figure("misrouted_slots", Gauge, condition.misrouted_slots, "Slots that this server doesn't know to be where the plan wants them."),
                 figure("unreachable_groups", Gauge, condition.silent.iter().filter(|id| **id != group.me()).count(), "Other groups from which this server gets no answer."),
                 figure("forwarded_requests", Counter, self.member.forwarded(), "Requests that this server has sent to other groups."),
+                figure("database_0", Text, if group.plan().layout() == Layout::Whole { "whole" } else { "split" }, "Whether database 0 lives in one group, or is split over all."),
+                figure("copied_databases", Gauge, self.member.copies(), "Databases that this leader copies to other groups, while it serves them."),
+                figure("outrun_databases", Gauge, outrun.len(), "Databases that should move, but stay here because clients write faster than this leader copies."),
             ]);
+            if !outrun.is_empty() {
+                let numbers: Vec<_> = outrun.iter().map(u8::to_string).collect();
+                figures.push(figure("outrun_database_numbers", Text, numbers.join(","), "Their numbers."));
+            }
         }
         figures
     }
@@ -360,5 +386,40 @@ impl Groups {
             }
         }
         None
+    }
+}
+
+impl Router for Groups {
+    #[inline]
+    fn next_finished(&mut self) -> Option<Finished<Response>> {
+        self.member.next_finished()
+    }
+
+    fn start(
+        &mut self,
+        server: &Server,
+        now: Instant,
+        session: usize,
+        command: Command,
+        once: Option<(SessionId, Seq)>,
+    ) {
+        self.member.start_own(server, now, session, command, once);
+    }
+
+    fn repeat(&mut self, now: Instant, session: usize) {
+        self.member.repeat(now, session);
+    }
+
+    fn close(&mut self, server: &mut Server, session: usize) {
+        self.member.close(server, session);
+    }
+
+    fn next_visit(&mut self) -> Option<(u64, u8, Envelope)> {
+        let Visit { id, database, question } = self.member.next_visit()?;
+        Some((id, database, question))
+    }
+
+    fn end_visit(&mut self, server: &Server, now: Instant, id: u64, answer: Option<Envelope>) {
+        self.member.end_visit(server, now, id, answer);
     }
 }

@@ -1,6 +1,6 @@
 //! The links that a server opens to servers of other groups.
 
-use super::link::{self, Frames, MAX_FRAME, write_frame};
+use super::link::{self, Frames, MAX_LONG_FRAME, write_frame};
 use kvraft_groups::{Reply, Request};
 use labrpc::Instant;
 use replicated::host::host_and_port;
@@ -241,7 +241,7 @@ impl Link {
     ) -> Result<(), String> {
         let Some((answers, _)) = &mut self.opening else {
             self.input.receive(bytes);
-            while let Some(reply) = self.input.next(MAX_FRAME)? {
+            while let Some(reply) = self.input.next(MAX_LONG_FRAME)? {
                 take(News::Reply(&self.address, reply));
             }
             if self.input.unread() > 0 {

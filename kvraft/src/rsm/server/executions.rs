@@ -171,7 +171,13 @@ impl<S: Service, R: Consensus> Server<Once<S>, R> {
         }
         for reply in results.reads {
             let Some(read) = self.executions.take_read() else { break };
-            Self::answer_kept(cx, &read, Answer::Done(Ok(reply)));
+            // The state may have changed since the read came. An ordinary read would show that
+            // when it is applied.
+            let answer = match self.service.refuses(&read.request.op) {
+                Some(refusal) => Answer::Refused(refusal),
+                None => Answer::Done(Ok(reply)),
+            };
+            Self::answer_kept(cx, &read, answer);
         }
         self.executions.drop_lost_reads(cx.now);
         if has_kept_waiting {

@@ -121,6 +121,18 @@ impl Membership {
         *self.slots.get(slot) == Whereabouts::new(0, Phase::Serving, self.me) && self.is_living()
     }
 
+    /// Returns a version for watched keys that is above all of the groups that were given up. A
+    /// client may still watch a key with one of those.
+    pub(in crate::store) fn versions_of_lost_groups(&self) -> i64 {
+        self.plan.era().saturating_mul(VERSIONS_PER_NUMBER).try_into().unwrap_or(i64::MAX)
+    }
+
+    /// Notes that the database of a slot has arrived. The slot's own keys follow.
+    pub(super) fn await_slot(&mut self, slot: Slot, number: u64, from: GroupId) {
+        self.slots.set(slot..slot + 1, Whereabouts::new(number, Phase::Awaited, from));
+        self.last_keys.remove(&slot);
+    }
+
     /// Returns why a client's command can't be done under a route.
     ///
     /// It isn't enough that the group serves the slot:
@@ -154,7 +166,7 @@ impl Membership {
         if moved.is_empty() { refusal } else { Some(Refusal::Moved(moved)) }
     }
 
-    /// Does a [`GroupOp::Client`].
+    /// Does a [`GroupOp::Client`] in a split database 0, whose route is right.
     pub(super) fn serve(
         &self,
         values: &mut Values,
@@ -162,9 +174,6 @@ impl Membership {
         command: &Command,
         budget: &mut ResponseBudget<'_>,
     ) -> Applied {
-        if let Some(refusal) = self.refusal(route) {
-            return Err(refusal);
-        }
         if let (Some(walk), &[(first @ ..SLOTS, _)]) = (command.walk(), &route.slots[..]) {
             let served =
                 self.slots.within(first..SLOTS).take_while(|(_, it)| it.is(Phase::Serving));
@@ -180,7 +189,7 @@ impl Membership {
         Ok(values.apply_within(command, budget))
     }
 
-    /// Does an operation that no client has sent.
+    /// Does an operation that no client has sent. `values` has the keys that are split by slot.
     pub(super) fn apply(&mut self, values: &mut Values, op: &GroupOp, stamp: Stamp) -> Applied {
         let require = |is_met, why| if is_met { Ok(()) } else { Err(Refusal::because(why)) };
         match op {
@@ -329,9 +338,7 @@ impl Membership {
         drop(unclean);
         self.slots.set(slots.clone(), Whereabouts::new(era, Phase::Serving, self.me));
         self.last_keys.retain(|first, _| !slots.contains(first));
-        // A client may still watch a key with a version from the lost group.
-        let unused = era.saturating_mul(VERSIONS_PER_NUMBER);
-        values.skip_versions(unused.try_into().unwrap_or(i64::MAX));
+        values.skip_versions(self.versions_of_lost_groups());
         Ok(())
     }
 

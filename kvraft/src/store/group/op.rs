@@ -1,9 +1,9 @@
 //! The operations of a group, and its refusals.
 
-use super::{GroupId, Plan};
+use super::{DatabaseParcel, GroupId, Plan};
 use crate::rsm::Stamp;
 use crate::slots::Slot;
-use crate::store::{Command, Response};
+use crate::store::{Command, Response, large};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
@@ -23,6 +23,9 @@ pub enum GroupOp {
     /// the route's slot, and go on while the group serves the next one. They respond with
     /// [`Response::All`]: their result, and the first slot that they haven't finished. Keys come in
     /// the order of their slots.
+    ///
+    /// A command for a [whole](crate::store::Store::is_whole) database is a [`Command::In`], also
+    /// for number 0. Its route has only [that database's slot](crate::slots::slot_of_database).
     Client {
         /// What the sender knows of the slots.
         route: Route,
@@ -59,7 +62,7 @@ pub enum GroupOp {
         /// The size of the slots.
         bytes: u64,
     },
-    /// Stops serving some slots, and gives them the next number.
+    /// Stops serving some slots, and gives them the next number. A slot with a database goes alone.
     Give {
         /// The slots.
         slots: Range<Slot>,
@@ -89,12 +92,45 @@ pub enum GroupOp {
         /// slots.
         era: u64,
     },
+    /// Stores a part of a database that another group copies. Responds as
+    /// [`Take`](GroupOp::Take) does. Added in version 0.5.0.
+    Receive(DatabaseParcel),
+    /// Does a [`Found`](GroupOp::Found), an [`Enter`](GroupOp::Enter) or a
+    /// [`Ready`](GroupOp::Ready) for a store whose [layout](super::Layout) has databases. Earlier
+    /// versions can't decode it, so their clusters get no slots. Added in version 0.5.0.
+    WithDatabases(Box<GroupOp>),
 }
 
 impl GroupOp {
     /// Returns the command of a client, if the operation has one.
     pub fn command(&self) -> Option<&Command> {
         if let Self::Client { command, .. } = self { Some(command) } else { None }
+    }
+
+    /// Returns a client's [`Command::In`], if the operation has one.
+    #[inline]
+    pub(in crate::store) fn in_database(&self) -> Option<&Command> {
+        if let Self::Client { command: it @ Command::In { .. }, .. } = self {
+            Some(it)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the level of the operation, without that of a client's command.
+    pub(in crate::store) fn level(&self) -> u16 {
+        if matches!(self, Self::Receive(_) | Self::WithDatabases(_)) { large::LEVEL } else { LEVEL }
+    }
+
+    /// Returns how many bytes the group must have room for, unless a full one does it too. Slots
+    /// that are given always arrive: no group would serve them.
+    pub(in crate::store) fn needed_room(&self) -> Option<u64> {
+        match self {
+            Self::Ready { bytes, .. } => Some(*bytes),
+            Self::Receive(parcel) if parcel.needs_room() => Some(1),
+            Self::WithDatabases(op) => op.needed_room(),
+            _ => None,
+        }
     }
 }
 
@@ -168,10 +204,11 @@ pub enum IndexProgress {
     Complete,
 }
 
-/// The result of [`GroupOp::Take`].
+/// The result of [`GroupOp::Take`] and of [`GroupOp::Receive`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Receipt {
-    /// The next parcel must begin after this key, or with the first one.
+    /// The next parcel must begin after this key, or with the first one. That of a database
+    /// just follows.
     ContinueAfter(Option<Bytes>),
     /// The group has all keys of the slots.
     Complete,

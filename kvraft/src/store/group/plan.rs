@@ -1,11 +1,33 @@
 //! Which groups a store has, and where its slots should be.
 
+use super::GroupOp;
 use crate::slots::BySlot;
 use labrpc::{Fingerprint, display};
 use serde::{Deserialize, Serialize};
 
 /// The lower bits of a plan's version, which count the changes within an [era](Plan::era).
 const CHANGES: u64 = u32::MAX as u64;
+
+/// The upper half of a [store's number](Plan::store) tells its layout, because a plan can't get
+/// fields. In a store of an earlier version, all bits are random.
+const MARK: u64 = u64::MAX << 32;
+const SPLIT: u64 = 0x0500_5b17 << 32;
+const WHOLE: u64 = 0x0500_a11e << 32;
+
+/// What the databases of a store with groups are. The first join decides that for good. Added in
+/// version 0.5.0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Layout {
+    /// Database 0 is split over all slots, and has only strings. Servers of earlier versions can
+    /// take part, so there are no other databases until one is written to.
+    #[default]
+    Strings,
+    /// Database 0 is split in the same way. Each other database is whole.
+    Split,
+    /// Each database is whole: it lives in one group, and has everything.
+    Whole,
+}
 
 /// Names a group. It is random, and stored only in the group's own log. So a cluster that is built
 /// anew at the same addresses is another group, and can't confirm a slot that it never got. The
@@ -83,6 +105,33 @@ impl Plan {
         plan
     }
 
+    /// Sets the layout of a [new](Self::new) store. Added in version 0.5.0.
+    #[must_use]
+    pub fn with_layout(mut self, layout: Layout) -> Self {
+        match layout {
+            Layout::Strings => {}
+            Layout::Split => self.store = SPLIT | self.store & !MARK,
+            Layout::Whole => self.store = WHOLE | self.store & !MARK,
+        }
+        self
+    }
+
+    /// Returns the layout of the store. Added in version 0.5.0.
+    #[inline]
+    pub fn layout(&self) -> Layout {
+        match self.store & MARK {
+            SPLIT => Layout::Split,
+            WHOLE => Layout::Whole,
+            _ => Layout::Strings,
+        }
+    }
+
+    /// Returns a `Found`, an `Enter` or a `Ready` in the form for the store's layout. Added in
+    /// version 0.5.0.
+    pub fn guard(&self, op: GroupOp) -> GroupOp {
+        if self.layout() == Layout::Strings { op } else { GroupOp::WithDatabases(Box::new(op)) }
+    }
+
     /// Adds a group without slots.
     pub fn add(&mut self, id: GroupId, servers: Vec<String>) {
         self.last_number = self.last_number.saturating_add(1);
@@ -123,7 +172,7 @@ impl Plan {
         let mut store = Fingerprint::default();
         store.word(self.store);
         store.word(self.version);
-        self.store = store.value();
+        *self = Self { store: store.value(), ..self.clone() }.with_layout(self.layout());
         for group in &mut self.groups {
             group.servers.clear();
         }

@@ -415,14 +415,7 @@ impl Table for Draft<'_> {
     }
 
     fn change(&mut self, name: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure> {
-        let key = name.clone();
-        self.add(match edit {
-            Edit::Put(value) => Effect::Put { key, value: value.into(), expires },
-            Edit::Write { offset, part } => Effect::Write { key, offset, part: part.into() },
-            Edit::Keep => Effect::Expire { key, expires },
-            Edit::Delete => Effect::Delete { key },
-            Edit::Splice { .. } | Edit::Copy(_) => unreachable!("only effects make these edits"),
-        })?;
+        self.add(edit.to_effect(name, expires))?;
         Ok(self.changed.get(name).and_then(Option::as_ref).map_or(0, |it| it.value.size()))
     }
 

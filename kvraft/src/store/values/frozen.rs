@@ -19,6 +19,7 @@ use labgob::internal::{NO_NUMBER, decode_long_prefix};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::Bound;
+use std::time::Duration;
 
 /// What is saved beside the keys, their values and their deadlines.
 #[derive(Default, Serialize, Deserialize)]
@@ -134,9 +135,20 @@ impl Values {
         self.missing_ticks = head.missing_ticks;
     }
 
+    /// Returns what the encoding of the clock leaves out.
+    pub(in crate::store) fn clock_offset(&self) -> Duration {
+        self.deadlines.clock.offset
+    }
+
+    pub(in crate::store) fn set_clock_offset(&mut self, offset: Duration) {
+        self.deadlines.clock.offset = offset;
+    }
+
     /// Removes everything, so that [`load_part`](Self::load_part) can add other values.
     pub(in crate::store) fn begin_to_load(&mut self, head: Head) {
         self.thaw();
+        // It would lack the changes that the snapshot covers.
+        self.backlog = None;
         self.clear();
         self.loaded_chunks = Vec::new();
         self.set_head(head);

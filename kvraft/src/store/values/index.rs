@@ -98,6 +98,11 @@ impl Values {
         }
     }
 
+    /// Stops keeping an index. A whole database needs none.
+    pub(in crate::store) fn end_index(&mut self) {
+        self.index = None;
+    }
+
     /// Adds some of the keys after this one to the index. Returns the last of them, unless no
     /// others follow.
     pub(in crate::store) fn index_some(&mut self, after: Option<&Bytes>) -> Option<Bytes> {

@@ -104,6 +104,22 @@ impl<'a> Edit<'a> {
         })
     }
 
+    /// Returns the effect that makes the edit.
+    #[inline]
+    pub fn to_effect(self, key: &Bytes, expires: Expires) -> Effect {
+        let key = key.clone();
+        match self {
+            Self::Put(value) => Effect::Put { key, value: value.into(), expires },
+            Self::Write { offset, part } => Effect::Write { key, offset, part: part.into() },
+            Self::Keep => Effect::Expire { key, expires },
+            Self::Delete => Effect::Delete { key },
+            Self::Splice { kind, at, remove, rows } => {
+                Effect::Splice { key, kind, at, remove, rows: rows.to_vec() }
+            }
+            Self::Copy(_) => unreachable!("the edit doesn't name the source of a copy"),
+        }
+    }
+
     /// Returns the new length of the string, if the edit writes one. Fails if the key is too long,
     /// or if that string would exceed `max_string`.
     #[inline]

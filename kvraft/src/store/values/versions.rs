@@ -80,6 +80,10 @@ impl Values {
         }
     }
 
+    pub(in crate::store) fn unwatch_all(&mut self) {
+        self.versions.clear();
+    }
+
     pub(in crate::store) fn last_version(&self) -> i64 {
         self.versions.last
     }

@@ -2,7 +2,9 @@
 //! links.
 
 use super::wires::{Content, Host, Packet, Stream, Wires, address, server_at};
-use crate::case::{Case, Change};
+use crate::case::{Case, Change, Layout};
+use kvraft::slots::slot_of_database;
+use kvraft::store::group;
 use kvraft_groups::admin::{Admin, NoReply, Transport};
 use kvraft_groups::{Reply, Request};
 use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
@@ -77,7 +79,12 @@ impl Operator {
     }
 
     fn begin(&mut self, task: impl AsyncFnOnce(Person) + 'static) {
-        let admin = Admin::new(self.desk.clone(), self.rng.next_u64());
+        let mut admin = Admin::new(self.desk.clone(), self.rng.next_u64());
+        admin.layout = match self.case.layout {
+            Layout::Strings => group::Layout::Strings,
+            Layout::Split => group::Layout::Split,
+            Layout::Whole => group::Layout::Whole,
+        };
         let person = Person { admin, desk: self.desk.clone(), case: self.case.clone() };
         self.task = Some(Box::pin(async move { task(person).await }));
         self.desk.0.borrow_mut().wake_at = Some(SimTime::ZERO);
@@ -223,6 +230,11 @@ impl Person {
                 self.admin.leave(store, &[number]).await?;
             }
             Change::Move { slot, to } => {
+                let (slots, number) = (slot..slot + 1, number(self.addresses(to))?);
+                self.admin.move_slots(store, &[slots], number).await?;
+            }
+            Change::MoveDatabase { database, to } => {
+                let slot = slot_of_database(database);
                 let (slots, number) = (slot..slot + 1, number(self.addresses(to))?);
                 self.admin.move_slots(store, &[slots], number).await?;
             }

@@ -164,7 +164,10 @@ impl Node {
         let state = LinkState { me, last_number, open: BTreeMap::new(), packets: Vec::new() };
         let links = Links(Rc::new(RefCell::new(state)));
         let addresses = group.iter().copied().map(address).collect();
-        let dispatch = StoreDispatch::new(shared, links.clone(), addresses);
+        let mut dispatch = StoreDispatch::new(shared, links.clone(), addresses);
+        if let Some(bytes) = limits.parcel_bytes {
+            dispatch = dispatch.with_parcel_bytes(bytes);
+        }
         let connect = dispatch.connector();
         let figures = Figures::new(1, Published::default());
         let frontend = Box::new(replicated::host::simulated_frontend(connect, dispatch, figures));

@@ -34,7 +34,21 @@ impl Cluster<'_> {
         for database in databases {
             self.insist_in(database, 1, reads.clone().collect())?;
         }
-        let group = self.case.group(0);
+        if self.case.limits.max_data.is_none() {
+            self.wait_for("the deletion of unwanted copies", |it| !it.has_unserved_keys())?;
+        }
+        (0..self.case.groups).try_for_each(|group| self.compare_replicas(group))
+    }
+
+    fn has_unserved_keys(&self) -> bool {
+        let mut stores = self.world.ids().filter_map(|id| Some(self.world.node(id)?.store()));
+        stores.any(|store| {
+            store.databases().any(|(number, values)| !store.serves(number) && values.size() > 0)
+        })
+    }
+
+    fn compare_replicas(&mut self, group: u16) -> Result<(), Failure> {
+        let group = self.case.group(group);
         self.wait_for("replicas at the same entry", |it| {
             let applied = |id: &NodeId| it.world.node(*id)?.applied();
             group.iter().all(|id| applied(id).is_some() && applied(id) == applied(&group[0]))
@@ -77,7 +91,11 @@ impl Cluster<'_> {
             _ => return false,
         };
         let Some(node) = self.world.node(server) else { return false };
-        let values = Draft::for_reads(node.store().database(database), Stamp::default());
+        let stores = self.world.ids().filter_map(|id| Some(self.world.node(id)?.store()));
+        let mut owners = stores.filter(|it| it.membership().is_some() && it.serves(database));
+        let own = Some(node.store()).filter(|it| it.serves(database));
+        let Some(store) = own.or_else(|| owners.next()) else { return false };
+        let values = Draft::for_reads(store.database(database), Stamp::default());
         keys.iter()
             .any(|key| matches!(values.get(key), Some(Value::Collection(it)) if it.kind == kind))
     }

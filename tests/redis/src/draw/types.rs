@@ -29,7 +29,7 @@ const OPTIONAL: &[Templates] = &[
 ];
 
 #[rustfmt::skip]
-const WITHOUT_GROUPS: &[Templates] = &[
+const IF_WHOLE: &[Templates] = &[
     &["EVAL $fetch 3 Q Q C V", "EVAL $append 1 A V", "EVAL_RO $peek 1 Q", "EVAL $greedy 2 K C size", "SCRIPT LOAD $fetch;EVALSHA #fetch 3 Q Q C V",
         "EVALSHA #fetch 3 Q Q C V", "EVALSHA #append 1 A V"],
     &["MULTI", "MULTI", "WATCH K", "WATCH K;MULTI", "DBSIZE|DBSIZE|PING|FLUSHALL"],
@@ -42,17 +42,21 @@ struct Commands<'a> {
     last_value: u64,
     /// The length of some values. Long ones fill the log, and the nodes of a collection.
     long_value: usize,
+    /// How many servers the clients choose from.
+    servers: u64,
 }
 
 /// Returns the pipelines of all clients, which begin around these times.
 pub fn clients(rng: &mut Rng, case: &Case, bursts: &[u64]) -> Vec<Vec<Pipeline>> {
     let mut families = vec![LISTS, LISTS, pick(rng, &[LISTS, POPS])];
-    for family in OPTIONAL.iter().chain(WITHOUT_GROUPS.iter().filter(|_| case.groups == 1)) {
+    let if_whole = if case.may_split(case.database_of(0)) { &[] } else { IF_WHOLE };
+    for family in OPTIONAL.iter().chain(if_whole) {
         families.extend(std::iter::repeat_n(family, pick(rng, &[0, 0, 0, 1, 3])));
     }
     let (count, long_value) = (rng.between(2..6), pick(rng, &[0, 0, 300]));
+    let servers = if case.databases.is_empty() { 3 } else { 3 * u64::from(case.groups) };
     let mut commands =
-        Commands { rng, families, used: vec![TYPED_KEYS[0]], last_value: 0, long_value };
+        Commands { rng, families, used: vec![TYPED_KEYS[0]], last_value: 0, long_value, servers };
     (0..count).map(|_| commands.client(bursts, case.fault_phase_ms)).collect()
 }
 
@@ -64,7 +68,7 @@ impl Commands<'_> {
     fn client(&mut self, bursts: &[u64], end: u64) -> Vec<Pipeline> {
         let (has_session, length) = (self.rng.chance(1, 4), pick(self.rng, &[1, 3, 3, 14]));
         let first = if has_session { "SESSION" } else { "PING" };
-        let server = Some(self.rng.below(3) as usize);
+        let server = Some(self.rng.below(self.servers) as usize);
         let mut pipelines =
             vec![Pipeline { server, commands: vec![first.into()], ..Pipeline::default() }];
         for burst in bursts {
@@ -78,7 +82,7 @@ impl Commands<'_> {
                     1 => Some(Ending::LeaveAfterMs(self.rng.below(max_wait_ms))),
                     _ => None,
                 };
-                let server = Some(self.rng.below(3) as usize);
+                let server = Some(self.rng.below(self.servers) as usize);
                 let pipeline = Pipeline { at_ms, ending, commands, ..Pipeline::default() };
                 let copy = is_once.then(|| Pipeline { server, ending: None, ..pipeline.clone() });
                 pipelines.extend([pipeline].into_iter().chain(copy));

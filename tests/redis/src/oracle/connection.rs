@@ -4,7 +4,7 @@
 use super::once::Copy;
 use super::pages::Pages;
 use super::refusals::{self, Fate, MAX_COMMAND, WRONG, size};
-use super::{Facts, Op, waiting};
+use super::{Facts, Op, SPLIT, waiting};
 use crate::history::{Conversation, Failure, Request};
 use crate::model::{
     self, Action, Effect, Keys, MAX_KEY, Mark, Span, Spec, State, Step, integer, lua,
@@ -130,8 +130,8 @@ impl<'a> Reader<'a, '_> {
             return refusals::check_trouble(self.facts, request);
         }
         if self.facts.case.has_types
-            && self.facts.case.groups > 1
-            && request.reply().is_some_and(|it| it.is_error("ERR unknown command…without groups"))
+            && self.facts.may_split
+            && request.reply().is_some_and(|it| it.is_error(SPLIT))
         {
             return self.refuse(request, "");
         } else if request.is_for_subscribers() {
@@ -300,7 +300,7 @@ impl<'a> Reader<'a, '_> {
     fn is_refused_by_groups(&self, request: &Request) -> bool {
         let case = self.facts.case;
         let is_certain = case.joined > 1 && case.is_quiet();
-        is_certain || (case.groups > 1 && request.reply().is_some_and(|it| it.is_error("")))
+        self.facts.may_split && (is_certain || request.reply().is_some_and(|it| it.is_error("")))
     }
 
     fn once(&mut self, request: &'a Request) -> Checked {

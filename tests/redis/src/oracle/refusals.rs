@@ -130,7 +130,7 @@ pub(super) fn fate<'a>(
         return Ok(Fate::Refused);
     }
     if reply.is_error("CROSSSLOT") {
-        let is_allowed = facts.case.groups > 1 && crosses_slots(marks, steps.iter(), is_one);
+        let is_allowed = facts.may_split && crosses_slots(marks, steps.iter(), is_one);
         allow(is_allowed, request, "it needs no two slots at one moment")?;
         return Ok(Fate::Refused);
     }
@@ -146,7 +146,7 @@ pub(super) fn fate<'a>(
         return Ok(if reply.is_error("UNKNOWN") { Fate::Unknown } else { Fate::Refused });
     }
     // After a fault, a server may not know yet that there are groups.
-    if facts.case.joined > 1 && facts.case.is_quiet() && !reply.is_error("") {
+    if facts.may_split && facts.case.joined > 1 && facts.case.is_quiet() && !reply.is_error("") {
         let valid = steps.iter().zip(replies).filter(|(_, reply)| !reply.is_error(""));
         let crosses = crosses_slots(marks, valid.map(|(step, _)| step), is_one);
         allow(!crosses, request, "expected CROSSSLOT")?;

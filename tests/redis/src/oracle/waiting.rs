@@ -1,7 +1,7 @@
 //! Finds the operations of subscriptions, and of blocking pops whose clients get no element.
 
 use super::refusals::WRONG;
-use super::{Facts, Op};
+use super::{Facts, Op, SPLIT};
 use crate::history::{Conversation, Failure, Request};
 use crate::model::{Action, ORPHANED, Spec, Step, messages};
 use crate::reply::Reply;
@@ -51,7 +51,7 @@ pub(super) fn orphan(
     let is_safe = (request.answer.is_some() || conversation.is_closed)
         && !has_died
         && facts.case.limits.sessions.is_none()
-        && facts.case.groups == 1;
+        && !facts.may_split;
     let open = |spec| op(spec, words.clone(), Some(place), request.sent, None);
     let settled = facts
         .settled
@@ -83,9 +83,7 @@ pub(super) fn subscriptions(
     };
     for (at, request) in conversation.requests.iter().enumerate() {
         let Some(answer) = &request.answer else { break };
-        if request.is_for_subscribers()
-            && !answer.reply.is_error("ERR unknown command…without groups")
-        {
+        if request.is_for_subscribers() && !answer.reply.is_error(SPLIT) {
             let (name, channel) =
                 (Bytes::from(request.words[0].to_ascii_lowercase()), &request.words[1]);
             let key = (name[0] == b'p', channel.clone());

@@ -31,8 +31,8 @@ impl Waiter {
             return;
         }
         if let Some(words) = self.wait.put_back(reply) {
-            let command = call(words, Mode::PutBack).in_database(self.database);
-            operations.add(OperationKind::PutBack, command, None);
+            let command = call(words, Mode::PutBack);
+            operations.add(OperationKind::PutBack, Some(self.database), command, None);
         }
     }
 }

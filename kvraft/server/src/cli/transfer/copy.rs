@@ -2,7 +2,7 @@
 
 use super::key::{Key, Stop, Ttl, Type, check, ensure};
 use super::pieces::{PAGE, Piece, Pieces};
-use super::report::{CHANGED, FIELD_TTLS, HIDDEN_FIELD_TTLS, IN_GROUPS, LONG_NAME};
+use super::report::{CHANGED, FIELD_TTLS, HIDDEN_FIELD_TTLS, LONG_NAME, SPLIT};
 use super::seen::Seen;
 use super::source::{CUT_OFF, Read, Source};
 use super::target::{BATCH_BYTES, Target};
@@ -123,7 +123,7 @@ impl<'a> Copier<'a> {
         let unknown =
             || Stop::LeftOut(format!("keys of the unknown type {}", kind.bytes().escape_ascii()));
         let kind = Type::parse(kind.bytes()).ok_or_else(unknown)?;
-        ensure(kind == Type::String || !self.target.has_groups, IN_GROUPS)?;
+        ensure(kind == Type::String || !self.target.is_split, SPLIT)?;
         let ttl = millis.number().map(|millis| Ttl { millis, read_at: Instant::now() });
         if let Some(ttl) = ttl {
             self.seen.set_ttl(name, ttl);

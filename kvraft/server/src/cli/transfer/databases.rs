@@ -62,13 +62,12 @@ pub fn copy(choice: &Choice, source: &mut Source, target: &mut Target) -> Result
     let mut copied = Vec::new();
     for (&from, &to) in &numbers {
         let keys = sizes.get(&from).copied();
-        let refusal = match (source.select(from)?, target.link.select(to)?) {
+        let refusal = match (source.select(from)?, target.select(to)?) {
             (Selected::Refused(error), _) => format!("the source refuses ({error})"),
             (_, Selected::Refused(error)) => {
                 format!("{} refuses as number {to} ({error})", target.link.direction.target())
             }
             (Selected::Done, Selected::Done) => {
-                target.report.database = to;
                 Copier::new(source, target).copy_all(keys)?;
                 copied.push(from);
                 continue;
@@ -82,7 +81,7 @@ pub fn copy(choice: &Choice, source: &mut Source, target: &mut Target) -> Result
         warn(&format!("left out: keys of database {number}, which wasn't chosen: {keys}"));
     }
     if matches!(choice, Choice::All) {
-        for (number, keys) in keys_by_database(&target.info) {
+        for (number, keys) in target.sizes()? {
             if !numbers.contains_key(&number) {
                 let heading = target.report.only_at_target();
                 target.report.warnings.push(format!("{heading}, in database {number}: {keys}"));

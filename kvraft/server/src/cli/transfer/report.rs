@@ -10,7 +10,7 @@ const NAMES: usize = 20;
 const NAME_BYTES: usize = 100;
 
 pub const LONG_NAME: &str = "keys whose names have more than 64 KiB";
-pub const IN_GROUPS: &str = "collections, because a store with groups has only strings";
+pub const SPLIT: &str = "collections, because groups have split database 0, which has only strings";
 pub const CHANGED: &str = "keys that changed while they were read";
 pub const DELETED_ENTRY: &str = "pending entries that were deleted from their streams";
 pub const RELEASED_ENTRY: &str = "that XNACK has released these pending entries (they belong to \

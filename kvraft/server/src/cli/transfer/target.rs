@@ -1,15 +1,17 @@
 //! Writes keys to the target in batches.
 //!
-//! A string is a plain `SET`, which can be repeated, and works with groups. A collection grows
-//! under a temporary name, and is then renamed. A script does many such steps together, so that one
-//! `ONCE` covers them at a cluster.
+//! A string is a plain `SET`, which can be repeated, and works in a split database. A collection
+//! grows under a temporary name, and is then renamed. A script does many such steps together, so
+//! that one `ONCE` covers them at a cluster.
 
 use super::Direction;
+use super::databases::Selected;
 use super::link::{Link, MAX_BULK};
 use super::report::{DELETED_ENTRY, Report};
 use super::wire::{Command, Reply, command, size};
-use crate::client::{Info, has_groups, number};
-use kvraft::store::{MAX_KEY, MAX_VALUE};
+use crate::client::{Info, has_groups, keys_by_database, number};
+use kvraft::store::{DATABASES, MAX_KEY, MAX_VALUE};
+use std::collections::BTreeMap;
 use std::mem;
 use std::rc::Rc;
 
@@ -27,8 +29,9 @@ pub struct Target {
     /// Its answer to `INFO` before the copy.
     pub info: Info,
     pub replace: bool,
-    pub has_groups: bool,
-    /// The size of the largest value or element that the target takes.
+    /// Whether groups have split the selected database, so that it has only strings.
+    pub is_split: bool,
+    /// The size of the largest value or element that the selected database takes.
     pub max_value: usize,
     pub report: Report,
     /// The temporary name of the collection that is being copied.
@@ -71,19 +74,13 @@ impl Target {
         }
         let info = link.pipeline(&[command!["INFO"]])?[0].info();
         check_kind(&link, &info)?;
-        let max_value = max_value(&link.ask(command!["CONFIG", "GET", "proto-max-bulk-len"])?);
         let direction = link.direction;
         Ok(Self {
             link,
             replace,
-            has_groups: has_groups(&info),
+            is_split: false,
             info,
-            // Some providers refuse `CONFIG`.
-            max_value: max_value.unwrap_or(if direction == Direction::Import {
-                MAX_VALUE
-            } else {
-                MAX_BULK
-            }),
+            max_value: 0,
             report: Report::new(direction),
             draft: format!("kvraft-{}:{id:x}", direction.name()).into(),
             has_draft: false,
@@ -93,6 +90,40 @@ impl Target {
             session: Reply::Null,
             number: 0,
         })
+    }
+
+    /// Selects the database for the next keys, and finds out what it takes.
+    pub fn select(&mut self, database: u32) -> Result<Selected, String> {
+        let selected = self.link.select(database)?;
+        if matches!(selected, Selected::Done) {
+            let is_whole = self.info.get("database_0").is_some_and(|it| it == "whole");
+            self.is_split = database == 0 && has_groups(&self.info) && !is_whole;
+            let limit = self.link.ask(command!["CONFIG", "GET", "proto-max-bulk-len"])?;
+            // Some providers refuse `CONFIG`.
+            let usual = if self.link.direction == Direction::Import { MAX_VALUE } else { MAX_BULK };
+            self.max_value = max_value(&limit).unwrap_or(usual);
+            // A group refuses a session from before the arrival of a database.
+            self.number = 0;
+            self.report.database = database;
+        }
+        Ok(selected)
+    }
+
+    /// Returns the number of keys in each database that had some before the copy. With groups,
+    /// they are counted now, because `INFO` has only those of one group.
+    pub fn sizes(&mut self) -> Result<BTreeMap<u32, u64>, String> {
+        if !has_groups(&self.info) {
+            return Ok(keys_by_database(&self.info));
+        }
+        let mut sizes = BTreeMap::new();
+        for number in 0..DATABASES.into() {
+            if matches!(self.link.select(number)?, Selected::Done)
+                && let Some(keys @ 1..) = self.link.ask(command!["DBSIZE"])?.number()
+            {
+                sizes.insert(number, keys);
+            }
+        }
+        Ok(sizes)
     }
 
     pub fn set(&mut self, key: &[u8], value: &[u8], millis: Option<String>) -> Result<(), String> {

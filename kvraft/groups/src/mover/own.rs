@@ -1,0 +1,158 @@
+//! What a leader finds to do in its own replica.
+
+use crate::view::{View, is_fulfilled};
+use kvraft::handover::Phase;
+use kvraft::slots::{BySlot, Slot, slot_of_database};
+use kvraft::store::Store;
+use kvraft::store::group::{GroupId, GroupOp, Membership, Standing};
+use std::ops::Range;
+
+/// The state of this leader's replica.
+#[derive(Clone, Copy)]
+pub struct Own<'a> {
+    pub group: &'a Membership,
+    pub store: &'a Store,
+}
+
+impl<'a> Own<'a> {
+    pub fn of(store: &'a Store) -> Self {
+        Self { group: store.membership().expect("only a group moves slots"), store }
+    }
+
+    /// Returns the slots that are given to a group but not forgotten yet, and their new number.
+    pub fn leaving_for(self, to: GroupId) -> Option<(Range<Slot>, u64)> {
+        let mut runs = self.group.slots().runs();
+        let (slots, it) = runs.find(|(_, it)| it.is(Phase::Leaving) && it.group == to)?;
+        Some((slots, it.place.number))
+    }
+
+    /// Iterates over the slots that are served here but wanted at a group, with their numbers.
+    fn wished_for(self, to: GroupId) -> impl Iterator<Item = (Range<Slot>, u64)> {
+        let wished = self.group.plan().wishes.runs().filter(move |(_, wish)| **wish == to);
+        let here = wished.flat_map(move |(slots, _)| self.group.slots().within(slots));
+        here.filter(|(_, it)| it.is(Phase::Serving)).map(|(slots, it)| (slots, it.place.number))
+    }
+
+    /// Returns the next slots without databases for a group, and their number: one slot, or as many
+    /// as have `bytes` together.
+    pub fn next_slots(self, to: GroupId, bytes: usize) -> Option<(Range<Slot>, u64)> {
+        let (slots, number) =
+            self.wished_for(to).find_map(|(run, it)| Some((self.without_databases(run)?, it)))?;
+        let mut total = 0;
+        let too_much = self.store.values().slot_sizes(&slots).find(|(_, size)| {
+            total += size;
+            total > bytes && total > *size
+        });
+        Some((slots.start..too_much.map_or(slots.end, |(slot, _)| slot), number))
+    }
+
+    /// Returns the first of some slots that have no database, up to the next one that has.
+    fn without_databases(self, slots: Range<Slot>) -> Option<Range<Slot>> {
+        let databases = self.store.databases_in(slots.clone());
+        let taken: Vec<Slot> = databases.into_iter().map(slot_of_database).collect();
+        let start = slots.clone().find(|slot| !taken.contains(slot))?;
+        Some(start..taken.into_iter().filter(|slot| *slot > start).min().unwrap_or(slots.end))
+    }
+
+    /// Returns the databases that are served here but wanted at a group.
+    pub fn databases_for(self, to: GroupId) -> Vec<u8> {
+        self.wished_for(to).flat_map(|(slots, _)| self.store.databases_in(slots)).collect()
+    }
+
+    /// Returns the number that the present or the next move of a database to a group gives its
+    /// slot. Returns `None` if the database doesn't move there.
+    pub fn number_of_move(self, database: u8, to: GroupId) -> Option<u64> {
+        let slot = slot_of_database(database);
+        let here = self.group.slots().get(slot);
+        if here.is(Phase::Leaving) && here.group == to {
+            return Some(here.place.number);
+        }
+        let is_wished = here.is(Phase::Serving) && *self.group.plan().wishes.get(slot) == to;
+        if is_wished { here.place.number.checked_add(1) } else { None }
+    }
+
+    /// Returns what the group has to do in its own log, apart from moves.
+    pub fn next_own_op(self, view: &mut View) -> Option<GroupOp> {
+        let (plan, me) = (self.group.plan(), self.group.me());
+        if let Some(later) = view.plan.as_ref().filter(|it| it.version > plan.version) {
+            return Some(GroupOp::Adopt(later.clone()));
+        }
+        if self.group.leftovers(self.store.values()).is_some() {
+            return Some(GroupOp::DELETE_LEFTOVERS);
+        }
+        if let Some(op) = self.forget_replaced(view).filter(|_| !self.is_back()) {
+            return Some(op);
+        }
+        if !self.group.is_living() {
+            return None;
+        }
+        view.groups.insert(me, self.group.clone());
+        if let Some(op) = self.after_loss(view) {
+            return Some(op);
+        }
+        let is_first = plan.living().next().is_some_and(|first| first.id == me);
+        if !is_first || plan.groups.iter().all(|it| it.standing == Standing::Stays) {
+            return None;
+        }
+        view.is_urgent = true;
+        let mut next = plan.clone();
+        next.groups.retain(|it| it.standing == Standing::Stays);
+        next.version += 1;
+        is_fulfilled(plan, &view.groups)
+            .then_some(GroupOp::Change { previous: plan.version, plan: next })
+    }
+
+    /// Returns what to do about slots that a lost group had, or was about to get or to give.
+    ///
+    /// Once all other groups know of the loss, none gives a slot to the lost group or takes one
+    /// from it. So the numbers of such slots stay as they are, and all groups agree on an heir: the
+    /// one that knows the highest number. It may still have the keys.
+    ///
+    /// All surveys must have the present plan, not only its era:
+    ///
+    /// 1. Long after a loss, B gives a slot to C. C gives it to D, and leaves the store.
+    /// 2. B gets the plan without C, but its survey of D is older than the move. It would serve the
+    ///    slot beside D.
+    fn after_loss(self, view: &View) -> Option<GroupOp> {
+        let (plan, me) = (self.group.plan(), self.group.me());
+        if plan.era() == 0 {
+            return None;
+        }
+        // The highest number of each slot, whether a living group has it under that number, and the
+        // heir.
+        let mut latest = BySlot::<Option<(u64, bool, GroupId)>>::default();
+        for id in plan.living().map(|it| it.id) {
+            let group = view.groups.get(&id).filter(|it| it.plan().version == plan.version)?;
+            for (slots, it) in group.slots().runs() {
+                let found = (it.place.number, plan.group(it.group).is_some());
+                let is_later =
+                    |old: &Option<(u64, bool, _)>| old.is_none_or(|old| (old.0, old.1) < found);
+                latest.update(slots, |old| is_later(old).then_some(Some((found.0, found.1, id))));
+            }
+        }
+        let (slots, _) =
+            latest.runs().find(|(_, it)| matches!(it, Some((_, false, id)) if *id == me))?;
+        Some(GroupOp::Revive { slots, era: plan.era() })
+    }
+
+    /// Returns whether the group is lost, and back. It keeps what it has, for people to look at.
+    pub fn is_back(self) -> bool {
+        !self.group.is_living() && self.group.slots().runs().any(|(_, it)| it.is(Phase::Serving))
+    }
+
+    /// Forgets a copy whose receiver has left or is lost, once a group of the plan knows a later
+    /// move. No confirmation will come.
+    fn forget_replaced(self, view: &View) -> Option<GroupOp> {
+        let plan = self.group.plan();
+        let runs = self.group.slots().runs();
+        let mut unconfirmed =
+            runs.filter(|(_, it)| it.is(Phase::Leaving) && plan.group(it.group).is_none());
+        unconfirmed.find_map(|(slots, it)| {
+            let number = it.place.number;
+            let groups = plan.living().filter_map(|it| view.groups.get(&it.id));
+            let mut known = groups.flat_map(|group| group.slots().within(slots.clone()));
+            let (slots, _) = known.find(|(_, it)| it.place.number > number)?;
+            Some(GroupOp::Forget { slots, number })
+        })
+    }
+}

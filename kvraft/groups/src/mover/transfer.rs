@@ -1,0 +1,87 @@
+//! Decides how the copy of a database goes on. [`Outgoing`] makes its parcels.
+
+use kvraft::store::Store;
+use kvraft::store::group::GroupOp;
+use kvraft::store::internal::Receipt;
+use kvraft::store::internal::copy::Outgoing;
+
+/// How much a parcel may have.
+#[derive(Clone, Copy)]
+pub struct ParcelSize {
+    /// Bytes of the changes that clients have made.
+    pub changes: usize,
+    /// Bytes of keys that are sent for the first time.
+    pub keys: usize,
+}
+
+/// What a copy needs next, while the database is served.
+pub enum Next {
+    /// The receiver must store a parcel, which has this many bytes of new keys.
+    Send(GroupOp, usize),
+    /// The receiver must say whether it has room for the database.
+    AskForRoom,
+    /// The plan's speed allows no further keys yet.
+    Wait,
+    /// Only this many bytes are left, so the slot can be given.
+    Give(usize),
+}
+
+#[derive(PartialEq)]
+enum Stage {
+    /// The receiver hasn't said that it has room. The empty first parcel comes before that
+    /// question, because it frees an abandoned copy. It also fails at a receiver that is too old.
+    Opening,
+    Copying,
+    Complete,
+}
+
+/// A copy of a database to one group.
+pub struct Transfer {
+    pub copy: Outgoing,
+    stage: Stage,
+}
+
+impl Transfer {
+    pub fn new(copy: Outgoing) -> Self {
+        Self { copy, stage: Stage::Opening }
+    }
+
+    pub fn on_room(&mut self) {
+        self.stage = Stage::Copying;
+    }
+
+    pub fn on_receipt(&mut self, receipt: &Receipt) {
+        match receipt {
+            Receipt::ContinueAfter(_) => self.copy.on_confirmed(),
+            Receipt::Complete => self.stage = Stage::Complete,
+        }
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.stage == Stage::Complete
+    }
+
+    /// Returns the next step before `Give`. `may_walk` tells whether the plan's speed allows more
+    /// keys. It doesn't limit changes: they would pile up.
+    pub fn next(&mut self, store: &mut Store, mut size: ParcelSize, may_walk: bool) -> Next {
+        if !self.copy.is_unconfirmed() {
+            let waiting = self.copy.waiting_bytes(store);
+            let has_few_changes = waiting < size.changes;
+            if self.stage == Stage::Opening {
+                return Next::AskForRoom;
+            }
+            if self.copy.has_caught_up() && has_few_changes {
+                return Next::Give(waiting);
+            }
+            if !may_walk && !self.copy.has_walked(store) {
+                if has_few_changes {
+                    return Next::Wait;
+                }
+                size.keys = 0;
+            }
+        }
+        let before = self.copy.walked_bytes(store);
+        let parcel = self.copy.next_parcel(store, size.changes, size.keys);
+        Next::Send(parcel, self.copy.walked_bytes(store) - before)
+    }
+}

@@ -1,0 +1,55 @@
+//! What a server asks a server of another group, for its waiters and subscribers.
+//!
+//! Only a replica that serves a database can show that nothing has happened in it. So the question
+//! waits there, for [a second](kvraft::store::internal::MAX_VISIT) at most. It is routed like a
+//! read, so it follows its database.
+
+use super::operations::OperationResult;
+use crate::mailbox::OnceId;
+use kvraft::rsm::Outcome;
+use kvraft::rsm::internal::Envelope;
+use kvraft::store::Command;
+use kvraft::store::internal::calls::{Call, Message};
+use labgob::Bytes;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+#[derive(Serialize, Deserialize)]
+pub enum Question {
+    /// When is a blocking command worth a try? It becomes a waiter at that server, a *guest*.
+    Wait { call: Call, timeout: Duration, has_tried: bool, once: Option<OnceId> },
+    /// Which messages follow the one with this number?
+    Messages { after: u64 },
+}
+
+#[derive(Serialize, Deserialize)]
+pub enum Answer {
+    /// The command is worth a try now. These are its words, with a fixed start in place of `$`.
+    Try(Vec<Bytes>),
+    /// The command has had no reply during its time, although the replica had caught up.
+    Nothing(Vec<Bytes>),
+    /// The next messages, or none.
+    Messages(Vec<Message>),
+    /// The next message is gone.
+    Gap,
+}
+
+impl Question {
+    pub fn into_command(self) -> Command {
+        Envelope::new(Envelope::VISIT, &self).into_command()
+    }
+}
+
+impl Answer {
+    pub fn into_envelope(self) -> Envelope {
+        Envelope::new(Envelope::VISIT, &self)
+    }
+
+    /// Returns the answer in the result of a visit, if it has one.
+    pub fn of(result: &OperationResult) -> Option<Self> {
+        let Ok(Outcome::Done(response)) = result else { return None };
+        let envelope = Envelope::from_response(response)?;
+        // A message can be longer than other decoding allows.
+        labgob::internal::decode_long(&envelope.body).ok()
+    }
+}

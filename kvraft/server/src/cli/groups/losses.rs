@@ -1,0 +1,171 @@
+//! Finds out what the clients of two clusters would lose by a join. There is no way back from it.
+
+use crate::client::{Info, Servers, number};
+use crate::output::warn;
+use kvraft::store::internal::calls;
+use kvraft_groups::Survey;
+use kvraft_server::access::Access;
+
+/// Commands count if they are younger than this, in seconds. A job may run only once a day.
+const LATELY: u64 = 25 * 3600;
+
+/// What clients rely on, in sentences for the user.
+#[derive(Default)]
+pub struct Losses {
+    /// These end only if database 0 is split.
+    pub by_split: Vec<String>,
+    pub others: Vec<String>,
+}
+
+impl Losses {
+    /// Asks the servers of both clusters, unless they are groups already.
+    pub fn find(store: &Survey, joining: &Survey, access: &Access) -> Result<Self, String> {
+        let mut losses = Self::default();
+        let mut infos = losses.ask(store, access)?;
+        // Servers forget their counts at a restart, but the level of a data directory stays.
+        let is_marked = |info: &Info| number(info, "folder_level") >= Some(calls::LEVEL.into());
+        let has_marked_directory = infos.iter().any(is_marked);
+        infos.extend(losses.ask(joining, access)?);
+
+        losses.by_split = losses_by_split(&infos);
+        if has_marked_directory && losses.by_split.is_empty() {
+            losses.by_split.push(
+                "the store has had more than strings, such as collections, Lua or pub/sub".into(),
+            );
+        }
+        if let Some(RecentUse { count, seconds_ago, .. }) =
+            recent_use(&infos, "cross_database_messages", "cross_database")
+        {
+            losses.others.push(format!(
+                "messages have reached subscribers in another database than their publishers: \
+                 {count} so far, the last one {seconds_ago} s ago. With groups, channels belong to \
+                 their database, so let these clients select the same one"
+            ));
+        }
+        Ok(losses)
+    }
+
+    fn ask(&mut self, cluster: &Survey, access: &Access) -> Result<Vec<Info>, String> {
+        let mut infos = Vec::new();
+        if cluster.membership.is_some() {
+            return Ok(infos);
+        }
+        let states = Servers::new(cluster.servers.clone(), access.clone()).states()?;
+        if states.iter().all(|(_, info)| info.is_err()) {
+            let servers = cluster.servers.join(",");
+            self.others
+                .push(format!("{servers} didn't say in time what clients have sent. Try again"));
+            return Ok(infos);
+        }
+        for (server, info) in states {
+            match info {
+                Ok(info) => infos.push(info),
+                Err(_) => warn(&format!(
+                    "kvraft: {server} doesn't answer, so the commands of its clients aren't checked"
+                )),
+            }
+        }
+        Ok(infos)
+    }
+}
+
+fn losses_by_split(infos: &[Info]) -> Vec<String> {
+    let mut losses = Vec::new();
+    if infos.iter().any(has_waiting_clients) {
+        losses.push("clients of database 0 are subscribed or blocked right now".into());
+    }
+    if let Some(RecentUse { count, seconds_ago, latest }) =
+        recent_use(infos, "single_group_commands", "single_group")
+    {
+        let name = latest.get("single_group_last_command").map_or("unknown", String::as_str);
+        losses.push(format!(
+            "clients have sent commands that a split database 0 lacks: {count} so far, and the \
+             last one was {}, {seconds_ago} s ago",
+            name.to_ascii_uppercase()
+        ));
+    }
+    if infos.iter().any(has_uncounted_use) {
+        losses.push(
+            "clients have used collections, Lua or pub/sub, and a server's version can't tell when"
+                .into(),
+        );
+    }
+    if let Some(RecentUse { count, seconds_ago, .. }) =
+        recent_use(infos, "cross_slot_commands", "cross_slot")
+    {
+        losses.push(format!(
+            "clients have sent commands that need keys of several slots at one moment, such as \
+             MSET or a transaction: {count} so far, the last one {seconds_ago} s ago. In a split \
+             database, these fail with CROSSSLOT, unless their keys have the same hash tag, as in \
+             {{user-7}}:name"
+        ));
+    }
+    losses
+}
+
+/// Commands of one kind that the clients of a store have sent.
+struct RecentUse<'a> {
+    /// The sum over the servers that have got such a command lately.
+    count: u64,
+    seconds_ago: u64,
+    /// The `INFO` of the server that has got the last one.
+    latest: &'a Info,
+}
+
+/// Reads a counter, and the metric `KIND_seconds_ago`. Returns `None` if no server has got such a
+/// command lately.
+fn recent_use<'a>(infos: &'a [Info], counter: &str, kind: &str) -> Option<RecentUse<'a>> {
+    let mut found: Option<RecentUse<'a>> = None;
+    for info in infos {
+        let count = number(info, counter).unwrap_or(0);
+        let Some(seconds_ago) = number(info, &format!("{kind}_seconds_ago")) else { continue };
+        if seconds_ago >= LATELY {
+            continue;
+        }
+        let all = found.get_or_insert(RecentUse { count: 0, seconds_ago, latest: info });
+        all.count += count;
+        if seconds_ago < all.seconds_ago {
+            all.seconds_ago = seconds_ago;
+            all.latest = info;
+        }
+    }
+    found
+}
+
+/// Returns whether a server of version 0.4.0 has run commands that groups lack. That version
+/// doesn't count them, but its leader counts how often it has run any.
+fn has_uncounted_use(info: &Info) -> bool {
+    !info.contains_key("single_group_commands") && is_positive(info, "rounds")
+}
+
+/// Returns whether a server has subscribers or blocked clients in database 0. Their commands may be
+/// old.
+fn has_waiting_clients(info: &Info) -> bool {
+    if info.contains_key("single_group_clients") {
+        return is_positive(info, "single_group_clients");
+    }
+    // Version 0.4.0 has no other database.
+    let gauges = ["blocked_clients", "pubsub_channels", "pubsubshard_channels", "pubsub_patterns"];
+    gauges.iter().any(|name| is_positive(info, name))
+}
+
+fn is_positive(info: &Info, metric: &str) -> bool {
+    number(info, metric).is_some_and(|count| count > 0)
+}
+
+#[test]
+fn an_old_server_that_has_run_scripts_keeps_a_join_from_passing() {
+    let has_use = |text: &str| has_uncounted_use(&crate::client::parse_info(text.as_bytes()));
+    assert!(has_use("rounds:1\npubsub_channels:0"));
+    assert!(!has_use("rounds:0\npubsub_channels:0"));
+    assert!(!has_use("rounds:1\nsingle_group_commands:0"));
+}
+
+#[test]
+fn a_waiting_client_keeps_a_join_from_passing_in_any_version() {
+    let has_clients = |text: &str| has_waiting_clients(&crate::client::parse_info(text.as_bytes()));
+    assert!(has_clients("rounds:0\npubsub_channels:2"));
+    assert!(has_clients("single_group_commands:1\nblocked_clients:1"));
+    assert!(!has_clients("single_group_clients:0\nblocked_clients:1"));
+    assert!(!has_clients("blocked_clients:0\npubsub_channels:0"));
+}
