@@ -135,7 +135,7 @@ spec:
                     app.kubernetes.io/component: server
       containers:
         - name: kvraft
-          image: "kvraft:0.4.0"
+          image: "kvraft:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -245,7 +245,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: backups
-          image: "kvraft:0.4.0"
+          image: "kvraft:0.5.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -314,7 +314,7 @@ spec:
                       app.kubernetes.io/component: backups
           containers:
             - name: backup
-              image: "kvraft:0.4.0"
+              image: "kvraft:0.5.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false

@@ -1,8 +1,9 @@
 //! Numbered databases in the store.
 
+use crate::groups::apply;
 use crate::short_forms::{DONE, MISSING, get, put, value};
 use kvraft::rsm::{Outcome, Service, Stamp};
-use kvraft::store::group::{GroupOp, UNANSWERED};
+use kvraft::store::group::{GroupId, GroupOp, Plan, UNANSWERED};
 use kvraft::store::{Command, DATABASES, Expires, Store};
 use raft::Term;
 use std::iter;
@@ -122,10 +123,11 @@ fn invalid_commands_and_parts_are_refused() {
 }
 
 #[test]
-fn a_store_with_keys_in_further_databases_gets_no_groups() {
+fn a_store_with_keys_in_further_databases_gets_no_groups_of_earlier_versions() {
     let mut store = with_lock();
-    let index = Command::Group { op: GroupOp::Index.into(), stamp: at(5, 0) };
-    assert!(matches!(store.apply(&index), Outcome::Refused(_)));
+    apply(&mut store, GroupOp::Index).unwrap();
+    let found = GroupOp::Found(Plan::new(GroupId::new(1), vec!["a".into()]));
+    apply(&mut store, found.clone()).unwrap_err();
     run(&mut store, 1, Command::Clear);
-    assert!(matches!(store.apply(&index), Outcome::Done(_)));
+    apply(&mut store, found).unwrap();
 }

@@ -11,6 +11,7 @@ mod properties;
 mod blob;
 mod bytes;
 mod cluster;
+mod database_moves;
 mod databases;
 mod drafts;
 #[path = "../../../labgob/tests/all/encoding.rs"]

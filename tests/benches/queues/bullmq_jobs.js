@@ -5,9 +5,9 @@ const { setTimeout: sleep } = require('timers/promises');
 const { Queue, Worker: JobWorker } = require('bullmq');
 
 const at = (port) => ({ host: '127.0.0.1', port: Number(port) });
-const { PORT, SENTINELS } = process.env;
+const { DATABASE, PORT, SENTINELS } = process.env;
 const place = SENTINELS ? { sentinels: SENTINELS.split(' ').map(at), name: 'jobs' } : at(PORT);
-const connection = { ...place, retryStrategy: () => 500 };
+const connection = { ...place, db: Number(DATABASE), retryStrategy: () => 500 };
 const log = (error) => console.error(error.message);
 
 function produce() {

@@ -7,8 +7,9 @@ import sys
 from celery import Celery
 from producer import produce, record
 
-sentinels = ";".join(f"sentinel://127.0.0.1:{port}/0" for port in os.environ["SENTINELS"].split())
-app = Celery(broker=sentinels or f"redis://127.0.0.1:{os.environ['PORT']}/0")
+database = os.environ["DATABASE"]
+sentinels = ";".join(f"sentinel://127.0.0.1:{port}/{database}" for port in os.environ["SENTINELS"].split())
+app = Celery(broker=sentinels or f"redis://127.0.0.1:{os.environ['PORT']}/{database}")
 app.conf.update(
     task_acks_late=True,
     task_reject_on_worker_lost=True,

@@ -2,16 +2,20 @@
 
 import asyncio
 import re
+from collections import defaultdict
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 
 HOST = "127.0.0.1"
 TASK_ID = re.compile(rb'"job-(\d+)"')
+SELECT = re.compile(rb"\r\nSELECT\r\n\$\d\r\n(\d+)\r\n", re.IGNORECASE)
 
 
 @dataclass
 class Pops:
+    """The pops in one database."""
+
     # `BRPOP`s that ended with a closed connection or an unknown outcome. Each can lose one job.
     broken: int = 0
     # Tasks that were sent to a Celery worker, whose write to the hash `unacked` wasn't confirmed.
@@ -22,9 +26,14 @@ class Pops:
 class Tap:
     """Follows one connection of a client that waits for each reply."""
 
-    pops: Pops
+    all_pops: defaultdict[int, Pops]
+    database: int = 0
     request: bytes = b""
     reply: bytes = b""
+
+    @property
+    def pops(self) -> Pops:
+        return self.all_pops[self.database]
 
     def is_pop(self) -> bool:
         return b"\r\nBRPOP\r\n" in self.request[:20].upper()
@@ -32,6 +41,8 @@ class Tap:
     def on_request(self, data: bytes) -> None:
         self.request = data if self.reply else self.request + data
         self.reply = b""
+        if selected := SELECT.search(data):
+            self.database = int(selected[1])
 
     def on_reply(self, data: bytes) -> None:
         self.reply += data
@@ -48,7 +59,7 @@ class Tap:
 class Proxy:
     """Passes each connection to the port that `choose` returns. Data waits while `is_open` is clear."""
 
-    def __init__(self, choose: Callable[[], int | None], pops: Pops | None = None) -> None:
+    def __init__(self, choose: Callable[[], int | None], pops: defaultdict[int, Pops] | None = None) -> None:
         self.choose, self.pops = choose, pops
         self.targets: dict[asyncio.StreamWriter, int] = {}
         self.is_open = asyncio.Event()
@@ -60,7 +71,7 @@ class Proxy:
                 client.transport.abort()
 
     async def serve(self, requests: asyncio.StreamReader, client: asyncio.StreamWriter) -> None:
-        tap = self.pops and Tap(self.pops)
+        tap = None if self.pops is None else Tap(self.pops)
         with suppress(OSError, asyncio.CancelledError):
             if port := self.choose():
                 self.targets[client] = port

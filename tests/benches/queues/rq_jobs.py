@@ -8,10 +8,11 @@ from producer import produce, record
 from redis import Redis, Sentinel
 from rq import Queue, Retry, SimpleWorker
 
+db = int(os.environ["DATABASE"])
 if sentinels := [("127.0.0.1", int(port)) for port in os.environ["SENTINELS"].split()]:
-    connection = Sentinel(sentinels, sentinel_kwargs={"socket_timeout": 1}, socket_timeout=10).master_for("jobs")
+    connection = Sentinel(sentinels, sentinel_kwargs={"socket_timeout": 1}, db=db, socket_timeout=10).master_for("jobs")
 else:
-    connection = Redis("127.0.0.1", int(os.environ["PORT"]), socket_timeout=10)
+    connection = Redis("127.0.0.1", int(os.environ["PORT"]), db=db, socket_timeout=10)
 queue = Queue("jobs", connection=connection)
 if sys.argv[1] == "produce":
     produce(lambda number: queue.enqueue(record, "done", number, retry=Retry(max=10), job_timeout=10))

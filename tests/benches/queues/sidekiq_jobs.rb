@@ -2,9 +2,10 @@
 exec("sidekiq", "--require", __FILE__, "--concurrency", "4") if ARGV[0] == "work"
 require "sidekiq"
 
-store = { url: "redis://127.0.0.1:#{ENV.fetch("PORT")}/0", network_timeout: 10 }
+database = ENV.fetch("DATABASE")
+store = { url: "redis://127.0.0.1:#{ENV.fetch("PORT")}/#{database}", network_timeout: 10 }
 sentinels = ENV.fetch("SENTINELS").split.map { |port| { host: "127.0.0.1", port: port.to_i } }
-store.merge!(url: "redis://jobs/0", sentinels: sentinels) unless sentinels.empty?
+store.merge!(url: "redis://jobs/#{database}", sentinels: sentinels) unless sentinels.empty?
 Sidekiq.configure_client { |config| config.redis = store }
 Sidekiq.configure_server { |config| config.redis = store }
 

@@ -1,4 +1,4 @@
-"""Three kvraft servers, or three Redis servers with Sentinel, behind one load balancer or found by Sentinel."""
+"""One or two groups of kvraft, or three Redis servers, behind one load balancer or found by Sentinel."""
 
 import asyncio
 import itertools
@@ -7,6 +7,7 @@ import signal
 import subprocess
 import time
 from abc import ABC, abstractmethod
+from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -58,7 +59,7 @@ class Store(ExitStack, ABC):
         self.links: list[tuple[set[int], Proxy]] = []
         self.up: set[int] = set()
         self.turns = itertools.count()
-        self.pops = Pops()
+        self.pops: defaultdict[int, Pops] = defaultdict(Pops)
         self.balancer = Proxy(self.choose, self.pops)
 
     @abstractmethod
@@ -82,11 +83,12 @@ class Store(ExitStack, ABC):
     async def is_healthy(self, leader: int) -> bool:
         """Returns whether both other servers follow the leader."""
 
-    def spawn(self, name: str, *command: object) -> subprocess.Popen[bytes]:
+    def spawn(self, name: str, *command: object, folder: Path | None = None) -> subprocess.Popen[bytes]:
         """Starts a process that ends with the run, even if this program is killed."""
-        with open(self.folder / f"{name}.log", "ab") as log:
+        folder = folder or self.folder
+        with open(folder / f"{name}.log", "ab") as log:
             words = ["setpriv", "--pdeathsig", "KILL", *map(str, command)]
-            process = subprocess.Popen(words, bufsize=0, cwd=self.folder, stdin=subprocess.PIPE, stdout=log, stderr=log)
+            process = subprocess.Popen(words, bufsize=0, cwd=folder, stdin=subprocess.PIPE, stdout=log, stderr=log)
         self.enter_context(process)
         self.callback(process.kill)
         return process
@@ -194,6 +196,43 @@ class Kvraft(Store):
 
     async def is_healthy(self, leader: int) -> bool:
         return all([it in self.up and await self.can_serve(it) for it in SERVERS])
+
+
+class Groups(Kvraft):
+    """This cluster and a second one, 16 ports above. The first four databases keep moving between them."""
+
+    def __init__(self, program: str, folder: Path, port: int, uses_sentinel: bool) -> None:
+        super().__init__(program, folder, port, uses_sentinel)
+        (folder / "second").mkdir()
+        self.second = self.enter_context(Kvraft(program, folder / "second", port + 16, uses_sentinel))
+        self.second.pops, self.second.balancer = self.pops, self.balancer
+        self.moves = 0
+
+    def choose(self) -> int | None:
+        ports = [group.ports[server] for group in (self, self.second) for server in sorted(group.up)]
+        return ports[next(self.turns) % len(ports)] if ports else None
+
+    async def change(self, *words: str) -> bool:
+        """Runs a command such as `kvraft move`. Returns whether it has succeeded."""
+        store = ",".join(f"{HOST}:{port}" for port in self.ports)
+        process = self.spawn("changes", self.program, *words, "--wait", "--store", store)
+        while process.poll() is None:
+            await asyncio.sleep(0.1)
+        return process.returncode == 0
+
+    async def start(self) -> None:
+        await asyncio.gather(super().start(), self.second.start())
+        if not await self.change("join", f"{HOST}:{self.second.ports[0]}", "--whole"):
+            raise OSError("the second group can't join")
+        self.background(self.keep_moving())
+
+    async def keep_moving(self) -> None:
+        for group in itertools.cycle("21"):
+            self.moves += await self.change("move", "--database", "0,1,2,3", "--to", group)
+            await asyncio.sleep(1)
+
+    async def fail_leader(self, fault: str, seconds: float) -> None:
+        await asyncio.gather(super().fail_leader(fault, seconds), self.second.fail_leader(fault, seconds))
 
 
 class Redis(Store):

@@ -26,7 +26,7 @@ use labrpc::SimTime;
 use std::collections::BTreeSet;
 
 /// The error for a command that a split database lacks.
-pub const SPLIT: &str = "ERR unknown command…has split over its groups";
+pub const SPLIT: &str = "ERR unknown command…SELECT another database";
 
 /// Something that takes effect at one moment, if at all.
 #[derive(Clone)]

@@ -68,12 +68,13 @@ use std::time::Duration;
 /// is asked. At the end, the recordings of all servers are replayed. They must give the same disks, and
 /// show no violation of Raft's safety.
 ///
-/// With one group, producers and workers also use lists and a stream as job queues. No job may be doubled
+/// Producers and workers also use lists and a stream as job queues. No job may be doubled
 /// or lost, except one for each BRPOP without an outcome. A subscriber must get messages in order, without gaps.
 ///
-/// With --groups, the store has several groups, and clients use the servers of all. The fault 'moves' runs
-/// 'kvraft move', 'balance', 'leave' and 'join' meanwhile. These commands may fail. 'group-kills' kills a whole
-/// group while a slot is on its way. 'group-partitions' and 'slow-group-links' hit the links between groups.
+/// With --groups, the store has several groups, and clients use the servers of all. The queues are in database 1,
+/// which moves like the slots of database 0. The fault 'moves' runs 'kvraft move', 'balance', 'leave' and 'join'
+/// meanwhile. These commands may fail. 'group-kills' kills a whole group while a slot is on its way.
+/// 'group-partitions' and 'slow-group-links' hit the links between groups.
 /// Some megabytes of keys that no client writes must always be there, each once. After each round the
 /// moves must end, and each server must have only the keys of its group.
 ///

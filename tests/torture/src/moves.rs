@@ -1,8 +1,9 @@
-//! Which slots move, and which groups leave and join.
+//! Which slots and databases move, and which groups leave and join.
 
 use crate::admin::Admin;
 use crate::clients::Round;
 use crate::faults::{Counts, Fault, draw_time};
+use crate::queues::MOVING_DATABASE;
 use kvraft::slots::{Slot, slot_of};
 use labrpc::Rng;
 use std::thread::sleep;
@@ -45,6 +46,9 @@ fn draw_command(admin: &Admin, slots: &[Slot], rng: &mut Rng) -> Option<Vec<Stri
         (Some(&(group, _)), _) => vec!["join".into(), admin.peers(group).into()],
         (None, 0) => vec!["leave".into(), number],
         (None, 1) => vec!["balance".into()],
+        (None, 2..7) => {
+            ["move", "--database", MOVING_DATABASE, "--to", &number].map(String::from).into()
+        }
         (None, _) => vec!["move".into(), draw_slots(slots, rng), "--to".into(), number],
     };
     if words[0] != "leave" && rng.chance(1, 4) {

@@ -14,10 +14,27 @@ use ledger::Ledger;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::Scope;
+use std::time::Duration;
 use user::User;
 
 /// The consumer group of the stream.
 const GROUP: &str = "workers";
+
+/// With groups, the queues are in this database. Database 0 is split.
+pub const MOVING_DATABASE: &str = "1";
+
+/// Creates a list of a megabyte, so that a copy of the database takes several parcels. With an argument, returns how
+/// many of its elements are right instead.
+const BALLAST: &str = "
+    local right = 0
+    if ARGV[1] then
+        for i, element in ipairs(redis.call('LRANGE', KEYS[1], 0, -1)) do
+            if element == string.rep(i % 10, 1000) then right = right + 1 end
+        end
+    elseif redis.call('EXISTS', KEYS[1]) == 0 then
+        for i = 1, 1000 do redis.call('RPUSH', KEYS[1], string.rep(i % 10, 1000)) end
+    end
+    return right";
 
 /// Returns the jobs that wait, and those that workers hold. One script reads both, because late commands may still move jobs.
 const READ_JOBS: &str = "
@@ -61,6 +78,7 @@ pub struct Queues {
     channel: String,
     /// How many messages the subscriber has got.
     messages: AtomicU64,
+    has_groups: bool,
 }
 
 impl Queue {
@@ -70,20 +88,33 @@ impl Queue {
 }
 
 impl Queues {
-    pub fn new(round: u64) -> Self {
+    pub fn new(round: u64, has_groups: bool) -> Self {
         let all = [Kind::Stream, Kind::Move, Kind::Pop, Kind::PopOnce].map(|kind| Queue {
             kind,
             key: format!("{round}-{kind:?}"),
             held: format!("{round}-{kind:?}-held"),
             ledger: Mutex::default(),
         });
-        Self { all, channel: format!("{round}-pushes"), messages: AtomicU64::new(0) }
+        Self { all, channel: format!("{round}-pushes"), messages: AtomicU64::new(0), has_groups }
+    }
+
+    /// Connects to a server, and selects the database of the queues.
+    fn connect(&self, server: &Address, limit: Duration) -> Result<Connection, Trouble> {
+        let mut connection = Connection::open(server, limit)?;
+        if self.has_groups {
+            answered(connection.ask(&["SELECT", MOVING_DATABASE])?)?;
+        }
+        Ok(connection)
     }
 
     /// Creates the stream through one server. Returns whether it has answered.
     pub fn create(&self, server: &Address) -> Result<bool, Trouble> {
         let command = ["XGROUP", "CREATE", &self.all[0].key, GROUP, "0", "MKSTREAM"];
-        match Connection::open(server, LIMITS.end)?.ask(&command)? {
+        let mut connection = self.connect(server, LIMITS.end)?;
+        if self.has_groups {
+            answered(connection.ask(&["EVAL", BALLAST, "1", "ballast"])?)?;
+        }
+        match connection.ask(&command)? {
             Reply::Error(error) if error.starts_with("BUSYGROUP ") => Ok(true),
             reply => answered(reply).map(|_| true),
         }
@@ -94,16 +125,22 @@ impl Queues {
         let rng = |id| Rng::stream(round.seed, [6, round.number, id]);
         scope.spawn(move || subscriber::run(self, round, rng(0)));
         for id in 1..4 {
-            scope.spawn(move || User::new(round, rng(id)).run(|it| it.push(self)));
+            scope.spawn(move || User::new(self, round, rng(id)).run(User::push));
         }
         for (id, queue) in (4..).zip(self.all.iter().chain(&self.all)) {
-            scope.spawn(move || User::new(round, rng(id)).run(|it| it.work(queue)));
+            scope.spawn(move || User::new(self, round, rng(id)).run(|it| it.work(queue)));
         }
     }
 
     /// Checks the remaining jobs through one server, once all users have ended. Returns whether it has answered.
     pub fn check(&self, server: &Address) -> Result<bool, Trouble> {
-        let mut connection = Connection::open(server, LIMITS.end)?;
+        let mut connection = self.connect(server, LIMITS.end)?;
+        if self.has_groups {
+            let right = answered(connection.ask(&["EVAL_RO", BALLAST, "1", "ballast", "check"])?)?;
+            if right != Reply::Integer(1000) {
+                return Err(format!("a list that only moves has {right:?} of 1000 elements").into());
+            }
+        }
         for queue @ Queue { kind, key, held, .. } in &self.all {
             let reply = answered(connection.ask(&["EVAL_RO", READ_JOBS, "2", key, held])?)?;
             let (waiting, held) = match &reply {
@@ -121,7 +158,7 @@ impl Queues {
     pub fn delete(&self, server: &Address) -> Result<bool, Trouble> {
         let mut command = vec!["DEL", &self.channel];
         command.extend(self.all.iter().flat_map(|it| [&*it.key, &*it.held]));
-        answered(Connection::open(server, LIMITS.end)?.ask(&command)?).map(|_| true)
+        answered(self.connect(server, LIMITS.end)?.ask(&command)?).map(|_| true)
     }
 
     pub fn add_figures(&self, sum: &mut JobFigures) {

@@ -1,6 +1,6 @@
 //! Numbered databases on real servers.
 
-use crate::machine::{KillOnDrop, Machine, fails, start_new, stop, succeeds, wait_for};
+use crate::machine::{KillOnDrop, start_new, stop, succeeds, wait_for};
 
 #[test]
 fn a_new_store_has_databases_that_survive_a_restart_and_a_backup() {
@@ -53,21 +53,4 @@ fn a_restored_store_without_databases_gets_them_from_its_operator() {
         ("SELECT 1", "OK"),
         ("GET a", "nil"),
     ]);
-}
-
-#[test]
-fn a_join_ends_further_databases_and_refuses_their_keys() {
-    let machine = Machine::new();
-    let _servers = [1, 2].map(|number| KillOnDrop(machine.start_group(number, &[])));
-    assert!(wait_for(60, || machine.client(1).ask("DEL a") == "0"));
-    let mut client = machine.client(1);
-    client.expect(&[("SELECT 1", "OK"), ("SET a 1", "OK")]);
-    let join = format!("join {} --store {}", machine.address(2), machine.address(1));
-    fails(&join, "the last one was SELECT");
-    fails(&format!("{join} --force"), "it has keys in databases above 0");
-    client.expect(&[("DEL a", "1")]);
-    succeeds(&format!("{join} --force"), "");
-    let refusal = "ERR DB index is out of range: a store with groups";
-    client.expect(&[("SET a 1", refusal), ("SELECT 2", refusal), ("SELECT 0", "OK")]);
-    client.expect(&[("GET a", "nil"), ("FLUSHALL", "OK"), ("DATABASES ENABLE", refusal)]);
 }

@@ -70,4 +70,5 @@ mod types;
 #[cfg(all(unix, feature = "types"))]
 mod users;
 #[cfg(all(unix, feature = "types"))]
+mod whole_databases;
 mod workers;

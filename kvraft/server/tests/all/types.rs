@@ -152,11 +152,11 @@ fn collections_survive_a_restart_and_a_backup_but_keep_out_groups() {
         machine.client(number).check(CONTENTS);
     }
     let join = format!("{} --force", machine.join(3, 1));
-    fails(&join, "a store with groups can have only strings");
+    fails(&join, "so it can't be split");
     machine.client(1).check("FLUSHALL => OK");
     succeeds(&join, "");
     machine.client(1).check(
-        "LPUSH l a => …in a store with groups\nSET a 1 => OK\nTYPE a => string\nGETDEL a => 1",
+        "LPUSH l a => …has split over its groups\nSET a 1 => OK\nTYPE a => string\nGETDEL a => 1",
     );
     servers.into_iter().for_each(stop);
 }

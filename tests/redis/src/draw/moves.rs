@@ -1,8 +1,8 @@
 //! Cases whose databases move between groups, while clients use all types in them.
 
-use super::{faults, keep_in_databases, pick, types};
+use super::{at, faults, keep_in_databases, pick, types};
 use crate::case::{Case, Change, Layout, Pipeline};
-use labrpc::Rng;
+use labrpc::{CrashPoint, Fault, Plan, Rng};
 
 /// Gives a case its groups, its moves and its clients.
 pub fn fill(rng: &mut Rng, mut case: Case, is_quiet: bool) -> Case {
@@ -32,6 +32,9 @@ pub fn fill(rng: &mut Rng, mut case: Case, is_quiet: bool) -> Case {
             case.streams.breaks = pick(rng, &[0, 0, 20, 100]);
             case.faults = faults(rng, &case);
         }
+        if rng.chance(1, 3) {
+            crash_during_copies(rng, &mut case);
+        }
     }
     let bursts = bursts(rng, &case);
     case.clients = types::clients(rng, &case, &bursts);
@@ -58,6 +61,19 @@ fn changes(rng: &mut Rng, case: &Case) -> Vec<(u64, Change)> {
     let mut times: Vec<u64> = changes.iter().map(|_| rng.below(case.fault_phase_ms)).collect();
     times.sort_unstable();
     times.into_iter().zip(changes).collect()
+}
+
+/// Lets the first server of some group, which usually leads, crash soon after each change.
+fn crash_during_copies(rng: &mut Rng, case: &mut Case) {
+    let mut faults = case.faults.0.clone();
+    for (begin, _) in &case.changes {
+        let node = case.group(rng.below(case.groups.into()) as u16)[0];
+        let crash = begin + rng.below(250);
+        faults.push((at(crash), Fault::Crash { node, point: CrashPoint::AfterWrites(1) }));
+        faults.push((at(crash + 200 + rng.below(800)), Fault::Restart { node }));
+    }
+    faults.retain(|(time, _)| *time < at(case.fault_phase_ms));
+    case.faults = Plan::new(faults);
 }
 
 /// Returns when clients are busy: mostly during the copies, which begin soon after the changes.

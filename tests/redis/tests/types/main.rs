@@ -2,6 +2,7 @@
 
 mod databases;
 mod gaps;
+mod moves;
 mod paths;
 mod rounds;
 mod rows;

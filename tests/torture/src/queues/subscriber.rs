@@ -2,7 +2,7 @@
 
 use super::{Queues, answered};
 use crate::clients::{LIMITS, Round, Trouble};
-use crate::connection::{Address, Connection};
+use crate::connection::Address;
 use labrpc::Rng;
 use std::sync::atomic::Ordering;
 use std::thread::sleep;
@@ -24,12 +24,12 @@ pub fn run(queues: &Queues, round: &Round, mut rng: Rng) {
 
 fn listen(queues: &Queues, round: &Round, server: &Address) -> Result<(), Trouble> {
     let number = |text: &str| text.parse::<u64>().map_err(|_| format!("{text:?} isn't a number"));
-    let mut other = Connection::open(server, LIMITS.end)?;
+    let mut other = queues.connect(server, LIMITS.end)?;
     let mut next_number = || {
         let last = answered(other.ask(&["GET", &queues.channel])?)?;
         Ok::<_, Trouble>(number(last.texts().first().unwrap_or(&"0"))? + 1)
     };
-    let (earliest, mut connection) = (next_number()?, Connection::open(server, POLL)?);
+    let (earliest, mut connection) = (next_number()?, queues.connect(server, POLL)?);
     answered(connection.ask(&["SUBSCRIBE", &queues.channel])?)?;
     let mut expected = earliest..=next_number()?;
     while !round.is_over() {

@@ -15,16 +15,19 @@ const PUSH: &str = "
 
 /// A producer or a worker. It changes its server after each failure.
 pub struct User<'a> {
+    queues: &'a Queues,
     round: &'a Round,
     rng: Rng,
     connection: Option<Connection>,
     /// The name of its session, and the number of the latest command.
     session: Option<(String, u64)>,
+    /// Whether the latest command was refused for its session. A move ends all sessions.
+    is_forgotten: bool,
 }
 
 impl<'a> User<'a> {
-    pub fn new(round: &'a Round, rng: Rng) -> Self {
-        Self { round, rng, connection: None, session: None }
+    pub fn new(queues: &'a Queues, round: &'a Round, rng: Rng) -> Self {
+        Self { queues, round, rng, connection: None, session: None, is_forgotten: false }
     }
 
     /// Repeats `act` until the round is over. Its pauses differ by user, so that some queues grow and others stay empty.
@@ -41,7 +44,8 @@ impl<'a> User<'a> {
     }
 
     /// Pushes a new job to one of the queues.
-    pub fn push(&mut self, queues: &Queues) -> Result<(), Trouble> {
+    pub fn push(&mut self) -> Result<(), Trouble> {
+        let queues = self.queues;
         let queue = self.rng.pick(&queues.all).expect("there are queues");
         let job = queue.ledger().new_job();
         let (text, mut command) = (job.to_string(), Vec::new());
@@ -110,7 +114,10 @@ impl<'a> User<'a> {
     fn ask(&mut self, command: &[&str]) -> Result<Option<Reply>, Trouble> {
         let mut connection = self.connection.take().map_or_else(|| self.connect(), Ok)?;
         match connection.ask(command).map_err(Trouble::from) {
-            Ok(Reply::Error(error)) if error.starts_with("UNKNOWN ") => Ok(None),
+            Ok(Reply::Error(error)) if error.starts_with("UNKNOWN ") => {
+                self.is_forgotten = error.contains("the servers remember only recent writes");
+                Ok(None)
+            }
             Err(Trouble::Lost) => Ok(None),
             result => {
                 self.connection = Some(connection);
@@ -122,17 +129,18 @@ impl<'a> User<'a> {
     /// Connects to a server that answers. Pops at a paused one would only excuse more lost jobs.
     fn connect(&mut self) -> Result<Connection, Trouble> {
         let server = self.rng.pick(&self.round.servers).expect("there are servers");
-        let mut connection = Connection::open(server, self.rng.duration(&LIMITS))?;
+        let mut connection = self.queues.connect(server, self.rng.duration(&LIMITS))?;
         answered(connection.ask(&["PING"])?).map(|_| connection)
     }
 
-    /// Like [`ask`](Self::ask), but repeats the command with `ONCE` until it has an outcome or the round is over.
+    /// Like [`ask`](Self::ask), but repeats the command with `ONCE` until it has an outcome, or can't get one.
     fn ask_once(&mut self, command: &[&str]) -> Result<Option<Reply>, Trouble> {
         let (name, number) = match self.session.take() {
             Some((name, number)) => (name, number + 1),
             None => (answered(self.ask(&["SESSION"])?.ok_or(Trouble::Lost)?)?.texts().concat(), 1),
         };
-        while !self.round.is_over() {
+        self.is_forgotten = false;
+        while !self.round.is_over() && !self.is_forgotten {
             let reply = self.ask(&[&["ONCE", &name, &number.to_string()], command].concat());
             let outcome = reply.and_then(|reply| match reply.ok_or(Trouble::Lost)? {
                 Reply::Error(error) if is_too_slow(&error) => Ok(Reply::Error(error)),

@@ -2,7 +2,7 @@
 
 use super::{REDIS, expect, fill, import, repeat, start_redis};
 use crate::groups::expect_soon;
-use crate::machine::{KillOnDrop, Machine, program};
+use crate::machine::{KillOnDrop, Machine, program, succeeds};
 use std::process::{Command, Stdio};
 
 fn export(target: &str, machine: &Machine) -> Command {
@@ -82,4 +82,20 @@ fn an_export_says_what_it_leaves_out() {
     expect(chosen.args(["--database", "2", "--replace"]).spawn(), 0, &["40, which wasn't chosen"]);
     expect(export(&format!("{address}/9"), &machine).spawn(), 0, &["keys copied: 1\n"]);
     redis.expect(&[("LRANGE b 0 -1", "1"), ("SELECT 9", "OK"), ("GET a", "new")]);
+}
+
+#[test]
+fn whole_databases_of_any_group_are_imported_and_exported() {
+    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let _servers = machine.two_clusters();
+    succeeds(&machine.join(2, 1), "");
+    fill(&mut redis, "SET s 0; RPUSH l 0; SELECT 1; RPUSH l 1; SELECT 2; HSET h f 2");
+    machine.client(1).expect(&[("SELECT 3", "OK"), ("SET own 3", "OK")]);
+    let address = machine.address(REDIS);
+    let report = ["keys copied: 3\n", "groups have split database 0", "in database 3: 1"];
+    expect(import(&address, &machine.address(1)).spawn(), 3, &report);
+
+    fill(&mut redis, "FLUSHALL");
+    expect(export(&address, &machine).spawn(), 0, &["keys copied: 4\n"]);
+    redis.expect(&[("HGET h f", "2"), ("SELECT 1", "OK"), ("LPOP l", "1")]);
 }

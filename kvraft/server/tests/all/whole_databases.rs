@@ -1,0 +1,101 @@
+//! Whole databases in a store with groups, with real servers.
+
+use crate::groups::expect_soon;
+use crate::machine::{Client, KillOnDrop, Machine, fails, run, succeeds, wait_for};
+
+impl Machine {
+    /// Starts two clusters, and waits until both can write.
+    pub fn two_clusters(&self) -> [KillOnDrop; 2] {
+        let servers = [1, 2].map(|number| KillOnDrop(self.start_group(number, &[])));
+        for number in [1, 2] {
+            expect_soon(self.port(number), "DEL nothing", "0");
+        }
+        servers
+    }
+
+    fn select(&self, number: u16, database: u8) -> Client {
+        let mut client = self.client(number);
+        client.expect(&[(&format!("SELECT {database}"), "OK")]);
+        client
+    }
+
+    fn move_database(&self, database: &str, to: u32) -> String {
+        format!("move --database {database} --to {to} --wait --store {}", self.address(1))
+    }
+}
+
+#[test]
+fn a_store_keeps_everything_through_a_join_moves_and_a_backup() {
+    let machine = Machine::new();
+    let servers = machine.two_clusters();
+    machine.client(1).expect(&[("RPUSH jobs a b", "2"), ("SELECT 3", "OK"), ("SADD s x", "1")]);
+    fails(&machine.join(2, 1), "--whole keeps database 0 in one group");
+    succeeds(&format!("{} --whole", machine.join(2, 1)), "keeps all databases whole");
+    fails(&format!("{} --split", machine.join(2, 1)), "only the first join decides");
+
+    let (mut worker, mut subscriber) = (machine.select(2, 3), machine.select(1, 3));
+    worker.send("BLPOP work 0");
+    subscriber.expect(&[("SUBSCRIBE news", "subscribe news 1")]);
+    succeeds(&machine.move_database("3", 1), "All slots are in their places");
+    succeeds(&machine.move_database("0,3", 2), "Database 3 lives in slot 12288");
+    machine.select(1, 3).expect(&[
+        ("SETRANGE long 19999999 x", "20000000"),
+        (
+            "EVAL \"redis.call('RPUSH', 'work', 'job'); redis.call('PUBLISH', 'news', 'hi')\" 0",
+            "nil",
+        ),
+    ]);
+    assert_eq!([worker.answer(), subscriber.answer()], ["work job", "message news hi"]);
+    succeeds(&machine.move_database("3", 1), "");
+    assert_eq!(machine.select(2, 3).ask("GET long").len(), 20_000_000);
+    let (is_up, status) = run(&format!("status --check {}", machine.address(2)));
+    let rows = ["0                   1            0  2", "3                   2            0  1"];
+    assert!(is_up && rows.iter().all(|row| status.contains(row)), "{status}");
+
+    let file = machine.path("backup");
+    succeeds(&format!("backup {file} {}", machine.address(1)), "");
+    succeeds(&format!("verify {file}"), "3 keys");
+    drop(servers);
+    succeeds(&format!("restore {file} {} {}", machine.path(3), machine.path(4)), "");
+    let _servers = [3, 4].map(|number| KillOnDrop(machine.start_group(number, &[])));
+    expect_soon(machine.port(4), "LRANGE jobs 0 -1", "a b");
+    assert!(wait_for(60, || run(&machine.join(4, 3)).0));
+    expect_soon(machine.port(3), "LRANGE jobs 0 -1", "a b");
+    machine.select(4, 3).expect(&[("SMEMBERS s", "x"), ("FLUSHALL", "OK"), ("DBSIZE", "0")]);
+    machine.client(3).expect(&[("DBSIZE", "0")]);
+}
+
+#[test]
+fn a_join_splits_only_database_0_and_only_when_told() {
+    let machine = Machine::new();
+    let _servers = machine.two_clusters();
+    let mut client = machine.select(1, 1);
+    client.expect(&[("RPUSH jobs a", "1")]);
+    fails(&machine.join(2, 1), "has had more than strings");
+    succeeds(&format!("{} --split", machine.join(2, 1)), "The other databases keep everything");
+    fails(&format!("{} --whole", machine.join(2, 1)), "has split database 0 for good");
+    fails(&machine.move_database("0", 2), "has split database 0 over all slots");
+    fails(&machine.move_database("64", 2), "expected a database from 0 to 63");
+    client.expect(&[
+        ("MSET bar 1 foo 2", "OK"),
+        ("LPOP jobs", "a"),
+        ("SELECT 0", "OK"),
+        ("MSET bar 1 foo 2", "CROSSSLOT"),
+        ("LPOP jobs", "ERR unknown command 'lpop' in database 0"),
+        ("SUBSCRIBE +switch-master", "subscribe"),
+    ]);
+}
+
+#[test]
+fn a_join_refuses_to_separate_channels_that_clients_share() {
+    let machine = Machine::new();
+    let _servers = machine.two_clusters();
+    let mut subscriber = machine.select(1, 1);
+    subscriber.expect(&[("SUBSCRIBE news", "subscribe")]);
+    machine.select(1, 2).expect(&[("PUBLISH news a", "1")]);
+    assert_eq!(subscriber.answer(), "message news a");
+    let join = format!("{} --whole", machine.join(2, 1));
+    fails(&join, "subscribers in another database");
+    succeeds(&format!("{join} --force"), "");
+    subscriber.expect_end();
+}

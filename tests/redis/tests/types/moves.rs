@@ -1,0 +1,146 @@
+//! Whole databases in a store with groups. Servers 0 to 2 have the even databases, and servers 3 to
+//! 5 the odd ones.
+
+use crate::{CaseBuilder, case};
+use redis::{Kind, campaign};
+use serde_json::{Value, json};
+use std::ops::ControlFlow;
+
+const POPPED: &str = r#"-> ["{a}q", "a"]"#;
+
+fn two_groups(faults: &[&str]) -> CaseBuilder {
+    case(faults).with("groups", 2.into()).with("joined", 2.into()).with("layout", "whole".into())
+}
+
+/// Begins a case in which database 0 moves to the second group, soon after 300 ms.
+fn moving(faults: &[&str]) -> CaseBuilder {
+    two_groups(faults).with("changes", json!([[300, {"move_database": {"database": 0, "to": 1}}]]))
+}
+
+#[test]
+fn random_cases_pass_and_reach_every_event() {
+    let summary = campaign(0..100, Kind::Moves, 1, |seed, outcome| match &outcome.failure {
+        Some(failure) => panic!("cargo run --release -p redis -- --moves --seed {seed}\n{failure}"),
+        None => ControlFlow::Continue(()),
+    });
+    assert_eq!(summary.missing_events(), [""; 0]);
+    assert!(summary.undecided.len() <= 4, "not decided: {:?}", summary.undecided);
+}
+
+#[test]
+fn a_server_with_an_old_route_reads_no_old_collection() {
+    moving(&["250ms isolate n2", "1500ms rejoin n2"])
+        .at(0, 0, "RPUSH {a}q a")
+        .at(1_000, 3, "RPUSH {a}q b")
+        .at(1_400, 2, "LRANGE {a}q 0 -1")
+        .passes(&[r#"-> ["a", "b"]"#]);
+}
+
+#[test]
+fn a_call_works_after_its_server_has_heard_of_a_busier_group() {
+    two_groups(&[])
+        .at(0, 0, &"INCR n|".repeat(50))
+        .at(1_000, 0, "SELECT 1;RPUSH q a;LPOP q|RPUSH q b|LRANGE q 0 -1")
+        .shows(&[r#"0 -1 -> ["b"]"#, "!UNKNOWN"]);
+}
+
+#[test]
+fn an_element_is_put_back_where_its_database_is_by_then() {
+    moving(&["200ms clog n0 -> n2", "2000ms unclog n0 -> n2"])
+        .at(0, 0, "RPUSH {a}q a")
+        .between(210, 250, 2, "BLPOP {a}q 0")
+        .at(1_000, 3, "EXISTS {a}q")
+        .passes(&["EXISTS {a}q -> 0", r#"{a}q 0 -1 -> ["a"]"#]);
+}
+
+#[test]
+fn a_waiter_follows_its_database() {
+    for server in [1, 4] {
+        moving(&[])
+            .between(100, 1_600, server, "BLPOP {a}q 0")
+            .at(1_500, 3, "RPUSH {a}q a")
+            .passes(&[POPPED]);
+    }
+}
+
+#[test]
+fn a_subscriber_stays_connected_while_its_database_moves() {
+    for server in [1, 4] {
+        moving(&[])
+            .at(100, server, "SUBSCRIBE c")
+            .at(200, 0, "PUBLISH c before")
+            .at(1_500, 3, "PUBLISH c after")
+            .passes(&["message c before", "message c after", "!closes"]);
+    }
+}
+
+#[test]
+fn channels_belong_to_their_database() {
+    two_groups(&[])
+        .at(0, 0, "SELECT 1;HELLO 3;SUBSCRIBE c|SELECT 2;SUBSCRIBE d")
+        .at(500, 4, "PUBLISH c zero;SELECT 3;PUBLISH c three;SELECT 1;PUBLISH c one")
+        .at(1_000, 5, "SELECT 1;PUBSUB NUMSUB c")
+        .shows(&[
+            "message c one",
+            "!message c zero",
+            "!message c three",
+            "SUBSCRIBE d -> -ERR this store has several groups",
+            r#"NUMSUB c -> ["c", 1]"#,
+        ]);
+}
+
+#[test]
+fn waiters_leave_their_link_free_for_a_push() {
+    let mut case = two_groups(&[]);
+    for _ in 0..100 {
+        case = case.between(100, 900, 3, "BLPOP q 0");
+    }
+    case.between(400, 450, 3, "RPUSH q a").shows(&["RPUSH q a -> 1"]);
+}
+
+#[test]
+fn a_split_store_moves_a_database_with_the_strings_of_its_slot() {
+    let key = (0..).map(|it| format!("k{it}"));
+    let key = key.into_iter().find(|it| kvraft::slots::slot_of(it.as_bytes()) == 4096).unwrap();
+    two_groups(&[])
+        .with("layout", "split".into())
+        .with("changes", json!([[300, {"move_database": {"database": 2, "to": 1}}]]))
+        .at(0, 0, &format!("SET {key} zero;LPUSH q a;SELECT 2;RPUSH {key} two"))
+        .at(2_000, 1, &format!("GET {key};SELECT 2;LPOP {key};RPUSH q a;FLUSHALL;DBSIZE"))
+        .shows(&["LPUSH q a -> -ERR unknown", r#"-> "zero""#, r#"-> "two""#, "DBSIZE -> 0"]);
+}
+
+/// Returns how many pushes some groups do in a simulated second, with 16 clients for each.
+fn pushes_per_second(groups: usize) -> f64 {
+    const PUSHES: usize = 20;
+    let busy: Vec<_> = (0..3 * groups).map(|it| format!("0ms service n{it} 0.25ms")).collect();
+    let moves = (0..groups).map(|it| json!([0, {"move_database": {"database": it, "to": it}}]));
+    let mut case = two_groups(&busy.iter().map(String::as_str).collect::<Vec<_>>())
+        .with("groups", groups.into())
+        .with("joined", groups.into())
+        .with("changes", if groups > 1 { moves.collect() } else { Value::Array(Vec::new()) });
+    for client in 0..16 * groups {
+        let (database, server) = (client % groups, client / groups % 3);
+        let commands = format!("SELECT {database}|{}", "RPUSH q a|".repeat(PUSHES));
+        case = case.at(10_000, 3 * database + server, &commands);
+    }
+    let log = case.log();
+    let pushes = log.lines().filter(|it| it.contains("RPUSH q a -> "));
+    let seconds = |word: &str| word.trim_end_matches("ms").parse::<f64>().unwrap() / 1e3;
+    let (mut first, mut last, mut count) = (f64::MAX, 0.0_f64, 0.0);
+    for push in pushes {
+        let words: Vec<_> = push.split_whitespace().collect();
+        assert!(words[5].parse::<u32>().is_ok(), "{push}");
+        (first, last) = (first.min(seconds(words[0])), last.max(seconds(words[7])));
+        count += 1.0;
+    }
+    count / (last - first)
+}
+
+/// `--nocapture` shows the figures.
+#[test]
+fn eight_groups_do_seven_times_the_work_of_one() {
+    let [one, eight] = [1, 8].map(pushes_per_second);
+    println!("pushes per second: {one:.0} in one group, {eight:.0} in eight");
+    assert!(eight >= 7.0 * one);
+}
