@@ -9,6 +9,7 @@ the moved data is wrong. Needs Linux.
 
 import argparse
 import random
+import re
 import subprocess
 import tempfile
 import threading
@@ -153,6 +154,9 @@ def measure(given: argparse.Namespace, data: BusyList | ExpiringKeys) -> None:
         time.sleep(given.seconds)
         run_phase("before", port, data, lambda: time.sleep(given.seconds))
         run_phase("move", port, data, lambda: kvraft("move", "--database", str(MOVED), "--to", "2"))
+        states = "".join(Client(port + it).ask("INFO", "groups").decode() for it in range(3))
+        for pause in re.findall(r"last_move_pause_seconds:(\S+)", states):
+            print(f"  no group served the database for {float(pause) * 1000:.0f} ms", flush=True)
         if not data.is_right(select(port + 3, MOVED)):
             raise SystemExit("the moved data is wrong")
 

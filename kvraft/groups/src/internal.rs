@@ -18,6 +18,7 @@ use kvraft::rsm::{Gateway, Seq, SessionId};
 use kvraft::store::{Command, Store};
 use labrpc::Instant;
 use raft::Consensus;
+use std::time::Duration;
 
 #[doc(hidden)]
 impl Member {
@@ -106,9 +107,14 @@ impl Member {
         self.mover.copies()
     }
 
+    /// Returns for how long the latest database that this server has moved wasn't served.
+    pub fn last_pause(&self) -> Option<Duration> {
+        self.mover.last_pause
+    }
+
     /// Returns the databases that stay here because clients write faster than they are copied.
     pub fn outrun_databases(&self) -> Vec<u8> {
-        self.mover.outrun.keys().copied().collect()
+        self.mover.outrun.iter().copied().collect()
     }
 }
 

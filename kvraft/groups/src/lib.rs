@@ -179,9 +179,9 @@ impl Member {
     /// Starts a client's command in a [session](Gateway::open) of the gateway. `once` is the
     /// client's own session, if it has one.
     ///
-    /// In a split database 0, the commands in an [`All`](Command::All) are done at one moment only if they
-    /// have the same [slot](Command::slot). Each slot keeps their order. If only some groups
-    /// answer, the other commands get the response
+    /// In a split database 0, the commands in an [`All`](Command::All) are done at one moment
+    /// only if they have the same [slot](Command::slot). Each slot keeps their order. If only some
+    /// groups answer, the other commands get the response
     /// [`UNANSWERED`](kvraft::store::group::UNANSWERED). So does a `When`, or a command with
     /// `once`, whose keys are in several slots.
     pub fn start<R: Consensus>(

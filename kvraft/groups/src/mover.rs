@@ -22,6 +22,7 @@ use labrpc::{Context, Instant};
 use litemap::LiteMap;
 use own::Own;
 use raft::Consensus;
+use std::collections::BTreeSet;
 use std::mem;
 use std::ops::Range;
 use std::time::Duration;
@@ -37,6 +38,9 @@ const BATCHES_PER_PARCEL: usize = 4;
 /// How long a lane waits when there is nothing to do, or after a refusal.
 const PAUSE: Duration = Duration::from_millis(100);
 
+/// How long it waits after a receiver has refused a database. Each new copy is an entry in its log.
+const PAUSE_OF_COPIES: Duration = Duration::from_secs(1);
+
 pub(super) struct Mover {
     pub parcel_bytes: usize,
     /// The id of the latest lane or copy.
@@ -49,8 +53,12 @@ pub(super) struct Mover {
     /// The size of those slots. The pause after them follows from it, and from the plan's current
     /// speed.
     given_bytes: u64,
-    /// The databases whose latest copy has failed because clients wrote too fast, and when.
-    pub outrun: LiteMap<u8, Instant>,
+    /// The databases whose latest copy has failed because clients wrote too fast.
+    pub outrun: BTreeSet<u8>,
+    /// When the latest copy of each database began. One that keeps failing must not hold up others.
+    copied_at: LiteMap<u8, Instant>,
+    /// For how long the latest database that this server has moved wasn't served, at most.
+    pub last_pause: Option<Duration>,
 }
 
 struct Lane {
@@ -75,7 +83,7 @@ enum Step {
     AskForRoom,
     /// Sends a parcel of that database.
     Copy,
-    /// The receiver has refused that parcel for good.
+    /// The receiver has refused the copy.
     Abandon,
     /// Asks whether the receiver is ready. The number is the present one.
     Ask(Range<Slot>, u64),
@@ -97,7 +105,9 @@ impl Mover {
             look_at: None,
             given_since: Instant::ZERO,
             given_bytes: 0,
-            outrun: LiteMap::new(),
+            outrun: BTreeSet::new(),
+            copied_at: LiteMap::new(),
+            last_pause: None,
         }
     }
 
@@ -140,9 +150,13 @@ impl Mover {
                 }
                 Step::Idle
             }
-            (Step::Copy, why @ (Outcome::Full(_) | Outcome::Refused(Refusal::Because(_)))) => {
+            (Step::Copy | Step::AskForRoom | Step::Ask(..), why @ Outcome::Full(_))
+            | (Step::Copy, why @ Outcome::Refused(Refusal::Because(_)))
+                if lane.transfer.is_some() =>
+            {
                 cx.note("copy begins again", format_args!("at {to}: {why:?}"));
-                lane.resume_at = cx.now + PAUSE;
+                let is_full = matches!(why, Outcome::Full(_));
+                lane.resume_at = cx.now + if is_full { PAUSE_OF_COPIES } else { PAUSE };
                 Step::Abandon
             }
             (Step::Ask(slots, number), Outcome::Done(_)) => Step::Give(slots, number),
@@ -151,6 +165,9 @@ impl Mover {
                     Some(Receipt::ContinueAfter(key)) => Step::Send(slots, number, key),
                     Some(Receipt::Complete) => {
                         cx.note("slots have arrived", format_args!("{slots:?} at {to}"));
+                        if let Some(at) = lane.transfer.as_ref().and_then(|it| it.given_at) {
+                            self.last_pause = Some(cx.now.since(at));
+                        }
                         Step::Forget(slots, number)
                     }
                     None => Step::Idle,
@@ -240,14 +257,14 @@ impl Mover {
             let state = transfer.copy.check(store);
             if state == Err(Broken::Outrun) {
                 cx.note("database is written too fast", format_args!("{database}"));
-                self.outrun.insert(database, cx.now);
+                self.outrun.insert(database);
             }
             if !is_wanted || is_confused || state.is_err() {
                 lane.end_transfer(store);
             }
         }
         let group = Own::of(store).group;
-        self.outrun.retain(|database, _| {
+        self.outrun.retain(|database| {
             let wish = *group.plan().wishes.get(slot_of_database(*database));
             store.serves(*database) && wish != group.me()
         });
@@ -275,7 +292,12 @@ impl Mover {
         }
         if let Step::Give(slots, number) = step {
             self.spend(cx.now, plan, size_of_keys(store, &slots));
-            return Some((Step::Idle, me, GroupOp::Give { slots, number, to }));
+            let mut give = GroupOp::Give { slots, number, to };
+            if let Some(transfer) = &mut self.lane(to).transfer {
+                transfer.given_at = Some(cx.now);
+                give = GroupOp::WithDatabases(Box::new(give));
+            }
+            return Some((Step::Idle, me, give));
         }
         // A group fetches plans only from those that it knows. They may all be down, or lack
         // addresses after a restore.
@@ -284,13 +306,13 @@ impl Mover {
             return Some((Step::Tell(plan.version), to, GroupOp::Adopt(plan.clone())));
         }
 
-        // Databases come last, and those that are written too fast after all others.
+        // Databases come last.
         let copied = self.lanes[&to].transfer.as_ref().map(|it| it.copy.target().0);
         let slots = own.next_slots(to, self.parcel_bytes / BATCHES_PER_PARCEL);
         let database = match (copied, &slots) {
             (None, None) => {
                 let databases = own.databases_for(to).into_iter();
-                Some(databases.min_by_key(|it| self.outrun.get(it))?)
+                Some(databases.min_by_key(|it| self.copied_at.get(it))?)
             }
             _ => copied,
         };
@@ -317,6 +339,9 @@ impl Mover {
         let own = Own::of(store);
         let (plan, number) = (own.group.plan().clone(), own.number_of_move(database, to)?);
         let slots = slot_of_database(database)..slot_of_database(database) + 1;
+        if self.lanes[&to].transfer.is_none() {
+            self.copied_at.insert(database, now);
+        }
         let (size, may_walk) = (self.parcel_size(), now >= self.may_give_at(&plan));
         match self.transfer(store, to, database, number).next(store, size, may_walk) {
             Next::Send(parcel, new_bytes) => {

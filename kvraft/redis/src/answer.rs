@@ -1,11 +1,11 @@
 //! Makes the answers to clients from the responses of the store.
 
 use crate::errors::{INFINITE, NOT_A_FLOAT, NOT_AN_INTEGER, OVERFLOW, WRONG_TYPE};
-use crate::flush::Flush;
 use crate::glob::Pattern;
 use crate::meaning::Condition;
 use crate::scripts::locks::Reply;
 use crate::shared::Shared;
+use crate::sweep::Sweep;
 use kvraft::store::internal::calls::CallOffer;
 use kvraft::store::{Command, Failure, MAX_COMMAND, OVERHEAD, Response};
 use labgob::Bytes;
@@ -50,10 +50,6 @@ pub(crate) const SUPERSEDED: &str = "ERR the session has already done a command 
 /// The answer to a write with `ONCE` whose session is dropped. `kvraft import` knows this line.
 pub const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes, and \
     this one may have been done. Read the data to find out";
-const NONE_CLEARED: &str =
-    "NOMAJORITY not all groups answered in time, so no key was deleted: see 'kvraft status'";
-const SOME_CLEARED: &str = "UNKNOWN outcome: a group stopped answering, and the keys of others may \
-    be deleted already. Repeat the command when 'kvraft status' shows all groups";
 const DISK_FULL: &str = "OOM command not allowed: the disks of the servers are nearly full, or too \
     slow for so many writes. Make room on them, write less, or delete keys, at most 2 MiB in one \
     command";
@@ -95,8 +91,8 @@ pub(crate) enum Answer {
     /// `may_wrap` tells whether the first keys come after the last ones, and is `None` until the
     /// random one is drawn.
     RandomKey { found: Vec<Bytes>, may_wrap: Option<bool> },
-    /// The answer is `OK` when all groups have deleted their keys.
-    Cleared(Flush),
+    /// The answer is `OK` when all groups have done their part.
+    Swept(Sweep),
     /// The answer is a number that may have a fraction.
     Float,
     /// The answer is the part of a value between two places, which count from the end if they are
@@ -176,7 +172,7 @@ impl Answer {
             Self::Response
             | Self::OneOf(_)
             | Self::RandomKey { .. }
-            | Self::Cleared(_)
+            | Self::Swept(_)
             | Self::Float
             | Self::Range(_)
             | Self::TimeLeft { .. } => (1, Guarantee::None),
@@ -222,8 +218,8 @@ impl Answer {
 
     /// Returns the error for a command without a response, if the usual one would mislead.
     pub fn unanswered(&self) -> Option<&'static str> {
-        let Self::Cleared(flush) = self else { return None };
-        Some(if flush.has_begun() { SOME_CLEARED } else { NONE_CLEARED })
+        let Self::Swept(sweep) = self else { return None };
+        Some(sweep.unanswered())
     }
 
     /// Returns what to ask the store next, if its response isn't enough for the answer.
@@ -256,7 +252,7 @@ impl Answer {
                     Some(Command::Scan { after: Some(keys.last()?.clone()), limit })
                 }
             }
-            (Self::Cleared(flush), _) => flush.next(response, shared),
+            (Self::Swept(sweep), _) => sweep.next(response, shared),
             _ => None,
         }
     }
@@ -324,7 +320,7 @@ impl Answer {
             (Self::Call(_) | Self::Published(_) | Self::KeysOfType(_), [it]) => {
                 Self::write_reply(it, writer);
             }
-            (Self::Response | Self::Float | Self::Cleared(_), [response])
+            (Self::Response | Self::Float | Self::Swept(_), [response])
             | (Self::First, [response, _]) => {
                 write_response(response, writer);
             }

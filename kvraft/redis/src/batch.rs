@@ -153,7 +153,7 @@ impl Batch {
         // A command for all keys visits the groups in several steps, so it goes alone. Otherwise
         // one group might refuse the commands before it while another does those after it.
         let is_walk = shared.is_split() && has_command_for_all_keys(&self.commands[start..]);
-        let is_alone = is_walk || matches!(answer, Answer::Cleared(_));
+        let is_alone = is_walk || matches!(answer, Answer::Swept(_));
         let sharing = if is_alone { Sharing::Alone } else { sharing };
         let item = self.push(Answers::One(answer), is_write, sharing, shared);
         if extra.has_time_of_day {

@@ -363,7 +363,7 @@ impl Entry {
         !self.mode.is_read()
     }
 
-    /// Returns whether a database that groups have split has the command, at least for some arguments.
+    /// Returns whether a split database has the command, at least for some arguments.
     #[inline]
     pub fn works_when_split(&self) -> bool {
         !matches!(self.route, Route::Hub | Route::Leader | Route::Internal)

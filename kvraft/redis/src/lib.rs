@@ -26,7 +26,7 @@
 //! | `table`, `commands`, `entry` | the command table: its index, its entries, and their type |
 //! | [`connection`] | the state of a client |
 //! | `batch` | takes a pipeline to the store, in as few requests as possible |
-//! | `answer`, `flush` | make the answers from the responses of the store |
+//! | `answer`, `sweep` | make the answers from the responses of the store |
 //! | `engine`, `hub` | what the leader's path needs of a server; its waiters and subscribers |
 //! | `draft`, `lua` | what a command gets at the leader, and the interpreter for scripts |
 //! | `shared`, `scripts`, [`cursors`] | what all connections of a server share |
@@ -53,7 +53,6 @@ mod engine;
 mod entry;
 mod errors;
 mod failed_logins;
-mod flush;
 pub mod glob;
 mod hub;
 mod inspector;
@@ -68,6 +67,7 @@ mod scripts;
 mod sentinel;
 mod shared;
 mod stats;
+mod sweep;
 mod table;
 mod times;
 pub mod users;

@@ -166,6 +166,10 @@ impl Shared {
         self.layout.get().is_some()
     }
 
+    pub(crate) fn layout(&self) -> Option<Layout> {
+        self.layout.get()
+    }
+
     /// Sets the database of the client that is served from now on. `None` stands for the server's
     /// own work, which is always in whole databases.
     #[inline]

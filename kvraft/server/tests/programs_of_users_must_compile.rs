@@ -8,6 +8,9 @@ mod deadline;
 #[path = "../../../tests/released/programs/node.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod node;
+#[path = "../../../tests/released/programs/orders.rs"]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+mod orders;
 #[path = "../../../tests/released/promise.rs"]
 mod promise;
 #[path = "../../../tests/released/programs/queue.rs"]
@@ -124,26 +127,46 @@ fn the_store_in_a_program() {
     deadline::run(move || queue_embedded::a_key_of_the_store_expires(folder.path(), &address));
 }
 
+/// Unpacks the data of one server. Its old port may be in use, so it gets this one.
+#[cfg(unix)]
+fn unpack(archive: &str, port: u16) -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/data");
+    let mut tar = Command::new("tar");
+    tar.arg("-xf").arg(data.join(archive)).arg("-C").arg(folder.path());
+    let output = deadline::output(&mut tar);
+    assert!(output.status.success(), "{output:?}");
+
+    let file = folder.path().join("data/cluster");
+    let cluster = std::fs::read_to_string(&file).unwrap();
+    std::fs::write(file, cluster.replace(":31448", &format!(":{}", port + 10_000))).unwrap();
+    folder
+}
+
 #[test]
 #[cfg(unix)]
 fn a_machine_with_its_folder() {
     let _promise = Promise("a `Machine` compiles, and opens the folder and the backup of 0.4.0");
-    let folder = tempfile::tempdir().unwrap();
-    let data = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released/data");
-    let mut tar = Command::new("tar");
-    tar.arg("-xf").arg(data.join("machine-0.4.0.tar.xz")).arg("-C").arg(folder.path());
-    let output = deadline::output(&mut tar);
-    assert!(output.status.success(), "{output:?}");
-
-    // The old port may be in use, so the server gets another.
     let port = free_port(19_500);
-    let file = folder.path().join("data/cluster");
-    let cluster = std::fs::read_to_string(&file).unwrap();
-    std::fs::write(file, cluster.replace(":31448", &format!(":{}", port + 10_000))).unwrap();
+    let folder = unpack("machine-0.4.0.tar.xz", port);
     deadline::run(move || {
         let address = format!("127.0.0.1:{port}");
         shelf::the_folder_and_the_backup_open(folder.path(), &address);
         shelf::a_loan_ends_and_a_new_backup_opens(folder.path(), &address);
+    });
+}
+
+#[test]
+#[cfg(unix)]
+fn a_machine_with_a_table_and_a_feed() {
+    let _promise = Promise("tables, cursors and fencing tokens of 0.5.0 are kept");
+    if let Ok(root) = env::var("MAKE") {
+        return orders::write(root.as_ref(), "127.0.0.1:21448");
+    }
+    let port = free_port(19_000);
+    let folder = unpack("tables-0.5.0.tar.xz", port);
+    deadline::run(move || {
+        orders::the_folder_and_the_backup_open(folder.path(), &format!("127.0.0.1:{port}"));
     });
 }
 

@@ -215,7 +215,7 @@ impl ExecutorLink {
                     let pending = self.notifications.get_or_insert_default();
                     pending.size += message.size();
                     let (entry, message) = (self.entry, message.clone());
-                    number = number.map(|last| last + 1);
+                    number = number.map(|last| last.saturating_add(1));
                     pending.messages.push(Published { entry, database, number, message });
                 }
                 // Only these can give a key the rows for which a client waits.

@@ -97,7 +97,8 @@ impl Store {
             earlier_messages = Some(self.messages(database));
             let new = effects.iter().filter(|it| matches!(it, Effect::Message(_))).count();
             if new > 0 {
-                self.databases.extras_mut(database).messages += new as u64;
+                let messages = &mut self.databases.extras_mut(database).messages;
+                *messages = messages.saturating_add(new as u64);
             }
         }
         self.executor.on_effects(database, effects, earlier_messages);

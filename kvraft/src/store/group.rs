@@ -100,6 +100,13 @@ impl Store {
         }
         let result = match op {
             GroupOp::Client { route, command } => self.serve(route, command),
+            // A first write may have created a database since the leader chose these slots. They
+            // would move without a copy of it, and without room for it.
+            GroupOp::Give { slots, .. }
+                if self.databases_within(slots.clone()).next().is_some() =>
+            {
+                Err(Refusal::NotYet)
+            }
             GroupOp::WithDatabases(op) => self.change_slots(op, stamp),
             op => self.change_slots(op, stamp),
         };
@@ -132,13 +139,6 @@ impl Store {
     fn change_slots(&mut self, op: &GroupOp, stamp: Stamp) -> Result<Response, Refusal> {
         let result = match op {
             GroupOp::Receive(parcel) => self.receive(parcel, stamp).map(Receipt::encode),
-            // A first write may have created a database since the leader chose these slots. They
-            // would move without it.
-            GroupOp::Give { slots, .. }
-                if slots.len() > 1 && self.databases_within(slots.clone()).next().is_some() =>
-            {
-                Err(Refusal::NotYet)
-            }
             GroupOp::Index if self.membership().is_some() => Ok(IndexProgress::Complete.encode()),
             _ if self.membership().is_some() => {
                 self.with_split_keys(|membership, values| membership.apply(values, op, stamp))
@@ -206,7 +206,8 @@ impl Store {
             return Ok(());
         };
         Err(Refusal::Because(format!(
-            "database 0 has {what}, so it can't be split. 'kvraft join --whole' keeps it in one group"
+            "database 0 has {what}, so it can't be split. 'kvraft join --whole' keeps it in one \
+             group"
         )))
     }
 

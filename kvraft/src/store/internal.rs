@@ -4,7 +4,7 @@
 //! | user | what it needs |
 //! |---|---|
 //! | `kvraft-redis` | [`calls`], [`large`]; [`Access`] and [`MAX_DELETION`], to divide a pipeline; [`Ask`] |
-//! | `kvraft-groups` | [`Walk`], the results of a group's operations, the sizes of slots, and [`copy`] |
+//! | `kvraft-groups` | [`Walk`], the results of a group's operations, sizes of slots, [`copy`] |
 //!
 //! The same holds for the variants `Command::Call`, `Command::Done` and `Command::Large`, and for
 //! the hidden methods of `Command` at the end of `properties.rs`.

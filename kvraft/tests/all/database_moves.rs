@@ -120,7 +120,8 @@ impl<'a> Move<'a> {
 
     fn give(&mut self) {
         let (slots, number, to) = (SLOT..SLOT + 1, number(self.from), name(self.to));
-        apply_at(self.from, GroupOp::Give { slots, number, to }, self.times[0]).unwrap();
+        let give = GroupOp::WithDatabases(GroupOp::Give { slots, number, to }.into());
+        apply_at(self.from, give, self.times[0]).unwrap();
     }
 
     /// Does all that follows `Give`, except `Forget`.
@@ -245,6 +246,19 @@ fn a_copy_fails_if_too_many_changes_wait() {
         run(moving.from, put("first", "x".repeat(1 << 20).as_str()));
     }
     assert_eq!(moving.copy.check(moving.from), Err(Broken::Outrun));
+}
+
+#[test]
+fn a_copy_fails_if_a_renamed_list_keeps_it_from_catching_up() {
+    let (mut a, mut b) = two_groups();
+    change(&mut a, splice("a", 0, 0, vec![vec![0; 1 << 20].into(); 3]));
+    let mut moving = Move::begin(&mut a, &mut b, 1);
+    let is_outrun = (0..200).any(|_| {
+        moving.take(&Step::Copy { from: "a", key: "z" }, 0);
+        moving.send(1 << 20);
+        moving.copy.check(moving.from) == Err(Broken::Outrun)
+    });
+    assert!(is_outrun);
 }
 
 #[test]
@@ -391,10 +405,11 @@ fn half_a_copy_is_never_served() {
 }
 
 #[test]
-fn slots_with_a_database_are_given_one_by_one() {
+fn no_slot_is_given_with_a_database_that_is_not_copied() {
     let (mut a, b) = two_groups();
     let give = |slots| GroupOp::Give { slots, number: 0, to: name(&b) };
     assert_eq!(apply(&mut a, give(SLOT - 1..SLOT + 1)), Err(Refusal::NotYet));
+    assert_eq!(apply(&mut a, give(SLOT..SLOT + 1)), Err(Refusal::NotYet));
     apply(&mut a, give(1..SLOT)).unwrap();
 }
 
@@ -413,6 +428,6 @@ fn earlier_versions_get_neither_a_parcel_nor_slots_of_a_store_with_databases() {
     let plan = a.membership().unwrap().plan().clone();
     let ready = plan.guard(GroupOp::Ready { version: plan.version, bytes: 0 });
     for op in [Move::begin(&mut a, &mut b, 1).parcel(1), ready] {
-        assert_eq!(Store::level(&op.into()), 4);
+        assert_eq!(Command::from(op).level(), 4);
     }
 }

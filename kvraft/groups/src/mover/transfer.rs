@@ -4,6 +4,7 @@ use kvraft::store::Store;
 use kvraft::store::group::GroupOp;
 use kvraft::store::internal::Receipt;
 use kvraft::store::internal::copy::Outgoing;
+use labrpc::Instant;
 
 /// How much a parcel may have.
 #[derive(Clone, Copy)]
@@ -38,12 +39,14 @@ enum Stage {
 /// A copy of a database to one group.
 pub struct Transfer {
     pub copy: Outgoing,
+    /// When the leader has proposed `Give`.
+    pub given_at: Option<Instant>,
     stage: Stage,
 }
 
 impl Transfer {
     pub fn new(copy: Outgoing) -> Self {
-        Self { copy, stage: Stage::Opening }
+        Self { copy, given_at: None, stage: Stage::Opening }
     }
 
     pub fn on_room(&mut self) {
@@ -66,15 +69,14 @@ impl Transfer {
     pub fn next(&mut self, store: &mut Store, mut size: ParcelSize, may_walk: bool) -> Next {
         if !self.copy.is_unconfirmed() {
             let waiting = self.copy.waiting_bytes(store);
-            let has_few_changes = waiting < size.changes;
             if self.stage == Stage::Opening {
                 return Next::AskForRoom;
             }
-            if self.copy.has_caught_up() && has_few_changes {
+            if self.copy.has_caught_up() && waiting < size.changes {
                 return Next::Give(waiting);
             }
-            if !may_walk && !self.copy.has_walked(store) {
-                if has_few_changes {
+            if !may_walk {
+                if self.copy.queued_bytes(store) < size.changes {
                     return Next::Wait;
                 }
                 size.keys = 0;

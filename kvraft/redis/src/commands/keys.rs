@@ -12,9 +12,9 @@ use crate::draft::words::{Options, integer, is, pattern};
 use crate::engine::Engine;
 use crate::entry::{Entry, Route, plain_read, plain_write, read, write};
 use crate::errors::{NO_SUCH_KEY, NOT_AN_INTEGER, OTHER_DATABASE, SYNTAX_ERROR, too_long_pattern};
-use crate::flush::Flush;
 use crate::glob::Pattern;
 use crate::shared::Shared;
+use crate::sweep::Sweep;
 use crate::users::Right;
 use kvraft::store::internal::calls::{Call, Effect, Value};
 use kvraft::store::{Command, Response};
@@ -307,9 +307,9 @@ fn check_flush(arguments: Arguments<'_>) -> Result<(), &'static str> {
 fn clear(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
     check_flush(arguments)?;
     if shared.is_split() {
-        let (flush, first) = Flush::of_database_0(shared);
+        let (sweep, first) = Sweep::clear_database_0(shared);
         to.push(first);
-        return Ok(Answer::Cleared(flush));
+        return Ok(Answer::Swept(sweep));
     }
     to.push(Command::Clear);
     Ok(Answer::Response)
@@ -320,9 +320,9 @@ fn clear_all(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -
         return clear(arguments, shared, to);
     }
     check_flush(arguments)?;
-    let (flush, first) = Flush::of_all(shared);
+    let (sweep, first) = Sweep::clear_all(shared);
     to.push(first);
-    Ok(Answer::Cleared(flush))
+    Ok(Answer::Swept(sweep))
 }
 
 /// `FLUSHALL`. The leader doesn't know the user of a script, so a script stays in its database.

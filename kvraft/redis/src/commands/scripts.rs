@@ -168,7 +168,7 @@ fn learn_lock(
         format!(
             "ERR unknown script {script}: a database that groups have split, or a program without \
              the feature 'types', has no Lua, and runs only the scripts of some lock libraries. \
-             docs/use/CLIENTS.md lists them, and shows a lock and a rate limit without scripts"
+             SELECT another database, or see docs/use/LOCKS.md"
         )
     };
     if text.len() > MAX_LOCK_SCRIPT {

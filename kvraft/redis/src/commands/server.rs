@@ -11,9 +11,10 @@ use crate::entry::{
 };
 use crate::errors::{OTHER_DATABASE, SYNTAX_ERROR, wrong_arity};
 use crate::shared::Shared;
+use crate::sweep::{Sweep, empty_write};
 use crate::table;
 use crate::users::Right;
-use kvraft::rsm::Stamp;
+use kvraft::store::group::Layout;
 use kvraft::store::{Command, OVERHEAD};
 use labgob::Bytes;
 use replicated::host::inspector;
@@ -236,12 +237,16 @@ fn select(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     out.ok()
 }
 
-/// Creates database 1 with a write that changes no key.
-fn enable_databases(_: Arguments<'_>, _: &Shared, to: &mut Vec<Command>) -> Built {
+fn enable_databases(_: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
     if !cfg!(feature = "types") {
         return Err("ERR this program was built without the feature 'types'".into());
     }
-    to.push(Command::Tick(Stamp::default()).in_database(1));
+    if shared.layout() == Some(Layout::Strings) {
+        let (sweep, first) = Sweep::enable(shared);
+        to.push(first);
+        return Ok(Answer::Swept(sweep));
+    }
+    to.push(empty_write().in_database(1));
     Ok(Answer::Response)
 }
 

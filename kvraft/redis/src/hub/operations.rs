@@ -76,7 +76,7 @@ pub enum OperationKind {
     PutBack,
     /// Asks another group when the command of this waiter is worth a try.
     Visit(WaiterId),
-    /// Asks how far the leader has applied its log, or how many messages the database of a feed has.
+    /// Asks how far the leader has applied its log, or how many messages a feed's database has.
     CatchUp { feed: Option<u8>, id: u64 },
     /// Asks another group for the messages after this number.
     Fetch { database: u8, after: u64 },

@@ -24,31 +24,24 @@
 
 mod guests;
 mod tries;
+mod waiter;
 
 use super::dry_run::DryRun;
-use super::operations::{OperationKind, Operations, call};
-use super::shares::{Place, Queue, Shares};
+use super::operations::{Operations, call};
+use super::shares::{Place, Shares};
 use super::visits::Answer;
 use crate::draft::db::OnDraft;
 use crate::draft::host::Host;
 use crate::draft::waiting::Wait;
 use crate::mailbox::{Blocker, Notifier, OnceId, SharedMailbox, WaiterId};
 use kvraft::rsm::{self, OnceOp, Service};
+use kvraft::store::Store;
 use kvraft::store::internal::calls::{Call, Mode};
-use kvraft::store::{Command, Store};
-use labgob::Bytes;
 use labrpc::Instant;
 use replicated::resp::Writer;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
-    CatchingUp,
-    Asleep,
-    Trying,
-    Visiting,
-}
+use waiter::{Race, State, Timers, Waiter};
 
 /// A blocking command of a client.
 pub struct Blocking {
@@ -59,125 +52,6 @@ pub struct Blocking {
     pub run: OnDraft,
     pub wait: Wait,
     pub once: Option<OnceId>,
-}
-
-/// A try for an element that the waiters of other servers may want too.
-struct Race {
-    queue: Queue,
-    began: Instant,
-}
-
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
-struct Waiter {
-    id: WaiterId,
-    /// `None` if it has left during a try, or has been told that the outcome is unknown.
-    client: Option<SharedMailbox>,
-    /// The id of its visit, if it is a guest. It has no client then.
-    visit: Option<u64>,
-    database: u8,
-    call: Call,
-    run: OnDraft,
-    wait: Wait,
-    once: Option<OnceId>,
-    state: State,
-    /// When the client gets null. `None` if it waits for ever.
-    deadline: Option<Instant>,
-    has_slept: bool,
-    has_tried: bool,
-    /// Whether it has waited for the end of a [hold](super::shares) before its first look.
-    was_deferred: bool,
-    race: Option<Race>,
-    /// Whether a copy of an earlier try may still take effect.
-    has_stray_copy: bool,
-}
-
-impl Waiter {
-    fn begin_try(&mut self, operations: &mut Operations) {
-        self.state = State::Trying;
-        self.has_tried = true;
-        if self.visit.is_some() {
-            return operations.add_trying_guest(self.id);
-        }
-        let command = Command::Call(self.call.clone());
-        operations.add(OperationKind::Try(self.id), Some(self.database), command, self.once);
-    }
-
-    /// Begins the try at the timeout of a command with `ONCE`. The store records the null of a
-    /// write, unlike that of `Mode::Try`. This uses up the number, so that no late copy of a try
-    /// takes anything.
-    fn begin_last_try(&mut self, operations: &mut Operations) {
-        self.call.mode = Mode::Write;
-        self.begin_try(operations);
-    }
-
-    fn places(&self) -> impl Iterator<Item = Place> {
-        self.wait.keys.iter().map(|key| (self.database, key.clone()))
-    }
-
-    /// Returns the queue from which it takes elements of a key. `None` if it only reads.
-    fn queue(&self, key: &Bytes) -> Option<Queue> {
-        let takes = !self.call.mode.is_read();
-        takes.then(|| Queue { place: (self.database, key.clone()), group: self.wait.group.clone() })
-    }
-
-    /// Returns whether its server leaves the element of one of its keys to other servers.
-    fn is_held(&self, shares: &Shares) -> bool {
-        let mut queues = self.wait.keys.iter().filter_map(|key| self.queue(key));
-        shares.has_holds() && queues.any(|queue| shares.is_held(&queue))
-    }
-
-    /// Returns whether one of its keys may have something for it. This doesn't run the command.
-    fn has_chance(&self, dry_run: &DryRun<'_>) -> bool {
-        self.wait.keys.iter().any(|key| dry_run.may_wake(key, &self.wait))
-    }
-
-    /// Runs the command, which takes its element from the dry run. Returns whether it has a reply.
-    fn has_reply(&self, dry_run: &mut DryRun<'_>) -> bool {
-        dry_run.has_reply(self.run, &self.call.words)
-    }
-
-    /// Returns whether a new waiter tries before the replica has caught up.
-    fn tries_at_once(&self, dry_run: &DryRun<'_>) -> bool {
-        // This is a guest whose try has just found nothing, so the replica may lag.
-        if self.has_tried {
-            return false;
-        }
-        // With `ONCE`, the leader may have the result of an earlier copy of the command.
-        if self.once.is_some() {
-            return true;
-        }
-        // `XREAD` must catch up first, to learn what its `$` means.
-        !self.call.mode.is_read() && self.has_chance(dry_run)
-    }
-}
-
-/// The deadlines of the waiters that sleep, in the order of time.
-#[derive(Default)]
-struct Timers(BTreeSet<(Instant, WaiterId)>);
-
-impl Timers {
-    fn start(&mut self, waiter: &Waiter) {
-        if let Some(deadline) = waiter.deadline {
-            self.0.insert((deadline, waiter.id));
-        }
-    }
-
-    fn cancel(&mut self, waiter: &Waiter) {
-        if let Some(deadline) = waiter.deadline {
-            self.0.remove(&(deadline, waiter.id));
-        }
-    }
-
-    fn next_deadline(&self) -> Option<Instant> {
-        self.0.first().map(|&(deadline, _)| deadline)
-    }
-
-    fn pop_expired(&mut self, now: Instant) -> Option<WaiterId> {
-        if self.next_deadline()? > now {
-            return None;
-        }
-        self.0.pop_first().map(|(_, id)| id)
-    }
 }
 
 /// The waiters of a server. The lists of ids may still name waiters that have left.

@@ -183,8 +183,8 @@ fn find_when_split(
         return Ok(entry);
     }
     Err(format!(
-        "ERR unknown command '{}' in database 0, which this store has split over its groups. It has \
-         only strings and the scripts of lock libraries. SELECT another database",
+        "ERR unknown command '{}' in database 0, which this store has split over its groups. It \
+         has only strings and the scripts of lock libraries. SELECT another database",
         entry.name
     ))
 }

@@ -146,8 +146,12 @@ impl Connection {
         if !entry.is_write() {
             return Err(format!("ERR ONCE is only for writes: send {} without it", entry.name));
         }
-        if self.clears_other_groups(&command) {
-            return Err("ERR with groups, FLUSHALL is not possible with ONCE: send it alone".into());
+        let enables_groups = entry.name == "databases" && self.shared.has_groups();
+        if enables_groups || self.clears_other_groups(&command) {
+            let name = entry.name;
+            return Err(format!(
+                "ERR with groups, {name} is not possible with ONCE: send it alone"
+            ));
         }
         let once = Some((session, Seq::new(number)));
         if !self.maybe_block(&command, once) {

@@ -3,8 +3,8 @@
 use crate::client::Client;
 use crate::output::Progress;
 use kvraft::handover::Phase;
-use kvraft::slots::Slot;
-use kvraft::store::group::{GroupId, Plan, Standing};
+use kvraft::slots::{Slot, slot_of_database};
+use kvraft::store::group::{GroupId, Layout, Plan, Standing};
 use kvraft_groups::admin::{self, NoReply, Overview, Transport};
 use kvraft_groups::{Reply, Request};
 use kvraft_server::access::Access;
@@ -109,8 +109,8 @@ pub fn wait_for_rest(admin: &mut Admin, servers: &[String]) -> Result<Overview, 
         if let Some(waited) = timer.ends(began.elapsed(), slots, bytes, overview.plan.speed) {
             return Err(format!(
                 "no slot has moved for {} s. 'kvraft status' shows what is missing: a group may be \
-                 down or full, a database may be written faster than it is copied, or a low --speed \
-                 makes a group pause after a large slot. The moves go on as soon as they can",
+                 down or full, a database may be written faster than it is copied, or a low \
+                 --speed makes a group pause after a large slot. The moves go on as soon as they can",
                 waited.as_secs()
             ));
         }
@@ -142,8 +142,10 @@ pub fn check_no_loss(earlier: &Plan, later: &Plan) -> Result<(), String> {
 /// Decides how long to wait for the next slot.
 #[derive(Default)]
 struct StallTimer {
-    /// How many slots have to move, and since when.
-    slots: (usize, Duration),
+    /// How many slots have to move, and the fewest bytes that they have had.
+    left: (usize, u64),
+    /// When either has last changed. A large database is a single slot.
+    since: Duration,
     /// The most bytes that had to move. All may be in one slot, after which its group pauses.
     bytes: u64,
 }
@@ -151,13 +153,14 @@ struct StallTimer {
 impl StallTimer {
     /// Takes what has to move now. Returns for how long no slot has moved, if that is too long.
     fn ends(&mut self, now: Duration, slots: usize, bytes: u64, speed: u64) -> Option<Duration> {
-        if slots != self.slots.0 {
-            self.slots = (slots, now);
+        if slots != self.left.0 || bytes < self.left.1 {
+            self.left = (slots, bytes);
+            self.since = now;
         }
         self.bytes = self.bytes.max(bytes);
         let limit =
             STALL_LIMIT.saturating_add(Duration::from_secs(self.bytes / speed.clamp(1, SLOWEST)));
-        Some(now.saturating_sub(self.slots.1)).filter(|waited| *waited >= limit)
+        Some(now.saturating_sub(self.since)).filter(|waited| *waited >= limit)
     }
 }
 
@@ -177,6 +180,14 @@ pub fn misplaced(overview: &Overview) -> usize {
 
 pub fn bytes_to_move(overview: &Overview) -> u64 {
     overview.surveys.values().flatten().map(|survey| survey.bytes_to_give).sum()
+}
+
+/// Returns the number of the group in which a plan wants a whole database.
+pub fn planned_group(plan: &Plan, database: u8) -> Option<u32> {
+    if database == 0 && plan.layout() != Layout::Whole {
+        return None;
+    }
+    Some(plan.group(*plan.wishes.get(slot_of_database(database)))?.number)
 }
 
 /// Returns the slots that a group should have, as people write them.
@@ -218,5 +229,13 @@ mod tests {
         assert_eq!(ends(1, 8, 0), None);
         assert_eq!(ends(160, 8, 0), None, "the pause takes 100 s");
         assert_eq!(ends(161, 8, 0), Some(160));
+    }
+
+    #[test]
+    fn a_wait_goes_on_while_a_database_is_copied() {
+        let mut timer = StallTimer::default();
+        for seconds in 0..1_000 {
+            assert_eq!(timer.ends(Duration::from_secs(seconds), 1, 1_000 - seconds, 1_000), None);
+        }
     }
 }

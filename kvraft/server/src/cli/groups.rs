@@ -6,13 +6,13 @@ mod losses;
 
 pub use join::{Join, choose_layout, join};
 
-use crate::admin::{self, Admin, finish, show_servers, wait_for_rest, wished_slots};
+use crate::admin::{self, Admin, finish, planned_group, show_servers, wait_for_rest, wished_slots};
 use crate::client::DEFAULT_SERVERS;
 use crate::output::{print_line, warn};
 use crate::readiness::{wait_for_former_groups, wait_until_heard, wait_until_served};
 use kvraft::slots::{SLOTS, Slot, slot_of_database};
 use kvraft::store::DATABASES;
-use kvraft::store::group::{Group, Layout, Plan, Standing};
+use kvraft::store::group::{Group, Layout, Membership, Plan, Standing};
 use kvraft_groups::Survey;
 use kvraft_server::access::Access;
 use kvraft_server::serve::{host_and_port, size, words};
@@ -55,10 +55,11 @@ pub struct Leave {
 }
 
 #[derive(clap::Args)]
+#[command(group(clap::ArgGroup::new("what").required(true).args(["slots", "database"])))]
 pub struct Move {
     /// Slots from 0 to 16383, such as 0-99,200. The command CLUSTER KEYSLOT returns the slot of a
     /// key
-    #[arg(value_delimiter = ',', required_unless_present = "database", value_parser = parse_slots)]
+    #[arg(value_delimiter = ',', value_parser = parse_slots)]
     slots: Vec<Range<Slot>>,
     /// Databases from 0 to 63, such as 3 or 1,2. Each is copied while it is served
     #[arg(long, aliases = ["databases", "db"], value_name = "N,…", value_delimiter = ',', value_parser = parse_database)]
@@ -251,23 +252,45 @@ pub fn leave(&Leave { ref groups, lost, ref store }: &Leave) -> Result<(), Strin
     Ok(())
 }
 
-pub fn move_slots(Move { slots, database, to, change }: &Move) -> Result<(), String> {
-    let (mut admin, before) = change.store.connect()?;
-    let is_split = before.membership.as_ref().is_some_and(|it| it.plan().layout() != Layout::Whole);
-    if is_split && database.contains(&0) {
+/// Refuses a move that takes a slot for a database, or the other way round.
+fn check_move(
+    layout: Layout,
+    slots: &[Range<Slot>],
+    databases: &[u8],
+    to: u32,
+) -> Result<(), String> {
+    if layout != Layout::Whole && databases.contains(&0) {
         return Err(format!(
             "this store has split database 0 over all slots. Move some of them, as in 'kvraft move \
              0-99 --to {to}'"
         ));
     }
-    let mut slots = slots.clone();
-    for number in database {
-        let slot = slot_of_database(*number);
-        slots.push(slot..slot + 1);
+    let has_database =
+        |run: &Range<Slot>| (0..DATABASES).any(|it| run.contains(&slot_of_database(it)));
+    match slots.iter().find(|run| run.len() == 1 && !has_database(run)) {
+        Some(run) if layout == Layout::Whole => Err(format!(
+            "slot {} has no database, and this store has no other keys. Name databases as in \
+             'kvraft move --database 3 --to {to}'",
+            run.start
+        )),
+        _ => Ok(()),
     }
+}
+
+pub fn move_slots(Move { slots, database, to, change }: &Move) -> Result<(), String> {
+    let (mut admin, before) = change.store.connect()?;
+    let previous = before.membership.as_ref().map(Membership::plan);
+    let mut slots = slots.clone();
+    if let Some(plan) = previous {
+        check_move(plan.layout(), &slots, database, *to)?;
+    }
+    slots.extend(database.iter().map(|it| slot_of_database(*it)).map(|slot| slot..slot + 1));
     let plan = finish(admin.move_slots(&before.servers, &slots, *to))?;
     for number in database {
-        print_line!("Database {number} lives in slot {}.", slot_of_database(*number))?;
+        match previous.and_then(|it| planned_group(it, *number)) {
+            Some(from) if from == *to => print_line!("Database {number} belongs to group {to}."),
+            _ => print_line!("Database {number} moves to group {to}."),
+        }?;
     }
     let is_kept = |last: &Plan| {
         slots.iter().all(|it| last.wishes.within(it.clone()).eq(plan.wishes.within(it.clone())))

@@ -28,7 +28,7 @@ const POLL: Duration = Duration::from_millis(50);
 /// The cluster that runs without a command.
 #[derive(clap::Args)]
 pub struct Local {
-    /// How many groups to start. Each has a part of the keys
+    /// How many groups to start. Without --whole, they split database 0, which then has only strings
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
     groups: u16,
     /// With --groups, keep database 0 in one group, with collections, Lua and pub/sub
@@ -63,6 +63,9 @@ struct Server {
 }
 
 pub fn run(arguments: &Local) -> Result<(), String> {
+    if arguments.whole && arguments.groups == 1 {
+        return Err("--whole needs --groups 2 or more. With one group, all is whole".into());
+    }
     let (send_stop, stop) = mpsc::channel();
     on_stop(move || send_stop.send(()).unwrap_or_default())
         .map_err(|error| format!("can't handle signals: {error}"))?;
@@ -185,9 +188,11 @@ fn join_all(
     wants_whole: bool,
 ) -> Result<Option<Plan>, String> {
     let mut admin = admin::connect(&Access::default())?;
+    let mut is_splitting = false;
     if groups.len() > 1 {
         let first = finish(admin.survey(groups[0], None))?;
         admin.layout = choose_layout(&first, groups.concat(), &Access::default(), wants_whole)?;
+        is_splitting = first.membership.is_none() && !wants_whole;
     }
     for group in &groups[1..] {
         let survey = finish(admin.survey(group, None))?;
@@ -200,6 +205,12 @@ fn join_all(
         }
     }
     admin::end_progress(&mut admin);
+    if is_splitting {
+        warn(
+            "kvraft: database 0 is split, so it has only strings. For collections, SELECT another \
+             database, or start with --whole and a new --data",
+        );
+    }
     // A single cluster serves its clients whether or not it answers this.
     let Ok(Some(overview)) = finish(admin.overview(groups[0])) else { return Ok(None) };
     for group in overview.plan.living().filter(|it| overview.membership(it.id).is_none()) {

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 const THEN_START: &str = "\
 Restore the same file for all servers of the new cluster, then start them.
-If the old cluster had the databases 1 to 63, send the new one DATABASES ENABLE.";
+If it refuses SELECT 1 although the old cluster took that, send it DATABASES ENABLE.";
 
 #[derive(clap::Args)]
 pub struct Restore {

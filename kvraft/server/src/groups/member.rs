@@ -212,10 +212,13 @@ impl Groups {
     }
 
     /// Closes links with long input while all together have too much. The one that has been silent
-    /// longest goes first.
+    /// longest goes first. The last one stays, because the parcel of a database can have any size.
     fn limit_input(&mut self) {
         let limit = self.shared.max_input().saturating_add(SPARE_INPUT);
         while self.incoming.values().map(|it| it.counted).sum::<usize>() > limit {
+            if self.incoming.values().filter(|it| it.counted > MAX_OVERHEAD).count() < 2 {
+                break;
+            }
             let long = self.incoming.iter_mut().filter(|(_, it)| it.counted > MAX_OVERHEAD);
             let Some((number, link)) = long.min_by_key(|(_, it)| it.heard_at) else { break };
             link.close("the links have sent too much at a time for --max-input");
@@ -326,6 +329,9 @@ impl Groups {
                 figure("copied_databases", Gauge, self.member.copies(), "Databases that this leader copies to other groups, while it serves them."),
                 figure("outrun_databases", Gauge, outrun.len(), "Databases that should move, but stay here because clients write faster than this leader copies."),
             ]);
+            if let Some(pause) = self.member.last_pause() {
+                figures.push(figure("last_move_pause_seconds", Gauge, pause.as_secs_f64(), "For how long the latest database that this server has moved wasn't served."));
+            }
             if !outrun.is_empty() {
                 let numbers: Vec<_> = outrun.iter().map(u8::to_string).collect();
                 figures.push(figure("outrun_database_numbers", Text, numbers.join(","), "Their numbers."));

@@ -277,6 +277,15 @@ fn values_above_the_limit_for_input_reach_their_group() {
     assert_eq!(links[0].0.read(&mut [0]).unwrap(), 0);
     assert_eq!(client.ask(&set), "OK");
     drop(links);
+
+    // A single frame always arrives, because it may be the parcel of a database.
+    let mut link = machine.client(2);
+    assert_eq!(link.ask("GROUPLINK"), "OK");
+    frame[..4].copy_from_slice(&(200_u32 << 20).to_le_bytes());
+    for _ in 0..7 {
+        link.0.get_mut().write_all(&frame).unwrap();
+    }
+    drop(link);
     servers.into_iter().for_each(stop);
 }
 

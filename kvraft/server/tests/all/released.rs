@@ -6,6 +6,8 @@
 mod collections;
 #[path = "../../../../tests/released/commands.rs"]
 mod commands;
+#[cfg(feature = "types")]
+mod databases;
 
 use crate::answers;
 use crate::deadline;
@@ -269,7 +271,10 @@ fn certificates_and_configuration_files() {
 #[test]
 fn command_lines_in_scripts() {
     const COMMANDS: &str = include_str!("../../../../tests/released/commands/kvraft.txt");
-    commands::check(env!("CARGO_BIN_EXE_kvraft"), COMMANDS);
+    const LATER: &str = include_str!("../../../../tests/released/commands/kvraft-0.5.0.txt");
+    for commands in [COMMANDS, LATER] {
+        commands::check(env!("CARGO_BIN_EXE_kvraft"), commands);
+    }
 }
 
 #[test]

@@ -33,11 +33,14 @@ fn a_store_keeps_everything_through_a_join_moves_and_a_backup() {
     succeeds(&format!("{} --whole", machine.join(2, 1)), "keeps all databases whole");
     fails(&format!("{} --split", machine.join(2, 1)), "only the first join decides");
 
+    fails(&format!("move 3 --to 1 --store {}", machine.address(1)), "slot 3 has no database");
+    fails(&machine.move_database("1 3", 1), "cannot be used with");
+
     let (mut worker, mut subscriber) = (machine.select(2, 3), machine.select(1, 3));
     worker.send("BLPOP work 0");
     subscriber.expect(&[("SUBSCRIBE news", "subscribe news 1")]);
     succeeds(&machine.move_database("3", 1), "All slots are in their places");
-    succeeds(&machine.move_database("0,3", 2), "Database 3 lives in slot 12288");
+    succeeds(&machine.move_database("0,3", 2), "Database 3 moves to group 2");
     machine.select(1, 3).expect(&[
         ("SETRANGE long 19999999 x", "20000000"),
         (
@@ -49,6 +52,7 @@ fn a_store_keeps_everything_through_a_join_moves_and_a_backup() {
     succeeds(&machine.move_database("3", 1), "");
     assert_eq!(machine.select(2, 3).ask("GET long").len(), 20_000_000);
     let (is_up, status) = run(&format!("status --check {}", machine.address(2)));
+    assert!(status.contains("database 0 is whole") && status.contains("group 1  2,3,4,6,"));
     let rows = ["0                   1            0  2", "3                   2            0  1"];
     assert!(is_up && rows.iter().all(|row| status.contains(row)), "{status}");
 

@@ -14,7 +14,7 @@ use crate::handover::Phase;
 use crate::rsm::Stamp;
 use crate::slots::slot_of_database;
 use crate::store::Store;
-use crate::store::values::{Backlog, Change};
+use crate::store::values::{Backlog, Change, MAX_BACKLOG};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -68,6 +68,10 @@ pub struct Outgoing {
     /// Whether `parcel` has its changes. It must be repeated with the same ones.
     is_packed: bool,
     has_caught_up: bool,
+    /// How much it has sent since the end of the walk, while the database was served.
+    late_bytes: usize,
+    /// Whether that is so much that it will hardly catch up.
+    is_outrun: bool,
 }
 
 /// Why a copy can't go on.
@@ -86,7 +90,7 @@ impl Outgoing {
             values.backlog = Some(Box::new(Backlog::new(id)));
         }
         let parcel = DatabaseParcel::first(store, database, number, id);
-        Self { parcel, is_packed: true, has_caught_up: false }
+        Self { parcel, is_packed: true, has_caught_up: false, late_bytes: 0, is_outrun: false }
     }
 
     /// Stops collecting changes.
@@ -108,7 +112,7 @@ impl Outgoing {
     pub fn check(&self, store: &Store) -> Result<(), Broken> {
         match self.backlog(store) {
             None => Err(Broken::Replaced),
-            Some(backlog) if backlog.has_overflowed => Err(Broken::Outrun),
+            Some(backlog) if backlog.has_overflowed || self.is_outrun => Err(Broken::Outrun),
             Some(_) => Ok(()),
         }
     }
@@ -123,11 +127,6 @@ impl Outgoing {
         self.is_packed
     }
 
-    /// Returns whether all keys have been sent once.
-    pub fn has_walked(&self, store: &Store) -> bool {
-        self.backlog(store).is_some_and(Backlog::has_walked)
-    }
-
     /// Returns the size of the keys that have been sent, without their later changes.
     pub fn walked_bytes(&self, store: &Store) -> usize {
         self.backlog(store).map_or(0, |it| it.walked_bytes)
@@ -139,6 +138,11 @@ impl Outgoing {
     }
 
     /// Returns the size of the changes that wait.
+    pub fn queued_bytes(&self, store: &Store) -> usize {
+        self.backlog(store).map_or(0, |it| it.queued_bytes)
+    }
+
+    /// Returns that size, with the keys that must be sent again.
     pub fn waiting_bytes(&self, store: &Store) -> usize {
         store.database(self.parcel.database).waiting_bytes()
     }
@@ -154,7 +158,12 @@ impl Outgoing {
             && let Some(values) = store.existing_database(database)
         {
             self.is_packed = true;
+            let is_late = values.backlog.as_deref().is_some_and(Backlog::has_walked);
             self.parcel.changes = values.take_changes(queued, walked);
+            if is_late && !self.parcel.is_given {
+                self.late_bytes += self.parcel.changes.iter().map(Change::size).sum::<usize>();
+                self.is_outrun = self.late_bytes > MAX_BACKLOG + 2 * values.size();
+            }
             self.has_caught_up = values.backlog.as_deref().is_some_and(Backlog::is_empty);
             if self.parcel.is_given && self.has_caught_up {
                 let (time, last_version) = (values.time(), values.last_version());

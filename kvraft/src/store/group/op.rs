@@ -62,7 +62,8 @@ pub enum GroupOp {
         /// The size of the slots.
         bytes: u64,
     },
-    /// Stops serving some slots, and gives them the next number. A slot with a database goes alone.
+    /// Stops serving some slots, and gives them the next number. A slot with a database goes alone,
+    /// inside [`WithDatabases`](GroupOp::WithDatabases).
     Give {
         /// The slots.
         slots: Range<Slot>,
@@ -97,7 +98,8 @@ pub enum GroupOp {
     Receive(DatabaseParcel),
     /// Does a [`Found`](GroupOp::Found), an [`Enter`](GroupOp::Enter) or a
     /// [`Ready`](GroupOp::Ready) for a store whose [layout](super::Layout) has databases. Earlier
-    /// versions can't decode it, so their clusters get no slots. Added in version 0.5.0.
+    /// versions can't decode it, so their clusters get no slots. Also does the
+    /// [`Give`](GroupOp::Give) of a database that is copied. Added in version 0.5.0.
     WithDatabases(Box<GroupOp>),
 }
 

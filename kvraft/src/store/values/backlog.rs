@@ -31,6 +31,12 @@ pub(in crate::store) struct Change {
     deadline: Option<u64>,
 }
 
+impl Change {
+    pub fn size(&self) -> usize {
+        self.effect.size()
+    }
+}
+
 #[derive(Clone)]
 enum Walk {
     /// It has reached this key, or none yet.
@@ -50,7 +56,7 @@ pub(in crate::store) struct Backlog {
     /// The keys that the walk has reached but not finished, each with its number of sent rows.
     begun: BTreeMap<Bytes, usize>,
     queue: VecDeque<Change>,
-    queued_bytes: usize,
+    pub queued_bytes: usize,
 }
 
 impl Backlog {

@@ -110,17 +110,45 @@ fn a_split_store_moves_a_database_with_the_strings_of_its_slot() {
         .shows(&["LPUSH q a -> -ERR unknown", r#"-> "zero""#, r#"-> "two""#, "DBSIZE -> 0"]);
 }
 
-/// Returns how many pushes some groups do in a simulated second, with 16 clients for each.
-fn pushes_per_second(groups: usize) -> f64 {
-    const PUSHES: usize = 20;
+#[test]
+fn a_database_that_does_not_fit_holds_up_no_other() {
+    // Database 4 would move first. Its receiver fills up after the plan is made.
+    let moves = [4, 2].map(|it| json!([300, {"move_database": {"database": it, "to": 1}}]));
+    let log = two_groups(&[])
+        .with("limits", json!({"max_data": 6_000, "parcel_bytes": 1}))
+        .with("changes", moves.into_iter().collect())
+        .at(0, 0, &format!("SELECT 4;RPUSH q{};SELECT 2;SET a 1", " a".repeat(100)))
+        .at(420, 3, "SELECT 1;SET ballast a^3000")
+        .at(10_000, 0, "INFO keyspace")
+        .log();
+    assert!(log.contains(r"Keyspace\r\ndb4:"), "{log}");
+}
+
+#[test]
+fn a_store_from_before_the_databases_gets_them_in_all_groups_or_in_none() {
+    let old_store = |faults| two_groups(faults).with("layout", "strings".into());
+    old_store(&["0ms crash n0", "0ms crash n1", "9s restart n0", "9s restart n1"])
+        .at(500, 3, "DATABASES ENABLE|SELECT 1")
+        .shows(&["ENABLE -> -UNKNOWN outcome: a group is down", "has only database 0"]);
+    old_store(&[])
+        .at(0, 3, "DATABASES ENABLE")
+        .at(5_000, 0, "SELECT 2;RPUSH q a")
+        .shows(&["ENABLE -> OK", "RPUSH q a -> 1"]);
+}
+
+/// Returns how many pushes some groups do in a simulated second. Each message takes a server 0.25
+/// ms. The clients are at the followers, so each push is a message to its leader.
+fn pushes_per_second(groups: usize, clients: usize) -> f64 {
+    const PUSHES: usize = 8;
     let busy: Vec<_> = (0..3 * groups).map(|it| format!("0ms service n{it} 0.25ms")).collect();
     let moves = (0..groups).map(|it| json!([0, {"move_database": {"database": it, "to": it}}]));
     let mut case = two_groups(&busy.iter().map(String::as_str).collect::<Vec<_>>())
         .with("groups", groups.into())
         .with("joined", groups.into())
         .with("changes", if groups > 1 { moves.collect() } else { Value::Array(Vec::new()) });
-    for client in 0..16 * groups {
-        let (database, server) = (client % groups, client / groups % 3);
+    case = case.at(5_000, 0, "SADD s 1");
+    for client in 0..clients {
+        let (database, server) = (client % groups, 1 + client / groups % 2);
         let commands = format!("SELECT {database}|{}", "RPUSH q a|".repeat(PUSHES));
         case = case.at(10_000, 3 * database + server, &commands);
     }
@@ -140,7 +168,7 @@ fn pushes_per_second(groups: usize) -> f64 {
 /// `--nocapture` shows the figures.
 #[test]
 fn eight_groups_do_seven_times_the_work_of_one() {
-    let [one, eight] = [1, 8].map(pushes_per_second);
+    let [one, eight] = [1, 8].map(|groups| pushes_per_second(groups, 256));
     println!("pushes per second: {one:.0} in one group, {eight:.0} in eight");
     assert!(eight >= 7.0 * one);
 }

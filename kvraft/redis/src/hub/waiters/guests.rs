@@ -4,7 +4,8 @@
 //! [visits](crate::hub::visits) a server of that group again and again. There it is a *guest*: an
 //! ordinary waiter that ends with an answer where another one would try, or time out.
 
-use super::{Blocking, Race, State, Waiter, Waiters};
+use super::waiter::{Race, State, Waiter};
+use super::{Blocking, Waiters};
 use crate::draft::waiting::Wait;
 use crate::hub::operations::{Next, OperationKind, Operations};
 use crate::hub::visits::{Answer, Question};

@@ -1,6 +1,7 @@
 //! What a waiter does with the result of a try.
 
-use super::{Race, State, Waiter, Waiters};
+use super::Waiters;
+use super::waiter::{Race, State, Waiter};
 use crate::answer::{Answer, FORGOTTEN, NO_MAJORITY, SUPERSEDED, UNKNOWN_OUTCOME};
 use crate::draft::reply::is_null;
 use crate::hub::operations::{Next, OperationKind, Operations, call};

@@ -137,7 +137,7 @@ fn check_losses(
     if !force && !split && !by_split.is_empty() {
         let advice = if store.membership.is_none() {
             "A split can't be undone. --whole keeps database 0 in one group, with all of this; \
-             --split gives it up"
+             --split gives it up there"
         } else {
             "This store has split database 0, so move these clients first; --force joins \
              nevertheless"

@@ -29,9 +29,9 @@ impl Losses {
 
         losses.by_split = losses_by_split(&infos);
         if has_marked_directory && losses.by_split.is_empty() {
-            losses.by_split.push(
-                "the store has had more than strings, such as collections, Lua or pub/sub".into(),
-            );
+            losses
+                .by_split
+                .push("the store has had more than strings, perhaps also in database 0".into());
         }
         if let Some(RecentUse { count, seconds_ago, .. }) =
             recent_use(&infos, "cross_database_messages", "cross_database")

@@ -2,9 +2,9 @@
 
 use super::cluster::Cluster;
 use super::roster::infos;
+use crate::admin::planned_group;
 use crate::client::{keys_by_database, number, part};
 use crate::output::print_line;
-use kvraft::slots::slot_of_database;
 use kvraft::store::group::{Layout, Plan};
 use serde::Serialize;
 
@@ -30,7 +30,7 @@ pub fn of(clusters: &[Cluster], plan: Option<&Plan>) -> Vec<Database> {
         let Some(info) = latest else { continue };
         for (number, keys) in keys_by_database(info) {
             let keys_with_ttl = part(info, &format!("db{number}"), "expires").unwrap_or(0);
-            let planned = plan.and_then(|plan| planned_group(plan, number));
+            let planned = plan.and_then(|plan| planned_group(plan, number.try_into().ok()?));
             let moves_to = planned.filter(|it| Some(*it) != *group);
             databases.push(Database { number, keys, keys_with_ttl, group: *group, moves_to });
         }
@@ -38,15 +38,6 @@ pub fn of(clusters: &[Cluster], plan: Option<&Plan>) -> Vec<Database> {
     databases.sort_by_key(|it| it.number);
     let is_whole = plan.is_some_and(|it| it.layout() == Layout::Whole);
     if is_whole || databases.iter().any(|it| it.number > 0) { databases } else { Vec::new() }
-}
-
-/// Returns the number of the group in which a plan wants a whole database.
-fn planned_group(plan: &Plan, database: u32) -> Option<u32> {
-    if database == 0 && plan.layout() != Layout::Whole {
-        return None;
-    }
-    let wish = plan.wishes.get(slot_of_database(database.try_into().ok()?));
-    Some(plan.group(*wish)?.number)
 }
 
 pub fn print(databases: &[Database]) -> Result<(), String> {

@@ -1,9 +1,12 @@
 //! What `kvraft status` shows of the groups of a store.
 
-use crate::admin::{self, Admin, bytes_to_move, misplaced, show_slots, wished_slots};
+use crate::admin::{
+    self, Admin, bytes_to_move, misplaced, planned_group, show_slots, wished_slots,
+};
 use crate::output::print_line;
 use kvraft::handover::Phase;
-use kvraft::store::group::{Group, Standing};
+use kvraft::store::DATABASES;
+use kvraft::store::group::{Group, Layout, Standing};
 use kvraft_groups::admin::Overview;
 use serde::Serialize;
 use std::time::{Duration, Instant};
@@ -15,6 +18,11 @@ const SAMPLE: Duration = Duration::from_secs(1);
 #[derive(Serialize)]
 pub struct Groups {
     groups: Vec<Row>,
+    /// `whole` or `split`.
+    database_0: &'static str,
+    /// Whether the store is known to have further databases.
+    #[serde(skip)]
+    has_databases: bool,
     /// `None` if all slots are in their places, or if that isn't known.
     moves: Option<Moves>,
 }
@@ -26,6 +34,7 @@ struct Row {
     standing: &'static str,
     servers: Vec<String>,
     planned_slots: String,
+    planned_databases: Vec<u8>,
     /// This and the next three are `None` if the group doesn't answer.
     slots: Option<String>,
     /// Slots on their way from this group to another.
@@ -76,7 +85,10 @@ impl Groups {
                 seconds_left,
             }
         });
+        let layout = overview.plan.layout();
         Ok(Self {
+            database_0: if layout == Layout::Whole { "whole" } else { "split" },
+            has_databases: layout != Layout::Strings,
             groups: overview.plan.groups.iter().map(|group| Row::new(&overview, group)).collect(),
             moves,
         })
@@ -107,6 +119,16 @@ impl Groups {
                 "{:<5} {keys:>12} {data:>8.1} M  {slots}{planned}{leaving}{standing}",
                 row.group
             )?;
+        }
+        if self.has_databases {
+            print_line!(
+                "database 0 is {}. The plan has the whole databases here:",
+                self.database_0
+            )?;
+            for row in self.groups.iter().filter(|it| !it.planned_databases.is_empty()) {
+                let numbers: Vec<_> = row.planned_databases.iter().map(u8::to_string).collect();
+                print_line!("group {}  {}", row.group, numbers.join(","))?;
+            }
         }
         let Some(Moves { slots, bytes, max_bytes_per_second, seconds_left }) = self.moves else {
             return Ok(());
@@ -140,6 +162,9 @@ impl Row {
             },
             servers: group.servers.clone(),
             planned_slots: wished_slots(&overview.plan, group.id),
+            planned_databases: (0..DATABASES)
+                .filter(|it| planned_group(&overview.plan, *it) == Some(group.number))
+                .collect(),
             slots: slots(Phase::Serving),
             leaving_slots: slots(Phase::Leaving),
             keys: answer.map(|it| it.keys),
