@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
 """Moves a large database to a second group, while its clients write.
 
-Both groups have three servers. The database has one long list that is pushed and popped, or many
-keys that expire. For the time before the move and for the move, prints the longest wait of a client
-of that database, and of a client of another database in each group. Fails after any error, and if
-the moved data is wrong. Needs Linux.
+The database has one long list that is pushed and popped, or many keys that expire. For the time
+before the move and for the move, prints the longest wait of a client of that database, and of a
+client of another database in each group. Fails after any error, and if the moved data is wrong.
+The servers' errors go to standard error. Needs Linux.
 """
 
 import argparse
+import os
 import random
 import re
 import subprocess
@@ -128,7 +129,7 @@ def run_phase(name: str, port: int, data: BusyList | ExpiringKeys, work: Callabl
 
 def measure(given: argparse.Namespace, data: BusyList | ExpiringKeys) -> None:
     port = given.port
-    groups = [",".join(f"{HOST}:{first + it}" for it in range(3)) for first in (port, port + 3)]
+    groups = [",".join(f"{HOST}:{first + it}" for it in range(given.servers)) for first in (port, port + 3)]
 
     def kvraft(*words: str) -> None:
         command = [given.kvraft, *words, "--wait", "--store", groups[0]]
@@ -138,10 +139,10 @@ def measure(given: argparse.Namespace, data: BusyList | ExpiringKeys) -> None:
 
     with ExitStack() as stack:
         folder = stack.enter_context(tempfile.TemporaryDirectory())
-        for number in range(6):
+        for number in [3 * group + it for group in (0, 1) for it in range(given.servers)]:
             options = [f"--id={number % 3 + 1}", f"--peers={groups[number // 3]}", f"--data={folder}/{number}"]
             command = ["setpriv", "--pdeathsig", "KILL", given.kvraft, "serve", *options, "--max-data=4GB"]
-            server = stack.enter_context(subprocess.Popen(command, stderr=subprocess.DEVNULL))
+            server = stack.enter_context(subprocess.Popen(command, env={"RUST_LOG": "error", **os.environ}))
             stack.callback(server.kill)
         for first in (port, port + 3):
             connect(first).ask("DEL", "ready")
@@ -154,7 +155,7 @@ def measure(given: argparse.Namespace, data: BusyList | ExpiringKeys) -> None:
         time.sleep(given.seconds)
         run_phase("before", port, data, lambda: time.sleep(given.seconds))
         run_phase("move", port, data, lambda: kvraft("move", "--database", str(MOVED), "--to", "2"))
-        states = "".join(Client(port + it).ask("INFO", "groups").decode() for it in range(3))
+        states = "".join(Client(port + it).ask("INFO", "groups").decode() for it in range(given.servers))
         for pause in re.findall(r"last_move_pause_seconds:(\S+)", states):
             print(f"  no group served the database for {float(pause) * 1000:.0f} ms", flush=True)
         if not data.is_right(select(port + 3, MOVED)):
@@ -166,6 +167,7 @@ def main() -> None:
     add = parser.add_argument
     add("kvraft", help="the program")
     add("--megabytes", type=int, nargs="+", default=[100, 1000], metavar="N", help="the sizes (default: 100 1000)")
+    add("--servers", type=int, choices=[1, 3], default=3, help="servers in each group (default: %(default)s)")
     add("--seconds", type=float, default=10, help="how long to measure before the move (default: %(default)s)")
     add("--port", type=int, default=7401, help="the first of six ports (default: %(default)s)")
     given = parser.parse_args()
