@@ -70,6 +70,8 @@ struct Lane {
     /// The version of the latest plan that the group has confirmed.
     told: u64,
     transfer: Option<Transfer>,
+    /// Whether the group has had no room for the latest slots without a database.
+    is_full: bool,
 }
 
 /// The current or the last operation of a lane. Those with a range of slots also have the number of
@@ -128,6 +130,7 @@ impl Mover {
     pub fn on_outcome<M>(&mut self, cx: &mut Context<'_, M>, to: GroupId, outcome: Outcome) {
         let Some(lane) = self.lanes.get_mut(&to) else { return };
         (lane.is_busy, self.look_at) = (false, Some(cx.now));
+        lane.is_full = lane.transfer.is_none() && matches!(outcome, Outcome::Full(_));
         lane.step = match (mem::replace(&mut lane.step, Step::Idle), outcome) {
             (Step::Tell(version), Outcome::Done(_)) => {
                 lane.told = version;
@@ -306,16 +309,17 @@ impl Mover {
             return Some((Step::Tell(plan.version), to, GroupOp::Adopt(plan.clone())));
         }
 
-        // Databases come last.
-        let copied = self.lanes[&to].transfer.as_ref().map(|it| it.copy.target().0);
+        // Databases come last, unless the receiver is full. An abandoned copy may be what fills it,
+        // and only a new one frees that.
+        let lane = &self.lanes[&to];
         let slots = own.next_slots(to, self.parcel_bytes / BATCHES_PER_PARCEL);
-        let database = match (copied, &slots) {
-            (None, None) => {
-                let databases = own.databases_for(to).into_iter();
-                Some(databases.min_by_key(|it| self.copied_at.get(it))?)
-            }
-            _ => copied,
-        };
+        let mut database = lane.transfer.as_ref().map(|it| it.copy.target().0);
+        if database.is_none() && (slots.is_none() || lane.is_full) {
+            database = own.databases_for(to).into_iter().min_by_key(|it| self.copied_at.get(it));
+        }
+        if database.is_none() && slots.is_none() {
+            return None;
+        }
         if !view.is_known_to_all(plan, to) {
             view.is_urgent = true;
             return None;
@@ -449,6 +453,7 @@ impl Lane {
             resume_at: now,
             told: 0,
             transfer: None,
+            is_full: false,
         }
     }
 

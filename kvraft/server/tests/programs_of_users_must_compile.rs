@@ -160,9 +160,6 @@ fn a_machine_with_its_folder() {
 #[cfg(unix)]
 fn a_machine_with_a_table_and_a_feed() {
     let _promise = Promise("tables, cursors and fencing tokens of 0.5.0 are kept");
-    if let Ok(root) = env::var("MAKE") {
-        return orders::write(root.as_ref(), "127.0.0.1:21448");
-    }
     let port = free_port(19_000);
     let folder = unpack("tables-0.5.0.tar.xz", port);
     deadline::run(move || {

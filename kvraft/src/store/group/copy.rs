@@ -68,9 +68,11 @@ pub struct Outgoing {
     /// Whether `parcel` has its changes. It must be repeated with the same ones.
     is_packed: bool,
     has_caught_up: bool,
-    /// How much it has sent since the end of the walk, while the database was served.
+    /// How much it has sent since the end of the walk.
     late_bytes: usize,
-    /// Whether that is so much that it will hardly catch up.
+    /// The largest size that the database has had meanwhile.
+    max_size: usize,
+    /// Whether it has sent so much that it will hardly catch up.
     is_outrun: bool,
 }
 
@@ -90,7 +92,14 @@ impl Outgoing {
             values.backlog = Some(Box::new(Backlog::new(id)));
         }
         let parcel = DatabaseParcel::first(store, database, number, id);
-        Self { parcel, is_packed: true, has_caught_up: false, late_bytes: 0, is_outrun: false }
+        Self {
+            parcel,
+            is_packed: true,
+            has_caught_up: false,
+            late_bytes: 0,
+            max_size: 0,
+            is_outrun: false,
+        }
     }
 
     /// Stops collecting changes.
@@ -160,10 +169,13 @@ impl Outgoing {
             self.is_packed = true;
             let is_late = values.backlog.as_deref().is_some_and(Backlog::has_walked);
             self.parcel.changes = values.take_changes(queued, walked);
-            if is_late && !self.parcel.is_given {
+            if is_late {
                 self.late_bytes += self.parcel.changes.iter().map(Change::size).sum::<usize>();
-                self.is_outrun = self.late_bytes > MAX_BACKLOG + 2 * values.size();
             }
+            self.max_size = self.max_size.max(values.size());
+            // The walk never ends if clients keep renaming a large collection.
+            let sent = self.late_bytes + values.backlog.as_ref().map_or(0, |it| it.walked_bytes);
+            self.is_outrun = !self.parcel.is_given && sent > MAX_BACKLOG + 3 * self.max_size;
             self.has_caught_up = values.backlog.as_deref().is_some_and(Backlog::is_empty);
             if self.parcel.is_given && self.has_caught_up {
                 let (time, last_version) = (values.time(), values.last_version());

@@ -2,7 +2,7 @@
 //! 5 the odd ones.
 
 use crate::{CaseBuilder, case};
-use redis::{Kind, campaign};
+use redis::{Case, Kind, campaign, run};
 use serde_json::{Value, json};
 use std::ops::ControlFlow;
 
@@ -122,6 +122,12 @@ fn a_database_that_does_not_fit_holds_up_no_other() {
         .at(10_000, 0, "INFO keyspace")
         .log();
     assert!(log.contains(r"Keyspace\r\ndb4:"), "{log}");
+}
+
+#[test]
+fn an_abandoned_copy_does_not_fill_its_receiver_for_ever() {
+    let case = Case::from_json(include_str!("abandoned-copy.json")).unwrap();
+    assert_eq!(run(&case).failure, None);
 }
 
 #[test]
