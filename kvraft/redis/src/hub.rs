@@ -262,7 +262,7 @@ impl Hub {
         for published in notifications.messages {
             match published.number {
                 Some(number) => {
-                    self.archive.add((published.database, number), published.message, now)
+                    self.archive.add((published.database, number), published.message, now);
                 }
                 None => own.backlog.add(published),
             }

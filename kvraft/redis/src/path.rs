@@ -63,12 +63,11 @@ pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>)
         _ if situation.is_in_transaction && !entry.plain_form().works_in_multi => {
             if_whole(Path::Leader)
         }
-        Route::Store => anywhere(Path::Store),
+        Route::OwnReplica if situation.has_groups => anywhere(Path::Leader),
+        Route::Store | Route::OwnReplica => anywhere(Path::Store),
         Route::ByLevel(depends_on_type) if !depends_on_type(arguments) => anywhere(Path::Store),
         Route::ByLevel(_) if (situation.is_level_used)() => anywhere(Path::Leader),
         Route::ByLevel(_) => anywhere(Path::Offered),
-        Route::OwnReplica if situation.has_groups => anywhere(Path::Leader),
-        Route::OwnReplica => anywhere(Path::Store),
         Route::AllDatabases if situation.has_groups => anywhere(Path::Store),
         Route::AllDatabases if situation.database == 0 => anywhere(Path::Offered),
         Route::AllDatabases => anywhere(Path::Leader),

@@ -15,6 +15,7 @@ use std::{fs, thread};
 /// event never occurred in 1,000 cases or more.
 #[derive(Parser)]
 #[command(args_conflicts_with_subcommands = true)]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 struct Arguments {
     /// How many cases to run [default: 1000, or 1 with --seed]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]

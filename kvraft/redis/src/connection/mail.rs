@@ -33,11 +33,10 @@ impl Connection {
         let present = in_use.filter(|it| it.pending > 0 || it.is_subscribed()).map(|it| it.feed);
         if needs_feed && present.is_some_and(|it| it != wanted) {
             // The earlier commands may end the other subscriptions.
-            return if self.awaited_mail() > 0 {
-                self.defer()
-            } else {
-                self.writer.error(OTHER_FEED)
-            };
+            if self.awaited_mail() > 0 {
+                return self.defer();
+            }
+            return self.writer.error(OTHER_FEED);
         }
         let mailbox = self.await_mail(arguments);
         mailbox.borrow_mut().feed = present.unwrap_or(wanted);

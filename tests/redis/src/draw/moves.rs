@@ -39,8 +39,8 @@ pub fn fill(rng: &mut Rng, mut case: Case, is_quiet: bool) -> Case {
     let bursts = bursts(rng, &case);
     case.clients = types::clients(rng, &case, &bursts);
     // Without rows from the start, most copies would end before a client writes.
-    let rows: String = (0..rng.below(9)).map(|it| format!(" old{it}")).collect();
-    let commands = vec![format!("RPUSH {{a}}q first{rows}")];
+    let rows: Vec<_> = (0..rng.below(9)).map(|it| format!(" old{it}")).collect();
+    let commands = vec![format!("RPUSH {{a}}q first{}", rows.concat())];
     case.clients[0].insert(1, Pipeline { commands, ..Pipeline::default() });
     keep_in_databases(&mut case);
     case

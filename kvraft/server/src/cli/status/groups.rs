@@ -17,7 +17,8 @@ const SAMPLE: Duration = Duration::from_secs(1);
 /// The groups of a store, and its moves.
 #[derive(Serialize)]
 pub struct Groups {
-    groups: Vec<Row>,
+    #[serde(rename = "groups")]
+    rows: Vec<Row>,
     /// `whole` or `split`.
     database_0: &'static str,
     /// Whether the store is known to have further databases.
@@ -89,14 +90,14 @@ impl Groups {
         Ok(Self {
             database_0: if layout == Layout::Whole { "whole" } else { "split" },
             has_databases: layout != Layout::Strings,
-            groups: overview.plan.groups.iter().map(|group| Row::new(&overview, group)).collect(),
+            rows: overview.plan.groups.iter().map(|group| Row::new(&overview, group)).collect(),
             moves,
         })
     }
 
     pub fn print(&self) -> Result<(), String> {
         print_line!("group         keys       data  slots")?;
-        for row in &self.groups {
+        for row in &self.rows {
             let standing = if row.standing == "stays" {
                 String::new()
             } else {
@@ -125,7 +126,7 @@ impl Groups {
                 "database 0 is {}. The plan has the whole databases here:",
                 self.database_0
             )?;
-            for row in self.groups.iter().filter(|it| !it.planned_databases.is_empty()) {
+            for row in self.rows.iter().filter(|it| !it.planned_databases.is_empty()) {
                 let numbers: Vec<_> = row.planned_databases.iter().map(u8::to_string).collect();
                 print_line!("group {}  {}", row.group, numbers.join(","))?;
             }
