@@ -4,7 +4,7 @@
 //! the test, and prints what the service is doing if that takes long. This never changes the result of a test.
 
 use kvraft::rsm::internal::Ask;
-use kvraft::rsm::{Outcome, Service, Sessions, Stamp};
+use kvraft::rsm::{ClientId, Outcome, Service, Sessions, Stamp};
 use labgob::Bytes;
 use labrpc::{NodeId, SimTime};
 use std::collections::BTreeSet;
@@ -249,6 +249,10 @@ impl<S: Service> Service for Watched<S> {
 
     fn asks_for_turn(op: &S::Op) -> Option<Ask> {
         S::asks_for_turn(op)
+    }
+
+    fn sender(op: &S::Op) -> Option<ClientId> {
+        S::sender(op)
     }
 
     fn ends_turn(op: &S::Op) -> bool {

@@ -43,7 +43,7 @@ pub struct Waiter {
     pub deadline: Option<Instant>,
     pub has_slept: bool,
     pub has_tried: bool,
-    /// Whether it has waited for the end of a [hold](super::shares) before its first look.
+    /// Whether it has waited for the end of a [hold](crate::hub::shares) before its first look.
     pub was_deferred: bool,
     pub race: Option<Race>,
     /// Whether a copy of an earlier try may still take effect.
