@@ -80,7 +80,9 @@ impl<'a> Own<'a> {
         if self.group.leftovers(self.store.values()).is_some() {
             return Some(GroupOp::DELETE_LEFTOVERS);
         }
-        if let Some(op) = self.forget_replaced(view).filter(|_| !self.is_back()) {
+        if !self.is_back()
+            && let Some(op) = self.forget_replaced(view)
+        {
             return Some(op);
         }
         if !self.group.is_living() {

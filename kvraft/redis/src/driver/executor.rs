@@ -59,7 +59,9 @@ pub fn run_reads(
         if !executor.has_time() {
             break;
         }
-        if let Some(refusal) = store.refuses_to_run(request).filter(|_| !is_about_server(request)) {
+        if !is_about_server(request)
+            && let Some(refusal) = store.refuses_to_run(request)
+        {
             responses.push(refusal);
             continue;
         }

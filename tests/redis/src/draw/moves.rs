@@ -19,7 +19,10 @@ pub fn fill(rng: &mut Rng, mut case: Case, is_quiet: bool) -> Case {
         pick(rng, &[&[1][..], &[2], &[1, 1, 63]]).into()
     };
     let limits = &mut case.limits;
-    limits.max_data = limits.max_data.filter(|_| rng.chance(1, 2)).map(|it| it * 4);
+    limits.max_data = match limits.max_data {
+        Some(bytes) if rng.chance(1, 2) => Some(bytes * 4),
+        _ => None,
+    };
     limits.log_limit = limits.log_limit.map(|it| it / 2);
     limits.max_input = None;
     limits.parcel_bytes = Some(pick(rng, &[1, 200, 600, 1 << 20]));
@@ -80,9 +83,9 @@ fn crash_during_copies(rng: &mut Rng, case: &mut Case) {
 fn bursts(rng: &mut Rng, case: &Case) -> Vec<u64> {
     let mut bursts = vec![rng.below(50)];
     for _ in 0..rng.between(3..8) {
-        bursts.push(match rng.pick(&case.changes).filter(|_| rng.chance(5, 6)) {
-            Some((at, _)) => at + rng.below(300),
-            None => rng.below(case.fault_phase_ms),
+        bursts.push(match rng.pick(&case.changes) {
+            Some((at, _)) if rng.chance(5, 6) => at + rng.below(300),
+            _ => rng.below(case.fault_phase_ms),
         });
     }
     bursts.sort_unstable();
