@@ -390,8 +390,11 @@ fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result
             }
             Job::Shrink { set, bytes } => folder.shrink_parts(set, bytes)?,
             Job::Reuse(old, new) => folder.rename(Kind::Parts, old, new)?,
-            // If that fails, a later start deletes the file.
-            Job::Delete { set } => drop(folder.remove(Kind::Parts, set)),
+            Job::Delete { set } => {
+                // Cutting frees the space in steps. After a failure, a later start deletes the file.
+                let _ = folder.shrink_parts(set, 0);
+                let _ = folder.remove(Kind::Parts, set);
+            }
             Job::Answer(answer) => drop(answer.send(())),
         }
     }

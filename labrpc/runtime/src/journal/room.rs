@@ -64,7 +64,7 @@ impl Journal {
     /// or if the state has become much smaller. Returns how many bytes are missing.
     pub(super) fn check_parts(&mut self) -> io::Result<u64> {
         if self.parts.follow_smaller_state(self.growth()) {
-            while self.writer_mut().spare.delete_old()? {}
+            self.writer_mut().spare.discard_old()?;
         }
         loop {
             let missing = self.parts.check_room(self.growth());

@@ -1,11 +1,12 @@
 //! Creates the next segment in a thread, because filling a file takes too long for a step.
 //!
-//! The thread overwrites an old segment if there is one. Deleting 64 MB can delay the syncs of
-//! other files by 100 ms, if the file system tells the disk which blocks are free.
+//! The thread overwrites an old segment if there is one, which costs the disk less than to free its
+//! space: see `trash.rs`.
 
 use super::error::is_disk_full;
 use super::files::{Folder, Kind};
 use super::segment::Segment;
+use super::trash::{STEP_BYTES, Trash};
 use std::io;
 use std::mem;
 use std::thread::{Builder, JoinHandle};
@@ -20,6 +21,7 @@ pub struct Spare {
     state: State,
     /// The numbers and lengths of segments that no batch needs.
     old: Vec<(u64, u64)>,
+    trash: Trash,
     /// Whether the disk had no space for a segment of the usual size.
     pub is_disk_full: bool,
 }
@@ -33,7 +35,7 @@ enum State {
 impl Spare {
     pub fn new(folder: &Folder, bytes: u64) -> Self {
         let (folder, state) = (folder.clone(), State::Missing);
-        Self { folder, bytes, state, old: Vec::new(), is_disk_full: false }
+        Self { folder, bytes, state, old: Vec::new(), trash: Trash::default(), is_disk_full: false }
     }
 
     /// Starts to create segment `number`, unless the spare segment is ready or in progress.
@@ -82,7 +84,25 @@ impl Spare {
             self.old.push((number, bytes));
             return Ok(());
         }
-        self.folder.remove(Kind::Segment, number)
+        self.discard(number, bytes)
+    }
+
+    /// Deletes all old segments. Their space may become free a little later.
+    pub fn discard_old(&mut self) -> io::Result<()> {
+        while let Some((number, bytes)) = self.old.pop() {
+            self.discard(number, bytes)?;
+        }
+        Ok(())
+    }
+
+    fn discard(&mut self, number: u64, bytes: u64) -> io::Result<()> {
+        if self.is_disk_full || bytes <= STEP_BYTES {
+            return self.folder.remove(Kind::Segment, number);
+        }
+        // If a crash brought back a segment that is partly cut, it would look damaged.
+        let file = self.folder.unlink(Kind::Segment, number)?;
+        self.trash.add(file);
+        Ok(())
     }
 
     /// Notes whether the thread has finished. Returns errors except for a full disk.
@@ -133,7 +153,7 @@ impl Spare {
         }
     }
 
-    /// Deletes an old segment. Returns false if there is none.
+    /// Frees the space of an old segment at once. Returns false if there is none.
     pub fn delete_old(&mut self) -> io::Result<bool> {
         let Some((number, _)) = self.old.pop() else { return Ok(false) };
         self.folder.remove(Kind::Segment, number)?;
@@ -198,5 +218,20 @@ mod tests {
         spare.state = State::InProgress(Builder::new().spawn(fail).unwrap());
         assert!(spare.make_room(100).unwrap());
         assert!(!spare.make_room(100).unwrap());
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn a_large_segment_is_deleted_at_once_and_emptied_later() {
+        let path = new_folder();
+        let (folder, _lock) = Folder::open(path.path()).unwrap();
+        let bytes = STEP_BYTES + 1;
+        folder.create_segment(1, bytes).unwrap();
+        let file = std::fs::File::open(folder.file(Kind::Segment, 1)).unwrap();
+        let mut spare = Spare::new(&folder, bytes);
+        spare.recycle(1, bytes).unwrap();
+        spare.discard_old().unwrap();
+        assert_eq!(folder.list(Kind::Segment).unwrap(), []);
+        crate::tests::wait_until(|| file.metadata().unwrap().len() == 0);
     }
 }
