@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 """Moves a large database to a second group, while its clients write.
 
-The database has one long list that is pushed and popped, or many keys that expire. For the time
-before the move and for the move, prints the longest wait of a client of that database, and of a
-client of another database in each group. Fails after any error, and if the moved data is wrong.
+The database has one long list that is pushed and popped, or many keys that expire. Before, during
+and after the move, prints the longest wait of a client of that database, and of a client of another
+database in each group. Fails after any error, and if the moved data is wrong.
 The servers' errors go to standard error. Needs Linux.
 """
 
@@ -155,6 +155,8 @@ def measure(given: argparse.Namespace, data: BusyList | ExpiringKeys) -> None:
         time.sleep(given.seconds)
         run_phase("before", port, data, lambda: time.sleep(given.seconds))
         run_phase("move", port, data, lambda: kvraft("move", "--database", str(MOVED), "--to", "2"))
+        # The sender deletes its files.
+        run_phase("after", port, data, lambda: time.sleep(given.seconds))
         states = "".join(Client(port + it).ask("INFO", "groups").decode() for it in range(given.servers))
         for pause in re.findall(r"last_move_pause_seconds:(\S+)", states):
             print(f"  no group served the database for {float(pause) * 1000:.0f} ms", flush=True)
@@ -168,7 +170,7 @@ def main() -> None:
     add("kvraft", help="the program")
     add("--megabytes", type=int, nargs="+", default=[100, 1000], metavar="N", help="the sizes (default: 100 1000)")
     add("--servers", type=int, choices=[1, 3], default=3, help="servers in each group (default: %(default)s)")
-    add("--seconds", type=float, default=10, help="how long to measure before the move (default: %(default)s)")
+    add("--seconds", type=float, default=10, help="how long to measure before and after (default: %(default)s)")
     add("--port", type=int, default=7401, help="the first of six ports (default: %(default)s)")
     given = parser.parse_args()
     for megabytes in given.megabytes:
