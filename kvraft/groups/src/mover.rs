@@ -5,20 +5,21 @@
 //! away. All that matters is in the logs: a new leader finds there what to do. It only has to begin
 //! the copy of a database again.
 
+mod lane;
 mod own;
 mod transfer;
 
 use super::encodings::Outcome;
 use super::rpcs::{Caller, Rpcs, deadline};
 use super::view::View;
-use kvraft::rsm::{ClientId, Gateway, OnceOp, Seq, SessionId};
+use kvraft::rsm::{ClientId, Gateway, OnceOp, SessionId};
 use kvraft::slots::{Slot, slot_of_database};
 use kvraft::store::Store;
-use kvraft::store::group::{GroupId, GroupOp, Plan, Refusal};
+use kvraft::store::group::{GroupId, GroupOp, Plan};
 use kvraft::store::internal::Receipt;
 use kvraft::store::internal::copy::{Broken, Outgoing, drop_unwanted_copy};
-use labgob::Bytes;
 use labrpc::{Context, Instant};
+use lane::{Lane, PAUSE, Step};
 use litemap::LiteMap;
 use own::Own;
 use raft::Consensus;
@@ -34,12 +35,6 @@ const PARCEL_BYTES: usize = 1 << 20;
 /// Small slots move together, up to a parcel divided by this. The clients of all of them wait for
 /// the move. The keys of a database travel in such portions, too.
 const BATCHES_PER_PARCEL: usize = 4;
-
-/// How long a lane waits when there is nothing to do, or after a refusal.
-const PAUSE: Duration = Duration::from_millis(100);
-
-/// How long it waits after a receiver has refused a database. Each new copy is an entry in its log.
-const PAUSE_OF_COPIES: Duration = Duration::from_secs(1);
 
 pub(super) struct Mover {
     pub parcel_bytes: usize,
@@ -59,40 +54,6 @@ pub(super) struct Mover {
     copied_at: LiteMap<u8, Instant>,
     /// For how long the latest database that this server has moved wasn't served, at most.
     pub last_pause: Option<Duration>,
-}
-
-struct Lane {
-    client: ClientId,
-    seq: Seq,
-    step: Step,
-    is_busy: bool,
-    resume_at: Instant,
-    /// The version of the latest plan that the group has confirmed.
-    told: u64,
-    transfer: Option<Transfer>,
-    /// Whether the group has had no room for the latest slots without a database.
-    is_full: bool,
-}
-
-/// The current or the last operation of a lane. Those with a range of slots also have the number of
-/// these slots.
-#[derive(Clone, Debug, PartialEq)]
-enum Step {
-    Idle,
-    /// Sends the plan with this version.
-    Tell(u64),
-    /// Asks whether the receiver has room for the lane's database.
-    AskForRoom,
-    /// Sends a parcel of that database.
-    Copy,
-    /// The receiver has refused the copy.
-    Abandon,
-    /// Asks whether the receiver is ready. The number is the present one.
-    Ask(Range<Slot>, u64),
-    Give(Range<Slot>, u64),
-    /// Sends the keys after this one.
-    Send(Range<Slot>, u64, Option<Bytes>),
-    Forget(Range<Slot>, u64),
 }
 
 /// A step, the group that does it, and its operation.
@@ -129,60 +90,19 @@ impl Mover {
 
     pub fn on_outcome<M>(&mut self, cx: &mut Context<'_, M>, to: GroupId, outcome: Outcome) {
         let Some(lane) = self.lanes.get_mut(&to) else { return };
-        (lane.is_busy, self.look_at) = (false, Some(cx.now));
+        self.look_at = Some(cx.now);
+        lane.is_busy = false;
         lane.is_full = lane.transfer.is_none() && matches!(outcome, Outcome::Full(_));
-        lane.step = match (mem::replace(&mut lane.step, Step::Idle), outcome) {
-            (Step::Tell(version), Outcome::Done(_)) => {
-                lane.told = version;
-                Step::Idle
-            }
-            (Step::AskForRoom, Outcome::Done(_)) => {
-                if let Some(transfer) = &mut lane.transfer {
-                    transfer.on_room();
-                }
-                Step::Idle
-            }
-            (Step::Copy, Outcome::Done(response)) => {
-                if let (Some(transfer), Some(receipt)) = (&mut lane.transfer, Receipt::of(response))
-                {
-                    transfer.on_receipt(&receipt);
-                    if transfer.is_complete() {
-                        let (database, _) = transfer.copy.target();
-                        cx.note("database is copied", format_args!("{database} to {to}"));
-                    }
-                }
-                Step::Idle
-            }
-            (Step::Copy | Step::AskForRoom | Step::Ask(..), why @ Outcome::Full(_))
-            | (Step::Copy, why @ Outcome::Refused(Refusal::Because(_)))
-                if lane.transfer.is_some() =>
-            {
-                cx.note("copy begins again", format_args!("at {to}: {why:?}"));
-                let is_full = matches!(why, Outcome::Full(_));
-                lane.resume_at = cx.now + if is_full { PAUSE_OF_COPIES } else { PAUSE };
-                Step::Abandon
-            }
-            (Step::Ask(slots, number), Outcome::Done(_)) => Step::Give(slots, number),
-            (Step::Send(slots, number, _), Outcome::Done(response)) => {
-                match Receipt::of(response) {
-                    Some(Receipt::ContinueAfter(key)) => Step::Send(slots, number, key),
-                    Some(Receipt::Complete) => {
-                        cx.note("slots have arrived", format_args!("{slots:?} at {to}"));
-                        if let Some(at) = lane.transfer.as_ref().and_then(|it| it.given_at) {
-                            self.last_pause = Some(cx.now.since(at));
-                        }
-                        Step::Forget(slots, number)
-                    }
-                    None => Step::Idle,
-                }
-            }
-            (_, Outcome::Done(_)) => Step::Idle,
-            (step, outcome) => {
-                cx.note("move waits", format_args!("{step:?} to {to}: {outcome:?}"));
-                lane.resume_at = cx.now + PAUSE;
-                Step::Idle
-            }
+        let step = mem::replace(&mut lane.step, Step::Idle);
+        lane.step = match outcome {
+            Outcome::Done(response) => lane.on_done(cx, to, step, Receipt::of(response)),
+            failure => lane.on_failure(cx, to, &step, &failure),
         };
+        if matches!(lane.step, Step::Forget(..))
+            && let Some(given_at) = lane.transfer.as_ref().and_then(|it| it.given_at)
+        {
+            self.last_pause = Some(cx.now.since(given_at));
+        }
     }
 
     /// Starts the next operation of each lane that is free.
@@ -309,14 +229,8 @@ impl Mover {
             return Some((Step::Tell(plan.version), to, GroupOp::Adopt(plan.clone())));
         }
 
-        // Databases come last, unless the receiver is full. An abandoned copy may be what fills it,
-        // and only a new one frees that.
-        let lane = &self.lanes[&to];
         let slots = own.next_slots(to, self.parcel_bytes / BATCHES_PER_PARCEL);
-        let mut database = lane.transfer.as_ref().map(|it| it.copy.target().0);
-        if database.is_none() && (slots.is_none() || lane.is_full) {
-            database = own.databases_for(to).into_iter().min_by_key(|it| self.copied_at.get(it));
-        }
+        let database = self.database_to_copy(&own, to, slots.is_some());
         if database.is_none() && slots.is_none() {
             return None;
         }
@@ -336,6 +250,20 @@ impl Mover {
         // would serve them.
         let ready = ready(plan, size_of_keys(store, &slots));
         Some((Step::Ask(slots, number), to, ready))
+    }
+
+    /// Returns the database that a lane copies, or should begin to copy.
+    fn database_to_copy(&self, own: &Own<'_>, to: GroupId, has_slots: bool) -> Option<u8> {
+        let lane = &self.lanes[&to];
+        if let Some(transfer) = &lane.transfer {
+            return Some(transfer.copy.target().0);
+        }
+        // Other slots come first, unless the receiver is full. An abandoned copy may be what fills
+        // it, and only a new one frees that.
+        if has_slots && !lane.is_full {
+            return None;
+        }
+        own.databases_for(to).into_iter().min_by_key(|it| self.copied_at.get(it))
     }
 
     /// Returns the next step of copying a database that is still served.
@@ -440,31 +368,6 @@ impl Mover {
 
     pub fn next_wakeup(&self) -> Option<Instant> {
         self.look_at
-    }
-}
-
-impl Lane {
-    fn new(client: ClientId, now: Instant) -> Self {
-        Self {
-            client,
-            seq: Seq::default(),
-            step: Step::Idle,
-            is_busy: false,
-            resume_at: now,
-            told: 0,
-            transfer: None,
-            is_full: false,
-        }
-    }
-
-    /// Ends the copy, if there is one. The answer to its last operation then means nothing.
-    fn end_transfer(&mut self, store: &mut Store) {
-        let Some(transfer) = self.transfer.take() else { return };
-        transfer.copy.end(store);
-        // A slot that is given without its copy would wait for a whole new one.
-        if !matches!(self.step, Step::Send(..) | Step::Forget(..)) {
-            self.step = Step::Idle;
-        }
     }
 }
 

@@ -79,7 +79,8 @@ pub struct Outgoing {
 /// Why a copy can't go on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Broken {
-    /// Clients write faster than the copy proceeds.
+    /// Clients write faster than the copy proceeds. Either the changes that wait take too much
+    /// memory, or they fit, but the copy has sent the database several times over.
     Outrun,
     /// The replica has loaded a snapshot, or another copy has begun.
     Replaced,
