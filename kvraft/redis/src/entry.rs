@@ -56,6 +56,8 @@ pub struct Entry {
     pub waits: Option<Waits>,
 
     pub in_multi: InMulti,
+    /// Whether it writes with several requests, so that it can't be in a transaction or `ONCE`.
+    pub has_many_writes: fn(&Shared) -> bool,
     pub is_allowed_in_scripts: bool,
     pub right: Right,
     /// Whether its local form can run before the store has done the client's earlier commands.
@@ -183,6 +185,7 @@ const fn new(name: &'static str, arity: i64, summary: &'static str, route: Route
         prepare: None,
         waits: None,
         in_multi: InMulti::Queued,
+        has_many_writes: |_| false,
         is_allowed_in_scripts: true,
         right: Right::Read,
         may_run_early: false,
@@ -325,6 +328,10 @@ impl Entry {
 
     pub const fn in_multi(self, in_multi: InMulti) -> Self {
         Self { in_multi, ..self }
+    }
+
+    pub const fn many_writes_if(self, has_many_writes: fn(&Shared) -> bool) -> Self {
+        Self { has_many_writes, ..self }
     }
 
     pub const fn not_in_scripts(self) -> Self {

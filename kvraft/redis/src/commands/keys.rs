@@ -81,6 +81,8 @@ pub const COMMANDS: &[Entry] = &[
         .group("server")
         .needs(Right::WriteAll)
         .on_draft(clear_all_databases)
+        // A split database has its own refusal for all commands that visit its groups.
+        .many_writes_if(|shared| shared.has_groups() && !shared.is_split())
         .route(Route::AllDatabases),
 ];
 

@@ -118,6 +118,7 @@ pub const SERVER_COMMANDS: &[Entry] = &[
     .no_keys()
     .needs(Right::Admin)
     .sharing(Sharing::Alone)
+    .many_writes_if(Shared::has_groups)
     .in_multi(InMulti::Aborts)
     .not_in_scripts(),
     read("memory", -2, "Returns how much a key counts towards --max-data: MEMORY USAGE key", usage)

@@ -29,7 +29,7 @@ impl Connection {
         let is_select = command.entry.name == "select";
         let selects_other =
             is_select && parse_database(&command.arguments[1]).is_ok_and(|it| it != self.database);
-        if selects_other || self.clears_other_groups(command) {
+        if selects_other || (command.entry.has_many_writes)(&self.shared) {
             self.refuse_command(OTHER_DATABASE);
             return;
         }
@@ -55,13 +55,6 @@ impl Connection {
             });
         }
         self.writer.status("QUEUED");
-    }
-
-    /// Returns whether a command in a whole database is a `FLUSHALL` that takes many requests.
-    fn clears_other_groups(&self, command: &Routed<'_>) -> bool {
-        matches!(command.entry.route, Route::AllDatabases)
-            && self.shared.has_groups()
-            && !self.shared.is_split()
     }
 
     pub(crate) fn exec(&mut self, node: &dyn NodeInfo) {
@@ -146,8 +139,7 @@ impl Connection {
         if !entry.is_write() {
             return Err(format!("ERR ONCE is only for writes: send {} without it", entry.name));
         }
-        let enables_groups = entry.name == "databases" && self.shared.has_groups();
-        if enables_groups || self.clears_other_groups(&command) {
+        if (entry.has_many_writes)(&self.shared) {
             let name = entry.name;
             return Err(format!(
                 "ERR with groups, {name} is not possible with ONCE: send it alone"

@@ -80,10 +80,14 @@ fn a_join_splits_only_database_0_and_only_when_told() {
     fails(&format!("{} --whole", machine.join(2, 1)), "has split database 0 for good");
     fails(&machine.move_database("0", 2), "has split database 0 over all slots");
     fails(&machine.move_database("64", 2), "expected a database from 0 to 63");
+    let session = client.ask("SESSION");
     client.expect(&[
         ("MSET bar 1 foo 2", "OK"),
         ("LPOP jobs", "a"),
+        (&format!("ONCE {session} 1 FLUSHALL"), "ERR with groups, flushall is not possible"),
         ("SELECT 0", "OK"),
+        (&format!("ONCE {session} 2 FLUSHALL"), "CROSSSLOT"),
+        (&format!("ONCE {session} 3 DATABASES ENABLE"), "ERR with groups, databases is not"),
         ("MSET bar 1 foo 2", "CROSSSLOT"),
         ("LPOP jobs", "ERR unknown command 'lpop' in database 0"),
         ("SUBSCRIBE +switch-master", "subscribe"),
