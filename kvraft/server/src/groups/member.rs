@@ -216,14 +216,13 @@ impl Groups {
     fn limit_input(&mut self) {
         let limit = self.shared.max_input().saturating_add(SPARE_INPUT);
         while self.incoming.values().map(|it| it.counted).sum::<usize>() > limit {
-            if self.incoming.values().filter(|it| it.counted > MAX_OVERHEAD).count() < 2 {
-                break;
-            }
-            let long = self.incoming.iter_mut().filter(|(_, it)| it.counted > MAX_OVERHEAD);
-            let Some((number, link)) = long.min_by_key(|(_, it)| it.heard_at) else { break };
+            let mut long: Vec<_> =
+                self.incoming.iter_mut().filter(|(_, it)| it.counted > MAX_OVERHEAD).collect();
+            long.sort_by_key(|(_, it)| it.heard_at);
+            let [(number, link), _, ..] = &mut long[..] else { break };
             link.close("the links have sent too much at a time for --max-input");
             self.shared.count_input(std::mem::take(&mut link.counted), 0);
-            self.with_output.push(*number);
+            self.with_output.push(**number);
         }
     }
 }
