@@ -6,7 +6,6 @@
 use super::error::is_disk_full;
 use super::files::{Folder, Kind};
 use super::segment::Segment;
-use super::trash::{STEP_BYTES, Trash};
 use std::io;
 use std::mem;
 use std::thread::{Builder, JoinHandle};
@@ -21,7 +20,6 @@ pub struct Spare {
     state: State,
     /// The numbers and lengths of segments that no batch needs.
     old: Vec<(u64, u64)>,
-    trash: Trash,
     /// Whether the disk had no space for a segment of the usual size.
     pub is_disk_full: bool,
 }
@@ -35,7 +33,7 @@ enum State {
 impl Spare {
     pub fn new(folder: &Folder, bytes: u64) -> Self {
         let (folder, state) = (folder.clone(), State::Missing);
-        Self { folder, bytes, state, old: Vec::new(), trash: Trash::default(), is_disk_full: false }
+        Self { folder, bytes, state, old: Vec::new(), is_disk_full: false }
     }
 
     /// Starts to create segment `number`, unless the spare segment is ready or in progress.
@@ -95,14 +93,12 @@ impl Spare {
         Ok(())
     }
 
-    fn discard(&mut self, number: u64, bytes: u64) -> io::Result<()> {
-        if self.is_disk_full || bytes <= STEP_BYTES {
-            return self.folder.remove(Kind::Segment, number);
+    fn discard(&self, number: u64, bytes: u64) -> io::Result<()> {
+        if self.is_disk_full {
+            self.folder.remove(Kind::Segment, number)
+        } else {
+            self.folder.discard_segment(number, bytes)
         }
-        // If a crash brought back a segment that is partly cut, it would look damaged.
-        let file = self.folder.unlink(Kind::Segment, number)?;
-        self.trash.add(file);
-        Ok(())
     }
 
     /// Notes whether the thread has finished. Returns errors except for a full disk.
@@ -225,7 +221,7 @@ mod tests {
     fn a_large_segment_is_deleted_at_once_and_emptied_later() {
         let path = new_folder();
         let (folder, _lock) = Folder::open(path.path()).unwrap();
-        let bytes = STEP_BYTES + 1;
+        let bytes = crate::journal::trash::STEP_BYTES + 1;
         folder.create_segment(1, bytes).unwrap();
         let file = std::fs::File::open(folder.file(Kind::Segment, 1)).unwrap();
         let mut spare = Spare::new(&folder, bytes);

@@ -5,11 +5,16 @@
 
 use std::fs::File;
 use std::io;
-use std::sync::mpsc::{Sender, channel};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread::Builder;
 
 /// How much space is freed at once.
 pub const STEP_BYTES: u64 = 4 << 20;
+
+/// How many files can wait. They are open, and a server keeps only a few descriptors from clients.
+const MAX_FILES: usize = 16;
 
 /// Cuts a file to this length, unless it is shorter.
 pub fn cut_in_steps(file: &File, bytes: u64) -> io::Result<()> {
@@ -21,26 +26,61 @@ pub fn cut_in_steps(file: &File, bytes: u64) -> io::Result<()> {
     Ok(())
 }
 
-/// Empties deleted files in a thread, which starts with the first file.
-#[derive(Default)]
+/// Empties deleted files in a thread, which ends with the last clone.
+#[derive(Clone)]
 pub struct Trash {
-    files: Option<Sender<File>>,
+    files: SyncSender<DeletedFile>,
+    bytes: Arc<AtomicU64>,
+}
+
+/// Counts towards the size of the trash until it is closed.
+struct DeletedFile {
+    file: File,
+    bytes: u64,
+    total: Arc<AtomicU64>,
 }
 
 impl Trash {
-    /// Takes an open file whose deletion is durable. After any failure, closing the file frees it.
-    pub fn add(&mut self, file: File) {
-        let files = self.files.get_or_insert_with(|| {
-            let (sender, receiver) = channel();
-            let _ = Builder::new().name("trash".into()).spawn(move || {
-                for file in receiver {
-                    let _ = cut_in_steps(&file, 0);
-                }
-            });
-            sender
-        });
-        let _ = files.send(file);
+    pub fn start() -> io::Result<Self> {
+        let (files, receiver) = sync_channel::<DeletedFile>(MAX_FILES);
+        Builder::new().name("trash".into()).spawn(move || {
+            for deleted in receiver {
+                // If this fails, closing the file frees the rest.
+                let _ = cut_in_steps(&deleted.file, 0);
+            }
+        })?;
+        Ok(Self { files, bytes: Arc::default() })
     }
+
+    /// Takes an open file of this size, whose deletion is durable. Frees it at once if too many
+    /// others wait.
+    pub fn add(&self, file: File, bytes: u64) {
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        let _ = self.files.try_send(DeletedFile { file, bytes, total: Arc::clone(&self.bytes) });
+    }
+
+    /// Returns the size of the files whose space will soon be free.
+    pub fn bytes(&self) -> u64 {
+        self.bytes.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for DeletedFile {
+    fn drop(&mut self) {
+        self.total.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn a_trash_that_lags_keeps_only_a_few_files_open() {
+    let (files, receiver) = sync_channel(MAX_FILES);
+    let trash = Trash { files, bytes: Arc::default() };
+    for _ in 0..2 * MAX_FILES {
+        trash.add(tempfile::tempfile().unwrap(), 1);
+    }
+    assert_eq!(trash.bytes(), MAX_FILES as u64);
+    assert_eq!(receiver.try_iter().count(), MAX_FILES);
+    assert_eq!(trash.bytes(), 0);
 }
 
 #[test]
