@@ -211,7 +211,8 @@ fn warn_of_servers(clusters: &[Cluster], store: Option<&Store>) {
         if let Some(numbers) = info.as_ref().ok().and_then(|it| it.get("outrun_database_numbers")) {
             warn(&format!(
                 "kvraft: {server} can't move database {numbers}: clients write faster than it is \
-                 copied. It keeps trying. Write less, or move the database back"
+                 copied. It keeps trying. Write less, repeat the move with a higher --speed, or \
+                 move the database back"
             ));
         }
     }

@@ -75,7 +75,7 @@ fn a_join_splits_only_database_0_and_only_when_told() {
     let _servers = machine.two_clusters();
     let mut client = machine.select(1, 1);
     client.expect(&[("RPUSH jobs a", "1")]);
-    fails(&machine.join(2, 1), "has had more than strings");
+    fails(&machine.join(2, 1), "may have had more than strings");
     succeeds(&format!("{} --split", machine.join(2, 1)), "The other databases keep everything");
     fails(&format!("{} --whole", machine.join(2, 1)), "has split database 0 for good");
     fails(&machine.move_database("0", 2), "has split database 0 over all slots");
@@ -92,6 +92,24 @@ fn a_join_splits_only_database_0_and_only_when_told() {
         ("LPOP jobs", "ERR unknown command 'lpop' in database 0"),
         ("SUBSCRIBE +switch-master", "subscribe"),
     ]);
+}
+
+#[test]
+fn a_join_does_not_turn_on_the_databases_unasked() {
+    let machine = Machine::new();
+    let [first, _second] = machine.two_clusters();
+    machine.client(1).expect(&[("SET a 1", "OK")]);
+    let file = machine.path("backup");
+    succeeds(&format!("backup {file} {}", machine.address(1)), "");
+    drop(first);
+    // Like an upgraded store, a restored one has only database 0.
+    succeeds(&format!("restore {file} {}", machine.path(3)), "");
+    let _third = KillOnDrop(machine.start_group(3, &[]));
+    expect_soon(machine.port(3), "GET a", "1");
+    let join = format!("{} --whole", machine.join(2, 3));
+    fails(&join, "send DATABASES ENABLE first");
+    machine.client(3).expect(&[("SELECT 1", "ERR"), ("DATABASES ENABLE", "OK")]);
+    succeeds(&join, "keeps all databases whole");
 }
 
 #[test]

@@ -10,6 +10,10 @@ use kvraft::store::internal::large;
 use kvraft_groups::Survey;
 use kvraft_server::access::Access;
 
+const TURNS_ON_DATABASES: &str = "--whole turns on the databases 1 to 63, which this store \
+    refuses so far. Clients that ignore that refusal have their keys in database 0, and would no \
+    longer find them. See docs/operate/UPGRADE.md, and send DATABASES ENABLE first";
+
 #[derive(clap::Args)]
 pub struct Join {
     /// Addresses of servers of the new group: a running cluster without keys
@@ -130,9 +134,13 @@ fn check_losses(
     layout: Layout,
 ) -> Result<(), String> {
     let &Join { split, force, ref change, .. } = arguments;
-    let Losses { mut by_split, others } = Losses::find(store, joining, &change.store.access)?;
+    let access = &change.store.access;
+    let Losses { mut by_split, mut others } = Losses::find(store, joining, access)?;
     if layout == Layout::Whole {
         by_split.clear();
+        if store.membership.is_none() && !has_databases(store, access)? {
+            others.push(TURNS_ON_DATABASES.into());
+        }
     }
     if !force && !split && !by_split.is_empty() {
         let advice = if store.membership.is_none() {

@@ -29,9 +29,7 @@ impl Losses {
 
         losses.by_split = losses_by_split(&infos);
         if has_marked_directory && losses.by_split.is_empty() {
-            losses
-                .by_split
-                .push("the store has had more than strings, perhaps also in database 0".into());
+            losses.by_split.push("the store may have had more than strings in database 0".into());
         }
         if let Some(RecentUse { count, seconds_ago, .. }) =
             recent_use(&infos, "cross_database_messages", "cross_database")
