@@ -75,6 +75,18 @@ fn a_subscriber_stays_connected_while_its_database_moves() {
 }
 
 #[test]
+fn a_subscriber_misses_no_message_of_the_handover() {
+    for server in [1, 4] {
+        let mut case = moving(&[]).at(100, server, "SUBSCRIBE c");
+        for at_ms in (290..900).step_by(5) {
+            case = case.at(at_ms, at_ms as usize % 6, &format!("PUBLISH c m{at_ms}"));
+        }
+        // The oracle demands all messages in between.
+        case.passes(&["message c m290", "message c m895", "!closes"]);
+    }
+}
+
+#[test]
 fn channels_belong_to_their_database() {
     two_groups(&[])
         .at(0, 0, "SELECT 1;HELLO 3;SUBSCRIBE c|SELECT 2;SUBSCRIBE d")
@@ -121,7 +133,7 @@ fn a_database_that_does_not_fit_holds_up_no_other() {
         .at(420, 3, "SELECT 1;SET ballast a^3000")
         .at(10_000, 0, "INFO keyspace")
         .log();
-    assert!(log.contains(r"Keyspace\r\ndb4:"), "{log}");
+    assert!(log.contains(r"Keyspace\r\ndb4:") && !log.contains("db2:"), "{log}");
 }
 
 #[test]
