@@ -212,13 +212,17 @@ impl Store {
     ) -> Result<Receipt, Refusal> {
         let &DatabaseParcel { from, database, number, id, position, is_given, .. } = parcel;
         let group = self.membership().ok_or(Refusal::NotYet)?;
-        if !self.is_whole(database) || (from != group.me() && group.plan().group(from).is_none()) {
-            return Err(Refusal::because("the database can't come from this group"));
+        if !self.is_whole(database) {
+            return Err(Refusal::because("the database isn't whole"));
         }
         let place = group.slots().get(slot_of_database(database)).place;
         // The first parcel of an abandoned copy must not clear a database that has arrived.
         if number <= place.number {
             return Ok(Receipt::Complete);
+        }
+        // This comes second: a sender that has left the store needs that answer to forget.
+        if from != group.me() && group.plan().group(from).is_none() {
+            return Err(Refusal::because("the database can't come from this group"));
         }
         // The database is coming back, and this group hasn't forgotten its last stay yet.
         if matches!(place.phase, Some(Phase::Serving | Phase::Leaving)) {

@@ -143,6 +143,12 @@ fn an_abandoned_copy_does_not_fill_its_receiver_for_ever() {
 }
 
 #[test]
+fn a_group_that_has_left_forgets_its_database() {
+    let case = Case::from_json(include_str!("left-before-forget.json")).unwrap();
+    assert_eq!(run(&case).failure, None);
+}
+
+#[test]
 fn a_store_from_before_the_databases_gets_them_in_all_groups_or_in_none() {
     let old_store = |faults| two_groups(faults).with("layout", "strings".into());
     old_store(&["0ms crash n0", "0ms crash n1", "9s restart n0", "9s restart n1"])
