@@ -230,7 +230,7 @@ impl Mover {
         }
 
         let slots = own.next_slots(to, self.parcel_bytes / BATCHES_PER_PARCEL);
-        let database = self.database_to_copy(&own, to, slots.is_some());
+        let database = self.database_to_copy(own, to, slots.is_some());
         if database.is_none() && slots.is_none() {
             return None;
         }
@@ -253,7 +253,7 @@ impl Mover {
     }
 
     /// Returns the database that a lane copies, or should begin to copy.
-    fn database_to_copy(&self, own: &Own<'_>, to: GroupId, has_slots: bool) -> Option<u8> {
+    fn database_to_copy(&self, own: Own<'_>, to: GroupId, has_slots: bool) -> Option<u8> {
         let lane = &self.lanes[&to];
         if let Some(transfer) = &lane.transfer {
             return Some(transfer.copy.target().0);

@@ -220,7 +220,7 @@ impl Store {
         if number <= place.number {
             return Ok(Receipt::Complete);
         }
-        // This comes second: a sender that has left the store needs that answer to forget.
+        // A sender that has left the store must get `Complete` above, or it keeps its copy.
         if from != group.me() && group.plan().group(from).is_none() {
             return Err(Refusal::because("the database can't come from this group"));
         }

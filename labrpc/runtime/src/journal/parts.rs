@@ -391,7 +391,7 @@ fn run(folder: &Folder, jobs: &Receiver<Job>, progress: &Progress) -> io::Result
             Job::Shrink { set, bytes } => folder.shrink_parts(set, bytes)?,
             Job::Reuse(old, new) => folder.rename(Kind::Parts, old, new)?,
             Job::Delete { set } => {
-                // Cutting frees the space in steps. After a failure, a later start deletes it.
+                // Cutting frees the space in steps. A later start deletes a file that remains.
                 let _ = folder.shrink_parts(set, 0);
                 let _ = folder.remove(Kind::Parts, set);
             }

@@ -1,7 +1,7 @@
 //! Creates the next segment in a thread, because filling a file takes too long for a step.
 //!
-//! The thread overwrites an old segment if there is one, which costs the disk less than to free its
-//! space: see `trash.rs`.
+//! The thread overwrites an old segment if there is one, because freeing space can delay syncs:
+//! see `trash.rs`.
 
 use super::error::is_disk_full;
 use super::files::{Folder, Kind};

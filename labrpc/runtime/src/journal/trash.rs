@@ -13,7 +13,7 @@ use std::thread::Builder;
 /// How much space is freed at once.
 pub const STEP_BYTES: u64 = 4 << 20;
 
-/// How many files can wait. They are open, and a server keeps only a few descriptors from clients.
+/// How many files can wait. Each takes one of the few descriptors that a server reserves.
 const MAX_FILES: usize = 16;
 
 /// Cuts a file to this length, unless it is shorter.
