@@ -61,6 +61,7 @@ pub enum Reply {
     /// A put or an append is done.
     Stored,
     /// The value that a get has read, or `None` if the key is missing.
+    #[doc(alias = "ErrNoKey")]
     Value(Option<String>),
 }
 

@@ -1,21 +1,29 @@
-//! Labs 3A and 3B: replicated services over Raft, and a linearizable key/value store built on them.
+//! Labs 3A and 3B: a linearizable key/value service over Raft, with sessions and snapshots.
 //!
-//! **To learn how lab 3 is solved, read the textbook solution in `tests/textbook` first.** It has a
-//! clerk, a server, sessions and snapshots in about 500 lines, with only what a student may use.
-//! This crate passes the same scenarios, and adds what a real server needs.
+//! The solution has about 500 lines, in files with the course's names, and uses only what a student
+//! may use. Read it in this order:
 //!
-//! | module | contents | lab |
+//! | module | contents |
+//! |---|---|
+//! | [`kv`] | the operations: `Get`, `Put`, `Append` |
+//! | [`common`] | requests and replies, and the ID that makes a retry recognizable |
+//! | [`client`] | the clerk: finds the leader, and retries until there is a reply |
+//! | [`server`] | the store with its sessions; proposing, applying and snapshots |
+//!
+//! # The same for real use
+//!
+//! In that solution, every read takes a log entry, sessions never expire, and a server encodes its
+//! whole state in one step. The other modules pass the same scenarios without these limits. Lab 4
+//! and the program `kvraft` build on them.
+//!
+//! | module | contents | folder |
 //! |---|---|---|
-//! | [`rsm`] | replicates any deterministic service: servers, sessions, a clerk | 3A, 3B |
-//! | [`store`] | the key/value store, a service | 3A |
-//! | [`kv`] | the labs' operations on the store: `Get`, `Put`, `Append` | 3A |
-//! | [`Clerk`] | a client with these operations | 3A |
-//! | [`handover`] | when to install a shard, and when to delete it | 4B |
-//! | [`slots`] | the slots of keys, for a store with several groups | |
-//! | [`recorded`] | the setup and the version of a recorded server | |
-//!
-//! Here, the hard parts of the labs are in [`rsm`], which knows nothing about keys and values. Its
-//! docs say which function implements each rule of the paper, and which features are missing.
+//! | [`rsm`] | replicates any deterministic service: servers, sessions, a clerk | `rsm` |
+//! | [`store`] | the key/value store, a service | `store` |
+//! | [`Clerk`] | a client of that store, with the lab's operations | `src` |
+//! | [`handover`] | when to install a shard, and when to delete it | `store` |
+//! | [`slots`] | the slots of keys, for a store with several groups | `store` |
+//! | [`recorded`] | the setup and the version of a recorded server | `src` |
 //!
 //! ```
 //! use kvraft::rsm::{Outcome, Service};
@@ -29,57 +37,50 @@
 //! assert_eq!(store.apply(&get), Outcome::Done(Response::Value(Some("12".into()))));
 //! ```
 //!
-//! # Names in the labs
-//!
-//! | the labs | here |
-//! |---|---|
-//! | `StartKVServer` | [`rsm::Server::boot`] with a [`store::Store`] |
-//! | `maxraftstate`; -1 | [`rsm::Config::max_raft_state`]; `None` |
-//! | `MakeClerk`, `nrand` | [`Clerk::new`], [`rsm::ClientId::random`] |
-//! | `Get`, `Put`, `Append` | [`Clerk::get`], [`Clerk::put`], [`Clerk::append`]; then [`Clerk::answer`] returns the result |
-//! | `ErrNoKey` | [`kv::Reply::Value`] with `None` |
-//! | `ErrWrongLeader` | [`rsm::Answer::NotLeader`] |
-//! | `Op`, in the log | private to [`rsm`]: a no-op, a client's [`rsm::Request`], or an internal operation of the service |
-//! | the goroutine that reads `applyCh` | part of every step of [`rsm::Server`] |
-//!
 //! To write and test your own service, start with the example `lock`
 //! (`cargo run -p kvraft --example lock`) and the documentation of [`rsm`].
 //!
+//! # Names in the labs
+//!
+//! | the labs | the solution | for real use |
+//! |---|---|---|
+//! | `StartKVServer` | [`server::Server::boot`] | [`rsm::Server::boot`] with a [`store::Store`] |
+//! | `maxraftstate`; -1 | [`rsm::Config::max_raft_state`]; `None` | the same |
+//! | `MakeClerk` | [`client::Clerk::new`] | [`Clerk::new`] |
+//! | `nrand` | [`rsm::ClientId::random`] | the same |
+//! | `Get`, `Put`, `Append` | [`client::Clerk::start`] | [`Clerk::get`] and its neighbours |
+//! | `ErrNoKey` | an empty string | [`kv::Reply::Value`] with `None` |
+//! | `ErrWrongLeader` | [`common::Reply::NotLeader`] | [`rsm::Answer::NotLeader`] |
+//! | `Op`, in the log | `Command` in [`server`] | private to [`rsm`] |
+//! | the goroutine that reads `applyCh` | `Server::apply`, in every step | the same |
+//!
 //! # Tests
 //!
-//! The tests in `tests/all` cover the store, a single server and a single clerk. The package
-//! `scenarios` runs whole clusters under faults and checks the histories of their clients for
-//! linearizability.
+//! In this folder, `cargo test 3A` and `cargo test 3B` run the course's tests on the solution.
+//! Their scripts are in the workspace's `tests/scenarios/src/suites`. The tests in `tests/all`
+//! cover the store, and a single server and clerk of [`rsm`].
 
-#![cfg_attr(not(feature = "store"), allow(dead_code, rustdoc::broken_intra_doc_links))]
+#![cfg_attr(not(feature = "default"), allow(rustdoc::broken_intra_doc_links))]
 
 #[doc(hidden)]
 #[cfg(feature = "balance")]
 pub mod balance;
-#[cfg(feature = "store")]
-mod clerk;
-#[cfg(feature = "rsm")]
-mod encodings;
-#[cfg(feature = "store")]
-pub mod handover;
+#[cfg(feature = "textbook")]
+pub mod client;
+#[cfg(feature = "textbook")]
+pub mod common;
 pub mod kv;
 #[cfg(feature = "rsm")]
 pub mod recorded;
-#[cfg(feature = "rsm")]
-pub mod rsm;
-/// The types that solutions of the labs share. The feature `rsm` adds the replicated services.
-#[cfg(not(feature = "rsm"))]
-pub mod rsm {
-    mod config;
-    mod ids;
+#[cfg(feature = "textbook")]
+pub mod server;
+#[cfg(feature = "store")]
+mod store_clerk;
 
-    pub use config::{Config, Reads};
-    pub use ids::{ClientId, Seq};
-}
+#[doc(inline)]
+pub use kvraft_rsm as rsm;
 #[cfg(feature = "store")]
-pub mod slots;
+#[doc(inline)]
+pub use kvraft_store::{self as store, handover, slots};
 #[cfg(feature = "store")]
-pub mod store;
-
-#[cfg(feature = "store")]
-pub use clerk::Clerk;
+pub use store_clerk::Clerk;

@@ -29,7 +29,7 @@ pub struct Setup {
 impl Setup {
     /// Describes a server of the service `S`.
     pub fn of<S: Service>(servers: u16, config: Config, max_data: usize) -> Self {
-        Self { service: type_name::<S>().to_string(), servers, config, max_data }
+        Self { service: recorded_name::<S>(), servers, config, max_data }
     }
 
     /// Boots the server. `service` must be in its initial state.
@@ -83,6 +83,27 @@ impl Setup {
 
     /// Returns the type of the recorded service if it isn't `S`.
     pub fn other_service<S: Service>(&self) -> Option<&str> {
-        (self.service != type_name::<S>()).then_some(&self.service)
+        (self.service != recorded_name::<S>()).then_some(&self.service)
     }
+}
+
+/// The paths that recordings have for the types that this package re-exports.
+const RECORDED_PATHS: [(&str, &str); 4] = [
+    ("kvraft_rsm::", "kvraft::rsm::"),
+    ("kvraft_store::handover::", "kvraft::handover::"),
+    ("kvraft_store::slots::", "kvraft::slots::"),
+    ("kvraft_store::", "kvraft::store::"),
+];
+
+/// Returns the name of a service in recordings. It must be the same in every version.
+fn recorded_name<S>() -> String {
+    let ends_path = |it: char| !(it.is_alphanumeric() || it == '_' || it == ':');
+    let mut name = String::new();
+    for path in type_name::<S>().split_inclusive(ends_path) {
+        match RECORDED_PATHS.iter().find(|(real, _)| path.starts_with(real)) {
+            Some((real, recorded)) => name += &path.replacen(real, recorded, 1),
+            None => name += path,
+        }
+    }
+    name
 }

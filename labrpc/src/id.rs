@@ -14,6 +14,7 @@ use std::fmt;
 /// assert_eq!(second.index(), 1);
 /// ```
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[doc(alias = "ClientEnd")]
 pub struct NodeId(u16);
 
 impl NodeId {

@@ -63,6 +63,7 @@ impl Chance {
 /// assert_eq!("reliable late".parse(), Ok(Network::reliable().with_late_messages()));
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(alias = "LongDelays", alias = "LongReordering")]
 pub struct Network {
     /// The delay of every message. Each delay in this type is drawn uniformly from its range, end
     /// excluded. If a range is empty, the delay is its start.

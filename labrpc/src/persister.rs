@@ -35,15 +35,19 @@ use syncs::Syncs;
 /// ```
 pub trait Persister {
     /// Returns the last saved state; empty on a new disk.
+    #[doc(alias = "ReadRaftState")]
     fn state(&self) -> &[u8];
 
     /// Replaces the state.
+    #[doc(alias = "SaveRaftState")]
     fn save_state(&mut self, bytes: &[u8]);
 
     /// Returns the last saved snapshot; empty on a new disk.
+    #[doc(alias = "ReadSnapshot")]
     fn snapshot(&self) -> &[u8];
 
     /// Replaces the snapshot. Doesn't change the log.
+    #[doc(alias = "SaveStateAndSnapshot")]
     fn save_snapshot(&mut self, bytes: &[u8]);
 
     /// Returns the indexes of the records in the log; `1..1` on a new disk.
@@ -71,6 +75,7 @@ pub trait Persister {
 
     /// Returns the size of the state and all records in bytes. The labs limit this size with
     /// `maxraftstate`.
+    #[doc(alias = "RaftStateSize")]
     fn raft_state_bytes(&self) -> usize;
 
     /// Returns false if the disk is nearly full: only a reserve is left. A process should then take
@@ -102,6 +107,13 @@ pub trait Persister {
     /// recording doesn't have it.
     #[doc(hidden)]
     fn free_bytes(&self) -> u64 {
+        u64::MAX
+    }
+
+    /// Returns the length of the longest command after which the disk may still have room. A
+    /// recording doesn't have it.
+    #[doc(hidden)]
+    fn max_command(&self) -> u64 {
         u64::MAX
     }
 
@@ -195,6 +207,7 @@ pub struct Writes {
 /// assert_eq!(a, b);
 /// ```
 #[derive(Clone)]
+#[doc(alias = "MakePersister")]
 pub struct Disk {
     state: Vec<u8>,
     snapshot: Vec<u8>,

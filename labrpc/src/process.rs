@@ -241,6 +241,7 @@ impl<'a, M> Context<'a, M> {
     /// if the message [may precede the sync](Wire::may_precede_sync).
     ///
     /// A message to the node itself goes over the network too, so it can be late or lost.
+    #[doc(alias = "Call")]
     pub fn send(&mut self, to: NodeId, message: M) {
         self.outbox.push((to, message));
     }

@@ -95,6 +95,7 @@ const MAX_EVENTS_AT_ONCE: u32 = 1_000_000;
 /// assert_eq!(world.node(b).unwrap().heard, ["n0: good morning"]);
 /// ```
 #[allow(clippy::struct_excessive_bools, reason = "they don't depend on each other")]
+#[doc(alias = "MakeNetwork")]
 pub struct World<P: Process> {
     seed: u64,
     codec: Codec<P::Message>,

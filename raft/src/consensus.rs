@@ -63,9 +63,11 @@ pub trait Consensus: Sized + Clone {
     ///
     /// Outside the labs: `peers` stays the same after a [membership change](Consensus::change), and
     /// is empty for a server that such a change has added.
+    #[doc(alias = "Make", alias = "Persister", alias = "readPersist")]
     fn boot(cx: &mut Context<'_, Self::Message>, peers: &[NodeId], config: Config) -> Self;
 
     /// Returns the server's status; `GetState` in the labs.
+    #[doc(alias = "GetState")]
     fn status(&self) -> Status;
 
     /// Handles a request or a reply from the server `from`.
@@ -78,6 +80,7 @@ pub trait Consensus: Sized + Clone {
 
     /// Acts on the timers that are due. The driver calls this at the time that
     /// [`next_wakeup`](Consensus::next_wakeup) returned.
+    #[doc(alias = "ticker")]
     fn on_wakeup(&mut self, cx: &mut Context<'_, Self::Message>);
 
     /// Returns when to call [`on_wakeup`](Consensus::on_wakeup) next; `None` if no timer is
@@ -89,6 +92,7 @@ pub trait Consensus: Sized + Clone {
     /// command's position in the log at once, before the command is committed. Until the commit, a
     /// later leader may put another command in its place. The command must not be longer than
     /// [`COMMAND_LIMIT`](crate::COMMAND_LIMIT).
+    #[doc(alias = "Start")]
     fn propose(
         &mut self,
         cx: &mut Context<'_, Self::Message>,
@@ -98,6 +102,7 @@ pub trait Consensus: Sized + Clone {
     /// Returns the next committed command or snapshot that the service must apply, if there is one;
     /// `applyCh` in the labs. Commands come in log order, each only once. But after a restart
     /// everything comes again: first the snapshot, if there is one, and then the commands after it.
+    #[doc(alias = "applyCh")]
     fn next_applied<'a>(&'a mut self, disk: &'a dyn Persister) -> Option<Applied<'a>>;
 
     /// Saves a snapshot and trims the log; `Snapshot` in the labs. `state` is the service's state
@@ -341,6 +346,7 @@ pub trait Consensus: Sized + Clone {
 /// assert_eq!(count, 10);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[doc(alias = "ApplyMsg")]
 pub enum Applied<'a> {
     /// A committed command.
     Command {

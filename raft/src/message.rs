@@ -52,6 +52,7 @@ pub enum Message {
 /// assert!(request.last >= LogId::new(2, 9));
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[doc(alias = "RequestVoteArgs")]
 pub struct RequestVote {
     /// The candidate's term.
     pub term: Term,
@@ -89,6 +90,7 @@ pub struct RequestVoteReply {
 /// );
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[doc(alias = "AppendEntriesArgs")]
 pub struct AppendEntries {
     /// The leader's term.
     pub term: Term,
@@ -168,6 +170,7 @@ pub enum AppendOutcome {
 /// );
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[doc(alias = "InstallSnapshotArgs")]
 pub struct InstallSnapshot {
     /// The leader's term.
     pub term: Term,

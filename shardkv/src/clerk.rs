@@ -83,6 +83,7 @@ impl Clerk {
     ///
     /// # Panics
     /// If `masters` is empty.
+    #[doc(alias = "MakeClerk")]
     pub fn new<M>(cx: &mut Context<'_, M>, masters: Vec<NodeId>) -> Self {
         assert!(!masters.is_empty(), "a clerk needs at least one server of the master");
         Self {

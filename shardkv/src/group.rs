@@ -29,6 +29,7 @@ use shardmaster::Gid;
 /// assert_eq!(store.config().num, ConfigNum::FIRST);
 /// ```
 #[derive(Clone, Debug)]
+#[doc(alias = "ShardKV")]
 pub struct Group<R: Consensus> {
     server: Server<Store, R>,
     masters: Vec<NodeId>,
@@ -47,6 +48,7 @@ impl<R: Consensus> Group<R> {
     ///
     /// # Panics
     /// If `shards` is 0 or `masters` is empty.
+    #[doc(alias = "StartServer")]
     pub fn boot(
         cx: &mut Cx<'_, R>,
         gid: Gid,

@@ -14,6 +14,7 @@ use shardmaster::Shard;
 ///
 /// # Panics
 /// If `shards` is 0.
+#[doc(alias = "key2shard")]
 pub fn shard_of(key: impl AsRef<[u8]>, shards: usize) -> Shard {
     let first = key.as_ref().first().map_or(0, |byte| usize::from(*byte));
     Shard::new((first % shards) as u16)

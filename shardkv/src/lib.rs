@@ -256,9 +256,9 @@
 //!
 //! # Tests
 //!
-//! The tests in `tests/all` need no network: they drive a store, one server or one clerk. The package
-//! `scenarios` runs whole clusters under faults and checks the histories of their clients for
-//! linearizability.
+//! The tests in `tests/all` need no network: they drive a store, one server or one clerk.
+//! `cargo test 4B` runs the course's tests on whole clusters under faults. Their scripts are in the
+//! workspace's `tests/scenarios/src/suites`.
 
 #![cfg_attr(not(feature = "reference"), allow(rustdoc::broken_intra_doc_links))]
 

@@ -63,6 +63,7 @@ pub enum StoreReply {
     Client(kv::Reply),
     /// To a client: this group doesn't own the key's shard. The number is that of the group's
     /// latest configuration. The client should ask the master.
+    #[doc(alias = "ErrWrongGroup")]
     WrongGroup(ConfigNum),
     /// To a client: the key's shard hasn't arrived yet. The client should try again.
     NotYet,

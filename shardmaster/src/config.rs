@@ -11,6 +11,7 @@ use std::fmt;
 /// use shardmaster::{Master, SHARDS};
 /// assert_eq!(Master::default().latest().shards.len(), usize::from(SHARDS));
 /// ```
+#[doc(alias = "NShards")]
 pub const SHARDS: u16 = 10;
 
 /// The id of a replica group. In the labs, gid 0 means "no group". This crate uses `None` instead.

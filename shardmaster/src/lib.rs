@@ -67,8 +67,8 @@
 //!
 //! # Tests
 //!
-//! `tests/all` tests one master alone. The package `scenarios` runs clusters of masters under
-//! faults.
+//! `tests/all` tests one master alone. `cargo test 4A` runs the course's tests on clusters of
+//! masters. Their scripts are in the workspace's `tests/scenarios/src/suites`.
 
 #![cfg_attr(not(feature = "reference"), allow(dead_code, rustdoc::broken_intra_doc_links))]
 

@@ -24,6 +24,7 @@ use std::collections::BTreeMap;
 /// assert_eq!(master.latest().shards, [Some(Gid::new(1)); 10]);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(alias = "ShardMaster", alias = "ShardCtrler", alias = "StartServer")]
 pub struct Master {
     /// All configurations, by number.
     configs: Vec<Config>,

@@ -9,6 +9,10 @@ use std::time::Duration;
 /// For how long a link counts as busy after its last progress.
 const BUSY_TIME: Duration = Duration::from_secs(1);
 
+/// For how long a group counts as busy after it has said so. Every second survey may go to its
+/// leader, which can't reply.
+const WORK_TIME: Duration = Duration::from_millis(2_500);
+
 #[derive(Default)]
 pub(super) struct Contacts {
     groups: LiteMap<GroupId, Contact>,
@@ -25,6 +29,8 @@ struct Contact {
     server: usize,
     /// Whether the last request for a survey has no reply yet.
     is_asked: bool,
+    /// When the group last said that it does long work.
+    busy_at: Option<Instant>,
 }
 
 /// The way to a server.
@@ -33,6 +39,8 @@ struct Link {
     /// What has gone wrong since its last reply.
     trouble: Option<Trouble>,
     progress_at: Option<Instant>,
+    /// When its group first served a read during this trouble.
+    bypassed_at: Option<Instant>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,6 +87,34 @@ impl Contacts {
         self.link(address).progress_at = Some(now);
     }
 
+    pub fn on_long_work(&mut self, now: Instant, group: GroupId) {
+        self.groups.entry(group).or_default().busy_at = Some(now);
+    }
+
+    /// Iterates over the groups that do long work.
+    pub fn busy_groups(&self, now: Instant) -> impl Iterator<Item = GroupId> {
+        let is_busy =
+            move |contact: &Contact| contact.busy_at.is_some_and(|at| now < at + WORK_TIME);
+        self.groups.iter().filter(move |(_, contact)| is_busy(contact)).map(|(id, _)| *id)
+    }
+
+    /// Notes that the leader of a group has served a read, so that it could have replied.
+    pub fn on_served(&mut self, now: Instant, group: &Group) {
+        for address in &group.servers {
+            if self.has_trouble(address) {
+                self.link(address).bypassed_at.get_or_insert(now);
+            }
+        }
+    }
+
+    /// Returns whether long work can't be the reason for the silence of a server.
+    pub fn is_bypassed(&self, now: Instant, address: &str) -> bool {
+        self.links
+            .get(address)
+            .and_then(|it| it.bypassed_at)
+            .is_some_and(|at| now >= at + BUSY_TIME)
+    }
+
     /// Turns away from a server of a group, until it replies again.
     pub fn on_trouble(&mut self, group: &Group, address: &str, trouble: Trouble) {
         let link = self.link(address);
@@ -89,8 +125,11 @@ impl Contacts {
     /// Learns from a reply. `leader` is the place of the leader, or `None` if the server is of no
     /// use now.
     pub fn on_reply(&mut self, group: &Group, from: &str, leader: Option<u16>) {
-        if self.links.get_mut(from).and_then(|it| it.trouble.take()) == Some(Trouble::Lost) {
-            self.returned.push(group.id);
+        if let Some(link) = self.links.get_mut(from) {
+            link.bypassed_at = None;
+            if link.trouble.take() == Some(Trouble::Lost) {
+                self.returned.push(group.id);
+            }
         }
         self.groups.entry(group.id).or_default().is_asked = false;
         let Some(leader) = leader.map(usize::from) else { return self.avoid(group, from) };

@@ -16,6 +16,10 @@ pub(super) const SECOND_OPINION: u64 = 1;
 /// The answer of a server that doesn't take a request now. The sender repeats it.
 pub(super) const TRY_AGAIN: Answer = Answer::None(NoAnswer::NoMajority);
 
+/// Follows the reply to a survey, with the same id, while the group does long work. Earlier versions
+/// take it for a sign that the link makes progress.
+pub(super) const GROUP_IS_BUSY: Answer = Answer::Done(Response::Stored);
+
 /// Returns an operation that shows whether a group has a majority. Any group can do it at any time.
 pub(super) fn ping(plan: Plan) -> GroupOp {
     GroupOp::Adopt(plan)

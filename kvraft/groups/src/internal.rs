@@ -12,11 +12,13 @@ use crate::contacts::Trouble;
 use crate::encodings::TRY_AGAIN;
 use crate::router::Sender;
 use crate::visits::Visitor;
-use crate::{Answer, Member, Name, routed_form};
+use crate::{Answer, Ask, Member, Name, Request, membership, routed_form};
 use kvraft::rsm::internal::Envelope;
-use kvraft::rsm::{Gateway, Seq, SessionId};
-use kvraft::store::{Command, Store};
-use labrpc::Instant;
+use kvraft::rsm::{ClientId, Gateway, OnceOp, Seq, SessionId};
+use kvraft::slots::slot_of_database;
+use kvraft::store::group::{GroupOp, Route};
+use kvraft::store::{Command, Response, Store};
+use labrpc::{Instant, NodeId};
 use raft::Consensus;
 use std::time::Duration;
 
@@ -76,6 +78,45 @@ impl Member {
             || !self.visits.new.is_empty()
     }
 
+    /// Returns whether long work delays a database, or with `None` any group.
+    pub fn is_delayed(&self, now: Instant, database: Option<u8>) -> bool {
+        match database {
+            Some(database) => self.view.is_delayed(now, slot_of_database(database)),
+            None => self.view.contacts.busy_groups(now).next().is_some(),
+        }
+    }
+
+    /// Returns a number that grows when a database is served again after the loss of its group.
+    /// It may be 0 while the database has no known group.
+    pub fn era_of<R: Consensus>(&self, gateway: &Gateway<Store, R>, database: u8) -> u64 {
+        let slot = slot_of_database(database);
+        let routed = self.view.route(slot).map_or(0, |(number, _)| number);
+        // The view can lag behind this server's own replica.
+        let own = membership(gateway).map_or(0, |it| it.slots().get(slot).place.number);
+        // The lower half of a slot's number counts its moves: see `Plan::era`.
+        routed.max(own) >> u32::BITS
+    }
+
+    /// Returns a visit for each voter of each group but `me`, with its address. The driver sends
+    /// these requests, and takes their replies.
+    pub fn visits_to_all(&self, me: NodeId, id: u64, question: Envelope) -> Vec<(String, Request)> {
+        let Some(plan) = &self.view.plan else { return Vec::new() };
+        let command = Command::In { database: 0, command: Box::new(Command::carrying(question)) };
+        let route = Route { slots: Vec::new(), own_since: None };
+        let session = SessionId { client: ClientId::new(id), since: 0 };
+        let op = Command::from(GroupOp::Client { route, command });
+        let ask = Ask::Do(OnceOp { session, seq: Seq::new(1), op });
+        let own = self.voters.servers.iter().find(|it| it.0 == me).map(|it| &it.1);
+        let mut visits = Vec::new();
+        for group in plan.living() {
+            for address in group.servers.iter().filter(|it| Some(*it) != own) {
+                let to = Some((plan.store, group.id));
+                visits.push((address.clone(), Request { id, to, ask: ask.clone() }));
+            }
+        }
+        visits
+    }
+
     /// Returns the next visit, which the driver must [end](Self::end_visit).
     #[inline]
     pub fn next_visit(&mut self) -> Option<Visit> {
@@ -93,7 +134,7 @@ impl Member {
         let Some((visitor, op)) = self.visits.end(id) else { return };
         let store = gateway.server().service().service();
         let answer = match answer {
-            Some(answer) => Answer::Done(answer.into_response()),
+            Some(answer) => Answer::Done(Response::carrying(answer)),
             None => store.refuses_to_run(&op).map_or(TRY_AGAIN, Answer::Refused),
         };
         match visitor {

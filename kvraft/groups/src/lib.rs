@@ -60,11 +60,11 @@ pub use view::is_fulfilled;
 
 use condition::Health;
 use contacts::Trouble;
-use encodings::{Outcome, SECOND_OPINION, TRY_AGAIN, ping};
+use encodings::{GROUP_IS_BUSY, Outcome, SECOND_OPINION, SURVEY, TRY_AGAIN, ping};
 use failure_detector::FailureDetector;
 use kvraft::rsm::{ClientId, Finished, Gateway, MessageOf, NoAnswer, Once, OnceOp, Seq, SessionId};
 use kvraft::store::group::{GroupId, LEVEL, Membership};
-use kvraft::store::{Command, Response, Store};
+use kvraft::store::{Command, Failure, Response, Store};
 use labrpc::{Context, Instant, NodeId, Rng};
 use message::Sizes;
 use mover::Mover;
@@ -72,6 +72,7 @@ use raft::Consensus;
 use router::{Router, Sender};
 use rpcs::{Caller, Ended, Rpcs, deadline};
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 use view::View;
 use visits::{Visitor, Visits, as_visit};
@@ -89,6 +90,10 @@ const MAX_LEAD: u64 = 1 << 32;
 
 /// How often a server tells other groups that its leader is busy.
 const BUSY_INTERVAL: Duration = Duration::from_millis(300);
+
+/// A server has had a long step if its wake-up is this late. Only this much of each such step
+/// counts towards timeouts, because the server reads replies only between them.
+const STALL: Duration = Duration::from_millis(150);
 
 /// An operation of another server, which the gateway does.
 struct Forwarded {
@@ -117,6 +122,8 @@ pub struct Member {
     requests: BTreeMap<usize, Forwarded>,
     /// When their senders may next be told that the leader is busy.
     tell_busy_at: Instant,
+    /// When it last advanced, and when it wanted to go on.
+    sleep: Option<Range<Instant>>,
     visits: Visits,
     replies: VecDeque<(usize, Reply)>,
     finished: VecDeque<Finished<Response>>,
@@ -153,6 +160,7 @@ impl Member {
             mover: Mover::new(rng.next_u64()),
             requests: BTreeMap::new(),
             tell_busy_at: Instant::ZERO,
+            sleep: None,
             visits: Visits::default(),
             replies: VecDeque::new(),
             finished: VecDeque::new(),
@@ -261,6 +269,9 @@ impl Member {
             Ask::Do(op) if as_visit(&op.op).is_some() => {
                 return self.visits.add(Visitor::Other(from, id), op.op);
             }
+            Ask::Do(op) if mover::exceeds_disks(gateway, &op.op, cx.now) => {
+                Answer::Refused(Response::Failed(Failure::NoRoom))
+            }
             Ask::Do(op) if matches!(op.op, Command::Group { .. }) => {
                 let session = gateway.open();
                 let is_in_database = !matches!(op.op.split_database().1, Command::Group { .. });
@@ -279,7 +290,18 @@ impl Member {
             // Only the driver knows whom it can reach.
             Ask::Do(_) | Ask::Reach(_) => TRY_AGAIN,
         };
+        let is_routers_survey = id == SURVEY && to.is_some() && matches!(answer, Answer::Survey(_));
         self.reply(gateway, from, id, answer);
+        if is_routers_survey && self.does_long_work(gateway, cx.now) {
+            self.reply(gateway, from, id, GROUP_IS_BUSY);
+        }
+    }
+
+    /// Over links that may lose a request unnoticed, nothing may wait for long work.
+    fn does_long_work<R: Consensus>(&self, gateway: &Gateway<Store, R>, now: Instant) -> bool {
+        self.rpcs.are_links_reliable
+            && gateway.leader().is_some()
+            && gateway.server().is_cluster_busy(now)
     }
 
     /// Answers a request, for example one that the driver has handled.
@@ -303,6 +325,7 @@ impl Member {
                 Answer::Reached(Ok(())) if reply.id == SECOND_OPINION => {
                     self.health.on_reached(now);
                 }
+                Answer::Done(_) if reply.id == SURVEY => self.view.on_long_work(now, from),
                 Answer::Busy => self.on_progress(now, from),
                 answer => {
                     if matches!(answer, Answer::Done(_)) {
@@ -334,17 +357,22 @@ impl Member {
         if is_leader_busy {
             self.maybe_tell_busy(gateway, cx.now);
         }
+        self.allow_for_long_work(gateway, me, cx.now);
         self.rpcs.on_wakeup(cx, &mut self.view, is_leader_busy || gateway.is_busy(cx.now));
         self.view.ask(cx.now, me, &mut self.rpcs.requests);
         self.view.contacts.suspects.extend(gateway.leader().is_none().then_some(me));
         self.detector.advance(cx.now, &mut self.view, &mut self.rpcs);
-        while let Some(Ended { id, caller, group, outcome }) = self.rpcs.next_finished() {
+        while let Some(Ended { id, caller, group, outcome, deadline }) = self.rpcs.next_finished() {
             if matches!(outcome, Outcome::Done(_)) {
                 self.detector.on_answer(group, &mut self.rpcs);
+                if matches!(caller, Caller::Check) {
+                    self.view.on_served(cx.now, group);
+                }
             }
             match caller {
                 Caller::Check => self.detector.on_outcome(cx, id, &outcome, &mut self.rpcs),
                 Caller::Client(session) => {
+                    self.router.extend(session, deadline);
                     self.router.on_outcome(cx, &mut self.view, (session, id), outcome);
                 }
                 Caller::Mover(lane) => self.mover.on_outcome(cx, lane, outcome),
@@ -369,6 +397,27 @@ impl Member {
         let others =
             self.voters.servers.iter().filter(|(id, _)| *id != cx.me).map(|(_, address)| address);
         self.rpcs.requests.extend(self.health.ask(cx.now, &self.view, &self.detector, others));
+        self.sleep = self.next_wakeup().map(|at| cx.now..at.max(cx.now));
+    }
+
+    /// Keeps the long work of this group, and of this server, from counting towards timeouts.
+    fn allow_for_long_work<R: Consensus>(
+        &mut self,
+        gateway: &Gateway<Store, R>,
+        me: GroupId,
+        now: Instant,
+    ) {
+        if self.does_long_work(gateway, now) {
+            self.view.contacts.on_long_work(now, me);
+        }
+        if let Some(sleep) = &self.sleep
+            && now >= sleep.end + STALL
+            && self.rpcs.are_links_reliable
+        {
+            let time = now.since(sleep.start + STALL);
+            self.rpcs.skip_time(time, now);
+            self.router.skip_time(time, now);
+        }
     }
 
     /// Tells other groups to keep waiting. A script may take longer than their clients would wait.

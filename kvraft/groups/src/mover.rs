@@ -4,20 +4,53 @@
 //! the moves to itself. The lane for its own group adopts plans, and deletes what it has given
 //! away. All that matters is in the logs: a new leader finds there what to do. It only has to begin
 //! the copy of a database again.
+//!
+//! There are two protocols. [`slots`] gives slots away, and then sends their keys. No group serves
+//! them meanwhile. That would take too long for a whole database, so [`databases`] copies it while
+//! it is still served, and only then lets its slot move.
+//!
+//! # The states of a move
+//!
+//! A lane is in one [`Step`]. From `Idle`, [`Mover::next_work`] finds the next one in the replica.
+//! A failure leads back to `Idle`, through `Abandon` if the copy must begin again.
+//!
+//! | step | protocol | the lane | after success |
+//! |---|---|---|---|
+//! | `Tell` | both | sends the plan | `Idle` |
+//! | `Copy` | databases | sends a parcel of the database | `Idle` |
+//! | `AskForRoom` | databases | asks whether the whole database fits | `Idle` |
+//! | `Abandon` | databases | must end its copy | `Idle` |
+//! | `Ask` | slots | asks whether the receiver is ready | `Give` |
+//! | `Give` | slots | must propose `Give` to its own group | `Idle` |
+//! | `Send` | slots | sends a parcel of keys | `Send`, or `Forget` after the last parcel |
+//! | `Forget` | slots | must propose `Forget` to its own group | `Idle` |
+//!
+//! # Invariants
+//!
+//! These hold each time the mover has looked for work, whatever other servers have answered.
+//! [`Lane::check_invariants`] checks them.
+//!
+//! 1. In `Tell`, `Copy`, `AskForRoom` and `Ask`, an operation is under way. In `Give` and `Forget`,
+//!    none is: its outcome would replace the step.
+//! 2. In `Copy` and `AskForRoom`, the lane has a copy.
+//! 3. No lane is in `Abandon`, so no parcel of a refused copy follows.
+//! 4. In `Ask` and `Give`, a lane with a copy moves only the slot of that database, and the copy is
+//!    for the slot's next number.
 
+mod databases;
 mod lane;
 mod own;
+mod slots;
 mod transfer;
 
 use super::encodings::Outcome;
 use super::rpcs::{Caller, Rpcs, deadline};
 use super::view::View;
-use kvraft::rsm::{ClientId, Gateway, OnceOp, SessionId};
-use kvraft::slots::{Slot, slot_of_database};
-use kvraft::store::Store;
+use kvraft::rsm::{ClientId, Gateway, OnceOp, Service, SessionId};
 use kvraft::store::group::{GroupId, GroupOp, Plan};
 use kvraft::store::internal::Receipt;
-use kvraft::store::internal::copy::{Broken, Outgoing, drop_unwanted_copy};
+use kvraft::store::internal::copy::drop_unwanted_copy;
+use kvraft::store::{Command, Store};
 use labrpc::{Context, Instant};
 use lane::{Lane, PAUSE, Step};
 use litemap::LiteMap;
@@ -25,9 +58,7 @@ use own::Own;
 use raft::Consensus;
 use std::collections::BTreeSet;
 use std::mem;
-use std::ops::Range;
 use std::time::Duration;
-use transfer::{Next, ParcelSize, Transfer};
 
 /// The size of a parcel. Servers do nothing else while they store one.
 const PARCEL_BYTES: usize = 1 << 20;
@@ -56,8 +87,39 @@ pub(super) struct Mover {
     pub last_pause: Option<Duration>,
 }
 
-/// A step, the group that does it, and its operation.
-type Work = (Step, GroupId, GroupOp);
+/// The next operation of a lane.
+struct Work {
+    /// The lane's step while the operation is under way.
+    step: Step,
+    /// The group that does the operation.
+    group: GroupId,
+    op: GroupOp,
+}
+
+impl Work {
+    /// Returns work for the leader's own group. The lane needn't remember it, because the replica
+    /// will show its effect.
+    fn at_home(store: &Store, op: GroupOp) -> Self {
+        Self { step: Step::Idle, group: Own::of(store).group.me(), op }
+    }
+}
+
+/// Returns whether a command is a large parcel that this leader would have to abandon. Each attempt
+/// would fill the disks, and the group's own clients would be refused meanwhile.
+pub(super) fn exceeds_disks<R: Consensus>(
+    gateway: &Gateway<Store, R>,
+    command: &Command,
+    now: Instant,
+) -> bool {
+    let (server, store) = (gateway.server(), gateway.server().service().service());
+    let is_parcel =
+        matches!(command, Command::Group { op, .. } if matches!(**op, GroupOp::Receive(_)));
+    if !is_parcel || server.leading_term().is_none() || store.without_room(command).is_none() {
+        return false;
+    }
+    let bytes = labgob::encoded_len(command);
+    bytes > store.sizes().deletion && bytes as u64 > server.max_command(now)
+}
 
 impl Mover {
     pub fn new(random: u64) -> Self {
@@ -138,19 +200,26 @@ impl Mover {
             let next = if to == me {
                 let op = Own::of(store).next_own_op(view);
                 op.or_else(|| drop_unwanted_copy(store, self.new_id()))
-                    .map(|op| (Step::Idle, me, op))
+                    .map(|op| Work::at_home(store, op))
             } else {
-                self.next_step(cx, store, to, step, view)
+                self.next_work(cx, store, to, step, view)
             };
-            let Some((step, group, op)) = next else { continue };
+            let Some(Work { step, group, op }) = next else { continue };
             let lane = self.lane(to);
-            (lane.step, lane.is_busy, lane.seq) = (step, true, lane.seq.next());
+            lane.step = step;
+            lane.is_busy = true;
+            lane.seq = lane.seq.next();
             // The receiver of a parcel raises its count to this one, which is at least that of the
             // parcel.
             let session = SessionId { client: lane.client, since: view.writes };
             let deadline = deadline(cx.now, labgob::encoded_len(&op));
             let op = OnceOp { session, seq: lane.seq, op: op.into() };
             rpcs.start(Caller::Mover(to), group, op, deadline);
+        }
+        for (to, lane) in &self.lanes {
+            if lane.step != Step::Idle {
+                lane.check_invariants(*to);
+            }
         }
     }
 
@@ -166,35 +235,8 @@ impl Mover {
         }
     }
 
-    /// Ends the copies that are broken, or whose databases no longer move to their groups.
-    fn end_useless_copies<M>(&mut self, cx: &mut Context<'_, M>, store: &mut Store) {
-        for (to, lane) in &mut self.lanes {
-            let Some(transfer) = &lane.transfer else { continue };
-            let (database, number) = transfer.copy.target();
-            let own = Own::of(store);
-            let is_wanted = own.number_of_move(database, *to) == Some(number)
-                && own.group.plan().group(*to).is_some()
-                && lane.step != Step::Abandon;
-            // A receiver can't have a database that is still served here.
-            let is_confused = transfer.is_complete() && store.serves(database);
-            let state = transfer.copy.check(store);
-            if state == Err(Broken::Outrun) {
-                cx.note("database is written too fast", format_args!("{database}"));
-                self.outrun.insert(database);
-            }
-            if !is_wanted || is_confused || state.is_err() {
-                lane.end_transfer(store);
-            }
-        }
-        let group = Own::of(store).group;
-        self.outrun.retain(|database| {
-            let wish = *group.plan().wishes.get(slot_of_database(*database));
-            store.serves(*database) && wish != group.me()
-        });
-    }
-
-    /// Returns the next step of the moves to a group.
-    fn next_step<M>(
+    /// Returns the next operation of the moves to a group. A move that has begun comes first.
+    fn next_work<M>(
         &mut self,
         cx: &mut Context<'_, M>,
         store: &mut Store,
@@ -203,30 +245,40 @@ impl Mover {
         view: &mut View,
     ) -> Option<Work> {
         let own = Own::of(store);
-        let (me, plan) = (own.group.me(), own.group.plan());
-        if let Step::Forget(slots, number) = step {
-            return Some((Step::Idle, me, GroupOp::Forget { slots, number }));
+        if let Step::Forget(run) = step {
+            return Some(slots::forget(store, run));
         }
         if own.is_back() {
             return None;
         }
-        if let Some((slots, number)) = own.leaving_for(to) {
-            return Some(self.send_given(cx, store, to, (slots, number), step, view));
+        if let Some(run) = own.leaving_for(to) {
+            // The database of a slot comes before its keys.
+            let rest = self.finish_copy(cx, store, to, &run);
+            return rest.or_else(|| Some(self.send_keys(store, to, run, step, view)));
         }
-        if let Step::Give(slots, number) = step {
-            self.spend(cx.now, plan, size_of_keys(store, &slots));
-            let mut give = GroupOp::Give { slots, number, to };
-            if let Some(transfer) = &mut self.lane(to).transfer {
-                transfer.given_at = Some(cx.now);
-                give = GroupOp::WithDatabases(Box::new(give));
-            }
-            return Some((Step::Idle, me, give));
+        if let Step::Give(run) = step {
+            let give = self.give(cx.now, store, to, run);
+            return Some(Work::at_home(store, self.with_copy(cx.now, to, give)));
         }
+        self.prepare_move(cx.now, store, to, view)
+    }
+
+    /// Chooses what moves to a group next, and so the protocol. Nothing is given yet.
+    fn prepare_move(
+        &mut self,
+        now: Instant,
+        store: &mut Store,
+        to: GroupId,
+        view: &mut View,
+    ) -> Option<Work> {
+        let own = Own::of(store);
+        let plan = own.group.plan();
         // A group fetches plans only from those that it knows. They may all be down, or lack
         // addresses after a restore.
         let known = view.groups.get(&to).map(|it| it.plan().version.max(self.lanes[&to].told));
         if known.is_some_and(|version| version < plan.version) {
-            return Some((Step::Tell(plan.version), to, GroupOp::Adopt(plan.clone())));
+            let op = GroupOp::Adopt(plan.clone());
+            return Some(Work { step: Step::Tell(plan.version), group: to, op });
         }
 
         let slots = own.next_slots(to, self.parcel_bytes / BATCHES_PER_PARCEL);
@@ -238,112 +290,10 @@ impl Mover {
             view.is_urgent = true;
             return None;
         }
-        if let Some(database) = database {
-            return self.copy(cx.now, store, to, database);
+        match database {
+            Some(database) => self.copy(now, store, to, database),
+            None => self.offer(now, store, to, slots?),
         }
-        let (slots, number) = slots?;
-        if cx.now < self.may_give_at(plan) {
-            self.wait_for_speed(plan);
-            return None;
-        }
-        // Once the slots are given, they can't return. If the receiver were full or dead, no group
-        // would serve them.
-        let ready = ready(plan, size_of_keys(store, &slots));
-        Some((Step::Ask(slots, number), to, ready))
-    }
-
-    /// Returns the database that a lane copies, or should begin to copy.
-    fn database_to_copy(&self, own: Own<'_>, to: GroupId, has_slots: bool) -> Option<u8> {
-        let lane = &self.lanes[&to];
-        if let Some(transfer) = &lane.transfer {
-            return Some(transfer.copy.target().0);
-        }
-        // Other slots come first, unless the receiver is full. An abandoned copy may be what fills
-        // it, and only a new one frees that.
-        if has_slots && !lane.is_full {
-            return None;
-        }
-        own.databases_for(to).into_iter().min_by_key(|it| self.copied_at.get(it))
-    }
-
-    /// Returns the next step of copying a database that is still served.
-    fn copy(&mut self, now: Instant, store: &mut Store, to: GroupId, database: u8) -> Option<Work> {
-        let own = Own::of(store);
-        let (plan, number) = (own.group.plan().clone(), own.number_of_move(database, to)?);
-        let slots = slot_of_database(database)..slot_of_database(database) + 1;
-        if self.lanes[&to].transfer.is_none() {
-            self.copied_at.insert(database, now);
-        }
-        let (size, may_walk) = (self.parcel_size(), now >= self.may_give_at(&plan));
-        match self.transfer(store, to, database, number).next(store, size, may_walk) {
-            Next::Send(parcel, new_bytes) => {
-                self.spend(now, &plan, new_bytes);
-                Some((Step::Copy, to, parcel))
-            }
-            Next::AskForRoom => {
-                Some((Step::AskForRoom, to, ready(&plan, store.bytes_to_send(&slots))))
-            }
-            Next::Wait => {
-                self.wait_for_speed(&plan);
-                None
-            }
-            Next::Give(bytes) => {
-                let ready = ready(&plan, bytes + size_of_keys(store, &slots));
-                Some((Step::Ask(slots, number - 1), to, ready))
-            }
-        }
-    }
-
-    /// Returns the next parcel of slots that are given. Their database comes before their keys.
-    fn send_given<M>(
-        &mut self,
-        cx: &mut Context<'_, M>,
-        store: &mut Store,
-        to: GroupId,
-        (slots, number): (Range<Slot>, u64),
-        step: Step,
-        view: &View,
-    ) -> Work {
-        if let Some(&database) = store.databases_in(slots.clone()).first() {
-            if self.lanes[&to].transfer.is_none() {
-                cx.note("copies a database that is given", format_args!("{database}"));
-            }
-            let size = self.parcel_size();
-            let transfer = self.transfer(store, to, database, number);
-            if !transfer.is_complete() {
-                return (Step::Copy, to, transfer.copy.next_parcel(store, size.changes, size.keys));
-            }
-        }
-        let after = match step {
-            Step::Send(sent, of, after) if (&sent, of) == (&slots, number) => after,
-            _ => None,
-        };
-        let limits = (self.parcel_bytes, view.writes);
-        let parcel =
-            Own::of(store).group.parcel(store.values(), slots.start, after.clone(), limits);
-        (Step::Send(slots, number, after), to, GroupOp::Take(parcel))
-    }
-
-    /// Returns the copy for a move. Begins it if the lane has none, or another one.
-    fn transfer(
-        &mut self,
-        store: &mut Store,
-        to: GroupId,
-        database: u8,
-        number: u64,
-    ) -> &mut Transfer {
-        let id = self.new_id();
-        let lane = self.lane(to);
-        if lane.transfer.as_ref().is_some_and(|it| it.copy.target() != (database, number)) {
-            lane.end_transfer(store);
-        }
-        let begin = || Transfer::new(Outgoing::begin(store, database, number, id));
-        lane.transfer.get_or_insert_with(begin)
-    }
-
-    fn parcel_size(&self) -> ParcelSize {
-        let changes = self.parcel_bytes.max(1);
-        ParcelSize { changes, keys: changes.div_ceil(BATCHES_PER_PARCEL) }
     }
 
     /// Returns when the plan's speed allows the next keys.
@@ -369,11 +319,6 @@ impl Mover {
     pub fn next_wakeup(&self) -> Option<Instant> {
         self.look_at
     }
-}
-
-/// Returns the size of the keys in some slots, without their databases.
-fn size_of_keys(store: &Store, slots: &Range<Slot>) -> usize {
-    store.values().slot_sizes(slots).map(|(_, size)| size).sum()
 }
 
 fn ready(plan: &Plan, bytes: usize) -> GroupOp {

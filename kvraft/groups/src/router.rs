@@ -10,7 +10,7 @@
 use super::MAX_LEAD;
 use super::encodings::Outcome;
 use super::failure_detector::FailureDetector;
-use super::rpcs::{Caller, Rpcs, deadline};
+use super::rpcs::{Caller, Rpcs, deadline, put_off};
 use super::view::View;
 use kvraft::rsm::{self, ClientId, Finished, NoAnswer, OnceOp, Seq, SessionId};
 use kvraft::slots::{SLOTS, Slot, slot_of, slot_of_database};
@@ -197,6 +197,20 @@ impl Router {
         }
         if job.pieces.is_empty() {
             self.due.insert((cx.now, session));
+        }
+    }
+
+    /// Lets the command of a session last as long as its RPC could have.
+    pub fn extend(&mut self, session: usize, deadline: Instant) {
+        if let Some(job) = self.jobs.get_mut(&session) {
+            job.deadline = job.deadline.max(deadline);
+        }
+    }
+
+    /// See [`Rpcs::skip_time`].
+    pub fn skip_time(&mut self, time: Duration, now: Instant) {
+        for job in self.jobs.values_mut() {
+            job.deadline = put_off(job.deadline, time, now);
         }
     }
 

@@ -3,6 +3,9 @@
 //!
 //! Copies make an overload worse. So over links that lose nothing unnoticed, no server gets a
 //! second copy while it owes an answer, and no other server gets one while the link makes progress.
+//!
+//! A leader in a long step can't say so. If it is late, a survey therefore asks another server of
+//! its group first. While the group does long work, the operation waits without a limit.
 
 use super::contacts::Trouble;
 use super::encodings::{Outcome, SECOND_OPINION};
@@ -10,7 +13,7 @@ use super::view::View;
 use super::visits::{Visitor, Visits, as_visit};
 use super::{Answer, Ask, Cx, Request};
 use kvraft::rsm::{Gateway, NoAnswer, OnceOp};
-use kvraft::store::group::{GroupId, GroupOp, Refusal};
+use kvraft::store::group::{GroupId, GroupOp, Refusal, Route};
 use kvraft::store::internal::MAX_VISIT;
 use kvraft::store::{Command, Store};
 use labrpc::Instant;
@@ -25,6 +28,9 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 /// this time once more, here and to [`ANSWER_LIMIT`].
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(600);
 
+/// How long to wait for the survey that tells a busy server from a dead one.
+const SURVEY_TIME: Duration = Duration::from_millis(250);
+
 /// How much longer an operation waits while its link makes progress, at most.
 const MAX_EXTENSION: Duration = Duration::from_secs(30);
 
@@ -36,6 +42,11 @@ const MAX_PAUSE: Duration = Duration::from_millis(50);
 /// Returns when to give up an operation of this size.
 pub(super) fn deadline(now: Instant, bytes: usize) -> Instant {
     now + ANSWER_LIMIT + REQUEST_TIMEOUT * (bytes >> 20) as u32
+}
+
+/// Returns a deadline that is later by `time`, but not beyond that of an operation that begins now.
+pub(super) fn put_off(old: Instant, time: Duration, now: Instant) -> Instant {
+    (old + time).min(deadline(now, 0)).max(old)
 }
 
 /// What waits for an operation.
@@ -57,6 +68,8 @@ pub(super) struct Ended {
     pub caller: Caller,
     pub group: GroupId,
     pub outcome: Outcome,
+    /// When it would have been given up.
+    pub deadline: Instant,
 }
 
 /// The operations that this server has under way at groups, its own included.
@@ -94,6 +107,8 @@ struct Rpc {
     pause: Duration,
     /// Whether a copy may be in a log, without an answer.
     is_in_doubt: bool,
+    /// Whether it has waited for a survey, and has heard of no long work since.
+    has_surveyed: bool,
 }
 
 enum Sent {
@@ -104,9 +119,41 @@ enum Sent {
 impl Rpc {
     /// Returns whether the operation can go to another group, and has to.
     fn is_misrouted(&self, view: &View) -> bool {
-        let Command::Group { op, .. } = &self.op.op else { return false };
-        let GroupOp::Client { route, command } = &**op else { return false };
+        let Some((route, command)) = self.of_client() else { return false };
         (self.copies == 0 || command.is_read()) && view.has_moved(route)
+    }
+
+    fn of_client(&self) -> Option<(&Route, &Command)> {
+        let Command::Group { op, .. } = &self.op.op else { return None };
+        if let GroupOp::Client { route, command } = &**op { Some((route, command)) } else { None }
+    }
+
+    /// Moves the deadline if long work delays the operation. Returns whether its own group does it.
+    fn wait_for_long_work(&mut self, now: Instant, view: &View) -> bool {
+        let is_busy = view.contacts.busy_groups(now).any(|it| it == self.group);
+        let mut slots = self.of_client().into_iter().flat_map(|(route, _)| &route.slots);
+        let awaits_slot = self.sent.is_none() && slots.any(|(it, _)| view.is_delayed(now, *it));
+        if is_busy || awaits_slot {
+            self.deadline = self.deadline.max(now + ANSWER_LIMIT);
+            self.limit = self.limit.max(now + MAX_EXTENSION);
+        }
+        is_busy
+    }
+
+    /// Returns how much longer to wait for a late server, before another one gets a copy.
+    fn patience(&mut self, now: Instant, view: &mut View, is_group_busy: bool) -> Option<Duration> {
+        if self.asked.iter().all(|it| view.contacts.is_bypassed(now, it)) {
+            return None;
+        }
+        // A check must reach a server that answers, or no silent one would count as bypassed.
+        let is_check = matches!(self.caller, Caller::Check);
+        if is_check || now >= self.deadline || self.has_surveyed && !is_group_busy {
+            return None;
+        }
+        self.has_surveyed = !is_group_busy;
+        view.is_urgent = true;
+        view.contacts.suspects.push(self.group);
+        Some(if is_group_busy { REQUEST_TIMEOUT } else { SURVEY_TIME })
     }
 }
 
@@ -138,6 +185,7 @@ impl Rpcs {
             asked: Vec::new(),
             pause: MIN_PAUSE,
             is_in_doubt: false,
+            has_surveyed: false,
         };
         self.by_id.insert(self.last_id, rpc);
         self.unsent.push(self.last_id);
@@ -158,20 +206,20 @@ impl Rpcs {
     }
 
     /// Stops waiting for an RPC. Its operation may still be done.
-    pub fn cancel(&mut self, id: u64) -> Option<(Caller, GroupId)> {
-        let rpc = self.by_id.remove(&id)?;
+    pub fn cancel(&mut self, id: u64) {
+        let Some(rpc) = self.by_id.remove(&id) else { return };
         self.timers.remove(&(rpc.timer, id));
         if let Some(Sent::Local(session)) = rpc.sent
             && self.local.remove(&session).is_some()
         {
             self.abandoned.push(session);
         }
-        Some((rpc.caller, rpc.group))
     }
 
     fn finish(&mut self, id: u64, outcome: Outcome) {
-        if let Some((caller, group)) = self.cancel(id) {
-            self.finished.push_back(Ended { id, caller, group, outcome });
+        if let Some(&Rpc { caller, group, deadline, .. }) = self.by_id.get(&id) {
+            self.cancel(id);
+            self.finished.push_back(Ended { id, caller, group, outcome, deadline });
         }
     }
 
@@ -221,6 +269,15 @@ impl Rpcs {
             (Some(Outcome::Full(_)), _) if rpc.is_in_doubt => {
                 Outcome::Unknown(NoAnswer::NoMajority)
             }
+            // These answers are about one copy. Another one may have been done, and its reply can
+            // be slower because it is long.
+            (Some(it @ (Outcome::Full(_) | Outcome::Unknown(NoAnswer::Forgotten))), _)
+                if !rpc.asked.is_empty() =>
+            {
+                rpc.is_in_doubt |= matches!(it, Outcome::Unknown(_));
+                rpc.sent = Some(Sent::To(rpc.asked[0].clone()));
+                return;
+            }
             (Some(outcome), _) => outcome,
         };
         self.finish(id, outcome);
@@ -236,6 +293,7 @@ impl Rpcs {
         view: &mut View,
     ) {
         for rpc in self.by_id.values_mut() {
+            rpc.is_in_doubt |= may_have_arrived && rpc.asked.iter().any(|it| it == address);
             rpc.asked.retain(|server| server != address);
         }
         for id in self.ids(|rpc| matches!(&rpc.sent, Some(Sent::To(to)) if to == address)) {
@@ -244,6 +302,16 @@ impl Rpcs {
             // The group may have left.
             view.is_urgent |= matches!(rpc.caller, Caller::Client(_));
             self.repeat_later(now, id, may_have_arrived);
+        }
+    }
+
+    /// Leaves out the time of a long step of this server, in which it has read no replies.
+    pub fn skip_time(&mut self, time: Duration, now: Instant) {
+        for rpc in self.by_id.values_mut() {
+            (rpc.deadline, rpc.limit) = (put_off(rpc.deadline, time, now), rpc.limit + time);
+        }
+        for (at, id) in std::mem::take(&mut self.timers) {
+            self.set_timer(id, if at < now { at + time } else { at });
         }
     }
 
@@ -260,6 +328,7 @@ impl Rpcs {
         {
             self.timers.pop_first();
             let rpc = self.by_id.get_mut(&id).expect("a timer has an RPC");
+            let is_group_busy = rpc.wait_for_long_work(cx.now, view);
             let is_queued = match &rpc.sent {
                 Some(Sent::To(_)) => rpc.asked.iter().any(|it| view.contacts.is_busy(cx.now, it)),
                 Some(Sent::Local(_)) => is_gateway_busy,
@@ -277,7 +346,11 @@ impl Rpcs {
             }
             if let Some(Sent::To(address)) = &rpc.sent {
                 view.avoid(address, Trouble::Late);
-                rpc.is_in_doubt = true;
+                rpc.is_in_doubt |= !self.are_links_reliable;
+                if let Some(time) = rpc.patience(cx.now, view, is_group_busy) {
+                    self.set_timer(id, cx.now + time);
+                    continue;
+                }
             }
             if rpc.is_misrouted(view) {
                 self.finish(id, Outcome::Misrouted);

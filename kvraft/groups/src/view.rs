@@ -126,6 +126,25 @@ impl View {
         owner == group || !self.has_arrived(slot) && (is_awaited || has_given)
     }
 
+    /// Returns whether a slot depends on a group that does long work.
+    pub fn is_delayed(&self, now: Instant, slot: Slot) -> bool {
+        self.contacts.busy_groups(now).any(|group| self.depends_on(slot, group))
+    }
+
+    /// Notes that the group of the server at an address does long work.
+    pub fn on_long_work(&mut self, now: Instant, address: &str) {
+        if let Some(group) = group_at(self.plan.as_ref(), &self.departed, address) {
+            self.contacts.on_long_work(now, group.id);
+        }
+    }
+
+    /// See [`Contacts::on_served`].
+    pub fn on_served(&mut self, now: Instant, group: GroupId) {
+        if let Some(group) = self.plan.as_ref().and_then(|plan| plan.group(group)) {
+            self.contacts.on_served(now, group);
+        }
+    }
+
     /// Returns whether a slot has moved since a route was made.
     pub fn has_moved(&self, route: &Route) -> bool {
         route.slots.iter().any(|(slot, number)| self.route(*slot).is_none_or(|it| it.0 > *number))

@@ -33,7 +33,7 @@ pub fn as_visit(op: &Command) -> Option<(u8, Envelope)> {
     let GroupOp::Client { command: Command::In { database, command }, .. } = &**op else {
         return None;
     };
-    Some((*database, Envelope::from_command(command).filter(|it| it.kind == Envelope::VISIT)?))
+    Some((*database, command.envelope().filter(|it| it.kind == Envelope::VISIT)?))
 }
 
 /// The visits at this server.

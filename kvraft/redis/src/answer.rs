@@ -2,8 +2,8 @@
 
 use crate::errors::{INFINITE, NOT_A_FLOAT, NOT_AN_INTEGER, OVERFLOW, WRONG_TYPE};
 use crate::glob::Pattern;
+use crate::locks::Reply;
 use crate::meaning::Condition;
-use crate::scripts::locks::Reply;
 use crate::shared::Shared;
 use crate::sweep::Sweep;
 use kvraft::store::internal::calls::CallOffer;
@@ -51,8 +51,8 @@ pub(crate) const SUPERSEDED: &str = "ERR the session has already done a command 
 pub const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes, and \
     this one may have been done. Read the data to find out";
 const DISK_FULL: &str = "OOM command not allowed: the disks of the servers are nearly full, or too \
-    slow for so many writes. Make room on them, write less, or delete keys, at most 2 MiB in one \
-    command";
+    slow for so many writes, or too small for this command. Make room on them, write less, or \
+    delete keys, at most 2 MiB in one command";
 const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data. Delete keys \
     to make room, or start the servers with a higher limit";
 
@@ -285,6 +285,8 @@ impl Answer {
             Response::Value(Some(reply)) if is_resp(reply) => {
                 writer.output.extend_from_slice(reply);
             }
+            Response::Failed(Failure::Full) => writer.error(STORE_FULL),
+            Response::Failed(Failure::NoRoom) => writer.error(DISK_FULL),
             other => write_response(other, writer),
         }
     }

@@ -12,6 +12,7 @@
 //!   are those after a deletion.
 //! - The leader may answer only the first items of a request with calls. The others are sent again.
 
+mod commands;
 mod exchange;
 mod item;
 mod packing;
@@ -23,23 +24,20 @@ use crate::answer::{Answer, Built, Guarantee};
 use crate::mailbox::OnceId;
 use crate::scripts::cache::must_precede_later_scripts;
 use crate::shared::{Shared, has_command_for_all_keys};
+use commands::{Commands, emptied};
 use item::{Answers, Item, for_each_call, withdraw_offers};
 use kvraft::rsm::{NoAnswer, Stamp};
-use kvraft::store::{Command, MAX_COMMAND, Response};
+use kvraft::store::{Command, MAX_COMMAND};
 use labgob::Bytes;
 use packing::Lengths;
 use replicated::resp::{Arguments, Writer};
 use requirements::{Requirements, Sharing};
 use std::collections::BTreeSet;
-use std::mem;
 use transaction::{Dated, Transaction};
 use watched::Watched;
 
 /// How many bytes of answers that need no store can wait in a batch.
 const MAX_KNOWN: usize = 1 << 20;
-
-/// For how many items and commands a connection keeps memory between batches.
-const KEPT: usize = 32;
 
 /// Commands of a client that aren't answered yet.
 #[derive(Default)]
@@ -48,11 +46,8 @@ pub(crate) struct Batch {
     items: Vec<Item>,
     /// How many of them are answered.
     answered: usize,
-    /// What the items ask the store. The next two have the same places.
-    commands: Vec<Command>,
-    responses: Vec<Response>,
-    /// Whether each command still needs its response.
-    is_open: Vec<bool>,
+    /// What the items ask the store.
+    commands: Commands,
     /// How much [room](requirements::Extra::size) the commands take.
     size: usize,
     /// The size of the arguments that the client has sent, of the gaps that the store may fill, and
@@ -63,11 +58,8 @@ pub(crate) struct Batch {
     /// Whether an answer changes the connection, so that commands without the store must wait for
     /// it: that to `WATCH`, or to `HELLO` in a transaction.
     changes_connection: bool,
-    /// The session and the number of a command that the client has sent with `ONCE`. It is alone in
-    /// its batch.
-    pub once: Option<OnceId>,
-    /// Whether that command is `GETDEL` or `GETEX`, whose earlier copy may have taken another path.
-    pub once_has_two_forms: bool,
+    /// `Some` if the client has sent the command with `ONCE`. It is alone in its batch.
+    pub once: Option<Once>,
     /// Whether the commands were made for a database that groups have split.
     is_split: bool,
     /// Whether an item may keep others out of its request. Plain reads don't.
@@ -78,23 +70,49 @@ pub(crate) struct Batch {
     pub pins_scripts: bool,
     /// Whether an item has an offer.
     has_offer: bool,
-    /// Whether the first request has begun. The batch takes no more then.
-    pub has_begun: bool,
-    sent: Option<Sent>,
+    stage: Stage,
     /// See [`packing::Facts::lengths`].
     lengths: Option<Lengths>,
     /// See [`packing::Facts::is_full`].
     is_full: bool,
-    /// Whether the first unanswered item reads more than the store's fixed limit allows.
-    is_long_read: bool,
 }
 
-/// What the store is doing.
-enum Sent {
-    /// It returns the lengths of these values.
-    Lengths(BTreeSet<Bytes>),
-    /// It does the open commands of the unanswered items before `end`. There are `count` of them.
-    Items { end: usize, count: usize, needs_upgrade: bool },
+/// A command that the client has sent with `ONCE`.
+#[derive(Clone, Copy)]
+pub(crate) struct Once {
+    pub id: OnceId,
+    /// Whether it is `GETDEL` or `GETEX`, whose earlier copy may have taken another path.
+    pub has_two_forms: bool,
+}
+
+/// How far the exchange with the store is.
+///
+/// ```text
+/// Collecting ──> Measuring ──> Between ──> Collecting, when all items are answered
+///     │                         │   ^
+///     │                         v   │
+///     └───────────────────────> Sent
+/// ```
+#[derive(Default)]
+enum Stage {
+    /// No request has begun. Only in this stage does the batch take commands.
+    #[default]
+    Collecting,
+    /// The store returns the lengths of these values.
+    Measuring(BTreeSet<Bytes>),
+    /// The store does the `count` open commands of the unanswered items before `end`.
+    Sent { kind: RequestKind, end: usize, count: usize, needs_upgrade: bool },
+    /// A request has ended. The items that still need the store wait for the next request.
+    Between { next: RequestKind },
+}
+
+/// Which items a request contains.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RequestKind {
+    /// As many as can share it.
+    Packed,
+    /// Only the first unanswered item, which reads more than the store's fixed limit allows.
+    LongRead,
 }
 
 impl Batch {
@@ -105,12 +123,17 @@ impl Batch {
 
     /// Returns whether the store is doing a request.
     pub fn is_waiting(&self) -> bool {
-        self.sent.is_some()
+        matches!(self.stage, Stage::Measuring(_) | Stage::Sent { .. })
+    }
+
+    /// Returns whether the first request has yet to begin.
+    pub fn is_collecting(&self) -> bool {
+        matches!(self.stage, Stage::Collecting)
     }
 
     /// Returns whether commands of this size can be added.
-    pub fn takes(&self, size: usize) -> bool {
-        self.is_empty() || self.once.is_none() && self.size + size <= MAX_COMMAND
+    pub fn takes(&self, size: usize, shared: &Shared) -> bool {
+        self.is_empty() || self.once.is_none() && self.size + size <= shared.large_request.get()
     }
 
     /// Returns whether a command that needs no store can run before the batch, and
@@ -132,7 +155,7 @@ impl Batch {
         let start = self.commands.len();
         self.input += arguments.size();
         self.size += extra.size(arguments);
-        let mut built = build(&mut self.commands);
+        let mut built = build(self.commands.for_adding());
         if let Ok(answer) = &built
             && (answer.needs().guarantee == Guarantee::OneMoment || self.once.is_some())
             && let Err(error) = shared.check_together(&[], &self.commands[start..])
@@ -145,7 +168,7 @@ impl Batch {
                 answer
             }
             Err(error) => {
-                self.commands.truncate(start);
+                self.commands.for_adding().truncate(start);
                 Answer::Refused(error)
             }
         };
@@ -181,11 +204,12 @@ impl Batch {
         if versions.is_empty() && !has_call {
             let is_alone = has_command_for_all_keys(&commands);
             let sharing = if is_alone { Sharing::Alone } else { Sharing::Any };
-            self.commands.append(&mut commands);
+            self.commands.for_adding().append(&mut commands);
             self.push(Answers::Transaction(answers), is_write, sharing, shared);
         } else {
             let (expected, stamp) = (Vec::new(), Stamp::default());
-            self.commands.push(Command::When { expected, versions, then: commands, stamp });
+            let when = Command::When { expected, versions, then: commands, stamp };
+            self.commands.for_adding().push(when);
             // In the log, a `When` in an `All` couldn't contain another one.
             let sharing = if has_call { Sharing::Any } else { Sharing::Alone };
             self.push(Answers::Conditional(answers), is_write, sharing, shared);
@@ -244,16 +268,15 @@ impl Batch {
     /// Writes the answers up to the first item that still needs the store. Returns how many
     /// commands they are for.
     pub fn answer(&mut self, writer: &mut Writer, watched: &mut Watched, shared: &Shared) -> usize {
-        if !self.has_begun {
-            self.responses.resize(self.commands.len(), Response::Stored);
-            self.is_open.resize(self.commands.len(), true);
+        if self.is_collecting() {
+            self.commands.open_new();
         }
         if self.is_split != shared.is_split() {
             self.on_split(shared);
         }
         let (first, mut commands) = (self.answered, 0);
         while let Some(item) = self.items.get(self.answered).filter(|item| !self.is_pending(item)) {
-            let responses = &self.responses[item.places.clone()];
+            let responses = &self.commands.responses()[item.places.clone()];
             item.write(responses, writer, watched, shared);
             if !item.is_write && !item.has_offer {
                 shared.stats.on_reads(&self.commands[item.places.clone()], responses);
@@ -265,8 +288,8 @@ impl Batch {
             self.clear();
         } else {
             // Long values would stay in memory until the last request.
-            self.responses[self.items[first].places.start..self.items[self.answered].places.start]
-                .fill(Response::Stored);
+            let written = self.items[first].places.start..self.items[self.answered].places.start;
+            self.commands.drop_responses(written);
         }
         commands
     }
@@ -291,7 +314,9 @@ impl Batch {
 
     /// Lets all commands that still need the store fail with an error.
     pub fn refuse(&mut self, error: &'static str) {
-        self.sent = None;
+        if self.is_waiting() {
+            self.stage = Stage::Between { next: RequestKind::Packed };
+        }
         for number in self.answered..self.items.len() {
             if self.is_pending(&self.items[number]) {
                 self.items[number].error = Some(error);
@@ -300,16 +325,9 @@ impl Batch {
     }
 
     fn clear(&mut self) {
-        fn emptied<T>(list: &mut Vec<T>) -> Vec<T> {
-            list.clear();
-            list.shrink_to(KEPT);
-            mem::take(list)
-        }
         *self = Self {
             items: emptied(&mut self.items),
-            commands: emptied(&mut self.commands),
-            responses: emptied(&mut self.responses),
-            is_open: emptied(&mut self.is_open),
+            commands: self.commands.emptied(),
             ..Self::default()
         };
     }

@@ -1,6 +1,5 @@
 //! The table of a server's connections, for `CLIENT LIST` and `CLIENT KILL`.
 
-use crate::entry::{Entry, Subcommand};
 use crate::mailbox::{ByKind, TopicKind};
 use crate::users::DatabaseSet;
 use labrpc::Instant;
@@ -31,10 +30,11 @@ pub struct Activity {
     pub has_used_store: bool,
 }
 
+/// The latest command of a client. Each command copies this, so the names are thin references.
 #[derive(Clone, Copy)]
 pub struct LastCommand {
-    pub entry: &'static Entry,
-    pub subcommand: Option<&'static Subcommand>,
+    pub name: &'static &'static str,
+    pub subcommand: Option<&'static &'static str>,
     pub at: Instant,
 }
 
@@ -83,10 +83,10 @@ impl Client {
         let age = time_of_day.saturating_sub(self.opened).as_secs();
         let idle = activity.last_command.map_or(age, |it| now.since(it.at).as_secs());
         let command = match activity.last_command {
-            Some(LastCommand { entry, subcommand: Some(subcommand), .. }) => {
-                format!("{}|{}", entry.name, subcommand.name)
+            Some(LastCommand { name, subcommand: Some(subcommand), .. }) => {
+                format!("{name}|{subcommand}")
             }
-            Some(LastCommand { entry, .. }) => entry.name.into(),
+            Some(LastCommand { name, .. }) => (*name).into(),
             None => "NULL".into(),
         };
         let address = self.address.map(|it| it.to_string()).unwrap_or_default();

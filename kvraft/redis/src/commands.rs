@@ -7,7 +7,7 @@ mod expiry;
 mod keys;
 mod messages;
 mod scripts;
-pub mod server;
+mod server;
 mod strings;
 mod transactions;
 

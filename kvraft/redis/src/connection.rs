@@ -5,6 +5,7 @@ mod clients;
 mod databases;
 mod login;
 mod mail;
+pub(crate) mod multi;
 mod sentinel;
 
 pub use crate::shared::{MAX_ALL_INPUT, Shared};
@@ -13,12 +14,12 @@ pub(crate) use databases::parse_database;
 pub use replicated::host::{NodeInfo, REDIS_VERSION};
 
 use crate::batch::Batch;
-use crate::batch::transaction::Transaction;
 use crate::batch::watched::Watched;
 use crate::clients::{LastCommand, Slot};
 use crate::engine::Engine;
 use crate::mailbox::SharedMailbox;
 use crate::users::{Right, User};
+use multi::Multi;
 use replicated::resp::{Parser, Writer};
 use std::mem;
 use std::rc::Rc;
@@ -62,21 +63,15 @@ pub struct Connection {
     pub(crate) writer: Writer,
     /// Commands for the store that aren't answered yet.
     pub(crate) batch: Batch,
-    /// The commands since `MULTI`.
-    pub(crate) transaction: Option<Transaction>,
+    pub(crate) multi: Multi,
     pub(crate) watched: Watched,
-    /// Whether a command since `MULTI` was refused, so that `EXEC` must refuse the whole
-    /// transaction.
-    pub(crate) is_aborted: bool,
-    /// Whether `EXEC` is running the commands of its transaction that need no store.
-    pub(crate) is_in_exec: bool,
-    /// Whether the local form of the latest command has [deferred](Self::defer) it.
-    pub(crate) is_deferred: bool,
+    pub(crate) pause: Option<Pause>,
     /// `None` until the client has logged in.
     pub(crate) user: Option<Arc<User>>,
     /// What that user may do in the selected database.
     pub(crate) right: Right,
-    /// Whether its login waits, because many others from its address have failed.
+    /// Whether its login waits, because many others from its address have failed. The client
+    /// may still be logged in from before.
     pub(crate) is_login_delayed: bool,
     pub(crate) database: u8,
     /// The database of a `SELECT` that waits for the leader. It is alone in its batch.
@@ -98,14 +93,22 @@ pub struct Connection {
     pub(crate) engine: Option<Rc<Engine>>,
     /// `None` until the client waits or subscribes.
     pub(crate) mailbox: Option<SharedMailbox>,
+    /// Whether the client has stopped sending. The commands that it has sent still run.
     pub(crate) has_input_ended: bool,
-    /// Whether its latest command was so slow that other clients must have their turn.
-    pub(crate) is_yielding: bool,
     /// Whether the client may have created a collection, even if this server doesn't know of one
     /// yet.
     pub(crate) has_written_call: bool,
     /// How much this client adds to the input of all clients.
     input: usize,
+}
+
+/// Why the latest command keeps a connection from reading the next one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pause {
+    /// Its local form has [deferred](Connection::defer) it. Lasts until that form returns.
+    Deferred,
+    /// It was so slow that other clients must have their turn. Lasts until this client's next turn.
+    Yielding,
 }
 
 impl Connection {
@@ -119,11 +122,9 @@ impl Connection {
             parser: Parser::default(),
             writer: Writer::default(),
             batch: Batch::default(),
-            transaction: None,
+            multi: Multi::Outside,
             watched: Watched::default(),
-            is_aborted: false,
-            is_in_exec: false,
-            is_deferred: false,
+            pause: None,
             user: None,
             right: Right::None,
             is_login_delayed: false,
@@ -140,7 +141,6 @@ impl Connection {
             engine,
             mailbox: None,
             has_input_ended: false,
-            is_yielding: false,
             has_written_call: false,
             input: 0,
         };
@@ -151,12 +151,12 @@ impl Connection {
     /// Lets the local form of a command do nothing for now. The command is read again when the
     /// batch is answered, or the connection is woken.
     pub(crate) fn defer(&mut self) {
-        self.is_deferred = true;
+        self.pause = Some(Pause::Deferred);
     }
 
     /// Tells the other clients how much memory the input of this one takes.
     pub(crate) fn count_input(&mut self) {
-        let waiting = self.batch.input + self.transaction.as_ref().map_or(0, |it| it.input);
+        let waiting = self.batch.input + self.multi.transaction().map_or(0, |it| it.input);
         let input = self.parser.memory() + waiting + self.watched.size + self.awaited_mail();
         self.shared.count_input(self.input, input);
         self.input = input;
@@ -192,7 +192,7 @@ impl Connection {
     /// Returns the connection to the state in which it began.
     pub(crate) fn reset(&mut self) {
         self.close_mailbox();
-        self.transaction = None;
+        self.multi.close();
         self.watched = Watched::default();
         self.set_name(b"");
         self.writer.is_resp3 = false;
@@ -203,14 +203,14 @@ impl Connection {
     }
 
     pub(crate) fn accepts_commands(&self) -> bool {
-        !self.is_closing && !self.is_yielding && self.writer.output.len() < MAX_OUTPUT
+        !self.is_closing && self.pause.is_none() && self.writer.output.len() < MAX_OUTPUT
     }
 
     /// Refuses a command. Returns `false` if that must wait until the batch is answered.
     pub(crate) fn refuse_command(&mut self, error: &str) -> bool {
         let is_next = self.batch.takes_known();
         if is_next {
-            self.is_aborted |= self.transaction.is_some();
+            self.multi.abort();
             self.writer.error(error);
         }
         is_next

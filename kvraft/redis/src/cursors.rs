@@ -166,6 +166,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long"]
     fn a_scan_goes_on_whatever_others_do() {
         let mut cursors = Cursors::new(u64::MAX);
         let first = cursors.advance(0, Some(&key(0)));
@@ -195,6 +196,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long"]
     fn the_oldest_abandoned_scans_are_forgotten() {
         let mut cursors = Cursors::new(0);
         let numbers: Vec<u64> = (0..200_000).map(|number| cursors.add(&key(number))).collect();

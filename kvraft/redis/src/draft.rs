@@ -2,6 +2,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `lookup` | finds other commands, such as those that a script calls |
 //! | `waiting` | what a blocking command waits for |
 //! | `db` | the data, and the limits on what a command does |
 //! | `host` | the clock, and what else a command needs of its server |
@@ -10,6 +11,7 @@
 
 pub mod db;
 pub mod host;
+pub mod lookup;
 pub mod reply;
 pub mod waiting;
 pub mod watchdog;

@@ -11,9 +11,10 @@ use crate::connection::Connection;
 use crate::draft::host::Host;
 use crate::draft::watchdog::Watchdog;
 use crate::engine::Engine;
-use crate::hub::Router;
+use crate::hub::{Environment, Router};
 use crate::limits::Limits;
 use crate::shared::Shared;
+use crate::table::Table;
 use failover::Failover;
 use kvraft::rsm::Finished;
 use kvraft::rsm::internal::{Execution, ExecutionResults};
@@ -125,6 +126,12 @@ impl Driver {
         }
     }
 
+    /// Returns a function that tells how long all commands have taken by the simulated clock.
+    pub fn stopwatch(&self) -> impl Fn() -> Duration + use<> {
+        let engine = self.engine.clone();
+        move || engine.clock.simulated.get()
+    }
+
     /// Returns a function that creates the state for a client of this server.
     pub fn connector(&self) -> impl FnMut() -> Connection + use<> {
         let shared = self.shared.clone();
@@ -159,6 +166,7 @@ impl Driver {
             shared: &self.shared,
             clock: &self.engine.clock,
             audience: hub.audience(),
+            lookup: &Table,
             watchdog: self.watchdog.as_ref(),
         };
         let interpreter = &mut self.engine.interpreter.borrow_mut();
@@ -210,6 +218,7 @@ impl Driver {
         router: &mut dyn Router,
     ) {
         self.inform_connections(store_of(server), cx.now);
+        server.share_capacity(cx);
         self.reclaimer.advance(server, cx);
         self.has_execution = server.server().has_execution();
         self.applied = server.server().applied();
@@ -217,7 +226,7 @@ impl Driver {
         if self.shared.has_groups() {
             hub.use_groups();
             while let Some((visit, database, question)) = router.next_visit() {
-                hub.on_visit(visit, database, &question, cx.now);
+                hub.on_visit(visit, database, &question, &Table, &self.shared, cx.now);
             }
         }
         if let Some(notifications) =
@@ -241,7 +250,8 @@ impl Driver {
         if hub.is_used() {
             let members = server.server().members();
             let servers = members.map_or(self.founders.len(), |it| it.servers.len());
-            hub.advance(server, cx, router, (&self.shared, &self.engine.clock), servers);
+            let (shared, clock) = (&*self.shared, &self.engine.clock);
+            hub.advance(server, cx, router, Environment { shared, clock, lookup: &Table, servers });
         }
     }
 
@@ -251,6 +261,7 @@ impl Driver {
         let shared = &self.shared;
         shared.select(None);
         shared.step_time.set(Some(now));
+        shared.large_request.set(store.sizes().message);
         if store.has_further_databases() {
             shared.has_databases.set(true);
         }

@@ -7,6 +7,7 @@ use crate::answer::{Build, Built};
 use crate::batch::requirements::{Extra, Sharing};
 use crate::connection::Connection;
 use crate::draft::db::{Db, OnDraft};
+use crate::draft::lookup::Runnable;
 use crate::draft::reply::{Done, Out};
 use crate::draft::waiting::Wait;
 use crate::engine::Engine;
@@ -395,18 +396,6 @@ impl Entry {
         }
     }
 
-    /// Runs the command at the leader. Its words must have passed the [check](Self::check).
-    pub fn run_on_draft(&self, db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
-        if self.mode == Mode::Read && self.keys.first == 1 {
-            db.host.shared.stats.on_lookup(db.draft.shape(&words[1]) != Shape::Missing);
-        }
-        match (self.on_draft, &self.plain) {
-            (Some(run), _) => run(db, words, out),
-            (None, Some(plain)) => db.run_plain(plain.build, words, out),
-            (None, None) => Err(format!("ERR the leader can't run '{}'", self.name).into()),
-        }
-    }
-
     /// Returns the error for a command that [`check`](Self::check) has refused.
     #[cold]
     pub fn explain(&self, mismatch: Mismatch, second: Option<&[u8]>) -> String {
@@ -420,6 +409,19 @@ impl Entry {
                 let advice = format!("{} {known}", self.name).to_ascii_uppercase();
                 format!("ERR unknown subcommand '{}'. Try {advice}.", shown(second))
             }
+        }
+    }
+}
+
+impl Runnable for Entry {
+    fn run_on_draft(&self, db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
+        if self.mode == Mode::Read && self.keys.first == 1 {
+            db.host.shared.stats.on_lookup(db.draft.shape(&words[1]) != Shape::Missing);
+        }
+        match (self.on_draft, &self.plain) {
+            (Some(run), _) => run(db, words, out),
+            (None, Some(plain)) => db.run_plain(plain.build, words, out),
+            (None, None) => Err(format!("ERR the leader can't run '{}'", self.name).into()),
         }
     }
 }

@@ -6,6 +6,7 @@
 //!
 //! | part | job |
 //! |---|---|
+//! | [`advance`] | runs the other parts, in the order that they need |
 //! | [`waiters`] | the clients in a blocking command, such as `BLPOP` |
 //! | [`dry_run`] | runs their commands on this replica, to see which are worth sending |
 //! | [`shares`] | leaves some elements to the waiters of other servers |
@@ -22,6 +23,7 @@
 //! A subscriber gets each message exactly once, from the confirmation of its subscription on. If a
 //! server can't keep a promise, it disconnects the client, whose library then reconnects.
 
+mod advance;
 mod archive;
 mod backlog;
 mod catch_ups;
@@ -37,7 +39,8 @@ pub mod waiters;
 
 pub use operations::Router;
 
-use crate::draft::host::{Clock, Host};
+use crate::draft::host::{Clock, Receivers};
+use crate::draft::lookup::Lookup;
 use crate::mailbox::{Blocker, Notifier, SharedMailbox, WaiterId};
 use crate::meaning::is_unanswered;
 use crate::shared::Shared;
@@ -51,7 +54,7 @@ use kvraft::store::internal::calls::{Message, Mode, Notifications, Published};
 use kvraft::store::{DATABASES, Response, Store};
 use labrpc::Instant;
 use operations::{Next, Operation, OperationKind, OperationResult, Operations, call};
-use queries::Question;
+use queries::{Kills, Question};
 use raft::Index;
 use replicated::host::Server;
 use replicated::host::dispatch::Cx;
@@ -67,10 +70,21 @@ pub struct Hub {
     waiters: Waiters,
     audience: Audience,
     archive: Archive,
+    kills: Kills,
     operations: Operations,
     notifier: Notifier,
     is_used: bool,
     is_stopping: bool,
+}
+
+/// What the hub needs of its server, beside the replica.
+#[derive(Clone, Copy)]
+pub struct Environment<'a> {
+    pub shared: &'a Shared,
+    pub clock: &'a Clock,
+    pub lookup: &'a dyn Lookup,
+    /// How many servers the cluster has.
+    pub servers: usize,
 }
 
 /// All subscribers of a server.
@@ -88,9 +102,8 @@ impl Default for Audience {
     }
 }
 
-impl Audience {
-    /// Returns how often this server would deliver a message that is published in a database.
-    pub fn count_receivers(&self, database: u8, space: u8, channel: &[u8]) -> usize {
+impl Receivers for Audience {
+    fn count_receivers(&self, database: u8, space: u8, channel: &[u8]) -> usize {
         let channels = if self.has_groups {
             self.feeds.get(&database).map(|feed| &feed.channels)
         } else {
@@ -98,7 +111,9 @@ impl Audience {
         };
         channels.map_or(0, |it| it.subscribers.count_receivers(space, channel))
     }
+}
 
+impl Audience {
     pub fn subscribers(&self) -> impl Iterator<Item = &Subscribers> {
         self.all().map(|it| &it.subscribers)
     }
@@ -139,7 +154,8 @@ impl Hub {
     }
 
     /// Blocks a client until the servers have answered a question: those that follow a feed, or
-    /// those of this cluster. No other query in the store may have this `id`.
+    /// those of this cluster. With groups, a question about clients goes to all servers. No other
+    /// query in the store may have this `id`.
     pub fn query(
         &mut self,
         client: SharedMailbox,
@@ -148,6 +164,9 @@ impl Hub {
         shared: &Shared,
     ) {
         self.is_used = true;
+        if feed.is_some() && matches!(question, Question::Clients(..)) {
+            return self.kills.add(client, id, question, shared);
+        }
         let Channels { queries, subscribers, .. } = self.audience.channels(feed);
         queries.add(client, id, question, subscribers, shared);
     }
@@ -270,16 +289,31 @@ impl Hub {
     }
 
     /// Takes a visit of a server, whose answer goes to the [`Router`].
-    pub fn on_visit(&mut self, visit: u64, database: u8, question: &Envelope, now: Instant) {
+    pub fn on_visit(
+        &mut self,
+        visit: u64,
+        database: u8,
+        question: &Envelope,
+        lookup: &dyn Lookup,
+        shared: &Shared,
+        now: Instant,
+    ) {
         self.is_used = true;
         match question.open() {
             _ if database >= DATABASES => self.operations.answer(visit, None),
             Ok(visits::Question::Wait { call, timeout, has_tried, once }) => {
-                let (place, operations) = ((visit, database), &mut self.operations);
-                self.waiters.add_guest(place, call, timeout, has_tried, once, operations);
+                let Some((run, wait)) = lookup.blocking(&call.words) else {
+                    // The leader says what is wrong with it.
+                    return self.operations.answer(visit, Some(visits::Answer::Try(call.words)));
+                };
+                let command = Blocking { database, call, run, wait, once };
+                self.waiters.add_guest(visit, command, timeout, has_tried);
             }
             Ok(visits::Question::Messages { after }) => {
                 self.archive.add_fetch(visit, (database, after), now);
+            }
+            Ok(visits::Question::Kill { space, payload }) => {
+                self.operations.answer(visit, Kills::answer(space, &payload, shared));
             }
             Err(_) => self.operations.answer(visit, None),
         }
@@ -327,58 +361,15 @@ impl Hub {
         None
     }
 
-    /// Does all that is possible now. The cluster has `servers` servers.
-    pub fn advance(
-        &mut self,
-        server: &mut Server<Store>,
-        cx: &mut Cx<'_, Store>,
-        router: &mut dyn Router,
-        (shared, clock): (&Shared, &Clock),
-        servers: usize,
-    ) {
-        let Self { waiters, audience, archive, operations, notifier, .. } = self;
-        let (replica, now) = (server.server(), cx.now);
-        let store = replica.service().service();
-        let own = &mut audience.own;
-        own.queries.on_time(now);
-        waiters.on_caught_up(own.deliver_and_confirm(
-            replica.applied(),
-            shared,
-            operations,
-            notifier,
-        ));
-
-        if replica.is_cluster_busy(now) {
-            audience.all_mut().for_each(|it| it.catch_ups.restart_deadlines(now));
-        }
-        if audience.own.catch_ups.is_overdue(now) {
-            let why = "this server hasn't caught up with a leader for ten seconds";
-            audience.own.disconnect(why, notifier);
-            waiters.disconnect(operations, notifier);
-        }
-        // A replica that loads a snapshot has only some of its keys.
-        if self.is_stopping || replica.is_loading() || !replica.has_state() {
-            waiters.disconnect(operations, notifier);
-        }
-
-        waiters.wake_finished_copies(replica.service(), operations);
-        let host = Host { shared, clock, audience, watchdog: None };
-        waiters.set_servers(servers);
-        waiters.advance(now, store, &host, operations, notifier);
-
-        for feed in audience.feeds.values_mut() {
-            feed.advance(now, (store, archive), shared, operations, notifier);
-        }
-        archive.advance(now, store, server.leader().is_some(), operations);
-        audience.own.queries.advance(now, servers, shared, operations, notifier);
-        self.maybe_catch_up(now, replica.applied());
-        self.operations.start_new(server, cx, router, shared);
-    }
-
     /// Returns when to call [`advance`](Self::advance) at the latest.
     pub fn next_wakeup(&self) -> Option<Instant> {
         let of_channels = self.audience.all().filter_map(Channels::next_wakeup);
-        of_channels.chain(self.waiters.next_deadline()).chain(self.archive.next_deadline()).min()
+        let others = [
+            self.waiters.next_deadline(),
+            self.archive.next_deadline(),
+            self.kills.next_deadline(),
+        ];
+        of_channels.chain(others.into_iter().flatten()).min()
     }
 
     fn finish_visit(
@@ -421,26 +412,6 @@ impl Hub {
                 }
                 self.waiters.on_no_answer(id, *why, may_repeat, &mut self.notifier)
             }
-        }
-    }
-
-    /// Begins a catch-up if a client needs one, or if the periodic check is due.
-    fn maybe_catch_up(&mut self, now: Instant, applied: Index) {
-        let Channels { catch_ups, subscribers, .. } = &mut self.audience.own;
-        let is_check = catch_ups.take_due_check(now);
-        if is_check {
-            // Notifications omit deleted and expired keys, but those can end a wait too.
-            self.waiters.check_all();
-        }
-        if !self.waiters.is_empty() || !subscribers.is_empty() {
-            catch_ups.schedule_check(now);
-        }
-        let is_requested = catch_ups.has_new_changes() || self.waiters.needs_catch_up();
-        let begins_for_clients = is_requested && catch_ups.has_room();
-        // Any catch-up under way serves as the check.
-        let begins_for_check = is_check && catch_ups.is_empty();
-        if begins_for_clients || begins_for_check {
-            catch_ups.begin(now, applied, self.waiters.take_behind(), &mut self.operations);
         }
     }
 }

@@ -14,25 +14,35 @@
 //! Only the first two paths work in a database that groups have split, and without the feature
 //! `types`.
 //!
-//! The modules are listed from the client down. Two things point upwards: a script looks up its
-//! commands in the table, and `draft` writes the answers of plain forms and counts subscribers.
+//! # Layers
+//!
+//! A module imports only modules that come after it in this table. The test
+//! `tests/lab/tests/tools/layers.rs` reads the table, and checks that.
 //!
 //! | module | contents |
 //! |---|---|
 //! | `driver` | runs the leader's commands between two steps of the server, and advances the hub |
 //! | `inspector` | refuses the commands for keys, for a service of your own |
-//! | `requests` | reads a client's commands, and takes each on its path |
+//! | `requests` | reads a client's commands, checks its rights, and takes each on its path |
 //! | `path` | chooses the path of a command |
 //! | `table`, `commands`, `entry` | the command table: its index, its entries, and their type |
 //! | [`connection`] | the state of a client |
 //! | `batch` | takes a pipeline to the store, in as few requests as possible |
-//! | `answer`, `sweep` | make the answers from the responses of the store |
 //! | `engine`, `hub` | what the leader's path needs of a server; its waiters and subscribers |
-//! | `draft`, `lua` | what a command gets at the leader, and the interpreter for scripts |
+//! | `draft` | what a command gets at the leader |
+//! | `lua`, `no_lua` | the interpreter for scripts, and its stub without the feature `types` |
+//! | `answer`, `sweep` | make the answers from the responses of the store |
+//! | `locks`, `times` | translate lock scripts and TTLs for the store |
 //! | `shared`, `scripts`, [`cursors`] | what all connections of a server share |
-//! | [`users`], `failed_logins`, `clients` | who may connect, and who is connected |
+//! | `clients`, `mailbox` | who is connected, and what the hub has for each client |
+//! | [`users`], `failed_logins` | who may connect |
 //! | `sentinel`, `stats` | what a server remembers for `SENTINEL`, `INFO` and `SLOWLOG` |
-//! | `limits`, `mailbox`, `meaning`, `times`, [`glob`], `errors` | small parts that the others share |
+//! | `limits`, `meaning`, `internal_names`, `double`, `errors`, [`glob`] | small shared parts |
+//!
+//! Some commands need a higher layer when they run. Scripts and the hub find commands through the
+//! trait `Lookup`, and `PUBLISH` counts subscribers through `Receivers`: `draft` declares both.
+//! The entries for transactions, `ONCE` and `COMMAND` call methods that `requests` adds to
+//! [`Connection`], because they run or describe other commands.
 
 #![cfg_attr(not(feature = "types"), allow(dead_code))]
 #![allow(
@@ -47,6 +57,7 @@ mod clients;
 mod commands;
 pub mod connection;
 pub mod cursors;
+mod double;
 mod draft;
 mod driver;
 mod engine;
@@ -56,7 +67,9 @@ mod failed_logins;
 pub mod glob;
 mod hub;
 mod inspector;
+mod internal_names;
 mod limits;
+mod locks;
 #[cfg_attr(not(feature = "types"), path = "no_lua.rs")]
 mod lua;
 mod mailbox;

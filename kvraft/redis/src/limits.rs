@@ -1,6 +1,6 @@
 //! How large and how slow a command may be.
 
-use kvraft::store::internal::large::MAX_LARGE_VALUE;
+use kvraft::store::internal::large::{MAX_LARGE_VALUE, Sizes};
 use kvraft::store::{MAX_COMMAND, MAX_KEY, MAX_SESSIONS, MAX_VALUE};
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -33,7 +33,7 @@ impl Limits {
     pub(crate) const FIXED: Self = Self {
         value: MAX_VALUE,
         request: MAX_COMMAND,
-        effects: 32 << 20,
+        effects: Sizes::REAL.effects,
         lua_memory: 64 << 20,
         reply: MAX_COMMAND,
         run_time: Duration::from_secs(2),

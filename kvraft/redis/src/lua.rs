@@ -27,12 +27,6 @@ use labgob::Bytes;
 use mlua::RegistryKey;
 use std::collections::BTreeMap;
 
-/// The most bytes in the text of a script.
-///
-/// This is also a guard. Lua 5.1's lexer counts the signs of a long bracket in an `int`, and reads
-/// out of bounds if that overflows (CVE-2025-46819). The text must stay far below 2 GiB.
-pub(crate) const MAX_SCRIPT: usize = 256 << 10;
-
 /// The most compiled functions. It exceeds the size of the script cache, so that a client which
 /// uses the whole cache doesn't have all its scripts compiled again and again.
 const MAX_COMPILED: usize = 2 * MAX_SCRIPTS;

@@ -4,6 +4,7 @@
 //! stays in the parser, and is read again when the batch is answered.
 
 mod describe;
+mod rights;
 mod routed;
 mod transactions;
 
@@ -12,7 +13,7 @@ use crate::batch::Batch;
 use crate::batch::requirements::Requirements;
 use crate::batch::watched::Watched;
 use crate::clients::LastCommand;
-use crate::connection::Connection;
+use crate::connection::{Connection, Pause};
 use crate::entry::{Entry, InMulti};
 use crate::hub::waiters::Blocking;
 use crate::mailbox::OnceId;
@@ -76,7 +77,9 @@ impl Connection {
                 return;
             }
             parser.consume();
-            self.is_yielding = self.engine.as_ref().is_some_and(|it| it.take_must_yield());
+            if self.engine.as_ref().is_some_and(|it| it.take_must_yield()) {
+                self.pause = Some(Pause::Yielding);
+            }
             // An answer that is known already must wait for those of the earlier commands.
             if is_behind && self.writer.output.len() > written {
                 let output = self.writer.output.split_off(written);
@@ -109,9 +112,9 @@ impl Connection {
         if self.answer_subscriber(entry.name, arguments) {
             return true;
         }
-        let (at, subcommand) = (self.shared.now(), command.subcommand);
-        self.last_command = Some(LastCommand { entry, subcommand, at });
-        let is_handled = if self.transaction.is_some() {
+        let (at, subcommand) = (self.shared.now(), command.subcommand.map(|it| &it.name));
+        self.last_command = Some(LastCommand { name: &entry.name, subcommand, at });
+        let is_handled = if self.multi.is_open() {
             self.handle_in_transaction(&command, node)
         } else {
             self.run(&command, node)
@@ -127,10 +130,10 @@ impl Connection {
     #[inline]
     fn count_call(&mut self, entry: &Entry) {
         // It was counted when it was queued.
-        if self.is_in_exec {
+        if self.multi.is_executing() {
             return;
         }
-        self.shared.stats.on_call(entry);
+        self.shared.stats.on_call(entry.index);
         if !self.batch.is_empty() {
             self.timed_commands.push(entry.index);
         }
@@ -140,7 +143,7 @@ impl Connection {
     #[inline]
     fn next_request(&mut self, node: &dyn NodeInfo) -> Option<Command> {
         while !self.batch.is_waiting() && self.accepts_commands() {
-            if !self.batch.has_begun {
+            if self.batch.is_collecting() {
                 // The parser is moved out meanwhile, because the arguments of a command borrow its
                 // bytes.
                 let mut parser = mem::take(&mut self.parser);
@@ -185,8 +188,9 @@ impl Connection {
     /// Returns whether the transaction can join the batch. Its local commands run at `EXEC`, so
     /// they must not overtake earlier commands.
     fn may_exec(&self) -> bool {
-        let transaction = self.transaction.as_ref().expect("MULTI has come before");
-        self.batch.is_empty() || (!transaction.has_local && self.batch.takes(transaction.size))
+        let transaction = self.multi.transaction().expect("MULTI has come before");
+        self.batch.is_empty()
+            || (!transaction.has_local && self.batch.takes(transaction.size, &self.shared))
     }
 
     /// Refuses a known command. Returns `false` if that must wait until the batch is answered.
@@ -199,7 +203,7 @@ impl Connection {
         let is_next =
             self.refuse_command(&format!("EXECABORT Transaction discarded because of: {why}"));
         if is_next {
-            self.transaction = None;
+            self.multi.close();
             self.watched = Watched::default();
         }
         is_next
@@ -215,7 +219,7 @@ impl Connection {
                 return false;
             }
             command.local()(self, command.arguments, node);
-            return !mem::take(&mut self.is_deferred);
+            return self.pause.take() != Some(Pause::Deferred);
         }
         if command.entry.waits.is_some() {
             if !self.batch.is_empty() {
@@ -226,7 +230,7 @@ impl Connection {
             }
         }
         let requirements = command.requirements();
-        if !self.batch.takes(requirements.extra.size(command.arguments)) {
+        if !self.batch.takes(requirements.extra.size(command.arguments), &self.shared) {
             return false;
         }
         self.add_to_batch(command, requirements);
@@ -321,7 +325,7 @@ impl Protocol<Store> for Connection {
     }
 
     fn is_yielding(&self) -> bool {
-        self.is_yielding
+        self.pause == Some(Pause::Yielding)
     }
 
     fn owes_answer(&self) -> bool {
@@ -364,7 +368,7 @@ impl Protocol<Store> for Connection {
         if self.orders != self.shared.orders.get() {
             self.follow_orders();
         }
-        self.is_yielding = false;
+        self.pause = None;
         let request = self.next_request(node);
         self.report_activity();
         request
@@ -393,7 +397,7 @@ impl Protocol<Store> for Connection {
     }
 
     fn once(&self) -> Option<(SessionId, Seq)> {
-        self.batch.once
+        self.batch.once.map(|it| it.id)
     }
 
     fn tell(&mut self, why: &str) {

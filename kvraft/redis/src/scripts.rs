@@ -1,4 +1,4 @@
 //! The scripts that a server knows.
 
 pub mod cache;
-pub mod locks;
+pub mod lock_table;

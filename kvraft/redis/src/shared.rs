@@ -11,6 +11,7 @@ use crate::users::{CurrentUsers, Users};
 use kvraft::rsm::ClientId;
 use kvraft::slots::slot_of;
 use kvraft::store::Command;
+use kvraft::store::MAX_COMMAND;
 use kvraft::store::group::Layout;
 use kvraft::store::internal::calls::CallOffer;
 use labgob::Bytes;
@@ -80,6 +81,8 @@ pub struct Shared {
     input: Cell<usize>,
     max_input: Cell<usize>,
     limits: Cell<Limits>,
+    /// The size above which a request is large.
+    pub(crate) large_request: Cell<usize>,
     time_of_day: Cell<fn() -> Duration>,
     pub(crate) clock_offset: Cell<ClockOffset>,
     /// Whether a client has sent `TIME`.
@@ -123,6 +126,7 @@ impl Shared {
             input: Cell::new(0),
             max_input: Cell::new(MAX_ALL_INPUT),
             limits: Cell::new(Limits::FIXED),
+            large_request: Cell::new(MAX_COMMAND),
             time_of_day: Cell::new(|| Duration::ZERO),
             clock_offset: Cell::new(ClockOffset::None),
             is_time_asked: Cell::new(false),

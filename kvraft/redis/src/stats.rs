@@ -1,11 +1,10 @@
 //! What a server counts for `INFO` and `SLOWLOG`.
 
-use crate::entry::Entry;
-use crate::table;
 use kvraft::store::{Command, Response};
 use labgob::Bytes;
 use replicated::host::dispatch::{Figure, redis};
 use replicated::resp::Writer;
+use std::array;
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -16,15 +15,18 @@ pub const MAX_SLOW_COMMANDS: usize = 128;
 const MAX_WORDS: usize = 32;
 const MAX_WORD_BYTES: usize = 128;
 
-#[derive(Clone, Default)]
+/// How many commands have counters. The command table doesn't compile if it has more.
+pub const MAX_COMMANDS: usize = 256;
+
+#[derive(Default)]
 struct CommandStats {
     calls: Cell<u64>,
     nanos: Cell<u64>,
 }
 
 pub struct Stats {
-    /// By [`Entry::index`].
-    commands: Box<[CommandStats]>,
+    /// By the index of the command in the table.
+    commands: Box<[CommandStats; MAX_COMMANDS]>,
     pub hits: Cell<u64>,
     pub misses: Cell<u64>,
 }
@@ -36,13 +38,13 @@ fn add(counter: &Cell<u64>, amount: u64) {
 
 impl Stats {
     pub fn new() -> Self {
-        let commands = vec![CommandStats::default(); table::len()].into();
+        let commands = Box::new(array::from_fn(|_| CommandStats::default()));
         Self { commands, hits: Cell::new(0), misses: Cell::new(0) }
     }
 
     #[inline]
-    pub fn on_call(&self, entry: &Entry) {
-        add(&self.commands[usize::from(entry.index)].calls, 1);
+    pub fn on_call(&self, index: u16) {
+        add(&self.commands[usize::from(index)].calls, 1);
     }
 
     /// Divides the time that a pipeline has waited for the store among its commands.
@@ -71,16 +73,16 @@ impl Stats {
         }
     }
 
-    /// Returns the section `Commandstats` of `INFO`.
-    pub fn by_command(&self) -> Vec<Figure> {
+    /// Returns the section `Commandstats` of `INFO`, for commands with these indexes and names.
+    pub fn by_command(&self, commands: impl Iterator<Item = (u16, &'static str)>) -> Vec<Figure> {
         let mut figures = Vec::new();
-        for entry in table::all() {
-            let stats = &self.commands[usize::from(entry.index)];
+        for (index, name) in commands {
+            let stats = &self.commands[usize::from(index)];
             let (calls, micros) = (stats.calls.get(), stats.nanos.get() / 1_000);
             if calls > 0 {
                 let mean = micros as f64 / calls as f64;
                 let line = format!("calls={calls},usec={micros},usec_per_call={mean:.2}");
-                figures.push(redis(format!("cmdstat_{}", entry.name), line));
+                figures.push(redis(format!("cmdstat_{name}"), line));
             }
         }
         figures

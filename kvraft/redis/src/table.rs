@@ -1,7 +1,13 @@
 //! The command table. Clients, scripts and the leader all find their commands here.
 
 use crate::commands;
-use crate::entry::{Entry, Route};
+use crate::draft::db::OnDraft;
+use crate::draft::lookup::{Access, Lookup, Runnable};
+use crate::draft::reply::{Done, ensure};
+use crate::draft::waiting::Wait;
+use crate::entry::{Entry, Mismatch, Route};
+use crate::stats::MAX_COMMANDS;
+use labgob::Bytes;
 use std::sync::LazyLock;
 
 /// The entries, by the first letter of their names. Each list keeps the order of the sources, in
@@ -44,13 +50,61 @@ fn is_named(entry: &Entry, name: &[u8]) -> bool {
 }
 
 /// Returns the number of entries.
-pub fn len() -> usize {
-    BY_LETTER.iter().map(Vec::len).sum()
+const fn len() -> usize {
+    let mut count = 0;
+    let mut lists = commands::GROUPS;
+    while let [list, later_lists @ ..] = lists {
+        let mut groups = *list;
+        while let [(_, entries), later_groups @ ..] = groups {
+            count += entries.len();
+            groups = later_groups;
+        }
+        lists = later_lists;
+    }
+    count
 }
+
+const _: () = assert!(len() <= MAX_COMMANDS, "some commands have no counters: raise MAX_COMMANDS");
 
 /// Iterates over the commands of clients.
 pub fn all() -> impl Iterator<Item = &'static Entry> {
     BY_LETTER.iter().flatten().filter(|entry| !matches!(entry.route, Route::Internal))
+}
+
+/// The table, as the lower layers get it.
+pub struct Table;
+
+impl Lookup for Table {
+    fn for_client(&self, words: &[Bytes]) -> Done<&'static dyn Runnable> {
+        let entry = find(&words[0]).ok_or("ERR unknown command")?;
+        let second = words.get(1).map(|word| &**word);
+        entry.check(second, words.len()).map_err(|mismatch| entry.explain(mismatch, second))?;
+        Ok(entry)
+    }
+
+    fn for_script(&self, words: &[Bytes], access: Access) -> Done<&'static dyn Runnable> {
+        const UNKNOWN: &str = "ERR Unknown Redis command called from script";
+        let entry = find(&words[0]).ok_or(UNKNOWN)?;
+        match entry.check(words.get(1).map(|word| &**word), words.len()) {
+            Ok(_) => {}
+            Err(Mismatch::UnknownSubcommand) => return Err(UNKNOWN.into()),
+            Err(Mismatch::Arity | Mismatch::ArityOfSubcommand) => {
+                return Err("ERR Wrong number of args calling Redis command from script".into());
+            }
+        }
+        ensure(entry.is_allowed_in_scripts, "ERR This Redis command is not allowed from script")?;
+        ensure(
+            access == Access::ReadWrite || !entry.is_write(),
+            "ERR Write commands are not allowed from read-only scripts.",
+        )?;
+        Ok(entry)
+    }
+
+    fn blocking(&self, words: &[Bytes]) -> Option<(OnDraft, Wait)> {
+        let entry = find(words.first()?)?;
+        entry.check(words.get(1).map(|word| &**word), words.len()).ok()?;
+        Some((entry.on_draft?, entry.waits?(words)?))
+    }
 }
 
 #[test]

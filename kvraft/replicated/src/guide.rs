@@ -1,6 +1,7 @@
-// The pages are symbolic links to the manual. The first definition of a link counts, so those in
-// `links.txt` replace the paths of the manual's files.
-#![doc = concat!(include_str!("../guide/links.txt"), include_str!("../guide/start.md"))]
+// A packed crate has only its own folder, so the pages are copies from `docs/embed`, which a test
+// compares. The first definition of a link counts, so those in `links.txt` replace the paths of the
+// manual's files.
+#![doc = concat!(include_str!("../guide/links.txt"), include_str!("../guide/start.txt"))]
 #![doc = "
 ## The rest of the manual
 
@@ -18,8 +19,8 @@ These pages are in the folder `docs` of this package's repository.
 | measurements | `internals/PERFORMANCE.md` |
 "]
 
-#[doc = concat!(include_str!("../guide/links.txt"), include_str!("../guide/tables.md"))]
+#[doc = concat!(include_str!("../guide/links.txt"), include_str!("../guide/tables.txt"))]
 pub mod tables {}
 
-#[doc = concat!(include_str!("../guide/links.txt"), include_str!("../guide/versions.md"))]
+#[doc = concat!(include_str!("../guide/links.txt"), include_str!("../guide/versions.txt"))]
 pub mod versions {}

@@ -7,10 +7,9 @@ use kvraft::rsm::{Finished, Seq, SessionId};
 use kvraft::store::{Command, Response, Store};
 use kvraft_redis::{Connection, Driver, Shared};
 use labrpc::Instant;
-use replicated::host::dispatch::{Cx, Dispatch, Figure, Section, Work};
+use replicated::host::dispatch::{Cx, Dispatch, Figure, Links, Section, Work};
 use replicated::host::health::Health;
 use runtime::Output;
-use runtime::internal::Reserve;
 use std::rc::Rc;
 
 /// The [`Dispatch`] of the key/value store.
@@ -18,7 +17,7 @@ pub struct StoreDispatch {
     /// Takes commands to the groups that have their keys.
     groups: Groups,
     /// Runs collections, scripts and pub/sub.
-    pub(crate) driver: Driver,
+    pub driver: Driver,
 }
 
 impl StoreDispatch {
@@ -123,28 +122,14 @@ impl Dispatch<Store> for StoreDispatch {
         self.driver.stop();
     }
 
-    fn takes_links(&self) -> bool {
-        true
+    #[inline]
+    fn links(&self) -> Option<&dyn Links> {
+        Some(&self.groups)
     }
 
-    fn reserve(&self) -> Reserve {
-        self.groups.reserve()
-    }
-
-    fn add_link(&mut self, client: usize, output: Vec<u8>) {
-        self.groups.add_link(client, output);
-    }
-
-    fn receive(&mut self, client: usize, bytes: &[u8]) {
-        self.groups.receive(client, bytes);
-    }
-
-    fn wants_input(&self, client: usize) -> bool {
-        self.groups.wants_input(client)
-    }
-
-    fn remove_link(&mut self, client: usize) {
-        self.groups.remove_link(client);
+    #[inline]
+    fn links_mut(&mut self) -> Option<&mut dyn Links> {
+        Some(&mut self.groups)
     }
 
     fn is_idle(&self) -> bool {

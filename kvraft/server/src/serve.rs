@@ -43,6 +43,9 @@ use std::time::Duration;
 /// How often a busy server tells the others that it is alive.
 const PULSES_PER_ELECTION_TIMEOUT: u32 = 8;
 
+/// Gateways must hear of long work before they repeat their requests.
+const MAX_PULSE_INTERVAL: Duration = Duration::from_millis(100);
+
 /// Run one server of a cluster
 #[derive(clap::Parser, Debug)]
 pub struct Serve {
@@ -349,7 +352,7 @@ impl Serve {
         let links = links.map_err(|error| format!("can't wait for events: {error}"))?;
         let servers = prepared.figures.servers.clone();
         let limits = self.limits.get();
-        let interval = self.election_timeout / PULSES_PER_ELECTION_TIMEOUT;
+        let interval = MAX_PULSE_INTERVAL.min(self.election_timeout / PULSES_PER_ELECTION_TIMEOUT);
         send_pulses(
             &mut prepared.node,
             PulseOptions { interval, max_turn: limits.max_execution() },

@@ -28,7 +28,7 @@ except ImportError:
 
 def free_port(count=3):
     """Returns the first of some ports that are free, as are those higher by 10000."""
-    # The tests in Rust may run at the same time. Their ports begin at 10500.
+    # The tests in Rust may run at the same time. Their ports begin at 11500.
     for first in range(10_200, 10_480, 10):
         try:
             for port in range(first, first + count):
@@ -194,6 +194,8 @@ def follow_the_page_about_groups(program):
             expect(run(program, *arguments.split(), "--store", f"127.0.0.1:{port}", timeout=120), output)
         if shutil.which("redis-cli"):
             use_redis_cli(port + 2)
+        else:
+            print("redis-cli with groups: skipped, because it isn't installed")
     print("docs/operate/GROUPS.md: ok")
 
 

@@ -3,16 +3,12 @@
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
 
-#[path = "../../../tests/process/deadline.rs"]
-mod deadline;
 #[path = "../../../tests/released/programs/node.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod node;
 #[path = "../../../tests/released/programs/orders.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod orders;
-#[path = "../../../tests/released/promise.rs"]
-mod promise;
 #[path = "../../../tests/released/programs/queue.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod queue;
@@ -26,40 +22,36 @@ mod queue_server;
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod shelf;
 
-use promise::Promise;
 use std::env;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use support::ports::free_port;
+use support::servers::stop;
+use support::{Promise, deadline};
 
 /// The variable with the arguments of the server, one per line.
 const ARGUMENTS: &str = "QUEUE_ARGUMENTS";
 
-/// Returns a port that is free, as are the next one and the one higher by 10000.
-fn free_port(from: u16) -> u16 {
-    let is_free = |port: u16| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    (from..from + 500).find(|&it| [it, it + 1, it + 10_000].into_iter().all(is_free)).unwrap()
-}
-
-/// Runs a server, if the next test has started this program for that.
+/// Runs a server.
 #[test]
-fn run_queue() {
-    if let Ok(arguments) = env::var(ARGUMENTS) {
-        queue_server::serve(arguments.lines().map(Into::into)).unwrap();
-    }
+#[ignore = "another test runs it in child processes"]
+fn child() {
+    let Ok(arguments) = env::var(ARGUMENTS) else { return };
+    queue_server::serve(arguments.lines().map(Into::into)).unwrap();
 }
 
 #[test]
 fn services_on_real_servers() {
     let _promise = Promise("services and protocols of users run on real servers");
     let folder = tempfile::tempdir().unwrap();
-    let port = free_port(21_000);
+    let port = free_port();
     let data = folder.path().display();
     let arguments =
         format!("queue\n--stop-with-input\n--id=1\n--peers=127.0.0.1:{port}\n--data={data}");
     let mut server = Command::new(env::current_exe().unwrap())
-        .args(["--exact", "run_queue", "--quiet"])
+        .args(["--exact", "child", "--ignored", "--quiet"])
         .env(ARGUMENTS, arguments)
         .env("RUST_LOG", "error")
         .stdin(Stdio::piped())
@@ -81,15 +73,14 @@ fn services_on_real_servers() {
     deadline::until(|| ask("count") == "0"); // It answers when it leads.
     assert_eq!(["ADD first", "add second", "TAKE"].map(&mut ask), ["1", "2", "first"]);
     assert_eq!(ask("jump"), "error: try: add JOB");
-    drop(server.stdin.take());
-    assert!(deadline::wait(&mut server).success());
+    stop(server);
 }
 
 #[test]
 fn processes_on_real_nodes() {
     let _promise = Promise("processes and frontends of users run on real nodes");
     let folder = tempfile::tempdir().unwrap();
-    deadline::run(move || node::a_node_keeps_its_number(folder.path(), free_port(21_500)));
+    deadline::run(move || node::a_node_keeps_its_number(folder.path(), free_port()));
 }
 
 /// Runs the program `kvraft`, which must end with this status and print this text.
@@ -112,7 +103,7 @@ fn back_up(address: &str, file: &Path) {
 fn a_service_can_be_backed_up() {
     let _promise = Promise("a program calls its service, and restores it from a backup");
     let folder = tempfile::tempdir().unwrap();
-    let address = format!("127.0.0.1:{}", free_port(20_000));
+    let address = format!("127.0.0.1:{}", free_port());
     deadline::run(move || {
         let backup = |file: &Path| back_up(&address, file);
         queue_embedded::a_queue_is_called_and_restored(folder.path(), &address, backup);
@@ -123,7 +114,7 @@ fn a_service_can_be_backed_up() {
 fn the_store_in_a_program() {
     let _promise = Promise("a program calls the store that runs in it");
     let folder = tempfile::tempdir().unwrap();
-    let address = format!("127.0.0.1:{}", free_port(20_500));
+    let address = format!("127.0.0.1:{}", free_port());
     deadline::run(move || queue_embedded::a_key_of_the_store_expires(folder.path(), &address));
 }
 
@@ -147,7 +138,7 @@ fn unpack(archive: &str, port: u16) -> tempfile::TempDir {
 #[cfg(unix)]
 fn a_machine_with_its_folder() {
     let _promise = Promise("a `Machine` compiles, and opens the folder and the backup of 0.4.0");
-    let port = free_port(19_500);
+    let port = free_port();
     let folder = unpack("machine-0.4.0.tar.xz", port);
     deadline::run(move || {
         let address = format!("127.0.0.1:{port}");
@@ -160,7 +151,7 @@ fn a_machine_with_its_folder() {
 #[cfg(unix)]
 fn a_machine_with_a_table_and_a_feed() {
     let _promise = Promise("tables, cursors and fencing tokens of 0.5.0 are kept");
-    let port = free_port(19_000);
+    let port = free_port();
     let folder = unpack("tables-0.5.0.tar.xz", port);
     deadline::run(move || {
         orders::the_folder_and_the_backup_open(folder.path(), &format!("127.0.0.1:{port}"));

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 /// Grows when servers do something else in a rare situation that the hash doesn't cover, such as a
 /// slow link.
-const REVISION: u32 = 2;
+const REVISION: u32 = 3;
 
 /// Returns the program's version, a hash of its behaviour, its [level](Service::level) and a
 /// revision. The hash covers the limits and a short simulated run, in which three servers elect a

@@ -5,7 +5,6 @@
 mod envelopes;
 mod reasons;
 
-use crate::encoding::golden;
 use crate::purse::{Command, Op, Purse};
 use crate::short_forms::{append, get, put, reply, request};
 use crate::store as random;
@@ -15,6 +14,8 @@ use kvraft::store::{self, Existing, Failure, Response, Store};
 use labgob::{Bytes, decode, encode};
 use labrpc::{Kind, NodeId, Wire};
 use proptest::prelude::*;
+use support::encoding::golden;
+use support::{one_of, properties};
 
 type StoreMessage = Message<u8, store::Command, Response>;
 

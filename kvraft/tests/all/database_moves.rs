@@ -7,7 +7,7 @@ use kvraft::slots::{BySlot, Slot};
 use kvraft::store::group::{GroupId, GroupOp, Layout, Plan, Refusal, Route, Standing};
 use kvraft::store::internal::Receipt;
 use kvraft::store::internal::calls::{Draft, Effect, Value};
-use kvraft::store::internal::copy::{Broken, MAX_BACKLOG, Outgoing, drop_unwanted_copy};
+use kvraft::store::internal::copy::{Broken, MAX_BACKLOG, Outgoing, drop_unwanted_copy, revival};
 use kvraft::store::{Command, Expires, Response, Store};
 use labgob::Bytes;
 use proptest::prelude::*;
@@ -405,6 +405,26 @@ fn half_a_copy_is_never_served() {
 }
 
 #[test]
+fn a_whole_copy_from_a_lost_group_refuses_older_sessions() {
+    let (mut a, mut b) = two_groups();
+    let mut moving = Move::begin(&mut a, &mut b, 1);
+    moving.give();
+    while !moving.send(100) {}
+    let mut plan = b.membership().unwrap().plan().clone();
+    (plan.version, plan.groups[0].standing) = (plan.next_era(), Standing::Lost);
+    apply(&mut b, GroupOp::Adopt(plan)).unwrap();
+    let op = revival(&b, SLOT..SLOT + 1, 7);
+    apply(&mut b, op).unwrap();
+    assert_eq!(run(&mut b, get("first")), value("1"));
+
+    for (since, result) in [(6, Err(Refusal::OldSession)), (7, Ok(DONE))] {
+        let route = Route { slots: vec![(SLOT, number(&b))], own_since: Some(since) };
+        let command = put("first", "2").in_database(DATABASE);
+        assert_eq!(apply(&mut b, GroupOp::Client { route, command }), result);
+    }
+}
+
+#[test]
 fn no_slot_is_given_with_a_database_that_is_not_copied() {
     let (mut a, b) = two_groups();
     let give = |slots| GroupOp::Give { slots, number: 0, to: name(&b) };
@@ -430,4 +450,31 @@ fn earlier_versions_get_neither_a_parcel_nor_slots_of_a_store_with_databases() {
     for op in [Move::begin(&mut a, &mut b, 1).parcel(1), ready] {
         assert_eq!(Command::from(op).level(), 4);
     }
+}
+
+#[test]
+fn a_parcel_needs_room_for_its_changes() {
+    let (mut a, b) = two_groups();
+    let mut small = Store::large(10_000);
+    small.load(&b.save()).unwrap();
+    let mut copy = Move::begin(&mut a, &mut small, 1);
+    copy.send(100);
+    copy.send(100);
+    run(copy.from, put("late", vec![7; 20_000]));
+    let parcel = copy.parcel(100).into();
+    assert_eq!(small.refuses(&parcel), Some(Response::Failed(kvraft::store::Failure::Full)));
+}
+
+#[test]
+fn a_parcel_needs_no_room_for_what_it_replaces() {
+    let (mut a, b) = two_groups();
+    let mut small = Store::large(10_000);
+    small.load(&b.save()).unwrap();
+    run(&mut a, put("report", vec![1; 6_000]));
+    let mut copy = Move::begin(&mut a, &mut small, 1);
+    copy.send(100);
+    copy.send(10_000);
+    run(copy.from, put("report", vec![2; 6_000]));
+    let parcel = copy.parcel(100).into();
+    assert_eq!(small.refuses(&parcel), None);
 }

@@ -10,6 +10,7 @@ use proptest::option;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use support::{one_of, properties};
 
 /// Values without deadlines, and a separate table of deadlines. Deletes each key when it expires.
 #[derive(Default)]

@@ -9,6 +9,7 @@ use kvraft::store::{Command, Expires, Failure, Response, Store};
 use labgob::Bytes;
 use proptest::prelude::*;
 use std::time::Duration;
+use support::{one_of, properties};
 
 /// All keys of these tests have this hash tag.
 const TAG: &str = "{foo}";

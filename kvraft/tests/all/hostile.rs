@@ -17,6 +17,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use raft::{Index, LogId, Term};
 use std::time::Duration;
+use support::{one_of, properties};
 
 /// One input of the server.
 #[derive(Clone, Debug)]

@@ -4,7 +4,8 @@ use crate::cluster::{Gateways, SECOND, SERVERS, next_finished, start_op};
 use crate::short_forms::{DONE, ms, put};
 use kvraft::rsm::internal::{Envelope, ExecutionResults};
 use kvraft::rsm::{
-    Config, Gateway, Message, NoAnswer, Once, Outcome, Reads, Server, Service, Stamp,
+    Answer, ClientMessage, Config, Gateway, Message, NoAnswer, Once, Outcome, Reads, Reply, Server,
+    Service, Stamp,
 };
 use kvraft::store::internal::calls::{Call, Effect, Mode};
 use kvraft::store::{Command, Expires, MAX_VALUE, Response, Store};
@@ -227,4 +228,73 @@ fn a_request_fails_soon_after_its_leader_has_stopped_being_busy() {
     let outcome: Option<(usize, Result<Outcome<Response>, _>)> =
         next_finished(&mut world, FOLLOWER);
     assert_eq!(outcome, Some((0, Err(NoAnswer::NoMajority))));
+}
+
+#[test]
+fn a_lost_request_is_repeated_soon_while_a_busy_leader_serves_others() {
+    let mut world = cluster();
+    world.cut(FOLLOWER, LEADER);
+    start_op(&mut world, FOLLOWER, put("lost", "1"));
+    world.mend(FOLLOWER, LEADER);
+    for _ in 0..10 {
+        let busy = Message::Part(Envelope::new(Envelope::BUSY, &()).into_message());
+        world.poke(FOLLOWER, |gateway, cx| gateway.on_message(cx, LEADER, busy));
+        start_op(&mut world, SERVERS[2], put("other", "1"));
+        world.run_for(ms(300));
+    }
+    assert_eq!(next_finished(&mut world, FOLLOWER), Some((0, Ok(Outcome::Done(DONE)))));
+}
+
+#[test]
+fn an_append_of_nothing_to_a_long_string_runs_at_the_leader() {
+    let mut world = begin_long_write();
+    world.run_for(2 * SECOND);
+    start_op(&mut world, LEADER, Command::Append { key: "long".into(), value: "".into() });
+    world.run_for(ms(100));
+    assert_eq!(execute(&mut world, 0, &Command::Count), 1);
+}
+
+#[test]
+fn a_trace_shows_what_an_envelope_means() {
+    let shown = |envelope: Envelope| format!("{:?}", envelope.into_message());
+    assert_eq!(shown(Envelope::new(Envelope::BUSY, &())), "Busy");
+    assert_eq!(shown(Envelope::new(Envelope::CAPACITY, &500_u64)), "Capacity(500)");
+    assert!(shown(Envelope::new(1_000, &())).starts_with("Envelope { kind: 1000"));
+}
+
+/// Lets [`FOLLOWER`] send a write twice, and takes these answers in place of the leader's.
+fn outcome_of_two_copies(
+    answers: [Answer<Result<Response, NoAnswer>>; 2],
+) -> Option<Result<Outcome<Response>, NoAnswer>> {
+    let mut world = cluster();
+    world.cut(FOLLOWER, LEADER);
+    start_op(&mut world, FOLLOWER, put("key", "1"));
+    let Some((_, Message::Client(ClientMessage::Request(sent)))) = world.sent().first() else {
+        panic!("the gateway has sent {:?}", world.sent());
+    };
+    let (client, seq) = (sent.client, sent.seq);
+    world.run_for(ms(600));
+    for answer in answers {
+        let reply = ClientMessage::Reply(Reply { client, seq, answer }).into();
+        world.poke(FOLLOWER, |gateway, cx| gateway.on_message(cx, LEADER, reply));
+    }
+    next_finished(&mut world, FOLLOWER).map(|(_, outcome)| outcome)
+}
+
+#[test]
+fn a_refusal_is_final_only_if_no_copy_is_done() {
+    let full = Response::Failed(kvraft::store::Failure::Full);
+    let (refused, done) = (|| Answer::Refused(Ok(full.clone())), || Answer::Done(Ok(DONE)));
+    let forgotten = || Answer::Done(Err(NoAnswer::Forgotten));
+    let names = |leader| Answer::NotLeader { leader };
+    for (answers, outcome) in [
+        ([refused(), refused()], Ok(Outcome::Refused(full.clone()))),
+        ([names(Some(LEADER)), refused()], Ok(Outcome::Refused(full.clone()))),
+        ([names(None), refused()], Err(NoAnswer::NoMajority)),
+        ([refused(), done()], Ok(Outcome::Done(DONE))),
+        ([forgotten(), done()], Ok(Outcome::Done(DONE))),
+        ([forgotten(), refused()], Err(NoAnswer::Forgotten)),
+    ] {
+        assert_eq!(outcome_of_two_copies(answers.clone()), Some(outcome), "{answers:?}");
+    }
 }

@@ -1,21 +1,12 @@
 //! Tests of the store, and of one server or one clerk alone. Tests of clusters under faults are in
 //! `tests/scenarios`.
 
-#[macro_use]
-#[path = "../../../raft/tests/all/macros.rs"]
-mod macros;
-#[macro_use]
-#[path = "../../../labgob/tests/all/properties.rs"]
-mod properties;
-
 mod blob;
 mod bytes;
 mod cluster;
 mod database_moves;
 mod databases;
 mod drafts;
-#[path = "../../../labgob/tests/all/encoding.rs"]
-mod encoding;
 mod executions;
 mod expiry;
 mod expiry_model;
@@ -32,6 +23,7 @@ mod once;
 mod panics;
 mod parts;
 mod purse;
+mod reexports;
 mod restore;
 mod rows;
 mod script_runner;

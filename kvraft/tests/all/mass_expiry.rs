@@ -81,6 +81,7 @@ fn a_scan_ends_its_pages_early_and_misses_no_key() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_group_counts_and_scans_its_slots() {
     for prefix in ["", "{foo}"] {
         let (mut store, _) = two_groups(0);

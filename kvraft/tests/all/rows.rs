@@ -66,7 +66,8 @@ fn rows_change_as_a_vector_does_and_copies_stay() {
             );
             assert!(copy.iter().rev().eq(expected.iter().rev().map(|it| &**it)), "seed {seed}");
             assert!(rows(&store).iter().eq(model.iter().map(|it| &**it)), "seed {seed}");
-            assert_eq!(rows(&store).size(), model.iter().map(|it| it.len() + ROW_OVERHEAD).sum());
+            let size: usize = model.iter().map(|it| it.len() + ROW_OVERHEAD).sum();
+            assert_eq!(rows(&store).size(), size);
         }
     }
 }

@@ -9,7 +9,7 @@
 mod clerk {
     use crate::script_runner::clerk::ScriptRunner;
 
-    scripts! { ScriptRunner, "tests/scripts/clerk", every_script_is_run:
+    support::scripts! { ScriptRunner, "tests/scripts/clerk", every_script_is_run:
         follows_a_leader_hint_at_once
         a_timeout_moves_on_to_the_next_server
         a_broken_connection_moves_on_to_the_next_server
@@ -36,7 +36,7 @@ mod clerk {
 mod server {
     use crate::script_runner::server::ScriptRunner;
 
-    scripts! { ScriptRunner, "tests/scripts/server", every_script_is_run:
+    support::scripts! { ScriptRunner, "tests/scripts/server", every_script_is_run:
         replies_when_the_command_is_applied
         another_entry_at_the_index_means_retry
         a_snapshot_that_ends_at_the_entry_means_retry

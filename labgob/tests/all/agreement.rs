@@ -9,6 +9,7 @@ use bincode::config::standard;
 use labgob::{Bytes, LENGTH_LIMIT, decode_prefix, encode};
 use proptest::{collection::vec, prelude::*};
 use serde::{Serialize, de::DeserializeOwned};
+use support::properties;
 
 use crate::common::{Command, Sample, Tree, hostile_bytes, sample};
 

@@ -6,6 +6,7 @@ use allocation_counter::{AllocationInfo, measure};
 use labgob::{Bytes, LENGTH_LIMIT, decode, encode, encode_into, encoded_len};
 use proptest::{collection::vec, prelude::*};
 use serde::Deserialize;
+use support::properties;
 
 use crate::common::{Sample, hostile_bytes, sample};
 

@@ -13,6 +13,7 @@ use serde::{
         BorrowedBytesDeserializer, BytesDeserializer, Error, SeqDeserializer, StrDeserializer,
     },
 };
+use support::{one_of, properties};
 
 /// Returns similar values, short ones and long ones.
 fn bytes() -> impl Strategy<Value = Vec<u8>> {

@@ -9,6 +9,7 @@ use proptest::{
     prelude::*,
 };
 use serde::{Deserialize, Serialize};
+use support::one_of;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Command {

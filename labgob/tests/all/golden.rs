@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use labgob::{Bytes, decode, encode};
 use serde::{Deserialize, Serialize};
 
-use crate::encoding::golden;
+use support::encoding::golden;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Point {
@@ -149,4 +149,15 @@ fn maps_are_their_length_and_entries_in_key_order() {
         &BTreeMap::from([("b".to_string(), 2u64), ("a".to_string(), 300)]),
         &[2, 1, b'a', 251, 44, 1, 1, b'b', 2],
     );
+}
+
+#[test]
+fn the_functions_for_numbers_have_the_same_format() {
+    for number in (0..300).chain([1 << 16, 1 << 32, u64::MAX]) {
+        let mut bytes = Vec::new();
+        labgob::internal::encode_number(number, &mut bytes);
+        assert_eq!(decode(&bytes), Ok(number));
+        assert_eq!(labgob::internal::decode_number(&bytes), Some((number, &[][..])));
+        assert_eq!(labgob::internal::decode_number(&bytes[..bytes.len() - 1]), None);
+    }
 }

@@ -16,6 +16,7 @@ use serde::{
     Deserialize, Serialize,
     de::{DeserializeOwned, IgnoredAny},
 };
+use support::{one_of, properties};
 
 use crate::common::{Command, Sample, Tree, Unit, hostile_bytes, sample};
 

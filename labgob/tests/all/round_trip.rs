@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use labgob::{Bytes, decode, decode_prefix, encode, encode_into, encoded_len};
 use proptest::{collection::vec, prelude::*};
 use serde::{Deserialize, Serialize, Serializer, ser};
+use support::properties;
 
 use crate::common::{Command, Entry, Sample, sample};
 

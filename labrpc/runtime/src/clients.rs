@@ -442,9 +442,14 @@ impl Clients {
 #[cfg(unix)]
 fn client_limit() -> usize {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    // If this fails, the present limit stays.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+    /// Older macOS refuses a higher limit, although it reports no maximum.
+    const OPEN_MAX: u64 = 10_240;
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum });
+    if raise(maximum).is_err() && current.is_some_and(|files| files < OPEN_MAX) {
+        // If this fails too, the present limit stays.
+        let _ = raise(Some(OPEN_MAX));
+    }
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     files.saturating_sub(RESERVED_FILES) as usize
 }

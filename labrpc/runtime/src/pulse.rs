@@ -2,40 +2,24 @@
 //!
 //! To decode, apply or sync a command of 100 MB takes seconds, in which the loop sends nothing. The
 //! others would take this server for dead. So a second thread sends *pulses*: messages that the
-//! frontend has prepared, and that depend on no write.
-//!
-//! A server that hangs must still be replaced. So there are pulses only while it makes progress:
-//!
-//! - in a turn of the loop, while its thread uses the CPU, and up to a time limit;
-//! - in a sync, for as long as a slow disk needs for that many bytes;
-//! - while it sends a long message, behind which others wait.
+//! frontend has prepared, and that depend on no write. [`rules`] says when.
 
 mod load;
+mod rules;
+
+pub use rules::{Look, PulseOptions, PulseReason, PulseRule, TimerRule};
 
 use crate::stream::Stream;
 use load::Load;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Duration;
-
-/// How many bytes even a slow disk syncs in a millisecond.
-const SYNCED_PER_MS: u64 = 10_000;
 
 /// A connection with this much output gets no pulse, because the other side reads nothing.
 const MAX_UNSENT: usize = 256 << 10;
 
-/// The value of [`Activity::sync_ms`] outside of a sync.
+/// The value of [`Activity::sync_bytes`] outside of a sync.
 const NO_SYNC: u64 = u64::MAX;
-
-/// When a node sends pulses.
-#[derive(Clone, Copy, Debug)]
-pub struct PulseOptions {
-    /// The time between two pulses. The first one comes after once or twice this time.
-    pub interval: Duration,
-    /// A turn that takes longer than this hangs, even if it uses the CPU.
-    pub max_turn: Duration,
-}
 
 /// An open connection to another server, which both threads write to. Its output has only whole
 /// frames whenever it is unlocked.
@@ -64,8 +48,8 @@ pub(crate) struct Target {
 struct Activity {
     /// Grows when a turn begins or ends. It is odd during a turn.
     phase: AtomicU64,
-    /// How long the present sync may take.
-    sync_ms: AtomicU64,
+    /// The size of the batch for whose sync the loop waits.
+    sync_bytes: AtomicU64,
     is_sending: AtomicBool,
     targets: Mutex<Vec<Target>>,
 }
@@ -105,11 +89,11 @@ impl Pulse {
     }
 
     pub fn begin_sync(&self, bytes: u64) {
-        self.activity.sync_ms.store(bytes / SYNCED_PER_MS, Relaxed);
+        self.activity.sync_bytes.store(bytes, Relaxed);
     }
 
     pub fn end_sync(&self) {
-        self.activity.sync_ms.store(NO_SYNC, Relaxed);
+        self.activity.sync_bytes.store(NO_SYNC, Relaxed);
     }
 
     fn advance(&mut self) {
@@ -118,55 +102,21 @@ impl Pulse {
     }
 }
 
-/// What the thread has seen at one look.
-#[derive(Clone, Copy, Default)]
-struct Look {
-    phase: u64,
-    /// How long the present sync may take, if there is one.
-    sync_limit: Option<Duration>,
-    /// Whether the loop has used the CPU since the look before.
-    is_working: bool,
-}
-
-/// Decides at each look whether a turn is long, and makes progress. It counts looks and not time,
-/// so a process that was stopped for a while goes on.
-#[derive(Default)]
-struct Judge {
-    phase: u64,
-    /// For how long the present turn and the present sync have been seen.
-    in_turn: Duration,
-    in_sync: Duration,
-}
-
-impl Judge {
-    fn is_busy(&mut self, look: Look, options: PulseOptions) -> bool {
-        let is_same_turn = look.phase == self.phase && look.phase % 2 == 1;
-        if !is_same_turn {
-            *self = Self { phase: look.phase, ..Self::default() };
-            return false;
-        }
-        self.in_turn += options.interval;
-        let Some(sync_limit) = look.sync_limit else {
-            return look.is_working && self.in_turn <= options.max_turn;
-        };
-        self.in_sync += options.interval;
-        self.in_sync <= sync_limit
-    }
-}
-
 #[expect(clippy::disallowed_methods, reason = "this thread has nothing else to do")]
 fn watch(activity: &Weak<Activity>, mut load: Load, options: PulseOptions, is_busy: &AtomicBool) {
-    let mut judge = Judge::default();
+    let mut rule = PulseRule::default();
     while let Some(activity) = activity.upgrade() {
-        let sync_ms = activity.sync_ms.load(Relaxed);
+        let sync_bytes = activity.sync_bytes.load(Relaxed);
+        let phase = activity.phase.load(Relaxed);
         let look = Look {
-            phase: activity.phase.load(Relaxed),
-            sync_limit: (sync_ms != NO_SYNC).then(|| Duration::from_millis(sync_ms)),
+            turn: (phase % 2 == 1).then_some(phase),
+            sync_bytes: (sync_bytes != NO_SYNC).then_some(sync_bytes),
             is_working: load.is_working(),
+            is_sending: activity.is_sending.load(Relaxed),
         };
-        let has_long_turn = judge.is_busy(look, options);
-        is_busy.store(has_long_turn, Relaxed);
-        if has_long_turn || activity.is_sending.load(Relaxed) {
+        let reason = rule.on_look(look, options);
+        is_busy.store(reason == Some(PulseReason::LongTurn), Relaxed);
+        if reason.is_some() {
             for target in &*activity.targets.lock().unwrap_or_else(PoisonError::into_inner) {
                 target.send();
             }
@@ -191,32 +141,5 @@ impl Target {
             stream.queue(&self.frames);
             let _ = stream.flush();
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const OPTIONS: PulseOptions =
-        PulseOptions { interval: Duration::from_millis(100), max_turn: Duration::from_secs(3) };
-
-    /// Returns how many pulses 100 looks cause.
-    fn pulses(look: impl Fn(u64) -> Look) -> usize {
-        let mut judge = Judge::default();
-        (0..100).filter(|number| judge.is_busy(look(*number), OPTIONS)).count()
-    }
-
-    #[test]
-    fn only_a_loop_that_makes_progress_sends_pulses() {
-        let working = Look { phase: 1, is_working: true, ..Look::default() };
-        assert_eq!(pulses(|_| working), 30, "an endless loop");
-        assert_eq!(pulses(|_| Look { is_working: false, ..working }), 0, "a blocked step");
-        assert_eq!(pulses(|_| Look { phase: 2, ..working }), 0, "an idle loop");
-        assert_eq!(pulses(|number| Look { phase: 2 * number + 1, ..working }), 0, "short turns");
-
-        let sync = |ms| Look { sync_limit: Some(Duration::from_millis(ms)), ..working };
-        assert_eq!(pulses(|_| sync(1)), 0, "a short write to a disk that hangs");
-        assert_eq!(pulses(|_| sync(5_000)), 50, "a long write");
     }
 }

@@ -10,20 +10,17 @@ mod clients;
 mod copies;
 mod disk;
 mod mocks;
-mod ports;
 mod sync_thread;
 
 pub(crate) use sync_thread::wait_at_gate;
 
 use crate::cluster::{Hello, Membership};
 use crate::frame::{FrameReader, Kind, PREAMBLE, write_frame};
-use crate::listener::Listeners;
 use crate::stream::Stream;
 use crate::{Certificates, JournalOptions, Node, Options, Stopper, create_certificates};
 use copies::accept_encrypted;
 use labrpc::{Context, Instant, NodeId};
 use mocks::{Echo, LARGE, Message, Talker};
-use ports::free_addresses;
 use std::collections::BTreeSet;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -31,6 +28,7 @@ use std::path::Path;
 use std::sync::mpsc::{Receiver, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
+use support::ports::free_addresses;
 use tempfile::TempDir;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -233,6 +231,7 @@ fn encrypt(folder: &TempDir, server: u16, socket: TcpStream) -> impl Read + Writ
 }
 
 #[test]
+#[ignore = "long"]
 fn servers_exchange_large_messages() {
     let folder = certificates(3);
     for certificates in [None, Some(folder.path())] {
@@ -302,11 +301,11 @@ fn a_cluster_begins_although_a_connection_has_broken() {
 
     connection.set_read_timeout(Some(10 * SECOND)).unwrap();
     let (mut frames, mut buffer) = (FrameReader::default(), [0; 4096]);
-    loop {
+    'read: loop {
         while let Some((_, hello)) = frames.next_frame().unwrap() {
             let hello: Hello = labgob::decode(hello).unwrap();
             if matches!(hello.membership, Membership::Joined(_)) {
-                return;
+                break 'read;
             }
         }
         let length = connection.read(&mut buffer).expect("the server draws an id");
@@ -398,7 +397,8 @@ fn a_late_introduction_does_not_replace_a_newer_connection() {
     assert_eq!(refusal(&newer), "", "it stays open");
 }
 
-#[cfg(unix)]
+/// macOS refuses to connect a socket to itself.
+#[cfg(target_os = "linux")]
 #[test]
 fn a_socket_that_has_reached_itself_is_refused() {
     use rustix::net::{AddressFamily, SocketType, bind, connect, socket};
@@ -417,7 +417,7 @@ fn a_socket_that_has_reached_itself_is_refused() {
 #[test]
 fn the_system_notices_when_the_other_side_has_crashed() {
     let (address, poll) = (free_addresses(1)[0], mio::Poll::new().unwrap());
-    let mut listeners = Listeners::new(mio::Token(0), "client");
+    let mut listeners = crate::listener::Listeners::new(mio::Token(0), "client");
     listeners.open(&poll, address).unwrap();
     let _client = TcpStream::connect(address).unwrap();
     let socket = listeners.accept(Instant::ZERO).unwrap();

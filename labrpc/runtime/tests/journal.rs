@@ -17,7 +17,8 @@ fn record(index: u64) -> Vec<u8> {
 /// Not a test by itself: the process that is killed. It prints the end of the log after each sync.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "the deadline is in real time")]
-fn writer() {
+#[ignore = "another test runs it in child processes"]
+fn child() {
     let Ok(folder) = std::env::var(FOLDER) else { return };
     // If the journal hangs, this closes the pipe, so the test that reads it fails.
     std::thread::spawn(|| {
@@ -41,7 +42,7 @@ fn writer() {
 
 fn start_writer(folder: &Path) -> (Child, Lines<BufReader<ChildStdout>>) {
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "writer", "--nocapture"])
+        .args(["--exact", "child", "--ignored", "--nocapture"])
         .env(FOLDER, folder)
         .stdout(Stdio::piped())
         .spawn()

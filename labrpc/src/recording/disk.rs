@@ -105,6 +105,10 @@ impl Persister for RecordedDisk<'_> {
         self.disk.free_bytes()
     }
 
+    fn max_command(&self) -> u64 {
+        self.disk.max_command()
+    }
+
     fn expect_parts(&mut self, set: u64, bytes: u64) {
         self.disk.expect_parts(set, bytes);
     }

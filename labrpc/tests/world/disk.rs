@@ -4,6 +4,7 @@ use crate::test_node::TestNode;
 use labrpc::{CrashPoint, Disk, Network, Persister, World, Writes};
 use proptest::prelude::*;
 use std::ops::Range;
+use support::{one_of, properties};
 
 /// A write to the disk. Indexes are relative to the start or end of the log, so that they are valid
 /// whatever was written before.

@@ -3,6 +3,7 @@
 use crate::test_node::{Msg, ask, exactly, ms, received, run_to, test_nodes};
 use labrpc::{Event, Loss, Network, Trace};
 use proptest::prelude::*;
+use support::properties;
 
 properties! {
     #[test]

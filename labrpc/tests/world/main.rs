@@ -1,10 +1,6 @@
 //! Tests of the simulator, one module per topic. `test_node` and `service` define the processes
 //! that the tests run.
 
-#[macro_use]
-#[path = "../../../labgob/tests/all/properties.rs"]
-mod properties;
-
 mod batches;
 mod clock;
 mod connections;

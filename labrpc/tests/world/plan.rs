@@ -13,6 +13,7 @@ use proptest::prelude::*;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
+use support::{one_of, properties};
 
 // ---- plans as text ---------------------------------------------------------------------------
 

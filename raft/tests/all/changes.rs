@@ -266,7 +266,9 @@ impl Cluster {
 
 #[test]
 fn random_changes_keep_all_properties() {
-    let seeds = std::env::var("LAB_SEEDS").map_or(0, |it| it.parse().unwrap()).max(1_000);
+    let seeds = std::env::var("LAB_SEEDS")
+        .map_or(0, |it| it.parse().unwrap())
+        .max(support::long::cases(1_000));
     let run = |seed| {
         let mut cluster = Cluster::new(1 + seed as usize % 5, seed);
         for _ in 0..10 + seed % 41 {

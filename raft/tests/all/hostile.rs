@@ -17,6 +17,7 @@ use raft::{
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
+use support::{one_of, properties};
 
 const ME: NodeId = NodeId::new(0);
 const SERVERS: u16 = 5;

@@ -1,12 +1,6 @@
 //! Tests of Raft without the simulator: golden scripts and invalid messages. Tests of clusters
 //! under faults are in `tests/scenarios`.
 
-#[macro_use]
-mod macros;
-#[macro_use]
-#[path = "../../../labgob/tests/all/properties.rs"]
-mod properties;
-
 mod changes;
 mod driver;
 mod first_leader;

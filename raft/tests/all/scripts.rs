@@ -15,6 +15,7 @@ use raft::{
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
+use support::scripts;
 
 type Fields = BTreeMap<String, String>;
 
@@ -129,8 +130,9 @@ enum Command {
     Forgetful { n: u16 },
     /// Shows the disks of the given servers, or of all servers.
     Disk {
+        // On Windows, the derived parser of a `Vec<u16>` doesn't compile.
         #[arg(optional)]
-        n: Vec<u16>,
+        n: Vec<u32>,
     },
     /// Shows when a server wants to be woken.
     NextWakeup { n: u16 },
@@ -229,7 +231,7 @@ fn dispatch(cluster: &mut Cluster, command: &Command) -> Result<(), Box<dyn Erro
         Command::Forgetful { n } => cluster.show_forgetful(node(*n)),
         Command::Disk { n } => {
             let all = (1..=cluster.servers.len() as u16).filter(|_| n.is_empty());
-            all.chain(n.iter().copied()).for_each(|n| cluster.show_disk(node(n)));
+            all.chain(n.iter().map(|&n| n as u16)).for_each(|n| cluster.show_disk(node(n)));
         }
         Command::NextWakeup { n } => cluster.show_next_wakeup(node(*n)),
         Command::InFlight => cluster.show_in_flight(),

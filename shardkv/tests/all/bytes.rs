@@ -1,7 +1,6 @@
 //! The encoding of messages, log entries and snapshots. It must not change, or servers can't read
 //! their disks after an update.
 
-use crate::encoding::golden;
 use crate::fixtures::{CheckedStore, append, contents, get, history, pair, request};
 use kvraft::kv;
 use kvraft::rsm::{self, Answer, ClientId, ClientMessage, Seq, Service};
@@ -10,6 +9,7 @@ use labgob::{Bytes, encode};
 use labrpc::{Kind, Wire};
 use shardkv::{Contents, Message, State, Store, StoreOp, StoreReply};
 use shardmaster::{ConfigNum, Gid, Shard};
+use support::encoding::golden;
 
 type Msg = Message<u8>;
 

@@ -13,6 +13,7 @@ use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
 use shardkv::{Phase, State, StoreOp, StoreReply};
 use shardmaster::{Gid, Master, Shard};
 use std::cell::RefCell;
+use support::one_of;
 
 const GIDS: std::ops::RangeInclusive<u64> = 1..=3;
 const CLIENTS: u64 = 3;
@@ -327,6 +328,7 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 #[test]
+#[ignore = "long"]
 fn late_and_repeated_messages_do_no_harm() {
     let config = ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(250) };
     let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);

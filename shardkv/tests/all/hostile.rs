@@ -20,6 +20,7 @@ use raft::Term;
 use shardkv::{Clerk, Group, MasterServer, Message, Store, StoreOp, StoreReply};
 use shardmaster::{Config, ConfigNum, Gid, Master, Shard};
 use std::time::Duration;
+use support::{one_of, properties};
 
 #[derive(Clone, Debug)]
 enum Input {

@@ -7,7 +7,7 @@
 mod group {
     use crate::script_runner::group::ScriptRunner;
 
-    scripts! { ScriptRunner, "tests/scripts/group", every_script_is_run:
+    support::scripts! { ScriptRunner, "tests/scripts/group", every_script_is_run:
         a_new_leader_asks_for_the_next_configuration
         the_master_is_asked_every_80_ms
         a_group_that_is_behind_applies_configurations_without_a_pause
@@ -36,7 +36,7 @@ mod group {
 mod clerk {
     use crate::script_runner::clerk::ScriptRunner;
 
-    scripts! { ScriptRunner, "tests/scripts/clerk", every_script_is_run:
+    support::scripts! { ScriptRunner, "tests/scripts/clerk", every_script_is_run:
         it_asks_the_master_and_then_the_group
         an_operation_keeps_its_number_at_the_next_group
         a_group_behind_the_master_is_asked_again_after_20_ms

@@ -5,6 +5,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use shardmaster::{Gid, balance};
 use std::collections::BTreeSet;
+use support::properties;
 
 type Shards = Vec<Option<Gid>>;
 

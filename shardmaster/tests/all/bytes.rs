@@ -1,7 +1,6 @@
 //! The encoding of messages, log entries and snapshots. Each value must always have the same bytes.
 //! Invalid snapshots are refused.
 
-use crate::encoding::golden;
 use kvraft::rsm::{ClientId, Lookup, Outcome, Seq, Service, Sessions};
 use labgob::encode;
 use labrpc::NodeId;
@@ -9,6 +8,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use shardmaster::{Config, ConfigNum, Gid, Master, Op, Problem, Reply, Shard};
 use std::collections::BTreeMap;
+use support::encoding::golden;
+use support::properties;
 
 fn groups() -> BTreeMap<Gid, Vec<NodeId>> {
     [(Gid::new(9), vec![NodeId::new(3), NodeId::new(1)]), (Gid::new(300), vec![NodeId::new(4)])]

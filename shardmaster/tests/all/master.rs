@@ -6,6 +6,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use shardmaster::{Config, ConfigNum, Gid, Master, Op, Problem, Reply, SHARDS, Shard};
 use std::collections::BTreeMap;
+use support::{one_of, properties};
 
 fn servers(numbers: &[u16]) -> Vec<NodeId> {
     numbers.iter().copied().map(NodeId::new).collect()

@@ -18,8 +18,8 @@
 //! assert_eq!(report.progress.states, 2_326);
 //! ```
 //!
-//! `docs/internals/EXHAUSTIVE.md` describes the program `exhaustive` and its results. The module [`groups`] explores shards that move,
-//! and `members.rs` servers that come and go.
+//! `tests/exhaustive/README.md` describes the program `exhaustive` and its results. The module
+//! [`groups`] explores shards that move, and `members.rs` servers that come and go.
 //!
 //! | | job | file |
 //! |---|---|---|

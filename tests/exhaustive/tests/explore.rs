@@ -1,8 +1,5 @@
 //! Checks that the search is complete, finds planted flaws, and visits the expected number of states.
 
-#[path = "../../process/deadline.rs"]
-mod deadline;
-
 use clap::ValueEnum;
 use exhaustive::groups::Rule;
 use exhaustive::{Bounds, Counterexample, Explorable, MAX_STATES, Report, Verdict, explore};
@@ -13,6 +10,7 @@ use raft::{
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use support::deadline;
 
 type Cx<'a> = Context<'a, Message>;
 
@@ -350,7 +348,7 @@ fn planted_bugs_are_found_in_the_sources() {
     assert!(out.contains("without entry 1 (a), which was applied in term 3"), "{out}");
 }
 
-const GUIDE: &str = include_str!("../../../docs/internals/EXHAUSTIVE.md");
+const GUIDE: &str = include_str!("../README.md");
 
 // ---- members -----------------------------------------------------------------------------------
 

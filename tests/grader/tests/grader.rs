@@ -4,8 +4,6 @@
 
 #[path = "grader/course.rs"]
 mod course;
-#[path = "../../process/deadline.rs"]
-mod deadline;
 #[path = "grader/platforms.rs"]
 mod platforms;
 
@@ -14,6 +12,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
+use support::deadline;
 
 #[allow(clippy::disallowed_types, reason = "a compiler takes real time")]
 type Stopwatch = std::time::Instant;

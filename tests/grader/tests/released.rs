@@ -1,12 +1,12 @@
 //! Runs the command lines that people have in scripts.
 
-#[path = "../../released/commands.rs"]
-mod commands;
+use support::commands;
 
 #[test]
 fn released_command_lines() {
     commands::check(
         env!("CARGO_BIN_EXE_grader"),
+        env!("CARGO_TARGET_TMPDIR"),
         include_str!("../../released/commands/grader.txt"),
     );
 }

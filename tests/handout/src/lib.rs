@@ -7,10 +7,12 @@
 mod course;
 mod folder;
 mod packages;
+mod textbook;
 mod texts;
 
 pub use course::{Course, LABS, labs_of_year, solutions};
 pub use folder::{Record, Written};
+pub use textbook::solve_lab3;
 pub use texts::skeleton;
 
 use std::collections::BTreeMap;

@@ -10,12 +10,13 @@ use std::path::Path;
 use toml::{Table, Value};
 
 /// The packages that labs compile, with their folders.
-const PACKAGES: [(&str, &str); 13] = [
+const PACKAGES: [(&str, &str); 14] = [
     ("labgob", "labgob"),
     ("labrpc", "labrpc"),
     ("runtime", "labrpc/runtime"),
     ("raft", "raft"),
     ("kvraft", "kvraft"),
+    ("kvraft-rsm", "kvraft/rsm"),
     ("shardmaster", "shardmaster"),
     ("shardkv", "shardkv"),
     ("kvsrv", "shardkv/kvsrv"),
@@ -27,8 +28,13 @@ const PACKAGES: [(&str, &str); 13] = [
 ];
 
 /// The first pages of these packages explain their solutions, unless the feature is on.
-const EXPLAINED: [&str; 4] =
-    ["raft/reference", "kvraft/store", "shardmaster/reference", "shardkv/reference"];
+const EXPLAINED: [&str; 5] = [
+    "raft/reference",
+    "kvraft/textbook",
+    "kvraft-rsm/reference",
+    "shardmaster/reference",
+    "shardkv/reference",
+];
 
 /// Features as `package/feature`, and optional dependencies as `package/dep:name`.
 type Features = BTreeSet<String>;
@@ -184,8 +190,10 @@ impl Manifests {
             let shared = value.get("workspace").map(|_| &self.workspace["package"][key]);
             (key.clone(), shared.unwrap_or(value).clone())
         };
-        let about: Table =
-            table("package").filter(|(key, _)| *key != "default-run").map(inherited).collect();
+        let mut about: Table = table("package").map(inherited).collect();
+        // These name files that a hand-out lacks.
+        about.remove("default-run");
+        about.remove("readme");
         let dependencies = self.dependencies(package, folder, features, own.get("dependencies"));
         let mut targets = Table::new();
         for (target, settings) in table("target") {

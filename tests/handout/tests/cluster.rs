@@ -5,8 +5,6 @@
 #![cfg(unix)]
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the servers are real")]
 
-#[path = "../../process/deadline.rs"]
-mod deadline;
 #[path = "cluster/student.rs"]
 mod student;
 
@@ -19,6 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 use student::{Cluster, Student, ask, ask_until_answered, connect, root};
+use support::deadline;
 
 /// One test, because all steps share one hand-out and its build.
 #[test]
@@ -110,9 +109,7 @@ fn the_chapter_quotes_real_output(student: &Student) {
 /// Runs the commands in a block of the chapter, and compares their output.
 fn run_redis_cli(student: &Student, block: &str) {
     if Command::new("redis-cli").arg("--version").output().is_err() {
-        // The harness hides what `eprintln!` writes.
-        std::io::stderr().write_all(b"skipped: there is no redis-cli\n").unwrap();
-        return;
+        return support::skip("there is no redis-cli");
     }
     for example in block.split("$ redis-cli -p 640").skip(1) {
         let (command, expected) = example.split_once('\n').unwrap();
@@ -124,7 +121,7 @@ fn run_redis_cli(student: &Student, block: &str) {
         let printed = String::from_utf8(deadline::output(&mut cli).stdout).unwrap();
         if printed.starts_with("(error) TIMEOUT") {
             // The values that the next commands read are unknown.
-            return;
+            return support::skip(&format!("the chapter's commands after a timeout of `{words}`"));
         }
         assert_eq!(printed, expected, "{command}");
     }

@@ -1,11 +1,9 @@
 //! Tests the program `handout`. The test `course` of the grader compiles hand-outs, and grades them.
 
-#[path = "../../process/deadline.rs"]
-mod deadline;
-
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use support::deadline;
 
 /// Runs the program. Returns whether it has succeeded, and all that it has said.
 fn handout(folder: &Path, arguments: &str) -> (bool, String) {
@@ -42,9 +40,9 @@ fn revealed(folder: &Path) -> Vec<&'static str> {
         "raft/src/election.rs",
         "raft/src/replication.rs",
         "kvraft/src/balance.rs",
-        "kvraft/src/handover.rs",
-        "kvraft/src/rsm/server.rs",
-        "kvraft/src/store.rs",
+        "kvraft/store/src/handover.rs",
+        "kvraft/rsm/src/server.rs",
+        "kvraft/store/src/lib.rs",
         "kvraft/groups/src/router.rs",
         "shardmaster/src/master.rs",
         "shardkv/src/lib.rs",
@@ -55,10 +53,7 @@ fn revealed(folder: &Path) -> Vec<&'static str> {
         "shardkv/kvsrv/src/reference/rsm.rs",
         "shardkv/kvsrv/src/reference/store.rs",
         "tests/harness/src/group_cluster.rs",
-        "tests/textbook/src/clerk.rs",
-        "tests/textbook/src/lib.rs",
-        "tests/textbook/src/message.rs",
-        "tests/textbook/src/server.rs",
+        "kvraft/src/server.rs",
     ];
     files.into_iter().filter(is_revealed).collect()
 }
@@ -121,7 +116,7 @@ fn lab_3_comes_with_the_runtime_and_never_with_the_textbook_solution() {
     assert_eq!(revealed(folder), [""; 0]);
     expect(folder, "--year 2024 --give lab2,rsm,lab4a", true, "It reveals Raft");
     let revealed = revealed(folder);
-    assert!(!revealed.iter().any(|file| file.contains("textbook")), "{revealed:?}");
+    assert!(!revealed.contains(&"kvraft/src/server.rs"), "{revealed:?}");
     assert!(!folder.join("tests/textbook").exists());
 }
 

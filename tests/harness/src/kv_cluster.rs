@@ -7,6 +7,8 @@ mod implementation;
 mod lab;
 #[cfg(feature = "reference")]
 mod reference;
+#[cfg(feature = "textbook")]
+mod textbook;
 
 pub use client::{Client, KvTestbed};
 pub use implementation::Lab3;

@@ -2,15 +2,13 @@
 //! starts itself again for each attempt.
 #![cfg(target_os = "linux")]
 
-#[path = "../../process/deadline.rs"]
-mod deadline;
-
 use judge::sandbox;
 use std::fs;
 use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Output};
 use std::thread;
+use support::deadline;
 
 /// The environment variable that tells the child process what to try.
 const ATTEMPT: &str = "SANDBOX_TEST_ATTEMPT";
@@ -60,7 +58,7 @@ fn in_child_process(what: &str) -> Output {
 #[test]
 #[ignore = "another test runs it in child processes"]
 fn child() {
-    let what = std::env::var(ATTEMPT).expect("set by the parent process");
+    let Ok(what) = std::env::var(ATTEMPT) else { return };
     assert_eq!(sandbox::for_run(false), [""; 0]);
     attempt(&what);
     println!("{what}: done");

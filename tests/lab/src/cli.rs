@@ -25,6 +25,7 @@ mod explain;
 mod fuzz;
 mod grade;
 mod list;
+mod parts;
 mod pool;
 mod replay;
 mod results;
@@ -37,6 +38,7 @@ mod watchdog;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use scenarios::catalogue::{Catalogue, PROGRAM, nearest};
+use scenarios::internal::explain_other_year;
 use std::ffi::OsString;
 use std::fmt::Write as _;
 use std::io::{self, IsTerminal};
@@ -55,7 +57,8 @@ pub const DEFAULT_DETERMINISM_SEEDS: u64 = 20;
 /// A test is called a scenario. The seed of a run determines every delay, lost message and crash, so any failure can be
 /// replayed exactly.
 #[derive(Debug, Parser)]
-#[command(name = "lab", version, args_conflicts_with_subcommands = true)]
+#[command(name = "lab", version = labgob::internal::RELEASE)]
+#[command(args_conflicts_with_subcommands = true)]
 struct CommandLine {
     #[command(subcommand)]
     command: Option<Command>,
@@ -186,10 +189,20 @@ fn examples(catalogue: &Catalogue) -> String {
 fn check_first_word(
     catalogue: &Catalogue,
     grammar: &clap::Command,
-    word: &str,
+    words: &[OsString],
 ) -> Result<(), Stop> {
+    let word_at = |at: usize| words.get(at).and_then(|word| word.to_str()).unwrap_or_default();
+    let word = word_at(1);
     let is_option = word.is_empty() || word.starts_with('-');
     if is_option || word == "help" || grammar.find_subcommand(word).is_some() {
+        return Ok(());
+    }
+    let selects =
+        |word| catalogue.resolve(&[word]).is_ok() || explain_other_year(catalogue, word).is_some();
+    // `kvraft` is also a program, which `kvraft serve` means.
+    let next = word_at(2);
+    let has_subcommand = !next.is_empty() && !next.starts_with('-') && !selects(next);
+    if selects(word) && !(word == "kvraft" && has_subcommand) {
         return Ok(());
     }
     if let Some((_, program, _)) = PROGRAMS.iter().find(|(words, ..)| words.contains(&word)) {
@@ -217,8 +230,7 @@ fn dispatch(
     console: &mut Console<'_>,
 ) -> Result<u8, Stop> {
     let grammar = grammar(catalogue);
-    let first = words.get(1).and_then(|word| word.to_str()).unwrap_or_default();
-    check_first_word(catalogue, &grammar, first)?;
+    check_first_word(catalogue, &grammar, &words)?;
     let matches = grammar.try_get_matches_from(words);
     let arguments = match matches.and_then(|it| CommandLine::from_arg_matches(&it)) {
         Ok(arguments) => arguments,

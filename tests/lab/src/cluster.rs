@@ -38,7 +38,7 @@ const SERVER_FAILED: u8 = 3;
 
 /// Run your solution of lab 3 as three servers on this machine, for redis-cli
 #[derive(Parser)]
-#[command(name = "cluster", max_term_width = 100)]
+#[command(name = "cluster", version = labgob::internal::RELEASE, max_term_width = 100)]
 struct Arguments {
     /// The first of six ports in a row: three for clients, then three for the servers' messages
     #[arg(long, default_value_t = 6400)]

@@ -42,7 +42,7 @@
 //! | `lab3`, `lab4a`, `rsm` | of the skeleton | Raft |
 //! | `lab4b` | of `lab4a` and `lab4b` | Raft, [`kvraft::rsm`], the shard master |
 //! | `moves` | of the skeleton | Raft, and the replicated state machine of `rsm` |
-//! | `store` | none | Raft, and all of [`kvraft`] |
+//! | `store` | none | Raft, [`kvraft::rsm`] and [`kvraft::store`] |
 //! | `reference`, the default | all | all, and the simulated server |
 //!
 //! The feature `cluster` adds `cluster::main`, which runs a solution of lab 3 as three real
@@ -96,3 +96,7 @@ pub use scenarios::catalogue::Catalogue;
 pub use {
     harness, kvraft, kvsrv, labgob, labrpc, linearizability, raft, scenarios, shardkv, shardmaster,
 };
+
+#[cfg(doctest)]
+#[doc = include_str!("../../../README.md")]
+struct Readme;

@@ -1,9 +1,6 @@
 //! Programs that users of released versions have written for the libraries. If one doesn't compile
 //! or fails, repair the library, not the program: `tests/released/README.md`.
 
-#[path = "../../released/promise.rs"]
-mod promise;
-
 /// Adds programs. Their code never changes, whatever later compilers say about it.
 macro_rules! programs {
     ($($file:literal $name:ident)*) => {
@@ -25,7 +22,7 @@ programs! {
     "../../released/programs/student_since_2024.rs" student_since_2024
 }
 
-use promise::Promise;
+use support::Promise;
 
 #[test]
 fn programs_on_labrpc() {

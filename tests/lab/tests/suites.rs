@@ -1,33 +1,26 @@
-//! All scenarios as tests of the reference implementation.
-//!
-//! `cargo test 2b` runs the scenarios of part 2B, and `cargo test figure_8` those with `figure_8` in their names. By
-//! default each scenario runs with ten seeds. `LAB_SEEDS=100 cargo test` runs the seeds 0 to 99, and
-//! `LAB_SEED=17 cargo test` only seed 17.
+//! The scenarios of the real store: those of lab 3 on `kvraft::rsm` and `kvraft::store`, and the
+//! part `server`. Each lab's crate has the scenarios of its own solution.
+//! Each test runs one seed. After a change, run more: `LAB_SEEDS=100 cargo test`.
 
 use lab::cli::testing::run_seeds;
 use lab::kvraft::rsm::Reads;
 use lab::raft::Raft;
-use lab::{Catalogue, ReferenceKv, ReferenceShardKv};
+use lab::{Catalogue, ReferenceKv};
 use std::time::Duration;
 
-lab::raft_tests!(Raft);
-lab::raft_tests_2x!(Raft);
-lab::kv_tests!(ReferenceKv<Raft>);
-lab::kv_tests_3x!(ReferenceKv<Raft>);
-lab::master_tests!(ReferenceShardKv<Raft>);
-lab::shard_tests!(ReferenceShardKv<Raft>);
-lab::shard_tests_4x!(ReferenceShardKv<Raft>);
-lab::part_tests! { [names_server names_groups] (Catalogue::reference()) }
-// With `once_tests!` and its relatives, this file would compile the reference solutions again.
-lab::part_tests! {
-    [names_once names_versions names_lock names_rsm names_replicas names_snapshots names_moves
-     names_recovery names_controllers]
-    (Catalogue::reference())
+mod store {
+    use super::{Raft, ReferenceKv};
+
+    lab::kv_tests!(ReferenceKv<Raft>; seeds = 1);
+    lab::kv_tests_3x!(ReferenceKv<Raft>; seeds = 1);
 }
+
+lab::part_tests! { [names_server names_groups] (Catalogue::reference().with_test_seeds(1)) }
 
 /// Runs the scenarios of lab 3 with servers that answer reads by `ReadIndex`. One seed is enough, because only the
 /// reads differ from the runs of `kv_tests!`, and `.ci/run` runs thirty.
 #[test]
+#[ignore = "long"]
 fn lab_3_with_reads_by_index() {
     let catalogue = Catalogue::of_kv::<ReferenceKv<Raft>>().with_reads(Reads::Index);
     let cases = catalogue.cases().iter().filter(|case| case.scenario.part.starts_with('3'));

@@ -38,6 +38,8 @@ pub struct Bug {
     pub only_reads: bool,
     /// Whether the bug is in code that only a store with groups runs.
     pub only_groups: bool,
+    /// The files that the patch changes.
+    files: Vec<String>,
     /// The only system whose random cases reach the bug, if its file names one.
     pub fuzz: Option<fuzz::Subject>,
 }
@@ -116,6 +118,11 @@ pub fn select(bugs: Vec<Bug>, patterns: &[String]) -> Result<Vec<Bug>, String> {
 }
 
 impl Bug {
+    /// Returns the name in reports, such as `raft/figure_8`.
+    pub fn name(&self) -> String {
+        format!("{}/{}", self.package, self.id)
+    }
+
     /// Returns whether only tests can catch the bug, because no scenario reaches this code.
     pub fn needs_tests(&self) -> bool {
         package_folder(&self.package).is_some() || self.is_for_named_tests()
@@ -126,12 +133,22 @@ impl Bug {
         !self.tests.is_empty() && self.expects.iter().eq(self.tests.iter().map(|test| &test.name))
     }
 
-    /// Returns the package whose tests look for the bug. Those of `kvraft-server` run the servers of `replicated`.
-    pub fn tested_package(&self) -> &str {
-        if self.package == "replicated" { "kvraft-server" } else { &self.package }
+    /// Returns the packages whose tests look for the bug. Those of `kvraft-server` run the servers
+    /// of `replicated`, and `kvraft` has the integration tests of the packages that it re-exports.
+    pub fn tested_packages(&self) -> Vec<&str> {
+        let mut packages =
+            vec![if self.package == "replicated" { "kvraft-server" } else { &self.package }];
+        for (folder, package) in [("kvraft/rsm/", "kvraft-rsm"), ("kvraft/store/", "kvraft-store")]
+        {
+            if self.files.iter().any(|file| file.starts_with(folder)) {
+                packages.push(package);
+            }
+        }
+        packages
     }
 
-    fn parse(path: &Path, text: &str) -> Result<Self, String> {
+    /// Parses the text of the bug's file at `path`.
+    pub fn parse(path: &Path, text: &str) -> Result<Self, String> {
         let (header, patch) =
             text.split_once("\n--- ").ok_or("there is no patch after the header")?;
         let header = header.replace("\n  ", " ");
@@ -183,9 +200,6 @@ impl Bug {
         }
         let files: Vec<&str> =
             patch.lines().filter_map(|line| line.strip_prefix("+++ b/")).collect();
-        let is_for_groups = |file: &&str| {
-            file.starts_with("kvraft/src/store/group") || file.starts_with("kvraft/groups")
-        };
         let name = |path: Option<&Path>| Some(path?.file_stem()?.to_str()?.to_string());
         Ok(Self {
             package: name(path.parent()).ok_or("the file is not in a package's folder")?,
@@ -200,9 +214,14 @@ impl Bug {
             go,
             fuzz,
             only_reads: files == ["raft/src/read.rs"],
-            only_groups: !files.is_empty() && files.iter().all(is_for_groups),
+            only_groups: !files.is_empty() && files.iter().all(|file| is_for_groups(file)),
+            files: files.into_iter().map(str::to_string).collect(),
         })
     }
+}
+
+fn is_for_groups(file: &str) -> bool {
+    file.starts_with("kvraft/store/src/group") || file.starts_with("kvraft/groups")
 }
 
 #[cfg(test)]
@@ -278,6 +297,18 @@ mod tests {
         assert_eq!(ids("stale_vote"), ["stale_vote"], "an exact name stands for one bug");
         assert_eq!(ids("stale_vot"), ["stale_vote", "stale_vote_kept"]);
         assert!(chosen("figure_9").unwrap_err().contains("figure_8"));
+    }
+
+    #[test]
+    fn the_changed_files_decide_what_runs() {
+        let changing = |file: &str| {
+            let text = format!("title: t\nbreaks: b\nsource: s\nexpects: p\n--- a\n+++ b/{file}\n");
+            Bug::parse(Path::new("bugs/kvraft/m.patch"), &text).unwrap()
+        };
+        assert_eq!(changing("kvraft/rsm/src/lib.rs").tested_packages(), ["kvraft", "kvraft-rsm"]);
+        let bug = changing("kvraft/store/src/group/plan.rs");
+        assert_eq!(bug.tested_packages(), ["kvraft", "kvraft-store"]);
+        assert!(bug.only_groups);
     }
 
     #[test]

@@ -142,7 +142,7 @@ impl Hunt {
         let fuzz = self.fuzz_time.map(|time| self.fuzz(bug, &program, time)).transpose()?;
         let package_tests = self
             .package_tests
-            .then(|| tree.test_package(bug.tested_package(), &[], TEST_LIMITS))
+            .then(|| tree.test_packages(&bug.tested_packages(), &[], TEST_LIMITS))
             .transpose()?;
         Ok(Examined { build_errors: None, scenarios, fuzz, package_tests })
     }
@@ -184,7 +184,7 @@ impl Hunt {
         if !self.scenarios {
             return Ok(Examined::default());
         }
-        let run = |tests| tree.test_package(bug.tested_package(), tests, TEST_LIMITS);
+        let run = |tests| tree.test_packages(&bug.tested_packages(), tests, TEST_LIMITS);
         for test in &bug.tests {
             if !tree.passes(test, self.limits())? {
                 let caught = Some(Catch::by_test(&test.name, true));

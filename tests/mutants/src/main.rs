@@ -16,6 +16,7 @@
 
 mod bug;
 mod hunt;
+mod page;
 mod report;
 mod run;
 mod tree;
@@ -23,6 +24,7 @@ mod tree;
 use bug::Bug;
 use clap::{Parser, ValueEnum, value_parser};
 use hunt::Hunt;
+use page::Page;
 use report::Report;
 use std::collections::BTreeSet;
 use std::error::Error;
@@ -43,13 +45,15 @@ type AnyError = Box<dyn Error + Send + Sync>;
 /// The exit status is 0 if every bug causes a failure that its patch file expects, 1 if not, and 2
 /// after an error. Random cases may miss a bug that scenarios catch, except with `--only fuzz`.
 #[derive(Debug, Parser)]
-#[command(version)]
+#[command(version = labgob::internal::RELEASE)]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 struct Arguments {
     /// A package, a bug, or part of a bug's name [default: all bugs]
     #[arg(value_name = "PATTERN")]
     patterns: Vec<String>,
     /// Run each scenario with the seeds 0 to N-1
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = value_parser!(u64).range(1..=100_000))]
+    #[arg(long, value_name = "N", default_value_t = page::SEEDS)]
+    #[arg(value_parser = value_parser!(u64).range(1..=100_000))]
     seeds: u64,
     /// CPU time for random cases, per bug
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = labrpc::parse_time_option)]
@@ -69,6 +73,12 @@ struct Arguments {
     /// Print a Markdown table at the end, and progress on the standard error
     #[arg(long)]
     markdown: bool,
+    /// Write each bug's row of tests/mutants/RESULTS.md as soon as it is known
+    ///
+    /// The rows of other bugs stay. All rows have the same limits: 20 seeds, and 30s for random
+    /// cases. With --only, the row says "not run" for the other stage.
+    #[arg(long, conflicts_with_all = ["seeds", "fuzz_time", "package_tests"])]
+    update: bool,
     /// Write each result to FILE as soon as it is known: JSON, one line per bug
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -102,11 +112,15 @@ fn main() -> ExitCode {
 
 /// Tries to catch the bugs, and returns whether every bug was caught as expected.
 fn mutants(arguments: &Arguments) -> Result<bool, AnyError> {
-    let bugs = bug::select(bug::read_all()?, &arguments.patterns)?;
+    let all = bug::read_all()?;
+    let bugs = bug::select(all.clone(), &arguments.patterns)?;
     if arguments.list {
         report::list(&bugs);
         return Ok(true);
     }
+    let path = bug::workspace().join("tests/mutants/RESULTS.md");
+    let page = arguments.update.then(|| Page::open(path, all)).transpose()?;
+    let fuzz_time = if arguments.update { page::FUZZ_TIME } else { arguments.fuzz_time };
     let cores = thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let jobs = arguments.jobs.map_or(cores, NonZeroUsize::get).min(bugs.len());
     let trees = (0..jobs).map(|number| Tree::copy(bug::workspace(), number, cores.div_ceil(jobs)));
@@ -114,18 +128,18 @@ fn mutants(arguments: &Arguments) -> Result<bool, AnyError> {
     let hunt = Hunt {
         seeds: arguments.seeds,
         scenarios: arguments.only != Some(Only::Fuzz),
-        fuzz_time: (arguments.only != Some(Only::Scenarios)).then_some(arguments.fuzz_time),
+        fuzz_time: (arguments.only != Some(Only::Scenarios)).then_some(fuzz_time),
         package_tests: arguments.package_tests,
     };
     let needs_tests = |bug: &&Bug| {
         hunt.package_tests || hunt.scenarios && bug.needs_tests() && !bug.is_for_named_tests()
     };
     let packages: BTreeSet<&str> =
-        bugs.iter().filter(needs_tests).map(Bug::tested_package).collect();
+        bugs.iter().filter(needs_tests).flat_map(Bug::tested_packages).collect();
     for package in packages {
         let tree = &trees.lock().unwrap_or_else(PoisonError::into_inner)[0];
         if let PackageTests::Fail(why) | PackageTests::NotBuilt(why) =
-            tree.test_package(package, &[], TEST_LIMITS)?
+            tree.test_packages(&[package], &[], TEST_LIMITS)?
         {
             return Err(format!("the tests of {package} already fail without a bug: {why}").into());
         }
@@ -141,9 +155,26 @@ fn mutants(arguments: &Arguments) -> Result<bool, AnyError> {
         let tree = take().pop().expect("there is a tree for each thread");
         let examined = hunt.examine(&bugs[at], &tree);
         take().push(tree);
+        let examined = examined?;
+        // The lock also keeps two threads from writing the page at once.
         let mut report = report.lock().unwrap_or_else(PoisonError::into_inner);
-        Ok::<_, AnyError>(report.add(at, &bugs[at], &examined?)?)
+        if let Some(page) = &page {
+            page.update(&bugs[at], &examined)?;
+        }
+        Ok::<_, AnyError>(report.add(at, &bugs[at], &examined)?)
     };
     process::workers::in_order(jobs, bugs.len(), examine, |_, result| result)?;
     Ok(report.into_inner().unwrap_or_else(PoisonError::into_inner).finish())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Arguments;
+    use clap::Parser;
+
+    #[test]
+    fn version_names_the_release() {
+        let output = Arguments::try_parse_from(["mutants", "--version"]).map(drop).unwrap_err();
+        assert_eq!(output.to_string(), format!("mutants {}\n", labgob::internal::RELEASE));
+    }
 }

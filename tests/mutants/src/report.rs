@@ -10,6 +10,9 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::time::Duration;
 
+/// The cell of a stage that was left out.
+pub const NOT_RUN: &str = "not run";
+
 /// Prints the bugs, what they break, and which failures are expected.
 pub fn list(bugs: &[Bug]) {
     let mut out = io::stdout().lock();
@@ -33,6 +36,8 @@ pub struct Report {
     json: Option<File>,
     /// Whether a bug that random cases miss counts as an error.
     must_fuzz: bool,
+    /// Whether random cases run.
+    has_fuzz: bool,
     bugs: usize,
     /// How many bugs were caught as expected: by scenarios, by directed tests, by random cases, and
     /// by the tests of the package.
@@ -46,12 +51,13 @@ impl Report {
     pub fn new(hunt: &Hunt, is_markdown: bool, json: Option<File>) -> Self {
         let table = is_markdown.then(|| (head(hunt), BTreeMap::new()));
         let (must_fuzz, wrong) = (!hunt.scenarios, Vec::new());
-        Self { table, json, must_fuzz, bugs: 0, caught: [0; 4], equivalent: 0, wrong }
+        let has_fuzz = hunt.fuzz_time.is_some();
+        Self { table, json, must_fuzz, has_fuzz, bugs: 0, caught: [0; 4], equivalent: 0, wrong }
     }
 
     /// Reports the result for the bug with this number.
     pub fn add(&mut self, number: usize, bug: &Bug, examined: &Examined) -> io::Result<()> {
-        let name = format!("{}/{}", bug.package, bug.id);
+        let name = bug.name();
         self.bugs += 1;
         self.equivalent += usize::from(bug.equivalent.is_some());
         if let Some(file) = &mut self.json {
@@ -98,12 +104,7 @@ impl Report {
         self.wrong.extend(is_wrong.then(|| name.clone()));
         if let Some((_, rows)) = &mut self.table {
             eprint!("{text}");
-            let test = package_tests.as_ref().map(|it| format!(" {} |", test_cell(bug, it)));
-            let [scenarios, fuzz] = [scenarios, fuzz]
-                .map(|it| it.as_ref().map_or(" | | ".to_string(), |it| cells(bug, it)));
-            let (test, go) = (test.unwrap_or_default(), bug.go.as_deref().unwrap_or_default());
-            let link = format!("[{name}](bugs/{name}.patch)");
-            rows.insert(number, format!("| {link} | {scenarios} | {fuzz} |{test} {go} |"));
+            rows.insert(number, row(bug, examined));
         } else {
             print!("{text}");
         }
@@ -120,11 +121,19 @@ impl Report {
             println!();
         }
         let Self { bugs, caught: [scenarios, directed, fuzz, package], equivalent, .. } = self;
-        let by_package = (package > 0).then(|| format!(", by tests of the package: {package}"));
-        let by_package = by_package.unwrap_or_default();
+        let mut stages = Vec::new();
+        if !self.must_fuzz {
+            stages.push(format!("by scenarios: {scenarios}, by directed tests: {directed}"));
+        }
+        if self.has_fuzz {
+            stages.push(format!("by random cases: {fuzz}"));
+        }
+        if package > 0 {
+            stages.push(format!("by tests of the package: {package}"));
+        }
+        let stages = stages.join(", ");
         println!(
-            "Bugs: {bugs}, equivalent to the original: {equivalent}. Caught as expected by scenarios: \
-             {scenarios}, by directed tests: {directed}, by random cases: {fuzz}{by_package}."
+            "Bugs: {bugs}, equivalent to the original: {equivalent}. Caught as expected {stages}."
         );
         if !self.wrong.is_empty() {
             println!("Not as expected: {}", self.wrong.join(", "));
@@ -135,17 +144,49 @@ impl Report {
 
 /// Returns the text before the table, and its head.
 fn head(hunt: &Hunt) -> String {
-    let fuzz_time = hunt.fuzz_time.unwrap_or_default().as_secs();
-    let (test, line) =
-        if hunt.package_tests { (" test of the package |", "---|") } else { ("", "") };
+    let mut limits = Vec::new();
+    if hunt.scenarios {
+        limits.push(format!("{} seeds per scenario", hunt.seeds));
+    }
+    if let Some(time) = hunt.fuzz_time {
+        limits.push(format!("{} s of CPU time for random cases per bug", time.as_secs()));
+    }
     format!(
-        "# What catches each planted bug\n\n`cargo run --release -p mutants -- --markdown` wrote this \
-         page, with {} seeds per scenario\nand {fuzz_time} s of CPU time for random cases per bug. \
-         [docs/internals/MUTANTS.md](../../docs/internals/MUTANTS.md) explains it.\n\n\
-         | bug | scenario or test | property | CPU s | random case | property | CPU s |{test} Go tests |\n\
-         |---|---|---|---|---|---|---|{line}---|",
-        hunt.seeds
+        "# What catches each planted bug\n\n\
+         `cargo run --release -p mutants -- --markdown` wrote this page, with {}. \
+         [README.md](README.md) explains it.\n\n{}",
+        limits.join("\nand "),
+        table_head(hunt.package_tests),
     )
+}
+
+/// Returns the first two lines of the Markdown table.
+pub fn table_head(has_package_tests: bool) -> String {
+    let (test, line) =
+        if has_package_tests { (" test of the package |", "---|") } else { ("", "") };
+    format!(
+        "| bug | scenario or test | property | CPU s | random case | property | CPU s |{test} \
+         Go tests |\n|---|---|---|---|---|---|---|{line}---|"
+    )
+}
+
+/// Returns a bug's row of the Markdown table.
+pub fn row(bug: &Bug, examined: &Examined) -> String {
+    let scenarios = match &examined.scenarios {
+        Some(finding) => cells(bug, finding),
+        None if examined.build_errors.is_some() => "doesn't compile | | ".to_string(),
+        None => format!("{NOT_RUN} | | "),
+    };
+    let fuzz = match &examined.fuzz {
+        Some(finding) => cells(bug, finding),
+        // Such a bug has no random cases, whatever the options are.
+        None if bug.needs_tests() => " | | ".to_string(),
+        None => format!("{NOT_RUN} | | "),
+    };
+    let test = examined.package_tests.as_ref().map(|it| format!(" {} |", test_cell(bug, it)));
+    let (test, go) = (test.unwrap_or_default(), bug.go.as_deref().unwrap_or_default());
+    let name = bug.name();
+    format!("| [{name}](bugs/{name}.patch) | {scenarios} | {fuzz} |{test} {go} |")
 }
 
 /// Returns a bug's result as JSON.

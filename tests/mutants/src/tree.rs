@@ -3,7 +3,7 @@
 use crate::AnyError;
 use crate::bug::DirectedTest;
 use process::child::{End, Limits, communicate, limited};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::env::{self, consts::EXE_SUFFIX};
 use std::fs;
 use std::io;
@@ -13,6 +13,30 @@ use std::time::Duration;
 
 /// The cargo profile for builds with a bug, defined in the workspace's `Cargo.toml`.
 const PROFILE: &str = "mutants";
+
+/// The test program in which a lab's package runs its scenarios. Scenarios are a stage of their
+/// own, so they don't count as tests of the package.
+const SCENARIO_TESTS: &str = "suites";
+
+/// The output of `cargo metadata`.
+#[derive(Deserialize)]
+struct Metadata {
+    packages: Vec<Package>,
+}
+
+#[derive(Deserialize)]
+struct Package {
+    name: String,
+    targets: Vec<Target>,
+}
+
+#[derive(Deserialize)]
+struct Target {
+    name: String,
+    kind: Vec<String>,
+    test: bool,
+    doctest: bool,
+}
 
 /// A copy of the workspace with a target folder of its own, so that cargo rebuilds only what a patch affects.
 #[derive(Debug)]
@@ -97,7 +121,8 @@ impl Tree {
         }
         let cargo = self.cargo(&words);
         let mut command = limited(Path::new(cargo.get_program()), limits);
-        command.args(cargo.get_args()).args(["--", "--exact", &test.name]).current_dir(&self.root);
+        command.args(cargo.get_args()).current_dir(&self.root);
+        command.args(["--", "--include-ignored", "--exact", &test.name]);
         let said = communicate(command, &[], limits, 1 << 20, false)?;
         if !String::from_utf8_lossy(&said.stdout).contains("running 1 test\n") {
             let DirectedTest { package, target, name } = test;
@@ -106,24 +131,74 @@ impl Tree {
         Ok(said.end == End::Exited(0))
     }
 
-    /// Runs these tests of a package. Without any, runs all, including the examples in its documentation.
-    pub fn test_package(
+    /// Runs these tests of the packages. Without any, runs all except the scenarios, including the
+    /// examples in the documentation.
+    pub fn test_packages(
         &self,
-        package: &str,
+        packages: &[&str],
         tests: &[String],
         limits: Limits,
     ) -> Result<PackageTests, AnyError> {
-        let words = ["test", "--package", package];
-        let output = self.cargo(&words).arg("--no-run").output()?;
-        if !output.status.success() {
-            let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-            return Ok(PackageTests::NotBuilt(errors));
+        for package in packages {
+            for targets in self.test_targets(package)? {
+                let mut words = vec!["test", "--package", package];
+                words.extend(targets.iter().map(String::as_str));
+                let result = self.run_tests(&words, tests, limits)?;
+                if result != PackageTests::Pass {
+                    return Ok(result);
+                }
+            }
         }
-        let cargo = self.cargo(&words);
+        Ok(PackageTests::Pass)
+    }
+
+    /// Returns the options of each `cargo test` that a package needs. Cargo can't exclude a test
+    /// program, and accepts `--doc` only alone.
+    fn test_targets(&self, package: &str) -> Result<Vec<Vec<String>>, AnyError> {
+        let words = ["metadata", "--no-deps", "--format-version=1"];
+        let output = cargo_command().args(words).current_dir(&self.root).output()?;
+        if !output.status.success() {
+            return Err(String::from_utf8_lossy(&output.stderr).into());
+        }
+        let Metadata { packages } = serde_json::from_slice(&output.stdout)?;
+        let found = packages.into_iter().find(|it| it.name == package);
+        let targets = found.ok_or(format!("the workspace has no package `{package}`"))?.targets;
+        if targets.iter().all(|it| it.name != SCENARIO_TESTS) {
+            return Ok(vec![Vec::new()]);
+        }
+        let option = |target: &Target| match target.kind[0].as_str() {
+            "lib" => "--lib".to_string(),
+            kind => format!("--{kind}={}", target.name),
+        };
+        let programs = targets.iter().filter(|it| it.test && it.name != SCENARIO_TESTS);
+        let mut commands: Vec<Vec<String>> = vec![programs.map(option).collect()];
+        commands.retain(|options| !options.is_empty());
+        if targets.iter().any(|it| it.doctest) {
+            commands.push(vec!["--doc".to_string()]);
+        }
+        Ok(commands)
+    }
+
+    fn run_tests(
+        &self,
+        words: &[&str],
+        tests: &[String],
+        limits: Limits,
+    ) -> Result<PackageTests, AnyError> {
+        // Cargo can't build the examples in the documentation without running them.
+        if !words.contains(&"--doc") {
+            let output = self.cargo(words).arg("--no-run").output()?;
+            if !output.status.success() {
+                let errors = String::from_utf8_lossy(&output.stderr).into_owned();
+                return Ok(PackageTests::NotBuilt(errors));
+            }
+        }
+        let cargo = self.cargo(words);
         let mut command = limited(Path::new(cargo.get_program()), limits);
         command.args(cargo.get_args()).current_dir(&self.root);
+        command.args(["--", "--include-ignored"]);
         if !tests.is_empty() {
-            command.args(["--", "--exact"]).args(tests);
+            command.arg("--exact").args(tests);
         }
         let said = communicate(command, &[], limits, 1 << 28, false)?;
         if said.end == End::Exited(0) {
@@ -135,7 +210,7 @@ impl Tree {
     }
 
     fn cargo(&self, words: &[&str]) -> Command {
-        let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+        let mut command = cargo_command();
         command.args(words).args(["--quiet", "--locked", "--profile", PROFILE]);
         command
             .args(["--jobs", &self.cargo_jobs, "--target-dir"])
@@ -143,6 +218,10 @@ impl Tree {
             .current_dir(&self.root);
         command
     }
+}
+
+fn cargo_command() -> Command {
+    Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
 }
 
 /// Returns the first failed test in the output of `cargo test --quiet`, which ends with a list of
@@ -205,7 +284,7 @@ mod tests {
 
     #[cfg(unix)] // Elsewhere, CPU time isn't limited.
     #[test]
-    fn tests_that_never_end_have_failed_and_others_may_not_compile() {
+    fn tests_may_hang_or_not_compile_and_scenarios_do_not_count() {
         let folder = tempfile::tempdir().unwrap();
         let root = folder.path().to_path_buf();
         let write = |name: &str, text: &str| fs::write(root.join(name), text).unwrap();
@@ -218,7 +297,7 @@ mod tests {
             Tree { target: root.join("target"), root: root.clone(), cargo_jobs: "1".to_string() };
         let test = |body: &str, limits| {
             write("it.rs", &format!("#[test] fn test() {{ {body} }}"));
-            tree.test_package("it", &[], limits).unwrap()
+            tree.test_packages(&["it"], &[], limits).unwrap()
         };
         assert_eq!(test("", TEST_LIMITS), PackageTests::Pass);
         assert!(matches!(test("wrong()", TEST_LIMITS), PackageTests::NotBuilt(_)));
@@ -229,6 +308,12 @@ mod tests {
             (busy, blocked),
             (PackageTests::Fail(timeout.clone()), PackageTests::Fail(timeout))
         );
+
+        fs::create_dir(root.join("tests")).unwrap();
+        write("tests/suites.rs", "#[test] fn scenario() { panic!() }");
+        assert_eq!(test("", TEST_LIMITS), PackageTests::Pass);
+        write("tests/all.rs", "#[test] fn other() { panic!() }");
+        assert_eq!(test("", TEST_LIMITS), PackageTests::Fail("other".to_string()));
     }
 
     #[test]

@@ -12,8 +12,6 @@
 #[path = "../../lab/tests/viewer/browser.rs"]
 #[allow(dead_code, reason = "the tests of the trace viewer use the rest")]
 mod browser;
-#[path = "../../process/deadline.rs"]
-mod deadline;
 
 use browser::Page;
 use labrpc::Rng;
@@ -22,6 +20,7 @@ use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use support::deadline;
 
 fn playground() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/playground.html").canonicalize().unwrap()

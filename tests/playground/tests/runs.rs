@@ -1,13 +1,11 @@
 //! Tests runs, links and lessons without a browser.
 
-#[path = "../../process/deadline.rs"]
-mod deadline;
-
 use labrpc::Rng;
 use playground::{Page, Plan, Reference, Run, check};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
+use support::deadline;
 
 /// Each rule, a situation that needs it, and the promise that is violated without it.
 const RULES: [[&str; 3]; 5] = [

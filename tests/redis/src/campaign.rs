@@ -3,6 +3,7 @@
 use crate::case::{Case, Kind};
 use crate::cluster::{self, Run};
 use crate::events::{self, Counts};
+use crate::features::Pairs;
 use crate::history::{Failure, Request};
 use crate::{draw, oracle};
 use labrpc::{Fingerprint, Trace};
@@ -19,6 +20,7 @@ pub struct Outcome {
     /// A hash of all that has happened.
     pub fingerprint: u64,
     events: Counts,
+    pairs: Pairs,
 }
 
 /// Runs a case, and checks it.
@@ -53,13 +55,14 @@ fn checked(case: &Case, trace: Trace, look: impl FnOnce(&Run)) -> Outcome {
             fingerprint.bytes(reply.to_string().as_bytes());
         }
         // A wrong answer can be the reason why there is no progress.
-        let result = oracle::check(case, &run.history, run.settled, run.end);
+        let result = oracle::check(case, &run);
         let result = result.and_then(|is_decided| run.result.map(|()| is_decided));
         Outcome {
             is_undecided: result == Ok(false),
             failure: result.err(),
             fingerprint: fingerprint.value(),
             events: events::count(&run.history, &run.notes, case.has_types),
+            pairs: run.pairs,
         }
     });
     outcome.unwrap_or_else(|failure| Outcome { failure: Some(failure), ..Outcome::default() })
@@ -77,9 +80,16 @@ pub struct Summary {
     kind: Kind,
     fingerprint: Fingerprint,
     events: Counts,
+    pairs: Pairs,
 }
 
 impl Summary {
+    /// Returns the pairs of features and faults that were never active at once. Only
+    /// [combined](Kind::Combined) cases count these.
+    pub fn missing_pairs(&self) -> Vec<String> {
+        self.pairs.missing()
+    }
+
     /// Returns the answers and other events that never occurred.
     pub fn missing_events(&self) -> Vec<&'static str> {
         events::all(self.kind)
@@ -94,6 +104,9 @@ impl fmt::Display for Summary {
         for event in events::all(self.kind) {
             let count = self.events.get(event).map_or("NEVER".into(), u64::to_string);
             writeln!(f, "{count:>10}  {event}")?;
+        }
+        if self.kind == Kind::Combined {
+            self.pairs.fmt(f)?;
         }
         let (failed, undecided) = (self.failed.len(), self.undecided.len());
         if undecided > 0 {
@@ -125,6 +138,7 @@ pub fn campaign(
         for (event, count) in &outcome.events {
             *summary.events.entry(event).or_default() += count;
         }
+        summary.pairs.add(&outcome.pairs);
         report(seed(number), &outcome).continue_value().ok_or(())
     });
     summary

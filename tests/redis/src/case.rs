@@ -2,8 +2,13 @@
 
 use crate::history::Failure;
 use kvraft::store::DATABASES;
+use kvraft::store::internal::large::Sizes;
 use labrpc::{Fault, Network, NodeId, Plan};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use std::time::Duration;
+
+/// A sync of this length hangs: it ends only when its server is restarted.
+pub const HANG: Duration = Duration::from_secs(36_000);
 
 /// What the random cases of a campaign have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -15,6 +20,8 @@ pub enum Kind {
     Types,
     /// All of these, in databases that move between groups.
     Moves,
+    /// Any of these, with large commands, long steps, and disks that are small or hang.
+    Combined,
 }
 
 impl From<bool> for Kind {
@@ -87,6 +94,46 @@ pub struct Limits {
     /// The size of the parcels in which slots and databases move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parcel_bytes: Option<usize>,
+    /// The size of the pieces of large commands, which is 1 MiB on real servers. The
+    /// [other sizes](Self::sizes) shrink with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub piece_bytes: Option<usize>,
+    /// How long it takes to sync or to send each piece of a large batch or reply.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub piece_ms: Option<u64>,
+    /// How many bytes of replies the servers remember.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reply_bytes: Option<usize>,
+    /// How long a slow script keeps its server busy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub script_ms: Option<u64>,
+    /// The sizes of the disks beside their reserves. The servers of a group take these in turn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_bytes: Option<[usize; 3]>,
+}
+
+impl Limits {
+    /// Returns the sizes above which commands are large.
+    pub fn sizes(&self) -> Sizes {
+        let Some(piece) = self.piece_bytes else { return Sizes::REAL };
+        let effects = 4 * piece;
+        Sizes { piece, string: 2 * piece, message: 8 * piece, effects, deletion: effects }
+    }
+
+    /// Returns whether steps can take long.
+    pub fn has_long_steps(&self) -> bool {
+        self.script_ms.is_some() || self.piece_bytes.is_some()
+    }
+
+    /// Returns how long it takes to sync or to send this many bytes.
+    pub fn time_for(&self, bytes: usize) -> Duration {
+        Duration::from_millis(self.piece_ms.unwrap_or(0)) * (bytes / self.sizes().piece) as u32
+    }
+
+    /// Returns whether a message of this length delays those behind it.
+    pub fn is_slow_message(&self, bytes: usize) -> bool {
+        self.piece_ms.is_some() && bytes > 4 * self.sizes().piece
+    }
 }
 
 /// What happens to the connections of clients, and to the links between groups. Each number is a
@@ -159,10 +206,24 @@ impl Case {
         self.groups > 1 && database == 0 && self.layout != Layout::Whole
     }
 
-    /// Returns whether nothing keeps the servers from answering each command in time.
-    pub(crate) fn is_quiet(&self) -> bool {
+    /// Returns whether a server, a disk or a connection fails. Moves, long work and small disks
+    /// aren't faults.
+    pub(crate) fn has_faults(&self) -> bool {
         let Streams { stalls, breaks, .. } = self.streams;
-        self.faults.0.is_empty() && self.changes.is_empty() && stalls == 0 && breaks == 0
+        !self.faults.0.is_empty() || stalls > 0 || breaks > 0
+    }
+
+    /// Returns whether a fault or a documented limit can leave a command without an answer.
+    pub(crate) fn may_time_out(&self) -> bool {
+        // No other server can say that such a group is busy.
+        let has_lone_server = self.groups > 1 && self.servers == 1;
+        self.has_faults() || has_lone_server && self.limits.has_long_steps()
+    }
+
+    /// Returns whether nothing keeps the servers from answering each command at once.
+    pub(crate) fn is_quiet(&self) -> bool {
+        let may_wait = self.limits.has_long_steps() || self.limits.disk_bytes.is_some();
+        !self.has_faults() && self.changes.is_empty() && !may_wait
     }
 
     /// Returns the text of a file with this case, which has failed in this way.
@@ -188,6 +249,9 @@ impl Case {
         }
         if !self.databases.is_empty() && !self.has_types {
             return Err("a case with databases needs types".into());
+        }
+        if self.limits.piece_bytes.is_some_and(|it| !(1..=Sizes::REAL.piece).contains(&it)) {
+            return Err(format!("piece_bytes must be from 1 to {}", Sizes::REAL.piece));
         }
         let mut has_lost_disk = false;
         for (_, fault) in &self.faults.0 {

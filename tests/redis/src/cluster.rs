@@ -3,17 +3,26 @@
 
 mod admin;
 mod client;
+mod combined;
+mod disk;
+mod pace;
+mod sampling;
 mod server;
+mod sockets;
 mod types;
 mod wires;
 
-use crate::case::{Case, Pipeline};
+use crate::case::{Case, HANG, Pipeline};
+use crate::features::Pairs;
 use crate::history::{Conversation, Failure};
 use crate::reply::Reply;
 use admin::Operator;
 use client::Client;
+use disk::Capacity;
 use labrpc::{Disk, Fault, NodeId, Persister, SimTime, Trace, World};
+use sampling::Samples;
 use server::Node;
+use std::ops::Range;
 use std::time::Duration;
 use wires::{Content, Host, Packet, Wires};
 
@@ -32,6 +41,7 @@ pub struct Run {
     pub fingerprint: u64,
     /// The notes of the servers, and what has happened to connections.
     pub notes: Vec<(&'static str, u64)>,
+    pub pairs: Pairs,
     pub trace: String,
     pub result: Result<(), Failure>,
 }
@@ -41,6 +51,9 @@ struct Cluster<'a> {
     world: World<Node>,
     /// The life of each server that was up after the last event.
     lives: Vec<Option<u32>>,
+    capacities: Vec<Capacity>,
+    /// The server whose disk hangs.
+    hanging: Option<NodeId>,
     wires: Wires,
     /// Packets that have arrived, but wait for a link or a server.
     held: Vec<Packet>,
@@ -49,6 +62,7 @@ struct Cluster<'a> {
     /// Whether no fault has any effect at present.
     is_calm: bool,
     settled: Option<SimTime>,
+    samples: Samples,
 }
 
 pub fn run(case: &Case, trace: Trace) -> Run {
@@ -57,25 +71,38 @@ pub fn run(case: &Case, trace: Trace) -> Run {
     world.count_notes();
     world.allow_steps_during_sync();
     world.explain_panics(false);
+    let mut capacities = Vec::new();
     for number in 0..case.groups * case.servers {
         let (group, limits) = (case.group(number / case.servers), case.limits);
-        world.add(move |cx| Node::boot(cx, &group, limits));
+        let capacity = Capacity::new(limits, (number % case.servers).into());
+        capacities.push(capacity.clone());
+        world.add(move |cx| Node::boot(cx, &group, limits, capacity.clone()));
     }
-    let lives = world.ids().map(|id| Some(world.life(id))).collect();
-    let (wires, operator) = (Wires::new(case), Operator::new(case));
-    let ((held, clients, settled), is_calm) = (Default::default(), case.is_quiet());
-    let mut cluster =
-        Cluster { case, world, lives, wires, held, clients, operator, is_calm, settled };
+    let mut cluster = Cluster {
+        case,
+        lives: world.ids().map(|id| Some(world.life(id))).collect(),
+        world,
+        capacities,
+        hanging: None,
+        wires: Wires::new(case),
+        held: Vec::new(),
+        clients: Vec::new(),
+        operator: Operator::new(case),
+        is_calm: case.is_quiet(),
+        settled: None,
+        samples: Samples::default(),
+    };
     let phases =
         || cluster.start().and_then(|()| cluster.suffer()).and_then(|()| cluster.recover());
     let result = Failure::of_panic(phases).flatten();
-    let Cluster { world, wires, clients, settled, .. } = cluster;
+    let Cluster { world, wires, clients, settled, samples, .. } = cluster;
     Run {
         history: clients.into_iter().flat_map(|client| client.history).collect(),
         settled,
         end: world.now(),
         fingerprint: world.fingerprint(),
         notes: world.notes().chain(wires.notes).collect(),
+        pairs: samples.pairs,
         trace: world.trace().to_string(),
         result,
     }
@@ -105,8 +132,10 @@ impl Cluster<'_> {
         let end = start + Duration::from_millis(case.fault_phase_ms);
         for (at, fault) in &case.faults.0 {
             self.run_to(end.min(start + at.since(SimTime::ZERO)))?;
-            if let Fault::Restart { node } = *fault {
-                self.replace_lost_disk(node);
+            match *fault {
+                Fault::Restart { node } => self.replace_lost_disk(node),
+                Fault::SyncTime { node, each: HANG } => self.hanging = Some(node),
+                _ => {}
             }
             fault.apply(&mut self.world);
             self.exchange()?;
@@ -130,6 +159,7 @@ impl Cluster<'_> {
         self.world.end_faults(self.case.network.clone());
         self.wires.has_faults = false;
         self.exchange()?;
+        self.endure_disks()?;
         self.wait_for("the answers to all clients", |it| it.clients.iter().all(Client::is_done))?;
         self.wait_for("the changes of groups", |it| it.operator.is_idle())?;
         self.operator.settle();
@@ -143,29 +173,32 @@ impl Cluster<'_> {
         let reads = keys.iter().flat_map(|key| [format!("GET {key}"), format!("PTTL {key}")]);
         self.insist(1, reads.chain(["KEYS *", "DBSIZE", "KEYS *"].map(String::from)).collect())?;
         self.check_count()?;
+        self.check_runs()?;
+        self.wait_for_short_logs()?;
         self.insist(1, ["FLUSHALL", "SET {a}0 1", "GET {a}0"].map(String::from).into())
     }
 
     /// Repeats a pipeline at each of the first servers, until nothing is refused for the moment.
     fn insist(&mut self, servers: usize, commands: Vec<String>) -> Result<(), Failure> {
-        self.insist_in(0, servers, commands)
+        self.insist_in(0, 0..servers, commands)
     }
 
     fn insist_in(
         &mut self,
         database: u8,
-        servers: usize,
+        servers: Range<usize>,
         commands: Vec<String>,
     ) -> Result<(), Failure> {
         let what = format!("answers without errors to {}", commands.join(", "));
         let pipeline = Pipeline { commands, ..Pipeline::default() };
-        for server in 0..servers {
+        let first = self.clients.len();
+        for server in servers {
             let pipelines = vec![Pipeline { server: Some(server), ..pipeline.clone() }];
             let mut client = Client::new(self.clients.len(), database, self.world.now(), pipelines);
             client.insists = true;
             self.clients.push(client);
         }
-        self.wait_for(&what, |it| it.clients.iter().all(Client::is_done))
+        self.wait_for(&what, |it| it.clients[first..].iter().all(Client::is_done))
     }
 
     /// With groups, the oracle knows only bounds for `DBSIZE`. Between two equal lists of keys, it
@@ -184,10 +217,12 @@ impl Cluster<'_> {
     }
 
     fn wait_for(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) -> Result<(), Failure> {
-        let limit = self.world.now() + LIMIT;
+        // After a fault, a script may run again.
+        let time = LIMIT + 3 * self.time_of_scripts();
+        let limit = self.world.now() + time;
         while !is_done(self) {
             if !self.step(limit)? {
-                let facts = format!("waited {LIMIT:?} without faults for {what}");
+                let facts = format!("waited {time:?} without faults for {what}");
                 return Err(Failure { property: "progress", facts });
             }
         }
@@ -215,6 +250,9 @@ impl Cluster<'_> {
             self.operator.on_wakeup(now, &mut self.wires);
         }
         self.exchange()?;
+        if self.wires.has_faults && self.case.limits.has_long_steps() {
+            self.maybe_sample();
+        }
         if self.case.has_types && self.is_calm {
             self.check_waiters()?;
         }

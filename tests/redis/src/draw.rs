@@ -1,6 +1,7 @@
 //! Makes a case from a seed. Each case has only some kinds of faults and commands, so that these
 //! meet more often.
 
+mod combined;
 mod commands;
 mod large;
 mod moves;
@@ -62,6 +63,7 @@ pub fn draw(seed: u64, kind: impl Into<Kind>) -> Case {
         Kind::Strings => {}
         Kind::Types => return with_types(rng, case, is_quiet),
         Kind::Moves => return moves::fill(rng, case, is_quiet),
+        Kind::Combined => return combined::fill(rng, case),
     }
     if !is_quiet {
         case.streams.stalls = pick(rng, &[0, 0, 10, 40]);

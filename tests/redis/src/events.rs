@@ -77,6 +77,10 @@ const WITH_MOVES: &[&str] = &[
     "link breaks in a reply",
 ];
 
+/// The notes that combined cases must reach.
+const COMBINED: &[&str] =
+    &["abandons pieces", "database is copied", "hands over", "makes way", "waits for a sync"];
+
 const MESSAGE: &str = "message";
 const DISMISSED: &str = "server closes a waiter or a subscriber";
 const EXEC_DONE: &str = "EXEC";
@@ -89,12 +93,16 @@ const UNANSWERED: &str = "connection ends before an answer";
 pub fn all(kind: Kind) -> Vec<&'static str> {
     let others = [EXEC_DONE, EXEC_PREVENTED, REPEATED, RESP3, UNANSWERED];
     if kind != Kind::Strings {
-        let of_kind = if kind == Kind::Moves { WITH_MOVES } else { &[SPLIT] };
+        let of_kind = match kind {
+            Kind::Moves => WITH_MOVES,
+            Kind::Combined => COMBINED,
+            _ => &[SPLIT],
+        };
         let commands = TYPED
             .iter()
             .chain(lua::LUA.iter().map(|it| &it.0))
             .map(|it| it.name)
-            .filter(|it| *it != lua::GREEDY);
+            .filter(|it| *it != lua::GREEDY && (kind == Kind::Combined || !lua::is_slow(it)));
         return WITH_TYPES
             .iter()
             .filter(|it| **it != SPLIT)

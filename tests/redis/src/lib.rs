@@ -8,7 +8,7 @@
 //! | `campaign`, `shrink` | run and check many cases; make a failing one smaller |
 //! | `draw` | makes a case from a seed, with its commands |
 //! | `cluster` | runs a case: servers, connections, clients, and changes of groups |
-//! | `events` | counts which answers and refusals occurred |
+//! | `events`, `features` | count which answers occurred, and which features met |
 //! | `oracle` | checks what clients have seen against the model |
 //! | `model` | what each command does in Redis |
 //! | `case`, `history`, `reply`, `words` | the input and the output of a run |
@@ -18,6 +18,7 @@ mod case;
 mod cluster;
 mod draw;
 mod events;
+mod features;
 mod history;
 mod model;
 mod oracle;

@@ -14,7 +14,7 @@ use std::{fs, thread};
 /// Exit status: 0 if no case failed, 1 if one failed, 2 for invalid arguments or files, 3 if an
 /// event never occurred in 1,000 cases or more.
 #[derive(Parser)]
-#[command(args_conflicts_with_subcommands = true)]
+#[command(version = labgob::internal::RELEASE, args_conflicts_with_subcommands = true)]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 struct Arguments {
     /// How many cases to run [default: 1000, or 1 with --seed]
@@ -29,6 +29,9 @@ struct Arguments {
     /// Run such cases in databases that move between groups
     #[arg(long)]
     moves: bool,
+    /// Run cases that combine all features, with large commands, long steps and bad disks
+    #[arg(long, conflicts_with_all = ["types", "moves"])]
+    combined: bool,
     /// How many threads to use [default: one for each core]
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
@@ -44,7 +47,13 @@ struct Arguments {
 
 impl Arguments {
     fn kind(&self) -> Kind {
-        if self.moves { Kind::Moves } else { self.types.into() }
+        if self.combined {
+            Kind::Combined
+        } else if self.moves {
+            Kind::Moves
+        } else {
+            self.types.into()
+        }
     }
 }
 

@@ -19,6 +19,7 @@ mod slots;
 mod waiting;
 
 use crate::case::Case;
+use crate::cluster::Run;
 use crate::history::{Conversation, Failure};
 use crate::model::{Action, Effect, MAX_KEY, Spec};
 use labgob::Bytes;
@@ -27,6 +28,9 @@ use std::collections::BTreeSet;
 
 /// The error for a command that a split database lacks.
 pub const SPLIT: &str = "ERR unknown command…SELECT another database";
+
+/// The same for a script.
+const NO_LUA: &str = "ERR unknown script…SELECT another database";
 
 /// Something that takes effect at one moment, if at all.
 #[derive(Clone)]
@@ -57,15 +61,14 @@ struct Facts<'a> {
     settled: Option<SimTime>,
     /// Whether a command [is long](refusals::is_long).
     has_long_values: bool,
+    /// Whether a server has got a snapshot from another one.
+    has_loaded_snapshot: bool,
 }
 
-/// Checks a run that has ended at the time `end`. Returns whether the search has come to a result.
-pub fn check(
-    case: &Case,
-    history: &[Conversation],
-    settled: Option<SimTime>,
-    end: SimTime,
-) -> Result<bool, Failure> {
+/// Checks a run. Returns whether the search has come to a result.
+pub fn check(case: &Case, run: &Run) -> Result<bool, Failure> {
+    let &Run { ref history, settled, end, .. } = run;
+    let has_loaded_snapshot = run.notes.iter().any(|(note, _)| *note == "installed snapshot");
     let databases: BTreeSet<u8> = history.iter().map(|it| it.database).collect();
     let has_long_values = {
         let mut requests = history.iter().flat_map(|it| &it.requests);
@@ -75,7 +78,16 @@ pub fn check(
     for database in databases {
         let (keys, consumed) = (BTreeSet::new(), BTreeSet::new());
         let may_split = case.may_split(database);
-        let facts = Facts { case, may_split, keys, consumed, end, settled, has_long_values };
+        let facts = Facts {
+            case,
+            may_split,
+            keys,
+            consumed,
+            end,
+            settled,
+            has_long_values,
+            has_loaded_snapshot,
+        };
         let history: Vec<_> = history.iter().filter(|it| it.database == database).collect();
         is_decided &= check_database(facts, &history)?;
     }

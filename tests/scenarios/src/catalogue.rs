@@ -5,6 +5,7 @@
 
 mod labs;
 mod selection;
+pub(crate) mod years;
 
 pub use selection::{NotOne, Selection, Unknown, nearest};
 
@@ -152,8 +153,11 @@ pub struct Catalogue {
     /// Only the reference has a server.
     pub(crate) server: Option<MeasureServer>,
     program: String,
+    test_seeds: Option<u64>,
     reads: Reads,
     is_graded: bool,
+    /// The year whose numbering patterns use, if the user has named one.
+    year: Option<u16>,
 }
 
 impl Catalogue {
@@ -166,8 +170,10 @@ impl Catalogue {
             scale: None,
             server: None,
             program: PROGRAM.to_string(),
+            test_seeds: None,
             reads: Reads::Log,
             is_graded: false,
+            year: None,
         }
     }
 
@@ -258,6 +264,21 @@ impl Catalogue {
     /// Returns the command that starts the program `lab`. Printed replay commands begin with it.
     pub fn program(&self) -> &str {
         &self.program
+    }
+
+    /// Sets how many seeds each `#[test]` runs, unless the environment names the seeds.
+    ///
+    /// # Panics
+    /// If the number is 0.
+    #[must_use]
+    pub fn with_test_seeds(self, seeds: u64) -> Self {
+        assert!(seeds > 0, "a test without seeds would check nothing");
+        Self { test_seeds: Some(seeds), ..self }
+    }
+
+    /// Returns the number that [`with_test_seeds`](Self::with_test_seeds) has set.
+    pub fn test_seeds(&self) -> Option<u64> {
+        self.test_seeds
     }
 
     /// Returns all cases.

@@ -1,6 +1,7 @@
 //! What the program `lab` and the tests of this package need beyond the public interface. All of it
 //! may change in any version.
 
+pub use crate::catalogue::years::{explain_other_year, part_in_year, with_year};
 pub use crate::suites::generic::{check_appends, token};
 #[cfg(feature = "lab2")]
 pub use crate::suites::part_2x::real_networks::has_pre_vote;

@@ -51,6 +51,8 @@ pub use {part_4b::scenarios as lab4b, part_4x::scenarios as lab4x};
 ///
 /// `name: servers network snapshots, points checks [Go tests] description`
 ///
+/// The Go test of the numbering 2A to 4B has no quotes, and becomes a part of the `#[test]`'s path.
+///
 /// A scenario's script is the function with the same name. If scenarios share a script, their lines
 /// end with `=> script(arguments)`, and the script gets these arguments after the handle.
 ///
@@ -61,7 +63,7 @@ pub use {part_4b::scenarios as lab4b, part_4x::scenarios as lab4x};
 macro_rules! scenarios {
     ($part:literal $names:ident, $testbed:ident; $(
         $name:ident: $servers:literal $net:ident $snap:tt $(, $points:literal $checks:ident)?
-            [$($go:literal)*] $about:literal $(=> $script:ident $args:tt)?;
+            [$($go:tt)*] $about:literal $(=> $script:ident $args:tt)?;
     )*) => {
         /// Returns the scenarios of this part.
         pub fn scenarios() -> Vec<$crate::suites::ScenarioScript<$testbed>> {
@@ -70,7 +72,7 @@ macro_rules! scenarios {
                     name: stringify!($name),
                     part: $part,
                     about: $about,
-                    go: &[$($go),*],
+                    go: &[$($crate::suites::scenarios!(@go $go)),*],
                     servers: $servers,
                     unreliable: $crate::suites::scenarios!(@net $net),
                     snapshots: $crate::suites::scenarios!(@snap $snap),
@@ -91,20 +93,22 @@ macro_rules! scenarios {
             },
         ),)?)*];
 
-        $crate::suites::scenarios! { @names $names [$($name)*] $ }
+        $crate::suites::scenarios! { @names $names [$($name [$($go)*])*] $ }
     };
     // `$dollar` is a dollar sign: a macro can't contain one for the macro that it defines.
-    (@names $names:ident [$($name:ident)*] $dollar:tt) => {
-        /// Calls the macro `then` with `with` and the names of this part's scenarios.
+    (@names $names:ident [$($scenarios:tt)*] $dollar:tt) => {
+        /// Calls the macro `then` with `with`, and the name and the Go tests of each scenario.
         #[doc(hidden)]
         #[macro_export]
         macro_rules! $names {
             ([$dollar($dollar then:tt)+] $dollar with:tt) => {
-                $dollar($dollar then)+! { $dollar with $($name)* }
+                $dollar($dollar then)+! { $dollar with $($scenarios)* }
             };
         }
     };
     (@run $lab:ident $script:ident($($arg:expr),*) $($unused:tt)*) => { $script($lab, $($arg),*) };
+    (@go $name:literal) => { $name };
+    (@go $name:ident) => { stringify!($name) };
     (@cost results) => { $crate::points::WRONG };
     (@cost speed) => { $crate::points::SLOW };
     (@net reliable) => { false };

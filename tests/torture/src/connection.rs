@@ -5,6 +5,7 @@ use std::io::{self, BufRead, BufReader, Error, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::time::Duration;
+use support::resp;
 
 /// How long it may take to connect. The system accepts connections even for a paused server.
 const CONNECT_LIMIT: Duration = Duration::from_secs(1);
@@ -20,6 +21,26 @@ pub enum Reply {
 }
 
 impl Reply {
+    fn from_resp(reply: resp::Reply) -> io::Result<Self> {
+        use resp::Reply::{List, Nil, Text};
+        let invalid = |what| Error::new(ErrorKind::InvalidData, format!("invalid answer: {what}"));
+        let text = |bytes| String::from_utf8(bytes).map_err(|error| invalid(error.to_string()));
+        Ok(match reply {
+            Text(b'+', line) => Self::Status(text(line)?),
+            Text(b'-', line) => Self::Error(text(line)?),
+            Text(b':', _) => {
+                Self::Integer(reply.words().parse().map_err(|_| invalid(reply.to_string()))?)
+            }
+            Text(b'$', value) => Self::Value(Some(text(value)?)),
+            Nil(b'$') => Self::Value(None),
+            Nil(_) => Self::Array(Vec::new()),
+            List(b'*', parts) => {
+                Self::Array(parts.into_iter().map(Self::from_resp).collect::<Result<_, _>>()?)
+            }
+            _ => return Err(invalid(reply.to_string())),
+        })
+    }
+
     /// Returns all values that aren't null, also those in nested arrays.
     pub fn texts(&self) -> Vec<&str> {
         match self {
@@ -61,6 +82,7 @@ impl Connection {
         let socket = TcpStream::connect_timeout(&server.socket, CONNECT_LIMIT)?;
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(limit))?;
+        socket.set_write_timeout(Some(limit))?;
         let stream: Box<dyn Stream> = match &server.certificates {
             Some(folder) => {
                 Box::new(runtime::connect_client(folder, socket).map_err(Error::other)?)
@@ -90,31 +112,7 @@ impl Connection {
 
     /// Waits for the next answer.
     pub fn receive(&mut self) -> io::Result<Reply> {
-        let mut line = String::new();
-        self.0.read_line(&mut line)?;
-        let invalid = || Error::new(ErrorKind::InvalidData, format!("invalid answer: {line:?}"));
-        let Some(line) = line.strip_suffix("\r\n") else {
-            return Err(ErrorKind::UnexpectedEof.into());
-        };
-        let kind = line.get(..1).ok_or_else(invalid)?;
-        let text = &line[1..];
-        let number = || text.parse::<i64>().map_err(|_| invalid());
-        Ok(match kind {
-            "+" => Reply::Status(text.into()),
-            "-" => Reply::Error(text.into()),
-            ":" => Reply::Integer(number()?),
-            "$" => match usize::try_from(number()?) {
-                Ok(length) => {
-                    let mut value = vec![0; length + 2];
-                    self.0.read_exact(&mut value)?;
-                    value.truncate(length);
-                    Reply::Value(Some(String::from_utf8(value).map_err(|_| invalid())?))
-                }
-                Err(_) => Reply::Value(None),
-            },
-            "*" => Reply::Array((0..number()?).map(|_| self.receive()).collect::<Result<_, _>>()?),
-            _ => return Err(invalid()),
-        })
+        Reply::from_resp(resp::Reply::read(&mut self.0)?)
     }
 
     /// Sends one command and waits for the answer.

@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 /// The size of a disk. A server that has rejoined keeps a segment of 64 MiB, and a group must have room for the slots of all.
-const BYTES: u64 = 144 << 20;
+pub const BYTES: u64 = 144 << 20;
 
 /// Shuts file systems down without writing anything more, with `EXT4_IOC_SHUTDOWN`. Rust could only do
 /// that with unsafe code.
@@ -50,10 +50,10 @@ pub struct Disk {
 
 impl Disk {
     /// Creates an empty disk in the file `image`, and mounts it at `folder`.
-    pub fn new(image: PathBuf, folder: &Path) -> Result<Self, String> {
+    pub fn new(image: PathBuf, bytes: u64, folder: &Path) -> Result<Self, String> {
         let create = || {
             fs::create_dir_all(folder)?;
-            File::create(&image)?.set_len(BYTES)
+            File::create(&image)?.set_len(bytes)
         };
         create().map_err(|error| format!("can't create {}: {error}", image.display()))?;
         run(Command::new("mkfs.ext4").args(["-q", "-F", "-b", "4096", "-m", "0"]).arg(&image))?;
@@ -187,7 +187,7 @@ pub fn prepare(count: usize) -> Result<(), String> {
     // Not every system that allows mounts has the tools, loop devices and ext4.
     let folder = tempfile::tempdir().map_err(|error| error.to_string())?;
     let path = |name: String| folder.path().join(name);
-    let disk = |it| Disk::new(path(format!("{it}.image")), &path(format!("{it}")));
+    let disk = |it| Disk::new(path(format!("{it}.image")), BYTES, &path(format!("{it}")));
     let mut disks = (0..count).map(disk).collect::<Result<Vec<_>, _>>()?;
     let disk = &mut disks[0];
     Disk::cut_power([&mut *disk])?;

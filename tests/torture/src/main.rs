@@ -81,7 +81,8 @@ use std::time::Duration;
 /// Needs Linux or macOS. Power cuts and failing disks need Linux, root, mkfs.ext4 and perl. Without
 /// them, there are only the other faults.
 #[derive(Parser)]
-#[command(name = "torture", args_conflicts_with_subcommands = true)]
+#[command(name = "torture", version = labgob::internal::RELEASE)]
+#[command(args_conflicts_with_subcommands = true)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
@@ -104,6 +105,7 @@ enum Command {
 
 /// What to run.
 #[derive(clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 struct Settings {
     /// How long to run, such as 30s, 10m or 1h
     #[arg(long = "for", value_name = "TIME", default_value = "1m", value_parser = labrpc::parse_time_option)]
@@ -132,6 +134,11 @@ struct Settings {
     /// Use only strings: no job queues, scripts or messages
     #[arg(long)]
     no_queues: bool,
+    /// Add values and jobs of up to 9 MiB, and scripts that take seconds
+    ///
+    /// The recordings are too small for that, so the run has none. Allow a --recovery of 1m.
+    #[arg(long, conflicts_with = "no_queues")]
+    large: bool,
     /// Let servers lose their data directories, and replace them as 'kvraft add' does
     ///
     /// Each replacement must end within --recovery after the last fault of its round. That needs a
@@ -187,5 +194,17 @@ fn main() -> ExitCode {
             eprintln!("torture: {why}");
             ExitCode::FAILURE
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Arguments;
+    use clap::Parser;
+
+    #[test]
+    fn version_names_the_release() {
+        let output = Arguments::try_parse_from(["torture", "--version"]).map(drop).unwrap_err();
+        assert_eq!(output.to_string(), format!("torture {}\n", labgob::internal::RELEASE));
     }
 }

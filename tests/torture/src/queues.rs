@@ -1,15 +1,18 @@
 //! Job queues: producers push jobs, workers take them, and a subscriber hears of some.
 
+mod large;
 mod ledger;
 mod subscriber;
 mod user;
 
 pub use ledger::JobFigures;
 
+use crate::Settings;
 use crate::clients::{LIMITS, Round, Trouble};
 use crate::connection::{Address, Connection, Reply};
 use crate::record::check_error;
 use labrpc::Rng;
+use large::LargeWork;
 use ledger::Ledger;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -79,23 +82,30 @@ pub struct Queues {
     /// How many messages the subscriber has got.
     messages: AtomicU64,
     has_groups: bool,
+    /// `None` without `--large`.
+    large: Option<LargeWork>,
 }
 
 impl Queue {
+    fn new(kind: Kind, key: String) -> Self {
+        Self { kind, held: format!("{key}-held"), key, ledger: Mutex::default() }
+    }
+
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
         self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Queues {
-    pub fn new(round: u64, has_groups: bool) -> Self {
-        let all = [Kind::Stream, Kind::Move, Kind::Pop, Kind::PopOnce].map(|kind| Queue {
-            kind,
-            key: format!("{round}-{kind:?}"),
-            held: format!("{round}-{kind:?}-held"),
-            ledger: Mutex::default(),
-        });
-        Self { all, channel: format!("{round}-pushes"), messages: AtomicU64::new(0), has_groups }
+    pub fn new(round: u64, settings: &Settings) -> Self {
+        let kinds = [Kind::Stream, Kind::Move, Kind::Pop, Kind::PopOnce];
+        Self {
+            all: kinds.map(|kind| Queue::new(kind, format!("{round}-{kind:?}"))),
+            channel: format!("{round}-pushes"),
+            messages: AtomicU64::new(0),
+            has_groups: settings.groups > 1,
+            large: settings.large.then(|| LargeWork::new(round)),
+        }
     }
 
     /// Connects to a server, and selects the database of the queues.
@@ -130,6 +140,9 @@ impl Queues {
         for (id, queue) in (4..).zip(self.all.iter().chain(&self.all)) {
             scope.spawn(move || User::new(self, round, rng(id)).run(|it| it.work(queue)));
         }
+        if let Some(large) = &self.large {
+            scope.spawn(move || large.run(self, round, rng(100)));
+        }
     }
 
     /// Checks the remaining jobs through one server, once all users have ended. Returns whether it has answered.
@@ -151,6 +164,9 @@ impl Queues {
             let result = queue.ledger().check(&waiting, &held, may_lose);
             result.map_err(|why| format!("{key}: {why}"))?;
         }
+        if let Some(large) = &self.large {
+            large.check(&mut connection)?;
+        }
         Ok(true)
     }
 
@@ -158,6 +174,7 @@ impl Queues {
     pub fn delete(&self, server: &Address) -> Result<bool, Trouble> {
         let mut command = vec!["DEL", &self.channel];
         command.extend(self.all.iter().flat_map(|it| [&*it.key, &*it.held]));
+        command.extend(self.large.iter().flat_map(LargeWork::keys));
         answered(self.connect(server, LIMITS.end)?.ask(&command)?).map(|_| true)
     }
 
@@ -165,6 +182,9 @@ impl Queues {
         sum.messages += self.messages.load(Ordering::Relaxed);
         for queue in &self.all {
             queue.ledger().add_figures(sum);
+        }
+        if let Some(large) = &self.large {
+            large.add_figures(sum);
         }
     }
 }

@@ -115,7 +115,7 @@ pub fn run(settings: &Settings) -> Result<(), String> {
     let Err(why) = result else { return Ok(()) };
     let mut kept = run.groups.each(|_, servers| servers.keep_recordings());
     if !setup.records {
-        kept = Err("A run with --data has no recordings".into());
+        kept = Err("A run with --data or --large has no recordings".into());
     }
     let data = where_data_is(run.groups.all[0].folder(), setup.uses_disks, kept);
     drop(run);
@@ -141,8 +141,8 @@ fn print_setup(seed: u64, setup: &Setup, clients: u16, folder: &Path) {
 /// Draws how the servers run.
 fn draw_setup(settings: &Settings, seed: u64) -> Setup {
     let count = usize::from(settings.groups * settings.servers);
-    let is_large = settings.data.is_some();
-    let disks = (!settings.no_disks && !is_large).then(|| disk::prepare(count));
+    let is_filled = settings.data.is_some();
+    let disks = (!settings.no_disks && !is_filled).then(|| disk::prepare(count));
     if let Some(Err(why)) = &disks {
         println!("skipped: disks that fail or lose power need Linux and root ({why})");
     }
@@ -156,11 +156,12 @@ fn draw_setup(settings: &Settings, seed: u64) -> Setup {
         uses_tls: rng.chance(1, 3),
         replaces: settings.replace,
         uses_disks: disks == Some(Ok(())),
+        disk_bytes: if settings.large { 2 * disk::BYTES } else { disk::BYTES },
         uses_proxy: rng.chance(2, 3) || settings.link_speed.is_some(),
-        records: !is_large,
+        records: !is_filled && !settings.large,
         earlier: settings.update_from.clone(),
     };
-    if is_large {
+    if is_filled {
         // With small parts, a snapshot would take minutes.
         (setup.log_limit, setup.part_bytes) = (4 << 20, 256 << 10);
     }
@@ -281,7 +282,7 @@ impl Run<'_> {
             }
         }
         let has_queues = !self.settings.no_queues && !self.groups.is_mixed();
-        let queues = has_queues.then(|| Queues::new(round.number, self.store.is_some()));
+        let queues = has_queues.then(|| Queues::new(round.number, self.settings));
         if let Some(queues) = &queues {
             self.wait_for_answers(&round.servers[..1], "start", |server, _| queues.create(server))?;
         }

@@ -1,6 +1,5 @@
 //! The server processes of one group.
 
-mod ports;
 mod recordings;
 mod replacements;
 mod updates;
@@ -13,16 +12,16 @@ use crate::network::Network;
 use crate::syncs::{self, Last, Plan};
 use kvraft_server::serve::prepare_to_rejoin;
 use labrpc::Rng;
-use ports::{SERVER_PORT_OFFSET, reserve_ports};
 use replacements::Replacements;
 use runtime::JournalOptions;
 use std::fs::{self, File};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
+use support::ports::{Block, SERVER_PORT_OFFSET};
 
 /// How long a server may take to stop when it is told to. It first answers its clients, for up to 4 s.
 const STOP_LIMIT: Duration = Duration::from_secs(30);
@@ -45,6 +44,7 @@ pub struct Setup {
     pub replaces: bool,
     /// Whether each has a disk that can fail.
     pub uses_disks: bool,
+    pub disk_bytes: u64,
     /// Whether they are connected through a proxy that can cut links.
     pub uses_proxy: bool,
     pub records: bool,
@@ -93,33 +93,34 @@ pub struct Servers {
     /// If there is none, the servers are connected directly.
     pub network: Option<Network>,
     /// Keeps other runs away from the ports.
-    _ports: Vec<TcpListener>,
+    _ports: Vec<Block>,
 }
 
 impl Servers {
     /// Prepares servers without starting them. `folder` gets a folder and a log for each.
     pub fn new(folder: &Path, setup: &Setup, certificates: Option<&Path>) -> Result<Self, String> {
         let &Setup { groups, count, log_limit, part_bytes, uses_disks, uses_proxy, .. } = setup;
-        let (lock, first) = reserve_ports(count)?;
+        let (lock, first) = Block::reserve(count)?;
         let address = |number| Address {
-            socket: SocketAddr::from((Ipv4Addr::LOCALHOST, first + number)),
+            socket: SocketAddr::from((Ipv4Addr::LOCALHOST, first + number - 1)),
             certificates: certificates.map(Path::to_path_buf),
         };
         let disk = |number: u16| {
-            Disk::new(folder.join(format!("{number}.disk")), &folder.join(number.to_string()))
+            let image = folder.join(format!("{number}.disk"));
+            Disk::new(image, setup.disk_bytes, &folder.join(number.to_string()))
         };
         let disks = (1..=if uses_disks { count } else { 0 }).map(disk).collect::<Result<_, _>>()?;
-        let ports = (1..=count).map(|number| first + number + SERVER_PORT_OFFSET);
+        let ports = (1..=count).map(|number| first + number - 1 + SERVER_PORT_OFFSET);
         let servers: Vec<_> = ports.map(|port| (Ipv4Addr::LOCALHOST, port).into()).collect();
         let failed = |error| format!("can't start a proxy: {error}");
         let mut network = uses_proxy.then(|| Network::new(&servers)).transpose().map_err(failed)?;
         let mut locks = vec![lock];
         if let Some(network) = network.as_mut().filter(|_| groups > 1) {
             // A port that the system chooses may be too high for --peers.
-            let (lock, first) = reserve_ports(count)?;
+            let (lock, first) = Block::reserve(count)?;
             locks.push(lock);
             for number in 1..=count {
-                network.add_entrance(first + number, address(number).socket).map_err(failed)?;
+                network.add_entrance(first + number - 1, address(number).socket).map_err(failed)?;
             }
         }
         Ok(Self {

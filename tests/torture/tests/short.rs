@@ -2,10 +2,8 @@
 
 #![cfg(unix)]
 
-#[path = "../../process/deadline.rs"]
-mod deadline;
-
 use std::process::Command;
+use support::deadline;
 
 #[test]
 fn answers_are_right_while_servers_are_killed_and_paused() {
@@ -52,6 +50,9 @@ fn clients_of_healthy_servers_are_measured_while_a_disk_hangs() {
     let output = deadline::long_output(&mut torture);
     let [stdout, stderr] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
     println!("{stdout}");
+    if let Some(why) = stdout.lines().find_map(|line| line.strip_prefix("skipped: ")) {
+        support::skip(why);
+    }
     assert!(output.status.success(), "{stderr}");
     assert!(stdout.contains("a client of a healthy server waited at most "));
     assert!(stdout.ends_with(" steps\nno violation\n"));

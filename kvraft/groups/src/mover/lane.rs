@@ -1,15 +1,15 @@
 //! The operations that a leader sends to one group, and what their outcomes mean.
 
+use super::own::Run;
 use super::transfer::Transfer;
 use crate::encodings::Outcome;
 use kvraft::rsm::{ClientId, Seq};
-use kvraft::slots::Slot;
-use kvraft::store::Store;
+use kvraft::slots::slot_of_database;
 use kvraft::store::group::{GroupId, Refusal};
 use kvraft::store::internal::Receipt;
+use kvraft::store::{Failure, Response, Store};
 use labgob::Bytes;
 use labrpc::{Context, Instant};
-use std::ops::Range;
 use std::time::Duration;
 
 /// How long a lane waits when there is nothing to do, or after a refusal.
@@ -17,6 +17,14 @@ pub const PAUSE: Duration = Duration::from_millis(100);
 
 /// How long it waits after a receiver has refused a database. Each new copy is an entry in its log.
 const PAUSE_OF_COPIES: Duration = Duration::from_secs(1);
+
+/// For how long a copy waits for room on the receiver's disks, before it frees what it has taken
+/// there. If it began again at once, it might never end:
+///
+/// 1. A large parcel makes the receiver's log too long.
+/// 2. Until its snapshot is saved, the receiver refuses the next step.
+/// 3. The new copy has the same parcel.
+const ROOM_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub struct Lane {
     pub client: ClientId,
@@ -29,12 +37,14 @@ pub struct Lane {
     pub transfer: Option<Transfer>,
     /// Whether the group has had no room for the latest slots without a database.
     pub is_full: bool,
+    /// Since when the group's disks have had no room for any step.
+    no_room_since: Option<Instant>,
 }
 
-/// The current or the last operation of a lane. Those with a range of slots also have the number of
-/// these slots.
+/// The [state of the move](super#the-states-of-a-move) in a lane.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Step {
+    /// Has nothing to remember. An operation at its own group may be under way.
     Idle,
     /// Sends the plan with this version.
     Tell(u64),
@@ -44,12 +54,14 @@ pub enum Step {
     Copy,
     /// The receiver has refused the copy.
     Abandon,
-    /// Asks whether the receiver is ready. The number is the present one.
-    Ask(Range<Slot>, u64),
-    Give(Range<Slot>, u64),
-    /// Sends the keys after this one.
-    Send(Range<Slot>, u64, Option<Bytes>),
-    Forget(Range<Slot>, u64),
+    /// Asks whether the receiver is ready.
+    Ask(Run),
+    /// The receiver is ready.
+    Give(Run),
+    /// Sends the keys that follow `after`.
+    Send { run: Run, after: Option<Bytes> },
+    /// The receiver has committed all keys.
+    Forget(Run),
 }
 
 impl Lane {
@@ -63,6 +75,7 @@ impl Lane {
             told: 0,
             transfer: None,
             is_full: false,
+            no_room_since: None,
         }
     }
 
@@ -74,6 +87,7 @@ impl Lane {
         step: Step,
         receipt: Option<Receipt>,
     ) -> Step {
+        self.no_room_since = None;
         match (step, receipt, &mut self.transfer) {
             (Step::Tell(version), ..) => self.told = version,
             (Step::AskForRoom, _, Some(transfer)) => transfer.on_room(),
@@ -84,13 +98,13 @@ impl Lane {
                     cx.note("database is copied", format_args!("{database} to {to}"));
                 }
             }
-            (Step::Ask(slots, number), ..) => return Step::Give(slots, number),
-            (Step::Send(slots, number, _), Some(Receipt::ContinueAfter(key)), _) => {
-                return Step::Send(slots, number, key);
+            (Step::Ask(run), ..) => return Step::Give(run),
+            (Step::Send { run, .. }, Some(Receipt::ContinueAfter(after)), _) => {
+                return Step::Send { run, after };
             }
-            (Step::Send(slots, number, _), Some(Receipt::Complete), _) => {
-                cx.note("slots have arrived", format_args!("{slots:?} at {to}"));
-                return Step::Forget(slots, number);
+            (Step::Send { run, .. }, Some(Receipt::Complete), _) => {
+                cx.note("slots have arrived", format_args!("{:?} at {to}", run.slots));
+                return Step::Forget(run);
             }
             _ => {}
         }
@@ -105,8 +119,10 @@ impl Lane {
         step: &Step,
         outcome: &Outcome,
     ) -> Step {
+        let waits_for_room = matches!(outcome, Outcome::Full(Response::Failed(Failure::NoRoom)))
+            && cx.now < *self.no_room_since.get_or_insert(cx.now) + ROOM_TIMEOUT;
         let pause_of_copy = match (step, outcome) {
-            _ if self.transfer.is_none() => None,
+            _ if self.transfer.is_none() || waits_for_room => None,
             (Step::Copy | Step::AskForRoom | Step::Ask(..), Outcome::Full(_)) => {
                 Some(PAUSE_OF_COPIES)
             }
@@ -119,7 +135,9 @@ impl Lane {
             return Step::Abandon;
         }
         cx.note("move waits", format_args!("{step:?} to {to}: {outcome:?}"));
-        self.resume_at = cx.now + PAUSE;
+        // The whole parcel travels again.
+        let repeats_parcel = waits_for_room && *step == Step::Copy;
+        self.resume_at = cx.now + if repeats_parcel { PAUSE_OF_COPIES } else { PAUSE };
         Step::Idle
     }
 
@@ -128,8 +146,30 @@ impl Lane {
         let Some(transfer) = self.transfer.take() else { return };
         transfer.copy.end(store);
         // A slot that is given without its copy would wait for a whole new one.
-        if !matches!(self.step, Step::Send(..) | Step::Forget(..)) {
+        if !matches!(self.step, Step::Send { .. } | Step::Forget(..)) {
             self.step = Step::Idle;
         }
+    }
+
+    /// Panics unless the [invariants](super#invariants) hold.
+    pub fn check_invariants(&self, to: GroupId) {
+        let Self { step, is_busy, .. } = self;
+        let copy = self.transfer.as_ref().map(|it| it.copy.target());
+        let fits_copy = |run: &Run| {
+            copy.is_none_or(|(database, next_number)| {
+                let slot = slot_of_database(database);
+                run.slots == (slot..slot + 1) && run.number.checked_add(1) == Some(next_number)
+            })
+        };
+        let is_valid = match step {
+            Step::Idle | Step::Send { .. } => true,
+            Step::Tell(_) => *is_busy,
+            Step::Copy | Step::AskForRoom => *is_busy && copy.is_some(),
+            Step::Abandon => false,
+            Step::Ask(run) => *is_busy && fits_copy(run),
+            Step::Give(run) => !is_busy && fits_copy(run),
+            Step::Forget(_) => !is_busy,
+        };
+        assert!(is_valid, "the lane to {to} is in {step:?}; busy: {is_busy}, copy: {copy:?}");
     }
 }

@@ -5,7 +5,32 @@ use kvraft::handover::Phase;
 use kvraft::slots::{BySlot, Slot, slot_of_database};
 use kvraft::store::Store;
 use kvraft::store::group::{GroupId, GroupOp, Membership, Standing};
+use kvraft::store::internal::copy;
 use std::ops::Range;
+
+/// Neighbouring slots with the same number, which move together.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Run {
+    pub slots: Range<Slot>,
+    /// Their number in this replica. `Give` raises it by one.
+    pub number: u64,
+}
+
+/// The latest that a living group knows of a slot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Sighting {
+    number: u64,
+    /// Whether a living group has the slot under that number.
+    is_held: bool,
+    /// The group that knows this.
+    heir: GroupId,
+}
+
+impl Sighting {
+    fn is_later_than(self, other: Self) -> bool {
+        (self.number, self.is_held) > (other.number, other.is_held)
+    }
+}
 
 /// The state of this leader's replica.
 #[derive(Clone, Copy)]
@@ -20,10 +45,10 @@ impl<'a> Own<'a> {
     }
 
     /// Returns the slots that are given to a group but not forgotten yet, and their new number.
-    pub fn leaving_for(self, to: GroupId) -> Option<(Range<Slot>, u64)> {
+    pub fn leaving_for(self, to: GroupId) -> Option<Run> {
         let mut runs = self.group.slots().runs();
         let (slots, it) = runs.find(|(_, it)| it.is(Phase::Leaving) && it.group == to)?;
-        Some((slots, it.place.number))
+        Some(Run { slots, number: it.place.number })
     }
 
     /// Iterates over the slots that are served here but wanted at a group, with their numbers.
@@ -35,7 +60,7 @@ impl<'a> Own<'a> {
 
     /// Returns the next slots without databases for a group, and their number: one slot, or as many
     /// as have `bytes` together.
-    pub fn next_slots(self, to: GroupId, bytes: usize) -> Option<(Range<Slot>, u64)> {
+    pub fn next_slots(self, to: GroupId, bytes: usize) -> Option<Run> {
         let (slots, number) =
             self.wished_for(to).find_map(|(run, it)| Some((self.without_databases(run)?, it)))?;
         let mut total = 0;
@@ -43,7 +68,7 @@ impl<'a> Own<'a> {
             total += size;
             total > bytes && total > *size
         });
-        Some((slots.start..too_much.map_or(slots.end, |(slot, _)| slot), number))
+        Some(Run { slots: slots.start..too_much.map_or(slots.end, |(slot, _)| slot), number })
     }
 
     /// Returns the first of some slots that have no database, up to the next one that has.
@@ -89,7 +114,8 @@ impl<'a> Own<'a> {
             return None;
         }
         view.groups.insert(me, self.group.clone());
-        if let Some(op) = self.after_loss(view) {
+        let revival = copy::unfinished_revival(self.group, view.writes);
+        if let Some(op) = revival.or_else(|| self.after_loss(view)) {
             return Some(op);
         }
         let is_first = plan.living().next().is_some_and(|first| first.id == me);
@@ -120,21 +146,20 @@ impl<'a> Own<'a> {
         if plan.era() == 0 {
             return None;
         }
-        // The highest number of each slot, whether a living group has it under that number, and the
-        // heir.
-        let mut latest = BySlot::<Option<(u64, bool, GroupId)>>::default();
+        let mut latest = BySlot::<Option<Sighting>>::default();
         for id in plan.living().map(|it| it.id) {
             let group = view.groups.get(&id).filter(|it| it.plan().version == plan.version)?;
             for (slots, it) in group.slots().runs() {
-                let found = (it.place.number, plan.group(it.group).is_some());
-                let is_later =
-                    |old: &Option<(u64, bool, _)>| old.is_none_or(|old| (old.0, old.1) < found);
-                latest.update(slots, |old| is_later(old).then_some(Some((found.0, found.1, id))));
+                let is_held = plan.group(it.group).is_some();
+                let found = Sighting { number: it.place.number, is_held, heir: id };
+                latest.update(slots, |old| {
+                    old.is_none_or(|old| found.is_later_than(old)).then_some(Some(found))
+                });
             }
         }
         let (slots, _) =
-            latest.runs().find(|(_, it)| matches!(it, Some((_, false, id)) if *id == me))?;
-        Some(GroupOp::Revive { slots, era: plan.era() })
+            latest.runs().find(|(_, it)| it.is_some_and(|it| !it.is_held && it.heir == me))?;
+        Some(copy::revival(self.store, slots, view.writes))
     }
 
     /// Returns whether the group is lost, and back. It keeps what it has, for people to look at.
@@ -156,5 +181,39 @@ impl<'a> Own<'a> {
             let (slots, _) = known.find(|(_, it)| it.place.number > number)?;
             Some(GroupOp::Forget { slots, number })
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kvraft::rsm::Service;
+    use kvraft::store::group::{Parcel, Plan};
+
+    #[test]
+    fn a_group_repeats_its_own_take_until_it_serves_the_slot() {
+        let (mut store, me) = (Store::large(usize::MAX), GroupId::new(2));
+        let mut plan = Plan::new(GroupId::new(1), vec!["a".into()]);
+        store.apply(&GroupOp::Enter { me, plan: plan.clone() }.into());
+        plan.add(me, vec!["b".into()]);
+        plan.version += 1;
+        store.apply(&GroupOp::Adopt(plan).into());
+        // This leaves the same state as a last parcel that finds too many old keys.
+        let unfinished = Parcel {
+            from: me,
+            slots: 7..8,
+            number: 1,
+            after: None,
+            entries: Vec::new(),
+            is_last: false,
+            writes: 0,
+            last_version: 0,
+        };
+        store.apply(&GroupOp::Take(unfinished).into());
+        assert!(Own::of(&store).group.slots().get(7).is(Phase::Awaited));
+
+        let op = Own::of(&store).next_own_op(&mut View::default()).unwrap();
+        store.apply(&op.into());
+        assert!(Own::of(&store).group.slots().get(7).is(Phase::Serving));
     }
 }

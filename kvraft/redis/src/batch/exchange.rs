@@ -2,7 +2,7 @@
 
 use super::item::{Answers, Item, for_each_call};
 use super::packing::{self, Facts, Lengths, Request};
-use super::{Batch, Sent};
+use super::{Batch, RequestKind, Stage};
 use crate::answer::{Answer, Offered, failure_of};
 use crate::meaning::is_unanswered;
 use crate::shared::Shared;
@@ -17,7 +17,7 @@ use std::{mem, slice};
 
 impl Batch {
     pub(super) fn is_pending(&self, item: &Item) -> bool {
-        item.error.is_none() && self.is_open[item.places.clone()].contains(&true)
+        item.error.is_none() && self.commands.is_any_open(item.places.clone())
     }
 
     /// Iterates over the items from this one on that still need the store, with their numbers.
@@ -37,11 +37,12 @@ impl Batch {
         let used_level = node.level();
         // All commands of a further database have the same level.
         let level = if database == 0 { used_level } else { used_level.max(large::LEVEL) };
-        let is_first_request = !self.has_begun;
-        self.has_begun = true;
+        let is_first_request = self.is_collecting();
+        let kind =
+            if let Stage::Between { next } = self.stage { next } else { RequestKind::Packed };
 
         let mut end = self.items.len();
-        if self.is_long_read {
+        if kind == RequestKind::LongRead {
             end = first + 1;
         } else if self.may_split && first + 1 < end {
             if is_first_request && let Some(request) = self.maybe_ask_for_lengths(level) {
@@ -67,11 +68,12 @@ impl Batch {
         if let Some(lengths) = &mut self.lengths {
             packing::grow(lengths, &command);
         }
-        if self.is_long_read || (self.size > MAX_COMMAND && self.may_be_large(shared)) {
+        let is_long = self.size > shared.large_request.get();
+        if kind == RequestKind::LongRead || (is_long && self.may_be_large(shared)) {
             command = Command::Large(Box::new(command));
         }
         let command = command.in_database(database);
-        self.sent = Some(Sent::Items { end, count, needs_upgrade: command.level() > used_level });
+        self.stage = Stage::Sent { kind, end, count, needs_upgrade: command.level() > used_level };
         command
     }
 
@@ -95,7 +97,7 @@ impl Batch {
         }
         let keys: BTreeSet<Bytes> = keys.into_iter().cloned().collect();
         let request = keys.iter().map(|key| Command::Length { key: key.clone() }).collect();
-        self.sent = Some(Sent::Lengths(keys));
+        self.stage = Stage::Measuring(keys);
         Some(Command::All(request))
     }
 
@@ -153,7 +155,7 @@ impl Batch {
         }
         let mut commands = Vec::with_capacity(end - self.answered);
         for item in self.items[self.answered..end].iter().filter(|item| item.error.is_none()) {
-            for at in item.places.clone().filter(|at| self.is_open[*at]) {
+            for at in self.commands.open_in(item.places.clone()) {
                 commands.push(self.commands[at].clone());
             }
         }
@@ -163,12 +165,13 @@ impl Batch {
 
     /// Takes the result of the request under way.
     pub fn finish_request(&mut self, mut result: Result<Response, NoAnswer>, shared: &Shared) {
-        let (mut end, mut count, needs_upgrade) =
-            match self.sent.take().expect("no command is under way") {
-                Sent::Lengths(keys) => return self.take_lengths(keys, result, shared),
-                Sent::Items { end, count, needs_upgrade } => (end, count, needs_upgrade),
-            };
-        if self.once_has_two_forms
+        let ended = mem::replace(&mut self.stage, Stage::Between { next: RequestKind::Packed });
+        let (kind, mut end, mut count, needs_upgrade) = match ended {
+            Stage::Measuring(keys) => return self.take_lengths(keys, result, shared),
+            Stage::Sent { kind, end, count, needs_upgrade } => (kind, end, count, needs_upgrade),
+            Stage::Collecting | Stage::Between { .. } => panic!("no command is under way"),
+        };
+        if self.once.is_some_and(|it| it.has_two_forms)
             && let Ok(response) = &result
         {
             count = self.adopt_form_of(response);
@@ -177,6 +180,8 @@ impl Batch {
         {
             (end, count) = self.shorten(end, count, response);
             if count == 0 {
+                // The leader lacks a script, so the request is sent again with its text.
+                self.stage = Stage::Between { next: kind };
                 return;
             }
         }
@@ -184,16 +189,15 @@ impl Batch {
         let is_whole = count == places.len();
         let is_plain = |it: &Response| !matches!(it, Response::Failed(_) | Response::All(_));
         let mut again = Vec::new();
-        let was_long_read = mem::take(&mut self.is_long_read);
         match result {
             // The first two arms are the usual cases, in which nothing has to be repeated.
             Ok(response) if is_whole && count == 1 && is_plain(&response) => {
-                self.responses[places.start] = response;
+                self.commands.responses_mut()[places.start] = response;
             }
             Ok(Response::All(mut all))
                 if is_whole && count > 1 && all.len() == count && all.iter().all(is_plain) =>
             {
-                self.responses[places.clone()].swap_with_slice(&mut all);
+                self.commands.responses_mut()[places.clone()].swap_with_slice(&mut all);
             }
             result => {
                 let why = result.as_ref().err().copied().unwrap_or(NoAnswer::NoMajority);
@@ -205,17 +209,17 @@ impl Batch {
                 self.take_responses(end, responses, |item| {
                     item.give_up(why, needs_upgrade, shared);
                 });
-                self.is_long_read = !was_long_read && self.begins_with_long_read(end, shared);
-                again = if self.is_long_read {
-                    places.clone().filter(|at| self.is_open[*at]).collect()
+                again = if kind == RequestKind::Packed && self.begins_with_long_read(end, shared) {
+                    self.stage = Stage::Between { next: RequestKind::LongRead };
+                    self.commands.open_in(places.clone()).collect()
                 } else {
                     self.choose_repeats(end)
                 };
             }
         }
-        self.is_open[places].fill(false);
+        self.commands.close(places);
         for at in again {
-            self.is_open[at] = true;
+            self.commands.reopen(at);
         }
         self.maybe_ask_for_next_page(shared);
     }
@@ -223,7 +227,7 @@ impl Batch {
     /// Returns whether a request has only read, and the response to its first item didn't fit.
     fn begins_with_long_read(&self, end: usize, shared: &Shared) -> bool {
         let items = &self.items[self.answered..end];
-        let is_too_large = |at: usize| failure_of(&self.responses[at]) == Some(Failure::TooLarge);
+        let is_too_large = |at: usize| self.failure(at) == Some(Failure::TooLarge);
         let is_read = |item: &Item| self.commands[item.places.clone()].iter().all(Command::is_read);
         self.open(&items[0]).any(is_too_large)
             && self.size <= MAX_COMMAND
@@ -253,10 +257,7 @@ impl Batch {
         let count = answer.needs().responses;
         self.items[0].answers = Answers::One(answer);
         self.items[0].places = 0..count;
-        // Nothing is sent again, so only the number of the commands matters.
-        self.commands.resize(count, Command::Count);
-        self.responses.resize(count, Response::Stored);
-        self.is_open.resize(count, true);
+        self.commands.expect_responses(count);
         count
     }
 
@@ -265,11 +266,11 @@ impl Batch {
         let item = &mut self.items[self.answered];
         if item.error.is_none()
             && let Answers::One(answer) = &mut item.answers
-            && let [response] = &self.responses[item.places.clone()]
+            && let [response] = &self.commands.responses()[item.places.clone()]
             && let Some(next) = answer.next_page(response, shared)
         {
             self.commands[item.places.start] = next;
-            self.is_open[item.places.start] = true;
+            self.commands.reopen(item.places.start);
         }
     }
 
@@ -321,7 +322,7 @@ impl Batch {
         let lengths: Lengths = keys.into_iter().zip(responses).filter_map(length).collect();
         for item in &mut self.items[self.answered..] {
             let mut is_known = !is_all_down || item.places.is_empty();
-            for at in item.places.clone().filter(|at| self.is_open[*at]) {
+            for at in self.commands.open_in(item.places.clone()) {
                 self.commands[at].visit_values(&mut |key, access| {
                     is_known &= !matches!(access, Access::Returns) || lengths.contains_key(key);
                 });
@@ -342,12 +343,12 @@ impl Batch {
     ) {
         let mut responses = responses.into_iter();
         for item in self.items[self.answered..end].iter_mut().filter(|item| item.error.is_none()) {
-            let open = item.places.clone().filter(|at| self.is_open[*at]);
-            for (at, response) in open.zip(&mut responses) {
+            let open = self.commands.open_responses(item.places.clone());
+            for (place, response) in open.zip(&mut responses) {
                 if is_unanswered(&response) {
                     give_up(item);
                 }
-                self.responses[at] = response;
+                *place = response;
             }
         }
     }
@@ -369,15 +370,18 @@ impl Batch {
         again
     }
 
+    fn failure(&self, at: usize) -> Option<Failure> {
+        failure_of(&self.commands.responses()[at])
+    }
+
     fn open(&self, item: &Item) -> impl Iterator<Item = usize> {
-        item.places.clone().filter(|at| self.is_open[*at])
+        self.commands.open_in(item.places.clone())
     }
 
     /// Iterates over the places of an item's commands that the store has refused for lack of room.
     fn refused(&self, item: &Item) -> impl Iterator<Item = usize> {
-        self.open(item).filter(|at| {
-            matches!(failure_of(&self.responses[*at]), Some(Failure::Full | Failure::NoRoom))
-        })
+        self.open(item)
+            .filter(|at| matches!(self.failure(*at), Some(Failure::Full | Failure::NoRoom)))
     }
 
     /// Returns the places of the reads from the first one on that didn't fit into the response. A
@@ -386,7 +390,7 @@ impl Batch {
         let write = self.items[self.answered..end].iter().rfind(|item| item.is_write);
         let reads =
             items.iter().filter(|it| write.is_none_or(|write| it.places.start >= write.places.end));
-        let fits = |at: usize| failure_of(&self.responses[at]) != Some(Failure::TooLarge);
+        let fits = |at: usize| self.failure(at) != Some(Failure::TooLarge);
         reads
             .skip_while(|item| self.open(item).all(fits))
             .flat_map(|item| self.open(item))

@@ -1,6 +1,6 @@
 //! The keys that a client watches, and whether its transactions keep failing.
 
-use kvraft::store::internal::Ask;
+use kvraft::store::internal::ask_for_turn;
 use kvraft::store::{Command, MIN_WATCHED, OVERHEAD, Response};
 use labgob::Bytes;
 use std::collections::BTreeMap;
@@ -97,6 +97,6 @@ impl Watched {
             return None;
         }
         let length = FIRST_TURN.saturating_mul(2u32.saturating_pow(failed_turns));
-        Some(Ask { keys: keys.iter().cloned().collect(), length }.into_command())
+        Some(ask_for_turn(&keys.iter().cloned().collect(), length))
     }
 }

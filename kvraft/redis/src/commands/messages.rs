@@ -3,6 +3,7 @@
 use crate::answer::{Answer, Built};
 use crate::connection::Connection;
 use crate::draft::db::Db;
+use crate::draft::host::Receivers;
 use crate::draft::reply::{Done, Limit, Out, ensure};
 use crate::draft::words::integer;
 use crate::engine::Engine;

@@ -1,20 +1,20 @@
 //! The commands for scripts. The leader runs Lua, but the scripts of lock libraries have a plain
-//! form: see `scripts/locks.rs`.
+//! form: see `locks.rs`.
 
 use crate::answer::{Answer, Built};
 use crate::batch::requirements::Extra;
 use crate::draft::db::Db;
-use crate::draft::reply::{Done, Error, Limit, Out, ensure};
+use crate::draft::lookup::Access;
+use crate::draft::reply::{Done, Limit, Out, ensure};
 use crate::draft::words::is;
 use crate::engine::Engine;
-use crate::entry::{Entry, Mismatch, Route, ScriptKind, plain_read, plain_write, read, subcommand};
+use crate::entry::{Entry, Route, ScriptKind, plain_read, plain_write, read, subcommand};
 use crate::errors::{MISSING_KEYS, NO_SCRIPT, NOT_AN_INTEGER, SYNTAX_ERROR};
+use crate::locks::MAX_GROWTH;
 use crate::lua::{Commands, Interpreter, Stop};
 use crate::scripts::cache::{MAX_LOCK_SCRIPT, Name, Origin, ScriptCache, name_of_words};
-use crate::scripts::locks::MAX_GROWTH;
-use crate::scripts::locks::table::LockScript;
+use crate::scripts::lock_table::LockScript;
 use crate::shared::Shared;
-use crate::table;
 use crate::users::Right;
 use kvraft::store::Command;
 use kvraft::store::internal::calls::Call;
@@ -86,12 +86,6 @@ pub const COMMANDS: &[Entry] = &[
 enum Source {
     Text,
     Name,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Access {
-    ReadOnly,
-    ReadWrite,
 }
 
 /// Parses the number of keys of a script, which `rest` more words follow.
@@ -328,31 +322,12 @@ struct ScriptCommands<'a, 'b> {
     limit: Limit,
 }
 
-/// Returns the entry of a command, if a script may call it.
-fn allowed_entry(words: &[Bytes], access: Access) -> Result<&'static Entry, Error> {
-    const UNKNOWN: &str = "ERR Unknown Redis command called from script";
-    let entry = table::find(&words[0]).ok_or(UNKNOWN)?;
-    match entry.check(words.get(1).map(|word| &**word), words.len()) {
-        Ok(_) => {}
-        Err(Mismatch::UnknownSubcommand) => return Err(UNKNOWN.into()),
-        Err(Mismatch::Arity | Mismatch::ArityOfSubcommand) => {
-            return Err("ERR Wrong number of args calling Redis command from script".into());
-        }
-    }
-    ensure(entry.is_allowed_in_scripts, "ERR This Redis command is not allowed from script")?;
-    ensure(
-        access == Access::ReadWrite || !entry.is_write(),
-        "ERR Write commands are not allowed from read-only scripts.",
-    )?;
-    Ok(entry)
-}
-
 impl Commands for ScriptCommands<'_, '_> {
     fn call(&mut self, words: &[Bytes], is_resp3: bool, reply: &mut Vec<u8>) -> bool {
         let mut out = Out::new(Writer { output: mem::take(reply), is_resp3 }, self.db.limits.reply);
         let access = self.access;
         let result = self.db.call(words, &mut out, |db, out| {
-            allowed_entry(words, access)?.run_on_draft(db, words, out)
+            db.host.lookup.for_script(words, access)?.run_on_draft(db, words, out)
         });
         if let Err(limit) = result {
             self.limit = limit;

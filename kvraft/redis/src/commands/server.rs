@@ -10,9 +10,9 @@ use crate::entry::{
     Entry, InMulti, Route, container, local, local_subcommand, plain_write, read, subcommand,
 };
 use crate::errors::{OTHER_DATABASE, SYNTAX_ERROR, wrong_arity};
+use crate::internal_names::{HAS_DATABASES, NAMED_MASTER, PROBE};
 use crate::shared::Shared;
 use crate::sweep::{Sweep, empty_write};
-use crate::table;
 use crate::users::Right;
 use kvraft::store::group::Layout;
 use kvraft::store::{Command, OVERHEAD};
@@ -20,17 +20,6 @@ use labgob::Bytes;
 use replicated::host::inspector;
 use replicated::resp::Arguments;
 use std::time::Duration;
-
-/// The command with which a server asks whether a poll changes anything: see `driver/polls.rs`.
-pub const PROBE: &str = "probe-write";
-
-/// The command with which a server asks whether there are further databases: see
-/// `connection/databases.rs`.
-pub const HAS_DATABASES: &str = "has-databases";
-
-/// The command with which a server tells the leader that it sends clients there: see
-/// `driver/failover.rs`.
-pub const NAMED_MASTER: &str = "named-master";
 
 /// How long a probe may take. If it fails, its poll runs again.
 const MAX_PROBE_TIME: Duration = Duration::from_millis(10);
@@ -264,13 +253,11 @@ fn usage(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
 /// Runs a write, but fails if it changes anything.
 fn probe(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let words = &words[1..];
-    let entry = table::find(&words[0]).ok_or("ERR unknown command")?;
-    let second = words.get(1).map(|word| &**word);
-    entry.check(second, words.len()).map_err(|mismatch| entry.explain(mismatch, second))?;
+    let command = db.host.lookup.for_client(words)?;
 
     let effects = db.draft.effects().len();
     db.spent.deadline = db.spent.deadline.min(db.host.clock() + MAX_PROBE_TIME);
-    entry.run_on_draft(db, words, out)?;
+    command.run_on_draft(db, words, out)?;
     ensure(db.draft.effects().len() == effects, "ERR the command must be sent as a write")
 }
 

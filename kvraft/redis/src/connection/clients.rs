@@ -88,7 +88,7 @@ impl Connection {
         self.client().activity = Activity {
             last_command: self.last_command,
             database: self.database,
-            queued: self.transaction.as_ref().map(|it| it.answers.len()),
+            queued: self.multi.transaction().map(|it| it.answers.len()),
             input: self.input,
             is_blocked,
             is_resp3: self.writer.is_resp3,
@@ -132,7 +132,7 @@ impl Connection {
         // A question to the others is in the log. An upgraded store that has used only strings
         // must not get a higher level from a command that it had before.
         let may_ask = self.can_ask_cluster() && (node.level() >= LEVEL || self.has_databases(node));
-        let asks_others = may_ask && !self.is_in_exec;
+        let asks_others = may_ask && !self.multi.is_executing();
         self.ask_about_clients(arguments, selection, ClientAction::List, asks_others);
     }
 
@@ -140,17 +140,20 @@ impl Connection {
     pub(crate) fn kill_clients(&mut self, arguments: Arguments<'_>, _: &dyn NodeInfo) {
         let mut selection = self.select_all_clients();
         match parse_kill(arguments, &mut selection) {
-            _ if self.is_in_exec => {
+            _ if self.multi.is_executing() => {
                 self.writer.error("ERR CLIENT KILL is not possible in a transaction");
             }
             Ok(action) => {
-                self.ask_about_clients(arguments, selection, action, self.can_ask_cluster());
+                // A user is the same in all groups, but each group has the same ids.
+                let is_by_user = selection.user.is_some() && selection.ids.is_none();
+                let asks_others = self.can_ask_cluster() || (is_by_user && self.engine.is_some());
+                self.ask_about_clients(arguments, selection, action, asks_others);
             }
             Err(error) => self.writer.error(&error),
         }
     }
 
-    /// Returns whether a question can reach all servers. Groups have no log in common.
+    /// Returns whether the log takes a question to all servers. Groups have no log in common.
     fn can_ask_cluster(&self) -> bool {
         self.has_leader_path() && !self.shared.has_groups()
     }

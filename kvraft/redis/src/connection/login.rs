@@ -1,11 +1,9 @@
-//! Login, the rights of the user, and the choice of the protocol.
+//! Login, and the choice of the protocol.
 
 use super::Connection;
-use crate::entry::{Entry, Subcommand};
-use crate::table;
 use crate::users::{Right, User};
 use replicated::host::REDIS_VERSION;
-use replicated::host::inspector::{Login, NO_LOGIN, WRONG_PASSWORD, parse_auth};
+use replicated::host::inspector::{Login, WRONG_PASSWORD, parse_auth};
 use replicated::resp::{Arguments, parse_integer};
 use std::sync::Arc;
 
@@ -26,66 +24,7 @@ impl Connection {
         self.user = user;
     }
 
-    /// Returns the entry by which this client may run a command. Fails with the text of an error.
-    #[inline]
-    pub(crate) fn permit(
-        &self,
-        entry: &'static Entry,
-        subcommand: Option<&Subcommand>,
-        arguments: Arguments<'_>,
-    ) -> Result<&'static Entry, String> {
-        let needed = subcommand.map_or(entry.right, |it| it.right.max(entry.right));
-        if needed <= self.right {
-            return Ok(entry);
-        }
-        self.find_exception(entry, arguments)
-            .ok_or_else(|| self.explain_refusal(entry, subcommand, needed))
-    }
-
-    /// Returns the entry for a command that needs a lesser right with these arguments.
-    #[cold]
-    fn find_exception(
-        &self,
-        entry: &'static Entry,
-        arguments: Arguments<'_>,
-    ) -> Option<&'static Entry> {
-        self.user.as_ref()?;
-        let may_run_scripts = self.right == Right::Read && self.has_leader_path();
-        match entry.name {
-            "eval" if may_run_scripts => table::find(b"eval_ro"),
-            "evalsha" if may_run_scripts => table::find(b"evalsha_ro"),
-            "members" if arguments.len() == 1 => Some(entry),
-            // A connection to a Sentinel selects no database.
-            "subscribe" if arguments.from(1).all(|it| it.starts_with(b"+")) => Some(entry),
-            _ => None,
-        }
-    }
-
-    #[cold]
-    fn explain_refusal(
-        &self,
-        entry: &Entry,
-        subcommand: Option<&Subcommand>,
-        needed: Right,
-    ) -> String {
-        let Some(user) = &self.user else { return NO_LOGIN.into() };
-        let what = match needed {
-            Right::Admin => "the role admin",
-            _ if self.right == Right::LoggedIn => return self.explain_missing_database(),
-            Right::WriteAll => "the role write, in all databases",
-            _ => "the role write",
-        };
-        let name = match subcommand {
-            Some(subcommand) => format!("{}|{}", entry.name, subcommand.name),
-            None => entry.name.into(),
-        };
-        let user = &user.name;
-        format!(
-            "NOPERM User {user} has no permissions to run the '{name}' command: it needs {what}"
-        )
-    }
-
-    pub(super) fn explain_missing_database(&self) -> String {
+    pub(crate) fn explain_missing_database(&self) -> String {
         let name = self.client().user.clone();
         format!("NOPERM User {name} has no permissions for database {}", self.database)
     }
@@ -129,7 +68,7 @@ impl Connection {
             (client.address.map(|it| it.ip()), client.number)
         };
         let until = self.shared.failed_logins.borrow().delayed_until(address, now);
-        if self.is_in_exec && until.is_some() {
+        if self.multi.is_executing() && until.is_some() {
             self.writer.error(TOO_MANY_FAILURES);
             return true;
         }

@@ -8,7 +8,7 @@ use crate::limits::Limits;
 use crate::lua::Interpreter;
 use kvraft::rsm::Stamp;
 use kvraft::store::internal::calls::{Draft, Effect, ROW_OVERHEAD, Rows, Value};
-use kvraft::store::{Command, MAX_KEY, MAX_VALUE, Response, Store, Values};
+use kvraft::store::{Command, MAX_KEY, Response, Store, Values};
 use labgob::Bytes;
 use replicated::resp::Copied;
 use std::cell::Cell;
@@ -353,7 +353,7 @@ impl<'a> Db<'a> {
             Effect::Copy { bytes, .. } => (effect.size(), *bytes),
             _ => (effect.size(), 0),
         };
-        self.spent.has_long_string |= string > MAX_VALUE;
+        self.spent.has_long_string |= string > self.store.sizes().string;
         self.spent.effect_bytes += bytes;
         match &self.spent {
             spent if spent.is_exempt && !spent.has_long_string => self.work(bytes),

@@ -1,7 +1,7 @@
 //! What a command needs of its server, beside the data.
 
+use super::lookup::Lookup;
 use super::watchdog::Watchdog;
-use crate::hub::Audience;
 use crate::shared::Shared;
 use labrpc::Rng;
 use std::cell::Cell;
@@ -21,7 +21,7 @@ const SIMULATED_LOOK: Duration = Duration::from_micros(500);
 pub struct Clock {
     /// `None` in a simulation.
     start: Cell<Option<SystemClock>>,
-    simulated: Cell<Duration>,
+    pub simulated: Cell<Duration>,
 }
 
 impl Clock {
@@ -41,11 +41,18 @@ impl Clock {
     }
 }
 
+/// The subscribers of a server, as `PUBLISH` sees them.
+pub trait Receivers {
+    /// Returns how often this server would deliver a message that is published in a database.
+    fn count_receivers(&self, database: u8, space: u8, channel: &[u8]) -> usize;
+}
+
 /// The server on which a command runs.
 pub struct Host<'a> {
     pub shared: &'a Shared,
     pub clock: &'a Clock,
-    pub audience: &'a Audience,
+    pub audience: &'a dyn Receivers,
+    pub lookup: &'a dyn Lookup,
     /// Learns of each reading of the clock. A command that reads it doesn't hang.
     pub watchdog: Option<&'a Watchdog>,
 }

@@ -6,12 +6,12 @@
 //!
 //! An offer doesn't count as a call: it shares a unit with the plain commands around it.
 
-use crate::commands::server::{NAMED_MASTER, PROBE};
 use crate::draft::db::Db;
 use crate::draft::host::Host;
+use crate::draft::lookup::Runnable;
 use crate::draft::reply::{Done, Limit, Out, is_null};
 use crate::errors::shown;
-use crate::limits::Limits;
+use crate::internal_names::{NAMED_MASTER, PROBE};
 use crate::lua::Interpreter;
 use crate::scripts::cache::Name;
 use crate::stats::SLOW;
@@ -20,7 +20,7 @@ use kvraft::rsm::Stamp;
 use kvraft::rsm::internal::Execution;
 use kvraft::store::group::{GroupOp, Route};
 use kvraft::store::internal::calls::{self, Call, CallOffer, Draft, Effect, Mode};
-use kvraft::store::internal::{MAX_DELETION, large};
+use kvraft::store::internal::large::{self, Sizes};
 use kvraft::store::{Command, Failure, MAX_PAGE, MAX_SESSIONS, Response, Store, Values};
 use labgob::Bytes;
 use replicated::resp::Writer;
@@ -203,8 +203,11 @@ struct Executor<'a> {
     now: Duration,
     end: Duration,
     max_data: usize,
+    sizes: &'a Sizes,
     /// Whether the disks have room for writes that need space.
     has_room: bool,
+    /// See [`Execution::max_command`].
+    max_command: u64,
 }
 
 impl<'a> Executor<'a> {
@@ -226,7 +229,9 @@ impl<'a> Executor<'a> {
             now,
             end: now + EXECUTION_TIME,
             max_data: store.max_data().unwrap_or(usize::MAX),
+            sizes: store.sizes(),
             has_room: execution.has_room,
+            max_command: execution.max_command,
         }
     }
 
@@ -273,8 +278,8 @@ impl<'a> Executor<'a> {
             }
             needs_entry = true;
             is_large |= spent.has_long_string
-                || spent.effect_bytes > Limits::FIXED.effects
-                || spent.reply_bytes > Limits::FIXED.reply;
+                || spent.effect_bytes > self.sizes.effects
+                || spent.reply_bytes > self.sizes.message;
             reply_bytes += spent.reply_bytes;
             bytes += spent.reply_bytes + spent.effect_bytes;
             if bytes > REQUEST_BYTES || !self.has_time() {
@@ -412,10 +417,13 @@ impl<'a> Executor<'a> {
         let Db { draft, spent, .. } = &self.db;
         let effects = &draft.effects()[first..];
         let grows = self.db.size() > before;
-        if !self.has_room && !effects.is_empty() {
+        let bytes = spent.effect_bytes + spent.reply_bytes;
+        let is_long = bytes > self.sizes.deletion;
+        let lacks_room = !self.has_room || is_long && bytes as u64 > self.max_command;
+        if lacks_room && !effects.is_empty() {
             let only_publishes = effects.iter().all(|it| matches!(it, Effect::Message(_)));
             let needs_room = (grows || only_publishes) && !spent.has_consumed;
-            if needs_room || spent.effect_bytes + spent.reply_bytes > MAX_DELETION {
+            if needs_room || is_long {
                 return Err(Failure::NoRoom);
             }
         }

@@ -5,8 +5,8 @@
 //! disconnects them. It can't tell them from other clients, so it disconnects all that have used
 //! keys, and only if Sentinel is in use.
 
-use crate::commands::server::NAMED_MASTER;
 use crate::hub::Hub;
+use crate::internal_names::NAMED_MASTER;
 use crate::sentinel::{SWITCH_MASTER, ip_and_port};
 use crate::shared::Shared;
 use kvraft::store::Store;

@@ -2,6 +2,7 @@
 
 use super::{Driver, store_of};
 use crate::mailbox::TopicKind;
+use crate::table;
 use kvraft::store::{Store, Values};
 use replicated::host::Server;
 use replicated::host::dispatch::Kind::{Counter, Gauge, Text};
@@ -14,7 +15,9 @@ impl Driver {
             Section::Clients => self.client_figures(server),
             Section::Stats => self.request_figures(store_of(server)),
             Section::Keyspace => further_databases(store_of(server)),
-            Section::Commandstats => self.shared.stats.by_command(),
+            Section::Commandstats => {
+                self.shared.stats.by_command(table::all().map(|it| (it.index, it.name)))
+            }
             _ => Vec::new(),
         }
     }

@@ -11,7 +11,7 @@
 //! anything. After any error, the server sends the poll again, as a write. That also covers a
 //! leader whose version has no probes.
 
-use crate::commands::server::PROBE;
+use crate::internal_names::PROBE;
 use kvraft::rsm::{Finished, Outcome};
 use kvraft::store::internal::calls::{Call, Mode};
 use kvraft::store::{Command, Response};

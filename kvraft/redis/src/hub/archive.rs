@@ -37,6 +37,8 @@ pub struct Archive {
     /// When each has come, in that order.
     arrivals: VecDeque<(Instant, Place)>,
     bytes: usize,
+    /// No message counts as older than this.
+    restarted_at: Option<Instant>,
     /// In the order of their deadlines.
     fetches: Vec<Fetch>,
     /// Whether a fetch may have an answer before its deadline.
@@ -84,11 +86,20 @@ impl Archive {
             }
         }
         while let Some(&(at, place)) = self.arrivals.front()
-            && (at + MAX_AGE <= now || (self.bytes > MAX_BYTES && self.arrivals.len() > 1))
+            && (self.expiry(at) <= now || (self.bytes > MAX_BYTES && self.arrivals.len() > 1))
         {
             self.arrivals.pop_front();
             self.bytes -= self.messages.remove(&place).map_or(0, |it| it.size());
         }
+    }
+
+    /// Gives all messages their whole time again, because a busy server can't fetch them.
+    pub fn restart_ages(&mut self, now: Instant) {
+        self.restarted_at = Some(now);
+    }
+
+    fn expiry(&self, arrival: Instant) -> Instant {
+        self.restarted_at.map_or(arrival, |at| at.max(arrival)) + MAX_AGE
     }
 
     fn pack(&self, after: Place) -> Vec<Message> {
@@ -105,7 +116,7 @@ impl Archive {
     }
 
     pub fn next_deadline(&self) -> Option<Instant> {
-        let oldest = self.arrivals.front().map(|(at, _)| *at + MAX_AGE);
+        let oldest = self.arrivals.front().map(|(at, _)| self.expiry(*at));
         oldest.into_iter().chain(self.fetches.first().map(|it| it.until)).min()
     }
 }

@@ -19,6 +19,7 @@ use labrpc::Instant;
 use raft::Index;
 
 const GAP: &str = "the group of their database no longer has them";
+const LOSS: &str = "the group of their database was given up";
 const LAG: &str = "this server hasn't caught up with the group of their database for ten seconds";
 
 pub struct Feed {
@@ -28,6 +29,8 @@ pub struct Feed {
     /// answer, and while it has no clients.
     position: Option<u64>,
     is_fetching: bool,
+    /// The highest [era](super::Router::era_of) of the database so far.
+    era: u64,
 }
 
 impl Feed {
@@ -37,6 +40,7 @@ impl Feed {
             channels: Channels::new(Some(database)),
             position: None,
             is_fetching: false,
+            era: 0,
         }
     }
 
@@ -74,6 +78,17 @@ impl Feed {
     fn disconnect(&mut self, why: &str, notifier: &mut Notifier) {
         self.channels.disconnect(why, notifier);
         self.position = None;
+    }
+
+    /// Disconnects the clients if the database has lost its group. Otherwise:
+    ///
+    /// 1. The feed has taken message 20, and the group is given up.
+    /// 2. The next group counts from zero, so the feed skips its first 20 messages.
+    pub fn follow_era(&mut self, era: u64, notifier: &mut Notifier) {
+        if era > self.era && self.position.is_some() {
+            self.disconnect(LOSS, notifier);
+        }
+        self.era = self.era.max(era);
     }
 
     pub fn advance(

@@ -50,6 +50,19 @@ pub trait Router {
     /// Frees a session of the gateway.
     fn close(&mut self, server: &mut Server<Store>, session: usize);
 
+    /// Returns whether long work delays a database, or with `None` any group.
+    fn is_delayed(&self, now: Instant, database: Option<u8>) -> bool;
+
+    /// Returns a number that grows when a database is served again after the loss of its group.
+    /// It may be 0 while the database has no known group.
+    fn era_of(&self, server: &Server<Store>, database: u8) -> u64;
+
+    /// Visits the other servers of all groups, under a random id. Returns how many they are.
+    fn visit_all(&mut self, cx: &Cx<'_, Store>, id: u64, question: Envelope) -> usize;
+
+    /// Returns the next answer to such a visit, with its id.
+    fn next_answer(&mut self) -> Option<(u64, Envelope)>;
+
     /// Returns the next visit of a server: its id, its database, and its question.
     fn next_visit(&mut self) -> Option<(u64, u8, Envelope)>;
 
@@ -141,7 +154,9 @@ impl Operation {
 
     /// Returns whether a repetition may bring the answer that `result` lacks.
     pub fn may_repeat(&self, result: &OperationResult) -> bool {
-        matches!(result, Err(NoAnswer::NoMajority)) && self.repeats < MAX_REPEATS
+        // A large element goes back only when the disks have room, and it exists nowhere else.
+        let has_no_limit = matches!(self.kind(), OperationKind::PutBack);
+        matches!(result, Err(NoAnswer::NoMajority)) && (has_no_limit || self.repeats < MAX_REPEATS)
     }
 
     /// Returns whether it is too early for a timeout of the gateway. If the operation ends without

@@ -9,8 +9,10 @@
 //!
 //! With groups, `PUBSUB` asks the servers that follow the [feed](super::feeds) of its database.
 
+mod kills;
 mod question;
 
+pub use kills::Kills;
 pub use question::{ClientAction, Question};
 
 use super::operations::{OperationKind, Operations, call};

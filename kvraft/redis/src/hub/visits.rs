@@ -20,6 +20,8 @@ pub enum Question {
     Wait { call: Call, timeout: Duration, has_tried: bool, once: Option<OnceId> },
     /// Which messages follow the one with this number?
     Messages { after: u64 },
+    /// An encoded `CLIENT KILL`. It goes to every server. Version 0.5.0 refuses it.
+    Kill { space: u8, payload: Vec<u8> },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -32,11 +34,13 @@ pub enum Answer {
     Messages(Vec<Message>),
     /// The next message is gone.
     Gap,
+    /// The server has disconnected this many clients.
+    Killed(usize),
 }
 
 impl Question {
     pub fn into_command(self) -> Command {
-        Envelope::new(Envelope::VISIT, &self).into_command()
+        Command::carrying(Envelope::new(Envelope::VISIT, &self))
     }
 }
 
@@ -48,7 +52,7 @@ impl Answer {
     /// Returns the answer in the result of a visit, if it has one.
     pub fn of(result: &OperationResult) -> Option<Self> {
         let Ok(Outcome::Done(response)) = result else { return None };
-        let envelope = Envelope::from_response(response)?;
+        let envelope = response.envelope()?;
         // A message can be longer than other decoding allows.
         labgob::internal::decode_long(&envelope.body).ok()
     }

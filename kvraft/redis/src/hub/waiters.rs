@@ -135,6 +135,7 @@ impl Waiters {
             deadline: None,
             has_slept: false,
             has_tried: false,
+            has_visited: false,
             was_deferred: false,
             race: None,
             has_stray_copy: false,

@@ -15,7 +15,7 @@ use mlua::{
 };
 
 use super::{
-    Commands, Stop,
+    interface::{Commands, Stop},
     limits::{Limits, VALUE},
     numbers,
 };

@@ -9,8 +9,8 @@ use std::{
 use mlua::Function;
 
 use super::{
-    Stop,
     call::{NativeCall, NativeResult},
+    interface::Stop,
 };
 
 /// How much the heap may grow before garbage is first collected in full.

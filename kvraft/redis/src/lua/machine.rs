@@ -9,8 +9,8 @@ use mlua::{
 };
 
 use super::{
-    Commands, Stop,
     call::{Fault, Helpers, NativeCall, NativeResult, State, fail, until_nul},
+    interface::{Commands, Stop},
     json,
     limits::HOOK_INTERVAL,
     msgpack, numbers, redis,

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use mlua::{Table, Value};
 
 use super::call::{NativeCall, NativeResult, bad_argument, fail};
-use crate::draft::reply::format_double;
+use crate::double::format_double;
 
 /// Returns the value of a number. Lua 5.1 has only floats, but `mlua` shows whole ones as integers.
 pub(super) fn of(value: &Value) -> Option<f64> {

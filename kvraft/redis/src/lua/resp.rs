@@ -5,8 +5,8 @@ use std::str::FromStr;
 use mlua::{Table, Value};
 
 use super::{
-    Stop,
     call::{NativeCall, NativeResult, fail, until_nul},
+    interface::Stop,
     limits::VALUE,
     numbers,
 };

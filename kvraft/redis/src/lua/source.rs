@@ -1,6 +1,10 @@
 //! Checks the text of a script before it is compiled.
 
-use super::MAX_SCRIPT;
+/// The most bytes in the text of a script.
+///
+/// This is also a guard. Lua 5.1's lexer counts the signs of a long bracket in an `int`, and reads
+/// out of bounds if that overflows (CVE-2025-46819). The text must stay far below 2 GiB.
+pub(super) const MAX_SCRIPT: usize = 256 << 10;
 
 /// Lua's compiler can't be interrupted, and needs quadratic time for a chain of jumps.
 const MAX_BRANCHES: usize = 8000;

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use labgob::Bytes;
 
-use super::{Commands, Interpreter, MAX_COMPILED, MAX_SCRIPT, Name, Stop};
+use super::{Commands, Interpreter, MAX_COMPILED, Name, Stop, source::MAX_SCRIPT};
 
 /// A store whose time is a number of checks.
 struct Store {

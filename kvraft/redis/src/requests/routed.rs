@@ -58,7 +58,7 @@ impl Connection {
             has_groups: self.shared.has_groups(),
             is_level_used: &|| self.has_written_call || self.database != 0 || node.level() >= LEVEL,
             database: self.database,
-            is_in_transaction: self.transaction.is_some(),
+            is_in_transaction: self.multi.is_open(),
             scripts: &self.shared.scripts,
         };
         let choice = path::choose(entry, arguments, situation);

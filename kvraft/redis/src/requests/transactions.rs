@@ -2,7 +2,8 @@
 
 use super::routed::Routed;
 use crate::answer::{Answer, CROWDED, describe};
-use crate::batch::transaction::Transaction;
+use crate::batch::Once;
+use crate::connection::multi::{Multi, Queue};
 use crate::connection::{Connection, parse_database};
 use crate::entry::Route;
 use crate::errors::OTHER_DATABASE;
@@ -16,11 +17,10 @@ use std::mem;
 
 impl Connection {
     pub(crate) fn multi(&mut self) {
-        if self.transaction.is_some() {
+        if self.multi.is_open() {
             return self.writer.error("ERR MULTI calls can not be nested");
         }
-        self.transaction = Some(Transaction::default());
-        self.is_aborted = false;
+        self.multi = Multi::Open(Queue::default());
         self.writer.status("OK");
     }
 
@@ -33,7 +33,7 @@ impl Connection {
             self.refuse_command(OTHER_DATABASE);
             return;
         }
-        let transaction = self.transaction.as_mut().expect("MULTI has come before");
+        let transaction = self.multi.transaction_mut().expect("MULTI has come before");
         let requirements = command.requirements();
         let limit = self.shared.max_command();
         if transaction.size + requirements.extra.size(command.arguments) > limit {
@@ -58,11 +58,11 @@ impl Connection {
     }
 
     pub(crate) fn exec(&mut self, node: &dyn NodeInfo) {
-        let Some(mut transaction) = self.transaction.take() else {
+        let Some(Queue { mut transaction, is_aborted }) = self.multi.close() else {
             return self.writer.error("ERR EXEC without MULTI");
         };
         let versions = self.watched.take_versions();
-        if self.is_aborted {
+        if is_aborted {
             let error = "EXECABORT Transaction discarded because of previous errors.";
             return self.writer.error(error);
         }
@@ -80,7 +80,7 @@ impl Connection {
         let mut size = 0;
         let is_resp3 = self.writer.is_resp3;
         let output = mem::take(&mut self.writer.output);
-        self.is_in_exec = true;
+        self.multi = Multi::Executing;
         for answer in answers {
             let Answer::Queued(command) = answer else { continue };
             if size < MAX_COMMAND {
@@ -92,12 +92,12 @@ impl Connection {
             size += written.len();
             *answer = Answer::Known(Writer { output: written, is_resp3: self.writer.is_resp3 });
         }
-        self.is_in_exec = false;
+        self.multi = Multi::Outside;
         self.writer = Writer { output, is_resp3 };
     }
 
     pub(crate) fn discard(&mut self) {
-        if self.transaction.take().is_none() {
+        if self.multi.close().is_none() {
             return self.writer.error("ERR DISCARD without MULTI");
         }
         self.unwatch();
@@ -124,7 +124,7 @@ impl Connection {
 
     /// Adds a write that the client may have sent before, on another connection.
     fn add_once(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) -> Result<(), String> {
-        if self.transaction.is_some() {
+        if self.multi.is_open() {
             return Err("ERR ONCE is not possible in a transaction".into());
         }
         let session = str::from_utf8(&arguments[1]).ok().and_then(|name| name.parse().ok());
@@ -145,10 +145,10 @@ impl Connection {
                 "ERR with groups, {name} is not possible with ONCE: send it alone"
             ));
         }
-        let once = Some((session, Seq::new(number)));
-        if !self.maybe_block(&command, once) {
-            self.batch.once = once;
-            self.batch.once_has_two_forms = matches!(entry.route, Route::ByLevel(_));
+        let id = (session, Seq::new(number));
+        if !self.maybe_block(&command, Some(id)) {
+            let has_two_forms = matches!(entry.route, Route::ByLevel(_));
+            self.batch.once = Some(Once { id, has_two_forms });
             self.add_to_batch(&command, command.requirements());
         }
         self.note_accepted(&command);

@@ -6,7 +6,7 @@
 //! An application that has sent `SCRIPT LOAD` may not be ready for that. So loaded scripts have a
 //! space of their own, and no number of `EVAL`s drops them.
 
-use super::locks::table::LockScript;
+use super::lock_table::LockScript;
 use kvraft::store::internal::calls::Call;
 use labgob::Bytes;
 use sha1_smol::Sha1;

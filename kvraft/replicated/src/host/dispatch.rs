@@ -128,33 +128,17 @@ pub trait Dispatch<S: Service> {
     /// Learns that the server won't serve its clients much longer.
     fn stop(&mut self) {}
 
-    // ---- links: connections from other clusters, which it takes over from their protocol ------
-
-    /// Returns whether [`add_link`](Self::add_link) is possible.
-    fn takes_links(&self) -> bool {
-        false
+    /// Returns its links, or `None` if it takes none.
+    fn links(&self) -> Option<&dyn Links> {
+        None
     }
 
-    /// Returns how many links are possible even while the server has too many clients.
-    fn reserve(&self) -> Reserve {
-        Reserve::default()
+    /// Returns the same as [`links`](Self::links), to change them.
+    fn links_mut(&mut self) -> Option<&mut dyn Links> {
+        None
     }
 
-    /// Takes over the connection of a client, and first sends it these bytes.
-    fn add_link(&mut self, _client: usize, _output: Vec<u8>) {}
-
-    /// Takes bytes from a link.
-    fn receive(&mut self, _client: usize, _bytes: &[u8]) {}
-
-    /// Returns whether to read more from a link now.
-    fn wants_input(&self, _client: usize) -> bool {
-        false
-    }
-
-    /// Forgets a link that has ended.
-    fn remove_link(&mut self, _client: usize) {}
-
-    /// Returns whether all requests of links are answered.
+    /// Returns whether its own requests and those of links are all answered.
     fn is_idle(&self) -> bool {
         true
     }
@@ -164,6 +148,24 @@ pub trait Dispatch<S: Service> {
     fn next_output(&mut self) -> Option<Output<'_>> {
         None
     }
+}
+
+/// Connections from other clusters, which a [`Dispatch`] takes over from their protocol.
+pub trait Links {
+    /// Returns how many links are possible even while the server has too many clients.
+    fn reserve(&self) -> Reserve;
+
+    /// Takes over the connection of a client, and first sends it these bytes.
+    fn add_link(&mut self, client: usize, output: Vec<u8>);
+
+    /// Takes bytes from a link.
+    fn receive(&mut self, client: usize, bytes: &[u8]);
+
+    /// Returns whether to read more from a link now.
+    fn wants_input(&self, client: usize) -> bool;
+
+    /// Forgets a connection that has ended, if it is a link.
+    fn remove_link(&mut self, client: usize);
 }
 
 /// Gives all operations to the server's own gateway.

@@ -58,7 +58,7 @@ impl Figures {
             servers: Vec::new(),
             names: Vec::new(),
             cluster: 0,
-            election_timeout: Duration::ZERO,
+            election_timeout: Duration::from_millis(500),
             published,
             publish_at: Instant::ZERO,
             unsent: Vec::new(),

@@ -13,7 +13,6 @@ use crate::host::protocol::{CallError, Protocol, Server};
 use crate::host::pulse::PulseMessages;
 use crate::host::transfer::LeadershipTransfer;
 use crate::host::warnings::Warnings;
-use crossbeam_channel::never;
 use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
 use raft::Consensus;
@@ -63,17 +62,19 @@ impl<C> GatewayFrontend<C> {
     /// Creates the frontend of a server without clients. `connect` creates the state for a client
     /// that has just connected.
     pub fn new(connect: impl FnMut() -> C + 'static, figures: Figures) -> Self {
-        simulated_frontend(connect, Direct, figures)
+        Self::with_dispatch(connect, Direct, figures, Questions::none())
     }
 }
 
-/// Creates a frontend that gets no questions about its health.
+/// Creates a frontend that gets no questions about its health. Its cluster has these `servers`.
 pub fn simulated_frontend<C, D>(
     connect: impl FnMut() -> C + 'static,
     dispatch: D,
-    figures: Figures,
+    mut figures: Figures,
+    servers: Vec<String>,
 ) -> GatewayFrontend<C, D> {
-    GatewayFrontend::with_dispatch(connect, dispatch, figures, Questions::new(never()))
+    figures.servers = servers;
+    GatewayFrontend::with_dispatch(connect, dispatch, figures, Questions::none())
 }
 
 impl<C, D> GatewayFrontend<C, D> {
@@ -203,7 +204,9 @@ impl<C, D> GatewayFrontend<C, D> {
             Some(Effect::Save) => server.save(cx),
             Some(Effect::KeepParts) => server.on_part_read(cx.now),
             Some(Effect::Link) => {
-                self.dispatch.add_link(client, std::mem::take(connection.output()));
+                if let Some(links) = self.dispatch.links_mut() {
+                    links.add_link(client, std::mem::take(connection.output()));
+                }
                 self.left.extend(*session);
                 self.clients[client] = None;
                 return;
@@ -346,8 +349,8 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
             connection.receive(bytes);
             self.figures.input_bytes += bytes.len() as u64;
             self.touched.push(client);
-        } else {
-            self.dispatch.receive(client, bytes);
+        } else if let Some(links) = self.dispatch.links_mut() {
+            links.receive(client, bytes);
         }
     }
 
@@ -360,7 +363,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
     fn wants_input(&self, client: usize) -> bool {
         match &self.clients[client] {
             Some(Client { connection, .. }) => connection.wants_input(),
-            None => self.dispatch.wants_input(client),
+            None => self.dispatch.links().is_some_and(|links| links.wants_input(client)),
         }
     }
 
@@ -374,7 +377,9 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
     }
 
     fn close(&mut self, client: usize) {
-        self.dispatch.remove_link(client);
+        if let Some(links) = self.dispatch.links_mut() {
+            links.remove_link(client);
+        }
         let client = self.clients[client].take();
         self.left.extend(client.and_then(|client| client.session));
     }

@@ -29,6 +29,10 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 pub struct DiskWatch {
     /// When the running sync began.
     sync_began: Option<Instant>,
+    /// When the work began that the loop has just done.
+    work_began: Option<Instant>,
+    /// Whether long work has moved `sync_began`.
+    has_excused_work: bool,
     is_hanging: bool,
     /// When a leader whose disk hangs asks again for a successor.
     next_attempt: Option<Instant>,
@@ -41,6 +45,27 @@ impl DiskWatch {
             info!("the disk answers again");
         }
         *self = Self { sync_began: began, ..Self::default() };
+    }
+
+    pub fn on_work(&mut self, began: Instant) {
+        self.work_began = Some(began);
+    }
+
+    /// Keeps long work from counting towards the sync. Otherwise:
+    ///
+    /// 1. A script begins during a sync, and runs for seconds.
+    /// 2. The sync ends at once, but the loop learns that only in its next turn.
+    /// 3. Before that turn, the healthy leader steps down.
+    ///
+    /// A sync that outlasts such work is really slow, so further work excuses nothing.
+    fn excuse_work(&mut self, now: Instant, election_timeout: Duration) {
+        if let Some(time) = self.work_began.take().map(|at| now.since(at))
+            && time >= election_timeout
+            && !self.has_excused_work
+        {
+            self.has_excused_work = true;
+            self.sync_began = self.sync_began.map(|at| at + time);
+        }
     }
 
     pub fn is_hanging(&self) -> bool {
@@ -62,6 +87,7 @@ impl DiskWatch {
         election_timeout: Duration,
         has_others: bool,
     ) {
+        self.excuse_work(cx.now, election_timeout);
         let Some(began) = self.sync_began else { return };
         let time = cx.now.since(began);
         if time < HANGS_AFTER * election_timeout {

@@ -7,12 +7,12 @@ use crate::host::dispatch::Dispatch;
 pub use crate::host::protocol::{Health, SERVES};
 
 use crate::host::protocol::Server;
-use crossbeam_channel::{Receiver, unbounded};
 use kvraft::rsm::Service;
 use labrpc::{Instant, NodeId};
 use oneshot::RecvTimeoutError;
 use runtime::Stopper;
 use runtime::internal::is_busy;
+use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 /// How long the read may take.
@@ -35,7 +35,7 @@ type Question = oneshot::Sender<Health>;
 /// Returns a function with which other threads ask a server. It waits until the server has done a
 /// read, for three seconds at most.
 pub(crate) fn connect(server: Stopper) -> (impl Fn() -> Health + Send + Sync, Questions) {
-    let (questions, inbox) = unbounded();
+    let (questions, inbox) = channel();
     let ask = move || {
         if server.is_stopping() {
             return Err("this server stops");
@@ -70,6 +70,11 @@ pub struct Questions {
 impl Questions {
     pub fn new(inbox: Receiver<Question>) -> Self {
         Self { inbox, waiting: Vec::new(), read: None, is_removed: false, has_hanging_disk: false }
+    }
+
+    /// Creates the state for a server that gets no questions.
+    pub(crate) fn none() -> Self {
+        Self::new(channel().1)
     }
 
     /// Answers the questions whose answer is known. Returns a read if the others need one.

@@ -132,7 +132,7 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
     }
 
     fn link(&self) -> bool {
-        let is_possible = self.dispatch.takes_links();
+        let is_possible = self.dispatch.links().is_some();
         if is_possible {
             self.effect.set(Some(Effect::Link));
         }

@@ -258,10 +258,18 @@ pub fn fill_folder<S: Service>(
     let mut reader = BackupReader::open(file, start)?;
     let up_to = reader.up_to;
     let mut journal = Journal::open(folder, options).map_err(system_error)?;
+    let known_level = service.level();
+    let mut first_level = None;
     let mut restore = Restore::new(service);
     while let Some(part) = reader.next_part()? {
-        let added = restore.add(&mut journal, &part);
-        added.map_err(|error| RestoreError::InvalidPart(error.to_string()))?;
+        let level = *first_level.get_or_insert_with(|| level_of_state(&part));
+        match restore.add(&mut journal, &part) {
+            Ok(()) => {}
+            Err(why) if level > known_level => {
+                return Err(RestoreError::LaterLevel(why.to_string()));
+            }
+            Err(why) => return Err(RestoreError::InvalidPart(why.to_string())),
+        }
         while journal.parts_in_progress() > MAX_IN_PROGRESS {
             #[expect(clippy::disallowed_methods, reason = "this program waits for the disk")]
             std::thread::sleep(Duration::from_millis(1));

@@ -293,6 +293,8 @@ pub enum RestoreError {
     SeveralGroups,
     /// The length of a part is impossible.
     PartTooLong,
+    /// The service doesn't know the level of the state. The text names both levels.
+    LaterLevel(String),
     /// The service can't load a part, for this reason.
     InvalidPart(String),
     /// The parts make no complete state, for this reason.
@@ -314,7 +316,7 @@ impl fmt::Display for RestoreError {
             }
             Self::SeveralGroups => f.write_str("it has several groups"),
             Self::PartTooLong => f.write_str("it is damaged"),
-            Self::InvalidPart(why) if why.contains("needs a later version") => f.write_str(why),
+            Self::LaterLevel(why) => f.write_str(why),
             Self::InvalidPart(why) => write!(f, "it is damaged, or of another service: {why}"),
             Self::InvalidState(why) => write!(f, "it is damaged: {why}"),
             Self::WrongChecksum => f.write_str("its checksum is wrong: it is damaged"),

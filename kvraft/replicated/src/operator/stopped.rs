@@ -329,7 +329,7 @@ pub fn save_cluster<S: Service>(
     create_backup(file, |file| {
         let (latest, others) = clusters.split_first().ok_or(BackupError::NoFolders)?;
         let state = latest.state(service)?;
-        if state.service().fixed_addresses().is_some() {
+        if (S::HOOKS.fixed_addresses)(state.service()).is_some() {
             return Err(BackupError::FoldersOfGroup);
         }
         save_alone(file, latest, state, others, on_loss)

@@ -10,6 +10,7 @@ use super::machine::{At, Machine};
 use super::ops::{Op, Reply, decode_op, encode};
 use crate::state::digest;
 use crate::state::frozen::Garbage;
+use kvraft::rsm::internal::Hooks;
 use kvraft::rsm::{ClusterClock, Outcome, Service, Sessions, Stamp};
 use raft::Index;
 use snapshot::Snapshots;
@@ -195,6 +196,16 @@ impl<M: Machine> Service for MachineService<M> {
     type Op = Op;
     type Reply = Reply;
 
+    const HOOKS: Hooks<Self> = Hooks {
+        identify: |op| {
+            let op = decode_op::<M>(op.of_machine()?).ok()?;
+            Some((digest::of(&op).ok()?, Reply::REUSED_ID))
+        },
+        state_level: |service| Some(&mut service.position.level),
+        save_error: |service| service.snapshots.error(),
+        ..Hooks::NONE
+    };
+
     fn apply(&mut self, op: &Op) -> Outcome<Reply> {
         Outcome::Done(match op {
             Op::ReadIndex => Reply::Index(self.position.index),
@@ -236,11 +247,6 @@ impl<M: Machine> Service for MachineService<M> {
         matches!(op, Op::Tick(_) | Op::UseFormat2 | Op::Fence { .. })
     }
 
-    fn identify(op: &Op) -> Option<(u64, Reply)> {
-        let op = decode_op::<M>(op.of_machine()?).ok()?;
-        Some((digest::of(&op).ok()?, Reply::REUSED_ID))
-    }
-
     fn stamp(op: &mut Op, now: Stamp) {
         if let Op::Tick(stamp) | Op::Apply { stamp, .. } = op {
             *stamp = now;
@@ -270,10 +276,6 @@ impl<M: Machine> Service for MachineService<M> {
 
     fn level(&self) -> u16 {
         M::LEVEL
-    }
-
-    fn state_level(&mut self) -> Option<&mut u16> {
-        Some(&mut self.position.level)
     }
 
     fn needs(op: &Op) -> u16 {
@@ -321,10 +323,6 @@ impl<M: Machine> Service for MachineService<M> {
     /// The service checks each part itself, without a second copy of the state.
     fn checks_encoding() -> bool {
         false
-    }
-
-    fn save_error(&self) -> Option<&str> {
-        self.snapshots.error()
     }
 
     fn for_new_cluster(first_part: &[u8]) -> Result<Vec<u8>, labgob::Error> {

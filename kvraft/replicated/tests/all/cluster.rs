@@ -1,10 +1,10 @@
 //! Real servers in this process.
 
 use crate::flags::Flags;
-use crate::ports::free_port;
 use replicated::{Builder, Machine, Pending, Replica};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
+use support::ports::free_port;
 
 /// Only a test that fails waits for this long.
 pub const LONG: Duration = Duration::from_secs(120);

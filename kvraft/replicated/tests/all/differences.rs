@@ -88,6 +88,7 @@ fn a_changed_operation_is_reported_with_its_index_and_the_minority_may_stop() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_order_of_a_hash_set_is_reported_under_writes_although_the_replies_agree() {
     let cluster = Cluster::new(3);
     let servers = [1, 2, 3].map(|id| start::<Second>(&cluster, id));

@@ -1,9 +1,9 @@
 //! Checks the guide in `docs/embed`, which is also in the package's documentation.
 
 const PAGES: [&str; 3] = [
-    include_str!("../../guide/start.md"),
-    include_str!("../../guide/tables.md"),
-    include_str!("../../guide/versions.md"),
+    include_str!("../../guide/start.txt"),
+    include_str!("../../guide/tables.txt"),
+    include_str!("../../guide/versions.txt"),
 ];
 const QUEUE: [&str; 2] = [
     include_str!("../../examples/queue/src/lib.rs"),
@@ -16,6 +16,22 @@ const OTHERS: [&str; 5] = [
     include_str!("../../examples/ledger/main.rs"),
     include_str!("fees.rs"),
 ];
+
+#[test]
+fn the_guide_equals_the_manual() {
+    let originals = [
+        ("LIBRARY", "start", include_str!("../../../../docs/embed/LIBRARY.md")),
+        ("TABLES", "tables", include_str!("../../../../docs/embed/TABLES.md")),
+        ("VERSIONS", "versions", include_str!("../../../../docs/embed/VERSIONS.md")),
+    ];
+    for (page, (from, to, original)) in PAGES.into_iter().zip(originals) {
+        assert!(
+            page == original,
+            "the guide differs from the manual. Edit only the manual, and then run: \
+             cp docs/embed/{from}.md kvraft/replicated/guide/{to}.txt"
+        );
+    }
+}
 
 #[test]
 fn the_guide_quotes_its_examples() {

@@ -16,8 +16,6 @@ mod guide;
 mod ledger;
 mod logs;
 mod members;
-#[path = "../../../server/tests/all/ports.rs"]
-mod ports;
 mod replica;
 mod simulation;
 mod tables;

@@ -16,7 +16,7 @@ fn correct() -> Simulation<Flags> {
 
 /// `LAB_SEEDS=10000` makes long tests of the library.
 fn seeds() -> u64 {
-    std::env::var("LAB_SEEDS").map_or(0, |it| it.parse().unwrap()).max(10)
+    std::env::var("LAB_SEEDS").map_or(0, |it| it.parse().unwrap()).max(support::long::cases(10))
 }
 
 fn failure<M: Testable>(test: &Simulation<M>) -> String {
@@ -25,6 +25,7 @@ fn failure<M: Testable>(test: &Simulation<M>) -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn upgrades_and_replacements_of_a_machine_with_hash_maps_raise_no_alarm() {
     let totals =
         till::first().upgrade_to(till::second::<Correct>()).replace_servers().run(0..seeds());

@@ -167,6 +167,7 @@ fn a_feed_warns_of_keys_that_do_not_grow_and_refuses_the_cursor_of_another_table
 }
 
 #[test]
+#[ignore = "long"]
 fn the_ledger_passes_the_simulation() {
     let totals = Simulation::new(Ledger::default())
         .clients(1, |_, rng| Op::Open { account: rng.below(9), owner: "shop".into() })

@@ -40,6 +40,9 @@ const MAX_WAITS: u32 = 2400;
 /// After this time, a leader without a majority has stepped down.
 const STEPS_DOWN: Duration = Duration::from_secs(2);
 
+/// A leader with a full disk may take this much longer: it runs no timers while it makes way.
+const MAKES_WAY: Duration = Duration::from_secs(5);
+
 #[derive(clap::Args)]
 pub struct Backup {
     /// The file to write, which must not exist, or - for standard output. With --keep, a directory
@@ -290,7 +293,10 @@ fn acknowledged(info: &Info, client: &mut Client) -> Option<u64> {
     // before and after the read, it has done the read itself, so a majority has confirmed that it
     // leads.
     let has_no_slots = number(info, "served_slots") == Some(0);
+    // Another group may have a whole database 0, and answer the read in place of this one.
+    let is_whole = info.get("database_0").is_some_and(|it| it == "whole");
     let has_read = !has_no_slots
+        && !is_whole
         && match client.command(&["DBSIZE"]) {
             Ok(_) => true,
             Err(ClientError::Io(_)) => return None,
@@ -301,9 +307,16 @@ fn acknowledged(info: &Info, client: &mut Client) -> Option<u64> {
         // reads. But a leader that hears from no majority steps down within two election timeouts.
         // All acknowledged writes are in the log of this one.
         let timeout = Duration::from_millis(number(info, "election_timeout_ms").unwrap_or(0));
-        #[expect(clippy::disallowed_methods, reason = "this program waits for another")]
-        std::thread::sleep(STEPS_DOWN.max(3 * timeout));
-        return client.info().ok().filter(still_leads).and_then(|_| number(info, "last_index"));
+        let mut leads_after = |time| {
+            #[expect(clippy::disallowed_methods, reason = "this program waits for another")]
+            std::thread::sleep(time);
+            client.info().ok().filter(still_leads)
+        };
+        let after = leads_after(STEPS_DOWN.max(3 * timeout))?;
+        if [info, &after].iter().any(|it| number(it, "disk_has_room") == Some(0)) {
+            leads_after(MAKES_WAY)?;
+        }
+        return number(info, "last_index");
     }
     let after = client.info().ok()?;
     still_leads(&after).then(|| number(&after, "commit_index"))?
@@ -352,4 +365,56 @@ fn write(file: &mut File, client: &mut Client, info: &Info) -> io::Result<bool> 
     }
     file.finish()?.into_inner().map_err(io::IntoInnerError::into_error)?;
     Ok(true)
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_types, reason = "the server is real")]
+mod tests {
+    use super::*;
+    use crate::client::parse_info;
+    use std::io::{BufRead, BufReader, Write};
+    use std::net::TcpListener;
+    use std::time::Instant;
+
+    fn info(leader: u16, has_room: u8) -> String {
+        format!(
+            "server_id:1\nleader_id:{leader}\nterm:1\ncommit_index:5\nlast_index:5\n\
+             served_slots:8192\ndatabase_0:whole\ndisk_has_room:{has_room}\n"
+        )
+    }
+
+    /// Plays a leader that is cut off from its own group. Another group answers its `DBSIZE`.
+    fn play_deposed_leader(listener: &TcpListener, steps_down_at: Instant, has_room: u8) {
+        let (socket, _) = listener.accept().unwrap();
+        for line in BufReader::new(&socket).lines().map_while(Result::ok) {
+            let text = info((Instant::now() < steps_down_at).into(), has_room);
+            let answer = match &*line.to_uppercase() {
+                "DBSIZE" => ":0\r\n".into(),
+                "INFO" => format!("${}\r\n{text}\r\n", text.len()),
+                _ => continue,
+            };
+            (&socket).write_all(answer.as_bytes()).unwrap();
+        }
+    }
+
+    fn ask_deposed_leader(leads_for: Duration, has_room: u8) -> Option<u64> {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap().to_string();
+        let steps_down_at = Instant::now() + leads_for;
+        std::thread::scope(|scope| {
+            scope.spawn(|| play_deposed_leader(&listener, steps_down_at, has_room));
+            let mut client = Client::connect(&address, None, None).ok().unwrap();
+            acknowledged(&parse_info(info(1, has_room).as_bytes()), &mut client)
+        })
+    }
+
+    #[test]
+    fn a_read_that_another_group_may_answer_confirms_no_leader() {
+        assert_eq!(ask_deposed_leader(STEPS_DOWN / 2, 1), None);
+    }
+
+    #[test]
+    fn a_leader_with_a_full_disk_gets_longer_to_step_down() {
+        assert_eq!(ask_deposed_leader(Duration::from_secs(5), 0), None);
+    }
 }

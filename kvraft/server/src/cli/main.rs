@@ -33,7 +33,8 @@ use std::process::ExitCode;
 ///
 /// Without a command, starts a cluster on this machine.
 #[derive(Parser)]
-#[command(name = "kvraft", version, args_conflicts_with_subcommands = true)]
+#[command(name = "kvraft", version = labgob::internal::RELEASE)]
+#[command(args_conflicts_with_subcommands = true)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
@@ -170,4 +171,21 @@ fn run(Arguments { command, local }: Arguments) -> Result<ExitCode, String> {
         Some(Command::Certificates(certificates)) => certificates::run(&certificates),
     };
     done.map(|()| ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Arguments;
+    use clap::Parser;
+
+    #[test]
+    fn version_names_the_release() {
+        let output = Arguments::try_parse_from(["kvraft", "--version"]).map(drop).unwrap_err();
+        assert_eq!(output.to_string(), format!("kvraft {}\n", labgob::internal::RELEASE));
+    }
+
+    #[test]
+    fn the_release_is_the_version_of_this_package() {
+        assert_eq!(labgob::internal::RELEASE, env!("CARGO_PKG_VERSION"));
+    }
 }

@@ -1,8 +1,11 @@
 //! Drives the [`Member`] of a server with real connections, so that its cluster can be one of
 //! several groups.
 
+mod broadcasts;
+
 use super::link::{Frames, MAX_FRAME, MAX_LONG_FRAME, MAX_OVERHEAD, write_frame};
 use super::outgoing::{News, Outgoing, Sockets};
+use broadcasts::Broadcasts;
 use kvraft::handover::Phase;
 use kvraft::rsm::internal::Envelope;
 use kvraft::rsm::{Finished, Seq, SessionId};
@@ -14,7 +17,7 @@ use kvraft_redis::{Router, Shared, SharedWithGroups};
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, Index};
 use replicated::host::dispatch::Kind::{Counter, Gauge, Text};
-use replicated::host::dispatch::{Cx, Figure, figure};
+use replicated::host::dispatch::{Cx, Figure, Links, figure};
 use replicated::host::health::{Health, SERVES};
 use runtime::Output;
 use runtime::internal::Reserve;
@@ -50,6 +53,7 @@ pub struct Groups {
     pub member: Member,
     shared: SharedWithGroups,
     outgoing: Outgoing,
+    broadcasts: Broadcasts,
     /// Links that others have opened. Unlike the number of a connection, their number is never used
     /// again, so a late reply can't reach the next one.
     incoming: BTreeMap<usize, Incoming>,
@@ -138,6 +142,7 @@ impl Groups {
             member: Member::new(servers, shared.new_client().get()).with_reliable_links(),
             outgoing: Outgoing::new(Box::new(links), Box::new(shared.password())),
             shared,
+            broadcasts: Broadcasts::default(),
             incoming: BTreeMap::new(),
             by_client: BTreeMap::new(),
             last_link: 0,
@@ -235,15 +240,26 @@ impl Groups {
         self.look_at(server);
         self.read_links(server, cx);
         self.outgoing.read(cx.now, |news| match news {
-            News::Reply(from, reply) => self.member.on_reply(cx.now, from, reply),
-            News::Lost(address) => self.member.on_lost(cx.now, address),
-            News::Refused(address) => self.member.on_refused(cx.now, address),
+            News::Reply(from, reply) => {
+                if !self.broadcasts.on_reply(from, &reply) {
+                    self.member.on_reply(cx.now, from, reply);
+                }
+            }
+            News::Lost(address) => {
+                self.broadcasts.on_failed_link(cx.now, address);
+                self.member.on_lost(cx.now, address);
+            }
+            News::Refused(address) => {
+                self.broadcasts.on_failed_link(cx.now, address);
+                self.member.on_refused(cx.now, address);
+            }
             News::Progress(address) => self.member.on_progress(cx.now, address),
             News::Reached((link, id), result) => {
                 self.member.reply(server, link, id, Answer::Reached(result));
             }
         });
         self.member.advance(server, cx);
+        self.broadcasts.advance(cx.now, &mut self.outgoing);
         while let Some((address, request)) = self.member.next_request() {
             self.outgoing.add(cx.now, address, &request);
         }
@@ -269,7 +285,8 @@ impl Groups {
         if self.has_work(self.now) {
             return Some(self.now);
         }
-        self.outgoing.next_wakeup(self.now).into_iter().chain(self.member.next_wakeup()).min()
+        let times = [self.outgoing.next_wakeup(self.now), self.broadcasts.next_wakeup()];
+        times.into_iter().flatten().chain(self.member.next_wakeup()).min()
     }
 
     pub fn is_ready(&self, server: &Server) -> bool {
@@ -339,43 +356,6 @@ impl Groups {
         figures
     }
 
-    pub fn reserve(&self) -> Reserve {
-        let links = if self.servers > 0 { self.servers + SPARE_LINKS } else { 0 };
-        Reserve { links, used: self.incoming.len() }
-    }
-
-    pub fn add_link(&mut self, client: usize, output: Vec<u8>) {
-        self.last_link += 1;
-        self.by_client.insert(client, self.last_link);
-        let users_version = self.shared.users_version();
-        let link = Incoming { client, users_version, output, ..Incoming::default() };
-        self.incoming.insert(self.last_link, link);
-        self.with_output.push(self.last_link);
-    }
-
-    pub fn receive(&mut self, client: usize, bytes: &[u8]) {
-        if let Some(number) = self.by_client.get(&client) {
-            let link = self.incoming.get_mut(number).expect("a link is in both tables");
-            if link.users_version != self.shared.users_version() && !link.is_closing {
-                link.close("the users have changed, so it must log in again");
-                self.with_output.push(*number);
-            }
-            link.input.receive(if link.is_closing { &[] } else { bytes });
-            self.with_input.push(*number);
-        }
-    }
-
-    pub fn wants_input(&self, client: usize) -> bool {
-        self.by_client.get(&client).is_some_and(|number| !self.incoming[number].is_held_back)
-    }
-
-    pub fn remove_link(&mut self, client: usize) {
-        if let Some(link) = self.by_client.remove(&client).and_then(|it| self.incoming.remove(&it))
-        {
-            self.shared.count_input(link.counted, 0);
-        }
-    }
-
     pub fn next_output(&mut self) -> Option<Output<'_>> {
         self.outgoing.flush();
         while let Some(number) = self.with_output.pop() {
@@ -391,6 +371,45 @@ impl Groups {
             }
         }
         None
+    }
+}
+
+impl Links for Groups {
+    fn reserve(&self) -> Reserve {
+        let links = if self.servers > 0 { self.servers + SPARE_LINKS } else { 0 };
+        Reserve { links, used: self.incoming.len() }
+    }
+
+    fn add_link(&mut self, client: usize, output: Vec<u8>) {
+        self.last_link += 1;
+        self.by_client.insert(client, self.last_link);
+        let users_version = self.shared.users_version();
+        let link = Incoming { client, users_version, output, ..Incoming::default() };
+        self.incoming.insert(self.last_link, link);
+        self.with_output.push(self.last_link);
+    }
+
+    fn receive(&mut self, client: usize, bytes: &[u8]) {
+        if let Some(number) = self.by_client.get(&client) {
+            let link = self.incoming.get_mut(number).expect("a link is in both tables");
+            if link.users_version != self.shared.users_version() && !link.is_closing {
+                link.close("the users have changed, so it must log in again");
+                self.with_output.push(*number);
+            }
+            link.input.receive(if link.is_closing { &[] } else { bytes });
+            self.with_input.push(*number);
+        }
+    }
+
+    fn wants_input(&self, client: usize) -> bool {
+        self.by_client.get(&client).is_some_and(|number| !self.incoming[number].is_held_back)
+    }
+
+    fn remove_link(&mut self, client: usize) {
+        if let Some(link) = self.by_client.remove(&client).and_then(|it| self.incoming.remove(&it))
+        {
+            self.shared.count_input(link.counted, 0);
+        }
     }
 }
 
@@ -417,6 +436,27 @@ impl Router for Groups {
 
     fn close(&mut self, server: &mut Server, session: usize) {
         self.member.close(server, session);
+    }
+
+    fn is_delayed(&self, now: Instant, database: Option<u8>) -> bool {
+        self.member.is_delayed(now, database)
+    }
+
+    fn era_of(&self, server: &Server, database: u8) -> u64 {
+        self.member.era_of(server, database)
+    }
+
+    fn visit_all(&mut self, cx: &Cx<'_, Store>, id: u64, question: Envelope) -> usize {
+        let visits = self.member.visits_to_all(cx.me, id, question);
+        let count = visits.len();
+        for (address, request) in visits {
+            self.broadcasts.add(cx.now, address, request);
+        }
+        count
+    }
+
+    fn next_answer(&mut self) -> Option<(u64, Envelope)> {
+        self.broadcasts.answers.pop()
     }
 
     fn next_visit(&mut self) -> Option<(u64, u8, Envelope)> {

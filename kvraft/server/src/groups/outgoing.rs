@@ -13,7 +13,7 @@ use std::time::Duration;
 const LOG: &str = "kvraft_server::member::outgoing";
 
 /// After a link has failed, requests to its server fail at once for this time.
-const PAUSE: Duration = Duration::from_millis(100);
+pub const PAUSE: Duration = Duration::from_millis(100);
 
 /// How long a server may take to accept a link.
 const GREETING_LIMIT: Duration = Duration::from_secs(4);

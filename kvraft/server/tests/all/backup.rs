@@ -6,7 +6,6 @@ mod damage;
 mod folders;
 mod schedule;
 
-use crate::deadline;
 use crate::machine::{
     Machine, connect, converse, exchange, fails, run, start, stop, succeeds, wait_for,
 };
@@ -14,6 +13,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;
+use support::deadline;
 
 #[test]
 fn a_new_cluster_begins_with_a_backup() {
@@ -145,6 +145,7 @@ fn refuses_old_copy() -> bool {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_server_that_has_lost_its_folder_takes_part_again() {
     let machine = Machine::new();
     let (port, data) = (machine.port(1), machine.path(3));

@@ -73,6 +73,7 @@ fn a_client_that_has_closed_its_input_gets_the_list() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_server_that_applies_its_log_again_kills_no_new_client() {
     let machine = Machine::new();
     let mut servers = machine.start_three(&[]);

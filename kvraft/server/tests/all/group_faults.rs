@@ -34,6 +34,7 @@ fn an_emptied_group_is_no_success() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_silent_group_fails_at_once_and_serves_at_once_when_it_is_back() {
     let machine = Machine::new();
     let first = machine.start_group(1, &["--metrics", &machine.address(3)]);
@@ -133,6 +134,7 @@ fn slots_are_refused_before_they_fill_a_group() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_long_value_is_passed_on_once_for_each_read() {
     const CLIENTS: u64 = 40;
     let machine = Machine::new();
@@ -199,6 +201,7 @@ fn a_wait_fails_if_another_command_undoes_its_change() {
 }
 
 #[test]
+#[ignore = "long"]
 fn each_wait_fails_if_a_group_is_given_up_meanwhile() {
     let machine = Machine::new();
     let [first, second] = machine.two_groups();

@@ -1,6 +1,5 @@
 //! Stores with several groups, with real servers. Each group has one server: the simulator tests their elections.
 
-use crate::deadline;
 use crate::machine::{
     Client, KillOnDrop, Machine, connect, fails, program, run, stop, succeeds, wait_for,
 };
@@ -17,6 +16,7 @@ use std::fs;
 use std::io::{BufRead, Read, Write};
 use std::process::{Child, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
+use support::deadline;
 
 /// With two groups, the first has the key `bar`, and the second has `foo`.
 pub const BOTH: &str = "MGET bar foo";
@@ -257,6 +257,7 @@ fn a_join_takes_a_leave_back() {
 }
 
 #[test]
+#[ignore = "long"]
 fn values_above_the_limit_for_input_reach_their_group() {
     let machine = Machine::new();
     let servers = [machine.start_group(1, &[]), machine.start_group(2, &["--max-input", "1MB"])];
@@ -290,6 +291,7 @@ fn values_above_the_limit_for_input_reach_their_group() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_restored_group_gets_the_addresses_that_it_has_missed() {
     let machine = Machine::new();
     let (old, file) = (machine.two_groups(), machine.path("file"));

@@ -1,12 +1,12 @@
 //! The reads that answer `GET /health`, in the simulator.
 
 use crate::frontend::{add, lose_disk};
-use crossbeam_channel::unbounded;
 use kvraft::rsm::{Config, Reads};
 use kvraft_server::Server;
 use labrpc::{Network, NodeId, World};
 use replicated::host::dispatch::Direct;
 use replicated::host::health::{Health, LIMIT, Questions, SERVES};
+use std::sync::mpsc;
 use std::time::Duration;
 
 const SERVERS: [NodeId; 3] = [NodeId::new(0), NodeId::new(1), NodeId::new(2)];
@@ -21,7 +21,7 @@ fn start() -> World<Server> {
 
 /// Asks the first server this often, and lets time pass. Returns the answers, and how many reads began.
 fn ask(world: &mut World<Server>, count: usize, time: Duration) -> (Vec<Health>, usize) {
-    let (sender, inbox) = unbounded();
+    let (sender, inbox) = mpsc::channel();
     let mut questions = Questions::new(inbox);
     let ask = |_| {
         let (question, answer) = oneshot::channel();

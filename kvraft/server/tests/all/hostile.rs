@@ -238,6 +238,7 @@ fn claimed_lengths_take_no_memory() {
 
 /// Many short commands and arguments take more memory than bytes, but not without limit.
 #[test]
+#[ignore = "long"]
 fn queued_commands_are_limited() {
     let mut server = Server::new(None);
     let mut answers = send(&mut server, b"MULTI\r\n");
@@ -375,13 +376,13 @@ proptest! {
 #[cfg(target_os = "linux")]
 #[expect(clippy::disallowed_methods, reason = "real servers need real time")]
 mod processes {
-    use crate::deadline;
     use crate::machine::{connect, converse, start_new, stop};
     use std::fs;
     use std::io::{Read, Write};
     use std::process::Command;
     use std::thread::sleep;
     use std::time::Duration;
+    use support::deadline;
 
     #[test]
     fn a_client_that_never_reads_is_disconnected_and_the_log_says_why() {

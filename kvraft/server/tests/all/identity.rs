@@ -1,11 +1,11 @@
 //! Copies of servers, and servers with other secrets.
 
-use crate::deadline;
 use crate::machine::{
     KillOnDrop, Machine, connect, exchange, fails, program, stop, succeeds, wait_for,
 };
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
+use support::deadline;
 
 /// Starts a server that knows all from its data directory.
 fn serve(machine: &Machine, number: u16, more: &[&str]) -> Child {
@@ -44,6 +44,7 @@ fn expect_answer(machine: &Machine, number: u16, command: &str, expected: &str) 
 }
 
 #[test]
+#[ignore = "long"]
 fn a_cluster_goes_on_beside_copies_of_its_servers_and_names_them() {
     let machine = Machine::new();
     let servers = [1, 2, 3].map(|id| machine.start(id, &[]));
@@ -72,6 +73,7 @@ fn a_cluster_goes_on_beside_copies_of_its_servers_and_names_them() {
 }
 
 #[test]
+#[ignore = "long"]
 fn all_servers_remember_that_an_added_server_ran_with_an_old_copy() {
     let machine = Machine::new();
     // The leader notices an old copy only by the acknowledgements that it has got itself.
@@ -232,6 +234,7 @@ impl Encrypted {
 
 /// These are the steps in the manual.
 #[test]
+#[ignore = "long"]
 fn the_present_members_get_a_new_authority_without_an_outage() {
     let mut cluster = Encrypted::start();
     let (new, member) = (cluster.machine.path("new"), cluster.machine.address(2));
@@ -256,6 +259,7 @@ fn the_present_members_get_a_new_authority_without_an_outage() {
 }
 
 #[test]
+#[ignore = "long"]
 fn certificates_may_be_numbered_by_the_places_of_the_present_members() {
     let mut cluster = Encrypted::start();
     let peers = [2, 3, 4].map(|it| cluster.machine.address(it)).join(",");

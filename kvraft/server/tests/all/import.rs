@@ -4,12 +4,15 @@ mod equality;
 mod export;
 mod memory;
 
-use crate::deadline;
 use crate::groups::expect_soon;
-use crate::machine::{Client, KillOnDrop, Machine, program, start_new, stop, wait_for};
+use crate::machine::{
+    Client, KillOnDrop, Machine, program, run, start_new, stop, succeeds, wait_for,
+};
 use crate::pieces::command;
 use std::io::Write;
 use std::process::{Child, Command, Stdio};
+use support::deadline;
+use support::or_skip;
 
 /// The number whose port Redis has.
 const REDIS: u16 = 5;
@@ -17,17 +20,17 @@ const REDIS: u16 = 5;
 /// The options of a server whose limits a test can reach quickly.
 const LOW_LIMITS: [&str; 4] = ["--max-value", "8MiB", "--max-command", "16MiB"];
 
-fn start_redis(more: &[&str]) -> Option<(Machine, KillOnDrop, Client)> {
-    let (machine, mut command) = (Machine::new(), Command::new("redis-server"));
+fn start_redis(more: &[&str]) -> Result<(Machine, KillOnDrop, Client), String> {
+    start_redis_from("redis-server", more)
+}
+
+fn start_redis_from(path: &str, more: &[&str]) -> Result<(Machine, KillOnDrop, Client), String> {
+    let (machine, mut command) = (Machine::new(), Command::new(path));
     command.args(["--bind", "127.0.0.1", "--save", "", "--port", &machine.port(REDIS).to_string()]);
-    let Ok(process) = command.args(more).current_dir(&machine.0).stdout(Stdio::null()).spawn()
-    else {
-        // The harness hides what `eprintln!` writes.
-        std::io::stderr().write_all(b"skipped: there is no redis-server\n").unwrap();
-        return None;
-    };
+    command.args(more).current_dir(&machine.0).stdout(Stdio::null());
+    let process = command.spawn().map_err(|error| format!("can't start {path}: {error}"))?;
     let (process, client) = (KillOnDrop(process), machine.client(REDIS));
-    Some((machine, process, client))
+    Ok((machine, process, client))
 }
 
 /// Runs commands with semicolons between them.
@@ -76,7 +79,7 @@ fn compare(redis: &mut Client, port: u16, reads: &str) {
 
 #[test]
 fn all_types_arrive_and_a_second_import_doubles_nothing() {
-    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     for words in [
         "'RPUSH', 'l', i",
@@ -110,7 +113,7 @@ fn all_types_arrive_and_a_second_import_doubles_nothing() {
 
 #[test]
 fn it_names_what_it_leaves_out() {
-    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &LOW_LIMITS));
     let limit = max_value(&machine);
     let element = format!("string.rep('x', i == 3000 and {limit} + 1 or 1)");
@@ -129,7 +132,7 @@ fn it_names_what_it_leaves_out() {
 
 #[test]
 fn a_user_that_can_only_read_copies_strings_into_groups() {
-    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _servers = machine.two_groups().map(KillOnDrop);
     expect_soon(machine.port(1), "FLUSHDB", "OK");
     let (source, cluster) = (machine.address(REDIS), machine.address(1));
@@ -152,10 +155,7 @@ fn a_user_that_can_only_read_copies_strings_into_groups() {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "it needs a second loopback address")]
 fn a_source_with_tls_must_prove_its_name() {
-    let Some((machine, _redis, mut redis)) = start_redis(&["--bind", "127.0.0.1", "127.0.0.2"])
-    else {
-        return;
-    };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&["--bind", "127.0.0.1", "127.0.0.2"]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     let ([own, other], port) = (["own", "other"].map(|it| machine.path(it)), machine.port(4));
     for folder in [&own, &other] {
@@ -185,9 +185,7 @@ fn a_source_with_tls_must_prove_its_name() {
 
 #[test]
 fn it_warns_of_a_redis_cluster_and_of_writes() {
-    let Some((machine, _redis, mut redis)) = start_redis(&["--cluster-enabled", "yes"]) else {
-        return;
-    };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&["--cluster-enabled", "yes"]));
     fill(&mut redis, "CONFIG SET cluster-require-full-coverage no; CLUSTER ADDSLOTSRANGE 1 16383");
     assert!(wait_for(300, || redis.ask("SET a 1") == "OK"));
     let running = import(&machine.address(REDIS), &machine.address(1)).spawn();
@@ -216,7 +214,7 @@ fn a_batch_that_is_half_done_has_an_error_code_of_its_own() {
 
 #[test]
 fn a_full_store_gets_no_part_of_a_key() {
-    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &["--max-data", "200000"]));
     repeat(&mut redis, 20_000, "'RPUSH', 'l', i");
     expect(import(&machine.address(REDIS), &machine.address(1)).spawn(), 1, &["--max-data"]);
@@ -225,7 +223,7 @@ fn a_full_store_gets_no_part_of_a_key() {
 
 #[test]
 fn a_list_arrives_once_although_the_leader_is_killed() {
-    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let mut servers = [1, 2, 3].map(|id| KillOnDrop(machine.start(id, &[])));
     repeat(&mut redis, 100_000, "'RPUSH', 'l', i");
     let mut client = machine.client(1);
@@ -241,4 +239,41 @@ fn a_list_arrives_once_although_the_leader_is_killed() {
     servers[usize::from(leader) - 1].0.kill().unwrap();
     expect(running, 0, &["keys copied: 1\n"]);
     compare(&mut redis, machine.port(leader % 3 + 1), "KEYS *; LLEN l; LINDEX l 77777");
+}
+
+#[test]
+fn a_list_arrives_once_although_its_database_moves() {
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
+    let _servers = machine.two_clusters();
+    succeeds(&format!("{} --whole", machine.join(2, 1)), "");
+    repeat(&mut redis, 100_000, "'RPUSH', 'l', i");
+    let (store, mut client) = (machine.address(1), machine.client(1));
+    let running = import(&machine.address(REDIS), &store).spawn().unwrap();
+    let signal = |name: &str| {
+        let line = format!("kill -{name} {}", running.id());
+        Command::new("/bin/sh").args(["-c", &line]).status().unwrap();
+    };
+    // Without pauses, so that the import isn't over.
+    assert!((0..1_000_000).any(|_| client.ask("DBSIZE") != "0"));
+    signal("STOP");
+    let (has_moved, output) = run(&format!("move --database 0 --to 2 --wait --store {store}"));
+    signal("CONT");
+    assert!(has_moved, "{output}");
+    expect(Ok(running), 0, &["keys copied: 1\n"]);
+    compare(&mut redis, machine.port(1), "KEYS *; LLEN l; LINDEX l 77777");
+}
+
+#[test]
+fn a_batch_with_a_receipt_can_be_repeated() {
+    let (_machine, port, server) = start_new(&[]);
+    let mut client = Client::new(port);
+    for (number, length) in [(1, "1"), (1, "1"), (2, "2")] {
+        let line = format!("2 draft receipt {} 0 3 RPUSH draft a {number}", number - 1);
+        let mut words: Vec<&[u8]> =
+            vec![b"EVAL", include_bytes!("../../src/cli/transfer/steps.lua")];
+        words.extend(line.split(' ').map(str::as_bytes));
+        client.0.get_mut().write_all(&command(&words)).unwrap();
+        assert_eq!([client.answer(), client.ask("LLEN draft")], ["1 1", length]);
+    }
+    stop(server);
 }

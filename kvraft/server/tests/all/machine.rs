@@ -2,17 +2,20 @@
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
 
-use crate::deadline;
-use crate::ports::free_port;
 use std::fmt::Display;
 use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
+use support::deadline;
+use support::ports::free_port;
+use support::resp::Reply;
 use tempfile::TempDir;
+
+pub use support::servers::{KillOnDrop, connect, stop};
 
 /// Folders and ports for up to five servers, whose numbers count from 1.
 pub struct Machine(pub TempDir, pub u16);
@@ -96,6 +99,10 @@ pub fn start(folder: &Path, before: &str, id: u16, peers: &str, more: &[&str]) -
     let mut command = program_after(before);
     command.args(["serve", "--stop-with-input", "--id", &id.to_string(), "--peers", peers]);
     command.arg("--data").arg(folder).args(more);
+    // A new server fills two files of this size, which is most of the work in a short test.
+    if !support::long::is_on() && !more.iter().any(|it| it.starts_with("--log-limit")) {
+        command.arg("--log-limit=8MiB");
+    }
     command.stdin(Stdio::piped()).stderr(File::create(folder.join("log")).unwrap()).spawn().unwrap()
 }
 
@@ -135,16 +142,6 @@ pub fn fails(arguments: &str, part: &str) {
     assert!(!is_success && output.contains(part), "{arguments}: {output}");
 }
 
-/// A process that ends with its test.
-pub struct KillOnDrop(pub Child);
-
-impl Drop for KillOnDrop {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// Waits for a condition. Returns false if that takes more than `seconds`.
 pub fn wait_for(seconds: u32, mut is_done: impl FnMut() -> bool) -> bool {
     for _ in 0..10 * seconds {
@@ -154,24 +151,6 @@ pub fn wait_for(seconds: u32, mut is_done: impl FnMut() -> bool) -> bool {
         sleep(Duration::from_millis(100));
     }
     false
-}
-
-/// Stops a server by closing its input. It must end well.
-#[track_caller]
-pub fn stop(mut server: Child) {
-    drop(server.stdin.take());
-    assert!(deadline::wait(&mut server).success());
-}
-
-/// Waits until a server accepts clients. Reads and writes on the socket have a deadline.
-pub fn connect(port: u16) -> TcpStream {
-    for _ in 0..600 {
-        match TcpStream::connect(("127.0.0.1", port)) {
-            Ok(socket) => return deadline::socket(socket),
-            Err(_) => sleep(Duration::from_millis(100)),
-        }
-    }
-    panic!("nothing listens on port {port} after a minute");
 }
 
 /// Sends commands, and returns the first `length` bytes of the answers.
@@ -226,27 +205,14 @@ impl Client {
     }
 
     pub fn answer(&mut self) -> String {
-        let line = match self.value() {
-            Ok(value) => return String::from_utf8_lossy(&value).into(),
-            Err(line) => line,
-        };
-        let (kind, rest) = line.trim_end().split_at(1);
-        match (kind, rest.parse::<usize>()) {
-            ("*", Ok(length)) => (0..length).map(|_| self.answer()).collect::<Vec<_>>().join(" "),
-            ("$" | "*", _) => "nil".into(),
-            _ => rest.into(),
-        }
+        Reply::read(&mut self.0).unwrap().words()
     }
 
-    /// Reads a value. Of any other answer, returns the first line.
+    /// Reads a value. Any other answer is the error, shown with its type.
     pub fn value(&mut self) -> Result<Vec<u8>, String> {
-        let mut line = String::new();
-        self.0.read_line(&mut line).unwrap();
-        let length = line.strip_prefix('$').and_then(|it| it.trim_end().parse().ok());
-        let length: usize = length.ok_or(line)?;
-        let mut value = vec![0; length + 2];
-        self.0.read_exact(&mut value).unwrap();
-        value.truncate(length);
-        Ok(value)
+        match Reply::read(&mut self.0).unwrap() {
+            Reply::Text(b'$', value) => Ok(value),
+            other => Err(other.to_string()),
+        }
     }
 }

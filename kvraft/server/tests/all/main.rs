@@ -1,9 +1,5 @@
 //! Tests of clients' connections without sockets, and of real servers.
 
-#[macro_use]
-#[path = "../../../../raft/tests/all/macros.rs"]
-mod macros;
-
 mod answers;
 #[cfg(unix)]
 mod backup;
@@ -13,8 +9,6 @@ mod catch_up;
 mod clients;
 #[cfg(all(unix, feature = "types"))]
 mod databases;
-#[path = "../../../../tests/process/deadline.rs"]
-mod deadline;
 mod frontend;
 #[cfg(unix)]
 mod group_faults;
@@ -40,8 +34,6 @@ mod pieces;
 mod pipelines;
 #[cfg(unix)]
 mod plain_clients;
-#[cfg(unix)]
-mod ports;
 #[cfg(unix)]
 mod program;
 #[cfg(all(unix, feature = "types"))]
@@ -71,4 +63,5 @@ mod types;
 mod users;
 #[cfg(all(unix, feature = "types"))]
 mod whole_databases;
+#[cfg(unix)]
 mod workers;

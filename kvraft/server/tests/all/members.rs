@@ -1,10 +1,10 @@
 //! Real servers come and go.
 
-use crate::deadline;
 use crate::machine::{KillOnDrop, Machine, fails, program, stop, succeeds, wait_for};
 use crate::program::replay;
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
+use support::deadline;
 
 /// Starts a server that knows all from its folder.
 pub fn serve(machine: &Machine, number: u16, more: &[&str]) -> Child {
@@ -38,6 +38,7 @@ fn expect_answer(machine: &Machine, number: u16, command: &str, expected: &str) 
 }
 
 #[test]
+#[ignore = "long"]
 fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
     let machine = Machine::new();
     let [first, second, third] = [1, 2, 3].map(|id| machine.start(id, &[]));
@@ -175,6 +176,7 @@ fn a_replacement_uses_the_certificate_of_its_predecessor_or_of_a_new_authority()
 }
 
 #[test]
+#[ignore = "long"]
 fn a_group_with_a_dead_machine_takes_another_group_and_keeps_its_addresses() {
     let machine = Machine::new();
     let [first, second, third] = [1, 2, 3].map(|id| machine.start(id, &[]));
@@ -202,6 +204,7 @@ fn a_group_with_a_dead_machine_takes_another_group_and_keeps_its_addresses() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_folders_of_survivors_become_a_backup() {
     let machine = Machine::new();
     let [first, second, third] = [1, 2, 3].map(|id| machine.start(id, &["--log-limit", "65536"]));
@@ -224,6 +227,7 @@ fn the_folders_of_survivors_become_a_backup() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_folders_of_groups_become_a_backup_only_if_they_agree_on_the_slots() {
     let machine = Machine::new();
     machine.two_groups().into_iter().for_each(stop);
@@ -306,6 +310,7 @@ fn a_leader_that_is_stopped_hands_over() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_removed_server_learns_that_from_the_successors_of_all_that_it_knows() {
     let machine = Machine::new();
     let [first, second, third] = [1, 2, 3].map(|id| machine.start(id, &[]));

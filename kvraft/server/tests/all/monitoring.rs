@@ -1,8 +1,8 @@
 //! What monitoring and load balancers ask, with real servers.
 
 use crate::machine::{Machine, connect, stop, succeeds, wait_for};
-use crate::ports::free_port;
 use std::io::{Read, Write};
+use support::ports::free_port;
 
 /// Sends a request, and returns the answer, or nothing if the connection breaks.
 pub fn get(mut client: impl Read + Write, page: &str) -> String {

@@ -2,9 +2,7 @@
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
 
-use crate::deadline;
 use crate::machine::{succeeds, wait_for};
-use crate::ports::free_port;
 use clap::Parser;
 use kvraft::rsm::{Outcome, Service, Sessions};
 use kvraft_server::{CallError, Running, serve::Serve};
@@ -12,6 +10,8 @@ use replicated::{At, Machine, Replica};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::time::Duration;
+use support::deadline;
+use support::ports::free_port;
 
 /// `labgob` can't decode a `Value`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

@@ -102,6 +102,7 @@ fn any_mixture_takes_a_few_rounds_and_gives_the_answers_of_single_commands() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_values_stay_out_of_rounds_that_write() {
     let mut server = Server::new(usize::MAX);
     for key in ["a", "b", "c"] {

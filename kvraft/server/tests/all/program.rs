@@ -9,7 +9,6 @@
 mod names;
 mod terminal;
 
-use crate::deadline;
 use crate::machine::{Client, KillOnDrop, Machine, connect, converse, exchange, fails, program};
 use crate::machine::{program_after, run, start_new, stop, succeeds, wait_for};
 use kvraft::recorded::Setup;
@@ -27,6 +26,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
+use support::deadline;
 use tempfile::TempDir;
 
 #[test]

@@ -6,9 +6,10 @@ mod reply;
 use crate::machine::{Client, connect, start_new, stop};
 use crate::pieces::command;
 use notation::{Case, Expected, Step};
-use reply::Reply;
+use reply::matches;
 use std::collections::BTreeSet;
 use std::io::{BufReader, Write};
+use support::resp::Reply;
 
 const RECORDING: &str = include_str!("../../../redis/tests/replies.txt");
 
@@ -51,10 +52,11 @@ fn replay(case: &Case, port: u16) -> Result<(), String> {
     let replies: Vec<Reply> = std::thread::scope(|scope| {
         scope.spawn(|| (&socket).write_all(&pipeline).unwrap());
         let mut input = BufReader::new(&socket);
-        case.steps.iter().map(|step| Reply::read(&mut input, step)).collect()
+        let read = |step| Reply::read(&mut input).unwrap_or_else(|why| panic!("{step}\n  {why}"));
+        case.steps.iter().map(read).collect()
     });
     for (step, reply) in case.steps.iter().zip(replies) {
-        if !reply.matches(&step.expected) {
+        if !matches(&reply, &step.expected) {
             return Err(format!("{step}\n  but the server replies {:.500}", reply.to_string()));
         }
     }
@@ -121,8 +123,8 @@ fn the_notation_accepts_only_what_it_describes() {
         let step = &notation::parse(&line)[0].steps[0];
         for (lines, is_expected) in [(accepted, true), (refused, false)] {
             let bytes = lines.replace(' ', "\r\n") + "\r\n";
-            let reply = Reply::read(&mut bytes.as_bytes(), step);
-            assert_eq!(reply.matches(&step.expected), is_expected, "{notation} and {lines}");
+            let reply = Reply::read(&mut bytes.as_bytes()).unwrap();
+            assert_eq!(matches(&reply, &step.expected), is_expected, "{notation} and {lines}");
         }
     }
 }

@@ -14,6 +14,7 @@ use std::io::{BufReader, Write};
 use std::os::unix::net::UnixStream;
 use std::process::{Command, Stdio};
 use std::time::Duration;
+use support::or_skip;
 
 /// What must be the same where an answer differs from that of Redis.
 #[derive(Clone, Copy, PartialEq)]
@@ -90,8 +91,8 @@ struct Redis {
 }
 
 impl Redis {
-    /// Returns `None` and says why if Redis 7 isn't installed.
-    fn start() -> Option<Self> {
+    /// Fails unless Redis 7.0 or 7.2 is installed.
+    fn start() -> Result<Self, String> {
         let folder = tempfile::tempdir().unwrap();
         let process = Command::new("redis-server")
             .args(["--port", "0", "--unixsocket", "socket", "--databases", "1", "--save", ""])
@@ -109,11 +110,9 @@ impl Redis {
             .iter()
             .any(|it| version.contains(&format!("\"redis\", \"version\", \"{it}")));
         if !is_known {
-            // The harness hides what `eprintln!` writes.
-            let text = format!("skipped: there is no redis-server 7.0 or 7.2 ({version})\n");
-            std::io::stderr().write_all(text.as_bytes()).unwrap();
+            return Err(format!("there is no redis-server 7.0 or 7.2 ({version})"));
         }
-        found.ok().filter(|_| is_known)
+        found.map_err(|error| error.to_string())
     }
 
     fn connect(&self) -> Connection {
@@ -194,22 +193,21 @@ fn elements(answer: &str) -> Vec<&str> {
 
 #[test]
 fn the_server_answers_like_redis() {
-    if let Some(redis) = Redis::start() {
-        let mut client = redis.connect();
-        client.ask(b"SET a 1\r\n");
-        let info = client.ask(b"INFO\r\n");
-        for line in LINES {
-            assert!(info.contains(&format!("\\r\\n{line}\\r\\n")), "{line} isn't in {info}");
-        }
-        compare_cases(&redis);
-        compare_random_commands(&redis);
-        let mut client = redis.connect();
-        client.ask(b"FLUSHALL\r\n");
-        client.ask(b"CONFIG SET requirepass secret\r\n");
-        let (theirs, ours) = (redis.connect(), Server::new(Some("secret")));
-        let differences = &mut BTreeSet::new();
-        Pair { redis: &redis, theirs, ours, differences }.compare_lines(LOGIN.lines());
+    let redis = or_skip!(Redis::start());
+    let mut client = redis.connect();
+    client.ask(b"SET a 1\r\n");
+    let info = client.ask(b"INFO\r\n");
+    for line in LINES {
+        assert!(info.contains(&format!("\\r\\n{line}\\r\\n")), "{line} isn't in {info}");
     }
+    compare_cases(&redis);
+    compare_random_commands(&redis);
+    let mut client = redis.connect();
+    client.ask(b"FLUSHALL\r\n");
+    client.ask(b"CONFIG SET requirepass secret\r\n");
+    let (theirs, ours) = (redis.connect(), Server::new(Some("secret")));
+    let differences = &mut BTreeSet::new();
+    Pair { redis: &redis, theirs, ours, differences }.compare_lines(LOGIN.lines());
 }
 
 fn compare_cases(redis: &Redis) {

@@ -4,16 +4,11 @@
 
 #[cfg(feature = "types")]
 mod collections;
-#[path = "../../../../tests/released/commands.rs"]
-mod commands;
 #[cfg(feature = "types")]
 mod databases;
 
 use crate::answers;
-use crate::deadline;
 use crate::machine::{Client, Machine, connect, converse, run, start, stop, succeeds, wait_for};
-use crate::ports::{GROUPS_SAMPLE, can_bind, free_port};
-use commands::promise::Promise;
 use ring::digest::{SHA256, digest};
 use std::fs;
 use std::net::TcpListener;
@@ -22,10 +17,24 @@ use std::path::Path;
 use std::process::{Child, Command};
 use std::thread::sleep;
 use std::time::Duration;
+use support::deadline;
+use support::ports::{self, free_port};
+use support::{Promise, commands};
 use tempfile::TempDir;
 
 /// A session of `ONCE` in `stopped.tar.gz`.
 const SESSION: &str = "58-d469c803bad1bd5a";
+
+/// The ports of a released store with groups, whose log names them, and one more.
+const GROUPS_SAMPLE: Range<u16> = 21_430..21_437;
+
+/// The ports of a released cluster that has replaced a server, whose log names them, and one more.
+#[cfg(feature = "types")]
+const MEMBERS_SAMPLE: Range<u16> = 21_444..21_449;
+
+/// The ports of a released store with whole databases, and one more.
+#[cfg(feature = "types")]
+const DATABASES_SAMPLE: Range<u16> = 21_450..21_453;
 
 /// Unpacks stored data in a new folder.
 fn unpack(name: &str) -> TempDir {
@@ -45,7 +54,7 @@ fn reserve(sample: Range<u16>) -> TcpListener {
     let mut lock = None;
     let is_free = wait_for(120, || {
         lock = TcpListener::bind(("127.0.0.1", last)).ok();
-        lock.is_some() && (sample.start..last).all(|it| can_bind(it) && can_bind(it + 10_000))
+        lock.is_some() && (sample.start..last).all(ports::is_free)
     });
     assert!(is_free, "another program uses the ports {sample:?}");
     lock.unwrap()
@@ -273,7 +282,7 @@ fn command_lines_in_scripts() {
     const COMMANDS: &str = include_str!("../../../../tests/released/commands/kvraft.txt");
     const LATER: &str = include_str!("../../../../tests/released/commands/kvraft-0.5.0.txt");
     for commands in [COMMANDS, LATER] {
-        commands::check(env!("CARGO_BIN_EXE_kvraft"), commands);
+        commands::check(env!("CARGO_BIN_EXE_kvraft"), env!("CARGO_TARGET_TMPDIR"), commands);
     }
 }
 

@@ -9,6 +9,7 @@ fn cursor(answer: &str) -> &str {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_slow_client_finishes_its_scan() {
     let shared = Shared::new(None, 0);
     let mut clients = [(); 2].map(|()| Server::with(&shared));

@@ -9,6 +9,7 @@ use kvraft::store;
 use kvraft_server::{NoAnswer, Protocol};
 use std::error::Error;
 use std::fmt::Write;
+use support::scripts;
 
 #[derive(goldenscript::Command)]
 enum Command {

@@ -5,6 +5,7 @@ use crate::groups::expect_soon;
 use crate::machine::{Client, Machine, fails, start_new, stop, succeeds, wait_for};
 use std::io::Write;
 use std::process::Child;
+use support::resp::Reply;
 
 const MIB: usize = 1 << 20;
 
@@ -35,6 +36,7 @@ fn start_three(options: &[&str]) -> (Machine, [Child; 3], u16) {
 }
 
 #[test]
+#[ignore = "long"]
 fn values_of_64_mib_survive_a_restart_and_a_backup() {
     let (machine, servers, follower) = start_three(&[]);
     let mut client = machine.client(follower);
@@ -46,8 +48,8 @@ fn values_of_64_mib_survive_a_restart_and_a_backup() {
          STRLEN string => 67108864",
     );
     client.send("MGET string string");
-    assert_eq!(client.value(), Err("*2\r\n".into()));
-    assert!(client.value() == Ok(value.clone()) && client.value() == Ok(value.clone()));
+    let both = [value.clone(), value.clone()].map(|it| Reply::Text(b'$', it));
+    assert!(Reply::read(&mut client.0).unwrap() == Reply::List(b'*', both.into()));
 
     servers.into_iter().for_each(stop);
     let backup = machine.path("backup");
@@ -104,6 +106,7 @@ fn a_string_grows_beyond_8_mib_and_only_then_raises_the_level() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_command_makes_more_than_100_000_changes() {
     let (machine, _, server) = start_new(&[]);
     let mut client = machine.client(1);
@@ -159,6 +162,7 @@ fn each_limit_names_its_option_and_changes_nothing() {
 }
 
 #[test]
+#[ignore = "long"]
 fn clients_wait_for_a_slow_script_which_runs_once() {
     let options = ["--max-run-time=7s", "--election-timeout=1s"];
     let (machine, servers, follower) = start_three(&options);

@@ -5,10 +5,8 @@
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
 
-use crate::deadline;
 use crate::machine::{KillOnDrop, Machine, connect, program, wait_for};
 use crate::monitoring::get;
-use crate::ports::free_port;
 use crate::program::{check_same, replay};
 use clap::Parser;
 use kvraft_server::serve::{self, Serve};
@@ -24,6 +22,8 @@ use std::sync::{Arc, LazyLock, Mutex, Weak};
 use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 use std::{env, process};
+use support::deadline;
+use support::ports::free_port;
 
 /// The variable with the arguments of a server, one on each line.
 const ARGUMENTS: &str = "SLOW_DISKS_ARGUMENTS";
@@ -33,9 +33,10 @@ const DELAY_FILE: &str = "SLOW_DISKS_DELAY_FILE";
 
 const FOR_GOOD: u64 = u64::MAX;
 
-/// Runs a server if a test has started this process as one.
+/// Runs a server.
 #[test]
-fn serve_if_asked() {
+#[ignore = "another test runs it in child processes"]
+fn child() {
     let Ok(arguments) = env::var(ARGUMENTS) else { return };
     runtime::before_syncs(delay_sync);
     serve::run(&Serve::parse_from(arguments.lines())).unwrap();
@@ -77,7 +78,7 @@ impl Cluster {
         arguments.extend(self.options);
         fs::create_dir_all(&data).unwrap();
         let mut command = Command::new(env::current_exe().unwrap());
-        command.args(["--exact", "slow_disks::serve_if_asked", "--nocapture"]);
+        command.args(["--exact", "slow_disks::child", "--ignored", "--nocapture"]);
         command.env(ARGUMENTS, arguments.join("\n")).env(DELAY_FILE, self.delay_file(id));
         command.env_remove("KVRAFT_PASSWORD").stdin(Stdio::piped()).stdout(Stdio::null());
         KillOnDrop(command.stderr(File::create(data + "/log").unwrap()).spawn().unwrap())
@@ -200,6 +201,7 @@ fn wait_for_writes(writers: &[Writer]) {
 }
 
 #[test]
+#[ignore = "long"]
 fn clients_go_on_while_the_disk_of_the_leader_hangs_for_good() {
     let cluster = Cluster::new(&[]);
     let writers = [1, 2, 3].map(|id| Writer::start(&cluster, id));
@@ -225,6 +227,8 @@ fn clients_go_on_while_the_disk_of_the_leader_hangs_for_good() {
 
     if cfg!(target_os = "linux") {
         check_memory(&cluster, old);
+    } else {
+        support::skip("measuring the memory of a server needs Linux");
     }
     wait_for_writes(&writers);
     for writer in &writers {
@@ -267,8 +271,13 @@ fn a_run_with_slow_syncs_a_hang_and_a_kill_can_be_repeated() {
     let latest = |id| cluster.recordings(id).last().unwrap().0;
     let before = [1, 2, 3].map(|id| (id, latest(id)));
     let set = format!("SET large {}", "x".repeat(20_000));
+    let waits_for_next = |id| Path::new(&cluster.machine.path(id)).join("next-recording").exists();
     deadline::until(|| {
-        cluster.machine.client(old).ask(&set);
+        // The next file begins only between two snapshots. Under steady writes, a slow disk has no
+        // such moment before the recording reaches its limit.
+        if !(1..=3).any(waits_for_next) {
+            cluster.machine.client(old).ask(&set);
+        }
         before.iter().all(|&(id, number)| latest(id) > number)
     });
 

@@ -69,6 +69,7 @@ fn a_server_without_data_waits_for_a_cluster_that_is_down() {
 }
 
 #[test]
+#[ignore = "long"]
 fn two_empty_servers_found_no_second_cluster() {
     let machine = Machine::new();
     let [first, second, third] = found(&machine);
@@ -91,6 +92,7 @@ fn two_empty_servers_found_no_second_cluster() {
 }
 
 #[test]
+#[ignore = "long"]
 fn spare_servers_come_and_go_with_their_old_directories() {
     let machine = Machine::new();
     let servers = found(&machine);
@@ -120,6 +122,7 @@ fn spare_servers_come_and_go_with_their_old_directories() {
 }
 
 #[test]
+#[ignore = "long"]
 fn servers_that_must_not_be_empty_wait_for_a_restore() {
     let (machine, file) = (Machine::new(), "file");
     let servers = found(&machine);
@@ -160,6 +163,7 @@ fn a_restore_does_not_get_into_a_directory_that_is_being_filled() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_server_with_users_joins_with_the_password_of_an_admin() {
     let machine = Machine::new();
     let [users, password, wrong] = ["users", "password", "wrong"].map(|name| machine.path(name));

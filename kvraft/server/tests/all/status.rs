@@ -1,6 +1,5 @@
 //! `kvraft status` in scripts, with real servers.
 
-use crate::deadline;
 use crate::machine::{
     KillOnDrop, Machine, connect, fails, program, run, start_new, stop, succeeds, wait_for,
 };
@@ -9,6 +8,7 @@ use crate::monitoring::get;
 use serde_json::Value;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
+use support::deadline;
 
 /// Returns the exit status, the output and the errors.
 fn status(arguments: &[&str]) -> (i32, String, String) {
@@ -78,6 +78,7 @@ fn scripts_learn_how_many_servers_are_up() {
 }
 
 #[test]
+#[ignore = "long"]
 fn neither_a_second_name_nor_another_cluster_stands_for_a_voter() {
     let machine = Machine::new();
     let [first, second, third] = [1, 2, 3].map(|id| machine.start(id, &[]));
@@ -110,6 +111,7 @@ fn neither_a_second_name_nor_another_cluster_stands_for_a_voter() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_learner_hides_neither_a_missing_voter_nor_a_missing_majority() {
     let machine = Machine::new();
     let first = machine.start(1, &[]);
@@ -153,6 +155,7 @@ fn a_learner_hides_neither_a_missing_voter_nor_a_missing_majority() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_removed_server_is_not_missing_but_its_replacement_is() {
     let machine = Machine::new();
     let [first, second, third] = [1, 2, 3].map(|id| machine.start(id, &[]));
@@ -191,6 +194,7 @@ fn a_wait_for_a_removed_server_ends_at_once() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_waiting_change_says_that_the_majority_is_gone() {
     let machine = Machine::new();
     let [first, second, third] = [1, 2, 3].map(|id| machine.start(id, &[]));

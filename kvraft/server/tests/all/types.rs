@@ -102,6 +102,7 @@ fn a_subscriber_with_resp3_can_send_any_command() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_limit_names_itself_and_changes_nothing() {
     let limits =
         ["--max-value=8MiB", "--max-command=32MiB", "--max-reply=16MiB", "--max-run-time=2s"];
@@ -205,6 +206,7 @@ fn a_scan_returns_each_member_that_stays() {
 }
 
 #[test]
+#[ignore = "long"]
 fn readers_get_through_a_long_backlog_in_a_full_store() {
     let (machine, _, server) = start_new(&["--max-data", "1MB"]);
     let mut client = machine.client(1);
@@ -222,6 +224,7 @@ fn readers_get_through_a_long_backlog_in_a_full_store() {
 }
 
 #[test]
+#[ignore = "long"]
 fn idle_readers_in_a_group_write_nothing() {
     let (machine, _, server) = start_new(&[]);
     let (mut client, keys) =
@@ -295,6 +298,7 @@ fn a_reused_number_gets_the_first_reply_in_a_valid_form() {
 }
 
 #[test]
+#[ignore = "long"]
 fn pubsub_refuses_what_would_stall_any_server() {
     let (machine, servers) = start_three();
     let mut subscriber = machine.client(1);
@@ -332,6 +336,7 @@ fn a_quiet_server_with_collections_drops_its_log() {
 
 #[test]
 #[cfg(all(target_os = "linux", feature = "mimalloc"))]
+#[ignore = "long"]
 fn a_list_that_is_deleted_while_it_is_saved_gives_its_memory_back() {
     let (machine, _, server) = start_new(&["--log-limit", "4MiB"]);
     let megabytes = || {

@@ -25,6 +25,7 @@ impl Machine {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_store_keeps_everything_through_a_join_moves_and_a_backup() {
     let machine = Machine::new();
     let servers = machine.two_clusters();
@@ -124,4 +125,43 @@ fn a_join_refuses_to_separate_channels_that_clients_share() {
     fails(&join, "subscribers in another database");
     succeeds(&format!("{join} --force"), "");
     subscriber.expect_end();
+}
+
+#[test]
+fn a_lost_group_disconnects_only_the_subscribers_of_its_databases() {
+    let machine = Machine::new();
+    let [_first, second] = machine.two_clusters();
+    succeeds(&format!("{} --whole", machine.join(2, 1)), "");
+    let [mut kept, mut lost] = [0, 1].map(|database| machine.select(1, database));
+    kept.expect(&[("SUBSCRIBE news", "subscribe")]);
+    lost.expect(&[("SUBSCRIBE news", "subscribe")]);
+    let mut publisher = machine.select(1, 1);
+    publisher.ask("PUBLISH news old");
+    assert_eq!(lost.answer(), "message news old");
+
+    drop(second);
+    let give_up = format!("leave 2 --lost --store {}", machine.address(1));
+    succeeds(&give_up, "");
+    assert!(wait_for(60, || publisher.ask("DBSIZE") == "0"));
+    publisher.ask("PUBLISH news first");
+    publisher.ask("PUBLISH news second");
+    lost.expect_end();
+    machine.client(1).ask("PUBLISH news kept");
+    assert_eq!(kept.answer(), "message news kept");
+}
+
+#[test]
+fn the_clients_of_a_user_are_killed_in_all_groups() {
+    let machine = Machine::new();
+    let _servers = machine.two_groups().map(KillOnDrop);
+    let mut clients = [1, 2].map(|number| machine.client(number));
+    for client in &mut clients {
+        client.expect(&[("PING", "PONG")]);
+    }
+    let mut operator = machine.client(1);
+    operator.ask("CLIENT KILL USER default");
+    for client in &mut clients {
+        client.expect_end();
+    }
+    operator.expect(&[("PING", "PONG")]);
 }

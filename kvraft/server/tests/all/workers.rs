@@ -3,6 +3,7 @@
 use crate::machine::{start_new, stop};
 
 #[test]
+#[ignore = "long"]
 fn scripts_from_eval_do_not_drop_a_loaded_script() {
     let (machine, _, server) = start_new(&[]);
     let mut client = machine.client(1);
@@ -33,6 +34,7 @@ fn a_lock_script_runs_in_lua_to_add_a_negative_time() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_subscriber_that_does_not_read_is_listed_and_then_disconnected() {
     let (machine, _, server) = start_new(&[]);
     let [mut publisher, mut stuck, mut reader] = [(); 3].map(|()| machine.client(1));

@@ -6,16 +6,10 @@
     reason = "real servers need real time and sockets"
 )]
 
-#[path = "../../../../tests/process/deadline.rs"]
-mod deadline;
-#[path = "../all/ports.rs"]
-mod ports;
-
 use crate::{Op, Tickets};
 use clap::Parser;
 use kvraft_server::serve::{Serve, run_service};
 use kvraft_server::{CallError, Running, TextProtocol};
-use ports::free_port;
 use signal_hook::consts::SIGTERM;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -23,6 +17,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
+use support::deadline;
+use support::ports::free_port;
 
 /// Starts a server that is a cluster of its own.
 fn start_alone(folder: &tempfile::TempDir, port: u16) -> Result<Running<Tickets>, String> {

@@ -2,17 +2,17 @@
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the processes are real")]
 
-#[path = "../../../../tests/process/deadline.rs"]
-mod deadline;
-
 use clap::Parser;
 use kvraft_server::serve::Serve;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
+use support::deadline;
+use support::ports::free_ports;
+use support::servers::KillOnDrop;
 
 /// How long to wait for something that normally takes a second: the machine may be busy.
 const ATTEMPTS: usize = 600;
@@ -21,25 +21,18 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// The variable with the arguments of a server, one per line.
 const ARGUMENTS: &str = "LOCK_SERVER_ARGUMENTS";
 
-/// Runs a server, if the other test has started this program for that.
+/// Runs a server.
 #[test]
-fn run_server() {
-    if let Ok(arguments) = std::env::var(ARGUMENTS) {
-        crate::serve(&Serve::parse_from(arguments.lines())).unwrap();
-    }
+#[ignore = "another test runs it in child processes"]
+fn child() {
+    let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
+    crate::serve(&Serve::parse_from(arguments.lines())).unwrap();
 }
 
 struct Server {
     clients: u16,
     metrics: u16,
-    process: Child,
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
+    _process: KillOnDrop,
 }
 
 /// Starts one of three servers. `first` is the first of six ports.
@@ -53,13 +46,13 @@ fn start(id: u16, first: u16, folder: &Path) -> Server {
         folder.display()
     );
     let process = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "tests::run_server", "--quiet"])
+        .args(["--exact", "tests::child", "--ignored", "--quiet"])
         .env(ARGUMENTS, arguments)
         .env("RUST_LOG", "error")
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .spawn();
-    Server { clients, metrics, process: process.unwrap() }
+    Server { clients, metrics, _process: KillOnDrop(process.unwrap()) }
 }
 
 /// Sends a line, and returns the line that answers it.
@@ -125,9 +118,7 @@ fn metric(server: &Server, name: &str, is_valid: impl Fn(u64) -> bool) -> u64 {
 #[test]
 fn a_lock_outlives_the_leader() {
     let folder = tempfile::tempdir().unwrap();
-    // These ports and those that are higher by 10000 are none that Linux gives to outgoing
-    // connections.
-    let first = 13_000 + (std::process::id() % 250) as u16 * 8;
+    let first = free_ports(6);
     let mut servers = Vec::from([1, 2, 3].map(|id| start(id, first, folder.path())));
 
     let leader = metric(&servers[0], "kvraft_leader_id", |id| id > 0) as usize;

@@ -1,11 +1,11 @@
 //! Envelopes travel in values that version 0.4.0 decodes, and that it never sends.
 
 use super::StoreMessage;
-use crate::encoding::golden;
 use crate::short_forms::put;
 use kvraft::rsm::internal::Envelope;
 use kvraft::rsm::{Message, PartMessage};
 use kvraft::store::{Command, Response, Values};
+use support::encoding::golden;
 
 fn envelope() -> Envelope {
     Envelope::new(7, &"hi")
@@ -22,8 +22,8 @@ fn a_message_is_a_part_of_a_reserved_set() {
 
 #[test]
 fn a_response_is_a_page_with_a_key_twice() {
-    let response = envelope().into_response();
-    assert_eq!(Envelope::from_response(&response), Some(envelope()));
+    let response = Response::carrying(envelope());
+    assert_eq!(response.envelope(), Some(envelope()));
     golden(&response, &[3, 4, 0, 0, 1, 7, 3, 2, b'h', b'i', 1]);
 }
 
@@ -44,7 +44,7 @@ fn other_responses_are_no_envelopes() {
     let page = values.apply(&Command::Scan { after: None, limit: 10 });
     assert!(matches!(&page, Response::Keys { keys, is_last: true } if keys.len() == 4), "{page:?}");
     for response in [page, Response::WRONG_TYPE, Response::Stored] {
-        assert_eq!(Envelope::from_response(&response), None, "{response:?}");
+        assert_eq!(response.envelope(), None, "{response:?}");
     }
 }
 

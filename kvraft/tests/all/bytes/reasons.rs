@@ -1,10 +1,10 @@
 //! The reasons of membership changes are encoded as the sentences of version 0.4.0.
 
-use crate::encoding::golden;
 use kvraft::rsm::internal::{ChangeOutcome, RefusalReason, WaitReason};
 use labgob::encode;
 use labrpc::NodeId;
 use raft::ChangeError;
+use support::encoding::golden;
 
 const ONE: NodeId = NodeId::new(0);
 const THREE: NodeId = NodeId::new(2);

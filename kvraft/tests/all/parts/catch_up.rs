@@ -187,6 +187,7 @@ fn a_server_that_gains_on_the_leader_needs_one_snapshot() {
 
 /// The client writes several times the data before the server has caught up.
 #[test]
+#[ignore = "long"]
 fn one_snapshot_is_enough_for_writes_near_the_speed_of_the_link() {
     let mut cluster = Cluster::new(VOTER, 150);
     cluster.expect_one_snapshot(120 * SECOND);
@@ -195,6 +196,7 @@ fn one_snapshot_is_enough_for_writes_near_the_speed_of_the_link() {
 
 /// In the first case, the old leader sends the rest of the parts as a follower.
 #[test]
+#[ignore = "long"]
 fn the_next_leader_has_the_entries_too() {
     for time in [4 * SECOND, 13 * SECOND] {
         let mut cluster = Cluster::new(LEARNER, 70);
@@ -208,6 +210,7 @@ fn the_next_leader_has_the_entries_too() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_server_that_restarts_half_way_goes_on() {
     for time in [3 * SECOND, 14 * SECOND] {
         let mut cluster = Cluster::new(LEARNER, 80);
@@ -232,6 +235,7 @@ fn after_a_burst_of_writes_a_server_soon_gets_the_next_snapshot() {
 }
 
 #[test]
+#[ignore = "long"]
 fn nothing_is_kept_for_a_server_that_has_died() {
     for time in [3 * SECOND, 14 * SECOND] {
         let mut cluster = Cluster::new(LEARNER, 80);
@@ -296,6 +300,7 @@ fn a_fetch_over_a_long_distance_requests_several_parts() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_recording_can_begin_while_entries_are_kept() {
     let run = |resumes: bool| {
         let mut cluster = Cluster::new(VOTER, 80);

@@ -33,8 +33,8 @@ pub enum Command {
     Wakeup,
     /// Retries the operation that was refused or is in progress, after this many milliseconds.
     Retry { pause: u64 },
-    /// Replaces the servers.
-    Servers { servers: Vec<u16> },
+    /// Replaces the servers. On Windows, the derived parser of a `Vec<u16>` doesn't compile.
+    Servers { servers: Vec<u32> },
     /// Takes the outcome and shows it.
     Take,
     /// Shows when the clerk wants to be woken.
@@ -84,7 +84,7 @@ impl goldenscript::Runner for ScriptRunner {
                 self.step(|clerk, cx| clerk.retry(cx, Duration::from_millis(*pause)));
             }
             Command::Servers { servers } => {
-                self.clerk.set_servers(servers.iter().copied().map(NodeId::new).collect());
+                self.clerk.set_servers(servers.iter().map(|&it| NodeId::new(it as u16)).collect());
             }
             Command::Take => {
                 let taken = self.clerk.take_reply();

@@ -431,14 +431,14 @@ pub fn sync_around(journal: &mut Journal, meanwhile: impl FnOnce(&mut Journal)) 
 
 #[test]
 fn a_power_cut_leaves_the_state_before_or_after_a_batch() {
-    for seed in 0..40 {
+    for seed in 0..support::long::cases(40) {
         run(seed, false);
     }
 }
 
 #[test]
 fn writes_during_a_sync_belong_to_the_next_batch() {
-    for seed in 40..70 {
+    for seed in (40..).take(support::long::cases(30)) {
         run(seed, true);
     }
 }

@@ -76,7 +76,7 @@ impl Journal {
 
     /// Returns how much larger the next state can be than the parts of the last one. Everything in
     /// the log can add to it.
-    fn growth(&self) -> u64 {
+    pub(super) fn growth(&self) -> u64 {
         (self.disk.snapshot().len() + self.disk.raft_state_bytes()) as u64
     }
 

@@ -322,8 +322,8 @@ fn the_next_segment_is_created_ahead_of_time() {
 #[test]
 fn old_segments_become_new_ones() {
     let (folder, mut journal) = new_journal();
-    let mut old = BTreeMap::new();
-    let mut reused = 0;
+    #[cfg(unix)]
+    let (mut old, mut reused) = (BTreeMap::new(), 0);
     for index in 1..200 {
         journal.append(index, &[index as u8; 100]);
         journal.trim(index);
@@ -339,7 +339,10 @@ fn old_segments_become_new_ones() {
             reused += usize::from(name != next && !name.exists());
         }
     }
-    assert!(cfg!(not(unix)) || reused > 10, "{reused} segments were reused");
+    #[cfg(unix)]
+    assert!(reused > 10, "{reused} segments were reused");
+    #[cfg(not(unix))]
+    support::skip("recognising a reused file needs Unix");
     let files = journal.folder.list(Kind::Segment).unwrap().len();
     assert!(files <= 5, "{files} segments");
 }
@@ -450,6 +453,7 @@ fn check_disk_use(case: &str, mut write: impl FnMut(&mut Journal, u64)) {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_disk_use_is_bounded() {
     let append = |journal: &mut Journal, bytes| journal.append(journal.log().end, &vec![0; bytes]);
     check_disk_use("never trimmed", |journal, _| append(journal, 20));

@@ -62,6 +62,11 @@ impl Writer {
         self.full.iter().map(|(_, bytes)| bytes).sum::<u64>() + self.current.bytes
     }
 
+    /// Returns how much the segments can take, if one stays unused.
+    pub fn room_beside_reserve(&self) -> u64 {
+        (self.current.room() + self.spare.bytes_on_disk()).saturating_sub(self.segment_bytes)
+    }
+
     /// Encodes the next batch. `is_urgent` says that a full disk needs the space of the oldest
     /// segment.
     pub fn encode(

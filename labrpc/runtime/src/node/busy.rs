@@ -4,18 +4,10 @@ use super::{Node, Running};
 use crate::clients::Frontend;
 use crate::frame::{Kind, write_frame};
 use crate::peers::limit_silence;
-use crate::pulse::{Pulse, PulseOptions, Target};
+use crate::pulse::{Pulse, PulseOptions, Target, TimerRule};
 use crate::stopper::Stopper;
 use labrpc::{Instant, Process, Wire};
 use std::collections::BTreeMap;
-use std::time::Duration;
-
-/// After a turn of this length, the node reads messages before it calls the timer. It would take
-/// the others for dead.
-const LONG_TURN: Duration = Duration::from_millis(50);
-
-/// After this many long turns in a row, the node calls the timer nevertheless.
-const MAX_LONG_TURNS: u32 = 4;
 
 /// Lets a node send pulses while it is busy: see `pulse.rs`.
 pub fn send_pulses(node: &mut Node, options: PulseOptions) {
@@ -33,8 +25,7 @@ pub(super) struct Busy {
     is_patient: bool,
     /// When the node last asked for events.
     polled_at: Option<Instant>,
-    /// For how many turns in a row the timer has been put off.
-    long_turns: u32,
+    timer: TimerRule,
 }
 
 impl Busy {
@@ -55,10 +46,7 @@ impl Busy {
 
     /// Returns whether a timer that is due must wait for the next turn.
     pub fn puts_off_timer(&mut self, now: Instant) -> bool {
-        let is_long = self.polled_at.is_some_and(|at| now >= at + LONG_TURN)
-            && self.long_turns < MAX_LONG_TURNS;
-        self.long_turns = if is_long { self.long_turns + 1 } else { 0 };
-        is_long
+        self.timer.puts_off(now.since(self.polled_at.unwrap_or(now)))
     }
 
     /// Notes that the loop waits for a sync of this many bytes.

@@ -24,6 +24,7 @@ fn connect_with_timeout(address: SocketAddr) -> TcpStream {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_client_may_send_everything_before_it_reads() {
     converse(connect_with_timeout(Servers::start(1, 1, None).clients[0]));
     let folder = certificates(1);

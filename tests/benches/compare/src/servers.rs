@@ -4,12 +4,13 @@ use crate::proxy::Proxy;
 use std::error::Error;
 use std::fs::{self, File};
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{self, Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
+use support::ports::free_ports;
 
 /// How long servers may take until they have a leader.
 const START_LIMIT: Duration = Duration::from_secs(30);
@@ -115,7 +116,8 @@ impl Cluster {
             format!("compare-{}-{}", process::id(), CLUSTERS.fetch_add(1, Ordering::Relaxed));
         let (folder, servers) =
             (std::env::current_dir()?.join(name), if kind == Kind::Redis { 1 } else { 3 });
-        let mut ports = free_ports(2 * servers)?;
+        let first = free_ports(u16::try_from(2 * servers)?);
+        let mut ports: Vec<u16> = (first..).take(2 * servers).collect();
         let (mut public, mut proxies) = (ports.split_off(servers), Vec::new());
         if delays.round_trip.is_zero() {
             public.clone_from(&ports);
@@ -134,7 +136,7 @@ impl Cluster {
 
     /// Chooses the port of one more server. Returns its number and that port.
     pub fn add_port(&mut self) -> Result<(usize, u16), Box<dyn Error>> {
-        let port = free_ports(1)?[0];
+        let port = free_ports(1);
         self.ports.push(port);
         self.public.push(port);
         Ok((self.ports.len() - 1, port))
@@ -246,15 +248,4 @@ fn ask(port: u16, question: &str) -> std::io::Result<String> {
     let mut answer = String::new();
     socket.read_to_string(&mut answer)?;
     Ok(answer)
-}
-
-/// Returns ports that are free together with those for other servers. All are below the range from
-/// which the system takes ports for outgoing connections.
-fn free_ports(count: usize) -> Result<Vec<u16>, Box<dyn Error>> {
-    let is_free = |port: &u16| {
-        [*port, port + PEER].iter().all(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
-    };
-    let first = 20_000 + (process::id() % 200) as u16 * 10;
-    let ports: Vec<u16> = (first..22_700).filter(is_free).take(count).collect();
-    if ports.len() < count { Err("no free ports from 20000 to 22700".into()) } else { Ok(ports) }
 }

@@ -12,7 +12,7 @@ const PLATFORMS: &str = "Platforms and other tools";
 
 /// Grade submissions: run students' labs in a sandbox, on public and hidden seeds
 #[derive(Debug, Parser)]
-#[command(name = "grader", max_term_width = 100)]
+#[command(name = "grader", version = labgob::internal::RELEASE, max_term_width = 100)]
 pub struct Arguments {
     /// Submissions: folders or archives (.zip, .tar, .tar.gz, .tgz) with a repository, a lab's
     /// folder or its `src`. Or one folder or zip with the submissions of all students
@@ -119,4 +119,16 @@ fn percent(text: &str) -> Result<u64, String> {
         return Err("write a percentage from 0 to 100".into());
     }
     Ok(hundredths)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Arguments;
+    use clap::Parser;
+
+    #[test]
+    fn version_names_the_release() {
+        let output = Arguments::try_parse_from(["grader", "--version"]).map(drop).unwrap_err();
+        assert_eq!(output.to_string(), format!("grader {}\n", labgob::internal::RELEASE));
+    }
 }

@@ -175,11 +175,9 @@ fn skeletons_compile_in_the_grader_with_only_the_given_solutions() {
 #[ignore = "takes minutes, because it compiles a submission"]
 fn the_textbook_solution_gets_all_points() {
     let folder = tempfile::tempdir().unwrap();
-    let (student, textbook) = (folder.path().join("student"), root().join("tests/textbook"));
+    let student = folder.path().join("student");
     hand_out(&student, "lab3", "lab2");
-    for file in ["src/clerk.rs", "src/message.rs", "src/server.rs"] {
-        fs::copy(textbook.join(file), student.join("docs/labs/lab3").join(file)).unwrap();
-    }
+    handout::solve_lab3(&root(), &student.join("docs/labs/lab3")).unwrap();
     let grader = command(&[student.to_str().unwrap()]);
     assert_eq!(points(grader, &folder.path().join("grades")), ["student 100.00/100 graded"]);
 }

@@ -1,19 +1,17 @@
 //! A student's hand-out, cluster and Redis client.
 
-use crate::deadline;
 use handout::Course;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
-use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
+use support::deadline;
+use support::ports::{free_ports, is_free};
+use support::resp::Reply;
 use tempfile::TempDir;
-
-/// Linux gives none of these ports to outgoing connections, which could otherwise take the port of
-/// a server that is down.
-const PORTS: std::ops::Range<u16> = 8_200..8_900;
 
 /// A cluster has six ports.
 const CLUSTER_PORTS: u16 = 6;
@@ -22,24 +20,8 @@ pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-fn listen(port: u16) -> Option<TcpListener> {
-    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok()
-}
-
 fn are_free(first: u16) -> bool {
-    (first..first + CLUSTER_PORTS).all(|port| listen(port).is_some())
-}
-
-/// Finds ports for a cluster. Returns the first, and a seventh port that keeps other runs away.
-fn reserve_ports() -> (u16, TcpListener) {
-    for first in PORTS.step_by(10) {
-        if let Some(lock) = listen(first + CLUSTER_PORTS)
-            && are_free(first)
-        {
-            return (first, lock);
-        }
-    }
-    panic!("no seven ports in a row are free in {PORTS:?}");
+    (first..first + CLUSTER_PORTS).all(is_free)
 }
 
 /// A hand-out with lab 3, and what its cluster needs.
@@ -52,7 +34,6 @@ pub struct Student {
     home: TempDir,
     /// The port of the first server.
     pub port: u16,
-    _port_lock: TcpListener,
     _hand_out_lock: File,
 }
 
@@ -70,13 +51,11 @@ impl Student {
         let course = Course::new(&["lab3".into()], &["lab2".into()]).unwrap();
         let written = handout::write(&root(), &course, &folder).unwrap();
         assert!(written.kept_files.is_empty(), "{} was edited: delete it", folder.display());
-        let (port, port_lock) = reserve_ports();
         Self {
             lab,
             target: temporary.join("course"),
             home: tempfile::tempdir().unwrap(),
-            port,
-            _port_lock: port_lock,
+            port: free_ports(CLUSTER_PORTS),
             _hand_out_lock: hand_out_lock,
         }
     }
@@ -97,11 +76,7 @@ impl Student {
     }
 
     pub fn copy_textbook(&self) {
-        for file in ["src/clerk.rs", "src/message.rs", "src/server.rs"] {
-            // `fs::copy` can keep the file's old time, and cargo would then not compile it.
-            let text = fs::read(root().join("tests/textbook").join(file)).unwrap();
-            fs::write(self.lab.join(file), text).unwrap();
-        }
+        handout::solve_lab3(&root(), &self.lab).unwrap();
     }
 
     pub fn edit(&self, file: &str, old: &str, new: &str) {
@@ -238,9 +213,10 @@ pub fn ask(port: u16, words: &[&str]) -> Option<String> {
     }
     let mut socket = connect(port)?;
     socket.write_all(&request).ok()?;
-    let mut lines = BufReader::new(socket).lines();
-    let first = lines.next()?.ok()?;
-    if first.starts_with('$') { lines.next()?.ok() } else { Some(first) }
+    match Reply::read(&mut BufReader::new(socket)).ok()? {
+        value @ Reply::Text(b'$', _) => Some(value.words()),
+        other => Some(other.to_string()),
+    }
 }
 
 /// Repeats a command that changes nothing until it gets a reply other than a timeout.

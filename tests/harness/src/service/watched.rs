@@ -3,11 +3,9 @@
 //! A service need not be [`Send`], so the test can't run it on another thread and give up. Instead, another thread watches
 //! the test, and prints what the service is doing if that takes long. This never changes the result of a test.
 
-use kvraft::rsm::internal::Ask;
-use kvraft::rsm::{ClientId, Outcome, Service, Sessions, Stamp};
-use labgob::Bytes;
+use kvraft::rsm::internal::{Hooks, Wrapper};
+use kvraft::rsm::{Outcome, Service, Sessions, Stamp};
 use labrpc::{NodeId, SimTime};
-use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{self, Write};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};
@@ -115,6 +113,8 @@ impl<S: Service> Service for Watched<S> {
     type Op = S::Op;
     type Reply = S::Reply;
 
+    const HOOKS: Hooks<Self> = Hooks::FORWARDED;
+
     fn apply(&mut self, op: &S::Op) -> Outcome<S::Reply> {
         let set = |applying| {
             let mut place = lock(&self.place);
@@ -219,10 +219,6 @@ impl<S: Service> Service for Watched<S> {
         S::checks_encoding()
     }
 
-    fn undecodable_reply() -> Option<Self::Reply> {
-        S::undecodable_reply()
-    }
-
     fn on_entry(&mut self, index: raft::Index) {
         self.service.on_entry(index);
     }
@@ -230,53 +226,25 @@ impl<S: Service> Service for Watched<S> {
     fn fault(&self) -> Option<&str> {
         self.service.fault()
     }
+}
 
-    fn runs_at_leader(op: &S::Op) -> bool {
-        S::runs_at_leader(op)
+impl<S: Service> Wrapper for Watched<S> {
+    type Inner = S;
+
+    fn inner(&self) -> &S {
+        &self.service
     }
 
-    fn runs_at_leader_from(&self, op: &S::Op) -> Option<u16> {
-        self.service.runs_at_leader_from(op)
+    fn inner_mut(&mut self) -> &mut S {
+        &mut self.service
     }
 
-    fn may_exceed_limits(&self, write: &S::Op, unapplied: Option<usize>) -> bool {
-        self.service.may_exceed_limits(write, unapplied)
+    fn inner_op(op: &S::Op) -> &S::Op {
+        op
     }
 
-    fn may_span_entries(op: &S::Op) -> bool {
-        S::may_span_entries(op)
-    }
-
-    fn asks_for_turn(op: &S::Op) -> Option<Ask> {
-        S::asks_for_turn(op)
-    }
-
-    fn sender(op: &S::Op) -> Option<ClientId> {
-        S::sender(op)
-    }
-
-    fn ends_turn(op: &S::Op) -> bool {
-        S::ends_turn(op)
-    }
-
-    fn may_change(op: &S::Op, keys: &BTreeSet<Bytes>) -> bool {
-        S::may_change(op, keys)
-    }
-
-    fn fixed_addresses(&self) -> Option<&[String]> {
-        self.service.fixed_addresses()
-    }
-
-    fn identify(op: &S::Op) -> Option<(u64, S::Reply)> {
-        S::identify(op)
-    }
-
-    fn state_level(&mut self) -> Option<&mut u16> {
-        self.service.state_level()
-    }
-
-    fn save_error(&self) -> Option<&str> {
-        self.service.save_error()
+    fn outer_reply(reply: S::Reply) -> S::Reply {
+        reply
     }
 }
 
@@ -285,13 +253,13 @@ mod tests {
     /// A method with a default that isn't forwarded would be tested in place of the service's own.
     #[test]
     fn all_methods_are_forwarded() {
-        let methods = |text: &str, start: &str| -> super::BTreeSet<String> {
+        let methods = |text: &str, start: &str| -> std::collections::BTreeSet<String> {
             let text = text.split(start).nth(1).expect("the start");
             let lines = text.lines().take_while(|line| *line != "}");
             let names = lines.filter_map(|line| line.strip_prefix("    fn ")?.split('(').next());
             names.map(str::to_string).collect()
         };
-        let service = include_str!("../../../../kvraft/src/rsm/service.rs");
+        let service = include_str!("../../../../kvraft/rsm/src/service.rs");
         assert_eq!(
             methods(include_str!("watched.rs"), "Service for Watched<S> {"),
             methods(service, "pub trait Service: Clone + Debug {")

@@ -1,10 +1,11 @@
 //! Arguments that several commands have in common.
 
 use super::text::parse_range;
-use super::toolkit::{Console, Stop};
+use super::toolkit::{Console, Stop, bad};
 use clap::{Args, ValueEnum, value_parser};
 use kvraft::rsm::Reads;
 use scenarios::catalogue::{Catalogue, Selection, Unknown};
+use scenarios::internal::{explain_other_year, part_in_year, with_year};
 use std::ops::Range;
 
 /// The options that select seeds. At most one can be given. Without any, each command runs a default number of seeds.
@@ -95,21 +96,44 @@ impl ReadMode {
     }
 }
 
+/// The option `--year`: the numbering of labs and parts.
+#[derive(Debug, Args)]
+pub struct Numbering {
+    /// Read parts, labs and Go tests as in the course of this year [default: the numbers 2A to 4B]
+    ///
+    /// Until 2023, Raft is lab 2, the key/value service lab 3, and sharding lab 4. Since 2024, they
+    /// are the labs 3, 4 and 5, and lab 2 is a single server. The labs 2, 4 and 5 changed in 2025.
+    /// If no scenario is named, all labs of the year are selected.
+    #[arg(long, value_name = "YEAR", value_parser = value_parser!(u16).range(2000..))]
+    pub year: Option<u16>,
+}
+
+impl Numbering {
+    /// Returns the catalogue with this numbering. Fails if it has no lab of the year.
+    pub fn apply(&self, catalogue: Catalogue) -> Result<Catalogue, Stop> {
+        if let Some(year) = self.year
+            && catalogue.cases().iter().all(|case| part_in_year(&case.scenario, year).is_none())
+        {
+            return Err(bad(format!("this program tests no lab of {year}; omit --year")));
+        }
+        Ok(with_year(catalogue, self.year))
+    }
+}
+
 /// Returns the scenarios that match `patterns`, and prints a note for each Go test that matches several scenarios.
 pub fn choose<'a>(
     catalogue: &'a Catalogue,
     patterns: &[String],
     console: &mut Console<'_>,
 ) -> Result<Selection<'a>, Stop> {
-    let selection = catalogue.resolve(patterns)?;
+    let selection = catalogue.resolve(patterns).map_err(|it| no_match(catalogue, &it))?;
     for note in &selection.notes {
         console.say(note);
     }
     Ok(selection)
 }
 
-impl From<Unknown> for Stop {
-    fn from(unknown: Unknown) -> Self {
-        Self::BadUse(unknown.to_string())
-    }
+/// Returns the error for a pattern that matches nothing.
+pub fn no_match(catalogue: &Catalogue, unknown: &Unknown) -> Stop {
+    bad(explain_other_year(catalogue, &unknown.pattern).unwrap_or_else(|| unknown.to_string()))
 }

@@ -4,7 +4,7 @@
 //! affect each other through global state, they give different results the second time.
 
 use super::DEFAULT_DETERMINISM_SEEDS;
-use super::arguments::{ReadMode, SeedOptions, choose};
+use super::arguments::{Numbering, ReadMode, SeedOptions, choose};
 use super::diff::difference;
 use super::explain;
 use super::pool::{Order, Plan, Progress};
@@ -30,6 +30,8 @@ pub struct Arguments {
     #[arg(value_name = "SCENARIO")]
     patterns: Vec<String>,
     #[command(flatten)]
+    numbering: Numbering,
+    #[command(flatten)]
     seeds: SeedOptions,
     #[command(flatten)]
     jobs: Jobs,
@@ -42,7 +44,7 @@ pub fn determinism(
     arguments: &Arguments,
     console: &mut Console<'_>,
 ) -> Result<u8, Stop> {
-    let catalogue = arguments.reads.apply(catalogue);
+    let catalogue = arguments.numbering.apply(arguments.reads.apply(catalogue))?;
     let (scenarios, fuzz) = selected(&catalogue, &arguments.patterns, console)?;
     let cases: Vec<&Case> = scenarios.iter().copied().chain(&fuzz).collect();
     let range = arguments.seeds.range(DEFAULT_DETERMINISM_SEEDS);

@@ -1,6 +1,6 @@
 //! `lab list`: lists scenarios.
 
-use super::arguments::{ReadMode, choose};
+use super::arguments::{Numbering, ReadMode, choose};
 use super::text::{WIDTH, count, wrap};
 use super::toolkit::{Console, Stop, WELL};
 use clap::Args;
@@ -11,9 +11,11 @@ use std::fmt::Write;
 
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// What to list: a part, a lab, a scenario or the name of a Go test; all scenarios if omitted
+    /// What to list: a part, a lab, a crate, a scenario or a Go test; all scenarios if omitted
     #[arg(value_name = "SCENARIO")]
     patterns: Vec<String>,
+    #[command(flatten)]
+    numbering: Numbering,
     /// Print a JSON array with one object for each scenario
     #[arg(long)]
     json: bool,
@@ -39,7 +41,7 @@ pub fn list(
     arguments: &Arguments,
     console: &mut Console<'_>,
 ) -> Result<u8, Stop> {
-    let catalogue = arguments.reads.apply(catalogue);
+    let catalogue = arguments.numbering.apply(arguments.reads.apply(catalogue))?;
     let cases = choose(&catalogue, &arguments.patterns, console)?.cases;
     if arguments.json {
         let objects: Vec<String> = cases.iter().map(|case| object(case)).collect();

@@ -14,7 +14,7 @@ mod recorded {
     }
 }
 
-use super::arguments::RunMode;
+use super::arguments::{Numbering, RunMode, no_match};
 use super::explain;
 use super::text::{count, parse_node, parse_seconds, thousands};
 use super::toolkit::{Console, FAILED, Stop, WELL, bad, cannot_write};
@@ -24,7 +24,7 @@ use harness::run::{Options, Report};
 use harness::viewer;
 use labrpc::{Event, Record, Trace};
 use linearizability::{DEFAULT_LIMIT, Kv, KvOperation, Verdict, check_kv, html, to_json_lines};
-use scenarios::catalogue::Catalogue;
+use scenarios::catalogue::{Catalogue, NotOne};
 use scenarios::fuzz::AnyCase;
 use std::fmt::Display;
 use std::fs::{self, File};
@@ -73,6 +73,8 @@ pub struct Arguments {
     step_timeout: u64,
     #[command(flatten)]
     mode: RunMode,
+    #[command(flatten)]
+    numbering: Numbering,
 }
 
 pub fn replay(
@@ -87,7 +89,7 @@ pub fn replay(
     if arguments.hide_data {
         return Err(bad("--hide-data is for recordings of real servers".to_string()));
     }
-    let catalogue = &arguments.mode.apply(catalogue);
+    let catalogue = &arguments.numbering.apply(arguments.mode.apply(catalogue))?;
     let (run, command) = target(catalogue, arguments)?;
     for note in catalogue.resolve(&[&arguments.name]).map(|it| it.notes).unwrap_or_default() {
         console.say(format_args!("{note}; this is the first"));
@@ -193,7 +195,10 @@ fn target(catalogue: &Catalogue, arguments: &Arguments) -> Result<(TimedRun, Str
         };
         return Ok((run, format!("{} replay {name}", catalogue.program())));
     }
-    let case = catalogue.resolve_one(name).map_err(|error| bad(error.to_string()))?;
+    let case = catalogue.resolve_one(name).map_err(|error| match error {
+        NotOne::Unknown(unknown) => no_match(catalogue, &unknown),
+        NotOne::Several { .. } => bad(error.to_string()),
+    })?;
     let Some(seed) = arguments.seed else {
         return Err(bad(format!("add --seed N to say which run of {} to replay", case.name())));
     };

@@ -1,7 +1,8 @@
 //! `lab run`: runs scenarios with many seeds on all cores.
 
-use super::arguments::{RunMode, SeedOptions, choose};
+use super::arguments::{Numbering, RunMode, SeedOptions, choose};
 use super::grade::Grade;
+use super::parts::PartTable;
 use super::pool::{Order, Plan, Progress};
 use super::results::ResultsFile;
 use super::text::{count, seeds, stretch, thousands};
@@ -31,10 +32,12 @@ Columns of the table (averages per seed):
 
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// What to run: a part (2a), a lab (2), a scenario (`figure_8_2c`) or the name of a Go test; all scenarios
-    /// if omitted
+    /// What to run: a part (2a), a lab (2), a crate (raft, kvraft, shardmaster, shardkv, kvsrv), a
+    /// scenario (`figure_8_2c`) or the name of a Go test; all scenarios if omitted
     #[arg(value_name = "SCENARIO")]
     patterns: Vec<String>,
+    #[command(flatten)]
+    numbering: Numbering,
     #[command(flatten)]
     seeds: SeedOptions,
     #[command(flatten)]
@@ -54,26 +57,20 @@ pub fn run(
     arguments: &Arguments,
     console: &mut Console<'_>,
 ) -> Result<u8, Stop> {
-    let catalogue = &arguments.mode.apply(catalogue);
+    let catalogue = &arguments.numbering.apply(arguments.mode.apply(catalogue))?;
     let cases = &choose(catalogue, &arguments.patterns, console)?.cases;
     let range = arguments.seeds.range(DEFAULT_SEEDS);
     let mut json = arguments.json.as_deref().map(ResultsFile::create).transpose()?;
     let plan = Plan { cases, seeds: range, jobs: arguments.jobs.count(), order: Order::Ascending };
     let name_width = cases.iter().map(|case| case.name().len()).max().unwrap_or_default();
 
-    writeln!(
-        console.out,
-        "{}, {}, on {} (--help explains the columns)\n",
-        count(cases.len(), "scenario"),
-        seeds(&plan.seeds),
-        count(plan.jobs, "thread"),
-    )?;
-    writeln!(console.out, "{}", table_head(name_width))?;
-    console.out.flush()?;
+    print_head(&plan, name_width, console)?;
 
     let start = Stopwatch::now();
     let (mut total, mut failures, mut scenarios) = (Sum::default(), Vec::new(), 0);
     let mut grade = Grade::default();
+    let mut parts = PartTable::new(arguments.numbering.year);
+    let mut first_failure = None;
     let progress = Progress::new(plan.runs(), console.progress);
     let finished = |case: &Case, runs: Vec<Report>| {
         scenarios += 1;
@@ -84,6 +81,10 @@ pub fn run(
         for run in &runs {
             sum.add(run);
             total.add(run);
+        }
+        parts.add(&case.scenario, sum.runs, sum.failed);
+        if let Some(run) = runs.iter().find(|run| run.outcome.is_err()) {
+            first_failure.get_or_insert((case.name(), run.seed));
         }
         grade.add(case, sum.runs - sum.failed, sum.runs);
         writeln!(console.out, "{}", table_row(name_width, case, &sum))?;
@@ -101,8 +102,20 @@ pub fn run(
         json.finish()?;
     }
     let seeds_per_scenario = plan.seeds.end - plan.seeds.start;
-    writeln!(console.out, "\n{}", total.summary(scenarios, failures.len()))?;
-    writeln!(console.out, "{}", total.figures(seeds_per_scenario, elapsed))?;
+    let summary = total.summary(scenarios, failures.len());
+    let figures = total.figures(seeds_per_scenario, elapsed);
+    if parts.has_several_parts() {
+        writeln!(console.out, "\n{figures}\n\n{parts}\n{summary}")?;
+        if let Some((name, seed)) = first_failure {
+            let replay = catalogue.replay_command(name, seed);
+            writeln!(
+                console.out,
+                "Each failure is described above. To replay the first:\n  {replay}"
+            )?;
+        }
+    } else {
+        writeln!(console.out, "\n{summary}\n{figures}")?;
+    }
     if total.runs < plan.runs() && !arguments.fail_fast {
         let skipped = count((plan.runs() - total.runs) as usize, "run");
         writeln!(console.out, "{skipped} skipped after the endless loop")?;
@@ -114,11 +127,37 @@ pub fn run(
         print_objection(catalogue, &plan, console)?;
     }
     if arguments.seeds.is_default() && total.failed == 0 {
-        let command = [&["run".to_string()], &arguments.patterns[..]].concat().join(" ");
-        let program = catalogue.program();
-        writeln!(console.out, "For more seeds: {program} {command} --seeds 1000")?;
+        print_hint(catalogue, arguments, console)?;
     }
     Ok(if total.failed == 0 { WELL } else { FAILED })
+}
+
+fn print_head(plan: &Plan<'_>, name_width: usize, console: &mut Console<'_>) -> Result<(), Stop> {
+    writeln!(
+        console.out,
+        "{}, {}, on {} (--help explains the columns)\n",
+        count(plan.cases.len(), "scenario"),
+        seeds(&plan.seeds),
+        count(plan.jobs, "thread"),
+    )?;
+    writeln!(console.out, "{}", table_head(name_width))?;
+    console.out.flush()?;
+    Ok(())
+}
+
+/// Prints the command that runs the same scenarios on more seeds.
+fn print_hint(
+    catalogue: &Catalogue,
+    arguments: &Arguments,
+    console: &mut Console<'_>,
+) -> Result<(), Stop> {
+    let mut command = [&["run".to_string()], &arguments.patterns[..]].concat().join(" ");
+    if let Some(year) = arguments.numbering.year {
+        let _ = write!(command, " --year {year}");
+    }
+    let program = catalogue.program();
+    writeln!(console.out, "For more seeds: {program} {command} --seeds 1000")?;
+    Ok(())
 }
 
 /// Runs the first seed of each scenario as the grader does, and prints the first failure.

@@ -2,10 +2,14 @@
 //!
 //! ```
 //! # use lab::raft::Raft as MyRaft;
-//! lab::raft_tests!(MyRaft); // the tests of lab 2: `cargo test 2a`
+//! lab::raft_tests!(MyRaft); // the tests of lab 2: `cargo test 2A`
 //! lab::raft_tests_2x!(MyRaft); // more, for bugs that the labs' own tests miss
 //! # fn main() {}
 //! ```
+//!
+//! A test's path has its part, its scenario and its Go test in the numbering 2A to 4B, as in
+//! `lab_2C::figure_8_2c::TestFigure82C`. So `cargo test` takes `2C`, `2c`, `figure_8` or
+//! `TestFigure8`. The tests of the labs since 2024 have only the names of their scenarios.
 //!
 //! Each test runs its scenario with [`DEFAULT_TEST_SEEDS`] seeds. `LAB_SEEDS=100 cargo test` runs the seeds 0 to 99 of
 //! each scenario, and `LAB_SEED=17 cargo test` only seed 17. The first seed is run twice, to check that your code is
@@ -34,7 +38,8 @@ pub const DEFAULT_TEST_SEEDS: u64 = 10;
 /// If a run fails, with a description of the failure, or if `LAB_SEED` or `LAB_SEEDS` is invalid.
 #[track_caller]
 pub fn check(catalogue: &Catalogue, name: &str) {
-    let seeds = match seeds_from(variable("LAB_SEED"), variable("LAB_SEEDS")) {
+    let default = catalogue.test_seeds().unwrap_or(DEFAULT_TEST_SEEDS);
+    let seeds = match seeds_from(variable("LAB_SEED"), variable("LAB_SEEDS"), default) {
         Ok(seeds) => seeds,
         Err(why) => panic!("{why}"),
     };
@@ -85,7 +90,11 @@ fn variable(name: &str) -> Option<String> {
     env::var_os(name).map(|value| value.to_string_lossy().into_owned())
 }
 
-fn seeds_from(seed: Option<String>, seeds: Option<String>) -> Result<Range<u64>, String> {
+fn seeds_from(
+    seed: Option<String>,
+    seeds: Option<String>,
+    default: u64,
+) -> Result<Range<u64>, String> {
     match (seed, seeds) {
         (Some(_), Some(_)) => Err("set LAB_SEED or LAB_SEEDS, not both".to_string()),
         (Some(value), None) => match value.trim().parse::<u64>() {
@@ -96,7 +105,7 @@ fn seeds_from(seed: Option<String>, seeds: Option<String>) -> Result<Range<u64>,
             Ok(count) if count > 0 => Ok(0..count),
             _ => Err(format!("LAB_SEEDS={value}: expected a number of seeds such as 100")),
         },
-        (None, None) => Ok(0..DEFAULT_TEST_SEEDS),
+        (None, None) => Ok(0..default),
     }
 }
 
@@ -104,18 +113,20 @@ fn seeds_from(seed: Option<String>, seeds: Option<String>) -> Result<Range<u64>,
 ///
 /// The tests have the names of the scenarios, so `cargo test 2a` runs part 2A. A failing test prints a command that
 /// replays the run. The command begins with `cargo run --release --`. If your program is started in another way, pass
-/// that beginning as a second argument:
+/// that beginning as a second argument. `; seeds = 100` after the arguments sets the default
+/// number of seeds:
 ///
 /// ```
 /// # use lab::raft::Raft as MyRaft;
-/// lab::raft_tests!(MyRaft, "cargo run -p my-raft --release --");
+/// lab::raft_tests!(MyRaft, "cargo run -p my-raft --release --"; seeds = 100);
 /// # fn main() {}
 /// ```
 #[macro_export]
 macro_rules! raft_tests {
-    ($implementation:ty $(, $program:expr)? $(,)?) => {
-        $crate::part_tests! { [names_2a names_2b names_2c names_2d]
-            ($crate::Catalogue::of_raft::<$implementation>()$(.with_program($program))?)
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
+        $crate::numbered_tests! { [lab_2A: names_2a, lab_2B: names_2b, lab_2C: names_2c, lab_2D: names_2d]
+            ($crate::Catalogue::of_raft::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
         }
     };
 }
@@ -124,9 +135,10 @@ macro_rules! raft_tests {
 /// those of [`raft_tests!`].
 #[macro_export]
 macro_rules! raft_tests_2x {
-    ($implementation:ty $(, $program:expr)? $(,)?) => {
-        $crate::part_tests! { [names_2x]
-            ($crate::Catalogue::of_raft::<$implementation>()$(.with_program($program))?)
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
+        $crate::numbered_tests! { [lab_2X: names_2x]
+            ($crate::Catalogue::of_raft::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
         }
     };
 }
@@ -143,9 +155,10 @@ macro_rules! raft_tests_2x {
 /// ```
 #[macro_export]
 macro_rules! kv_tests {
-    ($implementation:ty $(, $program:expr)? $(,)?) => {
-        $crate::part_tests! { [names_3a names_3b]
-            ($crate::Catalogue::of_kv::<$implementation>()$(.with_program($program))?)
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
+        $crate::numbered_tests! { [lab_3A: names_3a, lab_3B: names_3b]
+            ($crate::Catalogue::of_kv::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
         }
     };
 }
@@ -154,9 +167,10 @@ macro_rules! kv_tests {
 /// those of [`kv_tests!`].
 #[macro_export]
 macro_rules! kv_tests_3x {
-    ($implementation:ty $(, $program:expr)? $(,)?) => {
-        $crate::part_tests! { [names_3x]
-            ($crate::Catalogue::of_kv::<$implementation>()$(.with_program($program))?)
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
+        $crate::numbered_tests! { [lab_3X: names_3x]
+            ($crate::Catalogue::of_kv::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
         }
     };
 }
@@ -165,9 +179,10 @@ macro_rules! kv_tests_3x {
 /// second argument is explained at [`raft_tests!`].
 #[macro_export]
 macro_rules! master_tests {
-    ($implementation:ty $(, $program:expr)? $(,)?) => {
-        $crate::part_tests! { [names_4a]
-            ($crate::Catalogue::of_master::<$implementation>()$(.with_program($program))?)
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
+        $crate::numbered_tests! { [lab_4A: names_4a]
+            ($crate::Catalogue::of_master::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
         }
     };
 }
@@ -176,9 +191,10 @@ macro_rules! master_tests {
 /// second argument is explained at [`raft_tests!`].
 #[macro_export]
 macro_rules! shard_tests {
-    ($implementation:ty $(, $program:expr)? $(,)?) => {
-        $crate::part_tests! { [names_4b]
-            ($crate::Catalogue::of_shards::<$implementation>()$(.with_program($program))?)
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
+        $crate::numbered_tests! { [lab_4B: names_4b]
+            ($crate::Catalogue::of_shards::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
         }
     };
 }
@@ -187,9 +203,10 @@ macro_rules! shard_tests {
 /// those of [`shard_tests!`].
 #[macro_export]
 macro_rules! shard_tests_4x {
-    ($implementation:ty $(, $program:expr)? $(,)?) => {
-        $crate::part_tests! { [names_4x]
-            ($crate::Catalogue::of_shards::<$implementation>()$(.with_program($program))?)
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
+        $crate::numbered_tests! { [lab_4X: names_4x]
+            ($crate::Catalogue::of_shards::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
         }
     };
 }
@@ -198,9 +215,10 @@ macro_rules! shard_tests_4x {
 /// The optional second argument is explained at [`raft_tests!`].
 #[macro_export]
 macro_rules! once_tests {
-    ($implementation:ty $(, $program:expr)? $(,)?) => {
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
         $crate::part_tests! { [names_once]
-            ($crate::Catalogue::of_once::<$implementation>()$(.with_program($program))?)
+            ($crate::Catalogue::of_once::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
         }
     };
 }
@@ -209,9 +227,10 @@ macro_rules! once_tests {
 /// The optional second argument is explained at [`raft_tests!`].
 #[macro_export]
 macro_rules! versions_tests {
-    ($implementation:ty $(, $program:expr)? $(,)?) => {
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
         $crate::part_tests! { [names_versions names_lock]
-            ($crate::Catalogue::of_versions::<$implementation>()$(.with_program($program))?)
+            ($crate::Catalogue::of_versions::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
         }
     };
 }
@@ -220,9 +239,10 @@ macro_rules! versions_tests {
 /// The optional second argument is explained at [`raft_tests!`].
 #[macro_export]
 macro_rules! rsm_tests {
-    ($implementation:ty $(, $program:expr)? $(,)?) => {
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
         $crate::part_tests! { [names_rsm names_replicas names_snapshots]
-            ($crate::Catalogue::of_rsm::<$implementation>()$(.with_program($program))?)
+            ($crate::Catalogue::of_rsm::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
         }
     };
 }
@@ -231,22 +251,63 @@ macro_rules! rsm_tests {
 /// The optional second argument is explained at [`raft_tests!`].
 #[macro_export]
 macro_rules! moves_tests {
-    ($implementation:ty $(, $program:expr)? $(,)?) => {
+    ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {
         $crate::part_tests! { [names_moves names_recovery names_controllers]
-            ($crate::Catalogue::of_moves::<$implementation>()$(.with_program($program))?)
+            ($crate::Catalogue::of_moves::<$implementation>()
+                $(.with_program($program))? $(.with_test_seeds($seeds))?)
         }
     };
 }
 
-/// Creates a `#[test]` for each scenario name.
+/// Creates a `#[test]` for each scenario. Takes their names, which a list of Go tests may follow.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! scenario_tests {
-    ($catalogue:tt $($name:ident)*) => {
-        $(
+    (@one $catalogue:tt $name:ident) => {
+        #[test]
+        fn $name() {
+            $crate::cli::testing::check(&$catalogue, stringify!($name));
+        }
+    };
+    // The names of other years would match the wrong filter: `TestBasic4A` of 2024 is in part 3A.
+    (@one $catalogue:tt $name:ident $other_year:literal $($rest:tt)*) => {
+        $crate::scenario_tests! { @one $catalogue $name $($rest)* }
+    };
+    (@one $catalogue:tt $name:ident $go:ident $($rest:tt)*) => {
+        mod $name {
+            use super::*;
+
             #[test]
-            fn $name() {
+            fn $go() {
                 $crate::cli::testing::check(&$catalogue, stringify!($name));
+            }
+        }
+    };
+    ($catalogue:tt $($name:ident $([$($go:tt)*])?)*) => {
+        $($crate::scenario_tests! { @one $catalogue $name $($($go)*)? })*
+    };
+}
+
+/// Creates a module of tests for each part that has a number. Takes the names of the modules, each
+/// with the macro that lists its scenarios.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! numbered_tests {
+    ([$($part:ident: $names:ident),*] $catalogue:tt) => {
+        $(
+            #[cfg(test)]
+            #[allow(non_snake_case)]
+            mod $part {
+                pub(super) struct Solution;
+                $crate::part_tests! { [$names] (Solution::catalogue()) }
+            }
+
+            // Inside the module, a path such as `super::MyRaft` would mean something else.
+            #[cfg(test)]
+            impl $part::Solution {
+                fn catalogue() -> $crate::Catalogue {
+                    $catalogue
+                }
             }
         )*
     };
@@ -268,9 +329,9 @@ mod tests {
     #[test]
     fn the_environment_selects_seeds() {
         let seeds = |seed: Option<&str>, seeds: Option<&str>| {
-            seeds_from(seed.map(str::to_string), seeds.map(str::to_string))
+            seeds_from(seed.map(str::to_string), seeds.map(str::to_string), 3)
         };
-        assert_eq!(seeds(None, None), Ok(0..DEFAULT_TEST_SEEDS));
+        assert_eq!(seeds(None, None), Ok(0..3));
         assert_eq!(seeds(Some("17"), None), Ok(17..18));
         assert_eq!(seeds(None, Some("100")), Ok(0..100));
         for bad in ["", "x", "-1", "1.5", "18446744073709551615"] {

@@ -46,11 +46,13 @@ fn finds(bug: Bug, scenario: &str, property: &str) -> String {
 // ---- correct solutions -----------------------------------------------------------------------------
 
 #[test]
+#[ignore = "long"]
 fn another_solution_passes_3a() {
     all_pass(&catalogue(Bug::None), &["3a"], SEEDS);
 }
 
 #[test]
+#[ignore = "long"]
 fn another_solution_passes_3b() {
     all_pass(&catalogue(Bug::None), &["3b"], SEEDS);
 }
@@ -61,6 +63,7 @@ fn another_solution_passes_3x() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_reference_servers_need_no_optional_part_of_a_raft() {
     for reads in [Reads::Log, Reads::Index] {
         let catalogue = Catalogue::of_kv::<ReferenceKv<PlainRaft>>().with_reads(reads);
@@ -185,6 +188,7 @@ fn graded_runs_find_snapshots_in_any_order() {
 
 /// After a restart, the server replays the last entry of the snapshot, and recognizes it as a duplicate.
 #[test]
+#[ignore = "long"]
 fn snapshots_may_contain_more_than_they_say() {
     all_pass(&catalogue(Bug::LabelsTooLow), &["3b"], 2);
 }

@@ -325,7 +325,7 @@ fn students_test(scenario: &str, variables: &[(&str, &str)]) -> (bool, String) {
     let mut command = Command::new(env::current_exe().expect("this program"));
     command.args(["--exact", &test, "--nocapture"]);
     command.env_remove("LAB_SEED").env_remove("LAB_SEEDS").envs(variables.iter().copied());
-    let output = crate::deadline::long_output(&mut command);
+    let output = support::deadline::long_output(&mut command);
     let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
     assert!(text.contains(&format!("test {test} ... ")), "{text}");
     (output.status.success(), text.into_owned())

@@ -1,6 +1,6 @@
 //! Tests `lab check-history`.
 
-use crate::{deadline, expect, lab, path_in, refuse, texts};
+use crate::{expect, lab, path_in, refuse, texts};
 use lab::cli::{BAD_USE, FAILED, UNDECIDED, WELL};
 use linearizability::{KvOp, Operation, to_json_lines};
 use serde_json::{Value, json};
@@ -8,6 +8,7 @@ use std::fs;
 use std::io::Write;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use support::deadline;
 
 const GOOD: &str = r#"{"client": 1, "op": "put", "key": "k", "value": "a", "call": 1, "return": 3}
 {"client": 2, "op": "get", "key": "k", "output": "a", "call": 2, "return": 4}

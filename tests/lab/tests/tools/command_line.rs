@@ -1,7 +1,7 @@
 //! Tests the command line of `lab`.
 
 use crate::determinism::RUN_OF_ALL;
-use crate::{assert_contains, deadline, lab, lab_with, path_in, refuse, succeed, texts};
+use crate::{assert_contains, lab, lab_with, path_in, refuse, succeed, texts};
 use lab::Catalogue;
 use lab::cli::{BAD_USE, CLOSED, FAILED, WELL};
 use scenarios::catalogue::Case;
@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use std::fs;
 use std::io;
 use std::process::{Command, Stdio};
+use support::deadline;
 
 /// Returns the scenarios in the table of `lab run`.
 fn rows(out: &str) -> Vec<String> {
@@ -64,6 +65,60 @@ fn patterns_select_scenarios_in_the_order_of_the_catalogue() {
     assert_eq!(run(&["double_vote_2x"]), ["double_vote_2x"]);
     for go in ["TestPersist12C", "testpersist1", "TestPersist13C"] {
         assert_eq!(run(&[go]), ["persist1_2c"]);
+    }
+}
+
+#[test]
+fn the_last_screen_shows_the_numbered_parts_and_the_total() {
+    let ((_, out, _), _) = &*RUN_OF_ALL;
+    // The hint about more seeds and the prompt take two of the 24 lines.
+    let screen: Vec<&str> = out.lines().rev().take(22).collect();
+    assert!(screen.iter().all(|line| line.len() <= 80) && screen[0].ends_with("all passed"));
+    for part in ["2A", "2B", "2C", "2D", "3A", "3B", "4A", "4B"] {
+        let line = screen.iter().find(|line| line.starts_with(part)).expect(part);
+        let runs = names(|it| it.part.eq_ignore_ascii_case(part)).len();
+        assert!(line.ends_with(&format!(" {runs} passed")), "{line}");
+    }
+}
+
+#[test]
+fn crates_and_the_numbers_of_other_years_select_scenarios() {
+    let list = |words| succeed(&format!("list {words}").split(' ').collect::<Vec<_>>());
+    for (words, same) in [
+        ("Raft", "2 2x"),
+        ("kvraft", "3 3x"),
+        ("shardmaster", "4a"),
+        ("shardctrler", "4a"),
+        ("shardkv", "4b 4x"),
+        ("kvsrv", "once versions lock rsm replicas snapshots moves recovery controllers"),
+        ("--year 2023", "2 3 4"),
+        ("--year 2023 TestBasic", "basic_4a"),
+        ("--year 2024 2 3C 4A", "once 2c 3a"),
+        ("--year 2024 5A", "4a static_shards_4b rejection_4b"),
+        ("--year 2024 5", "4"),
+        ("--year 2024 TestBasic4A TestSpeed4B", "basic_3a speed_3b"),
+        ("--year 2025 TestBasic4A TestSpeed4B", "basic_rsm speed_replicas"),
+        ("--year 2025 4C 5b", "snapshot_rsm snapshots recovery"),
+        ("--year 2026 2 2x once basic_3a", "versions lock 2x once basic_3a"),
+    ] {
+        assert_eq!(list(words), list(same), "{words}");
+    }
+    let (_, _, note) = lab(&["list", "TestBasic", "--year", "2017"]);
+    assert_eq!(note, "TestBasic matches 2 scenarios: basic_3a, basic_4a\n");
+    let out = succeed(&["3A", "--year", "2024"]);
+    assert_contains(&out, &["\nre_election_2a ", " run 3A --year 2024 --seeds 1000\n"]);
+}
+
+#[test]
+fn a_number_of_another_year_names_the_option() {
+    for (words, expected) in [
+        ("3C", "use --year 2024 or --year 2025"),
+        ("run 5A", "use --year 2024 or --year 2025"),
+        ("determinism 5C", "use --year 2025"),
+        ("run 2A --year 2024", "omit --year\n  parts of 2024: 2, 3a, "),
+        ("replay TestSpeed4C --seed 1 --year 2024", "use --year 2025"),
+    ] {
+        assert_contains(&refuse(&words.split(' ').collect::<Vec<_>>()), &[expected]);
     }
 }
 
@@ -127,7 +182,7 @@ fn a_misspelled_command_gets_suggestions() {
         (&["grader"], "cargo run --release -p grader -- …"),
         (&["mutants", "--list"], "cargo run --release -p mutants -- …"),
         (&["explore"], "cargo run --release -p exhaustive -- …"),
-        (&["kvraft"], "cargo run --release --bin kvraft -- …"),
+        (&["kvraft", "serve"], "cargo run --release --bin kvraft -- …"),
     ] {
         assert_contains(&refuse(words), &[expected]);
     }
@@ -397,7 +452,8 @@ fn help_explains_the_columns_of_the_table() {
 
 #[test]
 fn help_and_version_succeed() {
-    for words in [&["--help"][..], &["help", "replay"], &["run", "--help"], &["--version"]] {
+    for words in [&["--help"][..], &["help", "replay"], &["run", "--help"]] {
         assert!(!succeed(words).is_empty());
     }
+    assert_eq!(succeed(&["--version"]), format!("lab {}\n", labgob::internal::RELEASE));
 }

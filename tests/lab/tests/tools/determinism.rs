@@ -3,7 +3,7 @@
 //!
 //! `golden/fingerprints.txt` has the fingerprints of scenarios with one seed. If you change what happens in a
 //! run, for example a Raft rule, a script or a random draw, update the file with
-//! `UPDATE_GOLDENFILES=1 cargo test -p lab fingerprints`. New scenarios are checked only after that.
+//! `UPDATE_GOLDENFILES=1 cargo test -p lab fingerprints`. Do the same for a new scenario.
 
 use crate::{lab, path_in};
 use harness::run::Options;
@@ -48,15 +48,22 @@ fn in_another_process() -> String {
     lines
 }
 
+fn sorted(lines: &str) -> BTreeSet<&str> {
+    lines.lines().collect()
+}
+
+#[test]
+#[ignore = "long"]
+fn two_processes_have_the_same_runs() {
+    assert_eq!(sorted(&in_this_process()), sorted(&in_another_process()));
+}
+
 #[test]
 fn fingerprints_have_not_changed() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/fingerprints.txt");
-    let now = in_this_process();
-    let sorted = |lines: &str| lines.lines().map(str::to_string).collect::<BTreeSet<_>>();
-    assert_eq!(sorted(&now), sorted(&in_another_process()));
+    let now = in_another_process();
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
-        fs::write(&path, now).expect("the golden file can be written");
-        return;
+        fs::write(&path, &now).expect("the golden file can be written");
     }
     let golden = fs::read_to_string(&path).expect("the golden file can be read").replace('\r', "");
     let changed: Vec<&str> = golden.lines().filter(|line| !now.contains(line)).collect();
@@ -67,5 +74,10 @@ fn fingerprints_have_not_changed() {
          not, compare a trace with one of the old version: `lab replay --trace`, `lab diff`.",
         path.display(),
         changed.join("\n"),
+    );
+    let unrecorded = &sorted(&now) - &sorted(&golden);
+    assert!(
+        unrecorded.is_empty(),
+        "record these scenarios with UPDATE_GOLDENFILES=1: {unrecorded:#?}"
     );
 }

@@ -59,7 +59,8 @@ fn the_page_of_errors_quotes_real_messages() {
     let rows = PAGE.lines().filter_map(|line| line.strip_prefix("| `"));
     let quoted: Vec<&str> = rows.map(|row| row.split_once("` |").expect(row).0).collect();
     assert!(!quoted.is_empty(), "the page quotes no message");
-    let is_missing = |message: &&str| !code.lines().any(|line| has_message(line, message));
+    let lines: Vec<&str> = code.lines().filter(|line| line.contains('"')).collect();
+    let is_missing = |message: &&str| !lines.iter().any(|line| has_message(line, message));
     let missing: Vec<&str> = quoted.into_iter().filter(is_missing).collect();
     assert!(missing.is_empty(), "update docs/use/ERRORS.md, because no source has {missing:#?}");
 }

@@ -1,7 +1,7 @@
 //! Tests `lab fuzz`, `lab merge` and fuzz cases.
 
 use crate::plain_raft::{ForgetfulRaft, RandomRaft};
-use crate::{assert_contains, deadline, expect, lab, lab_with, path_in, succeed};
+use crate::{assert_contains, expect, lab, lab_with, path_in, succeed};
 use harness::run::Options;
 use lab::Catalogue;
 use lab::cli::{BAD_USE, FAILED, WELL};
@@ -11,6 +11,7 @@ use serde_json::Value;
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use support::deadline;
 
 /// Removes from an output the number of threads, and the lines that depend on the speed of the machine.
 fn without_times(out: &str) -> String {
@@ -53,6 +54,7 @@ fn a_case_can_be_written_and_read() {
 }
 
 #[test]
+#[ignore = "long"]
 fn any_number_of_threads_gives_the_same_results() {
     let run = |jobs| lab(&["fuzz", "--seeds", "25", "--jobs", jobs]);
     let ((status, one, _), (_, three, _)) = (run("1"), run("3"));

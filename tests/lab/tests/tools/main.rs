@@ -4,8 +4,6 @@ mod broken_kv;
 mod broken_raft;
 mod check_history;
 mod command_line;
-#[path = "../../../process/deadline.rs"]
-mod deadline;
 mod determinism;
 mod docs;
 mod endless;
@@ -13,9 +11,11 @@ mod errors;
 mod fuzz;
 mod graded;
 mod handouts;
+mod layers;
 mod links;
 mod picture;
 mod plain_raft;
+mod released;
 mod scale;
 
 use lab::Catalogue;
@@ -24,6 +24,7 @@ use scenarios::catalogue::Case;
 use std::process::{Command, Output};
 use std::sync::Arc;
 use std::time::Duration;
+use support::deadline;
 use tempfile::TempDir;
 
 /// Runs `lab` in this process, for any catalogue. Returns the exit status, standard output and standard error.

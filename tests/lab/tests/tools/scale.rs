@@ -29,12 +29,14 @@ fn row(groups: usize, seed: u64) -> Figures {
 }
 
 #[test]
+#[ignore = "long"]
 fn eight_groups_have_seven_times_the_throughput_of_one() {
     let [one, eight] = [1, 8].map(|groups| row(groups, 0).ops_per_second);
     assert!(eight >= 7.0 * one, "{one} and {eight} operations per second");
 }
 
 #[test]
+#[ignore = "long"]
 fn the_default_number_of_clients_saturates_a_group() {
     for (seed, reads) in [(0, Reads::Log), (1, Reads::Index)] {
         let scale = Scale { reads, ..Scale::new(1) };

@@ -12,8 +12,6 @@
 
 mod browser;
 mod controls;
-#[path = "../../../process/deadline.rs"]
-mod deadline;
 
 use browser::Page;
 use harness::run::{Options, Report};
@@ -28,6 +26,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
+use support::deadline;
 
 fn options() -> Options {
     Options { trace: Trace::all(), record_states: true, ..Options::default() }

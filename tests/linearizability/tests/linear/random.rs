@@ -2,7 +2,7 @@
 //! be true.
 //!
 //! To check a hundred times as many histories:
-//! `LINEAR_CAMPAIGN=100 cargo test --release -p linearizability random`
+//! `LINEAR_CAMPAIGN=100 cargo test --release -p linearizability random -- --include-ignored`
 
 use crate::brute::{cut, is_linearizable, is_valid};
 use crate::rng::Rng;
@@ -64,7 +64,7 @@ fn check_violation(history: &[KvOperation], report: &Report, what: &str) {
 /// Checks small histories of a correct store, most of them changed so that they may be invalid. Returns
 /// the percentage that was decoded.
 fn check_small(seed: u64, number: u64, shape: &Shape) -> u64 {
-    let (mut count, number) = (Count::default(), number * times());
+    let (mut count, number) = (Count::default(), support::long::cases(number) * times());
     for number in 0..number {
         let mut rng = Rng::new((seed << 32) + number);
         // The larger of two numbers, for more long histories than short ones.
@@ -128,7 +128,7 @@ fn repeated_values_with_many_lost_answers() {
 /// values.
 #[test]
 fn random_answers() {
-    let (mut count, number) = (Count::default(), 60_000 * times());
+    let (mut count, number) = (Count::default(), support::long::cases(60_000) * times());
     for number in 0..number {
         let mut rng = Rng::new((7 << 32) + number);
         let length = 2 + rng.below(5);

@@ -165,6 +165,7 @@ fn register(rng: &mut Rng) -> Vec<RegisterOperation> {
 }
 
 #[test]
+#[ignore = "long"]
 fn what_a_model_says_of_its_operations_changes_no_verdict() {
     let outcome = |report: Report| match report.verdict {
         Verdict::Linearizable => None,

@@ -1,24 +1,23 @@
 //! One server with its real frontend, driven as the package `runtime` drives it.
 
-use super::wires::{Content, Host, Packet, Stream, address, server_at};
+use super::disk::{Capacity, Syncs};
+use super::pace::{Pace, Stall};
+use super::sockets::Connections;
+use super::wires::{Packet, address};
 use crate::case::Limits;
 use crate::history::EPOCH_MS;
-use kvraft::rsm::{self, Once};
+use kvraft::rsm::{self, MIN_RESULTS, MIN_SESSIONS, Once};
 use kvraft::store::Store;
 use kvraft_server::metrics::Published;
-use kvraft_server::{Figures, Server, ServerMessage, StoreDispatch};
-use kvraft_server::{Shared, Sockets};
+use kvraft_server::{Figures, Server, ServerMessage, Shared, StoreDispatch};
 use labrpc::{Context, Instant, NodeId, Persister, Process};
-use runtime::internal::Work;
-use runtime::{Frontend, Output, Status};
-use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use runtime::internal::{Extension, Work};
+use runtime::{Frontend, Status};
+use std::cell::Cell;
+use std::collections::{BTreeSet, VecDeque};
+use std::mem;
 use std::path::PathBuf;
-use std::rc::Rc;
 use std::time::Duration;
-
-/// How many bytes one read returns at most.
-const BUFFER: usize = 64 << 10;
 
 /// The time until the next turn, if input is left.
 const TURN: Duration = Duration::from_micros(20);
@@ -26,94 +25,92 @@ const TURN: Duration = Duration::from_micros(20);
 /// How often a timer can fire in one turn.
 const MAX_WAKEUPS: usize = 16;
 
-type Cx<'a> = Context<'a, ServerMessage>;
+/// By the clock of commands, only an execution with a slow script takes this long.
+const SLOW_EXECUTION: Duration = Duration::from_millis(35);
+
+/// `--max-run-time` by that clock, in cases with long steps.
+const RUN_TIME: Duration = Duration::from_millis(100);
+
+/// The note of such an execution.
+pub const SLOW_SCRIPT: &str = "runs a slow script";
+
+pub type Cx<'a> = Context<'a, ServerMessage>;
 
 thread_local! {
     /// The time of day in the present step. The frontend takes a function for it.
     static TIME_OF_DAY: Cell<Duration> = const { Cell::new(Duration::ZERO) };
-    /// See [`Limits::clock_skew_ms`].
-    static CLOCK_SKEW: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
 pub struct Node {
-    /// The first server of the group. The servers themselves count from 0 in each group.
-    first: usize,
-    size: usize,
     server: Server,
     frontend: Box<dyn Frontend<Server>>,
+    machine: Machine,
     status: Status,
-    loopback: VecDeque<ServerMessage>,
-    /// The accepted connections by their numbers, which are used again.
-    clients: BTreeMap<usize, Client>,
-    /// The connections to read in the next turn. As with real sockets, no other is looked at.
-    unread: BTreeSet<usize>,
+    connections: Connections,
+    /// The connections that this turn has read.
+    touched: BTreeSet<usize>,
+    /// What has arrived since the last turn began.
+    inbox: Vec<Event>,
     next_turn: Instant,
-    links: Links,
+    /// Reads the clock of commands.
+    stopwatch: Box<dyn Fn() -> Duration>,
 }
 
-#[derive(PartialEq)]
-enum Input {
-    Open,
-    /// The client has closed its direction, but there may be bytes to read.
-    Ending,
-    Ended,
+enum Event {
+    Message(NodeId, ServerMessage),
+    Lost(NodeId),
+    Synced,
+    Packets(Vec<Packet>),
 }
 
-struct Client {
-    stream: Stream,
-    bytes: VecDeque<u8>,
-    input: Input,
-    has_more: bool,
+/// What a server runs on.
+struct Machine {
+    /// The servers of its group. They themselves count from 0 in each group.
+    group: Vec<NodeId>,
+    limits: Limits,
+    /// The messages of the server to itself.
+    loopback: VecDeque<ServerMessage>,
+    capacity: Capacity,
+    syncs: Syncs,
+    pace: Pace,
 }
 
-/// The links that the server has opened, and all packets that it wants to send.
-#[derive(Clone)]
-struct Links(Rc<RefCell<LinkState>>);
-
-struct LinkState {
-    me: NodeId,
-    last_number: u64,
-    open: BTreeMap<usize, Link>,
-    packets: Vec<Packet>,
-}
-
-struct Link {
-    stream: Stream,
-    greeting: Vec<u8>,
-    arrived: Vec<Content>,
-}
-
-fn free_number<T>(used: &BTreeMap<usize, T>) -> usize {
-    (0..=used.len()).find(|number| !used.contains_key(number)).expect("one of them is free")
-}
-
-/// Runs a step of a server in which its group is alone. Messages to itself stay in `loopback`.
-fn step<T>(
-    cx: &mut Cx<'_>,
-    first: usize,
-    loopback: &mut VecDeque<ServerMessage>,
-    step: impl FnOnce(&mut Cx<'_>) -> T,
-) -> T {
-    let start =
-        Duration::from_millis(EPOCH_MS.unsigned_abs()) + CLOCK_SKEW.get() * cx.me.index() as u32;
-    TIME_OF_DAY.set(start + cx.now.since(Instant::ZERO));
-    let (me, mut outbox) = (NodeId::new((cx.me.index() - first) as u16), Vec::new());
-    let mut inner = cx.nested(&mut outbox);
-    inner.me = me;
-    let result = step(&mut inner);
-    for (to, message) in outbox {
-        if to == me {
-            loopback.push_back(message);
-        } else {
-            cx.send(NodeId::new((first + to.index()) as u16), message);
-        }
+impl Machine {
+    /// Returns the number that a server has within this group, if it belongs to it.
+    fn peer(&self, id: NodeId) -> Option<NodeId> {
+        self.group.iter().position(|it| *it == id).map(|place| NodeId::new(place as u16))
     }
-    result
-}
 
-/// Lets a leader run a round, which takes no simulated time. Returns whether there was one.
-fn work(cx: &mut Cx<'_>, frontend: &mut dyn Frontend<Server>, server: &Server) -> bool {
-    frontend.extension().is_some_and(|it| it.work(server, Work { now: cx.now, disk: &*cx.disk }))
+    /// Runs a step, and checks the server's invariants after it.
+    fn step_of(
+        &mut self,
+        server: &mut Server,
+        cx: &mut Cx<'_>,
+        step: impl FnOnce(&mut Server, &mut Cx<'_>),
+    ) {
+        self.step(cx, |cx| step(server, cx));
+        server.server().check_invariants(cx.disk);
+    }
+
+    /// Runs a step of the server, in which its group is alone.
+    fn step<T>(&mut self, cx: &mut Cx<'_>, step: impl FnOnce(&mut Cx<'_>) -> T) -> T {
+        let skew_ms = self.limits.clock_skew_ms.unwrap_or(0) * cx.me.index() as u64;
+        let start = Duration::from_millis(EPOCH_MS.unsigned_abs() + skew_ms);
+        TIME_OF_DAY.set(start + cx.now.since(Instant::ZERO));
+        let (me, mut outbox) = (self.peer(cx.me).expect("it is in its group"), Vec::new());
+        let mut inner = cx.nested(&mut outbox);
+        let mut disk = self.capacity.limit(inner.disk);
+        (inner.me, inner.disk) = (me, &mut disk);
+        let result = step(&mut inner);
+        for (to, message) in outbox {
+            if to == me {
+                self.loopback.push_back(message);
+            } else {
+                self.pace.send(cx, self.group[to.index()], message);
+            }
+        }
+        result
+    }
 }
 
 /// Returns the settings of `kvraft serve`.
@@ -141,17 +138,26 @@ fn config(me: usize, limits: Limits) -> rsm::Config {
     options.config()
 }
 
+fn extension(frontend: &mut dyn Frontend<Server>) -> &mut dyn Extension<Server> {
+    frontend.extension().expect("the store's frontend has one")
+}
+
 impl Node {
-    pub fn boot(cx: &mut Cx<'_>, group: &[NodeId], limits: Limits) -> Self {
-        CLOCK_SKEW.set(Duration::from_millis(limits.clock_skew_ms.unwrap_or(0)));
-        let (first, mut loopback) = (group[0].index(), VecDeque::new());
-        let server = step(cx, first, &mut loopback, |cx| {
+    pub fn boot(cx: &mut Cx<'_>, group: &[NodeId], limits: Limits, capacity: Capacity) -> Self {
+        let mut machine = Machine {
+            group: group.to_vec(),
+            limits,
+            loopback: VecDeque::new(),
+            capacity,
+            syncs: Syncs::default(),
+            pace: Pace::new(limits),
+        };
+        let server = machine.step(cx, |cx| {
             let ids: Vec<NodeId> = (0..group.len() as u16).map(NodeId::new).collect();
             let store = Store::with_executor(limits.max_data.unwrap_or(1 << 30));
-            let once = match limits.sessions {
-                Some(sessions) => Once::with_min_sessions(store, sessions),
-                None => Once::new(store),
-            };
+            let sessions = limits.sessions.unwrap_or(MIN_SESSIONS);
+            let once = Once::with_min_sessions(store.with_sizes(limits.sizes()), sessions)
+                .with_min_results(limits.reply_bytes.unwrap_or(MIN_RESULTS));
             let replica = rsm::Server::boot(cx, &ids, once, config(cx.me.index(), limits));
             Server::new(cx, replica)
         });
@@ -160,30 +166,28 @@ impl Node {
         if let Some(limit) = limits.max_input {
             shared.limit_input(limit);
         }
-        let (me, last_number) = (cx.me, cx.rng.next_u64() >> 1);
-        let state = LinkState { me, last_number, open: BTreeMap::new(), packets: Vec::new() };
-        let links = Links(Rc::new(RefCell::new(state)));
-        let addresses = group.iter().copied().map(address).collect();
-        let mut dispatch = StoreDispatch::new(shared, links.clone(), addresses);
+        let connections = Connections::new(cx.me, cx.rng.next_u64() >> 1);
+        let addresses: Vec<_> = group.iter().copied().map(address).collect();
+        let mut dispatch = StoreDispatch::new(shared, connections.links.clone(), addresses.clone());
         if let Some(bytes) = limits.parcel_bytes {
             dispatch = dispatch.with_parcel_bytes(bytes);
         }
-        let connect = dispatch.connector();
+        if limits.has_long_steps() {
+            dispatch.driver.set_limits(kvraft_redis::Limits::new(0, 0, 0, RUN_TIME));
+        }
+        let (connect, stopwatch) = (dispatch.connector(), Box::new(dispatch.driver.stopwatch()));
         let figures = Figures::new(1, Published::default());
-        let frontend = Box::new(replicated::host::simulated_frontend(connect, dispatch, figures));
-        let (status, clients, unread) = Default::default();
-        let (size, next_turn) = (group.len(), cx.now);
+        let frontend = replicated::host::simulated_frontend(connect, dispatch, figures, addresses);
         let mut node = Self {
-            first,
-            size,
             server,
-            frontend,
-            status,
-            loopback,
-            clients,
-            unread,
-            next_turn,
-            links,
+            frontend: Box::new(frontend),
+            machine,
+            status: Status { connected_servers: group.len() - 1, ..Status::default() },
+            connections,
+            touched: BTreeSet::new(),
+            inbox: Vec::new(),
+            next_turn: cx.now,
+            stopwatch,
         };
         node.turn(cx);
         node
@@ -193,150 +197,151 @@ impl Node {
         self.server.leader().is_some()
     }
 
+    pub fn replica(&self) -> &rsm::Server<Once<Store>, raft::Raft> {
+        self.server.server()
+    }
+
     pub fn store(&self) -> &Store {
-        self.server.server().service().service()
+        self.replica().service().service()
     }
 
     /// Returns the last entry that the store has, unless it is loading a snapshot.
     pub fn applied(&self) -> Option<raft::Index> {
-        (!self.server.server().is_loading()).then(|| self.server.server().applied())
+        (!self.replica().is_loading()).then(|| self.replica().applied())
+    }
+
+    pub fn snapshot_bytes(&self) -> usize {
+        self.replica().saved_state().map_or(0, |(manifest, _)| manifest.bytes as usize)
+    }
+
+    pub fn has_room(&self) -> bool {
+        self.status.has_room
+    }
+
+    /// Returns whether the server could end without losing an answer or an element.
+    pub fn is_idle(&self) -> bool {
+        self.machine.pace.stall.is_none() && self.frontend.is_idle()
+    }
+
+    pub fn runs_script(&self) -> bool {
+        matches!(self.machine.pace.stall, Some(Stall::Script { .. }))
     }
 
     /// Returns what the server has sent. Call this only when its writes are durable.
     pub fn take_packets(&self) -> Vec<Packet> {
-        std::mem::take(&mut self.links.0.borrow_mut().packets)
-    }
-
-    fn send(&self, packet: Packet) {
-        self.links.0.borrow_mut().packets.push(packet);
+        self.connections.take_packets()
     }
 
     pub fn on_packets(&mut self, cx: &mut Cx<'_>, packets: Vec<Packet>) {
-        for Packet { stream, is_reply, content } in packets {
-            if is_reply {
-                let links = &mut self.links.0.borrow_mut().open;
-                if let Some(link) = links.values_mut().find(|link| link.stream == stream) {
-                    link.arrived.push(content);
+        self.inbox.push(Event::Packets(packets));
+        self.advance(cx);
+    }
+
+    /// Goes on with the runtime's loop, as far as that is possible now.
+    fn advance(&mut self, cx: &mut Cx<'_>) {
+        self.machine.pace.maybe_pulse(cx);
+        while let Some(stall) = self.machine.pace.stall {
+            match stall {
+                Stall::Script { until } if cx.now >= until => {
+                    self.machine.pace.stall = None;
+                    self.take_steps(cx, true);
                 }
-                continue;
-            }
-            let client = self.clients.iter_mut().find(|(_, client)| client.stream == stream);
-            match (content, client) {
-                (Content::Open, _) => self.accept(stream),
-                (_, None) => {}
-                (Content::Data(bytes), Some((number, client))) => {
-                    client.bytes.extend(&bytes);
-                    self.unread.insert(*number);
+                Stall::Sync { until, .. }
+                    if cx.now >= until && self.machine.capacity.has_stored(cx.disk) =>
+                {
+                    self.machine.pace.stall = None;
                 }
-                (Content::End, Some((number, client))) => {
-                    client.input = Input::Ending;
-                    self.unread.insert(*number);
-                }
-                (Content::Reset, Some((&number, _))) => self.close(number),
+                _ => return,
             }
         }
         self.turn(cx);
     }
 
-    fn accept(&mut self, stream: Stream) {
-        let number = free_number(&self.clients);
-        let client = Client { stream, bytes: VecDeque::new(), input: Input::Open, has_more: false };
-        self.clients.insert(number, client);
-        self.frontend.open(number);
-        self.send(stream.reply(Content::Open));
-    }
-
-    fn close(&mut self, number: usize) {
-        self.clients.remove(&number);
-        self.unread.remove(&number);
-        self.frontend.close(number);
-    }
-
-    /// Does one turn of the runtime's loop.
+    /// Begins a turn of the runtime's loop.
     fn turn(&mut self, cx: &mut Cx<'_>) {
-        let touched = self.read();
-        let Self { first, server, frontend, status, loopback, .. } = self;
-        status.has_room = cx.disk.has_room();
-        let (mut wakeups, mut has_worked) = (0, false);
+        self.machine.capacity.snapshot = self.snapshot_bytes();
+        let Self { server, frontend, machine, .. } = self;
+        machine.pace.begin_turn(cx);
+        for event in self.inbox.drain(..) {
+            match event {
+                Event::Message(from, message) => {
+                    machine.step_of(server, cx, |server, cx| server.on_message(cx, from, message));
+                }
+                Event::Lost(peer) => {
+                    machine.step_of(server, cx, |server, cx| server.on_lost(cx, peer));
+                }
+                Event::Synced => {
+                    machine.syncs.on_end();
+                    extension(&mut **frontend).on_sync(None);
+                    machine.step_of(server, cx, Process::on_synced);
+                }
+                Event::Packets(packets) => self.connections.on_packets(&mut **frontend, packets),
+            }
+        }
+        self.touched = self.connections.read(&mut **frontend);
+        self.status.has_room = machine.capacity.limit(cx.disk).has_room();
+        self.take_steps(cx, false);
+    }
+
+    /// Takes the steps of a turn, and ends it unless a slow script begins.
+    fn take_steps(&mut self, cx: &mut Cx<'_>, mut has_worked: bool) {
+        let Self { server, frontend, machine, status, stopwatch, .. } = self;
+        let mut wakeups = 0;
         loop {
-            step(cx, *first, loopback, |cx| frontend.advance(server, cx, status));
-            if loopback.is_empty() {
-                if !has_worked && step(cx, *first, loopback, |cx| work(cx, &mut **frontend, server))
-                {
+            machine.step_of(server, cx, |server, cx| frontend.advance(server, cx, status));
+            if machine.loopback.is_empty() {
+                let began = stopwatch();
+                let work = |cx: &mut Cx<'_>| {
+                    extension(&mut **frontend).work(server, Work { now: cx.now, disk: &*cx.disk })
+                };
+                if !has_worked && machine.step(cx, work) {
+                    if let Some(ms) = machine.limits.script_ms
+                        && stopwatch() >= began + SLOW_EXECUTION
+                    {
+                        cx.note(SLOW_SCRIPT, format_args!("for {ms} ms"));
+                        let until = cx.now + Duration::from_millis(ms);
+                        machine.pace.stall = Some(Stall::Script { until });
+                        return;
+                    }
                     has_worked = true;
                     continue;
                 }
                 wakeups += 1;
-                if wakeups > MAX_WAKEUPS || server.next_wakeup().is_none_or(|at| at > cx.now) {
+                let is_due = server.next_wakeup().is_some_and(|at| at <= cx.now);
+                if wakeups > MAX_WAKEUPS || !is_due || machine.pace.puts_off_timer(cx.now) {
                     break;
                 }
-                step(cx, *first, loopback, |cx| server.on_wakeup(cx));
+                machine.step_of(server, cx, Process::on_wakeup);
             }
-            while let Some(message) = loopback.pop_front() {
-                step(cx, *first, loopback, |cx| server.on_message(cx, cx.me, message));
+            while let Some(message) = machine.loopback.pop_front() {
+                machine.step_of(server, cx, |server, cx| server.on_message(cx, cx.me, message));
             }
         }
-        self.write(touched);
+        self.end_turn(cx);
+    }
+
+    fn end_turn(&mut self, cx: &mut Cx<'_>) {
+        let Self { server, frontend, machine, .. } = self;
+        self.connections.write(&mut **frontend, mem::take(&mut self.touched));
         self.status.last_sent = Some(cx.now);
         self.next_turn = cx.now + TURN;
-    }
-
-    /// Gives input to the frontend. Returns the connections that `write` must look at.
-    fn read(&mut self) -> BTreeSet<usize> {
-        let mut touched = BTreeSet::new();
-        for number in std::mem::take(&mut self.unread) {
-            let client = self.clients.get_mut(&number).expect("it is open");
-            if std::mem::take(&mut client.has_more) {
-                self.frontend.receive(number, &[]);
-                touched.insert(number);
-            } else if !self.frontend.wants_input(number) {
-                // It is read again when it has output, or more input.
-            } else if !client.bytes.is_empty() {
-                let (bytes, _) = client.bytes.as_slices();
-                let length = bytes.len().min(BUFFER);
-                self.frontend.receive(number, &bytes[..length]);
-                client.bytes.drain(..length);
-                touched.insert(number);
-            } else if client.input == Input::Ending {
-                client.input = Input::Ended;
-                self.frontend.end_input(number);
-                touched.insert(number);
-            }
+        if !machine.limits.has_long_steps() {
+            return;
         }
-        touched
-    }
-
-    fn write(&mut self, mut touched: BTreeSet<usize>) {
-        let mut closing = BTreeSet::new();
-        while let Some(Output { client: number, bytes, close, has_more }) =
-            self.frontend.next_output()
+        let extension = extension(&mut **frontend);
+        if let Some(pulse) = extension.new_pulse(server) {
+            let pulse = pulse.into_iter().map(|(to, it)| (machine.group[to.index()], it));
+            machine.pace.pulse = pulse.filter(|(to, _)| *to != cx.me).collect();
+        }
+        if let Some(bytes) =
+            machine.syncs.blocking_bytes(cx.disk, &machine.capacity, machine.limits)
         {
-            let bytes = std::mem::take(bytes);
-            let Some(client) = self.clients.get_mut(&number) else { continue };
-            client.has_more |= has_more;
-            let packet = (!bytes.is_empty()).then(|| client.stream.reply(Content::Data(bytes)));
-            self.links.0.borrow_mut().packets.extend(packet);
-            closing.extend(close.then_some(number));
-            touched.insert(number);
+            cx.note("waits for a sync", format_args!("of {bytes} bytes"));
+            let until = cx.now + machine.limits.time_for(bytes);
+            machine.pace.stall = Some(Stall::Sync { bytes, until });
+        } else if machine.syncs.begins(cx.disk) {
+            extension.on_sync(Some(cx.now));
         }
-        for number in touched {
-            let Client { stream, bytes, input, has_more } = &self.clients[&number];
-            let is_done = *input == Input::Ended && !has_more && self.frontend.is_answered(number);
-            if is_done || closing.contains(&number) {
-                self.send(stream.reply(Content::End));
-                self.close(number);
-            } else if *has_more || !bytes.is_empty() || *input == Input::Ending {
-                self.unread.insert(number);
-            }
-        }
-    }
-
-    /// Returns the number that a server has within this group, if it belongs to it.
-    fn peer(&self, id: NodeId) -> Option<NodeId> {
-        id.index()
-            .checked_sub(self.first)
-            .filter(|it| *it < self.size)
-            .map(|it| NodeId::new(it as u16))
     }
 }
 
@@ -344,25 +349,30 @@ impl Process for Node {
     type Message = ServerMessage;
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: ServerMessage) {
-        let from = self.peer(from).expect("only its own group sends it messages");
-        step(cx, self.first, &mut self.loopback, |cx| self.server.on_message(cx, from, message));
-        self.turn(cx);
+        let from = self.machine.peer(from).expect("only its own group sends it messages");
+        self.inbox.push(Event::Message(from, message));
+        self.advance(cx);
     }
 
     fn on_wakeup(&mut self, cx: &mut Cx<'_>) {
-        self.turn(cx);
+        self.advance(cx);
     }
 
     fn on_lost(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
-        if let Some(peer) = self.peer(peer) {
-            step(cx, self.first, &mut self.loopback, |cx| self.server.on_lost(cx, peer));
-            self.turn(cx);
+        if let Some(peer) = self.machine.peer(peer) {
+            self.inbox.push(Event::Lost(peer));
+            self.advance(cx);
         }
     }
 
     fn next_wakeup(&self) -> Option<Instant> {
-        let turn = (!self.unread.is_empty()).then_some(self.next_turn);
-        [self.server.next_wakeup(), self.frontend.next_wakeup(), turn].into_iter().flatten().min()
+        let pace = self.machine.pace.next_wakeup();
+        if self.machine.pace.stall.is_some() {
+            return pace;
+        }
+        let turn = self.connections.has_unread().then_some(self.next_turn);
+        let all = [self.server.next_wakeup(), self.frontend.next_wakeup(), turn, pace];
+        all.into_iter().flatten().min()
     }
 
     fn steps_during_sync(&self) -> bool {
@@ -371,54 +381,11 @@ impl Process for Node {
 
     fn may_leave(&self, message: &ServerMessage, disk: &dyn Persister) -> bool {
         self.server.may_leave(message, disk)
+            || self.machine.pace.pulse.iter().any(|(_, pulse)| pulse == message)
     }
 
     fn on_synced(&mut self, cx: &mut Cx<'_>) {
-        step(cx, self.first, &mut self.loopback, |cx| self.server.on_synced(cx));
-        self.turn(cx);
-    }
-}
-
-impl Sockets for Links {
-    fn open(&mut self, _: Instant, address: &str, greeting: Vec<u8>) -> usize {
-        let LinkState { me, last_number, open, packets } = &mut *self.0.borrow_mut();
-        *last_number += 1;
-        let (opener, server) = (Host::Server(*me), server_at(address));
-        let (stream, link) = (Stream { opener, server, number: *last_number }, free_number(open));
-        open.insert(link, Link { stream, greeting, arrived: Vec::new() });
-        packets.push(stream.request(Content::Open));
-        link
-    }
-
-    fn close(&mut self, link: usize) {
-        let LinkState { open, packets, .. } = &mut *self.0.borrow_mut();
-        packets.extend(open.remove(&link).map(|link| link.stream.request(Content::Reset)));
-    }
-
-    fn send(&mut self, link: usize, bytes: &[u8]) {
-        let LinkState { open, packets, .. } = &mut *self.0.borrow_mut();
-        packets.extend(open.get(&link).map(|it| it.stream.request(Content::Data(bytes.into()))));
-    }
-
-    /// The sockets take any number of bytes.
-    fn unsent(&self, _: usize) -> usize {
-        0
-    }
-
-    fn read(&mut self, _: Instant, take: &mut dyn FnMut(usize, Result<&[u8], String>)) {
-        let LinkState { open, packets, .. } = &mut *self.0.borrow_mut();
-        for (number, Link { stream, greeting, arrived }) in open {
-            for content in arrived.drain(..) {
-                match content {
-                    Content::Open => packets.push(stream.request(Content::Data(greeting.clone()))),
-                    Content::Data(bytes) => take(*number, Ok(&bytes)),
-                    Content::End | Content::Reset => take(*number, Err("it broke".into())),
-                }
-            }
-        }
-    }
-
-    fn next_wakeup(&self, _: Instant) -> Option<Instant> {
-        None
+        self.inbox.push(Event::Synced);
+        self.advance(cx);
     }
 }

@@ -1,6 +1,6 @@
 //! What a case with types demands beyond the answers.
 
-use super::{CATCHING_UP, Cluster};
+use super::{CATCHING_UP, Cluster, Node};
 use crate::history::{Failure, Request};
 use crate::words::TYPED_KEYS;
 use kvraft::rsm::{Service, Stamp};
@@ -20,19 +20,24 @@ impl Cluster<'_> {
     pub(super) fn settle_types(&mut self) -> Result<(), Failure> {
         if !self.is_calm {
             self.run_to(self.world.now() + SETTLING_TIME)?;
-            self.is_calm = true;
+            self.is_calm = !self.case.limits.has_long_steps();
         }
         self.run_to(self.world.now() + CATCHING_UP)?;
         for client in &mut self.clients {
             client.leave(self.world.now(), &mut self.wires);
         }
         self.run_to(self.world.now() + CATCHING_UP)?;
+        if self.case.limits.has_long_steps() {
+            self.wait_for("the last put-backs", |it| {
+                it.world.ids().all(|id| it.world.node(id).is_some_and(Node::is_idle))
+            })?;
+        }
         self.settled = Some(self.world.now());
         let reads = ["TYPE K", "LRANGE K 0 -1", "ZRANGE K 0 -1", "XREAD STREAMS K 0"];
         let reads = TYPED_KEYS.iter().flat_map(|key| reads.map(|it| it.replace('K', key)));
         let databases: BTreeSet<u8> = self.case.databases.iter().copied().chain([0]).collect();
         for database in databases {
-            self.insist_in(database, 1, reads.clone().collect())?;
+            self.insist_in(database, 0..1, reads.clone().collect())?;
         }
         if self.case.limits.max_data.is_none() {
             self.wait_for("the deletion of unwanted copies", |it| !it.has_unserved_keys())?;

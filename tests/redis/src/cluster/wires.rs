@@ -1,7 +1,7 @@
 //! Connections as TCP has them: bytes arrive in order, in any pieces and after any time, or the
 //! connection breaks.
 
-use crate::case::{Case, Streams};
+use crate::case::{Case, Limits, Streams};
 use labrpc::{NodeId, Rng, SimTime};
 use std::collections::BTreeMap;
 use std::collections::btree_map::OccupiedEntry;
@@ -80,6 +80,7 @@ pub fn server_at(address: &str) -> NodeId {
 pub struct Wires {
     rng: Rng,
     chances: Streams,
+    limits: Limits,
     /// Whether connections stall and break.
     pub has_faults: bool,
     /// When the last packet of each direction arrives, for the connections that haven't ended.
@@ -93,7 +94,7 @@ impl Wires {
     pub fn new(case: &Case) -> Self {
         let (streams, packets, sent, notes) = Default::default();
         let (rng, chances) = (Rng::stream(case.seed, [2, 0, 0]), case.streams);
-        Self { rng, chances, has_faults: false, streams, packets, sent, notes }
+        Self { rng, chances, limits: case.limits, has_faults: false, streams, packets, sent, notes }
     }
 
     pub fn next_arrival(&self) -> Option<SimTime> {
@@ -130,6 +131,14 @@ impl Wires {
             let delay = self.rng.duration(&STRAGGLING) * u32::from(self.rng.chance(1, 2));
             self.push(now + delay, packet(bytes));
             return self.end(stream, now);
+        }
+        if is_reply && !is_client && self.limits.is_slow_message(bytes.len()) {
+            let mut at = now;
+            for part in bytes.chunks(2 * self.limits.sizes().piece) {
+                at = at + self.limits.time_for(part.len());
+                self.push(at, packet(part.to_vec()));
+            }
+            return;
         }
         while !bytes.is_empty() {
             let is_cut = self.rng.chance(cuts, 1_000);

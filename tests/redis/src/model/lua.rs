@@ -22,7 +22,16 @@ pub static LUA: &[(Spec, &str)] = &[
         "return redis.call('lrange', KEYS[1], 0, -1)"),
     (spec(GREEDY, 6, Stores, |_, _| Err(IMPOSSIBLE)).with(Keys::Counted, Split::Same),
         "redis.call('del', KEYS[1]) redis.call('publish', KEYS[2], 'undone') while ARGV[1] == 'time' do end redis.pcall('publish', ('x'):rep(2000), '')"),
+    (spec("$slow_append", 5, Stores, |c, w| strings::append(c, &w[2..])).with(Keys::Counted, Split::Same),
+        "for i = 1, 8000 do end return redis.call('append', KEYS[1], ARGV[1])"),
+    (spec("$slow_peek", 4, Reads, |c, w| Ok(Reply::bulks(c.rows(&w[3], LIST)?))).with(Keys::Counted, Split::Same),
+        "for i = 1, 8000 do end return redis.call('lrange', KEYS[1], 0, -1)"),
 ];
+
+/// Returns whether a command of a case has a script that takes long.
+pub fn is_slow(command: &str) -> bool {
+    command.contains("$slow") || command.contains(GREEDY) && command.ends_with("time")
+}
 
 pub fn hash(text: &[u8]) -> Bytes {
     sha1_smol::Sha1::from(text).digest().to_string().as_str().into()

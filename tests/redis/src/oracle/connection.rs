@@ -4,7 +4,7 @@
 use super::once::Copy;
 use super::pages::Pages;
 use super::refusals::{self, Fate, MAX_COMMAND, WRONG, size};
-use super::{Facts, Op, SPLIT, waiting};
+use super::{Facts, NO_LUA, Op, SPLIT, waiting};
 use crate::history::{Conversation, Failure, Request};
 use crate::model::{
     self, Action, Effect, Keys, MAX_KEY, Mark, Span, Spec, State, Step, integer, lua,
@@ -131,7 +131,7 @@ impl<'a> Reader<'a, '_> {
         }
         if self.facts.case.has_types
             && self.facts.may_split
-            && request.reply().is_some_and(|it| it.is_error(SPLIT))
+            && request.reply().is_some_and(|it| it.is_error(SPLIT) || it.is_error(NO_LUA))
         {
             return self.refuse(request, "");
         } else if request.is_for_subscribers() {

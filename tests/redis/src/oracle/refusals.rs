@@ -1,7 +1,6 @@
 //! Decides whether a refusal is allowed, and what it says about its command.
 
 use super::Facts;
-use crate::case::Limits;
 use crate::history::{Failure, Request};
 use crate::model::{Effect, Keys, MAX_VALUE, Mark, Split, Step, integer, lua};
 use crate::reply::Reply;
@@ -87,18 +86,9 @@ pub(super) fn is_too_much(
 pub(super) fn check_trouble(facts: &Facts<'_>, request: &Request) -> Result<(), Failure> {
     // If a group has forgotten the session, the reads in the same round, or the parts for this
     // group, have no answer.
-    let may_forget = facts.case.limits.sessions.is_some();
-    // The first write of a level is repeated until all folders are marked. If the store is full by
-    // then, the gateway can't tell that no earlier copy was done.
-    let Limits { max_data, log_limit, .. } = facts.case.limits;
-    let is_caused_by_limit = request.answer.as_ref().is_some_and(|it| {
-        if facts.case.has_types {
-            (max_data.is_some() || log_limit.is_some()) && !it.reply.is_error("LOADING")
-        } else {
-            max_data.is_some() && it.reply.is_error("UNKNOWN…shows the versions")
-        }
-    });
-    allow(may_forget || is_caused_by_limit || !facts.case.is_quiet(), request, "there is no fault")
+    let is_read = request.reply().is_some_and(|it| it.is_error("NOMAJORITY"));
+    let may_forget = facts.case.limits.sessions.is_some() && (is_read || facts.may_split);
+    allow(may_forget || facts.case.may_time_out(), request, "there is no fault")
 }
 
 /// Returns what the answer says about some commands. `is_one` tells whether they are in a
@@ -135,10 +125,7 @@ pub(super) fn fate<'a>(
         return Ok(Fate::Refused);
     }
     if reply.is_error("UNKNOWN outcome: the servers remember only recent writes") {
-        // A group refuses sessions that may be older than the arrival of the slot.
-        let may_forget =
-            facts.case.limits.sessions.is_some() || facts.case.groups > 1 || facts.has_long_values;
-        allow(may_forget, request, "the servers have room for all sessions and answers")?;
+        check_forgotten(facts, request)?;
         return Ok(Fate::Unknown);
     }
     if reply.is_error("UNKNOWN") || reply.is_error("NOMAJORITY") {
@@ -154,6 +141,19 @@ pub(super) fn fate<'a>(
     Ok(Fate::Answered(reply))
 }
 
+fn check_forgotten(facts: &Facts<'_>, request: &Request) -> Result<(), Failure> {
+    let case = facts.case;
+    if case.limits.sessions.is_some() {
+        return Ok(());
+    }
+    // A group refuses sessions that may be older than the arrival of the slot.
+    let may_be_old = case.groups > 1 && (!case.changes.is_empty() || case.may_time_out());
+    let may_forget = may_be_old || facts.has_long_values || case.limits.reply_bytes.is_some();
+    allow(may_forget, request, "the servers have room for all sessions and answers")?;
+    let may_repeat = is(&request.words[0], "ONCE") || case.may_time_out();
+    allow(may_repeat, request, "only the servers have repeated it, and there is no fault")
+}
+
 fn check_room(
     facts: &Facts<'_>,
     request: &Request,
@@ -162,11 +162,14 @@ fn check_room(
 ) -> Result<(), Failure> {
     let stores = steps.iter().any(|step| step.spec.effect == Effect::Stores);
     let is_long = steps.iter().map(|step| size(&step.words)).sum::<usize>() > SHORT_DELETION;
+    // With shrunk sizes, the reply to a pop can be too long.
+    let is_long = is_long || facts.case.limits.piece_bytes.is_some();
     let is_disk = refusal.is_error(DISK_FULL);
     allow(stores || is_disk && is_long, request, "it needs no room")?;
     // The same error says that the log grows faster than snapshots are saved.
     let may_lag = facts.case.limits.log_limit.is_some() || facts.has_long_values;
-    allow(!is_disk || !facts.case.is_quiet() || may_lag, request, "no disk is full")?;
+    let may_fill = facts.case.has_faults() || facts.case.limits.disk_bytes.is_some();
+    allow(!is_disk || may_fill || may_lag, request, "no disk is full")?;
     allow(is_disk || facts.case.limits.max_data.is_some(), request, "the store has no limit")
 }
 

@@ -17,6 +17,9 @@ use std::rc::Rc;
 /// How many operations a search tries before it ends without a result.
 const MAX_TRIES: usize = 500_000;
 
+/// The same for combined cases, of which a few would take most of a campaign's time.
+const MAX_COMBINED_TRIES: usize = 50_000;
+
 /// Longer runs of open operations share the last queue.
 const QUEUES: usize = 6;
 
@@ -137,9 +140,11 @@ struct Search<'a> {
 pub(super) fn explain(facts: &Facts<'_>, ops: &[Op]) -> Result<bool, Failure> {
     let mut search = Search::new(facts, ops);
     search.add(search.deepest.clone());
+    let is_combined = facts.case.limits.piece_bytes.is_some();
+    let max_tries = if is_combined { MAX_COMBINED_TRIES } else { MAX_TRIES };
     let mut turn = 0;
     while search.deepest.depth < search.answered.len() {
-        if search.tries > MAX_TRIES {
+        if search.tries > max_tries {
             return Ok(false);
         }
         let mut queues = (turn..turn + QUEUES).map(|queue| queue % QUEUES);

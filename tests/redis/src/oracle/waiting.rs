@@ -28,7 +28,9 @@ fn op(
 /// place.
 pub(super) fn may_close(facts: &Facts<'_>, conversation: &Conversation, at: usize) -> bool {
     let (earlier, rest) = conversation.requests.split_at(at);
-    let may_lag = !facts.case.is_quiet() || facts.case.limits.log_limit.is_some();
+    let case = facts.case;
+    let gets_groups = case.joined == 1 && !case.changes.is_empty();
+    let may_lag = case.may_time_out() || gets_groups || facts.has_loaded_snapshot;
     let waits = rest[0].timeout().is_some() || rest[0].is_for_subscribers();
     waits && (may_lag || conversation.is_half_closed)
         || may_lag && earlier.iter().any(Request::is_for_subscribers)
@@ -48,9 +50,11 @@ pub(super) fn orphan(
     let has_died = facts.case.faults.0.iter().any(|(_, fault)| {
         matches!(fault, Fault::Crash { node, .. } | Fault::LoseDisk { node } if *node == conversation.server)
     });
+    let may_forget_reply = facts.case.limits.reply_bytes.is_some() && facts.case.may_time_out();
     let is_safe = (request.answer.is_some() || conversation.is_closed)
         && !has_died
         && facts.case.limits.sessions.is_none()
+        && !may_forget_reply
         && !facts.may_split;
     let open = |spec| op(spec, words.clone(), Some(place), request.sent, None);
     let settled = facts

@@ -1,5 +1,6 @@
 //! Collections, scripts, waiters and subscribers: random cases, and sequences that these rarely reach. Planted bugs name these tests.
 
+mod combined;
 mod databases;
 mod gaps;
 mod moves;

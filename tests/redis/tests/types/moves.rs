@@ -64,6 +64,14 @@ fn a_waiter_follows_its_database() {
 }
 
 #[test]
+fn a_reader_at_another_group_keeps_its_start_during_a_move() {
+    moving(&["250ms isolate n4", "1500ms rejoin n4"])
+        .at(100, 4, "XREAD BLOCK 5000 STREAMS x $")
+        .at(1_000, 3, "XADD x 1-1 f v")
+        .shows(&[r#"x $ -> [["x", [["1-1""#]);
+}
+
+#[test]
 fn a_subscriber_stays_connected_while_its_database_moves() {
     for server in [1, 4] {
         moving(&[])

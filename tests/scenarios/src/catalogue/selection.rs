@@ -1,5 +1,6 @@
-//! Finds scenarios by name, part or Go test.
+//! Finds scenarios by name, part, crate or Go test.
 
+use super::years::{is_course_number, is_go_name_in_year, part_in_year};
 use super::{Case, Catalogue};
 use crate::suites::{Scenario, kvsrv};
 use std::collections::BTreeSet;
@@ -9,15 +10,19 @@ impl Catalogue {
     /// Returns the cases that match at least one pattern, in the catalogue's order. Without
     /// patterns, returns all cases.
     ///
-    /// A pattern is a part (`2a`), a lab (`2`, which doesn't include `2x`), the name of a scenario,
-    /// or the name of a Go test from any year of the course. Upper-case and lower-case letters are
-    /// equivalent.
+    /// A pattern is a part (`2a`), a lab (`2`, which doesn't include `2x`), a crate (`raft`,
+    /// which does), the name of a scenario, or the name of a Go test from any year of the course.
+    /// Upper-case and lower-case letters are equivalent.
     ///
     /// # Errors
     /// If a pattern matches nothing.
     pub fn resolve<S: AsRef<str>>(&self, patterns: &[S]) -> Result<Selection<'_>, Unknown> {
         if patterns.is_empty() {
-            return Ok(Selection { cases: self.cases.iter().collect(), notes: Vec::new() });
+            let is_in_year = |case: &&Case| {
+                self.year.is_none_or(|year| part_in_year(&case.scenario, year).is_some())
+            };
+            let cases = self.cases.iter().filter(is_in_year).collect();
+            return Ok(Selection { cases, notes: Vec::new() });
         }
         let (mut chosen, mut notes) = (BTreeSet::new(), Vec::new());
         for pattern in patterns {
@@ -64,28 +69,55 @@ impl Catalogue {
         };
         let is_lab = !pattern.is_empty() && pattern.bytes().all(|byte| byte.is_ascii_digit());
         let mine = all(&|scenario| {
-            let part = scenario.part;
+            let part = match self.year {
+                Some(year) if is_course_number(pattern) => part_in_year(scenario, year),
+                _ => Some(scenario.part),
+            };
+            let Some(part) = part else { return false };
             part.eq_ignore_ascii_case(pattern)
                 || scenario.name.eq_ignore_ascii_case(pattern)
                 || (is_lab && lab_of(part) == pattern && !part.ends_with('x'))
         });
-        if mine.is_empty() {
-            let is_called = |name: &&str| name.eq_ignore_ascii_case(pattern);
-            (all(&|scenario| scenario.go.iter().any(is_called)), true)
-        } else {
-            (mine, false)
+        if !mine.is_empty() {
+            return (mine, false);
         }
+        let by_go_name = all(&|scenario| {
+            let mut names = scenario.go.iter().filter(|name| name.eq_ignore_ascii_case(pattern));
+            names.any(|name| self.year.is_none_or(|year| is_go_name_in_year(scenario, name, year)))
+        });
+        if !by_go_name.is_empty() {
+            return (by_go_name, true);
+        }
+        let is_called = |name: &&str| name.eq_ignore_ascii_case(pattern);
+        (all(&|scenario| crate_names(scenario.part).iter().any(is_called)), false)
     }
 
     fn unknown(&self, pattern: &str) -> Unknown {
         let wanted = pattern.to_lowercase();
         let mut candidates: BTreeSet<&str> = self.parts().into_iter().collect();
         candidates.extend(self.parts().into_iter().map(lab_of).filter(|lab| !lab.is_empty()));
+        if let Some(year) = self.year {
+            candidates.retain(|it| !is_course_number(it));
+            candidates.extend(self.cases.iter().filter_map(|it| part_in_year(&it.scenario, year)));
+        }
+        candidates.extend(self.parts().into_iter().flat_map(crate_names));
         candidates.extend(self.cases.iter().map(Case::name));
         if wanted.starts_with("test") {
             candidates.extend(self.cases.iter().flat_map(|case| case.scenario.go));
         }
         Unknown { pattern: pattern.to_string(), nearest: nearest(&wanted, candidates) }
+    }
+}
+
+/// Returns the names of the crate that a part tests.
+fn crate_names(part: &str) -> &'static [&'static str] {
+    match part {
+        "2a" | "2b" | "2c" | "2d" | "2x" => &["raft"],
+        "3a" | "3b" | "3x" => &["kvraft"],
+        "4a" => &["shardmaster", "shardctrler"],
+        "4b" | "4x" => &["shardkv"],
+        _ if kvsrv::has_part(part) => &["kvsrv"],
+        _ => &[],
     }
 }
 

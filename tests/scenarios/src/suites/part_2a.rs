@@ -7,13 +7,13 @@ use harness::{Outcome, ensure};
 
 scenarios! { "2a" names_2a, RaftCluster;
     initial_election_2a: 3 reliable plain, 5 results
-        ["TestInitialElection2A" "TestInitialElection" "TestInitialElection3A"]
+        [TestInitialElection2A "TestInitialElection" "TestInitialElection3A"]
         "a leader is elected and keeps its term while nothing fails";
     re_election_2a: 3 reliable plain, 5 results
-        ["TestReElection2A" "TestReElection" "TestReElection3A"]
+        [TestReElection2A "TestReElection" "TestReElection3A"]
         "a new leader replaces one that is cut off; without a majority there is no leader";
     many_elections_2a: 7 reliable plain, 5 results
-        ["TestManyElections2A" "TestManyElections3A"]
+        [TestManyElections2A "TestManyElections3A"]
         "there is always a leader while up to three of seven servers are cut off";
 }
 

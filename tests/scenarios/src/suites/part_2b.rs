@@ -7,34 +7,34 @@ use harness::{Outcome, ensure, fail};
 
 scenarios! { "2b" names_2b, RaftCluster;
     basic_agree_2b: 3 reliable plain, 3 results
-        ["TestBasicAgree2B" "TestBasicAgree" "TestBasicAgree3B"]
+        [TestBasicAgree2B "TestBasicAgree" "TestBasicAgree3B"]
         "all servers commit three commands, at indexes 1, 2 and 3";
     rpc_bytes_2b: 3 reliable plain, 2 speed
-        ["TestRPCBytes2B" "TestRPCBytes3B"]
+        [TestRPCBytes2B "TestRPCBytes3B"]
         "the leader sends each command to each follower about once";
     follower_failure_2b: 3 reliable plain, 2 results
-        ["TestFollowerFailure2B" "For2023TestFollowerFailure2B" "TestFollowerFailure3B"]
+        [TestFollowerFailure2B "For2023TestFollowerFailure2B" "TestFollowerFailure3B"]
         "commands commit without one of two followers, but not without both";
     leader_failure_2b: 3 reliable plain, 2 results
-        ["TestLeaderFailure2B" "For2023TestLeaderFailure2B" "TestLeaderFailure3B"]
+        [TestLeaderFailure2B "For2023TestLeaderFailure2B" "TestLeaderFailure3B"]
         "commands commit after the first of three servers fails, but not after the second";
     fail_agree_2b: 3 reliable plain, 2 results
-        ["TestFailAgree2B" "TestFailAgree" "TestFailAgree3B"]
+        [TestFailAgree2B "TestFailAgree" "TestFailAgree3B"]
         "a follower that was cut off catches up after it reconnects";
     fail_no_agree_2b: 5 reliable plain, 2 results
-        ["TestFailNoAgree2B" "TestFailNoAgree" "TestFailNoAgree3B"]
+        [TestFailNoAgree2B "TestFailNoAgree" "TestFailNoAgree3B"]
         "nothing commits while three of five servers are cut off";
     concurrent_starts_2b: 3 reliable plain, 2 results
-        ["TestConcurrentStarts2B" "TestConcurrentStarts" "TestConcurrentStarts3B"]
+        [TestConcurrentStarts2B "TestConcurrentStarts" "TestConcurrentStarts3B"]
         "five commands submitted at the same time all commit";
     rejoin_2b: 3 reliable plain, 3 results
-        ["TestRejoin2B" "TestRejoin" "TestRejoin3B"]
+        [TestRejoin2B "TestRejoin" "TestRejoin3B"]
         "a leader that was cut off replaces its uncommitted entries after it reconnects";
     backup_2b: 5 reliable plain, 4 speed
-        ["TestBackup2B" "TestBackup" "TestBackup3B"]
+        [TestBackup2B "TestBackup" "TestBackup3B"]
         "a leader quickly repairs logs with many conflicting entries";
     count_2b: 3 reliable plain, 3 speed
-        ["TestCount2B" "TestCount" "TestCount3B"]
+        [TestCount2B "TestCount" "TestCount3B"]
         "an election, twelve commands and an idle second each need few RPCs";
 }
 

@@ -10,29 +10,29 @@ use std::rc::Rc;
 
 scenarios! { "2c" names_2c, RaftCluster;
     persist1_2c: 3 reliable plain, 2 results
-        ["TestPersist12C" "TestPersist1" "TestPersist13C"]
+        [TestPersist12C "TestPersist1" "TestPersist13C"]
         "servers restart, all together and one by one, and keep all committed entries";
     persist2_2c: 5 reliable plain, 2 results
-        ["TestPersist22C" "TestPersist2" "TestPersist23C"]
+        [TestPersist22C "TestPersist2" "TestPersist23C"]
         "different majorities commit in turn, with restarts in between";
     persist3_2c: 3 reliable plain, 2 results
-        ["TestPersist32C" "TestPersist3" "TestPersist33C"]
+        [TestPersist32C "TestPersist3" "TestPersist33C"]
         "a leader crashes and restarts with a committed entry that only one other server has";
     figure_8_2c: 5 reliable plain, 3 results
-        ["TestFigure82C" "TestFigure8" "TestFigure83C"]
+        [TestFigure82C "TestFigure8" "TestFigure83C"]
         "leaders crash soon after their election, a thousand times";
     unreliable_agree_2c: 5 unreliable plain, 2 results
-        ["TestUnreliableAgree2C" "TestUnreliableAgree" "TestUnreliableAgree3C"]
+        [TestUnreliableAgree2C "TestUnreliableAgree" "TestUnreliableAgree3C"]
         "246 commands commit, five at a time, over a network that loses messages";
     figure_8_unreliable_2c: 5 unreliable plain, 4 results
-        ["TestFigure8Unreliable2C" "TestFigure8Unreliable" "TestFigure8Unreliable3C"]
+        [TestFigure8Unreliable2C "TestFigure8Unreliable" "TestFigure8Unreliable3C"]
         "leaders are cut off, a thousand times, while replies arrive seconds late";
     reliable_churn_2c: 5 reliable plain, 2 results
-        ["TestReliableChurn2C" "TestReliableChurn" "TestReliableChurn3C"]
+        [TestReliableChurn2C "TestReliableChurn" "TestReliableChurn3C"]
         "clients submit constantly while servers crash, restart and lose their connections"
         => churn();
     unreliable_churn_2c: 5 unreliable plain, 3 results
-        ["TestUnreliableChurn2C" "TestUnreliableChurn" "TestUnreliableChurn3C"]
+        [TestUnreliableChurn2C "TestUnreliableChurn" "TestUnreliableChurn3C"]
         "like reliable_churn_2c, over a network that loses messages" => churn();
 }
 

@@ -10,28 +10,28 @@ use raft::View;
 
 scenarios! { "2d" names_2d, RaftCluster;
     snapshot_basic_2d: 3 reliable snapshots, 2 results
-        ["TestSnapshotBasic2D" "TestSnapshotBasic3D"]
+        [TestSnapshotBasic2D "TestSnapshotBasic3D"]
         "servers trim their logs after each snapshot" => install(Absence::None);
     snapshot_install_2d: 3 reliable snapshots, 3 results
-        ["TestSnapshotInstall2D" "TestSnapshotInstall3D"]
+        [TestSnapshotInstall2D "TestSnapshotInstall3D"]
         "a server that was cut off catches up, with a snapshot if the leader has trimmed its log"
         => install(Absence::Disconnect);
     snapshot_install_unreliable_2d: 3 unreliable snapshots, 2 results
-        ["TestSnapshotInstallUnreliable2D" "TestSnapshotInstallUnreliable3D"]
+        [TestSnapshotInstallUnreliable2D "TestSnapshotInstallUnreliable3D"]
         "like snapshot_install_2d, over a network that loses messages"
         => install(Absence::Disconnect);
     snapshot_install_crash_2d: 3 reliable snapshots, 2 results
-        ["TestSnapshotInstallCrash2D" "TestSnapshotInstallCrash3D"]
+        [TestSnapshotInstallCrash2D "TestSnapshotInstallCrash3D"]
         "a server restarts from its own snapshot and catches up" => install(Absence::Crash);
     snapshot_install_un_crash_2d: 3 unreliable snapshots, 2 results
-        ["TestSnapshotInstallUnCrash2D" "TestSnapshotInstallUnCrash3D"]
+        [TestSnapshotInstallUnCrash2D "TestSnapshotInstallUnCrash3D"]
         "like snapshot_install_crash_2d, over a network that loses messages"
         => install(Absence::Crash);
     snapshot_all_crash_2d: 3 reliable snapshots, 2 results
-        ["TestSnapshotAllCrash2D" "TestSnapshotAllCrash3D"]
+        [TestSnapshotAllCrash2D "TestSnapshotAllCrash3D"]
         "all servers crash together, and restart from their snapshots and logs";
     snapshot_init_2d: 3 reliable snapshots, 2 results
-        ["TestSnapshotInit2D" "TestSnapshotInit3D"]
+        [TestSnapshotInit2D "TestSnapshotInit3D"]
         "after a restart, writing the Raft state must not delete the snapshot";
 }
 

@@ -7,54 +7,54 @@ use harness::kv_cluster::{ELECTION_MS, KvCluster, KvLab};
 use harness::{Outcome, ensure};
 
 scenarios! { "3a" names_3a, KvCluster;
-    basic_3a: 5 reliable plain, 2 results ["TestBasic3A" "TestBasic4A" "TestBasic"]
+    basic_3a: 5 reliable plain, 2 results [TestBasic3A "TestBasic4A" "TestBasic"]
         "one client puts, appends and gets" => generic(Load { clients: 1, ..Load::default() });
-    speed_3a: 3 reliable plain, 3 speed ["TestSpeed3A" "TestSpeed4A"]
+    speed_3a: 3 reliable plain, 3 speed [TestSpeed3A "TestSpeed4A"]
         "a thousand appends take at most a third of a heartbeat interval each" => speed();
     concurrent_3a: 5 reliable plain, 2 results
-        ["TestConcurrent3A" "TestConcurrent4A" "TestConcurrent"]
+        [TestConcurrent3A "TestConcurrent4A" "TestConcurrent"]
         "five clients put, append and get at the same time"
         => generic(Load { clients: 5, ..Load::default() });
     unreliable_3a: 5 unreliable plain, 3 results
-        ["TestUnreliable3A" "TestUnreliable4A" "TestUnreliable"]
+        [TestUnreliable3A "TestUnreliable4A" "TestUnreliable"]
         "five clients, over a network that loses requests and replies"
         => generic(Load { clients: 5, ..Load::default() });
     unreliable_one_key_3a: 3 unreliable plain, 3 results
-        ["TestUnreliableOneKey3A" "TestUnreliableOneKey4A" "TestUnreliableOneKey"]
+        [TestUnreliableOneKey3A "TestUnreliableOneKey4A" "TestUnreliableOneKey"]
         "five clients append to one key, over a network that loses requests and replies";
     one_partition_3a: 5 reliable plain, 3 results
-        ["TestOnePartition3A" "TestOnePartition4A" "TestOnePartition"]
+        [TestOnePartition3A "TestOnePartition4A" "TestOnePartition"]
         "requests to a minority don't complete until the partition ends";
     many_partitions_one_client_3a: 5 reliable plain, 2 results
-        ["TestManyPartitionsOneClient3A" "TestManyPartitionsOneClient4A" "TestManyPartitionsOneClient"]
+        [TestManyPartitionsOneClient3A "TestManyPartitionsOneClient4A" "TestManyPartitionsOneClient"]
         "one client, while the servers are partitioned anew about once a second"
         => generic(Load { clients: 1, partitions: true, ..Load::default() });
     many_partitions_many_clients_3a: 5 reliable plain, 3 results
-        ["TestManyPartitionsManyClients3A" "TestManyPartitionsManyClients4A" "TestManyPartitionsManyClients"]
+        [TestManyPartitionsManyClients3A "TestManyPartitionsManyClients4A" "TestManyPartitionsManyClients"]
         "five clients, while the servers are partitioned anew about once a second"
         => generic(Load { clients: 5, partitions: true, ..Load::default() });
     persist_one_client_3a: 5 reliable plain, 2 results
-        ["TestPersistOneClient3A" "TestPersistOneClient4A" "TestPersistOneClient"]
+        [TestPersistOneClient3A "TestPersistOneClient4A" "TestPersistOneClient"]
         "one client; all servers crash and restart between rounds"
         => generic(Load { clients: 1, crash: true, ..Load::default() });
     persist_concurrent_3a: 5 reliable plain, 3 results
-        ["TestPersistConcurrent3A" "TestPersistConcurrent4A" "TestPersistConcurrent"]
+        [TestPersistConcurrent3A "TestPersistConcurrent4A" "TestPersistConcurrent"]
         "five clients; all servers crash and restart between rounds"
         => generic(Load { clients: 5, crash: true, ..Load::default() });
     persist_concurrent_unreliable_3a: 5 unreliable plain, 3 results
-        ["TestPersistConcurrentUnreliable3A" "TestPersistConcurrentUnreliable4A" "TestPersistConcurrentUnreliable"]
+        [TestPersistConcurrentUnreliable3A "TestPersistConcurrentUnreliable4A" "TestPersistConcurrentUnreliable"]
         "like persist_concurrent_3a, over a network that loses requests and replies"
         => generic(Load { clients: 5, crash: true, ..Load::default() });
     persist_partition_3a: 5 reliable plain, 3 results
-        ["TestPersistPartition3A" "TestPersistPartition4A" "TestPersistPartition"]
+        [TestPersistPartition3A "TestPersistPartition4A" "TestPersistPartition"]
         "five clients, partitions, and restarts of all servers between rounds"
         => generic(Load { clients: 5, crash: true, partitions: true, ..Load::default() });
     persist_partition_unreliable_3a: 5 unreliable plain, 3 results
-        ["TestPersistPartitionUnreliable3A" "TestPersistPartitionUnreliable4A" "TestPersistPartitionUnreliable"]
+        [TestPersistPartitionUnreliable3A "TestPersistPartitionUnreliable4A" "TestPersistPartitionUnreliable"]
         "like persist_partition_3a, over a network that loses requests and replies"
         => generic(Load { clients: 5, crash: true, partitions: true, ..Load::default() });
     persist_partition_unreliable_linearizable_3a: 7 unreliable plain, 5 results
-        ["TestPersistPartitionUnreliableLinearizable3A" "TestPersistPartitionUnreliableLinearizable4A"]
+        [TestPersistPartitionUnreliableLinearizable3A "TestPersistPartitionUnreliableLinearizable4A"]
         "like persist_partition_unreliable_3a, with fifteen clients that share fifteen keys"
         => generic(Load { clients: 15, crash: true, partitions: true, random_keys: true });
 }

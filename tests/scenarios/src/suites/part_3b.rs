@@ -7,41 +7,41 @@ use harness::{Outcome, ensure};
 
 scenarios! { "3b" names_3b, KvCluster;
     snapshot_rpc_3b: 3 reliable 1000, 3 results
-        ["TestSnapshotRPC3B" "TestSnapshotRPC4B" "TestSnapshotRPC4C" "TestSnapshotRPC"]
+        [TestSnapshotRPC3B "TestSnapshotRPC4B" "TestSnapshotRPC4C" "TestSnapshotRPC"]
         "a server that was cut off catches up with a snapshot";
     snapshot_size_3b: 3 reliable 1000, 4 speed
-        ["TestSnapshotSize3B" "TestSnapshotSize4B" "TestSnapshotSize4C"]
+        [TestSnapshotSize3B "TestSnapshotSize4B" "TestSnapshotSize4C"]
         "eight hundred operations on one key leave a short log and a small snapshot";
-    speed_3b: 3 reliable 1000, 2 speed ["TestSpeed3B" "TestSpeed4B" "TestSpeed4C"]
+    speed_3b: 3 reliable 1000, 2 speed [TestSpeed3B "TestSpeed4B" "TestSpeed4C"]
         "a thousand appends take at most a third of a heartbeat interval each" => speed();
     snapshot_recover_3b: 5 reliable 1000, 4 results
-        ["TestSnapshotRecover3B" "TestSnapshotRecover4B" "TestSnapshotRecover4C" "TestSnapshotRecover"]
+        [TestSnapshotRecover3B "TestSnapshotRecover4B" "TestSnapshotRecover4C" "TestSnapshotRecover"]
         "one client; all servers restart from snapshots between rounds"
         => generic(Load { clients: 1, crash: true, ..Load::default() });
     snapshot_recover_many_clients_3b: 5 reliable 1000, 4 results
-        ["TestSnapshotRecoverManyClients3B" "TestSnapshotRecoverManyClients4B"
+        [TestSnapshotRecoverManyClients3B "TestSnapshotRecoverManyClients4B"
          "TestSnapshotRecoverManyClients4C" "TestSnapshotRecoverManyClients"]
         "like snapshot_recover_3b, with twenty clients"
         => generic(Load { clients: 20, crash: true, ..Load::default() });
     snapshot_unreliable_3b: 5 unreliable 1000, 4 results
-        ["TestSnapshotUnreliable3B" "TestSnapshotUnreliable4B" "TestSnapshotUnreliable4C"
+        [TestSnapshotUnreliable3B "TestSnapshotUnreliable4B" "TestSnapshotUnreliable4C"
          "TestSnapshotUnreliable"]
         "five clients, over a network that loses requests and replies"
         => generic(Load { clients: 5, ..Load::default() });
     snapshot_unreliable_recover_3b: 5 unreliable 1000, 4 results
-        ["TestSnapshotUnreliableRecover3B" "TestSnapshotUnreliableRecover4B"
+        [TestSnapshotUnreliableRecover3B "TestSnapshotUnreliableRecover4B"
          "TestSnapshotUnreliableRecover4C" "TestSnapshotUnreliableRecover"]
         "like snapshot_unreliable_3b; all servers restart from snapshots between rounds"
         => generic(Load { clients: 5, crash: true, ..Load::default() });
     snapshot_unreliable_recover_concurrent_partition_3b: 5 unreliable 1000, 5 results
-        ["TestSnapshotUnreliableRecoverConcurrentPartition3B"
+        [TestSnapshotUnreliableRecoverConcurrentPartition3B
          "TestSnapshotUnreliableRecoverConcurrentPartition4B"
          "TestSnapshotUnreliableRecoverConcurrentPartition4C"
          "TestSnapshotUnreliableRecoverConcurrentPartition"]
         "like snapshot_unreliable_recover_3b, with partitions that change about once a second"
         => generic(Load { clients: 5, crash: true, partitions: true, ..Load::default() });
     snapshot_unreliable_recover_concurrent_partition_linearizable_3b: 7 unreliable 1000, 5 results
-        ["TestSnapshotUnreliableRecoverConcurrentPartitionLinearizable3B"
+        [TestSnapshotUnreliableRecoverConcurrentPartitionLinearizable3B
          "TestSnapshotUnreliableRecoverConcurrentPartitionLinearizable4B"
          "TestSnapshotUnreliableRecoverConcurrentPartitionLinearizable4C"]
         "restarts, partitions and lost messages, with fifteen clients that share fifteen keys"

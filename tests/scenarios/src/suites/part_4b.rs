@@ -11,34 +11,34 @@ use linearizability::KvOp;
 use three_groups::{GIDS, ThreeGroups};
 
 scenarios! { "4b" names_4b, ShardCluster;
-    static_shards_4b: 3 reliable plain, 4 results ["TestStaticShards" "TestStaticShards5A"]
+    static_shards_4b: 3 reliable plain, 4 results [TestStaticShards "TestStaticShards5A"]
         "each of two groups serves its half of the shards and no others";
-    rejection_4b: 3 reliable plain, 3 results ["TestRejection" "TestRejection5A"]
+    rejection_4b: 3 reliable plain, 3 results [TestRejection "TestRejection5A"]
         "a group refuses keys of other groups, even if a client has a wrong configuration";
-    join_leave_4b: 3 reliable plain, 4 results ["TestJoinLeave" "TestJoinLeave5B"]
+    join_leave_4b: 3 reliable plain, 4 results [TestJoinLeave "TestJoinLeave5B"]
         "shards move to a group that joins, and from a group that leaves";
-    snapshot_4b: 3 reliable 1000, 4 results ["TestSnapshot" "TestSnapshot5B"]
+    snapshot_4b: 3 reliable 1000, 4 results [TestSnapshot "TestSnapshot5B"]
         "groups join and leave, and all servers restart from snapshots";
-    miss_change_4b: 3 reliable 1000, 4 results ["TestMissChange" "TestMissChange5B"]
+    miss_change_4b: 3 reliable 1000, 4 results [TestMissChange "TestMissChange5B"]
         "one server of each group is down during several configuration changes";
-    concurrent1_4b: 3 reliable 100, 4 results ["TestConcurrent1" "TestConcurrent1_5B"]
+    concurrent1_4b: 3 reliable 100, 4 results [TestConcurrent1 "TestConcurrent1_5B"]
         "clients append while groups join, leave and restart";
-    concurrent2_4b: 3 reliable plain, 4 results ["TestConcurrent2" "TestConcurrent2_5B"]
+    concurrent2_4b: 3 reliable plain, 4 results [TestConcurrent2 "TestConcurrent2_5B"]
         "clients append while shards move back and forth, and two groups restart";
     concurrent3_4b: 3 reliable 300, 5 results
-        ["TestConcurrent3" "TestConcurrent3_5B" "TestChallenge1Concurrent"]
+        [TestConcurrent3 "TestConcurrent3_5B" "TestChallenge1Concurrent"]
         "clients append while all groups restart during configuration changes, again and again";
-    unreliable1_4b: 3 unreliable 100, 4 results ["TestUnreliable1" "TestUnreliable1_5B"]
+    unreliable1_4b: 3 unreliable 100, 4 results [TestUnreliable1 "TestUnreliable1_5B"]
         "groups join and leave, over a network that loses requests and replies";
-    unreliable2_4b: 3 unreliable 100, 4 results ["TestUnreliable2" "TestUnreliable2_5B"]
+    unreliable2_4b: 3 unreliable 100, 4 results [TestUnreliable2 "TestUnreliable2_5B"]
         "like unreliable1_4b, while clients append";
-    unreliable3_4b: 3 unreliable 100, 5 results ["TestUnreliable3" "TestUnreliable3_5B"]
+    unreliable3_4b: 3 unreliable 100, 5 results [TestUnreliable3 "TestUnreliable3_5B"]
         "like unreliable1_4b, while clients share all keys";
-    challenge1_delete_4b: 3 reliable 1, 3 speed ["TestChallenge1Delete"]
+    challenge1_delete_4b: 3 reliable 1, 3 speed [TestChallenge1Delete]
         "groups delete the shards that they have handed over";
-    challenge2_unaffected_4b: 3 unreliable 100, 3 speed ["TestChallenge2Unaffected"]
+    challenge2_unaffected_4b: 3 unreliable 100, 3 speed [TestChallenge2Unaffected]
         "a group serves its other shards while it waits for shards that never arrive";
-    challenge2_partial_4b: 3 unreliable 100, 4 speed ["TestChallenge2Partial"]
+    challenge2_partial_4b: 3 unreliable 100, 4 speed [TestChallenge2Partial]
         "a group serves each shard as soon as it arrives, while others never arrive";
 }
 

@@ -1,5 +1,5 @@
 //! The scripts about sessions and snapshots that parts 3X and 4X share. They need a limit of 1,000
-//! bytes on the Raft state. `docs/internals/SITUATIONS-SERVICES.md` lists what they reach.
+//! bytes on the Raft state. `tests/scenarios/SITUATIONS-SERVICES.md` lists what they reach.
 
 pub(super) mod crashes;
 pub(super) mod lost_entries;

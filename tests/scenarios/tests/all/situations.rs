@@ -1,5 +1,5 @@
 //! Checks that the graded scenarios of lab 2 reach each situation of figures 2 and 13 with the
-//! default seeds. The table in `docs/internals/SITUATIONS.md` says which situations can occur.
+//! default seeds. The table in `tests/scenarios/SITUATIONS.md` says which situations can occur.
 
 pub mod recorder;
 mod rows;
@@ -10,7 +10,7 @@ use recorder::Situation;
 use rows::Relation;
 use std::collections::BTreeSet;
 
-const PAGE: &str = include_str!("../../../../docs/internals/SITUATIONS.md");
+const PAGE: &str = include_str!("../../SITUATIONS.md");
 
 /// The number of seeds that `run`, `cargo test` and the grader use by default.
 pub const DEFAULT_SEEDS: u64 = 10;

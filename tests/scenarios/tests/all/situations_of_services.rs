@@ -1,5 +1,5 @@
 //! Checks that the graded scenarios of labs 3 and 4 reach every situation of sessions and
-//! snapshots on the default seeds: see `docs/internals/SITUATIONS-SERVICES.md`.
+//! snapshots on the default seeds: see `tests/scenarios/SITUATIONS-SERVICES.md`.
 //!
 //! `LAB_WITHOUT=lost_entries_3x,4x` leaves scenarios or parts out, to list what only they reach.
 
@@ -109,6 +109,6 @@ fn the_page_has_the_numbers_of_situations() {
         }
         table.push('\n');
     }
-    let page = include_str!("../../../../docs/internals/SITUATIONS-SERVICES.md").replace('\r', "");
+    let page = include_str!("../../SITUATIONS-SERVICES.md").replace('\r', "");
     assert!(page.contains(&table), "the page lacks these rows:\n{table}");
 }

@@ -24,6 +24,8 @@ struct Job {
 #[derive(Default)]
 pub struct JobFigures {
     pub messages: u64,
+    pub large_values: u64,
+    pub slow_scripts: u64,
     accepted: usize,
     finished: usize,
     unknown_pops: usize,
@@ -98,11 +100,15 @@ impl Ledger {
 
 impl fmt::Display for JobFigures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { messages, accepted, finished, unknown_pops, lost } = self;
+        let Self { messages, accepted, finished, unknown_pops, lost, .. } = self;
         write!(
             f,
             "{accepted} jobs accepted, {finished} finished, {lost} lost in {unknown_pops} BRPOPs without outcome, {messages} messages"
-        )
+        )?;
+        if self.large_values + self.slow_scripts > 0 {
+            write!(f, ", {} large values, {} slow scripts", self.large_values, self.slow_scripts)?;
+        }
+        Ok(())
     }
 }
 

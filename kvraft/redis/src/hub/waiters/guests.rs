@@ -6,14 +6,11 @@
 
 use super::waiter::{Race, State, Waiter};
 use super::{Blocking, Waiters};
-use crate::draft::waiting::Wait;
 use crate::hub::operations::{Next, OperationKind, Operations};
 use crate::hub::visits::{Answer, Question};
-use crate::mailbox::{Notifier, OnceId, WaiterId};
-use crate::table;
+use crate::mailbox::{Notifier, WaiterId};
 use kvraft::store::Store;
 use kvraft::store::internal::MAX_VISIT;
-use kvraft::store::internal::calls::Call;
 use labrpc::Instant;
 use replicated::resp::Writer;
 use std::time::Duration;
@@ -24,9 +21,17 @@ const TIME_FOR_TRY: Duration = Duration::from_millis(50);
 
 impl Waiter {
     /// Asks the group of the database when the command is worth a try.
+    ///
+    /// The first visit of a read with `$` doesn't wait. Otherwise:
+    ///
+    /// 1. The guest fixes its `$`, and sleeps. The database moves, so the visit gets no answer.
+    /// 2. The stream gets an entry. The next visit fixes the `$` anew, and skips that entry.
     pub(super) fn begin_visit(&mut self, now: Instant, operations: &mut Operations) {
         self.state = State::Visiting;
-        let timeout = self.deadline.map_or(MAX_VISIT, |it| MAX_VISIT.min(it.max(now).since(now)));
+        let lacks_start = self.call.words.iter().any(|word| **word == *b"$");
+        let limit = if lacks_start && !self.has_visited { Duration::ZERO } else { MAX_VISIT };
+        self.has_visited = true;
+        let timeout = self.deadline.map_or(limit, |it| limit.min(it.max(now).since(now)));
         let (call, has_tried, once) = (self.call.clone(), self.has_tried, self.once);
         let question = Question::Wait { call, timeout, has_tried, once }.into_command();
         operations.add(OperationKind::Visit(self.id), Some(self.database), question, None);
@@ -48,7 +53,9 @@ impl Waiters {
         let (words, is_worth_try) = match answer {
             Answer::Try(words) => (words, true),
             Answer::Nothing(words) => (words, false),
-            Answer::Messages(_) | Answer::Gap => return self.dismiss(id, operations, notifier),
+            Answer::Messages(_) | Answer::Gap | Answer::Killed(_) => {
+                return self.dismiss(id, operations, notifier);
+            }
         };
         waiter.call.words = words;
         if is_worth_try {
@@ -126,24 +133,13 @@ impl Waiters {
     /// Lets the command of a visit wait for `timeout`.
     pub fn add_guest(
         &mut self,
-        (visit, database): (u64, u8),
-        call: Call,
+        visit: u64,
+        mut command: Blocking,
         timeout: Duration,
         has_tried: bool,
-        once: Option<OnceId>,
-        operations: &mut Operations,
     ) {
-        let parse = || {
-            let entry = table::find(call.words.first()?)?;
-            entry.check(call.words.get(1).map(|it| &**it), call.words.len()).ok()?;
-            Some((entry.on_draft?, entry.waits?(&call.words)?))
-        };
-        let Some((run, wait)) = parse() else {
-            // The leader says what is wrong with it.
-            return operations.answer(visit, Some(Answer::Try(call.words)));
-        };
-        let wait = Wait { timeout: Some(timeout.min(MAX_VISIT)), ..wait };
-        let waiter = self.insert(Blocking { database, call, run, wait, once });
+        command.wait.timeout = Some(timeout.min(MAX_VISIT));
+        let waiter = self.insert(command);
         waiter.visit = Some(visit);
         waiter.has_tried = has_tried;
     }

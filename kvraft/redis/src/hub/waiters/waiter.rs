@@ -43,6 +43,7 @@ pub struct Waiter {
     pub deadline: Option<Instant>,
     pub has_slept: bool,
     pub has_tried: bool,
+    pub has_visited: bool,
     /// Whether it has waited for the end of a [hold](crate::hub::shares) before its first look.
     pub was_deferred: bool,
     pub race: Option<Race>,

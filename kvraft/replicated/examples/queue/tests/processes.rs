@@ -7,18 +7,18 @@
     reason = "real servers need real time and sockets"
 )]
 
-#[path = "../../../../server/tests/all/ports.rs"]
-mod ports;
-
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{LazyLock, Mutex};
 use std::thread::{self, sleep};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use support::deadline::{until_some, wait};
+use support::ports;
+use support::servers::KillOnDrop;
 
 /// The first port for the servers, and for HTTP.
 static PORTS: LazyLock<[u16; 2]> = LazyLock::new(|| [ports::free_port(), ports::free_port()]);
@@ -26,30 +26,24 @@ static PORTS: LazyLock<[u16; 2]> = LazyLock::new(|| [ports::free_port(), ports::
 /// The jobs for which `Finish` has succeeded.
 static FINISHED: Mutex<Vec<Value>> = Mutex::new(Vec::new());
 
-struct Server(Child);
+struct Server(KillOnDrop);
 
 impl Server {
     fn start(folder: &tempfile::TempDir, index: usize) -> Self {
         let peers = [0, 1, 2].map(|it| format!("127.0.0.1:{}", PORTS[0] + it)).join(",");
         let arguments = [(index + 1).to_string(), peers, (PORTS[1] + index as u16).to_string()];
-        Self(
+        Self(KillOnDrop(
             Command::new(env!("CARGO_BIN_EXE_queue"))
                 .current_dir(folder)
                 .args(arguments)
                 .spawn()
                 .unwrap(),
-        )
+        ))
     }
 
     fn signal(&self, name: &str) {
-        let command = format!("kill -{name} {}", self.0.id());
+        let command = format!("kill -{name} {}", self.0.0.id());
         assert!(wait(&mut Command::new("sh").args(["-c", &command]).spawn().unwrap()).success());
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
     }
 }
 
@@ -69,29 +63,12 @@ fn ask(request: &str, body: &Value) -> Option<Value> {
     serde_json::from_str(answer.strip_prefix("HTTP/1.0 200")?.split_once("\r\n\r\n")?.1).ok()
 }
 
-#[track_caller]
-fn until<T>(mut attempt: impl FnMut() -> Option<T>) -> T {
-    let began = Instant::now();
-    loop {
-        if let Some(result) = attempt() {
-            return result;
-        }
-        assert!(began.elapsed() < Duration::from_secs(120), "no progress");
-        sleep(Duration::from_millis(10));
-    }
-}
-
-#[track_caller]
-fn wait(process: &mut Child) -> ExitStatus {
-    until(|| process.try_wait().unwrap())
-}
-
 /// Sends each call twice, as if the first answer were lost.
 fn call(op: &Value) -> Value {
-    let id = until(|| ask("POST /calls", &Value::Null));
+    let id = until_some(|| ask("POST /calls", &Value::Null));
     let request = format!("POST /calls/{}", id.as_str().unwrap());
-    let reply = until(|| ask(&request, op));
-    assert_eq!(until(|| ask(&request, op)), reply);
+    let reply = until_some(|| ask(&request, op));
+    assert_eq!(until_some(|| ask(&request, op)), reply);
     reply
 }
 
@@ -122,16 +99,16 @@ fn reports() -> Vec<u64> {
 fn disturb(folder: &tempfile::TempDir, servers: &mut [Server; 3]) {
     for round in 0..8 {
         sleep(Duration::from_millis(1500));
-        let term = until(|| reports().into_iter().max());
-        let leader = until(|| ask("GET /leader", &Value::Null)?.as_u64()) as usize - 1;
+        let term = until_some(|| reports().into_iter().max());
+        let leader = until_some(|| ask("GET /leader", &Value::Null)?.as_u64()) as usize - 1;
         servers[leader].signal(if round % 2 == 0 { "STOP" } else { "KILL" });
         // Another server may have led already.
         let enough = reports().len() + 10;
-        until(|| Some(reports()).filter(|it| it.last() > Some(&term) || it.len() > enough));
+        until_some(|| Some(reports()).filter(|it| it.last() > Some(&term) || it.len() > enough));
         if round % 2 == 0 {
             servers[leader].signal("CONT");
         } else {
-            wait(&mut servers[leader].0);
+            wait(&mut servers[leader].0.0);
             servers[leader] = Server::start(folder, leader);
         }
     }
@@ -150,7 +127,7 @@ fn no_job_is_lost_or_finished_twice_and_old_leaders_add_none() {
                 call(&json!({ "Push": number }))
             };
             let pushed: Vec<Value> = numbers.map(push).collect();
-            until(|| ask("GET /count", &Value::Null).filter(|it| *it == 0));
+            until_some(|| ask("GET /count", &Value::Null).filter(|it| *it == 0));
             pushed
         });
         thread::scope(|workers| {
@@ -173,8 +150,8 @@ fn no_job_is_lost_or_finished_twice_and_old_leaders_add_none() {
 fn an_address_beyond_loopback_names_the_feature() {
     let mut queue = Command::new(env!("CARGO_BIN_EXE_queue"));
     queue.args(["1", "0.0.0.0:7001", "0"]).stderr(Stdio::piped());
-    let mut server = Server(queue.spawn().unwrap());
-    let status = wait(&mut server.0);
-    let why = std::io::read_to_string(server.0.stderr.take().unwrap()).unwrap();
+    let mut server = Server(KillOnDrop(queue.spawn().unwrap()));
+    let status = wait(&mut server.0.0);
+    let why = std::io::read_to_string(server.0.0.stderr.take().unwrap()).unwrap();
     assert!(!status.success() && why.contains("the feature `tls`"), "{why}");
 }

@@ -1,7 +1,7 @@
 //! What the runtime asks of a [`GatewayFrontend`] beyond the interface of every frontend.
 
 use super::{Client, GatewayFrontend};
-use crate::host::dispatch::{Dispatch, Work};
+use crate::host::dispatch::{Dispatch, Links, Work};
 use crate::host::protocol::{Protocol, Server, ServerMessage};
 use kvraft::rsm::Service;
 use labrpc::{Instant, NodeId};
@@ -9,7 +9,12 @@ use runtime::internal::{Extension, Reserve, Roster};
 
 impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {
     fn work(&mut self, server: &Server<S>, work: Work<'_>) -> bool {
-        self.dispatch.work(server, work)
+        let began = work.now;
+        let has_worked = self.dispatch.work(server, work);
+        if has_worked {
+            self.disk.on_work(began);
+        }
+        has_worked
     }
 
     fn new_pulse(&mut self, server: &Server<S>) -> Option<Vec<(NodeId, ServerMessage<S>)>> {
@@ -34,7 +39,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for Gatewa
     }
 
     fn reserve(&self) -> Reserve {
-        self.dispatch.reserve()
+        self.dispatch.links().map(Links::reserve).unwrap_or_default()
     }
 
     fn is_link(&self, client: usize) -> bool {

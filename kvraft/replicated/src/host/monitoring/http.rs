@@ -47,7 +47,7 @@ fn bad_request(why: &'static str) -> Page {
     ("400 Bad Request", why.into())
 }
 
-/// Reads a request into `head`, up to the empty line after its headers. Skips empty lines before
+/// Reads a request into `head`, with the empty line after its headers. Skips empty lines before
 /// it. A line may end without a carriage return.
 fn read_head(client: &mut impl Read, head: &mut String) -> Result<(), Page> {
     let mut client = BufReader::new(client).take(MAX_REQUEST as u64);
@@ -57,7 +57,10 @@ fn read_head(client: &mut impl Read, head: &mut String) -> Result<(), Page> {
         let _ = client.read_until(b'\n', &mut line);
         match &line[..] {
             b"\n" | b"\r\n" if head.is_empty() => {}
-            b"\n" | b"\r\n" => return Ok(()),
+            b"\n" | b"\r\n" => {
+                head.push('\n');
+                return Ok(());
+            }
             _ => *head += &String::from_utf8_lossy(&line),
         }
         if !line.ends_with(b"\n") {
@@ -88,19 +91,20 @@ fn path_of(target: &str) -> &str {
     }
 }
 
-/// Returns the name and the value of a header, or `None` if a proxy could read it in another way.
-fn split_header(line: &str) -> Option<(&str, &str)> {
-    let (name, value) = line.split_once(':')?;
-    let is_allowed = |it: char| it.is_ascii_alphanumeric() || "!#$%&'*+-.^_`|~".contains(it);
-    let is_valid =
-        !name.is_empty() && name.chars().all(is_allowed) && !value.contains(['\r', '\0']);
-    is_valid.then(|| (name, value.trim()))
+/// Returns the name and the value of each header, or `None` if a header is invalid.
+fn parse_headers(text: &str) -> Option<Vec<(&str, &str)>> {
+    let mut room = vec![httparse::EMPTY_HEADER; text.lines().count()];
+    let parsed = httparse::parse_headers(text.as_bytes(), &mut room).ok()?;
+    let httparse::Status::Complete((_, headers)) = parsed else { return None };
+    headers.iter().map(|it| Some((it.name, str::from_utf8(it.value).ok()?.trim()))).collect()
 }
 
 impl<'a> Request<'a> {
     fn parse(head: &'a str) -> Result<Self, Page> {
-        let mut lines = head.lines();
-        let words: Vec<_> = lines.next().unwrap_or_default().split_ascii_whitespace().collect();
+        // `httparse` has one error for HTTP/1.2, HTTP/2.0 and a malformed version. Each needs
+        // another answer, so it gets only the headers.
+        let (first_line, headers) = head.split_once('\n').unwrap_or_default();
+        let words: Vec<_> = first_line.split_ascii_whitespace().collect();
         let no_request = || bad_request("the first line must be like GET /health HTTP/1.1\n");
         let [method, target, version] = words[..] else { return Err(no_request()) };
         match version.strip_prefix("HTTP/").map(str::as_bytes) {
@@ -110,8 +114,8 @@ impl<'a> Request<'a> {
             }
             _ => return Err(no_request()),
         }
-        let headers: Option<Vec<_>> = lines.map(split_header).collect();
-        let headers = headers.ok_or_else(|| bad_request("a header is not like Name: value\n"))?;
+        let headers = parse_headers(headers)
+            .ok_or_else(|| bad_request("a header is not like Name: value\n"))?;
         let all = |name: &'static str| {
             headers.iter().filter(move |it| it.0.eq_ignore_ascii_case(name)).map(|it| it.1)
         };
@@ -308,6 +312,7 @@ mod tests {
             ("Host : a", 400),
             ("A: b\r\n c: d", 400),
             ("A: b\rc", 400),
+            ("A: b\x01c", 400),
             ("no colon", 400),
             ("Content-Length: -1", 400),
             ("Content-Length: 1\r\nContent-Length: 2", 400),

@@ -62,6 +62,7 @@ impl<'a> Copier<'a> {
             let keys = self.survey(&names)?;
             self.copy_keys(keys)?;
         }
+        self.target.delete_receipt()?;
         self.progress.show("looking for keys that only the target has");
         self.seen.report_others(self.source, self.target)
     }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 /// How long a server may take for a batch. It gets another second for each MiB of a large value.
 const TIMEOUT: Duration = Duration::from_secs(10);
-const PAUSE: Duration = Duration::from_millis(100);
+pub const PAUSE: Duration = Duration::from_millis(100);
 
 /// No server takes a longer value.
 pub const MAX_BULK: usize = 512 << 20;
@@ -23,7 +23,7 @@ pub struct Link {
     /// The first one is in use.
     servers: Vec<Address>,
     /// For how long commands are repeated.
-    wait: Duration,
+    pub wait: Duration,
     client: Option<Client>,
     timeout: Duration,
     /// The servers that have got strings, and haven't answered.

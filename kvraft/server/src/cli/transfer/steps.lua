@@ -2,12 +2,15 @@
 -- ARGV: whether that key must exist, whether to replace keys, then each step as a count and its words.
 -- Returns 1 or 0 for each step, whether it took effect, and then whether the temporary key exists.
 -- Its errors have the code IMPORT, because the steps before them have taken effect.
+-- KEYS[2], if given, keeps the outcome of the latest batch, whose number is then the last argument.
+local receipt = KEYS[2]
+local count = receipt and #ARGV - 1 or #ARGV
 local function run_steps()
   local draft, results, at = KEYS[1], {}, 3
   if redis.call('EXISTS', draft) ~= tonumber(ARGV[1]) then
     error({err = 'the temporary key has expired or was deleted'})
   end
-  while at <= #ARGV do
+  while at <= count do
     local last, name, result = at + ARGV[at], ARGV[at + 1], 1
     if name == 'finish' then
       local key, millis = ARGV[at + 2], ARGV[at + 3]
@@ -30,6 +33,16 @@ local function run_steps()
   results[#results + 1] = redis.call('EXPIRE', draft, 3600)
   return results
 end
-local is_done, result = pcall(run_steps)
+local function run_once()
+  if not receipt then return pcall(run_steps) end
+  local latest = cjson.decode(redis.call('GET', receipt) or '[]')
+  if latest[1] ~= ARGV[#ARGV] then
+    local is_done, result = pcall(run_steps)
+    latest = {ARGV[#ARGV], is_done, is_done and result or tostring(result)}
+    redis.call('SET', receipt, cjson.encode(latest), 'EX', 3600)
+  end
+  return latest[2], latest[3]
+end
+local is_done, result = run_once()
 if is_done then return result end
 return redis.error_reply('IMPORT ' .. tostring(result))

@@ -3,17 +3,23 @@
 //! A string is a plain `SET`, which can be repeated, and works in a split database. A collection
 //! grows under a temporary name, and is then renamed. A script does many such steps together, so
 //! that one `ONCE` covers them at a cluster.
+//!
+//! When a database moves, its new group refuses the session, and can't tell whether the latest
+//! batch was done. So with groups, the script keeps its outcome in a second temporary key, the
+//! *receipt*. That moves with the database, so a new session can repeat the batch.
 
 use super::Direction;
 use super::databases::Selected;
-use super::link::{Link, MAX_BULK};
+use super::link::{Link, MAX_BULK, PAUSE};
 use super::report::{DELETED_ENTRY, Report};
 use super::wire::{Command, Reply, command, size};
 use crate::client::{Info, has_groups, keys_by_database, number};
 use kvraft::store::{DATABASES, MAX_KEY, MAX_VALUE};
+use kvraft_redis::FORGOTTEN;
 use std::collections::BTreeMap;
 use std::mem;
 use std::rc::Rc;
+use std::time::Instant;
 
 /// A batch is sent when it has this many bytes or words. Other clients wait while it runs.
 pub const BATCH_BYTES: usize = 1 << 20;
@@ -44,6 +50,10 @@ pub struct Target {
     batch: Batch,
     session: Reply,
     number: u64,
+    /// The name of the receipt, if the target has groups.
+    receipt: Option<String>,
+    /// How many batches with a receipt were sent since it was last deleted.
+    batches: u64,
 }
 
 #[derive(Default)]
@@ -75,6 +85,7 @@ impl Target {
         let info = link.pipeline(&[command!["INFO"]])?[0].info();
         check_kind(&link, &info)?;
         let direction = link.direction;
+        let receipt = has_groups(&info).then(|| format!("kvraft-import:{id:x}:receipt"));
         Ok(Self {
             link,
             replace,
@@ -89,6 +100,8 @@ impl Target {
             batch: Batch::default(),
             session: Reply::Null,
             number: 0,
+            receipt,
+            batches: 0,
         })
     }
 
@@ -145,7 +158,7 @@ impl Target {
 
     pub fn named_step(&mut self, command: Command, name: Vec<u8>) -> Result<(), String> {
         if size(&command) > SCRIPT_BYTES || command.len() > SCRIPT_WORDS {
-            return self.run_large_step(command);
+            return self.run_large_step(&command);
         }
         let key = self.key.clone();
         self.make_room(&command).map(|batch| batch.steps.push(Step { command, key, name }))
@@ -215,25 +228,35 @@ impl Target {
     }
 
     fn run_script(&mut self, steps: &[Step]) -> Result<Reply, String> {
-        let mut script = command!["EVAL", include_str!("steps.lua"), "1", self.draft];
+        let mut script = command!["EVAL", include_str!("steps.lua")];
+        script.extend(match &self.receipt {
+            Some(receipt) => command!["2", self.draft, receipt],
+            None => command!["1", self.draft],
+        });
         script.extend([self.has_draft, self.replace].map(|it| vec![b'0' + u8::from(it)]));
         for step in steps {
             script.push(step.command.len().to_string().into());
             script.extend_from_slice(&step.command);
         }
-        let reply = self.run_once(script)?;
+        let reply = if self.receipt.is_some() {
+            self.batches += 1;
+            script.push(self.batches.to_string().into_bytes());
+            self.run_across_moves(&script)?
+        } else {
+            self.run_once(&script)?
+        };
         if reply.error().is_none() {
             self.has_draft = reply.at(steps.len()).number() == Some(1);
         }
         Ok(reply)
     }
 
-    fn run_large_step(&mut self, command: Command) -> Result<(), String> {
+    fn run_large_step(&mut self, command: &Command) -> Result<(), String> {
         self.flush()?;
         if self.is_refused(&self.key) {
             return Ok(());
         }
-        let reply = self.run_once(command)?;
+        let reply = self.run_across_moves(command)?;
         if reply.code() == Some("ERR") {
             return self.on_refused(self.key.clone(), &reply);
         }
@@ -252,20 +275,62 @@ impl Target {
     fn on_refused(&mut self, key: Rc<[u8]>, error: &Reply) -> Result<(), String> {
         self.report.on_refused(&key, error);
         (self.refused, self.has_draft) = (Some(key), false);
-        let reply = self.run_once(command!["DEL", self.draft])?;
+        let delete = command!["DEL", self.draft];
+        let reply = self.run_across_moves(&delete)?;
         self.link.accepted(reply).map(|_| ())
     }
 
-    fn run_once(&mut self, command: Command) -> Result<Reply, String> {
+    /// Runs a command, in a new session if a move ends the present session. The command must append
+    /// to the draft, or be harmless to repeat. Returns null if its reply was lost.
+    fn run_across_moves(&mut self, command: &Command) -> Result<Reply, String> {
+        if self.receipt.is_none() {
+            return self.run_once(command);
+        }
+        let length = self.length_of_draft(command)?;
+        let mut reply = self.run_once(command)?;
+        let start = Instant::now();
+        while reply.error() == Some(FORGOTTEN) && start.elapsed() <= self.link.wait {
+            if self.length_of_draft(command)? > length {
+                return Ok(Reply::Null);
+            }
+            std::thread::sleep(PAUSE);
+            self.number = 0;
+            reply = self.run_once(command)?;
+        }
+        Ok(reply)
+    }
+
+    /// Returns the number of elements in the draft, if this command appends to it.
+    fn length_of_draft(&mut self, command: &Command) -> Result<Option<u64>, String> {
+        let name = match command[0].as_slice() {
+            b"RPUSH" => "LLEN",
+            b"XADD" => "XLEN",
+            _ => return Ok(None),
+        };
+        Ok(self.link.pipeline(&[command![name, self.draft]])?[0].number())
+    }
+
+    /// Deletes the receipt, after the last batch of a database.
+    pub fn delete_receipt(&mut self) -> Result<(), String> {
+        if let Some(receipt) = &self.receipt
+            && self.batches > 0
+        {
+            self.link.pipeline(&[command!["DEL", receipt]])?;
+            self.batches = 0;
+        }
+        Ok(())
+    }
+
+    fn run_once(&mut self, command: &Command) -> Result<Reply, String> {
         self.number += 1;
         if self.link.direction == Direction::Export {
-            return self.link.ask(command);
+            return Ok(self.link.repeat(std::slice::from_ref(command))?.remove(0));
         }
         if self.number == 1 {
             self.session = self.link.pipeline(&[command!["SESSION"]])?.remove(0);
         }
         let mut once = command!["ONCE", self.session, self.number.to_string()];
-        once.extend(command);
+        once.extend_from_slice(command);
         self.link.ask(once)
     }
 
@@ -283,10 +348,12 @@ impl Target {
         }))
     }
 
-    /// Tries to delete the draft that a failure may have left.
+    /// Tries to delete the temporary keys that a failure may have left.
     pub fn close(mut self) -> Report {
         if self.number > 0 {
-            self.link.try_once(command!["DEL", self.draft]);
+            let mut delete = command!["DEL", self.draft];
+            delete.extend(self.receipt.take().map(String::into_bytes));
+            self.link.try_once(delete);
         }
         for server in self.link.hung {
             self.report.warnings.push(format!(

@@ -76,11 +76,18 @@ fn evictions(source: &Source, after: &Info) -> Option<String> {
     None
 }
 
-/// A cluster counts its writes, also those that have changed nothing.
+/// A cluster counts its writes, also those that have changed nothing, and the steps of moves.
 fn writes_to_cluster(before: &Info, after: &Info) -> Option<String> {
     const WRITES: &str = "master_repl_offset";
-    let line = "The cluster has got writes meanwhile, so the copy may miss or double data. Stop its \
-                clients, and export again into an empty Redis.";
+    let was_moving =
+        ["misrouted_slots", "leaving_slots"].iter().any(|it| number(before, it) > Some(0));
+    let line = if was_moving || before.get("plan_version") != after.get("plan_version") {
+        "The groups have changed or moved data meanwhile, so the cluster's counters don't tell \
+         whether clients wrote. The copy is complete if all its clients were stopped."
+    } else {
+        "The cluster has got writes meanwhile, so the copy may miss or double data. Stop its \
+         clients, and export again into an empty Redis."
+    };
     (before.get(WRITES) != after.get(WRITES)).then(|| line.into())
 }
 
@@ -109,4 +116,17 @@ fn only_the_owner_of_all_slots_and_its_replicas_have_all_keys() {
     assert!(has_all_slots(&format!("{owner}b host:2 myself,slave a 0 0 1 connected\n")));
     assert!(!has_all_slots(&format!("{owner}b host:2 myself,master - 0 0 2 connected\n")));
     assert!(!has_all_slots(""));
+}
+
+#[test]
+fn a_move_is_not_reported_as_writes() {
+    let info = |text: &str| crate::client::parse_info(text.as_bytes());
+    let after = info("master_repl_offset:9\nplan_version:2");
+    for (before, expected) in [
+        ("master_repl_offset:1\nplan_version:1", "moved data"),
+        ("master_repl_offset:1\nplan_version:2\nmisrouted_slots:1", "moved data"),
+        ("master_repl_offset:1\nplan_version:2\nmisrouted_slots:0", "has got writes"),
+    ] {
+        assert!(writes_to_cluster(&info(before), &after).unwrap().contains(expected), "{before}");
+    }
 }

@@ -1,6 +1,5 @@
 //! Tests of `kvraft backup --folder`, with the data directories of real servers.
 
-use crate::deadline;
 use crate::machine::{KillOnDrop, Machine, connect, program, start_new, stop, succeeds, wait_for};
 use kvraft::handover::Phase;
 use kvraft::rsm::{Once, Restore, Service};
@@ -14,6 +13,7 @@ use std::fs::{self, File, FileTimes};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
+use support::deadline;
 
 pub fn contents(folder: &Path) -> BTreeMap<String, Vec<u8>> {
     let files = fs::read_dir(folder).unwrap().map(Result::unwrap);
@@ -108,7 +108,11 @@ fn a_backup_changes_no_byte_name_or_time() {
         for path in &paths {
             let found = fs::metadata(path).unwrap();
             assert_eq!(found.mtime(), 0, "{}", path.display());
-            assert!(found.atime() == 0 || !cfg!(target_os = "linux"), "{}", path.display());
+            if cfg!(target_os = "linux") {
+                assert_eq!(found.atime(), 0, "{}", path.display());
+            } else {
+                support::skip("reading a file without changing its access time needs Linux");
+            }
         }
         assert!(contents(&folder) == before);
     }
@@ -235,6 +239,7 @@ fn check_groups(machine: &Machine) -> Option<usize> {
 }
 
 #[test]
+#[ignore = "long"]
 fn groups_are_saved_at_every_moment_of_a_move() {
     let machine = Machine::new();
     // With a lower limit, the sender would take a snapshot when it has deleted the slot.

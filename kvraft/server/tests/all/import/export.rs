@@ -4,6 +4,7 @@ use super::{REDIS, expect, fill, import, repeat, start_redis};
 use crate::groups::expect_soon;
 use crate::machine::{KillOnDrop, Machine, program, succeeds};
 use std::process::{Command, Stdio};
+use support::or_skip;
 
 fn export(target: &str, machine: &Machine) -> Command {
     let mut command = program();
@@ -14,10 +15,7 @@ fn export(target: &str, machine: &Machine) -> Command {
 
 #[test]
 fn redis_to_the_cluster_and_back_gives_equal_data() {
-    let Some((machine, _redis, mut redis)) = start_redis(&["--enable-debug-command", "local"])
-    else {
-        return;
-    };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&["--enable-debug-command", "local"]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     for database in [0, 15] {
         fill(&mut redis, &format!("SELECT {database}; SET number {database} EX 90000"));
@@ -60,9 +58,7 @@ fn redis_to_the_cluster_and_back_gives_equal_data() {
 
 #[test]
 fn an_export_says_what_it_leaves_out() {
-    let Some((machine, _redis, mut redis)) = start_redis(&["--requirepass", "secret"]) else {
-        return;
-    };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&["--requirepass", "secret"]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     expect_soon(machine.port(1), "SET a new", "OK");
     fill(&mut machine.client(1), "SELECT 2; RPUSH b 1; SELECT 40; SET c 1");
@@ -86,7 +82,7 @@ fn an_export_says_what_it_leaves_out() {
 
 #[test]
 fn whole_databases_of_any_group_are_imported_and_exported() {
-    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _servers = machine.two_clusters();
     succeeds(&machine.join(2, 1), "");
     fill(&mut redis, "SET s 0; RPUSH l 0; SELECT 1; RPUSH l 1; SELECT 2; HSET h f 2");

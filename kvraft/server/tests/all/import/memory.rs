@@ -4,6 +4,7 @@ use super::{REDIS, compare, expect, fill, import, metric, repeat, start_redis};
 use crate::groups::expect_soon;
 use crate::machine::{Client, KillOnDrop, Machine, wait_for};
 use std::process::Command;
+use support::or_skip;
 
 /// An element that is tiny, except for a few in the middle.
 fn uneven(bytes: u32) -> String {
@@ -46,7 +47,7 @@ fn plain_import(machine: &Machine) -> Command {
 
 #[test]
 fn a_nearly_full_source_keeps_its_keys() {
-    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     repeat(&mut redis, 600, "'SET', i, string.rep('x', 10000)");
     repeat(&mut redis, 60, "'SET', i .. string.rep('k', 50000), 1");
@@ -63,9 +64,7 @@ fn a_nearly_full_source_keeps_its_keys() {
 
 #[test]
 fn a_full_source_is_read_only_if_it_evicts_nothing() {
-    let Some((machine, _redis, mut redis)) = start_redis(&["--latency-tracking", "no"]) else {
-        return;
-    };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&["--latency-tracking", "no"]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     repeat(&mut redis, 300, "'SET', i, string.rep('x', 10000)");
     repeat(&mut redis, 3_000, "'RPUSH', 'list', string.rep('x', 100)");
@@ -77,7 +76,7 @@ fn a_full_source_is_read_only_if_it_evicts_nothing() {
 
 #[test]
 fn what_the_source_hides_is_not_guessed() {
-    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     repeat(&mut redis, 1_000, &format!("'RPUSH', 'list', {}", uneven(400_000)));
     fill(&mut redis, "SETRANGE string 3000000 x; SADD set 1");
@@ -101,9 +100,7 @@ fn what_the_source_hides_is_not_guessed() {
 
 #[test]
 fn a_compressed_list_counts_with_the_size_of_its_elements() {
-    let Some((machine, _redis, mut redis)) = start_redis(&["--list-compress-depth", "1"]) else {
-        return;
-    };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&["--list-compress-depth", "1"]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     repeat(&mut redis, 1_000, &format!("'RPUSH', 'list', {}", uneven(400_000)));
     leave_free(&mut redis, 1_800_000);
@@ -116,7 +113,7 @@ fn a_compressed_list_counts_with_the_size_of_its_elements() {
 
 #[test]
 fn long_names_are_not_sent_back() {
-    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     repeat(&mut redis, 1, "'SET', string.rep('n', 1500000), 1");
     leave_free(&mut redis, 3_000_000);
@@ -126,7 +123,7 @@ fn long_names_are_not_sent_back() {
 
 #[test]
 fn an_eviction_ends_the_import() {
-    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     fill(&mut redis, "SET a 1; CONFIG SET maxmemory 100mb maxmemory-policy allkeys-lru");
     let running = plain_import(&machine).spawn();
     // The import has read all counters before it reads the settings.
@@ -140,7 +137,7 @@ fn an_eviction_ends_the_import() {
 
 #[test]
 fn limits_for_clients_cost_only_the_keys_that_exceed_them() {
-    let Some((machine, _redis, mut redis)) = start_redis(&[]) else { return };
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
     repeat(&mut redis, 200, "'SET', i, string.rep('x', 10000)");
     repeat(&mut redis, 1_000, &format!("'RPUSH', 'list', {}", uneven(100_000)));

@@ -1,13 +1,13 @@
 //! A cluster of 0.4.0 with all types of collections, whose server 3 was replaced by server 4.
 
-use super::{Promise, hex, reserve, start_restored, unpack};
+use super::{MEMBERS_SAMPLE, Promise, hex, reserve, start_restored, unpack};
 use crate::groups::expect_soon;
 use crate::machine::{Client, program, stop, wait_for};
-use crate::ports::{MEMBERS_SAMPLE, free_port};
 use ring::digest::{SHA256, digest};
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Stdio};
+use support::ports::free_port;
 
 const SAMPLE: &str = "collections-0.4.0.tar.xz";
 

@@ -1,9 +1,9 @@
 //! Two groups of 0.5.0 with whole databases, which were killed while database 2 was copied.
 
-use super::{Promise, reserve, start_restored, unpack};
+use super::{DATABASES_SAMPLE, Promise, reserve, start_restored, unpack};
 use crate::groups::expect_soon;
 use crate::machine::{Client, run, start, stop, wait_for};
-use crate::ports::{DATABASES_SAMPLE, free_port};
+use support::ports::free_port;
 
 const SAMPLE: &str = "databases-0.5.0.tar.xz";
 

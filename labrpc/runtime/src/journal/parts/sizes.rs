@@ -3,6 +3,7 @@
 //! `growth` is always how much larger the next set can be than the last one.
 
 use super::{HEADER_BYTES, Job, PartFiles};
+use crate::space::Space;
 
 /// The zeros behind the last frame of a file.
 const END_BYTES: u64 = HEADER_BYTES as u64;
@@ -24,23 +25,32 @@ impl PartFiles {
     /// Updates `has_room`: whether the next set fits on the disk. Returns how many more bytes it
     /// needs than there are.
     pub fn check_room(&mut self, growth: u64) -> u64 {
-        let (largest, needed) = self.next_size(growth);
         let stuck_at = *self.progress.stuck_at();
         if let Some((set, at)) = stuck_at {
             self.has_room = false;
             self.delete_spare();
+            let (_, needed) = self.next_size(growth);
             let missing = self.final_size(set, needed).saturating_sub(at);
             let free = self.folder.free_bytes();
             // With a quota, or on Windows, a write can fail although there seems to be space.
             return if missing <= free { missing } else { missing - free };
         }
+        let mut space = self.space(growth);
+        // Each batch passes here, so the system is asked only if its answer matters.
+        if space.missing() > 0 {
+            space.free = self.folder.free_bytes();
+        }
+        self.has_room = space.missing() == 0;
+        space.missing()
+    }
+
+    /// Returns the space for the next set, as if the disk had no free bytes.
+    pub fn space(&self, growth: u64) -> Space {
+        let (largest, next_snapshot) = self.next_size(growth);
         // An incomplete set, or a spare file, already has a part of this space.
         let others = self.files.iter().filter(|(set, _)| Some(**set) != largest);
         let others = others.map(|(_, file)| file.bytes).chain(self.spare.map(|(_, bytes)| bytes));
-        let missing = needed.saturating_sub(others.max().unwrap_or(0));
-        let free = if missing == 0 { 0 } else { self.folder.free_bytes() };
-        self.has_room = missing <= free;
-        missing.saturating_sub(free)
+        Space { free: 0, snapshot_room: others.max().unwrap_or(0), next_snapshot }
     }
 
     /// Returns how large the file of a set will be. `guess` comes from the last set, so it is far

@@ -209,10 +209,10 @@ fn an_interrupted_mark_leaves_a_folder_that_opens() {
     }
 }
 
-#[cfg(target_os = "linux")]
 #[test]
 fn a_file_system_without_a_size_is_not_full() {
     use crate::journal::files::system_free_bytes;
+    #[cfg(target_os = "linux")]
     assert_eq!(system_free_bytes("/proc".as_ref()), u64::MAX);
     assert!(system_free_bytes(new_folder().path()) > 0);
 }

@@ -16,6 +16,7 @@ pub fn replay(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, St
         arguments.seed.map(|_| "--seed"),
         arguments.history.as_ref().map(|_| "--history"),
         arguments.timeline.as_ref().map(|_| "--timeline"),
+        arguments.numbering.year.map(|_| "--year"),
         arguments.mode.changed(),
     ];
     if let Some(option) = refused.into_iter().flatten().next() {

@@ -1,5 +1,5 @@
 //! Scenarios that choose each timeout and each delivery, so that every message meets servers in
-//! every state. `docs/internals/SITUATIONS.md` lists the situations that they reach.
+//! every state. `tests/scenarios/SITUATIONS.md` lists the situations that they reach.
 
 use harness::internal::ManualCluster;
 use harness::raft_cluster::{RaftLab, Retry};

@@ -11,6 +11,9 @@ use std::time::Duration;
 /// The time limit of a change, in milliseconds.
 const LIMIT_MS: u64 = 20_000;
 
+/// The time limit of a new server. Each lost request for a part of its snapshot doubles its wait.
+const CATCH_UP_MS: u64 = 60_000;
+
 /// How long a script tries a forbidden change.
 const TRIAL_MS: u64 = 1_500;
 
@@ -120,9 +123,9 @@ async fn expect_voter(lab: &GatewayLab, new: NodeId, replaces: Option<NodeId>) -
     let has_place =
         || lab.list().is_voter(new) && replaces.is_none_or(|it| lab.list().has_removed(it));
     ensure!(
-        lab.poll(20, LIMIT_MS, has_place).await,
+        lab.poll(20, CATCH_UP_MS, has_place).await,
         "progress",
-        "{new} hasn't taken its place after {LIMIT_MS} ms: {:?}",
+        "{new} hasn't taken its place after {CATCH_UP_MS} ms: {:?}",
         lab.wait_reason(new)
     );
     Ok(())

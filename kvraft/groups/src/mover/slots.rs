@@ -1,0 +1,74 @@
+//! Moves slots: asks the receiver, gives the slots, sends their keys, and forgets them.
+
+use super::lane::Step;
+use super::own::{Own, Run};
+use super::{Mover, Work, ready};
+use crate::view::View;
+use kvraft::slots::Slot;
+use kvraft::store::Store;
+use kvraft::store::group::{GroupId, GroupOp};
+use labrpc::Instant;
+use std::ops::Range;
+
+impl Mover {
+    /// Begins to move slots without databases, if the plan's speed allows that.
+    pub(super) fn offer(
+        &mut self,
+        now: Instant,
+        store: &Store,
+        to: GroupId,
+        run: Run,
+    ) -> Option<Work> {
+        let plan = Own::of(store).group.plan();
+        if now < self.may_give_at(plan) {
+            self.wait_for_speed(plan);
+            return None;
+        }
+        Some(ask(store, to, run, 0))
+    }
+
+    /// Returns the operation that gives slots away, and counts their keys towards the plan's speed.
+    pub(super) fn give(&mut self, now: Instant, store: &Store, to: GroupId, run: Run) -> GroupOp {
+        self.spend(now, Own::of(store).group.plan(), size_of_keys(store, &run.slots));
+        GroupOp::Give { slots: run.slots, number: run.number, to }
+    }
+
+    /// Sends the next parcel of slots that are given. Begins with their first key, unless the last
+    /// step was for the same move.
+    pub(super) fn send_keys(
+        &self,
+        store: &Store,
+        to: GroupId,
+        run: Run,
+        last: Step,
+        view: &View,
+    ) -> Work {
+        let after = match last {
+            Step::Send { run: sent, after } if sent == run => after,
+            _ => None,
+        };
+        let limits = (self.parcel_bytes, view.writes);
+        let parcel =
+            Own::of(store).group.parcel(store.values(), run.slots.start, after.clone(), limits);
+        Work { step: Step::Send { run, after }, group: to, op: GroupOp::Take(parcel) }
+    }
+}
+
+/// Asks whether a group is ready for the keys of some slots, and for `more_bytes`.
+///
+/// Once the slots are given, they can't return. If the receiver were full or dead, no group would
+/// serve them.
+pub(super) fn ask(store: &Store, to: GroupId, run: Run, more_bytes: usize) -> Work {
+    let op = ready(Own::of(store).group.plan(), more_bytes + size_of_keys(store, &run.slots));
+    Work { step: Step::Ask(run), group: to, op }
+}
+
+/// Ends a move whose receiver has committed all keys.
+pub(super) fn forget(store: &Store, run: Run) -> Work {
+    Work::at_home(store, GroupOp::Forget { slots: run.slots, number: run.number })
+}
+
+/// Returns the size of the keys in some slots, without their databases.
+fn size_of_keys(store: &Store, slots: &Range<Slot>) -> usize {
+    store.values().slot_sizes(slots).map(|(_, size)| size).sum()
+}

@@ -1,0 +1,12 @@
+//! The names of the commands that only servers send, to the leader.
+
+/// The command with which a server asks whether a poll changes anything: see `driver/polls.rs`.
+pub const PROBE: &str = "probe-write";
+
+/// The command with which a server asks whether there are further databases: see
+/// `connection/databases.rs`.
+pub const HAS_DATABASES: &str = "has-databases";
+
+/// The command with which a server tells the leader that it sends clients there: see
+/// `driver/failover.rs`.
+pub const NAMED_MASTER: &str = "named-master";

@@ -1,0 +1,90 @@
+//! The one way to add a kind of message or response, or a command that old leaders may ignore.
+
+use labgob::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// A message between servers, or a command or response of the store, whose kind was added after
+/// version 0.4.0.
+///
+/// [`Message`](super::Message) and `store::Response` can't get variants, and old servers can't
+/// decode a new `store::Command`. So an envelope travels in a spare value of each: see
+/// `encodings.rs`.
+///
+/// - **A message can go to any server.** A server that doesn't know the kind ignores it, and keeps
+///   the connection. So the sender must work without an answer, or wait until the receiver has the
+///   [level](super::Service::level) that added the kind. The message leaves after the sender's
+///   sync, unless `PartMessage::may_leave` names its kind.
+/// - **A response answers only a command of the level that added its kind.** The asking server
+///   needs an answer, so it can't ignore one.
+/// - **A command can go to any leader.** One that doesn't know the kind takes it for a read of no
+///   keys. A command that must not be ignored is a new variant of `store::Command`, with a level.
+///
+/// # Kinds
+///
+/// All envelopes share one sequence of numbers, from 1. A released number keeps its body's
+/// type for ever: a changed body is a new kind. To add a kind, give it the next number as a
+/// constant of this type, with its level in the documentation. Handle a message in
+/// `Server::on_message`.
+///
+/// ```
+/// use kvraft::rsm::internal::Envelope;
+///
+/// const GREETING: u32 = 1_000;
+/// let message = Envelope::new(GREETING, &"hello").into_message();
+///
+/// let envelope = Envelope::from_message(&message).unwrap();
+/// assert_eq!(envelope.kind, GREETING);
+/// assert_eq!(envelope.open::<String>().unwrap(), "hello");
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Envelope {
+    /// Says what the body means, and which type it has.
+    pub kind: u32,
+    /// The encoded contents.
+    pub body: Bytes,
+}
+
+impl Envelope {
+    /// A command that offers a call to the leader: see the store's `offer.rs`. It needs no level.
+    pub const OFFER: u32 = 1;
+
+    /// A message without a body: its sender is busy with long work, and makes progress. It needs no
+    /// level.
+    pub const BUSY: u32 = 2;
+
+    /// A message that says what a server needs to catch up: see `server/parts/catch_up.rs`. It
+    /// needs no level.
+    pub const CATCH_UP: u32 = 3;
+
+    /// A command that asks for a turn: see `turns.rs`. It needs no level.
+    pub const TURN: u32 = 4;
+
+    /// A message between the programs that [embed](super::Gateway::embed) two servers. It needs no
+    /// level.
+    pub const REPORT: u32 = 5;
+
+    /// A command that asks a group whether it has databases above 0. It needs no level.
+    pub const HAS_DATABASES: u32 = 6;
+
+    /// A command that waits at a server of a database's group, and never reaches a leader: see
+    /// `hub/visits.rs` of `kvraft-redis`. It has level 4, and so has the response of this kind.
+    pub const VISIT: u32 = 7;
+
+    /// A message with the length of the longest command that its sender's disk can take: see
+    /// `server/capacity.rs`. It needs no level.
+    pub const CAPACITY: u32 = 8;
+
+    /// Encodes a body.
+    pub fn new(kind: u32, body: &impl Serialize) -> Self {
+        Self { kind, body: labgob::encode(body).into() }
+    }
+
+    /// Decodes the body.
+    ///
+    /// # Errors
+    /// If the body isn't a `T`. If that is the type of its kind, refuse the message as invalid.
+    pub fn open<T: DeserializeOwned>(&self) -> Result<T, labgob::Error> {
+        labgob::decode(&self.body)
+    }
+}

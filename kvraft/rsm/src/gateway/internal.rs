@@ -1,0 +1,123 @@
+//! The methods of a gateway that belong to [`internal`](crate::internal).
+
+use super::{Cx, Gateway};
+use crate::change::{ChangeOutcome, ChangeRequest};
+use crate::encodings::{SHORTEN_CALL, STEP_DOWN_CALL};
+use crate::envelope::Envelope;
+use crate::executions::ExecutionResults;
+use crate::hooks::Wrapper;
+use crate::server::{Control, Host};
+use crate::{OnceOp, Seq, Service, SessionId};
+use labrpc::{Instant, NodeId};
+use raft::Consensus;
+
+#[doc(hidden)]
+impl<S: Service, R: Consensus> Gateway<S, R> {
+    // ---- membership changes ------------------------------------------------------------------
+
+    /// Lets the leader take the next step of a membership change. Repeat the call, with the same
+    /// random `token`, until the [outcome](Self::change_outcome) is done or refused.
+    pub fn request_change(&mut self, cx: &mut Cx<'_, S, R>, token: u64, request: ChangeRequest) {
+        if let Some(calls) = &mut self.calls {
+            request.write_call(token, calls);
+        }
+        if let Some(leader) = self.leader {
+            Control::Request(token, request).send(cx, leader);
+        }
+    }
+
+    /// Returns the latest answer of a leader to the request with this token.
+    pub fn change_outcome(&self, token: u64) -> Option<&ChangeOutcome> {
+        let (_, outcome) = self.change_outcomes.iter().find(|(of, _)| *of == token)?;
+        Some(outcome)
+    }
+
+    /// Stops leading, although no other server has taken over: see [`Consensus::step_down`].
+    pub fn step_down(&mut self, cx: &mut Cx<'_, S, R>) {
+        if let Some(calls) = &mut self.calls {
+            calls.push(STEP_DOWN_CALL);
+        }
+        self.server.step_down(cx);
+        self.after_step(cx);
+    }
+
+    // ---- the store's server ------------------------------------------------------------------
+
+    /// Answers the reads of an [execution](crate::Server::next_execution), and proposes the
+    /// effects of its writes. A recording has the results, so a replay needs no driver.
+    pub fn finish_execution(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        results: ExecutionResults<S::Op, S::Reply>,
+    ) {
+        if let Some(calls) = &mut self.calls {
+            results.write_call(calls);
+        }
+        self.before_step(cx.now, true);
+        self.server.finish_execution(cx, results);
+    }
+
+    /// Tells the leader of a disk that can't take every command. Call this after each step.
+    #[inline]
+    pub fn share_capacity(&mut self, cx: &mut Cx<'_, S, R>) {
+        if self.leader.is_some() {
+            self.server.share_capacity(cx);
+        }
+    }
+
+    /// Returns the service, for changes on which no step depends. Recordings lack them.
+    #[inline]
+    pub fn unrecorded_service(&mut self) -> &mut S {
+        self.server.service_mut().inner_mut()
+    }
+
+    /// Drops the entries that the snapshot covers, and begins a new snapshot if the other entries
+    /// exceed [a limit](crate::Server::quiet_log_limit).
+    pub fn shorten_log(&mut self, cx: &mut Cx<'_, S, R>) {
+        if let Some(calls) = &mut self.calls {
+            calls.push(SHORTEN_CALL);
+        }
+        self.server.shorten_log(cx);
+    }
+
+    /// Returns whether operations may wait behind others, on a link to the leader that makes
+    /// progress.
+    pub fn is_busy(&self, now: Instant) -> bool {
+        self.slow_answer.is_some_and(|answer| answer.is_recent(now))
+    }
+
+    // ---- `replicated::Replica`; recordings lack these calls ----------------------------------
+
+    /// Adapts the gateway to a program that embeds it:
+    ///
+    /// - An operation goes on until its session is closed. The program has its own timeouts.
+    /// - The leader proposes no tick before an operation, because each operation has a stamp.
+    /// - The server stops at an entry that it can't decode, and when the leader uses a level that
+    ///   it lacks. Another version of the program has written these, and this one must learn that.
+    pub fn embed(&mut self) {
+        self.server.host = Host::Program;
+    }
+
+    /// Returns whether the operation of a session has never left this server.
+    pub fn is_unsent(&self, session: usize) -> bool {
+        self.sessions[session].pending.as_ref().is_some_and(|pending| pending.requests() == 0)
+    }
+
+    /// Proposes an [idempotent](Service::is_idempotent) operation without a session, if this server
+    /// can. The program sees in the state whether it is done.
+    pub fn propose_own(&mut self, cx: &mut Cx<'_, S, R>, op: S::Op) {
+        let op = OnceOp { session: SessionId::OWN, seq: Seq::default(), op };
+        let _ = self.server.propose_internal(cx, op);
+        self.after_step(cx);
+    }
+
+    /// Returns the new [reports](Envelope::REPORT) of other servers. Call it after each step.
+    pub fn take_reports(&mut self) -> Vec<(NodeId, Envelope)> {
+        std::mem::take(&mut self.server.reports)
+    }
+
+    /// Tells the followers at once what is committed, if this server leads.
+    pub fn announce_commit(&mut self, cx: &mut Cx<'_, S, R>) {
+        self.server.announce_commit(cx);
+    }
+}

@@ -1,0 +1,143 @@
+//! The recent sessions and their results. The parent module has the rules.
+
+use super::SessionId;
+use crate::{ClientId, NoAnswer, Seq};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Each result counts as this many bytes more than its encoding, to cover the memory around it.
+const OVERHEAD: usize = 64;
+
+/// Is set in each [digest](crate::hooks::Hooks::identify), which stands in place of a number.
+const IS_DIGEST: u64 = 1 << 63;
+
+/// What [`Once`](super::Once) remembers, and saves in snapshots.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Memory<T> {
+    /// How many writes have been done.
+    pub writes: u64,
+    /// The number of each session's latest operation.
+    latest: Recent<Seq>,
+    /// The value of `writes` when `latest.newer` was last empty.
+    newer_since: u64,
+    /// A value of `writes` after which no dropped session has written.
+    dropped: u64,
+    /// The number and the result of each session's latest operation. Results have a table of their
+    /// own, so that a few long ones don't displace sessions.
+    results: Recent<(Seq, T)>,
+    /// The size of `results.newer`.
+    #[serde(skip)]
+    size: usize,
+}
+
+/// Data about the sessions that have written most recently. All of `older` is dropped together, so
+/// the table needs no order by time.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Recent<T> {
+    newer: BTreeMap<ClientId, T>,
+    older: BTreeMap<ClientId, T>,
+}
+
+impl<T> Recent<T> {
+    fn get(&self, client: ClientId) -> Option<&T> {
+        self.newer.get(&client).or_else(|| self.older.get(&client))
+    }
+
+    /// Makes room for newer sessions, and drops the older ones.
+    fn advance(&mut self) {
+        self.older = std::mem::take(&mut self.newer);
+    }
+}
+
+impl<T> Default for Recent<T> {
+    fn default() -> Self {
+        Self { newer: BTreeMap::new(), older: BTreeMap::new() }
+    }
+}
+
+impl<T: Clone + Serialize> Memory<T> {
+    /// Begins after this many writes, whose sessions are all dropped.
+    pub fn after(writes: u64) -> Self {
+        let (latest, results) = (Recent::default(), Recent::default());
+        Self { writes, latest, newer_since: writes, dropped: writes, results, size: 0 }
+    }
+
+    /// Returns how many sessions have written since the last ones were dropped.
+    pub fn newer_sessions(&self) -> usize {
+        self.latest.newer.len()
+    }
+
+    /// Computes the size after decoding.
+    pub fn measure(&mut self) {
+        let results = self.results.newer.iter().filter(|(client, (seq, _))| {
+            *seq < Seq::new(IS_DIGEST) || self.latest.get(**client) == Some(seq)
+        });
+        self.size = results.map(|(_, (_, result))| size_of(result)).sum();
+    }
+
+    /// Remembers the digest of the operation whose result has just been remembered.
+    ///
+    /// It stands among the results, as that of a session which doesn't exist. So version 0.4.0 can
+    /// read the snapshot. Replicas needn't agree on digests, because no result decides whether an
+    /// operation is done.
+    pub fn remember_digest(&mut self, client: ClientId, digest: u64, filler: T) {
+        let entry = self.results.newer.entry(ClientId::new(!client.get()));
+        entry.or_insert((Seq::new(digest | IS_DIGEST), filler));
+    }
+
+    /// Returns whether a session is known to have begun with another operation.
+    pub fn has_other_digest(&self, client: ClientId, digest: u64) -> bool {
+        let stored = self.results.get(ClientId::new(!client.get()));
+        stored.is_some_and(|(it, _)| {
+            *it >= Seq::new(IS_DIGEST) && *it != Seq::new(digest | IS_DIGEST)
+        })
+    }
+
+    /// Returns the answer to a write that has been done, or may have been. Returns `None` if the
+    /// write is new.
+    pub fn answer(&self, session: SessionId, seq: Seq) -> Option<Result<T, NoAnswer>> {
+        match self.latest.get(session.client) {
+            // A session that began after more writes than this cluster has done is from another
+            // cluster.
+            None if (self.dropped..=self.writes).contains(&session.since) => None,
+            None => Some(Err(NoAnswer::Forgotten)),
+            Some(latest) if *latest < seq => None,
+            Some(latest) if *latest > seq => Some(Err(NoAnswer::Superseded)),
+            Some(_) => match self.results.get(session.client) {
+                Some((of, result)) if *of == seq => Some(Ok(result.clone())),
+                _ => Some(Err(NoAnswer::Forgotten)),
+            },
+        }
+    }
+
+    pub fn remember(
+        &mut self,
+        client: ClientId,
+        seq: Seq,
+        result: T,
+        (min_sessions, min_results): (usize, usize),
+    ) {
+        if self.latest.newer.len() >= min_sessions {
+            self.latest.advance();
+            self.dropped = std::mem::replace(&mut self.newer_since, self.writes);
+        }
+        self.writes = self.writes.saturating_add(1); // A hostile snapshot can't cause an overflow.
+        self.latest.newer.insert(client, seq);
+
+        let size = size_of(&result);
+        if size > min_results {
+            return;
+        }
+        if self.size + size > min_results {
+            self.results.advance();
+            self.size = 0;
+        }
+        let before = self.results.newer.insert(client, (seq, result));
+        let freed = before.map_or(0, |(_, result)| size_of(&result));
+        self.size = (self.size + size).saturating_sub(freed);
+    }
+}
+
+fn size_of<T: Serialize>(result: &T) -> usize {
+    labgob::encoded_len(result) + OVERHEAD
+}

@@ -1,0 +1,216 @@
+//! Applies committed entries and snapshots to the service.
+
+use super::{Cx, Host, Server};
+use crate::long_entries::EntryReader;
+use crate::mark::Mark;
+use crate::message::Command;
+use crate::requests::Requests;
+use crate::{Answer, Lookup, Outcome, Request, Service};
+use labrpc::Persister;
+use raft::{Applied, Consensus, Index, LogId};
+use std::fmt;
+
+/// How many bytes of commands one step applies, where each command counts [`MIN_COST`] more. The
+/// next wake-up goes on. Without this limit, a server with a long log would handle no messages for
+/// half a second after its start. It holds only for this workspace's Raft: others may expect that
+/// all commands are taken at once.
+const MAX_APPLIED: usize = 1 << 20;
+
+/// What an empty command costs, in bytes that could be applied in the same time.
+const MIN_COST: usize = 256;
+
+impl<S: Service, R: Consensus> Server<S, R> {
+    pub(super) fn apply_committed(&mut self, cx: &mut Cx<'_, S, R>) {
+        let mut cost = 0;
+        self.apply_at = None;
+        while !self.parts.is_loading() {
+            if cost >= MAX_APPLIED && R::SHOWS_SNAPSHOTS {
+                self.apply_at = Some(cx.now);
+                return;
+            }
+            let disk: &dyn Persister = cx.disk;
+            let Some(applied) = self.raft.next_applied(disk) else { return };
+            match applied {
+                Applied::Command { id: last, .. } | Applied::Snapshot { last, .. }
+                    if self.parts.replaced.is_some_and(|replaced| last.index <= replaced.index) =>
+                {
+                    cost += MIN_COST;
+                    self.on_known_entry(cx, last.index);
+                }
+                Applied::Command { id, command } => {
+                    cost += command.len() + MIN_COST;
+                    self.unapplied.bytes = self.unapplied.bytes.saturating_sub(command.len());
+                    let (level, read) = self.entries.read(command);
+                    if !self.use_level(cx, level, "an entry in the log") {
+                        return;
+                    }
+                    let Some((command, bytes)) = read else {
+                        self.entries.last_piece = id.index;
+                        self.announce_progress(cx);
+                        continue;
+                    };
+                    self.bytes_since_snapshot += bytes;
+                    if let Ok(Command::Client(Request { op, .. }) | Command::Internal(op)) =
+                        &command
+                    {
+                        cost = cost.saturating_add(S::extra_bytes(op));
+                    }
+                    self.apply_entry(cx, id, command, bytes);
+                }
+                Applied::Snapshot { last, state } if self.config.part_bytes.is_some() => {
+                    let state = state.to_vec();
+                    self.begin_loading(cx, last, &state);
+                }
+                Applied::Snapshot { last, state } => {
+                    let (level, state) = Mark::STATE.split(state);
+                    let is_known = level <= self.service.level();
+                    let loaded = if is_known { self.service.load(state) } else { Ok(()) };
+                    match loaded {
+                        _ if !self.use_level(cx, level, "a snapshot") => {}
+                        Ok(()) => self.finish_loading(cx, last),
+                        Err(error) => self.refuse_snapshot(cx, last, &error),
+                    }
+                }
+            }
+            if self.has_stopped() {
+                return;
+            }
+        }
+    }
+
+    /// Applies the command of an entry with this many bytes, and replies to its client.
+    fn apply_entry(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        id: LogId,
+        command: Result<Command<S::Op>, labgob::Error>,
+        bytes: usize,
+    ) {
+        self.applied = id.index;
+        let answer = match command {
+            Ok(command @ Command::Internal(_)) => {
+                let size = self.service.state_bytes();
+                self.apply(cx, command);
+                if size.is_some() && size == self.service.state_bytes() {
+                    self.ticks.idle_bytes += bytes;
+                }
+                None
+            }
+            Ok(command) => self.apply(cx, command),
+            Err(why) if self.host == Host::Program => {
+                return self.stop(format!("entry {id} of the log: {why}"));
+            }
+            Err(error) => {
+                // The entry has the same bytes on all servers, so all of them skip it.
+                self.refused += 1;
+                cx.note("refused", format_args!("the command at {id}: {error}"));
+                None
+            }
+        };
+        if let Some(why) = self.service.fault() {
+            return self.stop(format!("entry {} of the log: {why}", id.index));
+        }
+        self.reply_to_waiting(cx, id, answer);
+    }
+
+    /// Notes that the service has the state after the entry `last`.
+    pub(super) fn finish_loading(&mut self, cx: &mut Cx<'_, S, R>, last: LogId) {
+        let had_state = self.applied != Index::BEFORE_FIRST;
+        let what = if had_state { "replaced state by snapshot" } else { "loaded snapshot" };
+        cx.note(what, format_args!("up to {last}"));
+        self.applied = last.index;
+        self.entries = EntryReader::default();
+        self.unapplied.bytes = 0;
+        self.loaded_snapshot = last.index;
+        self.parts.largest_state = self.service.state_bytes().unwrap_or(0);
+        (self.bytes_since_snapshot, self.ticks.idle_bytes) = (0, 0);
+        // The server doesn't apply the entries that the snapshot covers, so it has no results for
+        // the clients that wait for these entries. A retry finds the results in the snapshot's
+        // sessions.
+        self.tell_to_retry(cx, |waiting| waiting.take_entry_up_to(last.index));
+    }
+
+    pub(super) fn refuse_snapshot(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        last: LogId,
+        why: &dyn fmt::Display,
+    ) {
+        let reason = format!("the snapshot up to {last}: {why}");
+        cx.note("refused", format_args!("{reason}"));
+        self.stop(reason);
+    }
+
+    /// Stops the server because it can't decode a snapshot. An invalid command can be skipped.
+    /// Skipping a snapshot would lose data unnoticed:
+    ///
+    /// 1. The server would continue with its present state.
+    /// 2. It would apply later entries to a state without the contents of the snapshot.
+    /// 3. Its own next snapshot would replace the invalid one. After a restart, or at another
+    ///    server, nothing would show that data is missing.
+    ///
+    /// So the server behaves as if it had crashed before it sent the Raft messages of this step.
+    pub(super) fn stop(&mut self, reason: String) {
+        self.refused += 1;
+        self.stop_reason = Some(reason);
+        self.leading_term = None;
+        self.requests = Requests::default();
+        self.outbox.clear();
+    }
+
+    /// Applies a command, unless its operation has already been done. Returns the answer to the
+    /// client, or `None` if no client waits for one.
+    pub(super) fn apply(
+        &mut self,
+        cx: &mut Cx<'_, S, R>,
+        command: Command<S::Op>,
+    ) -> Option<Answer<S::Reply>> {
+        let Request { client, seq, op } = match command {
+            Command::NoOp | Command::Piece(_) => return None,
+            Command::Internal(op) => {
+                self.apply_to_service(&op);
+                return None;
+            }
+            Command::Client(request) => request,
+        };
+        // A client without a reply retries, so the same operation may be in the log twice.
+        let is_write = !S::is_read(&op);
+        if is_write && let Some(sessions) = self.service.sessions(&op) {
+            match sessions.lookup(client, seq) {
+                Lookup::New => {}
+                Lookup::Done(reply) => {
+                    let reply = reply.clone();
+                    // If this is the first entry after a snapshot, the session comes from the
+                    // snapshot.
+                    let is_first = self.applied == self.loaded_snapshot.next();
+                    let what = if is_first { "duplicate after a snapshot" } else { "duplicate" };
+                    cx.note(what, format_args!("{client:?} {seq:?}"));
+                    return Some(Answer::Done(reply));
+                }
+                Lookup::Superseded => {
+                    cx.note("stale duplicate", format_args!("{client:?} {seq:?}"));
+                    return None;
+                }
+            }
+        }
+        match self.apply_to_service(&op) {
+            Outcome::Done(reply) => {
+                if is_write {
+                    match self.service.sessions(&op) {
+                        Some(sessions) => sessions.remember(client, seq, reply.clone()),
+                        None => assert!(
+                            S::is_idempotent(&op),
+                            "{op:?} was done without a session, so a retry would repeat it: \
+                             return its sessions, or declare it idempotent"
+                        ),
+                    }
+                }
+                Some(Answer::Done(reply))
+            }
+            Outcome::Refused(reply) => {
+                cx.note("refused when applied", format_args!("{client:?} {seq:?}"));
+                Some(Answer::Refused(reply))
+            }
+        }
+    }
+}

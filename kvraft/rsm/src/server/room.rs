@@ -1,0 +1,193 @@
+//! How a cluster handles full disks: see [`Persister::has_room`]. The setting
+//! [`Config::shares_room`](crate::Config::shares_room) turns this on.
+//!
+//! - A server without room tells all others once a second, and once more when it has room again. A
+//!   server that [can't vote yet](Server::may_vote) also says that it has no room. Silent servers
+//!   count as full.
+//! - While a majority has no room, the leader refuses writes that need space
+//!   ([`Service::without_room`]). Everything else goes on, and uses the disks' reserve.
+//! - If only a minority has no room, writes go on. A leader of that minority makes way for a server
+//!   with room: it declines requests and sends no heartbeats, until another server leads.
+//! - A server without room stands for election [`ELECTION_DELAY`] after its timer fires, unless
+//!   another wins.
+
+use super::capacity::Capacities;
+use super::{Cx, Server};
+use crate::voters::{Voters, is_recent};
+use crate::{Message, Service};
+use labrpc::times;
+use labrpc::{Instant, NodeId, Persister};
+use raft::Consensus;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How often a server says that it has no room.
+const NOTICE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a new leader without room waits for the notices of others, before it makes way.
+const GRACE: Duration = Duration::from_secs(2);
+
+/// How much later than others a server without room stands for election.
+const ELECTION_DELAY: Duration = Duration::from_secs(3);
+
+/// What a server knows of full disks.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Room {
+    /// All voters but this one.
+    others: Vec<NodeId>,
+    /// When each of the others last said that it has no room.
+    #[serde(with = "times")]
+    notices: BTreeMap<NodeId, Instant>,
+    /// When each of the others last answered a message of Raft.
+    #[serde(with = "times")]
+    heard: BTreeMap<NodeId, Instant>,
+    /// When this server next says that it has no room. Zero while it has room.
+    #[serde(with = "times")]
+    next_notice: Instant,
+    /// When the election timer fired, if this server delays its candidacy.
+    #[serde(with = "times")]
+    due_since: Option<Instant>,
+    makes_way: bool,
+    #[serde(skip)]
+    pub capacities: Capacities,
+}
+
+impl Room {
+    pub fn new(me: NodeId, servers: &[NodeId]) -> Self {
+        Self {
+            others: servers.iter().copied().filter(|&server| server != me).collect(),
+            notices: BTreeMap::new(),
+            heard: BTreeMap::new(),
+            next_notice: Instant::ZERO,
+            due_since: None,
+            makes_way: false,
+            capacities: Capacities::default(),
+        }
+    }
+
+    /// Returns whether this server leads, but waits for a server with room to take over.
+    pub fn makes_way(&self) -> bool {
+        self.makes_way
+    }
+
+    /// Returns whether this server had no room in its last step.
+    pub fn is_disk_full(&self) -> bool {
+        self.next_notice > Instant::ZERO
+    }
+
+    pub fn others(&self) -> &[NodeId] {
+        &self.others
+    }
+
+    pub fn set_others(&mut self, voters: Vec<NodeId>) {
+        self.others = voters;
+    }
+
+    /// Returns whether a majority of the servers has room.
+    pub fn majority_has_room(&self, now: Instant, disk: &dyn Persister) -> bool {
+        let is_full = |server: &&NodeId| {
+            is_recent(self.notices.get(server), now) || !is_recent(self.heard.get(server), now)
+        };
+        let full = self.others.iter().filter(is_full).count() + usize::from(!disk.has_room());
+        2 * full <= self.others.len()
+    }
+
+    /// Returns the other voters, as a server sees them that has led since `leading_since`.
+    pub fn voters(&self, leading_since: Instant, now: Instant) -> Voters<'_> {
+        Voters { others: &self.others, heard: &self.heard, leading_since, now }
+    }
+
+    /// Notes that another server has answered. One that only sends requests may hear nothing, and
+    /// can't store anything.
+    pub fn on_reply(&mut self, from: NodeId, now: Instant) {
+        self.heard.insert(from, now);
+    }
+
+    /// Makes the time between two moments not count towards the silence of the others.
+    pub fn skip_time(&mut self, from: Instant, to: Instant) {
+        for at in self.heard.values_mut().chain(self.notices.values_mut()) {
+            *at = to.min(*at + to.since(from));
+        }
+    }
+
+    pub fn on_notice(&mut self, from: NodeId, has_room: bool, now: Instant) {
+        if has_room {
+            self.notices.remove(&from);
+        } else if self.others.contains(&from) {
+            self.notices.insert(from, now);
+        }
+    }
+
+    /// Returns when to wake the server, if Raft asks for a wakeup at `at`.
+    pub fn next_wakeup(&self, at: Option<Instant>) -> Option<Instant> {
+        match self.due_since {
+            _ if self.makes_way => Some(self.next_notice),
+            Some(since) => at.map(|at| at.max(since + ELECTION_DELAY)),
+            None => at,
+        }
+    }
+}
+
+impl<S: Service, R: Consensus> Server<S, R> {
+    /// Returns whether there is room for writes, as far as this leader knows.
+    pub(super) fn has_room(&self, now: Instant, disk: &dyn Persister) -> bool {
+        self.disks_have_room(now, disk) && !self.is_behind(disk)
+    }
+
+    pub(super) fn disks_have_room(&self, now: Instant, disk: &dyn Persister) -> bool {
+        if self.config.shares_room {
+            self.room.majority_has_room(now, disk)
+        } else {
+            disk.has_room()
+        }
+    }
+
+    /// Tells the others if the disk is full, and decides whether this leader makes way.
+    pub(super) fn check_room(&mut self, cx: &mut Cx<'_, S, R>) {
+        let has_room = !self.config.shares_room || cx.disk.has_room() && self.may_vote();
+        let is_due = if has_room {
+            self.room.next_notice > Instant::ZERO
+        } else {
+            cx.now >= self.room.next_notice
+        };
+        if is_due {
+            self.room.next_notice = if has_room { Instant::ZERO } else { cx.now + NOTICE_INTERVAL };
+            for &other in &self.room.others {
+                cx.send(other, Message::HasRoom(has_room));
+            }
+        }
+        if has_room {
+            (self.room.makes_way, self.room.due_since) = (false, None);
+            return;
+        }
+        // The next leader would get the same large command, and fill its own disk first, too.
+        let has_large = self.requests.has_proposal() || self.applied < self.unapplied.last_large;
+        let makes_way = self.leading_term.is_some()
+            && !has_large
+            && cx.now >= self.leading_since + GRACE
+            && self.room.majority_has_room(cx.now, &*cx.disk);
+        if makes_way && !self.room.makes_way {
+            cx.note("makes way", format_args!("the disk is full, but others have room"));
+            self.decline_kept(cx);
+        }
+        self.room.makes_way = makes_way;
+    }
+
+    /// Returns whether Raft may act on its timers now.
+    pub(super) fn may_wake_raft(&mut self, cx: &Cx<'_, S, R>) -> bool {
+        if self.room.makes_way {
+            return false;
+        }
+        let goes_first = !self.config.shares_room || cx.disk.has_room();
+        if goes_first
+            || self.leading_term.is_some()
+            || self.raft.next_wakeup().is_none_or(|at| at > cx.now)
+        {
+            self.room.due_since = None;
+            return true;
+        }
+        let since = *self.room.due_since.get_or_insert(cx.now);
+        cx.now >= since + ELECTION_DELAY
+    }
+}

@@ -1,0 +1,69 @@
+//! Questions for all servers of a store.
+//!
+//! A question is repeated if its link fails. Otherwise:
+//!
+//! 1. An operator removes a leaked password, and sends `CLIENT KILL USER`.
+//! 2. The users have changed, so a server closes an idle link when the question arrives on it.
+
+use crate::groups::outgoing::{Outgoing, PAUSE};
+use kvraft::rsm::internal::Envelope;
+use kvraft_groups::{Answer, Reply, Request};
+use labrpc::Instant;
+use std::time::Duration;
+
+/// For how long a question is repeated.
+const MAX_AGE: Duration = Duration::from_secs(5);
+
+struct Unanswered {
+    address: String,
+    request: Request,
+    /// `None` while the request is under way.
+    send_at: Option<Instant>,
+    until: Instant,
+}
+
+#[derive(Default)]
+pub struct Broadcasts {
+    unanswered: Vec<Unanswered>,
+    /// Each answer follows the id of its question.
+    pub answers: Vec<(u64, Envelope)>,
+}
+
+impl Broadcasts {
+    pub fn add(&mut self, now: Instant, address: String, request: Request) {
+        let until = now + MAX_AGE;
+        self.unanswered.push(Unanswered { address, request, send_at: Some(now), until });
+    }
+
+    /// Takes the reply to a question. Returns false for any other reply.
+    pub fn on_reply(&mut self, from: &str, reply: &Reply) -> bool {
+        let is_asked = |it: &Unanswered| it.request.id == reply.id && it.address == from;
+        let Some(at) = self.unanswered.iter().position(is_asked) else { return false };
+        self.unanswered.swap_remove(at);
+        if let Answer::Done(response) = &reply.answer {
+            self.answers.extend(response.envelope().map(|answer| (reply.id, answer)));
+        }
+        true
+    }
+
+    pub fn on_failed_link(&mut self, now: Instant, address: &str) {
+        for question in self.unanswered.iter_mut().filter(|it| it.address == address) {
+            question.send_at.get_or_insert(now + PAUSE);
+        }
+    }
+
+    /// Sends the questions that are due, and forgets old questions.
+    #[inline]
+    pub fn advance(&mut self, now: Instant, outgoing: &mut Outgoing) {
+        self.unanswered.retain_mut(|it| {
+            if it.send_at.take_if(|at| *at <= now).is_some() {
+                outgoing.add(now, it.address.clone(), &it.request);
+            }
+            now < it.until
+        });
+    }
+
+    pub fn next_wakeup(&self) -> Option<Instant> {
+        self.unanswered.iter().filter_map(|it| it.send_at).min()
+    }
+}

@@ -1,0 +1,178 @@
+//! What other packages of this workspace need from the store, beyond its public interface. All of
+//! it may change in any version. Only the encodings are fixed, because logs and messages have them.
+//!
+//! | user | what it needs |
+//! |---|---|
+//! | `kvraft-redis` | [`calls`], [`large`]; [`Access`] and [`MAX_DELETION`], to divide a pipeline; turns |
+//! | `kvraft-groups` | [`Walk`], the results of a group's operations, sizes of slots, [`copy`] |
+//!
+//! The same holds for the variants `Command::Call`, `Command::Done` and `Command::Large`, and for
+//! the hidden methods of `Command` at the end of `properties.rs`.
+
+pub use super::group::op::{IndexProgress, Receipt, Walked, limit_for_moves};
+pub use super::properties::{Access, MAX_DELETION, Walk};
+pub use super::turns::ask_for_turn;
+pub use super::values::SlotSize;
+
+/// For how long a server keeps a [visit](kvraft_rsm::internal::Envelope::VISIT) waiting.
+pub const MAX_VISIT: Duration = Duration::from_secs(1);
+
+/// How a leader copies a database to another group: see `group/copy.rs`.
+pub mod copy {
+    pub use crate::group::copy::{
+        Broken, Outgoing, drop_unwanted_copy, revival, unfinished_revival,
+    };
+    pub use crate::values::MAX_BACKLOG;
+}
+
+/// The level and the ceiling of what exceeds the store's fixed limits: see `large.rs`.
+pub mod large {
+    pub use crate::large::{LEVEL, MAX_LARGE_VALUE, Sizes};
+}
+
+/// Commands that only the leader runs, their effects, and the draft on which they run.
+/// `calls.rs` explains the way of a call.
+pub mod calls {
+    pub use crate::calls::{
+        Call, Effect, LEVEL, MAX_NOTIFICATION_BYTES, Message, Mode, Notifications, Published,
+    };
+    pub use crate::offer::CallOffer;
+    pub use crate::rows::{Iter, ROW_OVERHEAD, Rows};
+    pub use crate::values::{Collection, Draft, Shape, Value};
+}
+
+use super::calls::{ExecutorLink, Notifications};
+use super::group::{GroupId, Plan, UNANSWERED};
+use super::{Command, Response, Store, Values};
+use crate::slots::{BySlot, SLOTS, Slot, slot_of_database};
+use kvraft_rsm::Stamp;
+use labgob::Bytes;
+use labrpc::Rng;
+use std::ops::Range;
+use std::time::Duration;
+
+#[doc(hidden)]
+impl Store {
+    /// Creates a [large](Self::large) store whose server executes calls. Other stores refuse them.
+    pub fn with_executor(max_data: usize) -> Self {
+        Self { executor: ExecutorLink::present(), ..Self::large(max_data) }
+    }
+
+    /// Lets short commands take the path of large ones, in a simulation.
+    #[must_use]
+    pub fn with_sizes(mut self, sizes: large::Sizes) -> Self {
+        self.executor.sizes = sizes;
+        self
+    }
+
+    /// Returns from which sizes on this server takes a command for large.
+    #[inline]
+    pub fn sizes(&self) -> &large::Sizes {
+        &self.executor.sizes
+    }
+
+    /// Returns whether a database above 0 has ever been written to.
+    #[inline]
+    pub fn has_further_databases(&self) -> bool {
+        !self.databases.is_empty()
+    }
+
+    /// Returns how many keys have expired since this replica was started.
+    pub fn expiries(&self) -> u64 {
+        self.databases().map(|(_, values)| values.expiries).sum()
+    }
+
+    /// Frees some removed rows, on which no response depends. Returns false if there were none.
+    /// Each command frees a few, too.
+    #[inline]
+    pub fn free_garbage(&mut self) -> bool {
+        self.values.free_garbage() || self.databases.free_garbage()
+    }
+
+    /// Returns what has been applied since the last call. `wants_keys` decides whether the next
+    /// notifications name the collections that have changed.
+    #[inline]
+    pub fn take_notifications(&mut self, wants_keys: bool) -> Option<Box<Notifications>> {
+        self.executor.take_notifications(wants_keys)
+    }
+
+    /// Makes this group agree with the other groups of a backup. `owners` has the number and the
+    /// owner of each slot. Deletes the keys of other owners, and those of incomplete slots.
+    pub fn settle_slots(&mut self, plan: &Plan, owners: &BySlot<(u64, GroupId)>) {
+        if self.membership().is_none() {
+            return;
+        }
+        for database in self.databases_in(0..SLOTS) {
+            if self.databases.extras(database).incoming.is_some() {
+                self.drop_database(database);
+            }
+        }
+        self.with_split_keys(|membership, values| membership.settle(values, plan, owners));
+        self.follow_slots(Stamp::default());
+    }
+
+    /// Returns why the leader must not run a request. An execution never reaches `apply`, which
+    /// checks the route of other commands.
+    #[inline]
+    pub fn refuses_to_run(&self, request: &Command) -> Option<Response> {
+        match request {
+            Command::Group { op, .. } => self.group_refusal(op).map(Response::from),
+            _ if self.has_kept(request.split_database().0) => None,
+            _ => Some(UNANSWERED),
+        }
+    }
+
+    /// Returns how many messages were published in a database since the store has had groups.
+    pub fn messages(&self, database: u8) -> u64 {
+        self.databases.extras(database).messages
+    }
+
+    /// Returns the whole databases in some slots. Each must be copied before its slot moves.
+    pub fn databases_in(&self, slots: Range<Slot>) -> Vec<u8> {
+        self.databases_within(slots).collect()
+    }
+
+    /// Returns the size of some slots with their databases, without what a copy has sent already.
+    pub fn bytes_to_send(&self, slots: &Range<Slot>) -> usize {
+        let mut bytes = self.values.slot_sizes(slots).map(|(_, size)| size).sum();
+        for database in self.databases_within(slots.clone()) {
+            let values = self.database(database);
+            let sent = values.backlog.as_ref().map_or(0, |it| it.walked_bytes);
+            bytes += values.size().saturating_sub(sent);
+        }
+        bytes
+    }
+
+    /// Returns the slots that have keys, with their databases, in order.
+    pub fn describe_slots(&self) -> Vec<SlotSize> {
+        let mut slots: Vec<SlotSize> = self.values.slots_with_keys().collect();
+        for database in self.databases_within(0..SLOTS) {
+            let (values, slot) = (self.database(database), slot_of_database(database));
+            if values.size() == 0 || self.membership().is_none() && database == 0 {
+                continue;
+            }
+            let at = slots.partition_point(|it| it.slot < slot);
+            if slots.get(at).is_none_or(|it| it.slot != slot) {
+                slots.insert(at, SlotSize { slot, keys: 0, bytes: 0, example: Bytes::default() });
+            }
+            slots[at].keys += values.len() as u64;
+            slots[at].bytes += values.size() as u64;
+            slots[at].example = format!("(database {database})").as_str().into();
+        }
+        slots
+    }
+}
+
+#[doc(hidden)]
+impl Values {
+    /// Returns how many keys have hashes, lists or other collections, also if they have just
+    /// expired.
+    pub fn collections(&self) -> usize {
+        self.collections
+    }
+
+    /// Returns a key that may have expired, or `None` if there is none.
+    pub fn random_key(&self, rng: &mut Rng) -> Option<&Bytes> {
+        self.draw_key(rng)
+    }
+}

@@ -1,0 +1,478 @@
+//! The keys and values of a store, and the tables beside them.
+
+mod apply;
+mod backlog;
+mod blocks;
+mod budget;
+mod chunks;
+mod deadlines;
+mod draft;
+mod draw;
+mod frozen;
+mod index;
+mod key_map;
+mod numbers;
+mod single;
+mod text;
+mod value;
+mod versions;
+
+use super::calls::{Call, Mode};
+use super::large::MAX_LARGE_VALUE;
+use super::offer::CallOffer;
+use super::properties::Scope;
+use super::rows::Garbage;
+use super::{
+    Command, Expires, Failure, MAX_KEY, MAX_PAGE, MAX_STATE, MAX_VALUE, OVERHEAD, Response,
+};
+use blocks::{Blocks, NEVER};
+use deadlines::Deadlines;
+use frozen::Frozen;
+use index::Index;
+use key_map::KeyMap;
+use kvraft_rsm::{ClusterClock, Stamp};
+use labgob::Bytes;
+use serde::{Deserialize, Serialize, Serializer};
+use single::Table;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+use std::{fmt, mem};
+use text::Text;
+use value::Edit;
+use versions::Versions;
+
+pub use backlog::MAX_BACKLOG;
+pub(super) use backlog::{Backlog, Change};
+pub(super) use budget::ResponseBudget;
+pub(super) use chunks::DATABASE_MARK;
+pub use draft::Draft;
+pub(super) use frozen::Head;
+pub use index::{KEYS_AT_ONCE, SlotSize};
+pub use single::Shape;
+pub use value::{Collection, Value};
+
+/// How many runs of expired keys one page steps over. Each can take three [blocks](Blocks).
+const MAX_GAPS: usize = 16;
+
+/// Keys and their values, within the [limits](super#limits) of a store. A sharded store has
+/// separate [`Values`] for each shard.
+///
+/// The encoding has the keys and values, but not when they expire: [`Store::save`](super::Store)
+/// adds that.
+///
+/// ```
+/// use kvraft::store::{Command, Response, Values};
+///
+/// let mut values = Values::default();
+/// let put = |key: &str| Command::Put { key: key.into(), value: "1".into() };
+/// values.apply(&Command::All(["b", "c", "a"].map(put).into()));
+/// let scan = Command::Scan { after: Some("a".into()), limit: 1 };
+/// let page = Response::Keys { keys: vec!["b".into()], is_last: false };
+/// assert_eq!(values.apply(&scan), page);
+/// assert_eq!(values.get(b"c"), Some(b"1".as_slice()));
+/// ```
+#[derive(Clone, Deserialize)]
+#[serde(try_from = "BTreeMap<Bytes, Value>")]
+pub struct Values {
+    /// Includes keys that have expired, until they are freed.
+    map: KeyMap<Value>,
+    deadlines: Deadlines,
+    blocks: Blocks,
+    versions: Versions,
+    /// The sum of [`size_of`] for all keys.
+    size: usize,
+    max_size: usize,
+    frozen: Option<Frozen>,
+    /// Values that were replaced all at once. To free a million takes a tenth of a second, so each
+    /// command frees a few.
+    replaced: Vec<Replaced>,
+    garbage: Garbage,
+    /// How many values in `map` are collections.
+    pub(super) collections: usize,
+    /// How many values in `map` are strings of more than [`MAX_VALUE`] bytes.
+    pub(super) long_strings: usize,
+    /// The beginning of a long part that is being loaded.
+    loaded_chunks: Vec<u8>,
+    /// How many more ticks it takes to free the keys of a [`Command::Clear`]. Unlike `replaced`, it
+    /// is the same on all replicas.
+    missing_ticks: usize,
+    index: Option<Box<Index>>,
+    /// What this replica has to send of the values, while it copies them to another group.
+    pub(super) backlog: Option<Box<Backlog>>,
+    /// How many keys have expired at this replica. No snapshot has this number.
+    pub(super) expiries: u64,
+}
+
+type Replaced = (KeyMap<Value>, Deadlines);
+
+impl Values {
+    pub(super) fn with_max_size(max_size: usize) -> Self {
+        let (map, deadlines, blocks, versions) = Default::default();
+        Self {
+            map,
+            deadlines,
+            blocks,
+            versions,
+            size: 0,
+            max_size,
+            frozen: None,
+            replaced: Vec::new(),
+            garbage: Garbage::default(),
+            collections: 0,
+            long_strings: 0,
+            loaded_chunks: Vec::new(),
+            missing_ticks: 0,
+            index: None,
+            backlog: None,
+            expiries: 0,
+        }
+    }
+
+    /// Returns no keys, under the same limit as `self` has.
+    pub(super) fn emptied(&self) -> Self {
+        Self::with_max_size(self.max_size)
+    }
+
+    /// Returns these keys and values, under the same limit as `self` has. Fails if they exceed a
+    /// limit.
+    pub(super) fn with_map(&self, map: BTreeMap<Bytes, Value>) -> Result<Self, String> {
+        let mut values = self.emptied();
+        for (key, value) in &map {
+            resize(&mut values.size, values.max_size, key, None, value.size())
+                .map_err(|failure| format!("the store exceeds a limit at {key:?}: {failure:?}"))?;
+        }
+        values.long_strings = map.values().filter(|it| it.is_long_string()).count();
+        values.collections = map.values().filter(|it| it.is_collection()).count();
+        let map = KeyMap::from(map);
+        Ok(Self { blocks: Blocks::of(&map, &values.deadlines), map, ..values })
+    }
+
+    /// Returns how long the leader can wait before it tells the time. Returns `None` if it needn't.
+    pub(super) fn wait(&self, now: Stamp) -> Option<Duration> {
+        if self.missing_ticks > 0 { Some(Duration::ZERO) } else { self.deadlines.wait(now) }
+    }
+
+    /// Returns whether a command would see a key whose deadline has been reached by `now`, but not
+    /// by the last stamp in the log.
+    pub(super) fn sees_expired(&self, command: &Command, now: Stamp) -> bool {
+        let reached = self.deadlines.reached_by(now);
+        reached.is_some_and(|reached| self.sees_deadline(command, &reached))
+    }
+
+    /// Returns whether a command would see a key with one of these deadlines.
+    fn sees_deadline(&self, command: &Command, deadlines: &RangeInclusive<u64>) -> bool {
+        let is_meant =
+            |key: &Bytes| self.deadlines.get(key).is_some_and(|it| deadlines.contains(&it));
+        if let Command::Call(Call { words, mode, .. }) = command {
+            return *mode == Mode::ReadAnyKey || words.iter().any(is_meant);
+        }
+        if let Some(offer) = CallOffer::from_command(command) {
+            return self.sees_deadline(&Command::Call(offer.call), deadlines);
+        }
+        let scope = command.scope();
+        matches!(scope, Scope::AllKeys(_)) && command.is_read()
+            || scope.keys().any(is_meant)
+            || scope.commands().iter().any(|it| self.sees_deadline(it, deadlines))
+    }
+
+    /// Removes everything.
+    fn clear(&mut self) {
+        let old = (mem::take(&mut self.map), self.deadlines.take());
+        (self.size, self.collections, self.long_strings) = (0, 0, 0);
+        self.blocks = Blocks::default();
+        self.versions.clear();
+        self.index.as_deref_mut().map(Index::clear);
+        if let Some(backlog) = &mut self.backlog {
+            backlog.on_clear();
+        }
+        match &mut self.frozen {
+            Some(frozen) if frozen.cleared.is_none() => frozen.cleared = Some(old),
+            _ => self.replaced.push(old),
+        }
+    }
+
+    /// Frees some of the replaced values, if there are any.
+    #[inline]
+    fn free_replaced(&mut self, count: usize) {
+        self.garbage.free(count);
+        for _ in 0..count {
+            let Some((map, deadlines)) = self.replaced.last_mut() else { return };
+            deadlines.free_some();
+            match map.pop_last() {
+                Some((_, value)) => value.discard(&mut self.garbage),
+                None => drop(self.replaced.pop()),
+            }
+        }
+    }
+
+    /// Frees some removed keys and rows. Returns false if there were none.
+    #[inline]
+    pub(super) fn free_garbage(&mut self) -> bool {
+        const AT_ONCE: usize = 100;
+        let has_some = !self.garbage.is_empty() || !self.replaced.is_empty();
+        if has_some {
+            self.free_replaced(AT_ONCE);
+        }
+        has_some
+    }
+
+    /// Frees some of the expired keys, if there are any.
+    fn free_expired(&mut self, count: usize) {
+        for _ in 0..count {
+            let Some(key) = self.deadlines.first_expired() else { return };
+            self.remove(&key);
+        }
+    }
+
+    /// Returns the sum of the lengths of all keys and values, where each key counts as [`OVERHEAD`]
+    /// bytes more.
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
+    /// Returns the value of a key, unless that is a hash, a list or another collection.
+    pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
+        self.value(key)?.string()
+    }
+
+    /// Iterates over the keys in the order of their bytes.
+    pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        let keys = self.blocks.keys(&self.map, None, self.deadlines.expired_up_to());
+        keys.filter(|key| !self.deadlines.is_expired(key))
+    }
+
+    /// Passes those of some keys that haven't expired to `take`, until that refuses one. Returns
+    /// the key at which it has stopped. With `may_pause`, it also stops after [some gaps](MAX_GAPS)
+    /// while many keys have expired.
+    fn take_keys<'a>(
+        &self,
+        mut keys: impl Iterator<Item = &'a Bytes>,
+        may_pause: bool,
+        mut take: impl FnMut(&Bytes) -> bool,
+    ) -> Option<&'a Bytes> {
+        let may_pause = may_pause && self.deadlines.expired() > KEYS_AT_ONCE;
+        let (mut gaps, mut is_in_gap) = (0, true);
+        keys.find(|key| {
+            let was_in_gap = mem::replace(&mut is_in_gap, self.deadlines.is_expired(key));
+            gaps += usize::from(is_in_gap && !was_in_gap);
+            if is_in_gap { may_pause && gaps > MAX_GAPS } else { !take(key) }
+        })
+    }
+
+    /// [Takes](Self::take_keys) keys until there are `limit` of them, or until they fill a
+    /// [page](MAX_PAGE).
+    fn page<'a>(
+        &self,
+        keys: impl Iterator<Item = &'a Bytes>,
+        may_pause: bool,
+        limit: u32,
+    ) -> (Vec<Bytes>, Option<&'a Bytes>) {
+        let (mut page, mut size) = (Vec::new(), 0);
+        let next = self.take_keys(keys, may_pause, |key| {
+            size += size_of(key, 0);
+            let fits = size <= MAX_PAGE && page.len() < limit as usize;
+            page.extend(fits.then(|| key.clone()));
+            fits
+        });
+        (page, next)
+    }
+
+    /// Returns whether there are no keys.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// Returns the number of keys.
+    pub fn len(&self) -> usize {
+        self.map.len() - self.deadlines.expired()
+    }
+
+    /// Returns how many of the keys will expire.
+    pub fn expiring(&self) -> usize {
+        self.deadlines.len() - self.deadlines.expired()
+    }
+
+    /// Stops the clock if no key has a deadline. A snapshot then doesn't have it either.
+    fn reset_idle_clock(&mut self) {
+        if self.deadlines.is_empty() {
+            self.deadlines = Deadlines::default();
+        }
+    }
+
+    /// Sets the deadline of a key that has just been changed.
+    fn set_deadline(&mut self, key: &Bytes, deadline: Option<u64>) {
+        if let Some(value) = self.map.get(key) {
+            let (length, old) = (Some(value.size()), self.deadlines.set(key, deadline));
+            self.update_tables(key, [length; 2], [old, deadline]);
+        }
+    }
+
+    /// Commands and effects change single keys only through this function. It keeps size, frozen
+    /// values, versions, deadlines, blocks, index and backlog in step with them.
+    fn change_within(
+        &mut self,
+        key: &Bytes,
+        edit: Edit<'_>,
+        expires: Expires,
+        max_string: usize,
+    ) -> Result<usize, Failure> {
+        let mut place = self.map.get_mut(key);
+        let before = place.as_deref().map(Value::size);
+        let others = self.size - before.map_or(0, |length| size_of(key, length));
+        if edit
+            .check(key, place.as_deref(), max_string)?
+            .is_some_and(|it| others + size_of(key, it) > self.max_size)
+        {
+            return Err(Failure::Full);
+        }
+        let mut old =
+            place.as_deref_mut().map(|it| mem::replace(it, Value::String(Text::default())));
+        let had_rows = old.as_ref().is_some_and(Value::is_collection);
+        self.long_strings -= usize::from(old.as_ref().is_some_and(Value::is_long_string));
+        if let Some(frozen) = self.frozen.as_mut().filter(|frozen| frozen.needs(key)) {
+            let kept = if edit.needs_old() { old.clone() } else { old.take() };
+            frozen.keep(key, kept.map(|it| (it, self.deadlines.get(key))));
+        }
+        if let Some(old) = old.take_if(|_| !edit.needs_old()) {
+            old.discard(&mut self.garbage);
+        }
+        let new = edit.apply(old, &mut self.garbage);
+        let after = new.as_ref().map(Value::size);
+        self.size = others + after.map_or(0, |length| size_of(key, length));
+        self.collections += usize::from(new.as_ref().is_some_and(Value::is_collection));
+        self.collections -= usize::from(had_rows);
+        self.long_strings += usize::from(new.as_ref().is_some_and(Value::is_long_string));
+        match (place, new) {
+            (Some(place), Some(new)) => *place = new,
+            (Some(_), None) => drop(self.map.remove(key)),
+            (None, Some(new)) => drop(self.map.insert(key.clone(), new)),
+            (None, None) => return Ok(0),
+        }
+        self.versions.remove(key);
+        let (mut old, mut new) = (None, None);
+        if expires != Expires::Keep || after.is_none() {
+            new = after.and_then(|_| self.deadlines.changed(key, expires));
+            old = self.deadlines.set(key, new);
+        }
+        self.update_tables(key, [before, after], [old, new]);
+        if let Some(backlog) = &mut self.backlog {
+            backlog.on_change(key, edit, self.deadlines.get(key));
+        }
+        if new.is_some() && self.deadlines.is_expired(key) {
+            self.remove(key);
+        }
+        Ok(after.unwrap_or(0))
+    }
+
+    /// Tells blocks and index the old and the new length of a value, and its deadlines if these
+    /// differ.
+    fn update_tables(
+        &mut self,
+        key: &Bytes,
+        lengths: [Option<usize>; 2],
+        deadlines: [Option<u64>; 2],
+    ) {
+        let change = [0, 1].map(|at| lengths[at].map(|_| deadlines[at].unwrap_or(NEVER)));
+        self.blocks.update(key, change, &self.map, &self.deadlines);
+        match (&mut self.index, lengths[1]) {
+            (None, _) => {}
+            (Some(index), Some(length)) => index.set(key, length, change, &self.deadlines),
+            (Some(index), None) => index.remove(key, change, &self.deadlines),
+        }
+    }
+}
+
+impl Table for Values {
+    #[inline]
+    fn value(&self, key: &[u8]) -> Option<&Value> {
+        let value = self.map.get(key)?;
+        if self.deadlines.is_expired(key) { None } else { Some(value) }
+    }
+
+    fn deadline(&self, key: &[u8]) -> Option<u64> {
+        self.deadlines.get(key)
+    }
+
+    fn clock(&self) -> &ClusterClock {
+        &self.deadlines.clock
+    }
+
+    #[inline]
+    fn change(&mut self, key: &Bytes, edit: Edit<'_>, expires: Expires) -> Result<usize, Failure> {
+        self.change_within(key, edit, expires, MAX_VALUE)
+    }
+
+    fn remove(&mut self, key: &Bytes) -> bool {
+        let keys = self.map.len();
+        self.change(key, Edit::Delete, Expires::Never).expect("a deletion exceeds no limit");
+        self.map.len() < keys
+    }
+}
+
+/// Changes the size of a store when the length of a value changes. Fails if that would exceed a
+/// limit. `old` is `None` if the key is new.
+fn resize(
+    size: &mut usize,
+    max_size: usize,
+    key: &[u8],
+    old: Option<usize>,
+    new: usize,
+) -> Result<(), Failure> {
+    // Only a store without a fixed size has an executor, which makes longer strings.
+    let max_string = if max_size == usize::MAX { MAX_LARGE_VALUE } else { MAX_VALUE };
+    if key.len() > MAX_KEY || new > max_string {
+        return Err(Failure::TooLarge);
+    }
+    let changed = *size - old.map_or(0, |old| size_of(key, old)) + size_of(key, new);
+    if changed > max_size {
+        return Err(Failure::Full);
+    }
+    *size = changed;
+    Ok(())
+}
+
+fn integer(number: usize) -> Response {
+    // The limits keep all lengths and counts far below 2^63.
+    Response::Integer(i64::try_from(number).expect("the store's limits are far below"))
+}
+
+/// Returns how much a key with a value counts towards [`MAX_STATE`].
+fn size_of(key: &[u8], value: usize) -> usize {
+    key.len() + value + OVERHEAD
+}
+
+impl Default for Values {
+    fn default() -> Self {
+        Self::with_max_size(MAX_STATE)
+    }
+}
+
+impl PartialEq for Values {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.map, &self.deadlines, &self.versions, self.size)
+            == (&other.map, &other.deadlines, &other.versions, other.size)
+    }
+}
+
+impl Eq for Values {}
+
+impl fmt::Debug for Values {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.map.fmt(f)
+    }
+}
+
+impl Serialize for Values {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.map.serialize(serializer)
+    }
+}
+
+impl TryFrom<BTreeMap<Bytes, Value>> for Values {
+    type Error = String;
+
+    fn try_from(map: BTreeMap<Bytes, Value>) -> Result<Self, String> {
+        Self::default().with_map(map)
+    }
+}

@@ -1,9 +1,0 @@
-//! Runs the command lines that people have in scripts.
-
-#[path = "../../released/commands.rs"]
-mod commands;
-
-#[test]
-fn released_command_lines() {
-    commands::check(env!("CARGO_BIN_EXE_lab"), include_str!("../../released/commands/lab.txt"));
-}

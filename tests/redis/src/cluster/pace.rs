@@ -1,0 +1,122 @@
+//! What takes time at a server: slow scripts, large batches and long replies. It sends pulses
+//! meanwhile, by the rules of the runtime.
+
+use super::server::Cx;
+use crate::case::Limits;
+use kvraft::rsm::{ClientMessage, Message};
+use kvraft::store::internal::large::Sizes;
+use kvraft_server::ServerMessage;
+use labrpc::{Instant, NodeId};
+use runtime::internal::{Look, PulseOptions, PulseRule, TimerRule};
+use std::time::Duration;
+
+const PULSES: PulseOptions =
+    PulseOptions { interval: Duration::from_millis(100), max_turn: Duration::from_secs(320) };
+
+/// Why a turn of the loop hasn't ended yet.
+#[derive(Clone, Copy)]
+pub enum Stall {
+    Script {
+        until: Instant,
+    },
+    /// It also lasts until the disk has stored the batch.
+    Sync {
+        bytes: usize,
+        until: Instant,
+    },
+}
+
+/// A long reply, or one behind it.
+struct Delayed {
+    until: Instant,
+    to: NodeId,
+    message: ServerMessage,
+}
+
+pub struct Pace {
+    limits: Limits,
+    pub stall: Option<Stall>,
+    /// The messages of a pulse, with their receivers.
+    pub pulse: Vec<(NodeId, ServerMessage)>,
+    delayed: Vec<Delayed>,
+    turns: u64,
+    turn_began: Instant,
+    next_look: Instant,
+    pulse_rule: PulseRule,
+    timer_rule: TimerRule,
+}
+
+impl Pace {
+    pub fn new(limits: Limits) -> Self {
+        Self {
+            limits,
+            stall: None,
+            pulse: Vec::new(),
+            delayed: Vec::new(),
+            turns: 0,
+            turn_began: Instant::ZERO,
+            next_look: Instant::ZERO,
+            pulse_rule: PulseRule::default(),
+            timer_rule: TimerRule::default(),
+        }
+    }
+
+    /// Sends a message to another server. Replies wait for the long ones before them.
+    pub fn send(&mut self, cx: &mut Cx<'_>, to: NodeId, message: ServerMessage) {
+        let is_reply = matches!(message, Message::Client(ClientMessage::Reply(_)));
+        if !is_reply || self.limits.piece_ms.is_none() {
+            return cx.send(to, message);
+        }
+        let bytes = labgob::encoded_len(&message);
+        let free_at = self.delayed.iter().rfind(|it| it.to == to).map(|it| it.until);
+        if free_at.is_none() && !self.limits.is_slow_message(bytes) {
+            return cx.send(to, message);
+        }
+        let until = free_at.unwrap_or(cx.now) + self.limits.time_for(bytes);
+        self.delayed.push(Delayed { until, to, message });
+    }
+
+    pub fn begin_turn(&mut self, cx: &mut Cx<'_>) {
+        let now = cx.now;
+        self.turns += 1;
+        self.turn_began = now;
+        for Delayed { to, message, .. } in self.delayed.extract_if(.., |it| it.until <= now) {
+            cx.send(to, message);
+        }
+    }
+
+    pub fn puts_off_timer(&mut self, now: Instant) -> bool {
+        self.timer_rule.puts_off(now.since(self.turn_began))
+    }
+
+    /// Does what the runtime's thread for pulses does.
+    pub fn maybe_pulse(&mut self, cx: &mut Cx<'_>) {
+        if cx.now < self.next_look {
+            return;
+        }
+        self.next_look = cx.now + PULSES.interval;
+        let scale = Sizes::REAL.piece / self.limits.sizes().piece;
+        let look = Look {
+            turn: self.stall.is_some().then_some(self.turns),
+            sync_bytes: match self.stall {
+                Some(Stall::Sync { bytes, .. }) => Some((bytes * scale) as u64),
+                _ => None,
+            },
+            is_working: matches!(self.stall, Some(Stall::Script { .. })),
+            is_sending: !self.delayed.is_empty(),
+        };
+        if self.pulse_rule.on_look(look, PULSES).is_some() {
+            for (to, message) in &self.pulse {
+                cx.send(*to, message.clone());
+            }
+        }
+    }
+
+    /// A stall ends at the first event or look after its time.
+    pub fn next_wakeup(&self) -> Option<Instant> {
+        if self.stall.is_some() {
+            return Some(self.next_look);
+        }
+        self.delayed.iter().map(|it| it.until.min(self.next_look)).min()
+    }
+}

@@ -1,0 +1,153 @@
+//! Large commands, long steps and bad disks, at shrunk sizes.
+
+use crate::{CaseBuilder, case};
+use redis::{Case, Kind, campaign, run_with_log};
+use serde_json::{Value, json};
+use std::ops::ControlFlow;
+
+const NO_ROOM: &str = "-OOM command not allowed: the disks";
+
+#[test]
+fn random_cases_pass_and_combine_every_pair() {
+    let summary = campaign(0..400, Kind::Combined, 1, |seed, outcome| match &outcome.failure {
+        Some(it) => panic!("cargo run --release -p redis -- --combined --seed {seed}\n{it}"),
+        None => ControlFlow::Continue(()),
+    });
+    assert_eq!(summary.missing_pairs(), [""; 0]);
+    assert_eq!(summary.missing_events(), [""; 0]);
+    assert!(summary.undecided.len() <= 16, "not decided: {:?}", summary.undecided);
+}
+
+/// Begins a case whose pieces have 64 bytes.
+fn shrunk(faults: &[&str], mut limits: Value) -> CaseBuilder {
+    limits["piece_bytes"] = 64.into();
+    case(faults).with("limits", limits).with("fault_phase_ms", 4_000.into())
+}
+
+/// Begins a case with two groups. The servers 3 to 5 have database 1.
+fn two_groups(limits: Value, layout: &str, databases: &[u8]) -> CaseBuilder {
+    let groups = shrunk(&[], limits).with("groups", 2.into()).with("joined", 2.into());
+    groups.with("layout", layout.into()).with("databases", databases.into())
+}
+
+#[test]
+fn abandoned_pieces_leave_the_log() {
+    shrunk(&["300ms crash n0"], json!({"log_limit": 1_024}))
+        .at(0, 0, "RPUSH {a}r a^200000")
+        .at(3_000, 1, "TYPE {a}r|SET {a}0 b")
+        .passes(&["!-> list", "SET {a}0 b -> OK"]);
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_during_a_long_reply_is_replaced() {
+    shrunk(&["3050ms sync n0 36000000ms"], json!({"piece_ms": 20}))
+        .at(0, 0, "SET {a}0 a^2000")
+        .at(3_000, 1, "GET {a}0")
+        .at(3_100, 0, "SET {a}1 b^2000")
+        .passes(&["b^2000 -> no answer", "!UNKNOWN"]);
+}
+
+#[test]
+fn a_command_is_refused_unless_it_fits_on_a_majority_of_the_disks() {
+    for (third_disk, answer) in [(12_000, NO_ROOM), (240_000, "1 at")] {
+        shrunk(&[], json!({"disk_bytes": [240_000, 12_000, third_disk], "log_limit": 4_096}))
+            .at(100, 2, "RPUSH {a}r a^50000")
+            .at(3_000, 2, "SET {a}0 b")
+            .passes(&[&format!("a^50000 -> {answer}"), "SET {a}0 b -> OK"]);
+    }
+}
+
+#[test]
+fn a_command_is_abandoned_if_the_disks_fill_meanwhile() {
+    shrunk(&["500ms fill-disk n1", "500ms fill-disk n2"], json!({"piece_ms": 5}))
+        .at(0, 2, "RPUSH {a}q job|RPUSH {a}r a^50000|LPOP {a}q|DEL {a}r")
+        .passes(&[&format!("a^50000 -> {NO_ROOM}"), "LPOP {a}q -> \"job\"", "DEL {a}r -> 0"]);
+}
+
+#[test]
+fn a_blocking_pop_of_a_large_job_names_the_full_disks() {
+    shrunk(&["300ms fill-disk n0", "300ms fill-disk n1", "300ms fill-disk n2"], json!({}))
+        .at(0, 0, "RPUSH {a}q job^2000")
+        .at(600, 1, "BLPOP {a}q 0.1")
+        .passes(&[&format!("BLPOP {{a}}q 0.1 -> {NO_ROOM}")]);
+}
+
+#[test]
+fn writes_that_are_held_behind_a_large_one_are_all_answered() {
+    shrunk(&[], json!({"script_ms": 300}))
+        .at(0, 0, "SET {a}0 a^500")
+        .at(200, 0, "EVAL_RO $slow_peek 1 {a}q")
+        .at(250, 1, "SET {a}0 b^500")
+        .at(260, 1, "APPEND {a}1 c")
+        .at(270, 1, "SET {a}2 d")
+        .passes(&["APPEND {a}1 c -> 1", "SET {a}2 d -> OK"]);
+}
+
+#[test]
+fn a_large_job_reaches_a_worker_at_another_group() {
+    two_groups(json!({"piece_ms": 5, "reply_bytes": 384, "script_ms": 1_500}), "whole", &[1])
+        .at(0, 3, "RPUSH {a}q job^2000")
+        .at(2_000, 3, "EVAL_RO $slow_peek 1 {a}r")
+        .at(2_100, 1, "LPOP {a}q")
+        .passes(&["LPOP {a}q -> \"job^2000\""]);
+}
+
+#[test]
+fn the_clients_of_all_groups_wait_for_a_long_script() {
+    two_groups(json!({"script_ms": 70_000}), "split", &[1, 1, 1, 0])
+        .at(0, 1, "HELLO 3|SUBSCRIBE c")
+        .at(500, 4, "EVAL_RO $slow_peek 1 {a}r|PUBLISH c done")
+        .at(900, 0, "APPEND {a}0 x")
+        .at(900, 2, "APPEND {a}0 y")
+        .passes(&["message c done", "{a}0 x -> 1", "{a}0 y -> 1"]);
+}
+
+#[test]
+fn a_database_moves_although_one_value_makes_the_log_too_long() {
+    two_groups(json!({"log_limit": 1_024}), "whole", &[1])
+        .with("changes", json!([[2_000, {"move_database": {"database": 1, "to": 0}}]]))
+        .at(0, 3, "SET {a}0 a^20000")
+        .passes(&["a^20000 -> OK"]);
+}
+
+#[test]
+fn a_parcel_that_does_not_fit_fills_no_disk() {
+    let limits = json!({"disk_bytes": [60_000, 60_000, 60_000], "log_limit": 4_096});
+    let CaseBuilder(case) = two_groups(limits, "whole", &[1, 0])
+        .with("changes", json!([[2_000, {"move_database": {"database": 1, "to": 0}}]]))
+        .at(0, 3, "SET {a}0 a^20000")
+        .at(0, 0, "SET {a}0 b^20000");
+    let (outcome, trace) = run_with_log(&Case::from_json(&case.to_string()).unwrap(), true);
+    assert_eq!(outcome.failure, None);
+    assert!(trace.contains("move waits") && !trace.contains("abandons pieces"));
+}
+
+#[test]
+fn a_leader_that_makes_way_leaves_no_write_in_doubt() {
+    let disks = [24_000, 240_000, 240_000];
+    shrunk(&[], json!({"disk_bytes": disks, "log_limit": 8_192, "piece_ms": 1}))
+        .with("network", "reliable".into())
+        .with("databases", json!([1]))
+        .at(895, 1, "SET {a}0 a^10000")
+        .at(1_800, 2, "EVAL $slow_append 1 {a}0 b")
+        .at(1_802, 0, "RPUSH {a}r c^2000")
+        .passes(&["a^10000 -> OK", "!UNKNOWN"]);
+}
+
+#[test]
+fn a_large_job_goes_back_when_the_disks_have_room_again() {
+    shrunk(&["1005ms fill-disk n0", "1005ms fill-disk n1", "1005ms fill-disk n2"], json!({}))
+        .with("fault_phase_ms", 400_000.into())
+        .at(0, 0, "RPUSH {a}q job^2000")
+        .between(1_000, 1_002, 1, "BLPOP {a}q 0")
+        .passes(&["BLPOP {a}q 0 -> no answer", "DBSIZE -> 1"]);
+}
+
+#[test]
+fn a_long_script_during_a_sync_is_no_hanging_disk() {
+    shrunk(&[], json!({"script_ms": 4_000}))
+        .at(0, 0, "RPUSH {a}q job")
+        .at(500, 1, "EVAL_RO $slow_peek 1 {a}q")
+        .at(500, 0, "EVAL $slow_append 1 {a}0 b")
+        .passes(&["{a}0 b -> 1", "{a}q -> [\"job\"]"]);
+}
