@@ -21,8 +21,6 @@ refuse_skips() {
 mkdir -p "${CARGO_TARGET_DIR:-target}"
 out=$(cd "${CARGO_TARGET_DIR:-target}" && pwd)
 
-: >"$out/ci-skips.log"
-
 # Each package is built once, so there is nothing to keep for a next build.
 export CARGO_INCREMENTAL=0
 
@@ -55,3 +53,16 @@ from_conda() {
     [ -x "$out/conda/$2-$3/bin/$1" ] ||
         micromamba create --quiet --yes --prefix "$out/conda/$2-$3" --channel conda-forge "$2=$3"
 }
+
+# Sets `browser` to cargo's options for the tests in a browser. Commands with the same options
+# share a build.
+# shellcheck disable=SC2034 # The scripts that read this file use it.
+find_browser() {
+    browser=()
+    if command -v chromium >/dev/null || [ -n "${LAB_CHROMIUM:-}" ]; then browser=(--features browser); fi
+}
+
+# The benchmarks have no tests. Their libraries turn on a feature with which cargo would compile
+# the default packages a second time.
+# shellcheck disable=SC2034 # The scripts that read this file use it.
+workspace=(--workspace --exclude benches)
