@@ -373,7 +373,7 @@ def main():
     parser.add_argument("redis", help="redis-server of version 7.2")
     parser.add_argument("--seeds", type=int, default=40, help="how many cases, of about 1,100 commands each")
     parser.add_argument("--first", type=int, default=0, help="the first seed")
-    parser.add_argument("--port", type=int, default=12101, help="the first of four ports")
+    parser.add_argument("--port", type=int, default=10101, help="the first of four ports")
     given = parser.parse_args()
     version = subprocess.check_output([given.redis, "--version"], text=True, timeout=60)
     if " v=7.2." not in version:
