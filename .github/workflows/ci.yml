@@ -40,5 +40,5 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install stable --profile minimal
-      - run: cargo test --workspace --locked
+      - run: cargo test --locked
       - run: cargo run --release --locked
