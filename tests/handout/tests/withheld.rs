@@ -119,12 +119,6 @@ impl Solutions {
                 files.entry(passage).or_default().push(path.strip_prefix(root()).unwrap().into());
             }
         }
-        // Solutions have kept the parts that the skeletons provide.
-        for (_, text) in LABS.iter().flat_map(|it| texts(&root().join("docs/labs").join(it.0))) {
-            for passage in passages(&text) {
-                files.remove(&passage);
-            }
-        }
         Self(files)
     }
 
