@@ -141,11 +141,15 @@ impl Feed {
         let database = self.database;
         self.take(position, archive.after((database, position)).cloned());
         let after = self.position.unwrap_or(position);
+        // If the database has just arrived here, the answer may bring the old group's last messages.
+        if self.is_fetching {
+            return;
+        }
         if store.serves(database) {
             if store.messages(database) > after {
                 self.disconnect(GAP, notifier);
             }
-        } else if !self.is_fetching {
+        } else {
             self.is_fetching = true;
             let question = Question::Messages { after }.into_command();
             operations.add(
