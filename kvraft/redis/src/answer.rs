@@ -45,6 +45,11 @@ pub(crate) const NO_GROUP: &str = "NOMAJORITY no majority of the servers answere
 pub(crate) const OLD_VERSION: &str = "UNKNOWN outcome: no majority of the servers answered in \
     time, or one has an earlier version, which doesn't know this command, or can't write to its \
     data folder, or the store has just run full. 'kvraft status' shows the versions";
+/// The answer to a command that was made for a cluster without groups, and meets one with groups. A
+/// leader without the feature `types` refuses calls with the same response. `kvraft import`
+/// knows this line.
+pub const JUST_JOINED: &str = "ERR the store has just got groups, or its leader knows only \
+    strings. Nothing was done: repeat the command";
 pub(crate) const SUPERSEDED: &str = "ERR the session has already done a command with a higher \
     number: give each new command a higher one";
 /// The answer to a write with `ONCE` whose session is dropped. `kvraft import` knows this line.
@@ -160,9 +165,10 @@ pub(crate) enum Guarantee {
     /// The store must do the commands at one moment, so with groups, their keys must be in one
     /// slot.
     OneMoment,
-    /// The database must not be split before the response. That changes the order of the keys, and
-    /// ends calls.
-    NoJoin,
+    /// The order of the keys must stay until the answer is written. A split changes it.
+    KeyOrder,
+    /// The leader must run a call.
+    LeaderPath,
 }
 
 impl Answer {
@@ -179,11 +185,8 @@ impl Answer {
             Self::First => (2, Guarantee::None),
             Self::Watch(keys) => (keys.len(), Guarantee::None),
             Self::Array(count) | Self::Sum(count) => (*count, Guarantee::None),
-            Self::Keys(..)
-            | Self::AllKeys(..)
-            | Self::KeysOfType(_)
-            | Self::Call(_)
-            | Self::Published(_) => (1, Guarantee::NoJoin),
+            Self::Keys(..) | Self::AllKeys(..) | Self::KeysOfType(_) => (1, Guarantee::KeyOrder),
+            Self::Call(_) | Self::Published(_) => (1, Guarantee::LeaderPath),
             Self::Offered(offered) => {
                 let plain = offered.plain.needs();
                 (1 + plain.responses, plain.guarantee)

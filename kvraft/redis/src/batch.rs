@@ -10,6 +10,7 @@
 //! - Reads that don't fit into the response are sent again.
 //! - A full store refuses a request as a whole. Commands that need no room are sent again, and so
 //!   are those after a deletion.
+//! - A group refuses a request without a route for slots that have moved. It is sent again.
 //! - The leader may answer only the first items of a request with calls. The others are sent again.
 
 mod commands;
@@ -20,13 +21,13 @@ pub mod requirements;
 pub mod transaction;
 pub mod watched;
 
-use crate::answer::{Answer, Built, Guarantee};
+use crate::answer::{Answer, Built, Guarantee, JUST_JOINED, UNKNOWN_IN_GROUPS};
 use crate::mailbox::OnceId;
 use crate::scripts::cache::must_precede_later_scripts;
 use crate::shared::{Shared, has_command_for_all_keys};
 use commands::{Commands, emptied};
 use item::{Answers, Item, for_each_call, withdraw_offers};
-use kvraft::rsm::{NoAnswer, Stamp};
+use kvraft::rsm::Stamp;
 use kvraft::store::{Command, MAX_COMMAND};
 use labgob::Bytes;
 use packing::Lengths;
@@ -304,8 +305,13 @@ impl Batch {
             let commands = &self.commands[item.places.clone()];
             // Groups do a command for all keys only alone, and not after a withdrawn offer.
             let has_lost_offer = item.has_offer && has_command_for_all_keys(commands);
-            if item.depends_on(Guarantee::NoJoin) || has_lost_offer || self.size > MAX_COMMAND {
-                item.give_up(NoAnswer::NoMajority, false, shared);
+            let needs_whole_database =
+                item.depends_on(Guarantee::LeaderPath) || has_lost_offer || self.size > MAX_COMMAND;
+            if item.depends_on(Guarantee::KeyOrder) {
+                let may_have_written = item.is_write && !is_pending;
+                item.error = Some(if may_have_written { UNKNOWN_IN_GROUPS } else { JUST_JOINED });
+            } else if is_pending && needs_whole_database {
+                item.error = Some(JUST_JOINED);
             } else if is_pending && item.depends_on(Guarantee::OneMoment) {
                 item.error = shared.check_together(&[], commands).err();
             }
@@ -317,7 +323,11 @@ impl Batch {
         if self.is_waiting() {
             self.stage = Stage::Between { next: RequestKind::Packed };
         }
-        for number in self.answered..self.items.len() {
+        self.refuse_before(self.items.len(), error);
+    }
+
+    fn refuse_before(&mut self, end: usize, error: &'static str) {
+        for number in self.answered..end {
             if self.is_pending(&self.items[number]) {
                 self.items[number].error = Some(error);
             }

@@ -239,7 +239,7 @@ impl Driver {
                 let for_client = hub
                     .on_finished(server, cx, router, result)
                     .and_then(|it| self.leader_clock.on_finished(server, cx.now, &self.shared, it))
-                    .and_then(|it| self.polls.on_finished(it));
+                    .and_then(|it| self.polls.on_finished(store_of(server), it));
                 self.finished.extend(for_client);
             }
         }

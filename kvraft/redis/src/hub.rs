@@ -39,6 +39,7 @@ pub mod waiters;
 
 pub use operations::Router;
 
+use crate::answer::JUST_JOINED;
 use crate::draft::host::{Clock, Receivers};
 use crate::draft::lookup::Lookup;
 use crate::mailbox::{Blocker, Notifier, SharedMailbox, WaiterId};
@@ -49,7 +50,7 @@ use catch_ups::{MAX_LAG, SubscriptionChange};
 use channels::Channels;
 use feeds::Feed;
 use kvraft::rsm::internal::Envelope;
-use kvraft::rsm::{Finished, NoAnswer, Outcome};
+use kvraft::rsm::{Finished, Outcome};
 use kvraft::store::internal::calls::{Message, Mode, Notifications, Published};
 use kvraft::store::{DATABASES, Response, Store};
 use labrpc::Instant;
@@ -398,7 +399,7 @@ impl Hub {
         match result {
             // The store has got groups, which split the database. A repetition would be useless.
             Ok(outcome) if is_unanswered(outcome.reply()) => {
-                self.waiters.on_no_answer(id, NoAnswer::NoMajority, false, &mut self.notifier)
+                self.waiters.fail(id, JUST_JOINED, false, &mut self.notifier)
             }
             Ok(outcome) => {
                 self.waiters.on_outcome(id, outcome, now, &mut self.operations, &mut self.notifier);

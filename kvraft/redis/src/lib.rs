@@ -85,7 +85,7 @@ mod table;
 mod times;
 pub mod users;
 
-pub use answer::{CROWDED, FORGOTTEN};
+pub use answer::{CROWDED, FORGOTTEN, JUST_JOINED};
 pub use connection::Connection;
 pub use driver::Driver;
 pub use hub::Router;

@@ -130,6 +130,11 @@ impl Limits {
         Duration::from_millis(self.piece_ms.unwrap_or(0)) * (bytes / self.sizes().piece) as u32
     }
 
+    /// Returns how many times as long a phase may take because of slow disks and links.
+    pub fn slowness(&self) -> u32 {
+        1 + self.piece_ms.unwrap_or(0) as u32 / 5
+    }
+
     /// Returns whether a message of this length delays those behind it.
     pub fn is_slow_message(&self, bytes: usize) -> bool {
         self.piece_ms.is_some() && bytes > 4 * self.sizes().piece

@@ -218,7 +218,7 @@ impl Cluster<'_> {
 
     fn wait_for(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) -> Result<(), Failure> {
         // After a fault, a script may run again.
-        let time = LIMIT + 3 * self.time_of_scripts();
+        let time = LIMIT * self.case.limits.slowness() + 3 * self.time_of_scripts();
         let limit = self.world.now() + time;
         while !is_done(self) {
             if !self.step(limit)? {

@@ -30,7 +30,7 @@ use std::collections::BTreeSet;
 pub const SPLIT: &str = "ERR unknown command…SELECT another database";
 
 /// The same for a script.
-const NO_LUA: &str = "ERR unknown script…SELECT another database";
+const NO_LUA: &str = "ERR unknown script";
 
 /// Something that takes effect at one moment, if at all.
 #[derive(Clone)]

@@ -160,7 +160,7 @@ impl Record {
 
 /// Checks that an error says that the outcome is unknown, or that a write isn't possible now.
 pub fn check_error(error: &str) -> Result<(), String> {
-    let expected = ["UNKNOWN ", "NOMAJORITY ", "OOM ", "LOADING "];
+    let expected = ["UNKNOWN ", "NOMAJORITY ", "OOM ", "LOADING ", "ERR the store has just got "];
     if expected.iter().any(|start| error.starts_with(start)) {
         return Ok(());
     }

@@ -3,7 +3,7 @@
 use super::item::{Answers, Item, for_each_call};
 use super::packing::{self, Facts, Lengths, Request};
 use super::{Batch, RequestKind, Stage};
-use crate::answer::{Answer, Offered, failure_of};
+use crate::answer::{Answer, JUST_JOINED, Offered, failure_of};
 use crate::meaning::is_unanswered;
 use crate::shared::Shared;
 use kvraft::rsm::NoAnswer;
@@ -166,6 +166,9 @@ impl Batch {
     /// Takes the result of the request under way.
     pub fn finish_request(&mut self, mut result: Result<Response, NoAnswer>, shared: &Shared) {
         let ended = mem::replace(&mut self.stage, Stage::Between { next: RequestKind::Packed });
+        if result.as_ref().is_ok_and(is_unanswered) {
+            return self.on_unrouted(&ended, shared);
+        }
         let (kind, mut end, mut count, needs_upgrade) = match ended {
             Stage::Measuring(keys) => return self.take_lengths(keys, result, shared),
             Stage::Sent { kind, end, count, needs_upgrade } => (kind, end, count, needs_upgrade),
@@ -222,6 +225,20 @@ impl Batch {
             self.commands.reopen(at);
         }
         self.maybe_ask_for_next_page(shared);
+    }
+
+    /// Takes the refusal of a request that has left before this server knew of the groups. Only such
+    /// a request gets [`UNANSWERED`] as its whole response, and none of its commands is done.
+    #[cold]
+    fn on_unrouted(&mut self, ended: &Stage, shared: &Shared) {
+        match *ended {
+            // The next request has a route.
+            Stage::Sent { kind, .. } if shared.has_groups() => {
+                self.stage = Stage::Between { next: kind };
+            }
+            Stage::Sent { end, .. } => self.refuse_before(end, JUST_JOINED),
+            _ => self.lengths = Some(Lengths::new()),
+        }
     }
 
     /// Returns whether a request has only read, and the response to its first item didn't fit.

@@ -131,7 +131,7 @@ impl Item {
         self.error = own.or(Some(match why {
             NoAnswer::Superseded if self.is_write => SUPERSEDED,
             NoAnswer::Forgotten if self.is_write => FORGOTTEN,
-            _ if needs_upgrade => OLD_VERSION,
+            NoAnswer::NoMajority if needs_upgrade => OLD_VERSION,
             _ if self.is_write && shared.has_groups() => UNKNOWN_IN_GROUPS,
             _ if self.is_write => UNKNOWN_OUTCOME,
             _ if shared.has_groups() => NO_GROUP,

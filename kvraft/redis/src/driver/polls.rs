@@ -13,8 +13,9 @@
 
 use crate::internal_names::PROBE;
 use kvraft::rsm::{Finished, Outcome};
+use kvraft::store::group::UNANSWERED;
 use kvraft::store::internal::calls::{Call, Mode};
-use kvraft::store::{Command, Response};
+use kvraft::store::{Command, Response, Store};
 use std::collections::VecDeque;
 use std::{iter, mem};
 
@@ -99,7 +100,11 @@ impl Polls {
 
     /// Takes a result. Returns it unless it is that of a failed probe.
     #[inline]
-    pub fn on_finished(&mut self, finished: Finished<Response>) -> Option<Finished<Response>> {
+    pub fn on_finished(
+        &mut self,
+        store: &Store,
+        finished: Finished<Response>,
+    ) -> Option<Finished<Response>> {
         let (session, result) = &finished;
         let Some(poller) = self.pollers.get_mut(*session) else { return Some(finished) };
         match (mem::take(&mut poller.request), result) {
@@ -113,6 +118,10 @@ impl Polls {
             (Request::Write, _) => poller.missing = poller.missing.max(EMPTY_BEFORE_PROBE),
             (Request::Probe(_), Ok(Outcome::Done(response))) if all_replies(response, is_done) => {
                 poller.pause = 1;
+            }
+            // Groups have just split the database, so no leader would run the write.
+            (Request::Probe(poll), _) if !store.is_whole(poll.split_database().0) => {
+                return Some((*session, Ok(Outcome::Refused(UNANSWERED))));
             }
             (Request::Probe(poll), _) => {
                 poller.missing = poller.pause;

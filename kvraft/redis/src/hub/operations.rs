@@ -114,6 +114,14 @@ struct Request {
     once: Option<OnceId>,
 }
 
+impl Request {
+    /// Returns whether the router can take it to a group. A call in a split database goes to the
+    /// own leader instead, whose refusal leaves no doubt.
+    fn can_be_routed(&self, store: &Store) -> bool {
+        store.membership().is_some() && self.database.is_some_and(|it| store.is_whole(it))
+    }
+}
+
 /// An operation that has been started.
 pub struct Operation {
     request: Request,
@@ -142,8 +150,7 @@ impl Operation {
     /// database has moved.
     pub fn needs_route(&self, result: &OperationResult, store: &Store) -> bool {
         let is_refused = matches!(result, Ok(Outcome::Refused(it)) if is_unanswered(it));
-        let can_be_routed = |database| store.membership().is_some() && store.is_whole(database);
-        is_refused && self.number.is_some() && self.request.database.is_some_and(can_be_routed)
+        is_refused && self.number.is_some() && self.request.can_be_routed(store)
     }
 
     fn send(&self, server: &mut Server<Store>, cx: &mut Cx<'_, Store>, gateway_session: usize) {
@@ -238,9 +245,9 @@ impl Operations {
         for request in self.new.drain(..) {
             let gateway_session = server.open();
             let mut operation = Operation { request, number: None, began: cx.now, repeats: 0 };
-            let Request { database, command, once, .. } = &operation.request;
+            let Request { command, once, .. } = &operation.request;
             let store = server.server().service();
-            if database.is_some() && store.service().membership().is_some() {
+            if operation.request.can_be_routed(store.service()) {
                 router.start(server, cx.now, gateway_session, command.clone(), *once);
             } else {
                 let new = || Numbering { client: shared.new_client(), last: Seq::default() };

@@ -23,6 +23,7 @@ const SHORT_DELETION: usize = 2_000_000;
 
 pub const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data";
 const DISK_FULL: &str = "OOM command not allowed: the disks";
+const JUST_JOINED: &str = "ERR the store has just got groups";
 const CROWDED: &str = "OOM command not allowed: the clients";
 
 /// What the client knows of a command.
@@ -117,6 +118,12 @@ pub(super) fn fate<'a>(
     }
     if reply.is_error("ERR nothing was done:") {
         allow(steps.iter().any(|it| it.spec.name == lua::GREEDY), request, "it exceeds no limit")?;
+        return Ok(Fate::Refused);
+    }
+    if reply.is_error(JUST_JOINED) {
+        let case = facts.case;
+        let may_be_unaware = case.groups > 1 && (case.joined == 1 || case.has_faults());
+        allow(may_be_unaware, request, "its server has known the groups from the start")?;
         return Ok(Fate::Refused);
     }
     if reply.is_error("CROSSSLOT") {

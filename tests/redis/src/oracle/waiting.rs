@@ -31,9 +31,12 @@ pub(super) fn may_close(facts: &Facts<'_>, conversation: &Conversation, at: usiz
     let case = facts.case;
     let gets_groups = case.joined == 1 && !case.changes.is_empty();
     let may_lag = case.may_time_out() || gets_groups || facts.has_loaded_snapshot;
+    // A database may arrive at a server before the old group's last messages do.
+    let may_miss_message = may_lag || !case.changes.is_empty() && case.limits.piece_ms.is_some();
+    let is_subscriber = conversation.requests[..=at].iter().any(Request::is_for_subscribers);
     let waits = rest[0].timeout().is_some() || rest[0].is_for_subscribers();
     waits && (may_lag || conversation.is_half_closed)
-        || may_lag && earlier.iter().any(Request::is_for_subscribers)
+        || is_subscriber && may_miss_message
         || earlier.last().is_some_and(|it| it.answer.is_none())
 }
 

@@ -151,3 +151,56 @@ fn a_long_script_during_a_sync_is_no_hanging_disk() {
         .at(500, 0, "EVAL $slow_append 1 {a}0 b")
         .passes(&["{a}0 b -> 1", "{a}q -> [\"job\"]"]);
 }
+
+#[test]
+fn no_command_that_meets_the_first_join_ends_unknown() {
+    let commands = ["LPOP {a}q", "BLPOP {a}q 0.02", "SET {a}0 v", "PUBLISH c v", "SCAN 0"];
+    for layout in ["strings", "whole"] {
+        for at_ms in (0..400).step_by(10) {
+            let mut joining = case(&[]).with("groups", 2.into()).with("layout", layout.into());
+            joining = joining.with("changes", json!([[100, {"join": 1}]]));
+            for command in commands {
+                joining = joining.at(at_ms, 2, &format!("{command}|").repeat(3));
+            }
+            let joining = joining.with("network", "reliable".into());
+            joining.with("fault_phase_ms", 500.into()).passes(&["!UNKNOWN", "!NOMAJORITY"]);
+        }
+    }
+}
+
+/// The database arrives at the subscriber's server while the last message is still on a slow link.
+#[test]
+fn a_subscriber_waits_for_the_last_messages_of_the_old_group() {
+    let subscriber = json!([
+        {"at_ms": 0, "server": 3, "commands": ["PING"]},
+        {"at_ms": 19, "commands": ["HELLO 3", "SUBSCRIBE c", "RPUSH {a}r v65 v66"]},
+        {"at_ms": 356, "commands": ["LPUSH {a}r v83 v84", "RENAME {a}r {a}q"]},
+        {"at_ms": 791, "commands": [
+            "GET {a}0", "HINCRBY {a}h 2 1", "PUBLISH d v90", "PUBLISH d v92", "PUBLISH c v94",
+            "RPOP {a}r", "LRANGE {a}q 0 -1", "PUBLISH c v98",
+        ]},
+    ]);
+    let pusher =
+        json!([{"server": 4, "commands": ["PING"]}, {"commands": ["RPUSH {a}q a^768 b^768"]}]);
+    let script = json!([
+        {"server": 0, "commands": ["PING"]},
+        {"at_ms": 796, "commands": ["EVAL $slow_append 1 {a}0 w4.1.4"]},
+    ]);
+    two_groups(json!({"piece_ms": 20, "script_ms": 300}), "whole", &[0])
+        .with("seed", 0.into())
+        .with("changes", json!([[263, {"move_database": {"database": 0, "to": 1}}]]))
+        .with("clients", json!([subscriber, pusher, script]))
+        .passes(&["message c v94", "message c v98"]);
+}
+
+#[test]
+fn a_read_beside_a_forgotten_write_is_not_in_doubt() {
+    shrunk(&[], json!({"sessions": 1}))
+        .with("seed", 12_926.into())
+        .with("network", "reliable".into())
+        .at(40, 0, "RPOP {a}q;SCARD {a}s")
+        .at(33, 1, "PEXPIRE {a}h 900")
+        .at(60, 2, "SET {a}2 a")
+        .at(2, 0, "SET {a}0 b^192")
+        .passes(&["SCARD {a}s -> -NOMAJORITY"]);
+}

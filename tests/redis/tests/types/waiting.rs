@@ -106,7 +106,7 @@ fn a_pop_meets_the_first_join() {
         0,
         "DEL {a}q s",
     );
-    case.at(2_500, 2, "BLPOP {a}q 1").passes(&["-UNKNOWN"]);
+    case.at(2_500, 2, "BLPOP {a}q 1").passes(&["-ERR the store has just got groups"]);
 }
 
 #[test]

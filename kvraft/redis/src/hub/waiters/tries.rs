@@ -106,11 +106,6 @@ impl Waiters {
     }
 
     /// Tells the client that its try has no result, and decides whether to repeat the try.
-    ///
-    /// A pop goes on without its client, so that its element can be put back. Otherwise:
-    ///
-    /// 1. A try is committed, but the leader dies before it answers.
-    /// 2. The client gets an error. The element has left the list, and no client has it.
     pub fn on_no_answer(
         &mut self,
         id: WaiterId,
@@ -118,13 +113,29 @@ impl Waiters {
         may_repeat: bool,
         notifier: &mut Notifier,
     ) -> Next {
-        let waiter = self.all.get_mut(&id).expect(STAYS);
         let error = match why {
-            _ if waiter.call.mode.is_read() => NO_MAJORITY,
+            _ if self.all.get(&id).expect(STAYS).call.mode.is_read() => NO_MAJORITY,
             NoAnswer::NoMajority => UNKNOWN_OUTCOME,
             NoAnswer::Superseded => SUPERSEDED,
             NoAnswer::Forgotten => FORGOTTEN,
         };
+        self.fail(id, error, may_repeat, notifier)
+    }
+
+    /// Answers the client with an error, and decides whether to repeat its try.
+    ///
+    /// A pop goes on without its client, so that its element can be put back. Otherwise:
+    ///
+    /// 1. A try is committed, but the leader dies before it answers.
+    /// 2. The client gets an error. The element has left the list, and no client has it.
+    pub fn fail(
+        &mut self,
+        id: WaiterId,
+        error: &str,
+        may_repeat: bool,
+        notifier: &mut Notifier,
+    ) -> Next {
+        let waiter = self.all.get_mut(&id).expect(STAYS);
         if let Some(client) = waiter.client.take() {
             notifier.answer(&client, |writer| writer.error(error));
         }

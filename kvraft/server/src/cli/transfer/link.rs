@@ -6,7 +6,7 @@ use super::address::Address;
 use super::databases::Selected;
 use super::wire::{Command, Reply, command, exchange, size};
 use crate::advice;
-use kvraft_redis::{CROWDED, FORGOTTEN};
+use kvraft_redis::{CROWDED, FORGOTTEN, JUST_JOINED};
 use replicated::operator::client::{Client, ClientError};
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
@@ -140,14 +140,15 @@ impl Link {
 
 /// Returns whether a retry can succeed, later or at another server.
 ///
-/// `FORGOTTEN` and `CROWDED` share their codes with other errors. Servers of all versions send the
-/// same line for each, so these lines are part of the protocol.
+/// `FORGOTTEN`, `CROWDED` and `JUST_JOINED` share their codes with other errors. Servers of all
+/// versions send the same line for each, so these lines are part of the protocol.
 fn is_transient(reply: &Reply) -> bool {
     let line = reply.error().unwrap_or_default();
     match reply.code() {
         Some("NOMAJORITY" | "LOADING") => true,
         Some("UNKNOWN") => line != FORGOTTEN,
         Some("OOM") => line == CROWDED,
+        _ if line == JUST_JOINED => true,
         _ => matches!(ClientError::from_line(&format!("-{line}")), ClientError::Removed),
     }
 }
@@ -158,6 +159,7 @@ fn only_errors_that_can_pass_are_repeated() {
         ("UNKNOWN outcome: no majority of the servers answered in time", true),
         (FORGOTTEN, false),
         (CROWDED, true),
+        (JUST_JOINED, true),
         ("OOM command not allowed: the store has reached --max-data", false),
         ("IMPORT the temporary key has expired or was deleted", false),
     ] {
