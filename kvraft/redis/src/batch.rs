@@ -304,7 +304,13 @@ impl Batch {
             let item = &mut self.items[number];
             let commands = &self.commands[item.places.clone()];
             // Groups do a command for all keys only alone, and not after a withdrawn offer.
-            let has_lost_offer = item.has_offer && has_command_for_all_keys(commands);
+            let is_walk = has_command_for_all_keys(commands);
+            if is_walk {
+                item.sharing = Sharing::Alone;
+                self.may_split = true;
+            }
+            let has_lost_offer = item.has_offer && is_walk;
+            let needs_one_slot = self.once.is_some() || item.depends_on(Guarantee::OneMoment);
             let needs_whole_database =
                 item.depends_on(Guarantee::LeaderPath) || has_lost_offer || self.size > MAX_COMMAND;
             if item.depends_on(Guarantee::KeyOrder) {
@@ -312,7 +318,7 @@ impl Batch {
                 item.error = Some(if may_have_written { UNKNOWN_IN_GROUPS } else { JUST_JOINED });
             } else if is_pending && needs_whole_database {
                 item.error = Some(JUST_JOINED);
-            } else if is_pending && item.depends_on(Guarantee::OneMoment) {
+            } else if is_pending && needs_one_slot {
                 item.error = shared.check_together(&[], commands).err();
             }
         }

@@ -227,17 +227,18 @@ impl Batch {
         self.maybe_ask_for_next_page(shared);
     }
 
-    /// Takes the refusal of a request that has left before this server knew of the groups. Only such
-    /// a request gets [`UNANSWERED`] as its whole response, and none of its commands is done.
+    /// Takes [`UNANSWERED`] as the whole response, which means that none of the commands is done.
+    /// The request has left before this server knew of the groups, or the leader can't run it.
     #[cold]
     fn on_unrouted(&mut self, ended: &Stage, shared: &Shared) {
         match *ended {
-            // The next request has a route.
+            // The next request has a route, and the router never returns this response.
             Stage::Sent { kind, .. } if shared.has_groups() => {
                 self.stage = Stage::Between { next: kind };
             }
             Stage::Sent { end, .. } => self.refuse_before(end, JUST_JOINED),
-            _ => self.lengths = Some(Lengths::new()),
+            Stage::Measuring(_) => self.lengths = Some(Lengths::new()),
+            Stage::Collecting | Stage::Between { .. } => panic!("no command is under way"),
         }
     }
 

@@ -98,7 +98,7 @@ impl Polls {
         probe
     }
 
-    /// Takes a result. Returns it unless it is that of a failed probe.
+    /// Takes a result. Returns it unless a failed probe is repeated as a write.
     #[inline]
     pub fn on_finished(
         &mut self,

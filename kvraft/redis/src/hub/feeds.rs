@@ -141,7 +141,7 @@ impl Feed {
         let database = self.database;
         self.take(position, archive.after((database, position)).cloned());
         let after = self.position.unwrap_or(position);
-        // If the database has just arrived here, the answer may bring the old group's last messages.
+        // If the database has just arrived, the answer may bring the old group's last messages.
         if self.is_fetching {
             return;
         }

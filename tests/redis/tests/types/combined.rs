@@ -153,6 +153,16 @@ fn a_long_script_during_a_sync_is_no_hanging_disk() {
 }
 
 #[test]
+fn a_command_with_once_that_meets_the_first_join_must_have_one_slot() {
+    case(&["300ms clog n2 -> n0", "700ms unclog n2 -> n0"])
+        .with("groups", 2.into())
+        .with("changes", json!([[100, {"join": 1}]]))
+        .with("network", "reliable".into())
+        .at(300, 2, "SESSION|ONCE $session 1 DEL {a}0 {b}0")
+        .passes(&["{b}0 -> -CROSSSLOT"]);
+}
+
+#[test]
 fn no_command_that_meets_the_first_join_ends_unknown() {
     let commands = ["LPOP {a}q", "BLPOP {a}q 0.02", "SET {a}0 v", "PUBLISH c v", "SCAN 0"];
     for layout in ["strings", "whole"] {
