@@ -386,14 +386,15 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
     #[inline]
     fn before_step(&mut self, now: Instant, has_worked: bool) {
         self.server.forget_past_work(now);
-        let Some(last) = self.stepped_at.replace(now) else { return };
-        if now < last + STALL {
-            return;
+        if let Some(last) = self.stepped_at.replace(now)
+            && now >= last + STALL
+        {
+            // A server that is alone and idle has no reason to take steps.
+            if has_worked || self.next_wakeup().is_some_and(|at| at.max(last) + STALL <= now) {
+                self.server.on_stall(last, now);
+            }
         }
-        // A server that is alone and idle has no reason to take steps.
-        if has_worked || self.next_wakeup().is_some_and(|at| at.max(last) + STALL <= now) {
-            self.server.on_stall(last, now);
-        }
+        self.server.forget_answered(now);
     }
 
     /// Sends all requests again if the leader has changed.

@@ -233,8 +233,11 @@ impl<S: Service> Requests<S> {
         self.busy_at = Some(now);
     }
 
-    /// Notes that this server has had a long step, in which it has read no answers.
+    /// Notes that this server has had a long step, in which it has read no answers or copies.
     pub fn on_stall(&mut self, time: Duration) {
+        for (at, _) in self.answered.values_mut() {
+            *at = *at + time;
+        }
         if let Some(Proposal { stage: Stage::Level { deadline, .. }, .. }) = &mut self.proposal {
             *deadline = *deadline + time;
         }
@@ -259,11 +262,13 @@ impl<S: Service> Requests<S> {
 
     /// Removes and returns all kept requests, and ends all turns.
     pub fn take_kept(&mut self) -> impl Iterator<Item = Kept<()>> + use<S> {
-        let Self { at_raft, confirmed, turns, held, writes, reads, proposal, .. } = mem::take(self);
+        let Self { at_raft, confirmed, turns, held, writes, reads, proposal, copies, .. } =
+            mem::take(self);
         (self.at_raft, self.confirmed) = (at_raft, confirmed);
         let reads = reads.into_iter().map(|(_, read)| read);
         let all = writes.into_iter().chain(held).chain(reads).chain(turns.into_requests());
-        all.map(|it| it.with_op(()).0).chain(proposal.map(|it| it.kept))
+        let all = all.map(|it| it.with_op(()).0).chain(proposal.map(|it| it.kept));
+        all.map(move |it| Kept { copies: copies[&it.id()], ..it })
     }
 
     // ---- at a turn ---------------------------------------------------------------------------

@@ -50,6 +50,11 @@ impl<S: Service, R: Consensus> Server<S, R> {
         if self.remembers_busy() && !self.busy.is_recent(now) {
             self.busy = Busy::default();
         }
+    }
+
+    /// Call this after [`on_stall`](Self::on_stall): copies may have arrived during the stall.
+    #[inline]
+    pub(crate) fn forget_answered(&mut self, now: Instant) {
         self.requests.forget_answered(now);
     }
 

@@ -214,3 +214,30 @@ fn a_read_beside_a_forgotten_write_is_not_in_doubt() {
         .at(2, 0, "SET {a}0 b^192")
         .passes(&["SCARD {a}s -> -NOMAJORITY"]);
 }
+
+/// The gateway repeats the short push during the script, and then the leader makes way.
+#[test]
+fn a_leader_that_makes_way_declines_each_copy_of_a_write() {
+    let disks = [24_000; 3];
+    let script = json!([
+        {"server": 2, "commands": ["PING"]},
+        {"at_ms": 1_230, "commands": ["EVAL_RO $slow_peek 1 {a}q"]},
+    ]);
+    shrunk(&[], json!({"disk_bytes": disks, "piece_ms": 5, "script_ms": 65_000}))
+        .with("seed", 0.into())
+        .with("clients", json!([script]))
+        .at(1_232, 1, "RPUSH {a}r a^5000")
+        .at(1_230, 2, "RPUSH {a}r b^10000")
+        .passes(&[&format!("a^5000 -> {NO_ROOM}")]);
+}
+
+/// The long reply to the first script waits for the end of the second, so its gateway repeats it.
+#[test]
+fn a_copy_that_arrives_during_a_long_script_does_not_run_again() {
+    shrunk(&[], json!({"piece_ms": 1, "script_ms": 65_000}))
+        .with("network", "reliable".into())
+        .at(0, 2, "RPUSH {a}q a^896 b^384")
+        .at(570, 1, "EVAL_RO $slow_peek 1 {a}q")
+        .at(1_373, 2, "EVAL_RO $slow_peek 1 {a}q")
+        .passes(&["!UNKNOWN"]);
+}
