@@ -10,7 +10,8 @@
 //! - Reads that don't fit into the response are sent again.
 //! - A full store refuses a request as a whole. Commands that need no room are sent again, and so
 //!   are those after a deletion.
-//! - A group refuses a request without a route for slots that have moved. It is sent again.
+//! - If its slots have moved, a group refuses a request that has no route. The request is sent
+//!   again with a route.
 //! - The leader may answer only the first items of a request with calls. The others are sent again.
 
 mod commands;

@@ -11,8 +11,8 @@ use std::sync::{Mutex, PoisonError};
 pub const SERVER_PORT_OFFSET: u16 = 10_000;
 
 /// With and without the offset, these avoid the ports in the logs of released samples, and those of
-/// outgoing connections, which could take the port of a server that is down. Scripts that run beside
-/// the tests use lower ports.
+/// outgoing connections, which could take the port of a server that is down. Scripts that run
+/// beside the tests use lower ports.
 pub const PORTS: Range<u16> = 11_500..20_000;
 
 /// Each block takes an open file, and macOS allows only 256 by default.

@@ -115,8 +115,8 @@ struct Request {
 }
 
 impl Request {
-    /// Returns whether the router can take it to a group. A call in a split database goes to the
-    /// own leader instead, whose refusal leaves no doubt.
+    /// Returns whether the router can take the request to a group. A call in a split database goes
+    /// to this server's leader instead. Its refusal shows that nothing was done.
     fn can_be_routed(&self, store: &Store) -> bool {
         store.membership().is_some() && self.database.is_some_and(|it| store.is_whole(it))
     }

@@ -275,7 +275,8 @@ pub(super) fn send_reply<S: Service, R: Consensus>(
     mut answer: Answer<S::Reply>,
 ) {
     // The other server would close the connection.
-    if let Some(instead) = (S::HOOKS.undecodable_reply)().filter(|_| node != cx.me)
+    if node != cx.me
+        && let Some(instead) = (S::HOOKS.undecodable_reply)()
         && let Err(why) = check_value(&answer)
     {
         log::error!(
