@@ -27,6 +27,7 @@
 //! | `dispatch` | what stands between clients and the gateway |
 //! | `protocol` | what a client's protocol and its server need from each other |
 //! | `folder` | tells the data directory of a `Machine` from that of a `Service` |
+//! | `sockets` | outgoing connections, real or simulated |
 //! | `password` | compares passwords |
 
 #[expect(clippy::disallowed_types, reason = "it checks which addresses this machine has")]
@@ -52,6 +53,7 @@ pub(crate) mod program;
 pub(crate) mod protocol;
 mod pulse;
 mod running;
+mod sockets;
 pub(crate) mod thread;
 mod transfer;
 mod warnings;
@@ -67,3 +69,4 @@ pub use password::{PasswordCheck, is_equal};
 pub use prepared::Prepared;
 pub use protocol::{CallError, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 pub use running::{Answer, Running};
+pub use sockets::Sockets;

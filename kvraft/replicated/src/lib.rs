@@ -3,7 +3,8 @@
 //!
 //! Implement [`Machine`] for the state, and start a [`Replica`] in each process.
 //! Begin with the [guide]. It also explains [states that grow](guide::tables), and
-//! [upgrades](guide::versions).
+//! [upgrades](guide::versions). Other processes call the state with a [`Client`], and the store
+//! `kvraft` with a [`Clerk`].
 //!
 //! ```no_run
 #![doc = include_str!("../examples/counter.rs")]
@@ -19,6 +20,7 @@
 // | module | contents |
 // |---|---|
 // | `testing` | runs a `Machine` in the simulator |
+// | `client` | calls a cluster from another process. `replica` shares its protocol |
 // | `replica` | the library: all that a program with a `Machine` uses |
 // | `table`, `state` | tables, and how values are encoded, frozen and compared |
 // | `operator` | the operator's commands: backups and membership changes |
@@ -27,6 +29,7 @@
 //
 // The last three are hidden. They are for the other packages of this workspace, and can change.
 
+pub mod client;
 #[cfg(all(doc, not(doctest)))]
 pub mod guide;
 #[doc(hidden)]
@@ -42,6 +45,8 @@ pub mod table;
 pub mod testing;
 
 #[doc(inline)]
+pub use client::{Clerk, Client};
+#[doc(inline)]
 pub use host::members::Member;
 #[doc(inline)]
 pub use operator::stopped::BackupReport;
@@ -49,6 +54,7 @@ pub use operator::stopped::BackupReport;
 pub use replica::builder::create_certificates;
 pub use replica::{
     Replica,
+    access::Queryable,
     admin::Admin,
     builder::{Builder, backup_folders, rejoin, restore, salvage_folders},
     difference::{Difference, DifferenceKind},

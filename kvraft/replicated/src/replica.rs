@@ -1,5 +1,6 @@
 //! A server of a [`Machine`] that runs in a program.
 
+pub(crate) mod access;
 pub(crate) mod admin;
 mod advice;
 pub(crate) mod builder;
@@ -17,6 +18,7 @@ pub(crate) mod ops;
 pub(crate) mod pending;
 pub(crate) mod port;
 pub(crate) mod reads;
+pub(crate) mod remote_calls;
 pub(crate) mod request_id;
 pub(crate) mod requests;
 pub(crate) mod service;
@@ -33,14 +35,16 @@ use crate::host::prepared::Prepared;
 use crate::host::program::Program;
 use crate::host::protocol::Server;
 use crate::host::thread::ServerThread;
+use access::Access;
 use error::{Error, ServerError};
 use labrpc::Instant;
 use machine::{At, Machine};
 use metrics::WithMetrics;
 use ops::Op;
 use pending::{Pending, watcher};
-use port::OperatorPort;
+use port::Port;
 use reads::ReadKind;
+use remote_calls::{Intake, RemoteCalls, Woken};
 use request_id::RequestId;
 use requests::{Request, Requests, Settings, State};
 use service::MachineService;
@@ -62,7 +66,8 @@ pub struct Replica<M: Machine> {
 
 /// What the program shares with the server's thread.
 struct Shared<M: Machine> {
-    inbox: Inbox<Request<M>>,
+    inbox: Arc<Inbox<Request<M>>>,
+    woken: Woken,
     status: SharedStatus,
     metrics: Published,
 }
@@ -74,18 +79,26 @@ impl<M: Machine> Replica<M> {
         service: MachineService<M>,
         settings: Settings,
         password: Option<String>,
+        access: Access<M>,
     ) -> Result<Self, ServerError> {
         let stopper = prepared.node.stopper();
         let requests = Requests::new(usize::from(prepared.me) + 1, settings)
             .with_founders(&prepared.figures.servers);
         let shared = Arc::new(Shared {
-            inbox: Inbox::new(stopper.clone()),
+            inbox: Arc::new(Inbox::new(stopper.clone())),
+            woken: Woken::default(),
             status: SharedStatus::new(requests.status.clone()),
             metrics: prepared.figures.published.clone(),
         });
         let mut program = MachineProgram { shared: Arc::clone(&shared), requests };
-        let clients =
-            (move || OperatorPort::new(password.clone()), WithMetrics(Arc::clone(&shared)));
+        let (inbox, woken) = (Arc::clone(&shared.inbox), shared.woken.clone());
+        let connect = move || {
+            Port::new(
+                password.clone(),
+                RemoteCalls::new(access.clone(), inbox.clone(), woken.clone()),
+            )
+        };
+        let clients = (connect, WithMetrics(Arc::clone(&shared)));
         let run = move || prepared.run_in(Some(&mut program), service, clients);
         let ending = Arc::clone(&shared);
         let thread = ServerThread::start(stopper, advice::WORDING.error, run, move |result| {
@@ -280,9 +293,7 @@ impl<M: Machine> Shared<M> {
     }
 
     fn pass_on<T>(&self, (request, pending): (Request<M>, Pending<T>)) -> Pending<T> {
-        if let Err(request) = self.inbox.send(request) {
-            request.refuse();
-        }
+        self.inbox.submit(request);
         pending
     }
 }

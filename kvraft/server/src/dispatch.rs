@@ -2,11 +2,11 @@
 
 use crate::Server;
 use crate::groups::member::Groups;
-use crate::groups::outgoing::Sockets;
 use kvraft::rsm::{Finished, Seq, SessionId};
 use kvraft::store::{Command, Response, Store};
 use kvraft_redis::{Connection, Driver, Shared};
 use labrpc::Instant;
+use replicated::host::Sockets;
 use replicated::host::dispatch::{Cx, Dispatch, Figure, Links, Section, Work};
 use replicated::host::health::Health;
 use runtime::Output;

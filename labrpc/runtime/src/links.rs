@@ -1,5 +1,7 @@
 //! Connections that a node opens as a client of other clusters.
 
+pub mod poller;
+
 use crate::lookup::Lookup;
 use crate::peers::{CONNECT_LIMIT, OTHER_MACHINE, notice_silence};
 use crate::stream::Stream;
@@ -37,6 +39,8 @@ pub struct Links {
     registry: Registry,
     events: Receiver<Event>,
     certificates: Option<PathBuf>,
+    /// Whether links without certificates may reach other machines.
+    allows_plain: bool,
     all: Slab<Link>,
     buffer: Vec<u8>,
 }
@@ -63,10 +67,8 @@ enum State {
 impl Links {
     pub(crate) fn new(registry: Registry, certificates: Option<PathBuf>) -> (Self, Sender<Event>) {
         let (sender, events) = channel();
-        (
-            Self { registry, events, certificates, all: Slab::new(), buffer: vec![0; 64 << 10] },
-            sender,
-        )
+        let (all, buffer) = (Slab::new(), vec![0; 64 << 10]);
+        (Self { registry, events, certificates, allows_plain: false, all, buffer }, sender)
     }
 
     /// Begins to connect to a host and port, and returns the number of the link. It first sends
@@ -118,10 +120,11 @@ impl Links {
                 stream.on_event(&event);
             }
         }
+        let is_local_only = self.certificates.is_none() && !self.allows_plain;
         let Self { registry, certificates, buffer, .. } = self;
         self.all.retain(|number, link| {
             let connect = |address: SocketAddr| {
-                if certificates.is_none() && !address.ip().is_loopback() {
+                if is_local_only && !address.ip().is_loopback() {
                     return Err(io::Error::other(OTHER_MACHINE));
                 }
                 // The file is read each time, so that a server needs no restart to trust another

@@ -2,6 +2,8 @@
 
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "the servers are real")]
 
+#[cfg(feature = "appends")]
+pub mod appends;
 pub mod commands;
 pub mod deadline;
 #[cfg(feature = "encoding")]

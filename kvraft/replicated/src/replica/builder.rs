@@ -1,10 +1,11 @@
 //! The options of a `Replica`, and the preparation of its folder.
 
 use super::Replica;
+use super::access::Access;
 use super::advice;
 use super::error::{ServerError, ServerErrorKind};
 use super::machine::Machine;
-use super::port::OperatorPort;
+use super::port::Port;
 use super::requests::Settings;
 use super::service::MachineService;
 use crate::host::calls::TIMEOUT;
@@ -15,7 +16,6 @@ use crate::operator::backup::{fill_folder, fill_to_rejoin};
 use crate::operator::stopped::{BackupReport, OnLoss, save_cluster};
 use runtime::internal::{Identity, log_as_library, try_fill_new_folder};
 use std::fmt;
-use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -29,7 +29,7 @@ pub struct Builder<M> {
     pub(crate) options: Options,
     timeout: Duration,
     stops_in_minority: bool,
-    machine: PhantomData<fn() -> M>,
+    pub(crate) access: Access<M>,
 }
 
 impl<M: Machine> Replica<M> {
@@ -66,7 +66,7 @@ impl<M: Machine> Builder<M> {
             max_output: 1 << 30,
             max_clients: 64,
         };
-        Self { id, options, timeout: TIMEOUT, stops_in_minority: false, machine: PhantomData }
+        Self { id, options, timeout: TIMEOUT, stops_in_minority: false, access: Access::NONE }
     }
 
     /// Sets this server's data directory, which is created if it is missing. The default for server
@@ -138,15 +138,14 @@ impl<M: Machine> Builder<M> {
         self.check().map_err(|why| ServerError::new(ServerErrorKind::InvalidOption, why))?;
         let service = service_of(initial)?;
         let password = self.options.password.clone();
-        let prepared =
-            Prepared::new::<MachineService<M>, OperatorPort>(self.options, advice::WORDING);
+        let prepared = Prepared::new::<MachineService<M>, Port<M>>(self.options, advice::WORDING);
         let prepared = prepared.map_err(|error| advice::host(&error))?;
         let settings = Settings {
             timeout: self.timeout,
             stops_in_minority: self.stops_in_minority,
             time_of_day: UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64,
         };
-        Replica::start(prepared, service, settings, password)
+        Replica::start(prepared, service, settings, password, self.access)
     }
 
     fn check(&self) -> Result<(), String> {
@@ -168,6 +167,7 @@ impl<M: Machine> Builder<M> {
         if password.as_deref() == Some("") {
             return Err("the password is empty".into());
         }
+        self.access.check(password.as_deref())?;
         if self.timeout.is_zero() {
             return Err(
                 "`timeout` is zero, so all calls would fail. For no limit, use `Duration::MAX`"
@@ -180,7 +180,7 @@ impl<M: Machine> Builder<M> {
 
 impl<M> Clone for Builder<M> {
     fn clone(&self) -> Self {
-        Self { options: self.options.clone(), ..*self }
+        Self { options: self.options.clone(), access: self.access.clone(), ..*self }
     }
 }
 

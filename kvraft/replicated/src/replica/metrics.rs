@@ -8,10 +8,18 @@ use crate::host::dispatch::{Dispatch, Figure, Section, figure};
 use crate::host::protocol::Server;
 use std::sync::Arc;
 
-/// Gives all operations to the server's own gateway, and adds the metrics.
+/// Gives all operations to the server's own gateway, wakes clients, and adds the metrics.
 pub struct WithMetrics<M: Machine>(pub(super) Arc<Shared<M>>);
 
 impl<M: Machine> Dispatch<MachineService<M>> for WithMetrics<M> {
+    fn take_woken(&mut self, clients: &mut Vec<usize>) {
+        self.0.woken.take(clients);
+    }
+
+    fn next_wakeup(&self) -> Option<labrpc::Instant> {
+        self.0.woken.next_wakeup()
+    }
+
     #[rustfmt::skip]
     fn figures(&self, _: &Server<MachineService<M>>, section: Section) -> Vec<Figure> {
         if section != Section::Raft {

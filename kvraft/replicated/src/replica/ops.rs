@@ -92,9 +92,14 @@ impl Reply {
     pub const REUSED_ID: Self = Self::BadOperation(String::new());
 
     pub fn decode<M: Machine>(self) -> Result<M::Reply, Error> {
+        cbor::decode_known(&self.into_bytes()?, STATE_DEPTH)
+            .map_err(|why| Error::BadReply(why.to_string()))
+    }
+
+    /// Returns the machine's encoded reply.
+    pub fn into_bytes(self) -> Result<Bytes, Error> {
         match self {
-            Self::Applied(bytes) => cbor::decode_known(&bytes, STATE_DEPTH)
-                .map_err(|why| Error::BadReply(why.to_string())),
+            Self::Applied(bytes) => Ok(bytes),
             Self::NotLeader => Err(Error::NotLeader),
             Self::NoRoom => Err(Error::NoRoom),
             Self::BadOperation(why) if why.is_empty() => Err(Error::ReusedId),

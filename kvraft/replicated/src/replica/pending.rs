@@ -22,24 +22,24 @@ use std::time::{Duration, Instant};
 ///
 /// If it is dropped, an operation goes on, and a wait for a condition ends.
 #[must_use = "the request may fail"]
-pub struct Pending<T>(oneshot::AsyncReceiver<Result<T, Error>>);
+pub struct Pending<T, E = Error>(oneshot::AsyncReceiver<Result<T, E>>);
 
-pub type Promise<T> = oneshot::Sender<Result<T, Error>>;
+pub type Promise<T, E = Error> = oneshot::Sender<Result<T, E>>;
 
-impl<T> Pending<T> {
-    pub(crate) fn new() -> (Promise<T>, Self) {
+impl<T, E: From<Error>> Pending<T, E> {
+    pub(crate) fn new() -> (Promise<T, E>, Self) {
         let (sender, receiver) = oneshot::channel();
         (sender, Self(receiver.into_future()))
     }
 
-    pub(crate) fn failed(error: Error) -> Self {
+    pub(crate) fn failed(error: E) -> Self {
         let (promise, pending) = Self::new();
         let _ = promise.send(Err(error));
         pending
     }
 
     /// Blocks this thread until the result is there.
-    pub fn wait(mut self) -> Result<T, Error> {
+    pub fn wait(mut self) -> Result<T, E> {
         loop {
             if let Some(result) = self.wait_timeout(Duration::MAX) {
                 return result;
@@ -52,7 +52,7 @@ impl<T> Pending<T> {
     ///
     /// # Panics
     /// In a closure that runs on a server's thread, which would wait for itself.
-    pub fn wait_timeout(&mut self, limit: Duration) -> Option<Result<T, Error>> {
+    pub fn wait_timeout(&mut self, limit: Duration) -> Option<Result<T, E>> {
         let waker = Waker::from(Arc::new(Unpark(thread::current())));
         // The clock is read only if the result isn't there at once.
         let mut began = None;
@@ -72,16 +72,16 @@ impl<T> Pending<T> {
     }
 }
 
-impl<T> Future for Pending<T> {
-    type Output = Result<T, Error>;
+impl<T, E: From<Error>> Future for Pending<T, E> {
+    type Output = Result<T, E>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         // A promise is dropped without a result if its server ends during the turn.
-        Pin::new(&mut self.0).poll(cx).map(|it| it.unwrap_or(Err(Error::Unknown)))
+        Pin::new(&mut self.0).poll(cx).map(|it| it.unwrap_or_else(|_| Err(Error::Unknown.into())))
     }
 }
 
-impl<T> fmt::Debug for Pending<T> {
+impl<T, E> fmt::Debug for Pending<T, E> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Pending")
     }

@@ -1,39 +1,114 @@
-//! The port of a `Replica` for `kvraft status` and `kvraft backup`.
+//! The port of a `Replica`: for `kvraft status`, `kvraft backup`, an `Admin` and a `Client`.
 
-use crate::host::inspector::{self, NO_KEYS, NO_LOGIN};
+use super::machine::Machine;
+use super::ops;
+use super::remote_calls::RemoteCalls;
+use crate::client::protocol::USER;
+use crate::host::inspector::{self, NO_KEYS, NO_LOGIN, WRONG_PASSWORD};
+use crate::host::is_equal;
 use crate::host::protocol::{NodeInfo, Protocol};
-use crate::resp::{Parsed, Parser, Writer, is_web_request};
-use kvraft::rsm::{NoAnswer, Service};
+use crate::resp::{Arguments, Parsed, Parser, Writer, is_web_request};
+use kvraft::rsm::{ClientId, NoAnswer, Service, SessionId};
+use std::mem;
 
-/// The size of a command, and of the answers after which other connections have their turn.
+/// The size of an operator's command, and of the answers after which other connections have their
+/// turn.
 const MAX_BYTES: usize = 64 << 10;
 
+const NO_CLIENTS: &str = "NOPERM the server's program doesn't use `Builder::serve_calls`";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Stranger,
+    Client,
+    Operator,
+}
+
 /// A connection to this port.
-pub struct OperatorPort {
+pub struct Port<M: Machine> {
     parser: Parser,
     writer: Writer,
+    /// That of the operators.
     password: Option<String>,
-    is_stranger: bool,
+    role: Role,
+    calls: RemoteCalls<M>,
     is_closing: bool,
 }
 
-impl OperatorPort {
-    pub fn new(password: Option<String>) -> Self {
+impl<M: Machine> Port<M> {
+    pub fn new(password: Option<String>, calls: RemoteCalls<M>) -> Self {
         Self {
             parser: Parser::default(),
             writer: Writer::default(),
-            is_stranger: password.is_some(),
+            role: if password.is_some() { Role::Stranger } else { Role::Operator },
             password,
+            calls,
             is_closing: false,
         }
     }
+
+    fn handle(&mut self, command: Arguments<'_>, node: &dyn NodeInfo) {
+        let writer = &mut self.writer;
+        match (&command[0].to_ascii_lowercase()[..], self.role) {
+            (b"auth", _) => self.log_in(command),
+            (_, Role::Stranger) => writer.error(NO_LOGIN),
+            (b"ping", _) => writer.status("PONG"),
+            (b"calls", _) if !self.calls.access.has_clients() => writer.error(NO_CLIENTS),
+            (b"calls", _) => {
+                self.role = Role::Client;
+                writer.status("OK");
+            }
+            (b"call" | b"query", Role::Client) => self.calls.begin(command, writer),
+            (b"info", Role::Client) => writer.text(&node.info(Some("raft"))),
+            // Clients choose their own ids, and need only the count.
+            (b"session", Role::Client) => match node.writes() {
+                Some(since) => {
+                    writer.text(&SessionId { client: ClientId::new(0), since }.to_string());
+                }
+                None => writer.null(),
+            },
+            (_, Role::Client) => writer.error("NOPERM a client may only send calls and queries"),
+            (b"info", _) => inspector::info(command, node, writer),
+            (b"members", _) => inspector::members(command, node, writer),
+            (b"bgsave", _) => inspector::save(command, node, writer),
+            (b"backupdone", _) => inspector::backup_done(node, writer),
+            (b"snapshotpart", _) if command.len() == 3 => {
+                inspector::snapshot_part(command, node, writer);
+            }
+            _ => writer.error(NO_KEYS),
+        }
+    }
+
+    fn log_in(&mut self, command: Arguments<'_>) {
+        if command.len() != 3 || command[1] != *USER.as_bytes() {
+            if inspector::auth(command, self.password.as_deref(), &mut self.writer) {
+                self.role = Role::Operator;
+            }
+            return;
+        }
+        let error = match &self.calls.access.password {
+            Some(password) if is_equal(password.as_bytes(), &command[2]) => {
+                self.role = Role::Client;
+                return self.writer.status("OK");
+            }
+            Some(_) => WRONG_PASSWORD,
+            None if self.calls.access.has_clients() => "ERR this server has no `client_password`",
+            None => NO_CLIENTS,
+        };
+        self.writer.error(error);
+        self.is_closing = true;
+    }
 }
 
-impl<S: Service> Protocol<S> for OperatorPort {
+impl<S: Service, M: Machine> Protocol<S> for Port<M> {
     const CHECKS_PASSWORD: bool = true;
 
     fn is_stranger(&self) -> bool {
-        self.is_stranger
+        self.role == Role::Stranger
+    }
+
+    fn set_number(&mut self, number: usize) {
+        self.calls.set_number(number);
     }
 
     fn receive(&mut self, bytes: &[u8]) {
@@ -41,40 +116,31 @@ impl<S: Service> Protocol<S> for OperatorPort {
     }
 
     fn wants_input(&self) -> bool {
-        !self.is_closing && self.writer.output.len() < MAX_BYTES
+        !self.is_closing && self.writer.output.len() < MAX_BYTES && self.calls.has_room()
     }
 
     fn next_command(&mut self, node: &dyn NodeInfo) -> Option<S::Op> {
-        while Protocol::<S>::wants_input(self) {
-            let writer = &mut self.writer;
-            let command = match self.parser.peek(!self.is_stranger, MAX_BYTES) {
-                Ok(Parsed::Incomplete) => break,
-                Ok(Parsed::Command(command)) if !is_web_request(&command[0]) => command,
-                _ => {
-                    writer.error("ERR this port is for 'kvraft status' and 'kvraft backup'");
-                    self.is_closing = true;
-                    break;
-                }
-            };
-            match &command[0].to_ascii_lowercase()[..] {
-                b"auth" => {
-                    if inspector::auth(command, self.password.as_deref(), writer) {
-                        self.is_stranger = false;
-                    }
-                }
-                _ if self.is_stranger => writer.error(NO_LOGIN),
-                b"ping" => writer.status("PONG"),
-                b"info" => inspector::info(command, node, writer),
-                b"members" => inspector::members(command, node, writer),
-                b"bgsave" => inspector::save(command, node, writer),
-                b"backupdone" => inspector::backup_done(node, writer),
-                b"snapshotpart" if command.len() == 3 => {
-                    inspector::snapshot_part(command, node, writer);
-                }
-                _ => writer.error(NO_KEYS),
-            }
-            self.parser.consume();
+        if !self.calls.has_room() {
+            self.calls.write_results(&mut self.writer);
         }
+        // The arguments of a command borrow the parser's bytes.
+        let mut parser = mem::take(&mut self.parser);
+        while Protocol::<S>::wants_input(self) {
+            let limit = MAX_BYTES + if self.role == Role::Client { ops::MAX_BYTES } else { 0 };
+            match parser.peek(self.role != Role::Stranger, limit) {
+                Ok(Parsed::Incomplete) => break,
+                Ok(Parsed::Command(command)) if !is_web_request(&command[0]) => {
+                    self.handle(command, node);
+                    parser.consume();
+                }
+                _ => {
+                    self.writer.error("ERR this port is for 'kvraft status' and 'kvraft backup'");
+                    self.is_closing = true;
+                }
+            }
+        }
+        self.parser = parser;
+        self.calls.write_results(&mut self.writer);
         None
     }
 
@@ -83,7 +149,7 @@ impl<S: Service> Protocol<S> for OperatorPort {
     }
 
     fn tell(&mut self, why: &str) {
-        Protocol::<S>::output(self).extend(format!("-ERR {why}\r\n").bytes());
+        self.writer.error(&format!("ERR {why}"));
     }
 
     fn output(&mut self) -> &mut Vec<u8> {

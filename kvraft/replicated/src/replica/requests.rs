@@ -33,7 +33,7 @@ pub type State<M> = Once<MachineService<M>>;
 pub enum Request<M: Machine> {
     Operation {
         op: Op,
-        id: Option<RequestId>,
+        once: Option<(SessionId, Seq)>,
         caller: Caller<M>,
         permit: Permit,
     },
@@ -45,12 +45,19 @@ pub enum Request<M: Machine> {
 impl<M: Machine> Request<M> {
     pub fn call(op: Op, id: Option<RequestId>, permit: Permit) -> (Self, Pending<M::Reply>) {
         let (promise, pending) = Pending::new();
-        (Self::Operation { op, id, caller: Caller::Program(promise), permit }, pending)
+        // Each id is a session of its own, with a single operation.
+        let once = id.map(|RequestId(session)| (session, Seq::new(1)));
+        (Self::Operation { op, once, caller: Caller::Program(promise), permit }, pending)
+    }
+
+    pub fn remote_call(op: Op, once: (SessionId, Seq), permit: Permit) -> (Self, Pending<Reply>) {
+        let (promise, pending) = Pending::new();
+        (Self::Operation { op, once: Some(once), caller: Caller::Remote(promise), permit }, pending)
     }
 
     pub fn move_cursor(op: Op, permit: Permit) -> (Self, Pending<()>) {
         let (promise, pending) = Pending::new();
-        (Self::Operation { op, id: None, caller: Caller::Feed(promise), permit }, pending)
+        (Self::Operation { op, once: None, caller: Caller::Feed(promise), permit }, pending)
     }
 
     pub fn read<T: Send + 'static>(
@@ -88,6 +95,8 @@ impl<M: Machine> Request<M> {
 /// Who has sent an operation.
 pub enum Caller<M: Machine> {
     Program(Promise<M::Reply>),
+    /// A `Client`, which decodes the reply itself.
+    Remote(Promise<Reply>),
     /// A feed that moves its cursor.
     Feed(Promise<()>),
 }
@@ -99,6 +108,7 @@ impl<M: Machine> Caller<M> {
             (Self::Program(promise), result) => {
                 drop(promise.send(result.and_then(Reply::decode::<M>)));
             }
+            (Self::Remote(promise), result) => drop(promise.send(result)),
             (Self::Feed(promise), Ok(Reply::Index(_))) => drop(promise.send(Ok(()))),
             (Self::Feed(promise), result) => {
                 drop(promise.send(result.and_then(Reply::decode::<M>).map(drop)));
@@ -182,11 +192,9 @@ impl<M: Machine> Requests<M> {
     pub fn add(&mut self, requests: impl IntoIterator<Item = Request<M>>, now: Instant) {
         for request in requests {
             match request {
-                Request::Operation { op, id, caller, permit } => {
+                Request::Operation { op, once, caller, permit } => {
                     let waiter =
-                        Waiter::Operation { caller, has_id: id.is_some(), _permit: permit };
-                    // Each id is a session of its own, with a single operation.
-                    let once = id.map(|RequestId(session)| (session, Seq::new(1)));
+                        Waiter::Operation { caller, has_id: once.is_some(), _permit: permit };
                     self.calls.add(op, once, waiter, now);
                 }
                 Request::Read(read) => self.reads.add(read),

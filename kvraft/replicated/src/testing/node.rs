@@ -11,7 +11,7 @@ use crate::host::inbox::Permit;
 use crate::host::monitoring::Published;
 use crate::host::protocol::Server;
 use crate::replica::ops::{Op, Reply};
-use crate::replica::port::OperatorPort;
+use crate::replica::port::Port;
 use crate::replica::reads::ReadKind;
 use crate::replica::requests::{Request, Requests, Settings, State};
 use crate::replica::service::MachineService;
@@ -65,7 +65,7 @@ pub trait AnyServer: Process<Message = Message> {
 pub struct SimulatedServer<M: Testable> {
     version: Rc<Version<M>>,
     server: Server<MachineService<Observed<M>>>,
-    clients: GatewayFrontend<OperatorPort>,
+    clients: GatewayFrontend<Port<Observed<M>>>,
     requests: RefCell<Requests<Observed<M>>>,
 }
 
@@ -89,7 +89,7 @@ impl<M: Testable> SimulatedServer<M> {
             version,
             server,
             clients: GatewayFrontend::new(
-                || OperatorPort::new(None),
+                || unreachable!("nothing connects"),
                 Figures::new(0, Published::default()),
             ),
             requests: RefCell::new(Requests::new(id, settings)),

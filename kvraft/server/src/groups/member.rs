@@ -4,7 +4,7 @@
 mod broadcasts;
 
 use super::link::{Frames, MAX_FRAME, MAX_LONG_FRAME, MAX_OVERHEAD, write_frame};
-use super::outgoing::{News, Outgoing, Sockets};
+use super::outgoing::{News, Outgoing};
 use broadcasts::Broadcasts;
 use kvraft::handover::Phase;
 use kvraft::rsm::internal::Envelope;
@@ -16,6 +16,7 @@ use kvraft_groups::{Answer, Ask, Member, Request, membership};
 use kvraft_redis::{Router, Shared, SharedWithGroups};
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, Index};
+use replicated::host::Sockets;
 use replicated::host::dispatch::Kind::{Counter, Gauge, Text};
 use replicated::host::dispatch::{Cx, Figure, Links, figure};
 use replicated::host::health::{Health, SERVES};
@@ -333,7 +334,10 @@ impl Groups {
         if let Some(group) = membership(server) {
             let slots = |phase| group.slots().runs().filter(|(_, it)| it.is(phase)).map(|(run, _)| run.len()).sum::<usize>();
             let outrun = self.member.outrun_databases();
+            let servers = group.plan().living().flat_map(|it| it.servers.iter().map(|address| format!("{}={address}", it.id)));
             figures.extend([
+                figure("group_id", Text, group.me(), "Name of this server's group among the groups."),
+                figure("group_servers", Text, servers.collect::<Vec<_>>().join(","), "The servers of all groups, for clerks."),
                 figure("group", Gauge, group.plan().group(group.me()).map_or(0, |it| it.number), "Number of this server's group; 0 if it isn't in the store."),
                 figure("plan_version", Gauge, group.plan().version, "Grows when groups join or leave, or slots should move."),
                 figure("served_slots", Gauge, slots(Phase::Serving), "Slots that this group serves."),

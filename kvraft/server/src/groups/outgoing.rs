@@ -3,9 +3,8 @@
 use super::link::{self, Frames, MAX_LONG_FRAME, write_frame};
 use kvraft_groups::{Reply, Request};
 use labrpc::Instant;
-use replicated::host::host_and_port;
+use replicated::host::{Sockets, host_and_port};
 use replicated::resp::Writer;
-use runtime::Links;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -36,46 +35,6 @@ pub enum News<'a> {
     /// A part of a long request or reply has passed.
     Progress(&'a str),
     Reached(Asker, Result<(), String>),
-}
-
-/// Takes the bytes that have arrived at a link, or why it has ended.
-type Take<'a> = &'a mut dyn FnMut(usize, Result<&[u8], String>);
-
-/// Connections to other servers, with the functions of [`Links`]. A simulator has its own.
-#[expect(missing_docs, reason = "`Links` has them")]
-pub trait Sockets {
-    fn open(&mut self, now: Instant, address: &str, greeting: Vec<u8>) -> usize;
-    fn close(&mut self, link: usize);
-    fn send(&mut self, link: usize, bytes: &[u8]);
-    fn unsent(&self, link: usize) -> usize;
-    fn read(&mut self, now: Instant, take: Take<'_>);
-    fn next_wakeup(&self, now: Instant) -> Option<Instant>;
-}
-
-impl Sockets for Links {
-    fn open(&mut self, now: Instant, address: &str, greeting: Vec<u8>) -> usize {
-        self.open(now, address, greeting)
-    }
-
-    fn close(&mut self, link: usize) {
-        self.close(link);
-    }
-
-    fn send(&mut self, link: usize, bytes: &[u8]) {
-        self.send(link, bytes);
-    }
-
-    fn unsent(&self, link: usize) -> usize {
-        self.unsent(link)
-    }
-
-    fn read(&mut self, now: Instant, take: Take<'_>) {
-        self.read(now, take);
-    }
-
-    fn next_wakeup(&self, now: Instant) -> Option<Instant> {
-        self.next_wakeup(now)
-    }
 }
 
 pub struct Outgoing {

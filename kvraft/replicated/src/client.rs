@@ -1,0 +1,54 @@
+//! Calls a cluster from another process: a [`Clerk`] the store `kvraft`, and a [`Client`] the
+//! servers of a [`Machine`](crate::Machine).
+//!
+//! Both find the leader, and repeat a call at other servers until it has a reply. The call still
+//! takes effect once. They follow changes of the membership, and never use a server of another
+//! cluster. Clones share one thread and its connections.
+//!
+//! Added after version 0.5.0.
+
+// Each module uses only the modules below it. Those from `caller` on have no clock, thread or
+// socket, so the simulator runs them too.
+//
+// | module | contents |
+// |---|---|
+// | `clerk`, `machine`, `builder` | the interface |
+// | `driver` | runs a `Caller` on a thread |
+// | `caller` | gives calls to connections |
+// | `calls` | decides whether a call is repeated, and what its error says |
+// | `servers` | asks all servers for reports, and chooses one |
+// | `connection` | logs in, and matches replies with requests |
+// | `report`, `commands`, `protocol` | what requests and replies mean |
+// | `value`, `error` | results |
+
+mod builder;
+#[doc(hidden)]
+mod caller;
+mod calls;
+mod clerk;
+mod commands;
+mod connection;
+mod driver;
+mod error;
+mod machine;
+#[doc(hidden)]
+pub(crate) mod protocol;
+mod report;
+mod servers;
+#[cfg(test)]
+mod simulation;
+mod value;
+
+pub use builder::Builder;
+pub use clerk::Clerk;
+pub use error::{Error, ErrorKind};
+pub use machine::Client;
+pub use value::Value;
+
+/// The core of both clients, for simulators. It can change in any version.
+#[doc(hidden)]
+pub mod internal {
+    pub use super::caller::Caller;
+    pub use super::commands::request_of;
+    pub use super::protocol::{Effect, Request, Service, Settings};
+}

@@ -1,0 +1,106 @@
+//! The options of a client.
+
+use super::driver::Driver;
+use super::error::{Error, ErrorKind};
+use super::protocol::{Service, Settings};
+use crate::host::host_and_port;
+use runtime::internal::Poller;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// A longer timeout means "never", and would overflow the clock.
+const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
+
+/// The options of a [`Clerk`](super::Clerk::builder) or a [`Client`](super::Client::builder).
+///
+/// Added after version 0.5.0.
+#[must_use = "`connect` creates the client"]
+#[derive(Clone)]
+pub struct Builder<C> {
+    pub(super) settings: Settings,
+    pub(super) allows_plain: bool,
+    certificates: Option<PathBuf>,
+    wrap: fn(Arc<Driver>) -> C,
+}
+
+impl<C> Builder<C> {
+    pub(super) fn new(
+        service: Service,
+        servers: impl IntoIterator<Item: ToString>,
+        wrap: fn(Arc<Driver>) -> C,
+    ) -> Self {
+        let servers = servers.into_iter().map(|it| it.to_string().trim().into()).collect();
+        let settings = Settings::new(service, servers);
+        Self { settings, allows_plain: false, certificates: None, wrap }
+    }
+
+    /// Logs in: at the store with its password or a user's, and at a machine with the
+    /// [password for clients](crate::Builder::client_password).
+    pub fn password(mut self, password: impl Into<String>) -> Self {
+        self.settings.password = Some(password.into());
+        self
+    }
+
+    /// Uses TLS, which servers on other machines need. The folder needs only `authority.crt`, the
+    /// certificate authority (CA). It needs the feature `tls`.
+    pub fn certificates(mut self, folder: impl Into<PathBuf>) -> Self {
+        self.certificates = Some(folder.into());
+        self
+    }
+
+    /// Sets how long [`connect`](Self::connect) and each call may take, with all retries. The
+    /// default is 30 s. For no limit, use `Duration::MAX`.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.settings.timeout = timeout.min(MAX_TIMEOUT);
+        self
+    }
+
+    /// Uses only the cluster whose `INFO` and metrics show this `cluster_id`. By default, the client
+    /// takes the cluster of most of the addresses that answer while it connects.
+    pub fn cluster_id(mut self, id: u64) -> Self {
+        self.settings.cluster = Some(id);
+        self
+    }
+
+    /// Blocks until a server answers that has a leader, and starts the client's thread.
+    ///
+    /// # Errors
+    /// At once if an option is invalid, if the servers refuse the client, or if they are of
+    /// different clusters. Otherwise after the [timeout](Self::timeout).
+    pub fn connect(self) -> Result<C, Error> {
+        self.check().map_err(|why| Error::new(ErrorKind::Invalid, why))?;
+        let poller = Poller::new(self.certificates, self.allows_plain)
+            .map_err(|why| Error::new(ErrorKind::Invalid, why.to_string()))?;
+        Ok((self.wrap)(Arc::new(Driver::connect(self.settings, poller)?)))
+    }
+
+    fn check(&self) -> Result<(), String> {
+        let Settings { service, servers, user, password, timeout, .. } = &self.settings;
+        if servers.is_empty() {
+            return Err("the list of servers is empty: name at least one, as host:port".into());
+        }
+        for server in servers {
+            host_and_port(server)?;
+        }
+        if *service != Service::Machine && user.is_some() && password.is_none() {
+            return Err("`user` needs a `password`".into());
+        }
+        if timeout.is_zero() {
+            return Err("`timeout` is zero. For no limit, use `Duration::MAX`".into());
+        }
+        Ok(())
+    }
+}
+
+/// Leaves the password out.
+impl<C> fmt::Debug for Builder<C> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Builder")
+            .field("servers", &self.settings.servers)
+            .field("certificates", &self.certificates)
+            .field("timeout", &self.settings.timeout)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,99 @@
+//! Why a client has no result.
+
+use std::fmt;
+
+/// Why a client can't connect, or why a call has no result.
+/// [`may_be_done`](Error::may_be_done) tells whether the call may have had an effect.
+///
+/// Added after version 0.5.0.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct Error {
+    kind: ErrorKind,
+    may_be_done: bool,
+    message: String,
+}
+
+/// The cause of an [`Error`], for programs.
+///
+/// Added after version 0.5.0.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// No server with a majority (quorum) has answered within the timeout.
+    Unavailable,
+    /// The servers can't tell whether they have done the write. Its key has just moved to another
+    /// group, or they have forgotten its session or its reply. Read the data to find out.
+    Forgotten,
+    /// A server has answered with an error, such as `WRONGTYPE …` or `OOM …`.
+    Refused,
+    /// The servers don't accept this client's password, user, database or use of TLS.
+    Denied,
+    /// An address belongs to another cluster, or to another kind of server.
+    WrongServer,
+    /// An option or a request is invalid.
+    Invalid,
+    /// The reply is too long, or can't be decoded.
+    BadReply,
+    /// 100,000 calls, or 256 MiB of them, wait in this client.
+    Busy,
+    /// The client's thread can't start, or has failed.
+    Stopped,
+}
+
+impl Error {
+    pub(super) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
+        Self { kind, may_be_done: false, message: message.into() }
+    }
+
+    pub(super) fn with_doubt(self, may_be_done: bool) -> Self {
+        Self { may_be_done, ..self }
+    }
+
+    /// Returns the cause.
+    pub fn kind(&self) -> ErrorKind {
+        self.kind
+    }
+
+    /// Returns false if the call has changed nothing, and never will. Otherwise it may have taken
+    /// effect, or still may, but not twice.
+    pub fn may_be_done(&self) -> bool {
+        self.may_be_done
+    }
+
+    /// Returns the details. For [`ErrorKind::Refused`], that is the server's error with its code.
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+}
+
+/// For a function that uses both a [`Replica`](crate::Replica) and a client.
+impl From<crate::Error> for Error {
+    fn from(error: crate::Error) -> Self {
+        let kind = match error {
+            crate::Error::Unknown | crate::Error::Unavailable => ErrorKind::Unavailable,
+            crate::Error::Forgotten => ErrorKind::Forgotten,
+            crate::Error::BadReply(_) => ErrorKind::BadReply,
+            crate::Error::Busy => ErrorKind::Busy,
+            crate::Error::Stopped => ErrorKind::Stopped,
+            _ => ErrorKind::Refused,
+        };
+        Self::new(kind, error.to_string()).with_doubt(error.may_be_done())
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let outcome =
+            if self.may_be_done { "it may have taken effect" } else { "nothing was done" };
+        write!(f, "{} ({outcome})", self.message)
+    }
+}
+
+/// Shows the plain text, because `main` prints its error in this way.
+impl fmt::Debug for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl std::error::Error for Error {}

@@ -1,0 +1,186 @@
+//! The calls and queries of one connection from a `Client`. They take the same way as those of the
+//! server's own program. `client/protocol.rs` has their format.
+
+use super::access::Access;
+use super::error::Error;
+use super::machine::Machine;
+use super::ops::{Op, Reply, decode_op};
+use super::pending::Pending;
+use super::reads::ReadKind;
+use super::requests::{Request, State};
+use crate::client::protocol::{FORGOTTEN, MAX_MACHINE_CALLS};
+use crate::host::inbox::{Inbox, Permit};
+use crate::host::thread::lock;
+use crate::resp::{Arguments, SYNTAX_ERROR, Writer, parse_integer};
+use kvraft::rsm::Seq;
+use kvraft::rsm::internal::panic_text;
+use labrpc::Instant;
+use std::panic::catch_unwind;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Wake, Waker};
+
+/// Takes the requests for a server. A simulated server has no [`Inbox`].
+pub trait Intake<M: Machine>: Send + Sync {
+    /// Returns a place for a request of this size, unless too many wait.
+    fn permit(&self, bytes: usize) -> Option<Permit>;
+
+    fn submit(&self, request: Request<M>);
+}
+
+impl<M: Machine> Intake<M> for Inbox<Request<M>> {
+    fn permit(&self, bytes: usize) -> Option<Permit> {
+        self.permit(bytes)
+    }
+
+    fn submit(&self, request: Request<M>) {
+        if let Err(request) = self.send(request) {
+            request.refuse();
+        }
+    }
+}
+
+/// The numbers of the connections that have new results.
+#[derive(Clone, Default)]
+pub struct Woken(Arc<Mutex<Vec<usize>>>);
+
+impl Woken {
+    pub fn take(&self, connections: &mut Vec<usize>) {
+        let mut woken = lock(&self.0);
+        woken.sort_unstable();
+        woken.dedup();
+        connections.append(&mut woken);
+    }
+
+    pub fn next_wakeup(&self) -> Option<Instant> {
+        if lock(&self.0).is_empty() { None } else { Some(Instant::ZERO) }
+    }
+}
+
+struct WakeConnection {
+    woken: Woken,
+    number: usize,
+}
+
+impl Wake for WakeConnection {
+    fn wake(self: Arc<Self>) {
+        lock(&self.woken.0).push(self.number);
+    }
+}
+
+pub struct RemoteCalls<M: Machine> {
+    pub access: Access<M>,
+    intake: Arc<dyn Intake<M>>,
+    woken: Woken,
+    waker: Waker,
+    /// With their tags.
+    under_way: Vec<(i64, Pending<Reply>)>,
+}
+
+impl<M: Machine> RemoteCalls<M> {
+    pub fn new(access: Access<M>, intake: Arc<dyn Intake<M>>, woken: Woken) -> Self {
+        Self { access, intake, woken, waker: Waker::noop().clone(), under_way: Vec::new() }
+    }
+
+    pub fn set_number(&mut self, number: usize) {
+        self.waker = Arc::new(WakeConnection { woken: self.woken.clone(), number }).into();
+    }
+
+    /// A client's limit is lower by one, so that the server still reads when it leaves.
+    pub fn has_room(&self) -> bool {
+        self.under_way.len() <= MAX_MACHINE_CALLS
+    }
+
+    /// Begins a `CALL` or a `QUERY`, or writes why that isn't possible.
+    pub fn begin(&mut self, command: Arguments<'_>, writer: &mut Writer) {
+        let Some(tag) = command.get(1).and_then(parse_integer) else {
+            return writer.error(SYNTAX_ERROR);
+        };
+        let is_call = command[0].eq_ignore_ascii_case(b"call");
+        let begun = match (self.intake.permit(command.size()), command.len()) {
+            (None, _) => Err(explain(&Error::Busy)),
+            (Some(permit), 5) if is_call => self.call(command, permit),
+            (Some(permit), 3) if !is_call => self.query(command[2].to_vec(), permit),
+            _ => Err(SYNTAX_ERROR.into()),
+        };
+        match begun {
+            Ok((request, pending)) => {
+                self.intake.submit(request);
+                self.under_way.push((tag, pending));
+            }
+            Err(error) => write_result(tag, Err(&error), writer),
+        }
+    }
+
+    fn call(&self, command: Arguments<'_>, permit: Permit) -> Result<Begun<M>, String> {
+        if !self.access.serves_calls {
+            return Err("NOPERM the server's program doesn't use `Builder::serve_calls`".into());
+        }
+        let session = str::from_utf8(&command[2]).ok().and_then(|it| it.parse().ok());
+        let number = parse_integer(&command[3]).and_then(|it| u64::try_from(it).ok());
+        let once = session.zip(number.map(Seq::new)).ok_or(SYNTAX_ERROR)?;
+        // The log gets only bytes that this server has encoded, with the level that it has found.
+        let op = catch_unwind(|| {
+            Op::of::<M>(&decode_op::<M>(&command[4]).map_err(Error::BadOperation)?, None)
+        });
+        let op = op.unwrap_or_else(|panic| Err(Error::BadOperation(panic_text(&*panic).into())));
+        Ok(Request::remote_call(op.map_err(|error| explain(&error))?, once, permit))
+    }
+
+    fn query(&self, query: Vec<u8>, permit: Permit) -> Result<Begun<M>, String> {
+        let Some(answer) = self.access.queries else {
+            return Err("NOPERM the server's program doesn't use `Builder::serve_queries`".into());
+        };
+        let look = move |state: &State<M>| Some(answer(&state.service().machine, &query));
+        Ok(Request::read(ReadKind::Linearizable, look, permit))
+    }
+
+    /// Writes the results that are there. The others will wake the connection.
+    pub fn write_results(&mut self, writer: &mut Writer) {
+        let mut cx = Context::from_waker(&self.waker);
+        self.under_way.retain_mut(|(tag, pending)| {
+            let Poll::Ready(result) = Pin::new(pending).poll(&mut cx) else { return true };
+            match result.and_then(Reply::into_bytes) {
+                Ok(bytes) => write_result(*tag, Ok(&bytes), writer),
+                Err(error) => write_result(*tag, Err(&explain(&error)), writer),
+            }
+            false
+        });
+    }
+}
+
+type Begun<M> = (Request<M>, Pending<Reply>);
+
+fn write_result(tag: i64, result: Result<&[u8], &str>, writer: &mut Writer) {
+    writer.array(2);
+    writer.integer(tag);
+    match result {
+        Ok(bytes) => writer.bulk(bytes),
+        Err(error) => writer.error(error),
+    }
+}
+
+/// Returns the error for the client. Its first words tell the client whether to repeat the call.
+fn explain(error: &Error) -> String {
+    match error {
+        Error::Forgotten => FORGOTTEN.into(),
+        Error::BadReply(why) => format!("BADREPLY can't send the reply: {why}"),
+        Error::Unavailable => {
+            "LOADING this server reaches no majority or has no state yet, or the \
+                               leader lacks the operation's level"
+                .into()
+        }
+        Error::Busy => "LOADING this server has too many requests".into(),
+        Error::Stopped => "LOADING this server stops".into(),
+        Error::NoRoom => {
+            "OOM command not allowed: disks are full, or snapshots are too slow".into()
+        }
+        Error::BadOperation(why) => format!("ERR the server can't decode the request: {why}"),
+        Error::Panicked(why) => format!("ERR the query has panicked: {why}"),
+        _ => {
+            "UNKNOWN outcome: no majority has answered in time, or a server lacks the operation's \
+              level"
+                .into()
+        }
+    }
+}
