@@ -22,6 +22,8 @@ pub enum Kind {
     Moves,
     /// Any of these, with large commands, long steps, and disks that are small or hang.
     Combined,
+    /// The stores and faults of all other kinds, with the clerks of `replicated` as clients.
+    Clerks,
 }
 
 impl From<bool> for Kind {
@@ -67,6 +69,9 @@ pub struct Case {
     /// What the first join makes of the databases.
     #[serde(default)]
     pub(crate) layout: Layout,
+    /// The timeout of each clerk. A case with clerks has no other clients.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) clerk_timeouts_ms: Vec<u64>,
 }
 
 /// See [`kvraft::store::group::Layout`].
@@ -257,6 +262,9 @@ impl Case {
         }
         if self.limits.piece_bytes.is_some_and(|it| !(1..=Sizes::REAL.piece).contains(&it)) {
             return Err(format!("piece_bytes must be from 1 to {}", Sizes::REAL.piece));
+        }
+        if !self.clerk_timeouts_ms.is_empty() && !self.clients.is_empty() {
+            return Err("a case can have clerks or clients, but not both".into());
         }
         let mut has_lost_disk = false;
         for (_, fault) in &self.faults.0 {

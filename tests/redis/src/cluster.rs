@@ -2,6 +2,7 @@
 //! who changes groups.
 
 mod admin;
+mod clerks;
 mod client;
 mod combined;
 mod disk;
@@ -12,6 +13,7 @@ mod sockets;
 mod types;
 mod wires;
 
+pub use clerks::CLERK_EVENTS;
 pub use wires::OCCUPIED_LINK;
 
 use crate::case::{Case, HANG, Pipeline};
@@ -19,6 +21,7 @@ use crate::features::Pairs;
 use crate::history::{Conversation, Failure};
 use crate::reply::Reply;
 use admin::Operator;
+use clerks::Clerks;
 use client::Client;
 use disk::Capacity;
 use labrpc::{Disk, Fault, NodeId, Persister, SimTime, Trace, World};
@@ -60,6 +63,7 @@ struct Cluster<'a> {
     /// Packets that have arrived, but wait for a link or a server.
     held: Vec<Packet>,
     clients: Vec<Client>,
+    clerks: Clerks,
     operator: Operator,
     /// Whether no fault has any effect at present.
     is_calm: bool,
@@ -89,6 +93,7 @@ pub fn run(case: &Case, trace: Trace) -> Run {
         wires: Wires::new(case),
         held: Vec::new(),
         clients: Vec::new(),
+        clerks: Clerks::default(),
         operator: Operator::new(case),
         is_calm: case.is_quiet(),
         settled: None,
@@ -127,6 +132,7 @@ impl Cluster<'_> {
         let (case, start) = (self.case, self.world.now());
         self.wires.has_faults = true;
         self.operator.change(start);
+        self.clerks = Clerks::new(case, start);
         for (client, pipelines) in case.clients.iter().enumerate() {
             let (number, database) = (self.clients.len(), case.database_of(client));
             self.clients.push(Client::new(number, database, start, pipelines.clone()));
@@ -163,9 +169,14 @@ impl Cluster<'_> {
         self.exchange()?;
         self.endure_disks()?;
         self.wait_for("the answers to all clients", |it| it.clients.iter().all(Client::is_done))?;
+        self.wait_for("the answers to all clerks", |it| it.clerks.is_idle())?;
         self.wait_for("the changes of groups", |it| it.operator.is_idle())?;
         self.operator.settle();
         self.wait_for("the end of all moves", |it| it.operator.is_idle())?;
+        if !self.case.clerk_timeouts_ms.is_empty() {
+            self.clerks.read_values(self.case, self.world.now());
+            return self.wait_for("the values of the clerks", |it| it.clerks.is_idle());
+        }
         let (servers, keys) = (self.operator.servers(), crate::words::KEYS);
         let probe = ["DEL {a}- {b}- {c}-", "EXISTS {a}- {b}- {c}-"].map(String::from);
         self.insist(servers.len(), probe.into())?;
@@ -238,7 +249,8 @@ impl Cluster<'_> {
 
     /// Handles the next event. Returns false if there is none before `limit`.
     fn step(&mut self, limit: SimTime) -> Result<bool, Failure> {
-        let clients = self.clients.iter().filter_map(|client| client.wake_at);
+        let clients =
+            self.clients.iter().filter_map(|client| client.wake_at).chain(self.clerks.wake_at());
         let next = clients.chain(self.operator.wake_at()).chain(self.wires.next_arrival()).min();
         let has_stepped = self.world.step_until(next.map_or(limit, |next| next.min(limit)));
         if let Some(why) = self.world.halted() {
@@ -248,6 +260,7 @@ impl Cluster<'_> {
         for client in self.clients.iter_mut().filter(|it| it.wake_at.is_some_and(|at| at <= now)) {
             client.on_wakeup(now, &self.operator.servers(), &mut self.wires);
         }
+        self.clerks.advance(self.case, now, &mut self.wires)?;
         if self.operator.wake_at().is_some_and(|at| at <= now) {
             self.operator.on_wakeup(now, &mut self.wires);
         }
@@ -269,6 +282,7 @@ impl Cluster<'_> {
             match packet.receiver() {
                 Host::Server(_) => self.held.push(packet),
                 Host::Client(it) => self.clients[it].on_packet(now, packet, &mut self.wires)?,
+                Host::Clerk(it) => self.clerks.on_packet(it, now, packet),
                 Host::Admin => self.operator.on_packet(now, &packet, &mut self.wires),
             }
         }

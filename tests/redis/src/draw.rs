@@ -58,9 +58,11 @@ pub fn draw(seed: u64, kind: impl Into<Kind>) -> Case {
         clients: Vec::new(),
         databases: Vec::new(),
         layout: Layout::Strings,
+        clerk_timeouts_ms: Vec::new(),
     };
     match kind {
         Kind::Strings => {}
+        Kind::Clerks => return with_clerks(rng, seed),
         Kind::Types => return with_types(rng, case, is_quiet),
         Kind::Moves => return moves::fill(rng, case, is_quiet),
         Kind::Combined => return combined::fill(rng, case),
@@ -91,6 +93,16 @@ pub fn draw(seed: u64, kind: impl Into<Kind>) -> Case {
         large::fill(rng, &mut case, seed / LARGE_EVERY);
     } else {
         case.clients = clients(rng, &case, if has_stragglers { 3 } else { 1 + seed % 4 });
+    }
+    case
+}
+
+fn with_clerks(rng: &mut Rng, seed: u64) -> Case {
+    let mut case =
+        draw(seed, pick(rng, &[Kind::Strings, Kind::Types, Kind::Moves, Kind::Combined]));
+    case.clients.clear();
+    for _ in 0..rng.between(1..4) {
+        case.clerk_timeouts_ms.push(pick(rng, &[100, 2_000, 100_000, 100_000]));
     }
     case
 }

@@ -91,6 +91,9 @@ const UNANSWERED: &str = "connection ends before an answer";
 
 /// Returns all events: errors, commands that succeed, and some others.
 pub fn all(kind: Kind) -> Vec<&'static str> {
+    if kind == Kind::Clerks {
+        return crate::cluster::CLERK_EVENTS.into();
+    }
     let others = [EXEC_DONE, EXEC_PREVENTED, REPEATED, RESP3, UNANSWERED];
     if kind != Kind::Strings {
         let of_kind = match kind {

@@ -35,6 +35,9 @@ struct Arguments {
     /// Run cases that combine all features, with large commands, long steps and bad disks
     #[arg(long, conflicts_with_all = ["types", "moves"])]
     combined: bool,
+    /// Run cases whose clients are the clerks of the package `replicated`
+    #[arg(long, conflicts_with_all = ["types", "moves", "combined"])]
+    clerks: bool,
     /// How many threads to use [default: one for each core]
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
@@ -50,7 +53,9 @@ struct Arguments {
 
 impl Arguments {
     fn kind(&self) -> Kind {
-        if self.combined {
+        if self.clerks {
+            Kind::Clerks
+        } else if self.combined {
             Kind::Combined
         } else if self.moves {
             Kind::Moves

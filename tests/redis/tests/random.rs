@@ -1,6 +1,6 @@
 //! Random cases, and the tools around them.
 
-use redis::{Case, campaign, draw, run, shrink};
+use redis::{Case, Kind, campaign, draw, run, shrink};
 use std::ops::ControlFlow;
 
 /// Planted bugs name this test.
@@ -12,6 +12,15 @@ fn random_cases_pass_and_reach_every_answer() {
     });
     assert_eq!(summary.missing_events(), [""; 0]);
     assert!(summary.undecided.len() <= 4, "not decided: {:?}", summary.undecided);
+}
+
+#[test]
+fn clerks_do_each_write_once_and_never_guess() {
+    let summary = campaign(0..200, Kind::Clerks, 1, |seed, outcome| match &outcome.failure {
+        Some(it) => panic!("cargo run --release -p redis -- --clerks --seed {seed}\n{it}"),
+        None => ControlFlow::Continue(()),
+    });
+    assert_eq!(summary.missing_events(), [""; 0]);
 }
 
 #[test]

@@ -6,6 +6,8 @@ mod backup;
 #[cfg(unix)]
 mod catch_up;
 #[cfg(all(unix, feature = "types"))]
+mod clerk;
+#[cfg(all(unix, feature = "types"))]
 mod clients;
 #[cfg(all(unix, feature = "types"))]
 mod databases;

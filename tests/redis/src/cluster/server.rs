@@ -12,7 +12,7 @@ use kvraft_server::metrics::Published;
 use kvraft_server::{Figures, Server, ServerMessage, Shared, StoreDispatch};
 use labrpc::{Context, Instant, NodeId, Persister, Process};
 use runtime::internal::{Extension, Work};
-use runtime::{Frontend, Status};
+use runtime::{Frontend, Phase, Status};
 use std::cell::Cell;
 use std::collections::{BTreeSet, VecDeque};
 use std::mem;
@@ -177,7 +177,9 @@ impl Node {
         }
         let (connect, stopwatch) = (dispatch.connector(), Box::new(dispatch.driver.stopwatch()));
         let figures = Figures::new(1, Published::default());
-        let frontend = replicated::host::simulated_frontend(connect, dispatch, figures, addresses);
+        let mut frontend =
+            replicated::host::simulated_frontend(connect, dispatch, figures, addresses);
+        Frontend::<Server>::on_phase(&mut frontend, Phase::Booted(group[0].index() as u64 + 1));
         let mut node = Self {
             server,
             frontend: Box::new(frontend),

@@ -37,8 +37,7 @@ struct Client {
 impl Connections {
     /// The links of server `me` get the numbers after `last_number`.
     pub fn new(me: NodeId, last_number: u64) -> Self {
-        let state = LinkState { me, last_number, open: BTreeMap::new(), packets: Vec::new() };
-        let links = Links(Rc::new(RefCell::new(state)));
+        let links = Links::new(Host::Server(me), last_number);
         Self { clients: BTreeMap::new(), unread: BTreeSet::new(), links }
     }
 
@@ -48,7 +47,7 @@ impl Connections {
 
     /// Returns what the server has sent. Call this only when its writes are durable.
     pub fn take_packets(&self) -> Vec<Packet> {
-        std::mem::take(&mut self.links.0.borrow_mut().packets)
+        self.links.take_packets()
     }
 
     fn send(&self, packet: Packet) {
@@ -58,10 +57,7 @@ impl Connections {
     pub fn on_packets(&mut self, frontend: &mut dyn Frontend<Server>, packets: Vec<Packet>) {
         for Packet { stream, is_reply, content } in packets {
             if is_reply {
-                let links = &mut self.links.0.borrow_mut().open;
-                if let Some(link) = links.values_mut().find(|link| link.stream == stream) {
-                    link.arrived.push(content);
-                }
+                self.links.on_reply(stream, content);
                 continue;
             }
             let client = self.clients.iter_mut().find(|(_, client)| client.stream == stream);
@@ -144,12 +140,12 @@ impl Connections {
     }
 }
 
-/// The links that the server has opened, and all packets that it wants to send.
+/// The links that a server or a clerk has opened, and all packets that it wants to send.
 #[derive(Clone)]
 pub struct Links(Rc<RefCell<LinkState>>);
 
 struct LinkState {
-    me: NodeId,
+    me: Host,
     last_number: u64,
     open: BTreeMap<usize, Link>,
     packets: Vec<Packet>,
@@ -165,11 +161,29 @@ fn free_number<T>(used: &BTreeMap<usize, T>) -> usize {
     (0..=used.len()).find(|number| !used.contains_key(number)).expect("one of them is free")
 }
 
+impl Links {
+    pub fn new(me: Host, last_number: u64) -> Self {
+        let state = LinkState { me, last_number, open: BTreeMap::new(), packets: Vec::new() };
+        Self(Rc::new(RefCell::new(state)))
+    }
+
+    pub fn take_packets(&self) -> Vec<Packet> {
+        std::mem::take(&mut self.0.borrow_mut().packets)
+    }
+
+    pub fn on_reply(&self, stream: Stream, content: Content) {
+        let links = &mut self.0.borrow_mut().open;
+        if let Some(link) = links.values_mut().find(|link| link.stream == stream) {
+            link.arrived.push(content);
+        }
+    }
+}
+
 impl Sockets for Links {
     fn open(&mut self, _: Instant, address: &str, greeting: Vec<u8>) -> usize {
         let LinkState { me, last_number, open, packets } = &mut *self.0.borrow_mut();
         *last_number += 1;
-        let (opener, server) = (Host::Server(*me), server_at(address));
+        let (opener, server) = (*me, server_at(address));
         let (stream, link) = (Stream { opener, server, number: *last_number }, free_number(open));
         open.insert(link, Link { stream, greeting, arrived: Vec::new() });
         packets.push(stream.request(Content::Open));

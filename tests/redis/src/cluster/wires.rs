@@ -25,6 +25,7 @@ pub enum Host {
     Server(NodeId),
     Client(usize),
     Admin,
+    Clerk(usize),
 }
 
 /// A connection to the port for clients.
@@ -125,7 +126,7 @@ impl Wires {
     fn send_bytes(&mut self, now: SimTime, stream: Stream, is_reply: bool, mut bytes: Vec<u8>) {
         let Streams { cuts, stalls, breaks } = self.chances;
         let packet = |bytes| Packet { stream, is_reply, content: Content::Data(bytes) };
-        let is_client = matches!(stream.opener, Host::Client(_));
+        let is_client = matches!(stream.opener, Host::Client(_) | Host::Clerk(_));
         if self.has_faults && self.rng.chance(breaks, if is_client { 4_000 } else { 1_000 }) {
             let is_whole = self.rng.chance(1, 2);
             if !is_whole {

@@ -1,0 +1,153 @@
+//! A `Client` with real servers.
+
+use crate::cluster::{Cluster, LONG, get};
+use replicated::client::{self, ErrorKind};
+use replicated::{Admin, At, Builder, Clerk, Client, Machine, Queryable, Replica};
+use serde::{Deserialize, Serialize};
+use std::fmt::Debug;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpStream;
+use std::time::Duration;
+
+/// The length of all texts so far.
+#[derive(Default, Serialize, Deserialize)]
+struct Length(usize);
+
+impl Machine for Length {
+    type Op = String;
+    type Reply = usize;
+
+    fn apply(&mut self, text: &String, _: At) -> usize {
+        self.0 += text.len();
+        self.0
+    }
+}
+
+impl Queryable for Length {
+    type Query = usize;
+    type Answer = usize;
+
+    fn query(&self, divisor: &usize) -> usize {
+        self.0 / divisor
+    }
+}
+
+/// A machine with other operations.
+#[derive(Serialize, Deserialize)]
+struct Other;
+
+impl Machine for Other {
+    type Op = u8;
+    type Reply = ();
+
+    fn apply(&mut self, _: &u8, _: At) {}
+}
+
+fn serve(builder: Builder<Length>) -> Replica<Length> {
+    builder.serve_calls().serve_queries().start(Length(0)).unwrap()
+}
+
+fn client(servers: &[String]) -> client::Builder<Client<Length>> {
+    Client::builder(servers).timeout(LONG)
+}
+
+#[track_caller]
+fn refused<T: Debug>(result: Result<T, client::Error>, kind: ErrorKind, part: &str) {
+    let error = result.unwrap_err();
+    assert!(error.kind() == kind && error.message().contains(part), "{:?} {error}", error.kind());
+    assert!(!error.may_be_done());
+}
+
+#[test]
+fn calls_outlive_the_only_server_that_the_client_was_told_of() {
+    let cluster = Cluster::new(3);
+    let mut servers: Vec<_> = (1..=3).map(|id| serve(cluster.builder(id))).collect();
+    let client = client(&cluster.peers[..1]).connect().unwrap();
+    let mut calls: Vec<_> = (0..1_500).map(|_| client.clone().call("x".into())).collect();
+    servers.remove(0);
+    calls.push(client.call("x".into()));
+    drop(client);
+    let mut replies: Vec<_> = calls.into_iter().map(|it| it.wait().unwrap()).collect();
+    replies.sort_unstable();
+    assert_eq!(replies, Vec::from_iter(1..=1_501));
+}
+
+#[test]
+fn queries_and_invalid_operations_write_no_entry() {
+    let cluster = Cluster::new(1);
+    let server = serve(cluster.builder(1));
+    let client = client(&cluster.peers).connect().unwrap();
+    assert_eq!(client.call("x".repeat(4_000_000)).wait(), Ok(4_000_000));
+    let applied = server.status().applied;
+    refused(client.call("x".repeat(5_000_000)).wait(), ErrorKind::Invalid, "the limit is");
+    let other = Client::<Other>::builder(&cluster.peers).timeout(LONG).connect().unwrap();
+    refused(other.call(7).wait(), ErrorKind::Refused, "can't decode");
+    refused(client.query(0).wait(), ErrorKind::Refused, "panicked");
+    assert_eq!(client.query(1_000).wait(), Ok(4_000));
+    assert_eq!(server.status().applied, applied);
+}
+
+#[test]
+fn a_server_offers_only_what_its_program_turns_on() {
+    let cluster = Cluster::new(1);
+    let server = cluster.builder(1).start(Length(0)).unwrap();
+    refused(client(&cluster.peers).connect(), ErrorKind::Denied, "serve_calls");
+    refused(Clerk::connect(&cluster.peers), ErrorKind::WrongServer, "isn't a store");
+    server.stop().unwrap();
+    let _server = cluster.builder(1).serve_queries().start(Length(0)).unwrap();
+    let client = client(&cluster.peers).connect().unwrap();
+    refused(client.call("x".into()).wait(), ErrorKind::Refused, "serve_calls");
+    assert_eq!(client.query(1).wait(), Ok(0));
+}
+
+#[test]
+fn the_password_of_clients_permits_no_administration() {
+    let cluster = Cluster::new(1);
+    let builder = || cluster.builder(1).serve_calls();
+    for (wrong, why) in [
+        (builder().password("a"), "needs a `client_password`"),
+        (builder().client_password("a"), "needs a `password`"),
+        (builder().password("a").client_password("a"), "equals"),
+    ] {
+        assert!(wrong.start(Length(0)).unwrap_err().to_string().contains(why));
+    }
+    let _server = serve(builder().password("root").client_password("guest"));
+    refused(client(&cluster.peers).connect(), ErrorKind::Denied, "`password`");
+    refused(client(&cluster.peers).password("root").connect(), ErrorKind::Denied, "WRONGPASS");
+    assert!(Admin::new(&cluster.peers).password("guest").members().is_err());
+
+    let mut socket = TcpStream::connect(&cluster.peers[0]).unwrap();
+    socket
+        .write_all(b"AUTH client guest\nMEMBERS\nBGSAVE\nSNAPSHOTPART 1 0\nBACKUPDONE\n")
+        .unwrap();
+    let replies = BufReader::new(socket).lines().skip(1).take(4);
+    assert_eq!(replies.filter(|it| it.as_ref().unwrap().starts_with("-NOPERM")).count(), 4);
+}
+
+#[test]
+fn a_client_needs_the_authority_of_its_servers() {
+    let cluster = Cluster::new(1);
+    let [own, other] = [8, 9].map(|number| cluster.path(number));
+    replicated::create_certificates(&own, 1).unwrap();
+    replicated::create_certificates(&other, 1).unwrap();
+    let _server = serve(cluster.builder(1).certificates(&own).password("a").client_password("b"));
+    let client = || client(&cluster.peers).password("b");
+    refused(client().connect(), ErrorKind::Denied, "it uses TLS");
+    refused(client().certificates(other).connect(), ErrorKind::Denied, "another CA");
+    refused(client().certificates(cluster.path(7)).connect(), ErrorKind::Invalid, "authority.crt");
+    assert_eq!(client().certificates(own).connect().unwrap().call("x".into()).wait(), Ok(1));
+}
+
+#[test]
+fn another_cluster_at_the_address_gets_no_call() {
+    let cluster = Cluster::new(1);
+    let server = serve(cluster.builder(1));
+    let old = client(&cluster.peers).connect().unwrap();
+    refused(client(&cluster.peers).cluster_id(7).connect(), ErrorKind::WrongServer, "another");
+    server.stop().unwrap();
+    let hasty = client(&cluster.peers).timeout(Duration::from_millis(50));
+    refused(hasty.connect(), ErrorKind::Unavailable, &cluster.peers[0]);
+    let server = serve(cluster.builder(1).data(cluster.path(2)));
+    refused(old.call("x".into()).wait(), ErrorKind::WrongServer, "another cluster");
+    assert_eq!(get(server.read(|it| it.0)), 0);
+}
