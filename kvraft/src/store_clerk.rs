@@ -14,6 +14,10 @@ const FULL_PAUSE: Duration = Duration::from_millis(100);
 /// It runs one operation at a time and never gives up. While the leader's disk is full, the clerk
 /// repeats a write every 100 ms.
 ///
+/// A method only starts its operation. A driver passes replies and wakeups to the clerk until it
+/// has a [`reply`](Clerk::reply). In a test, `KvLab` does that: see the [first example](crate).
+/// The example below plays both the driver and the server.
+///
 /// ```
 /// use kvraft::Clerk;
 /// use kvraft::kv::Reply;
@@ -25,10 +29,10 @@ const FULL_PAUSE: Duration = Duration::from_millis(100);
 /// let (client, server) = (ClientId::new(1), NodeId::new(0));
 /// let mut clerk = Clerk::new(client, vec![server]);
 /// let seq = clerk.get(&mut driver.cx(), "x");
-/// assert_eq!((clerk.is_busy(), clerk.answer()), (true, None));
+/// assert_eq!((clerk.is_busy(), clerk.reply()), (true, None));
 /// let answer = Answer::Done(Response::Value(Some("1".into())));
 /// clerk.on_reply(&mut driver.cx(), server, rsm::Reply { client, seq, answer });
-/// assert_eq!(clerk.answer(), Some(&Ok(Reply::Value(Some("1".into())))));
+/// assert_eq!(clerk.reply(), Some(&Ok(Reply::Value(Some("1".into())))));
 /// ```
 #[derive(Clone, Debug)]
 pub struct Clerk {
@@ -111,6 +115,12 @@ impl Clerk {
     /// [too large](crate::store#limits).
     pub fn answer(&self) -> Option<&Result<Reply, Failure>> {
         self.answer.as_ref()
+    }
+
+    /// Returns the [`answer`](Clerk::answer), under the name that all other clerks use. Added after
+    /// version 0.5.0.
+    pub fn reply(&self) -> Option<&Result<Reply, Failure>> {
+        self.answer()
     }
 
     /// Handles a reply from a server.

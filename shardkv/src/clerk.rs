@@ -39,15 +39,17 @@ const REFRESH_DELAY: Duration = Duration::from_millis(250);
 ///
 /// The delays grow with each attempt, so that clerks don't overload the servers.
 ///
+/// A method only starts its operation. A driver passes messages and wakeups to the clerk until it
+/// has a [`reply`](Clerk::reply). In a test, `ShardLab` does that: see the [first example](crate).
+///
 /// ```
-/// use kvraft::kv;
 /// use labrpc::{ManualDriver, NodeId};
 /// use shardkv::{Clerk, Message};
 ///
 /// let mut driver = ManualDriver::<Message<raft::Message>>::new(NodeId::new(5));
 /// let master = NodeId::new(0);
 /// let mut clerk = Clerk::new(&mut driver.cx(), vec![master]);
-/// clerk.start(&mut driver.cx(), kv::Op::Get { key: "x".into() });
+/// clerk.get(&mut driver.cx(), "x");
 /// assert!(clerk.is_busy());
 /// assert!(matches!(driver.sent[..], [(to, Message::Master(_))] if to == master));
 /// ```
@@ -96,6 +98,40 @@ impl Clerk {
             reply: None,
             refused: 0,
         }
+    }
+
+    /// Starts to read the value of a key. Added after version 0.5.0.
+    ///
+    /// # Panics
+    /// Like [`start`](Clerk::start).
+    pub fn get<M>(&mut self, cx: &mut Context<'_, Message<M>>, key: impl Into<String>) {
+        self.start(cx, kv::Op::Get { key: key.into() });
+    }
+
+    /// Starts to set the value of a key. Added after version 0.5.0.
+    ///
+    /// # Panics
+    /// Like [`start`](Clerk::start).
+    pub fn put<M>(
+        &mut self,
+        cx: &mut Context<'_, Message<M>>,
+        key: impl Into<String>,
+        value: impl Into<String>,
+    ) {
+        self.start(cx, kv::Op::Put { key: key.into(), value: value.into() });
+    }
+
+    /// Starts to append to the value of a key. Added after version 0.5.0.
+    ///
+    /// # Panics
+    /// Like [`start`](Clerk::start).
+    pub fn append<M>(
+        &mut self,
+        cx: &mut Context<'_, Message<M>>,
+        key: impl Into<String>,
+        value: impl Into<String>,
+    ) {
+        self.start(cx, kv::Op::Append { key: key.into(), value: value.into() });
     }
 
     /// Starts an operation.

@@ -13,13 +13,13 @@
 //! use labrpc::{Context, Instant, Network, NodeId, Process, World};
 //! use raft::Raft;
 //! use shardkv::{Clerk, Group, MasterServer, Message};
-//! use shardmaster::{Gid, Master, Op, Reply};
+//! use shardmaster::{Gid, Master, Op};
 //! use std::time::Duration;
 //!
 //! /// Servers of the master, servers of the groups, and clients live in one world.
 //! enum Node {
 //!     Master(MasterServer<Raft>),
-//!     MasterClient(rsm::Clerk<Op, Reply>),
+//!     MasterClient(shardmaster::Clerk),
 //!     Group(Group<Raft>),
 //!     Clerk(Clerk),
 //! }
@@ -78,7 +78,7 @@
 //!     }
 //! }
 //! let admin = world.add(move |cx| {
-//!     Node::MasterClient(rsm::Clerk::new(ClientId::random(cx.rng), masters.to_vec()))
+//!     Node::MasterClient(shardmaster::Clerk::new(ClientId::random(cx.rng), masters.to_vec()))
 //! });
 //! let client = world.add(move |cx| Node::Clerk(Clerk::new(cx, masters.to_vec())));
 //!
@@ -92,10 +92,11 @@
 //!     };
 //!     world.run_until(Duration::from_secs(30), done).expect("a majority of the masters is up");
 //! };
-//! let mut run = |world: &mut World<Node>, op: kv::Op| {
+//! type Cx<'a> = Context<'a, Message<raft::Message>>;
+//! let mut run = |world: &mut World<Node>, start: fn(&mut Clerk, &mut Cx<'_>)| {
 //!     world.poke(client, |node, cx| {
 //!         let Node::Clerk(clerk) = node else { unreachable!() };
-//!         clerk.start(cx, op);
+//!         start(clerk, cx);
 //!     });
 //!     let reply = |world: &World<Node>| match world.node(client) {
 //!         Some(Node::Clerk(clerk)) => clerk.reply().cloned(),
@@ -107,12 +108,12 @@
 //! };
 //!
 //! reconfigure(&mut world, Op::Join { groups: [(Gid::new(100), one.to_vec())].into() });
-//! let append = |value: &str| kv::Op::Append { key: "x".into(), value: value.into() };
-//! assert_eq!(run(&mut world, append("a")), kv::Reply::Stored);
+//! run(&mut world, |clerk, cx| clerk.put(cx, "x", "old"));
+//! assert_eq!(run(&mut world, |clerk, cx| clerk.put(cx, "x", "a")), kv::Reply::Stored);
 //! reconfigure(&mut world, Op::Join { groups: [(Gid::new(101), two.to_vec())].into() });
 //! reconfigure(&mut world, Op::Leave { gids: vec![Gid::new(100)] });
-//! assert_eq!(run(&mut world, append("b")), kv::Reply::Stored, "at the other group");
-//! let value = run(&mut world, kv::Op::Get { key: "x".into() });
+//! run(&mut world, |clerk, cx| clerk.append(cx, "x", "b")); // at the other group
+//! let value = run(&mut world, |clerk, cx| clerk.get(cx, "x"));
 //! assert_eq!(value, kv::Reply::Value(Some("ab".into())));
 //! ```
 //!
@@ -223,6 +224,7 @@
 //! | the labs | here |
 //! |---|---|
 //! | `StartServer`, with `make_end` | [`Group::boot`]; a [`NodeId`](labrpc::NodeId) is enough to send messages |
+//! | `Get`, `Put`, `Append` | [`Clerk::get`], [`Clerk::put`], [`Clerk::append`] |
 //! | `key2shard` | [`shard_of`] |
 //! | `ErrWrongGroup` | [`StoreReply::WrongGroup`], [`StoreReply::NotYet`] |
 //! | `config.Num`, gid 0 | [`shardmaster::ConfigNum`], `None` |

@@ -7,8 +7,8 @@
 //! configurations one after the other, by number. Clients query the latest.
 //!
 //! Like the key/value store of lab 3, a [`Master`] is a service on top of [`kvraft::rsm`], which
-//! handles replication, sessions and snapshots. So this crate contains only the master's state and
-//! its operations.
+//! handles replication, sessions and snapshots. So this crate contains only the master's state, its
+//! operations, and a [`Clerk`] that sends them. A master is a plain value:
 //!
 //! ```
 //! use kvraft::rsm::{Outcome, Service};
@@ -55,8 +55,10 @@
 //! |---|---|
 //! | `NShards` | an argument of [`Master::new`]; [`SHARDS`] |
 //! | gid 0 | `None`; a request with gid 0 is answered with [`Problem::GroupZero`] |
-//! | `Query(-1)` | [`Op::Query`] with `None` |
-//! | `StartServer`, `MakeClerk` | [`kvraft::rsm::Server::boot`] with a [`Master`], [`kvraft::rsm::Clerk`] |
+//! | `Query(-1)` | [`Clerk::query`] with `None` |
+//! | `StartServer` | [`kvraft::rsm::Server::boot`] with a [`Master`], or `shardkv::MasterServer` |
+//! | `MakeClerk` | [`Clerk::new`] |
+//! | `Join`, `Leave`, `Move` | [`Clerk::join`], [`Clerk::leave`], [`Clerk::move_shard`] |
 //!
 //! # What is left out
 //!
@@ -70,10 +72,13 @@
 //! `tests/all` tests one master alone. `cargo test 4A` runs the course's tests on clusters of
 //! masters. Their scripts are in the workspace's `tests/scenarios/src/suites`.
 
-#![cfg_attr(not(feature = "reference"), allow(dead_code, rustdoc::broken_intra_doc_links))]
+#![cfg_attr(not(feature = "reference"), allow(dead_code))]
+#![cfg_attr(not(feature = "default"), allow(rustdoc::broken_intra_doc_links))]
 
 #[cfg(feature = "balance")]
 mod balance;
+#[cfg(feature = "clerk")]
+mod clerk;
 mod config;
 #[cfg(feature = "reference")]
 mod master;
@@ -81,6 +86,8 @@ mod op;
 
 #[cfg(feature = "balance")]
 pub use balance::balance;
+#[cfg(feature = "clerk")]
+pub use clerk::Clerk;
 pub use config::{Config, ConfigNum, Gid, SHARDS, Shard};
 #[cfg(feature = "reference")]
 pub use master::Master;

@@ -2,4 +2,5 @@
 
 mod balance;
 mod bytes;
+mod clerk;
 mod master;

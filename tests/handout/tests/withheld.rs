@@ -52,7 +52,8 @@ fn permitted(course: &Course) -> Vec<&'static str> {
         paths.push("shardkv/kvsrv/src/reference/rsm.rs");
     }
     if course.gives("lab4a") {
-        paths.extend(["kvraft/rsm/src", "kvraft/src/recorded.rs", "shardmaster/src"]);
+        paths.extend(["kvraft/rsm/src", "kvraft/src/recorded.rs"]);
+        paths.extend(["shardmaster/src/lib.rs", "shardmaster/src/master.rs"]);
     }
     if course.gives("lab4a") || course.has("moves") {
         paths.extend(["kvraft/src/balance.rs", "shardmaster/src/balance.rs"]);
@@ -155,7 +156,12 @@ fn no_hand_out_has_withheld_code() {
 #[test]
 fn the_search_finds_code_and_the_first_pages_of_packages() {
     let solutions = Solutions::read();
-    for file in ["kvraft/src/client.rs", "kvraft/rsm/src/lib.rs", "kvraft/store/src/lib.rs"] {
+    for file in [
+        "kvraft/src/client.rs",
+        "kvraft/rsm/src/lib.rs",
+        "kvraft/store/src/lib.rs",
+        "shardmaster/src/clerk.rs",
+    ] {
         let text = fs::read_to_string(root().join(file)).unwrap();
         assert!(!solutions.leaks(&text, &INTERFACES).is_empty(), "{file}");
     }

@@ -111,6 +111,6 @@ impl<R: Consensus> KvClerk for KvClerkNode<R> {
     }
 
     fn reply(&self) -> Option<&str> {
-        self.clerk.answer().map(text)
+        self.clerk.reply().map(text)
     }
 }

@@ -7,7 +7,7 @@ use crate::node::{GroupStatus, KvClerk, LabServer, MasterClerk};
 use crate::panics::throw;
 use crate::simulation::{ApplyRecords, RecordingRaft, Replica};
 use kvraft::kv;
-use kvraft::rsm::{self, ClientId, ClientMessage, Outcome};
+use kvraft::rsm::{self, ClientId, ClientMessage};
 use labrpc::{Context, Instant, NodeId, Process};
 use raft::{Consensus, Status, View};
 use shardkv::{Clerk, Group, MasterServer, Message, State};
@@ -35,7 +35,7 @@ type Cx<'a, R> = Context<'a, Message<<R as Consensus>::Message>>;
 
 /// The clerk of the reference solution's master, as a node of the simulation.
 pub struct MasterClerkNode<R> {
-    clerk: rsm::Clerk<Op, Reply>,
+    clerk: shardmaster::Clerk,
     raft: PhantomData<R>,
 }
 
@@ -60,7 +60,7 @@ impl<R: Consensus + 'static> Lab4A for ReferenceShardKv<R> {
     }
 
     fn clerk(cx: &mut Cx<'_, R>, servers: &[NodeId]) -> MasterClerkNode<R> {
-        let clerk = rsm::Clerk::new(ClientId::random(cx.rng), servers.to_vec());
+        let clerk = shardmaster::Clerk::new(ClientId::random(cx.rng), servers.to_vec());
         MasterClerkNode { clerk, raft: PhantomData }
     }
 }
@@ -193,7 +193,7 @@ impl<R: Consensus> MasterClerk for MasterClerkNode<R> {
     }
 
     fn reply(&self) -> Option<&Reply> {
-        self.clerk.reply().map(Outcome::reply)
+        self.clerk.reply()
     }
 }
 
