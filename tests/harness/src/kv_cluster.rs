@@ -5,7 +5,7 @@
 mod client;
 mod implementation;
 mod lab;
-#[cfg(feature = "reference")]
+#[cfg(feature = "reference-kv")]
 mod reference;
 #[cfg(feature = "textbook")]
 mod textbook;
@@ -14,9 +14,9 @@ pub use client::{Client, KvTestbed};
 pub use implementation::Lab3;
 pub use lab::{ELECTION_MS, KvLab};
 pub(crate) use lab::{check_disk, check_group};
-#[cfg(feature = "reference")]
+#[cfg(feature = "reference-kv")]
 pub(crate) use reference::text;
-#[cfg(feature = "reference")]
+#[cfg(feature = "reference-kv")]
 pub use reference::{KvClerkNode, ReferenceKv};
 
 use crate::Outcome;

@@ -64,6 +64,9 @@ impl<C: Testbed> Script<C> {
     }
 
     /// Runs a script until it returns, or until the first failure.
+    ///
+    /// It doesn't check the clients' histories. [`Testbed::check_histories`] does, and so does the
+    /// function `test` of `KvLab` and `ShardLab`.
     pub fn run<F>(&self, script: impl FnOnce(Self) -> F) -> Outcome
     where
         F: Future<Output = Outcome> + 'static,

@@ -17,6 +17,8 @@ pub struct ReferenceKv<R>(PhantomData<R>);
 
 impl KvImpl {
     /// Selects the reference solution.
+    // In the folder `kvraft`, only an example calls it. Its other tests shouldn't compile a store.
+    #[cfg_attr(not(feature = "reference"), inline)]
     pub fn reference() -> Self {
         Self::of::<ReferenceKv<raft::Raft>>()
     }

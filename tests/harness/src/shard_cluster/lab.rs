@@ -154,7 +154,10 @@ impl ShardLab {
 
     /// Returns a group's servers.
     pub fn group(&self, gid: u64) -> Vec<NodeId> {
-        self.cluster().groups[&Gid::new(gid)].clone()
+        match self.cluster().groups.get(&Gid::new(gid)) {
+            Some(servers) => servers.clone(),
+            None => panic!("group {gid} has no servers: call `add_groups([{gid}])` first"),
+        }
     }
 
     /// Returns all groups that have been added, with their servers.

@@ -6,6 +6,7 @@ mod fairness;
 mod fuzz_cases;
 mod graded;
 mod messages;
+mod own_scripts;
 mod paper_raft;
 mod recorded;
 mod reference;
