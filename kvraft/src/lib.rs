@@ -1,5 +1,32 @@
 //! Labs 3A and 3B: a linearizable key/value service over Raft, with sessions and snapshots.
 //!
+//! Five servers lose messages, and then their leader. Each append takes effect once, on 50 seeds:
+//!
+//! ```
+//! use lab::harness::kv_cluster::{KvImpl, KvLab, Setup};
+//! use lab::labrpc::Network;
+//!
+//! let setup = Setup { network: Network::unreliable(), ..Setup::new(5) };
+//! KvLab::test(KvImpl::reference(), &setup, 0..50, |lab| async move {
+//!     let clerk = lab.client();
+//!     lab.put(clerk, "x", "a").await;
+//!     let leader = lab.wait_for_leader().await?;
+//!     lab.crash(leader);
+//!     lab.append(clerk, "x", "b").await;
+//!     lab.restart(leader);
+//!     lab.partition(&[vec![0, 1], vec![2, 3, 4]]);
+//!     lab.append(clerk, "x", "c").await;
+//!     assert_eq!(lab.get(clerk, "x").await, "abc");
+//!     Ok(())
+//! });
+//! ```
+//!
+//! `KvLab` also checks that the operations are linearizable. `KvImpl::reference()` selects the
+//! solution for real use, with `kvraft::Clerk`.
+//! The package `lab` is in the same repository, and this crate's README shows how to depend on it.
+//!
+//! # The solution
+//!
 //! The solution has about 500 lines, in files with the course's names, and uses only what a student
 //! may use. Read it in this order:
 //!

@@ -7,115 +7,31 @@
 //! crate moves shards between groups, and finds the group that serves a key. The Raft paper doesn't
 //! cover that; the labs' handout does.
 //!
+//! A key moves to another group over a lossy network, and outlives its first group, on ten seeds:
+//!
 //! ```
-//! use kvraft::kv;
-//! use kvraft::rsm::{self, ClientId, Config};
-//! use labrpc::{Context, Instant, Network, NodeId, Process, World};
-//! use raft::Raft;
-//! use shardkv::{Clerk, Group, MasterServer, Message};
-//! use shardmaster::{Gid, Master, Op};
-//! use std::time::Duration;
+//! use lab::harness::shard_cluster::{Setup, ShardImpl, ShardLab};
+//! use lab::labrpc::Network;
 //!
-//! /// Servers of the master, servers of the groups, and clients live in one world.
-//! enum Node {
-//!     Master(MasterServer<Raft>),
-//!     MasterClient(shardmaster::Clerk),
-//!     Group(Group<Raft>),
-//!     Clerk(Clerk),
-//! }
-//!
-//! impl Process for Node {
-//!     type Message = Message<raft::Message>;
-//!     fn on_message(
-//!         &mut self,
-//!         cx: &mut Context<'_, Self::Message>,
-//!         from: NodeId,
-//!         message: Self::Message,
-//!     ) {
-//!         match (self, message) {
-//!             (Self::Master(it), message) => it.on_message(cx, from, message),
-//!             (Self::MasterClient(it), Message::Master(rsm::ClientMessage::Reply(reply))) => {
-//!                 it.on_reply(cx, from, reply);
-//!             }
-//!             (Self::MasterClient(_), _) => {}
-//!             (Self::Group(it), message) => it.on_message(cx, from, message),
-//!             (Self::Clerk(it), message) => it.on_message(cx, from, message),
-//!         }
-//!     }
-//!     fn on_wakeup(&mut self, cx: &mut Context<'_, Self::Message>) {
-//!         match self {
-//!             Self::Master(it) => it.on_wakeup(cx),
-//!             Self::MasterClient(it) => it.on_wakeup(cx),
-//!             Self::Group(it) => it.on_wakeup(cx),
-//!             Self::Clerk(it) => it.on_wakeup(cx),
-//!         }
-//!     }
-//!     fn next_wakeup(&self) -> Option<Instant> {
-//!         match self {
-//!             Self::Master(it) => it.next_wakeup(),
-//!             Self::MasterClient(it) => it.next_wakeup(),
-//!             Self::Group(it) => it.next_wakeup(),
-//!             Self::Clerk(it) => it.next_wakeup(),
-//!         }
-//!     }
-//! }
-//!
-//! let mut world = World::new(7, Network::unreliable());
-//! let [masters, one, two] = [0, 3, 6].map(|first| [0, 1, 2].map(|n| NodeId::new(first + n)));
-//! let config = Config { max_raft_state: Some(1_000), ..Config::default() };
-//! for _ in masters {
-//!     let config = config.clone();
-//!     world.add(move |cx| {
-//!         Node::Master(MasterServer::boot(cx, &masters, Master::new(10), config.clone()))
-//!     });
-//! }
-//! for (gid, servers) in [(100, one), (101, two)] {
-//!     for _ in servers {
-//!         let config = config.clone();
-//!         world.add(move |cx| {
-//!             Node::Group(Group::boot(cx, Gid::new(gid), &servers, &masters, 10, config.clone()))
-//!         });
-//!     }
-//! }
-//! let admin = world.add(move |cx| {
-//!     Node::MasterClient(shardmaster::Clerk::new(ClientId::random(cx.rng), masters.to_vec()))
+//! let setup = Setup { network: Network::unreliable(), ..Setup::new() };
+//! ShardLab::test(ShardImpl::reference(), &setup, 0..10, |lab| async move {
+//!     lab.add_groups([100, 101]); // three servers each, like the master
+//!     let (admin, clerk) = (lab.admin(), lab.client());
+//!     lab.join(admin, &[100]).await?;
+//!     lab.put(clerk, "x", "a").await;
+//!     lab.join(admin, &[101]).await?;
+//!     lab.leave(admin, &[100]).await?;
+//!     lab.append(clerk, "x", "b").await;
+//!     lab.sleep_ms(10_000).await; // shards move after `leave` has returned
+//!     lab.crash_group(100);
+//!     assert_eq!(lab.get(clerk, "x").await, "ab");
+//!     Ok(())
 //! });
-//! let client = world.add(move |cx| Node::Clerk(Clerk::new(cx, masters.to_vec())));
-//!
-//! let mut reconfigure = |world: &mut World<Node>, op: Op| {
-//!     world.poke(admin, |node, cx| {
-//!         let Node::MasterClient(clerk) = node else { unreachable!() };
-//!         clerk.start(cx, op);
-//!     });
-//!     let done = |world: &World<Node>| {
-//!         matches!(world.node(admin), Some(Node::MasterClient(it)) if it.reply().is_some())
-//!     };
-//!     world.run_until(Duration::from_secs(30), done).expect("a majority of the masters is up");
-//! };
-//! type Cx<'a> = Context<'a, Message<raft::Message>>;
-//! let mut run = |world: &mut World<Node>, start: fn(&mut Clerk, &mut Cx<'_>)| {
-//!     world.poke(client, |node, cx| {
-//!         let Node::Clerk(clerk) = node else { unreachable!() };
-//!         start(clerk, cx);
-//!     });
-//!     let reply = |world: &World<Node>| match world.node(client) {
-//!         Some(Node::Clerk(clerk)) => clerk.reply().cloned(),
-//!         _ => None,
-//!     };
-//!     let done = |world: &World<Node>| reply(world).is_some();
-//!     world.run_until(Duration::from_secs(30), done).expect("a group serves the key");
-//!     reply(world).unwrap().expect("the values are short")
-//! };
-//!
-//! reconfigure(&mut world, Op::Join { groups: [(Gid::new(100), one.to_vec())].into() });
-//! run(&mut world, |clerk, cx| clerk.put(cx, "x", "old"));
-//! assert_eq!(run(&mut world, |clerk, cx| clerk.put(cx, "x", "a")), kv::Reply::Stored);
-//! reconfigure(&mut world, Op::Join { groups: [(Gid::new(101), two.to_vec())].into() });
-//! reconfigure(&mut world, Op::Leave { gids: vec![Gid::new(100)] });
-//! run(&mut world, |clerk, cx| clerk.append(cx, "x", "b")); // at the other group
-//! let value = run(&mut world, |clerk, cx| clerk.get(cx, "x"));
-//! assert_eq!(value, kv::Reply::Value(Some("ab".into())));
 //! ```
+//!
+//! `ShardLab` also checks that the operations are linearizable, and that no two groups serve a
+//! shard at once.
+//! The package `lab` is in the same repository, and this crate's README shows how to depend on it.
 //!
 //! # Guarantees
 //!
@@ -255,6 +171,120 @@
 //! - *Ending sessions*, as in [`kvraft::rsm`]. A shard keeps a session for every client that has
 //!   changed it.
 //! - *Operations on several keys.*
+//!
+//! # In a world of your own
+//!
+//! To simulate your own nodes beside the store, drive its servers and clerks yourself:
+//!
+//! ```
+//! use kvraft::kv;
+//! use kvraft::rsm::{self, ClientId, Config};
+//! use labrpc::{Context, Instant, Network, NodeId, Process, World};
+//! use raft::Raft;
+//! use shardkv::{Clerk, Group, MasterServer, Message};
+//! use shardmaster::{Gid, Master, Op};
+//! use std::time::Duration;
+//!
+//! /// Servers of the master, servers of the groups, and clients live in one world.
+//! enum Node {
+//!     Master(MasterServer<Raft>),
+//!     MasterClient(shardmaster::Clerk),
+//!     Group(Group<Raft>),
+//!     Clerk(Clerk),
+//! }
+//!
+//! impl Process for Node {
+//!     type Message = Message<raft::Message>;
+//!     fn on_message(
+//!         &mut self,
+//!         cx: &mut Context<'_, Self::Message>,
+//!         from: NodeId,
+//!         message: Self::Message,
+//!     ) {
+//!         match (self, message) {
+//!             (Self::Master(it), message) => it.on_message(cx, from, message),
+//!             (Self::MasterClient(it), Message::Master(rsm::ClientMessage::Reply(reply))) => {
+//!                 it.on_reply(cx, from, reply);
+//!             }
+//!             (Self::MasterClient(_), _) => {}
+//!             (Self::Group(it), message) => it.on_message(cx, from, message),
+//!             (Self::Clerk(it), message) => it.on_message(cx, from, message),
+//!         }
+//!     }
+//!     fn on_wakeup(&mut self, cx: &mut Context<'_, Self::Message>) {
+//!         match self {
+//!             Self::Master(it) => it.on_wakeup(cx),
+//!             Self::MasterClient(it) => it.on_wakeup(cx),
+//!             Self::Group(it) => it.on_wakeup(cx),
+//!             Self::Clerk(it) => it.on_wakeup(cx),
+//!         }
+//!     }
+//!     fn next_wakeup(&self) -> Option<Instant> {
+//!         match self {
+//!             Self::Master(it) => it.next_wakeup(),
+//!             Self::MasterClient(it) => it.next_wakeup(),
+//!             Self::Group(it) => it.next_wakeup(),
+//!             Self::Clerk(it) => it.next_wakeup(),
+//!         }
+//!     }
+//! }
+//!
+//! let mut world = World::new(7, Network::unreliable());
+//! let [masters, one, two] = [0, 3, 6].map(|first| [0, 1, 2].map(|n| NodeId::new(first + n)));
+//! let config = Config { max_raft_state: Some(1_000), ..Config::default() };
+//! for _ in masters {
+//!     let config = config.clone();
+//!     world.add(move |cx| {
+//!         Node::Master(MasterServer::boot(cx, &masters, Master::new(10), config.clone()))
+//!     });
+//! }
+//! for (gid, servers) in [(100, one), (101, two)] {
+//!     for _ in servers {
+//!         let config = config.clone();
+//!         world.add(move |cx| {
+//!             Node::Group(Group::boot(cx, Gid::new(gid), &servers, &masters, 10, config.clone()))
+//!         });
+//!     }
+//! }
+//! let admin = world.add(move |cx| {
+//!     Node::MasterClient(shardmaster::Clerk::new(ClientId::random(cx.rng), masters.to_vec()))
+//! });
+//! let client = world.add(move |cx| Node::Clerk(Clerk::new(cx, masters.to_vec())));
+//!
+//! let mut reconfigure = |world: &mut World<Node>, op: Op| {
+//!     world.poke(admin, |node, cx| {
+//!         let Node::MasterClient(clerk) = node else { unreachable!() };
+//!         clerk.start(cx, op);
+//!     });
+//!     let done = |world: &World<Node>| {
+//!         matches!(world.node(admin), Some(Node::MasterClient(it)) if it.reply().is_some())
+//!     };
+//!     world.run_until(Duration::from_secs(30), done).expect("a majority of the masters is up");
+//! };
+//! type Cx<'a> = Context<'a, Message<raft::Message>>;
+//! let mut run = |world: &mut World<Node>, start: fn(&mut Clerk, &mut Cx<'_>)| {
+//!     world.poke(client, |node, cx| {
+//!         let Node::Clerk(clerk) = node else { unreachable!() };
+//!         start(clerk, cx);
+//!     });
+//!     let reply = |world: &World<Node>| match world.node(client) {
+//!         Some(Node::Clerk(clerk)) => clerk.reply().cloned(),
+//!         _ => None,
+//!     };
+//!     let done = |world: &World<Node>| reply(world).is_some();
+//!     world.run_until(Duration::from_secs(30), done).expect("a group serves the key");
+//!     reply(world).unwrap().expect("the values are short")
+//! };
+//!
+//! reconfigure(&mut world, Op::Join { groups: [(Gid::new(100), one.to_vec())].into() });
+//! run(&mut world, |clerk, cx| clerk.put(cx, "x", "old"));
+//! assert_eq!(run(&mut world, |clerk, cx| clerk.put(cx, "x", "a")), kv::Reply::Stored);
+//! reconfigure(&mut world, Op::Join { groups: [(Gid::new(101), two.to_vec())].into() });
+//! reconfigure(&mut world, Op::Leave { gids: vec![Gid::new(100)] });
+//! run(&mut world, |clerk, cx| clerk.append(cx, "x", "b")); // at the other group
+//! let value = run(&mut world, |clerk, cx| clerk.get(cx, "x"));
+//! assert_eq!(value, kv::Reply::Value(Some("ab".into())));
+//! ```
 //!
 //! # Tests
 //!

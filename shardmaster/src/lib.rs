@@ -6,6 +6,32 @@
 //! that spreads the shards evenly and moves as few of them as possible. Groups query all
 //! configurations one after the other, by number. Clients query the latest.
 //!
+//! Two groups join, the master's leader crashes, and one group leaves, on 50 seeds:
+//!
+//! ```
+//! use lab::harness::shard_cluster::{Setup, ShardImpl, ShardLab};
+//! use lab::shardmaster::Gid;
+//!
+//! let setup = Setup { shards: 4, ..Setup::new() };
+//! ShardLab::test(ShardImpl::reference(), &setup, 0..50, |lab| async move {
+//!     lab.add_groups([100, 101]);
+//!     let admin = lab.admin(); // a shardmaster::Clerk
+//!     let joined = lab.join(admin, &[100, 101]).await?;
+//!     lab.crash(lab.leader_of(&lab.masters()).expect("it has just replied"));
+//!     lab.leave(admin, &[100]).await?;
+//!
+//!     let [one, two] = [100, 101].map(|gid| Some(Gid::new(gid)));
+//!     assert_eq!(lab.query(admin, None).await?.shards, [two; 4]);
+//!     assert_eq!(lab.query(admin, Some(joined)).await?.shards, [one, one, two, two]);
+//!     Ok(())
+//! });
+//! ```
+//!
+//! `ShardLab` also checks that the operations are linearizable.
+//! The package `lab` is in the same repository, and this crate's README shows how to depend on it.
+//!
+//! # The master
+//!
 //! Like the key/value store of lab 3, a [`Master`] is a service on top of [`kvraft::rsm`], which
 //! handles replication, sessions and snapshots. So this crate contains only the master's state, its
 //! operations, and a [`Clerk`] that sends them. A master is a plain value:

@@ -15,6 +15,7 @@ mod layers;
 mod links;
 mod picture;
 mod plain_raft;
+mod readmes;
 mod released;
 mod scale;
 
