@@ -13,7 +13,7 @@ use labrpc::Persister;
 use raft::Index;
 use runtime::internal::try_fill_new_folder;
 use runtime::{Journal, JournalOptions, mark_rejoining, mark_restored};
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -33,6 +33,12 @@ const MAX_PART: u64 = 1 << 30;
 
 /// [`fill_folder`] reads no further while more parts than this are being written to the disk.
 const MAX_IN_PROGRESS: usize = 8;
+
+/// Follows the name of a backup that isn't complete.
+const UNFINISHED: &str = ".unfinished";
+
+/// An unfinished backup without a write for this long was probably killed, and only takes space.
+const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 
 /// A reader or writer that keeps a checksum of its bytes.
 struct Checked<T> {
@@ -191,35 +197,69 @@ pub fn load_backup<S: Service>(
     state.map_err(RestoreError::CannotLoad)
 }
 
-/// Creates the file of a backup, which gets its name when `write` has filled it.
+/// Creates the file of a backup, which gets its name when `write` has filled it. Until then it has
+/// a name of its own, which `write` gets. So backups with one name can overlap, also on a shared
+/// volume without locks: the first that is complete succeeds.
 pub fn create_backup<T>(
     path: &Path,
-    write: impl FnOnce(&mut File) -> Result<T, BackupError>,
+    write: impl FnOnce(&mut File, &Path) -> Result<T, BackupError>,
 ) -> Result<T, BackupError> {
     if path.exists() {
         return Err(BackupError::Exists(path.into()));
     }
-    let unfinished = &unfinished_name(path);
+    delete_unfinished(path, ABANDONED_AFTER);
+    let unfinished = &unfinished_name(path)?;
     let write_and_rename = || {
         let mut file = create_secret(unfinished)?;
-        let value = write(&mut file)?;
+        let value = write(&mut file, unfinished)?;
         file.sync_all()?;
         drop(file);
+        // A rename would replace a file, so a link claims the name first. Without links, as on FAT,
+        // a backup can still replace a whole one that is finished at the same moment.
+        if fs::hard_link(unfinished, path).is_err() && path.exists() {
+            return Err(BackupError::Exists(path.into()));
+        }
         runtime::rename_durably(unfinished, path)?;
+        delete_unfinished(path, Duration::ZERO);
         Ok(value)
     };
-    write_and_rename().map_err(|cause| {
-        let _ = std::fs::remove_file(unfinished);
-        BackupError::Unfinished { file: path.into(), cause: Box::new(cause) }
-    })
+    let result = write_and_rename();
+    // Also after a success: a rename between two links to one file keeps both.
+    let _ = fs::remove_file(unfinished);
+    result.map_err(|cause| BackupError::Unfinished { file: path.into(), cause: Box::new(cause) })
 }
 
-/// Returns the name that a backup has until it is complete.
-pub fn unfinished_name(path: &Path) -> PathBuf {
+/// Returns a new name for a backup that isn't complete yet.
+fn unfinished_name(path: &Path) -> io::Result<PathBuf> {
+    let random =
+        getrandom::u64().map_err(|why| io::Error::other(format!("no random numbers: {why}")))?;
     // Without a slash at the end.
     let mut name = path.components().collect::<PathBuf>().into_os_string();
-    name.push(".unfinished");
-    name.into()
+    name.push(format!("{UNFINISHED}-{random}"));
+    Ok(name.into())
+}
+
+/// Returns the name that a file was to get, if it is an unfinished backup. Those of version 0.5.0
+/// have no number.
+pub fn finished_name(name: &str) -> Option<&str> {
+    let (finished, rest) = name.rsplit_once(UNFINISHED)?;
+    let has_number = rest.strip_prefix('-').is_some_and(|it| it.parse::<u64>().is_ok());
+    (has_number || rest.is_empty()).then_some(finished)
+}
+
+/// Deletes the unfinished backups for `path` that haven't been written to for this long. If one of
+/// these backups still runs, it fails.
+fn delete_unfinished(path: &Path, min_age: Duration) {
+    let Some(name) = path.file_name().and_then(|it| it.to_str()) else { return };
+    let Ok(entries) = fs::read_dir(path.with_file_name(".")) else { return };
+    for entry in entries.flatten() {
+        if entry.file_name().to_str().and_then(finished_name) == Some(name)
+            && let Ok(modified) = entry.metadata().and_then(|it| it.modified())
+            && modified.elapsed().unwrap_or_default() >= min_age
+        {
+            let _ = fs::remove_file(entry.path());
+        }
+    }
 }
 
 /// Creates a file that other users can't read.
@@ -227,7 +267,7 @@ fn create_secret(path: &Path) -> io::Result<File> {
     let mut options = File::options();
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.write(true).create(true).truncate(true).open(path)
+    options.write(true).create_new(true).open(path)
 }
 
 /// Returns a function that puts the reason why a file can't be restored into a sentence.

@@ -326,7 +326,7 @@ pub fn save_cluster<S: Service>(
     on_loss: OnLoss,
 ) -> Result<BackupReport, BackupError> {
     let clusters = LatestFolder::of_each_cluster(folders, is_machine)?;
-    create_backup(file, |file| {
+    create_backup(file, |file, _| {
         let (latest, others) = clusters.split_first().ok_or(BackupError::NoFolders)?;
         let state = latest.state(service)?;
         if (S::HOOKS.fixed_addresses)(state.service()).is_some() {

@@ -67,7 +67,8 @@ impl<M: Machine> Replica<M> {
     /// operations that were answered before. Returns the [index](At::index) of its last entry.
     ///
     /// A thread of its own writes the file from a [view](Replica::view), which takes as long as it
-    /// needs. The file gets its name when it is complete and on the disk.
+    /// needs. The file gets its name when it is complete and on the disk. Of several backups with
+    /// one name, the first that is complete succeeds.
     pub fn backup(&self, file: impl Into<PathBuf>) -> Pending<u64> {
         let frozen = self.shared.read(ReadKind::Linearizable, |state| {
             let frozen = state.service().freeze().map_err(|why| Error::BadState(why.to_string()));
@@ -104,7 +105,7 @@ fn write<M: Machine>(frozen: FrozenService, writes: u64, path: &Path) -> Result<
         })?;
         writer.finish().map(drop)
     };
-    match create_backup(path, |file| Ok(write_parts(file)?)) {
+    match create_backup(path, |file, _| Ok(write_parts(file)?)) {
         Ok(()) => Ok(index),
         Err(error) => Err(Error::Backup(error.to_string())),
     }

@@ -6,6 +6,7 @@
     reason = "real servers need real time and sockets"
 )]
 
+mod backups;
 mod clients;
 mod cluster;
 mod conditions;

@@ -11,7 +11,7 @@ use crate::status::is_outdated;
 use crate::{admin, advice};
 use kvraft_server::access::Access;
 use kvraft_server::{BackupWriter, GroupsWriter, verify_backup};
-use replicated::operator::backup::{create_backup, unfinished_name};
+use replicated::operator::backup::create_backup;
 use replicated::operator::client::ClientError;
 use replicated::operator::{BackupReport, OnLoss};
 use series::Series;
@@ -106,7 +106,7 @@ struct Saved {
 }
 
 fn save(backup: &Backup, path: &Path) -> Result<Saved, String> {
-    let write = |file: &mut File| {
+    let write = |file: &mut File, unfinished: &Path| {
         let saved = if backup.folder.is_empty() {
             Saved { servers: save_store(file, &backup.servers)?, report: None }
         } else {
@@ -120,7 +120,7 @@ fn save(backup: &Backup, path: &Path) -> Result<Saved, String> {
         if backup.verify {
             let mut progress = Progress::default();
             progress.show("loads the backup, to verify it");
-            verify_backup(&unfinished_name(path)).map_err(io::Error::other)?;
+            verify_backup(unfinished).map_err(io::Error::other)?;
         }
         Ok(saved)
     };

@@ -1,6 +1,7 @@
 //! A directory with the latest backups of a store, whose names tell their times.
 
 use crate::output::print_line;
+use replicated::operator::backup::finished_name;
 use runtime::internal::FolderLock;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -26,7 +27,7 @@ impl Series {
             .map_err(|error| format!("can't make the directory {}: {error}", folder.display()))?;
         let lock = FolderLock::try_new(folder)
             .ok_or_else(|| format!("another backup into {} is running", folder.display()))?;
-        for file in find(folder, &format!("{PATTERN}.unfinished"))? {
+        for file in find(folder, |name| finished_name(name).is_some_and(is_backup))? {
             delete(&file)?;
         }
         let mut next = folder.join(name_for_now());
@@ -40,7 +41,7 @@ impl Series {
 
     /// Deletes the oldest backups, once the new one is written.
     pub fn delete_old(self) -> Result<(), String> {
-        let mut old = find(&self.folder, PATTERN)?;
+        let mut old = find(&self.folder, is_backup)?;
         // If the clock was set back, the new backup doesn't have the highest name.
         old.retain(|file| *file != self.next);
         old.truncate((old.len() + 1).saturating_sub(self.keep));
@@ -57,14 +58,17 @@ fn name_for_now() -> String {
     format!("kvraft-{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z.backup")
 }
 
-/// Returns the files whose names match a pattern, the oldest first.
-fn find(folder: &Path, pattern: &str) -> Result<Vec<PathBuf>, String> {
+fn is_backup(name: &str) -> bool {
+    name.replace(|it: char| it.is_ascii_digit(), "0") == PATTERN
+}
+
+/// Returns the files whose names match, the oldest first.
+fn find(folder: &Path, matches: fn(&str) -> bool) -> Result<Vec<PathBuf>, String> {
     let unreadable = |error| format!("can't read {}: {error}", folder.display());
     let mut files = Vec::new();
     for entry in fs::read_dir(folder).map_err(unreadable)? {
         let entry = entry.map_err(unreadable)?;
-        let name = entry.file_name();
-        if name.to_string_lossy().replace(|it: char| it.is_ascii_digit(), "0") == pattern {
+        if matches(&entry.file_name().to_string_lossy()) {
             files.push(entry.path());
         }
     }
