@@ -34,7 +34,7 @@ use crate::host::monitoring::Published;
 use crate::host::prepared::Prepared;
 use crate::host::program::Program;
 use crate::host::protocol::Server;
-use crate::host::thread::ServerThread;
+use crate::host::thread::{IS_SERVER, ServerThread};
 use access::Access;
 use error::{Error, ServerError};
 use labrpc::Instant;
@@ -217,7 +217,7 @@ impl<M: Machine> Replica<M> {
         mut condition: impl FnMut(&Status) -> Option<T> + Send + 'static,
     ) -> Pending<T> {
         let (watcher, pending) = watcher(move |status| condition(status).map(Ok));
-        self.shared.status.watch(watcher);
+        self.shared.status.watch(watcher, || self.thread.stopper.wake());
         pending
     }
 
@@ -228,14 +228,24 @@ impl<M: Machine> Replica<M> {
     }
 
     /// Stops the server, and blocks until its ports and its folder are free. Calls that have begun
-    /// get four more seconds.
+    /// get four more seconds. On the server's own thread, it only begins the stop.
     ///
     /// # Errors
     /// If the server had ended by itself.
     pub fn stop(&self) -> Result<(), ServerError> {
         // The status has the result, also for the second caller.
         let _ = self.thread.stop();
-        self.wait_for_status(|it| it.ended.clone()).wait().unwrap_or(Ok(()))
+        if IS_SERVER.get() {
+            return self.status().ended.unwrap_or(Ok(()));
+        }
+        self.shutdown().wait().unwrap_or(Ok(()))
+    }
+
+    /// Does what [`stop`](Replica::stop) does, without blocking. Await it before an asynchronous
+    /// task drops the last clone, which would block. Added after version 0.5.0.
+    pub fn shutdown(&self) -> Pending<Result<(), ServerError>> {
+        self.thread.stopper.stop();
+        self.wait_for_status(|it| it.ended.clone())
     }
 
     fn begin(&self, op: &M::Op, id: Option<RequestId>, term: Option<u64>) -> Pending<M::Reply> {

@@ -22,7 +22,7 @@ thread_local! {
 
 /// Stops its server when it is dropped.
 pub struct ServerThread {
-    stopper: Stopper,
+    pub stopper: Stopper,
     handle: Mutex<Option<JoinHandle<Result<(), HostError>>>>,
 }
 

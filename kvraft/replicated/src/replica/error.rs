@@ -29,7 +29,8 @@ pub enum Error {
     BadOperation(String),
     /// The closure has panicked, with this message. The server goes on.
     Panicked(String),
-    /// This server has ended. Its [status](crate::Status::ended) says why.
+    /// This server has ended, or is about to. [`stop`](crate::Replica::stop) returns the reason.
+    /// The [status](crate::Status::ended) has it only when the ports and the folder are free.
     Stopped,
     /// The [`RequestId`](crate::RequestId) belongs to another operation, which is done.
     ReusedId,
@@ -59,7 +60,7 @@ impl fmt::Display for Error {
             Self::NotLeader => "nothing was done: that leader's term is over",
             Self::BadOperation(why) => return write!(f, "nothing was done: the operation can't be stored: {why}"),
             Self::Panicked(why) => return write!(f, "the closure has panicked: {why}"),
-            Self::Stopped => "nothing was done: this server has ended. `status().ended` says why",
+            Self::Stopped => "nothing was done: this server has ended, or is about to. `stop()` returns the reason",
             Self::ReusedId => "nothing was done: another operation has used this request id. Each operation needs its own",
             Self::BadState(why) => return write!(f, "the state can't be read in this way: {why}"),
             Self::Backup(why) => why,

@@ -52,50 +52,72 @@ fn serialize_members<S: Serializer>(members: &[Member], serializer: S) -> Result
 }
 
 /// The latest status, and the closures that wait for another one.
-pub struct SharedStatus {
-    status: Mutex<Status>,
-    /// The closures run without the other lock, because they may ask for the status.
-    watchers: Mutex<Vec<Box<dyn Watcher<Status>>>>,
+///
+/// Closures are run, finished and dropped without the lock, because they may use their server.
+pub struct SharedStatus(Mutex<Watched>);
+
+struct Watched {
+    status: Status,
+    watchers: Vec<Box<dyn Watcher<Status>>>,
+    /// Whether a watcher hasn't seen this status.
+    is_unseen: bool,
 }
 
 impl SharedStatus {
     pub fn new(status: Status) -> Self {
-        Self { status: Mutex::new(status), watchers: Mutex::default() }
+        Self(Mutex::new(Watched { status, watchers: Vec::new(), is_unseen: false }))
     }
 
     pub fn get(&self) -> Status {
-        lock(&self.status).clone()
+        lock(&self.0).status.clone()
     }
 
-    /// Shows the status to a watcher now, and after each change until it has a result.
-    pub fn watch(&self, mut watcher: Box<dyn Watcher<Status>>) {
-        let mut watchers = lock(&self.watchers);
-        let status = self.get();
-        if watcher.look(&status) {
-            watcher.finish();
-        } else if status.ended.is_none() {
-            // The status of an idle server doesn't change, so nothing else would drop the watchers
-            // that the program has given up. Doubling the room keeps the cost of that constant.
-            if watchers.len() == watchers.capacity() {
-                watchers.retain(|it| it.is_wanted());
-                let kept = watchers.len();
-                watchers.reserve(kept);
-            }
-            watchers.push(watcher);
+    /// Shows the status to a watcher now, and after each change until it has a result. If the
+    /// status changes meanwhile, `wake` must make the server [publish](Self::publish).
+    pub fn watch(&self, mut watcher: Box<dyn Watcher<Status>>, wake: impl FnOnce()) {
+        let seen = self.get();
+        if watcher.look(&seen) {
+            return watcher.finish();
         }
-    }
-
-    pub fn publish(&self, status: &Status) {
-        if *lock(&self.status) == *status {
+        if seen.ended.is_some() {
             return;
         }
-        lock(&self.status).clone_from(status);
-        let is_done = |it: &mut Box<dyn Watcher<Status>>| !it.is_wanted() || it.look(status);
-        let done: Vec<_> = lock(&self.watchers).extract_if(.., is_done).collect();
-        // Without the lock, because a result wakes a task, which may begin to watch again.
-        for watcher in done {
+        let mut watched = lock(&self.0);
+        if watched.status.ended.is_some() {
+            drop(watched);
+            return self.watch(watcher, wake);
+        }
+        if watched.status != seen {
+            watched.is_unseen = true;
+            wake();
+        }
+        // The status of an idle server doesn't change, so nothing else would drop the watchers
+        // that the program has given up. Doubling the room keeps the cost of that constant.
+        let watchers = &mut watched.watchers;
+        let mut unwanted = Vec::new();
+        if watchers.len() == watchers.capacity() {
+            unwanted.extend(watchers.extract_if(.., |it| !it.is_wanted()));
+            watchers.reserve(watchers.len());
+        }
+        watchers.push(watcher);
+        drop(watched);
+        drop(unwanted);
+    }
+
+    /// Only the server's thread may call this.
+    pub fn publish(&self, status: &Status) {
+        let mut watched = lock(&self.0);
+        if watched.status == *status && !watched.is_unseen {
+            return;
+        }
+        watched.status.clone_from(status);
+        watched.is_unseen = false;
+        let mut watchers = std::mem::take(&mut watched.watchers);
+        drop(watched);
+        for watcher in watchers.extract_if(.., |it| !it.is_wanted() || it.look(status)) {
             watcher.finish();
         }
+        lock(&self.0).watchers.append(&mut watchers);
     }
 
     /// Publishes the last status, and ends all waits.
@@ -106,8 +128,8 @@ impl SharedStatus {
             ended: Some(result),
             ..self.get()
         });
-        // The other watchers answer `Error::Stopped` when they are dropped, again without the lock.
-        let others = std::mem::take(&mut *lock(&self.watchers));
+        // The other watchers answer `Error::Stopped` when they are dropped.
+        let others = std::mem::take(&mut lock(&self.0).watchers);
         drop(others);
     }
 }

@@ -20,6 +20,7 @@ mod logs;
 mod members;
 mod replica;
 mod simulation;
+mod stops;
 mod tables;
 mod till;
 mod traps;
