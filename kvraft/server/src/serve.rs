@@ -30,21 +30,13 @@ use limits::CommandLimits;
 use logger::time_of_day;
 use replicated::host::dispatch::Direct;
 use replicated::host::{Options, PasswordCheck, Prepared, Protocol, client_name};
-use runtime::internal::{
-    Identity, PulseOptions, allow_plain_clients, name_unsent_limit, plain_host, send_pulses,
-};
+use runtime::internal::{Identity, allow_plain_clients, name_unsent_limit, plain_host};
 use std::io::Read;
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// How often a busy server tells the others that it is alive.
-const PULSES_PER_ELECTION_TIMEOUT: u32 = 8;
-
-/// Gateways must hear of long work before they repeat their requests.
-const MAX_PULSE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Run one server of a cluster
 #[derive(clap::Parser, Debug)]
@@ -352,11 +344,7 @@ impl Serve {
         let links = links.map_err(|error| format!("can't wait for events: {error}"))?;
         let servers = prepared.figures.servers.clone();
         let limits = self.limits.get();
-        let interval = MAX_PULSE_INTERVAL.min(self.election_timeout / PULSES_PER_ELECTION_TIMEOUT);
-        send_pulses(
-            &mut prepared.node,
-            PulseOptions { interval, max_turn: limits.max_execution() },
-        );
+        prepared.send_pulses(limits.max_execution());
         let protocol = move || {
             let shared = match users {
                 Some(users) => shared_with_users(users, random),

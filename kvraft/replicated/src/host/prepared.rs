@@ -15,9 +15,19 @@ use crate::host::protocol::Protocol;
 use kvraft::recorded::Setup;
 use kvraft::rsm::Service;
 use kvraft::rsm::internal::check_state;
-use runtime::internal::has_no_data;
+use runtime::internal::{PulseOptions, has_no_data, send_pulses};
 use runtime::{Node, RecordingOptions};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How often a busy server tells the others that it is alive.
+const PULSES_PER_ELECTION_TIMEOUT: u32 = 8;
+
+/// Gateways must hear of long work before they repeat their requests.
+const MAX_PULSE_INTERVAL: Duration = Duration::from_millis(100);
+
+/// By default, a server that computes for longer is taken to be in an endless loop.
+const MAX_TURN: Duration = Duration::from_secs(10);
 
 /// A server that has its sockets and its folder, but doesn't run yet.
 pub struct Prepared {
@@ -43,7 +53,16 @@ impl Prepared {
     ) -> Result<Self, HostError> {
         options.follow_folder()?;
         let setup = Setup::of::<S>(options.peers.len() as u16, options.config(), options.max_data);
-        Self::open(options, setup, C::CHECKS_PASSWORD, wording)
+        let mut prepared = Self::open(options, setup, C::CHECKS_PASSWORD, wording)?;
+        prepared.send_pulses(MAX_TURN);
+        Ok(prepared)
+    }
+
+    /// Lets the server tell the others that it is alive while it computes, for at most `max_turn`.
+    pub fn send_pulses(&mut self, max_turn: Duration) {
+        let interval =
+            MAX_PULSE_INTERVAL.min(self.figures.election_timeout / PULSES_PER_ELECTION_TIMEOUT);
+        send_pulses(&mut self.node, PulseOptions { interval, max_turn });
     }
 
     fn open(

@@ -60,7 +60,7 @@ impl LongSaves {
         };
         log::warn!(target: LOG,
             "a snapshot has stopped this server for {time:.2?}, with {:.1} MB of the state in one \
-             step. Longer pauses cause elections. {advice}",
+             step. Its requests wait meanwhile. {advice}",
             bytes as f64 / 1e6
         );
     }

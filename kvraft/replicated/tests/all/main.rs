@@ -16,6 +16,7 @@ mod flags;
 mod guide;
 #[path = "../../examples/ledger/ledger.rs"]
 mod ledger;
+mod liveness;
 mod logs;
 mod members;
 mod replica;

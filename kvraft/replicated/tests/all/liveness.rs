@@ -1,0 +1,32 @@
+//! Servers tell a busy server from a dead one.
+
+use crate::cluster::{Cluster, get, until};
+use crate::flags::{Flags, Op};
+use replicated::Replica;
+use std::time::{Duration, Instant};
+
+fn leader(servers: &[Replica<Flags>]) -> &Replica<Flags> {
+    until(|| servers.iter().find(|it| it.status().leading_term.is_some()))
+}
+
+#[test]
+fn a_leader_that_computes_for_long_stays_the_leader() {
+    const ELECTION_TIMEOUT: Duration = Duration::from_millis(300);
+    let cluster = Cluster::new(3);
+    let servers = [1, 2, 3].map(|id| {
+        cluster.builder(id).election_timeout(ELECTION_TIMEOUT).start(Flags::default()).unwrap()
+    });
+    // A slow machine can cause an election, too. Without pulses, each attempt does.
+    until(|| {
+        let leader = leader(&servers);
+        get(leader.call(Op::Count));
+        let term = leader.status().leading_term?;
+        get(leader.read_local(|_| {
+            let began = Instant::now();
+            while began.elapsed() < 8 * ELECTION_TIMEOUT {
+                std::thread::yield_now();
+            }
+        }));
+        leader.call_as_leader(term, Op::Count).wait().ok()
+    });
+}
