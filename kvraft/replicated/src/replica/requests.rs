@@ -233,7 +233,7 @@ impl<M: Machine> Requests<M> {
         if !server.server().has_stopped() {
             self.comparison.advance(server, cx, needs.format_2);
         }
-        self.update_status(server);
+        self.update_status(server, cx.now);
         self.duties.lead(server, cx, self.status.leading_term, needs, &self.comparison);
         self.show_state(server);
         self.reads.expire(cx.now);
@@ -287,7 +287,7 @@ impl<M: Machine> Requests<M> {
         }
     }
 
-    fn update_status(&mut self, server: &Server<MachineService<M>>) {
+    fn update_status(&mut self, server: &Server<MachineService<M>>, now: Instant) {
         let replica = server.server();
         let status = &mut self.status;
         if replica.has_stopped() {
@@ -304,6 +304,8 @@ impl<M: Machine> Requests<M> {
             && replica.applied() >= self.own_entry.index;
         status.leading_term = is_up_to_date.then_some(self.own_entry.term.get());
         status.leader = replica.raft().live_leader().map(|it| it.index() + 1);
+        status.missing_voters =
+            replica.silent_voters(now).iter().map(|it| it.index() + 1).collect();
         status.term = raft.term.get();
         status.applied = replica.applied().get();
         if let Some(members) = replica.committed_members()

@@ -19,6 +19,9 @@ pub struct Status {
     /// The servers, as far as this one knows that their [changes](crate::Admin) are committed.
     #[serde(serialize_with = "serialize_members")]
     pub members: Arc<[Member]>,
+    /// The numbers of the voters that haven't answered this server for 3.5 seconds. Only the leader
+    /// hears all servers, so it is empty at the others. Added after version 0.5.0.
+    pub missing_voters: Vec<usize>,
     /// The latest term that this server knows. Each term has at most one leader.
     pub term: u64,
     /// The term, if this server leads and has applied an entry of that term, and so all operations
@@ -125,6 +128,7 @@ impl SharedStatus {
         self.publish(&Status {
             leader: None,
             leading_term: None,
+            missing_voters: Vec::new(),
             ended: Some(result),
             ..self.get()
         });

@@ -30,3 +30,14 @@ fn a_leader_that_computes_for_long_stays_the_leader() {
         leader.call_as_leader(term, Op::Count).wait().ok()
     });
 }
+
+#[test]
+fn the_status_of_the_leader_names_a_follower_while_it_is_down() {
+    let cluster = Cluster::new(3);
+    let [servers @ .., third] = [1, 2, 3].map(|id| cluster.start(id));
+    get(third.call(Op::Count));
+    drop(third);
+    until(|| (leader(&servers).status().missing_voters == [3]).then_some(()));
+    let _third = cluster.start(3);
+    until(|| servers.iter().all(|it| it.status().missing_voters.is_empty()).then_some(()));
+}
