@@ -200,6 +200,8 @@ impl<M: Machine> Replica<M> {
     ///
     /// It has no timeout, and the server goes on trying if the result is dropped. So a program can
     /// call this at each start, or when its operator has checked the new version.
+    ///
+    /// In a cluster that has done no operation yet, this server's later calls wait for the level.
     pub fn upgrade(&self) -> Pending<()> {
         self.shared.send_unlimited(Request::upgrade)
     }

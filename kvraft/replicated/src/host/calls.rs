@@ -88,6 +88,9 @@ pub(crate) struct Calls<S: Service, C> {
     /// a busy link.
     has_gateway_timeout: bool,
     queue: VecDeque<Queued<S::Op, C>>,
+    /// Calls that join the queue when `is_holding` is false. Other calls pass them meanwhile.
+    held: VecDeque<Queued<S::Op, C>>,
+    pub is_holding: bool,
     by_session: Vec<Option<UnderWay<C>>>,
     under_way: usize,
     /// Whether the first call of the queue [can't start](Callable::can_start).
@@ -119,6 +122,8 @@ impl<S: Service, C> Calls<S, C> {
             timeout,
             has_gateway_timeout: false,
             queue: VecDeque::new(),
+            held: VecDeque::new(),
+            is_holding: false,
             by_session: Vec::new(),
             under_way: 0,
             is_blocked: false,
@@ -135,6 +140,22 @@ impl<S: Service, C> Calls<S, C> {
         self.queue.push_back(Queued { op, once, caller, since: now });
     }
 
+    /// Adds a call that doesn't begin while `is_holding` is set.
+    pub fn add_or_hold(
+        &mut self,
+        op: S::Op,
+        once: Option<(SessionId, Seq)>,
+        caller: C,
+        now: Instant,
+    ) {
+        let queue = if self.is_holding { &mut self.held } else { &mut self.queue };
+        queue.push_back(Queued { op, once, caller, since: now });
+    }
+
+    fn has_released_calls(&self) -> bool {
+        !self.is_holding && !self.held.is_empty()
+    }
+
     /// Starts and ends calls, and advances the clients.
     pub fn advance(
         &mut self,
@@ -145,6 +166,10 @@ impl<S: Service, C> Calls<S, C> {
     ) {
         self.expire_queued(cx.now, self.time_in_queue());
         self.expire_under_way(clients, server, cx.now);
+        if self.has_released_calls() {
+            self.queue.append(&mut self.held);
+            self.queue.make_contiguous().sort_by_key(|it| it.since);
+        }
         self.start(clients, server, cx);
         clients.advance_with(server, cx, status, &mut |session, result| {
             let UnderWay { caller, since, no_answer } = self.take(session);
@@ -178,7 +203,9 @@ impl<S: Service, C> Calls<S, C> {
                     self.by_session[session] = Some(UnderWay { caller, since, no_answer });
                     self.under_way += 1;
                     if !self.has_gateway_timeout || cx.now > since + PROMPT {
-                        self.timed.push_back((since, session));
+                        // A call that was held can be older than those under way.
+                        let place = self.timed.partition_point(|it| it.0 <= since);
+                        self.timed.insert(place, (since, session));
                     }
                 }
                 Err(why) => self.finished.push((caller, Err(Failure::Local(why)))),
@@ -193,10 +220,19 @@ impl<S: Service, C> Calls<S, C> {
 
     /// Ends the calls that couldn't begin in time. Returns when the next one is due.
     pub fn expire_queued(&mut self, now: Instant, limit: Duration) -> Option<Instant> {
-        let late = self.queue.partition_point(|it| it.since + limit <= now);
-        let late = self.queue.drain(..late);
-        self.finished.extend(late.map(|it| (it.caller, Err(Failure::Local(CallError::NotDone)))));
-        Some(self.queue.front()?.since + limit)
+        for (queue, limit) in [(&mut self.queue, limit), (&mut self.held, self.timeout)] {
+            let late = queue.partition_point(|it| it.since + limit <= now);
+            for Queued { caller, .. } in queue.drain(..late) {
+                self.finished.push((caller, Err(Failure::Local(CallError::NotDone))));
+            }
+        }
+        self.next_expiry(limit)
+    }
+
+    /// Returns when the next call that hasn't begun is late. `limit` is that of the queue.
+    fn next_expiry(&self, limit: Duration) -> Option<Instant> {
+        let held = self.held.front().map(|it| it.since + self.timeout);
+        self.queue.front().map(|it| it.since + limit).into_iter().chain(held).min()
     }
 
     fn expire_under_way(
@@ -222,10 +258,12 @@ impl<S: Service, C> Calls<S, C> {
     }
 
     pub fn next_wakeup(&self) -> Option<Instant> {
-        if !self.queue.is_empty() && self.under_way < MAX_UNDER_WAY && !self.is_blocked {
+        let can_start =
+            !self.queue.is_empty() && self.under_way < MAX_UNDER_WAY && !self.is_blocked;
+        if can_start || self.has_released_calls() {
             return Some(Instant::ZERO);
         }
-        let queued = self.queue.front().map(|it| it.since + self.time_in_queue());
+        let queued = self.next_expiry(self.time_in_queue());
         self.timed.front().map(|it| it.0 + self.timeout).into_iter().chain(queued).min()
     }
 
@@ -235,6 +273,7 @@ impl<S: Service, C> Calls<S, C> {
 
     /// Ends all calls, because the server ends.
     pub fn give_up(&mut self) {
+        self.queue.append(&mut self.held);
         let under_way = self.by_session.drain(..).flatten().map(|it| (it.caller, it.no_answer));
         let all = under_way.chain(self.queue.drain(..).map(|it| (it.caller, CallError::Stopped)));
         self.finished.extend(all.map(|(caller, why)| (caller, Err(Failure::Local(why)))));

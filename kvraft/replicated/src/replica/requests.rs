@@ -153,6 +153,10 @@ pub struct Requests<M: Machine> {
     long_saves: LongSaves,
     comparison: Comparison,
     duties: Duties,
+    /// Whether the state is unused, and below the program's level. Calls then wait for an upgrade
+    /// that was asked for, or they would get the rules of a version that never ran here. With a
+    /// used state they must not wait, because a rolling upgrade can take long.
+    is_new_below_level: bool,
     stops_in_minority: bool,
     has_ended: bool,
     /// The servers with which the cluster has begun.
@@ -174,6 +178,7 @@ impl<M: Machine> Requests<M> {
             long_saves: LongSaves::default(),
             comparison: Comparison::default(),
             duties: Duties::new(settings.time_of_day),
+            is_new_below_level: M::LEVEL != 0,
             stops_in_minority: settings.stops_in_minority,
             has_ended: false,
             founders: Vec::new(),
@@ -195,11 +200,12 @@ impl<M: Machine> Requests<M> {
                 Request::Operation { op, once, caller, permit } => {
                     let waiter =
                         Waiter::Operation { caller, has_id: once.is_some(), _permit: permit };
-                    self.calls.add(op, once, waiter, now);
+                    self.calls.add_or_hold(op, once, waiter, now);
                 }
                 Request::Read(read) => self.reads.add(read),
                 Request::Upgrade(read) => {
                     self.duties.want_level(now);
+                    self.calls.is_holding = self.is_new_below_level;
                     self.reads.add(read);
                 }
             }
@@ -226,6 +232,10 @@ impl<M: Machine> Requests<M> {
         self.commits.advance(server, cx);
         self.long_saves.advance(server, cx.now);
         let service = server.server().service().service();
+        if !service.is_unused || service.now().level >= M::LEVEL {
+            self.is_new_below_level = false;
+            self.calls.is_holding = false;
+        }
         let fencing_token = self.reads.waits_to_lead();
         let needs = Needs { format_2: fencing_token || service.has_tables(), fencing_token };
         let changes = service.changes;

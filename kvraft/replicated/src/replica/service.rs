@@ -48,6 +48,8 @@ pub struct MachineService<M> {
     deadline: Option<Duration>,
     /// Grows whenever the machine or the cursors may have changed.
     pub changes: u64,
+    /// Whether the machine has neither done an operation nor come from a snapshot.
+    pub is_unused: bool,
     fault: Option<String>,
     pub digests: OwnDigests,
     pub snapshots: Snapshots,
@@ -74,6 +76,7 @@ impl<M: Machine> MachineService<M> {
             machine,
             position,
             changes: 0,
+            is_unused: true,
             fault: None,
             digests: OwnDigests::default(),
             snapshots: Snapshots::default(),
@@ -148,6 +151,7 @@ impl<M: Machine> MachineService<M> {
         };
         self.advance(stamp);
         self.raise_level(level);
+        self.is_unused = false;
         let reply = self.machine.apply(&op, self.now());
         self.on_change();
         self.digests.on_reply(self.position.index, &reply);

@@ -12,6 +12,7 @@ mod cluster;
 mod conditions;
 mod differences;
 mod fees;
+mod first_calls;
 mod flags;
 mod guide;
 #[path = "../../examples/ledger/ledger.rs"]

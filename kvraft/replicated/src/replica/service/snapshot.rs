@@ -224,6 +224,7 @@ impl<M: Machine> MachineService<M> {
             self.snapshots.has_tables = true;
         }
         self.position = position;
+        self.is_unused = false;
         self.digests.on_load(&mut self.garbage);
         self.finish_loading()
     }
