@@ -66,6 +66,7 @@ pub struct Simulation<M: Machine> {
     /// The versions from which the servers are upgraded, from the first one on.
     earlier: Vec<Rc<dyn AnyVersion>>,
     replaces_servers: bool,
+    starts_upgraded: bool,
 }
 
 /// What has happened in the runs of all seeds. Assert on it to see that a test does enough.
@@ -116,7 +117,7 @@ impl<M: Testable> Simulation<M> {
             checks: Vec::new(),
             upgrade_checks: Vec::new(),
         };
-        Self { version, earlier: Vec::new(), replaces_servers: false }
+        Self { version, earlier: Vec::new(), replaces_servers: false, starts_upgraded: false }
     }
 
     /// Adds clients, each with its own clone of `next`. That gets the reply to the client's last
@@ -164,13 +165,22 @@ impl<M: Testable> Simulation<M> {
     /// reached. Its clients use the servers of that version, and of later ones. States of different
     /// versions are compared as real servers compare them.
     pub fn upgrade_to<N: Testable>(self, next: Simulation<N>) -> Simulation<N> {
-        let Test { mut versions, replaces_servers } = self.test();
+        let Test { mut versions, replaces_servers, starts_upgraded } = self.test();
         versions.extend(next.earlier);
         Simulation {
             version: next.version,
             earlier: versions,
             replaces_servers: replaces_servers || next.replaces_servers,
+            starts_upgraded: starts_upgraded || next.starts_upgraded,
         }
+    }
+
+    /// Raises the state to the [level](Machine::LEVEL) of the first version before clients and
+    /// faults begin. Use it if your cluster has that level, and the next version drops the fields
+    /// or the rules of lower levels. Added after version 0.5.0.
+    pub fn start_upgraded(mut self) -> Self {
+        self.starts_upgraded = true;
+        self
     }
 
     /// Replaces one server in each run by a new one, during the faults. In half of the runs, the
@@ -205,7 +215,11 @@ impl<M: Testable> Simulation<M> {
     fn test(&self) -> Test {
         let mut versions = self.earlier.clone();
         versions.push(Rc::new(self.version.clone()));
-        Test { versions, replaces_servers: self.replaces_servers }
+        Test {
+            versions,
+            replaces_servers: self.replaces_servers,
+            starts_upgraded: self.starts_upgraded,
+        }
     }
 }
 
@@ -256,6 +270,7 @@ impl<M: Machine> Debug for Simulation<M> {
             .field("checks", &checks.iter().map(|(name, _)| name).collect::<Vec<_>>())
             .field("earlier_versions", &self.earlier.len())
             .field("replaces_servers", &self.replaces_servers)
+            .field("starts_upgraded", &self.starts_upgraded)
             .finish_non_exhaustive()
     }
 }

@@ -30,6 +30,7 @@ pub struct Test {
     /// From the first to the last.
     pub versions: Vec<Rc<dyn AnyVersion>>,
     pub replaces_servers: bool,
+    pub starts_upgraded: bool,
 }
 
 /// Why a run has failed.
@@ -73,7 +74,11 @@ impl Test {
         let mut history = History::default();
         let result = catch_unwind(AssertUnwindSafe(|| {
             self.compare_initial_states()?;
-            Run::new(self, &mut world, &mut history, totals).run_phases(&mut world, plan)
+            let mut run = Run::new(self, &mut world, &mut history, totals);
+            if self.starts_upgraded {
+                run.raise_level(&mut world)?;
+            }
+            run.run_phases(&mut world, plan)
         }));
         let is_panic = result.is_err();
         let result =
@@ -160,7 +165,7 @@ impl<'a> Run<'a> {
         Self {
             operator: Operator::new(world, &test.versions, test.replaces_servers),
             clients,
-            may_begin: true,
+            may_begin: false,
             history,
             calls: 0,
             seen: 0,
@@ -170,6 +175,7 @@ impl<'a> Run<'a> {
     }
 
     fn run_phases(&mut self, world: &mut World<Node>, plan: &Plan) -> Result<(), String> {
+        self.may_begin = true;
         plan.run(world, END_OF_FAULTS, |world| self.on_event(world))?;
         world.end_faults(Network::reliable());
         self.may_begin = false;

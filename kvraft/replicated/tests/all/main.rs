@@ -11,6 +11,7 @@ mod clients;
 mod cluster;
 mod conditions;
 mod differences;
+mod dropped_field;
 mod fees;
 mod first_calls;
 mod flags;
