@@ -3,6 +3,7 @@
 pub(crate) mod access;
 pub(crate) mod admin;
 mod advice;
+mod backlogs;
 pub(crate) mod builder;
 mod commits;
 mod comparison;
@@ -36,6 +37,7 @@ use crate::host::program::Program;
 use crate::host::protocol::Server;
 use crate::host::thread::{IS_SERVER, ServerThread};
 use access::Access;
+use backlogs::Backlogs;
 use error::{Error, ServerError};
 use labrpc::Instant;
 use machine::{At, Machine};
@@ -70,6 +72,7 @@ struct Shared<M: Machine> {
     woken: Woken,
     status: SharedStatus,
     metrics: Published,
+    backlogs: Backlogs<M>,
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "callers make an operation for each call")]
@@ -89,6 +92,7 @@ impl<M: Machine> Replica<M> {
             woken: Woken::default(),
             status: SharedStatus::new(requests.status.clone()),
             metrics: prepared.figures.published.clone(),
+            backlogs: Backlogs::new(),
         });
         let mut program = MachineProgram { shared: Arc::clone(&shared), requests };
         let (inbox, woken) = (Arc::clone(&shared.inbox), shared.woken.clone());

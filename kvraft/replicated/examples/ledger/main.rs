@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Sends the journal to an outside system. Returns when the server has ended.
 fn deliver(server: &Replica<Ledger>) {
-    let feed = server.feed("warehouse", |ledger| &ledger.journal);
+    let feed = server.feed("warehouse", |ledger| &ledger.journal).announce_leaders();
     while let Ok(batch) = feed.next().wait() {
         if send_to_warehouse(&batch).is_ok() {
             // After an error, this leader or the next one gets the rows again.

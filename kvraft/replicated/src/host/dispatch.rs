@@ -116,6 +116,11 @@ pub trait Dispatch<S: Service> {
         Vec::new()
     }
 
+    /// Returns the metrics that `INFO` lacks, in the text format of Prometheus.
+    fn labelled_metrics(&self, _server: &Server<S>) -> String {
+        String::new()
+    }
+
     /// See [`runtime::internal::Extension::work`].
     fn work(&mut self, _server: &Server<S>, _work: Work<'_>) -> bool {
         false

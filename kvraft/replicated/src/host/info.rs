@@ -223,6 +223,7 @@ impl<S: Service> NodeView<'_, S> {
                  kvraft_{name}{suffix} {value}\n"
             );
         }
+        text += &self.dispatch.labelled_metrics(self.server);
         let latencies = &self.figures.answered;
         let name = "kvraft_latency_seconds";
         let _ = write!(

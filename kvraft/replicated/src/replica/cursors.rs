@@ -16,7 +16,7 @@ pub struct Cursors {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Cursor {
-    /// The encoded key of the last row that is delivered.
+    /// The encoded key of the last row that is delivered. Empty if the feed begins again.
     pub key: Bytes,
     /// How often the cursor has moved.
     pub moves: u64,

@@ -1,5 +1,6 @@
 //! Delivers the new rows of a table to an outside system.
 
+use super::backlogs::{Backlog, MAX_COUNTED};
 use super::cursors::{Cursor, CursorMove};
 use super::error::Error;
 use super::machine::Machine;
@@ -12,10 +13,12 @@ use super::{Replica, Shared};
 use crate::Table;
 use crate::host::thread::lock;
 use crate::state::cbor::{self, STATE_DEPTH};
+use labgob::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
 use std::ops::Bound;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 const LOG: &str = "replicated::feeds";
@@ -59,7 +62,12 @@ impl<M: Machine> Replica<M> {
     ) -> Feed<M, K, V> {
         let source =
             Source { name: name.into(), select: Box::new(select), missed: Mutex::default() };
-        Feed { server: Arc::clone(&self.shared), source: Arc::new(source), limit: DEFAULT_LIMIT }
+        Feed {
+            server: Arc::clone(&self.shared),
+            source: Arc::new(source),
+            limit: DEFAULT_LIMIT,
+            announced: None,
+        }
     }
 }
 
@@ -92,6 +100,8 @@ pub struct Feed<M: Machine, K, V> {
     server: Arc<Shared<M>>,
     source: Arc<Source<M, K, V>>,
     limit: usize,
+    /// The highest token of a batch that is done, if the feed announces leaders.
+    announced: Option<Arc<AtomicU64>>,
 }
 
 type Select<M, K, V> = Box<dyn Fn(&M) -> &Table<K, V> + Send + Sync>;
@@ -142,12 +152,24 @@ where
         Self { limit: rows.max(1), ..self }
     }
 
+    /// Gives each leader a batch at once, which is empty if no rows wait. So the outside system
+    /// learns the new [token](Batch::fencing_token) and the [cursor](Batch::after) without a new
+    /// row, and can drop the rows that a restore has lost.
+    ///
+    /// This feed and its clones remember that the batch is done, so make the feed outside of your
+    /// loop. Added after version 0.5.0.
+    #[must_use]
+    pub fn announce_leaders(self) -> Self {
+        Self { announced: Some(Arc::default()), ..self }
+    }
+
     /// Waits until this server leads and the table has rows after the cursor, without a timeout.
     /// It returns the same rows again until a batch is [done](Batch::done).
     ///
     /// # Errors
     /// If the server has ended, if `select` panics, or if the cursor isn't a key of this table.
     pub fn next(&self) -> Pending<Batch<M, K, V>> {
+        self.server.backlogs.add(&self.source.name, self.source.clone());
         let feed = self.clone();
         self.server.read(ReadKind::AsLeader, move |state| feed.batch(state.service()).transpose())
     }
@@ -164,21 +186,43 @@ where
         let Some(leadership) = Leadership::of(service) else { return Ok(None) };
         let table = (self.source.select)(&service.machine);
         let (after, moves) = self.source.cursor(service)?;
-        let range = (after.as_ref().map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
-        let rows: Vec<_> = table.shared_rows(&range).take(self.limit).cloned().collect();
-        let Some((last, _)) = rows.last() else {
+        let rows: Vec<_> =
+            table.shared_rows(&keys_after(after.as_ref())).take(self.limit).cloned().collect();
+        let must_announce =
+            self.announced.as_ref().is_some_and(|it| it.load(Relaxed) < leadership.fencing_token);
+        if rows.is_empty() && !must_announce {
             let Source { name, missed, .. } = &*self.source;
             lock(missed).on_no_rows(name, (leadership.term, moves), table.inserts);
             return Ok(None);
-        };
-        let to = Cursor { key: ops::encode(last).map_err(Error::BadState)?, moves: moves + 1 };
+        }
+        let to = Cursor { key: encode_key(rows.last().map(|(key, _)| key))?, moves: moves + 1 };
         Ok(Some(Batch {
             server: Arc::clone(&self.server),
             rows,
             after,
             fencing_token: leadership.fencing_token,
+            announced: self.announced.clone(),
             done: CursorMove { feed: self.source.name.clone(), term: leadership.term, to },
         }))
+    }
+}
+
+fn keys_after<K>(cursor: Option<&K>) -> (Bound<&K>, Bound<&K>) {
+    (cursor.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded)
+}
+
+fn encode_key<K: Serialize>(key: Option<&K>) -> Result<Bytes, Error> {
+    match key {
+        Some(key) => ops::encode(key).map_err(Error::BadState),
+        None => Ok(Bytes::default()),
+    }
+}
+
+impl<M: Machine, K: Ord + DeserializeOwned, V> Backlog<M> for Source<M, K, V> {
+    fn waiting_rows(&self, service: &MachineService<M>) -> Option<usize> {
+        let (after, _) = self.cursor(service).ok()?;
+        let table = (self.select)(&service.machine);
+        Some(table.shared_rows(&keys_after(after.as_ref())).take(MAX_COUNTED).count())
     }
 }
 
@@ -189,6 +233,9 @@ impl<M: Machine, K: DeserializeOwned, V> Source<M, K, V> {
         let Some(Cursor { key, moves }) = service.cursors().and_then(|it| it.of(name)) else {
             return Ok((None, 0));
         };
+        if key.is_empty() {
+            return Ok((None, *moves));
+        }
         match cbor::decode(key, STATE_DEPTH) {
             Ok(key) => Ok((Some(key), *moves)),
             Err(why) => Err(Error::BadState(format!(
@@ -201,7 +248,12 @@ impl<M: Machine, K: DeserializeOwned, V> Source<M, K, V> {
 
 impl<M: Machine, K, V> Clone for Feed<M, K, V> {
     fn clone(&self) -> Self {
-        Self { server: Arc::clone(&self.server), source: Arc::clone(&self.source), ..*self }
+        Self {
+            server: Arc::clone(&self.server),
+            source: Arc::clone(&self.source),
+            limit: self.limit,
+            announced: self.announced.clone(),
+        }
     }
 }
 
@@ -211,13 +263,15 @@ impl<M: Machine, K, V> fmt::Debug for Feed<M, K, V> {
     }
 }
 
-/// Rows that a [`Feed`] has to deliver. There is at least one.
+/// Rows that a [`Feed`] has to deliver. There is at least one, unless the feed
+/// [announces leaders](Feed::announce_leaders).
 #[must_use = "the feed returns these rows again until they are `done`"]
 pub struct Batch<M: Machine, K, V> {
     server: Arc<Shared<M>>,
     rows: Vec<(K, Arc<V>)>,
     after: Option<K>,
     fencing_token: u64,
+    announced: Option<Arc<AtomicU64>>,
     done: CursorMove,
 }
 
@@ -241,6 +295,35 @@ impl<M: Machine, K, V> Batch<M, K, V> {
     /// Moves the cursor past these rows. Call it when the outside system has stored them. After an
     /// error, they may be delivered again.
     pub fn done(self) -> Pending<()> {
+        if let Some(announced) = &self.announced {
+            announced.fetch_max(self.fencing_token, Relaxed);
+        }
+        if !self.rows.is_empty() {
+            return self.move_cursor();
+        }
+        let (promise, pending) = Pending::new();
+        let _ = promise.send(Ok(()));
+        pending
+    }
+
+    /// Moves the cursor to any key, or before the first row for `None`. Call it in place of
+    /// [`done`](Batch::done) if the outside system has lost rows, or has later ones already. Like
+    /// `done`, it does nothing if another batch has moved the cursor meanwhile.
+    ///
+    /// Added after version 0.5.0, whose feeds fail with [`Error::BadState`] while a cursor is back
+    /// at `None`.
+    pub fn resume_after(mut self, key: Option<&K>) -> Pending<()>
+    where
+        K: Serialize,
+    {
+        self.done.to.key = match encode_key(key) {
+            Ok(key) => key,
+            Err(error) => return Pending::failed(error),
+        };
+        self.move_cursor()
+    }
+
+    fn move_cursor(self) -> Pending<()> {
         let op = Op::MoveCursor(Box::new(self.done));
         self.server.send(labgob::encoded_len(&op), |permit| Request::move_cursor(op, permit))
     }

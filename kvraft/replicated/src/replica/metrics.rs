@@ -20,6 +20,14 @@ impl<M: Machine> Dispatch<MachineService<M>> for WithMetrics<M> {
         self.0.woken.next_wakeup()
     }
 
+    fn labelled_metrics(&self, server: &Server<MachineService<M>>) -> String {
+        let replica = server.server();
+        if !replica.has_state() || replica.is_loading() || replica.has_stopped() {
+            return String::new();
+        }
+        self.0.backlogs.metrics(replica.service().service())
+    }
+
     #[rustfmt::skip]
     fn figures(&self, _: &Server<MachineService<M>>, section: Section) -> Vec<Figure> {
         if section != Section::Raft {

@@ -12,6 +12,7 @@ mod cluster;
 mod conditions;
 mod differences;
 mod dropped_field;
+mod feeds;
 mod fees;
 mod first_calls;
 mod flags;

@@ -7,12 +7,12 @@ use replicated::testing::Simulation;
 use replicated::{Admin, Batch, Error, Feed, Replica, View};
 use std::time::Duration;
 
-fn start(cluster: &Cluster, id: usize) -> Replica<Ledger> {
+pub fn start(cluster: &Cluster, id: usize) -> Replica<Ledger> {
     cluster.builder(id).start(Ledger::default()).unwrap()
 }
 
 /// Adds transfers of a kilobyte.
-fn transfer(server: &Replica<Ledger>, count: usize) {
+pub fn transfer(server: &Replica<Ledger>, count: usize) {
     for account in [BANK, 1] {
         let _ = get(server.call(Op::Open { account, owner: String::new() }));
     }
@@ -26,11 +26,11 @@ fn transfer(server: &Replica<Ledger>, count: usize) {
     }
 }
 
-fn journal(server: &Replica<Ledger>) -> Feed<Ledger, u64, Transfer> {
+pub fn journal(server: &Replica<Ledger>) -> Feed<Ledger, u64, Transfer> {
     server.feed("journal", |it| &it.journal)
 }
 
-fn keys(batch: &Batch<Ledger, u64, Transfer>) -> Vec<u64> {
+pub fn keys(batch: &Batch<Ledger, u64, Transfer>) -> Vec<u64> {
     batch.iter().map(|(key, _)| *key).collect()
 }
 
