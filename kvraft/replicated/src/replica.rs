@@ -143,7 +143,8 @@ impl<M: Machine> Replica<M> {
 
     /// Does an operation, unless one with this id is done already: then returns the reply of that
     /// one. So after any error, the call can be repeated, at any server. If that operation
-    /// certainly differs from this one, the result is [`Error::ReusedId`].
+    /// certainly differs from this one, the result is [`Error::ReusedId`]. The order of a list
+    /// doesn't count, and a `Vec<u8>` is a list unless it has `serde_bytes`.
     ///
     /// The servers remember an id at least for 65,536 later calls of any kind, and its reply until
     /// theirs have 6 MiB, with 64 bytes more for each. After that, the result is

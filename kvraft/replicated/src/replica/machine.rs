@@ -24,7 +24,7 @@ use std::time::Duration;
 ///
 /// impl Machine for Lock {
 ///     type Op = ();
-///     /// A number that is higher for each holder.
+///     /// A number that names the holder in this cluster.
 ///     type Reply = Option<u64>;
 ///
 ///     fn apply(&mut self, (): &(), at: At) -> Option<u64> {
@@ -104,8 +104,12 @@ pub trait Machine: Serialize + DeserializeOwned + Send + 'static {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[non_exhaustive]
 pub struct At {
-    /// The place in the log. It is higher for each operation, with gaps, so it can be an id or a
-    /// fencing token. An [expiry](Machine::expire) can have the index of the operation after it.
+    /// The place in the log. It is higher for each operation, with gaps, so it can be a key in the
+    /// state. An [expiry](Machine::expire) can have the index of the operation after it.
+    ///
+    /// A [restored](crate::restore) cluster uses the indexes after its backup again. So an id or a
+    /// fencing token for an outside system needs a pair: the [leader's token](crate::Leadership),
+    /// and then the index of an operation that it has [called](crate::Replica::call_as_leader).
     pub index: u64,
     /// The time of the cluster, which began at zero. It never goes back, and stands still while no
     /// server leads. So a deadline can come late, but not early.

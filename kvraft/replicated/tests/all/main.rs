@@ -17,6 +17,7 @@ mod fees;
 mod first_calls;
 mod flags;
 mod guide;
+mod ids;
 #[path = "../../examples/ledger/ledger.rs"]
 mod ledger;
 mod liveness;
