@@ -2,8 +2,11 @@
 //!
 //! The servers run the code of a [`Replica`](crate::Replica), with simulated disks, network and
 //! clocks. A seed decides every fault, so a failure can be repeated.
+//!
+//! Feeds and the tasks of a program aren't simulated. Test them on a [`LocalCluster`].
 
 mod history;
+mod local;
 mod node;
 mod observed;
 mod operator;
@@ -13,6 +16,7 @@ mod version;
 
 /// Random numbers that are the same for a seed.
 pub use labrpc::Rng;
+pub use local::LocalCluster;
 
 use crate::Machine;
 use labrpc::{Plan, Trace};

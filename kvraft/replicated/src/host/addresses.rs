@@ -13,7 +13,7 @@ use std::time::Duration;
 const LOG: &str = "kvraft_server::serve::addresses";
 
 /// The port for other servers is this much higher than the port for clients.
-const SERVER_PORT_OFFSET: u16 = 10_000;
+pub(crate) const SERVER_PORT_OFFSET: u16 = 10_000;
 
 /// How long a server waits at its start until host names are found. Then it goes on without them,
 /// and looks them up again while it runs.

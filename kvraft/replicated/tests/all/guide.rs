@@ -9,12 +9,13 @@ const QUEUE: [&str; 2] = [
     include_str!("../../examples/queue/src/lib.rs"),
     include_str!("../../examples/queue/src/main.rs"),
 ];
-const OTHERS: [&str; 6] = [
+const OTHERS: [&str; 7] = [
     include_str!("../../examples/counter.rs"),
     include_str!("../../examples/queue/tests/simulated.rs"),
     include_str!("../../examples/ledger/ledger.rs"),
     include_str!("../../examples/ledger/main.rs"),
     include_str!("fees.rs"),
+    include_str!("local.rs"),
     include_str!("dropped_field.rs"),
 ];
 

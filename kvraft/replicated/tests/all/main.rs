@@ -21,6 +21,7 @@ mod ids;
 #[path = "../../examples/ledger/ledger.rs"]
 mod ledger;
 mod liveness;
+mod local;
 mod logs;
 mod members;
 mod replica;
