@@ -15,7 +15,7 @@ These pages are in the folder `docs` of this package's repository.
 | adding, replacing and removing servers | `operate/MEMBERS.md` |
 | lost and damaged disks, a lost majority | `operate/RECOVERY.md` |
 | the web page of a simulated run | `learn/TRACES.md` |
-| a `Service` with its own protocol | `embed/PRODUCTION.md` |
+| a `Service` with its own protocol | `embed/SERVICE.md` |
 | measurements | `internals/PERFORMANCE.md` |
 "]
 
