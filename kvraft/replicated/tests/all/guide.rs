@@ -53,6 +53,13 @@ fn the_guide_quotes_its_examples() {
     assert!(QUEUE.concat().lines().count() <= 150);
 }
 
+#[test]
+fn the_page_on_clients_quotes_its_examples() {
+    let page = include_str!("../../../../docs/embed/CLIENTS.md");
+    assert!(page.contains(include_str!("../../examples/clerk.rs")));
+    assert!(page.contains(include_str!("../../examples/tickets.rs")));
+}
+
 /// A link to a file leads nowhere in the package's documentation.
 #[test]
 fn each_link_to_another_page_has_a_target_in_the_documentation() {
