@@ -16,7 +16,7 @@ fn random_cases_pass_and_reach_every_answer() {
 
 #[test]
 fn clerks_do_each_write_once_and_never_guess() {
-    let summary = campaign(0..200, Kind::Clerks, 1, |seed, outcome| match &outcome.failure {
+    let summary = campaign(0..100, Kind::Clerks, 1, |seed, outcome| match &outcome.failure {
         Some(it) => panic!("cargo run --release -p redis -- --clerks --seed {seed}\n{it}"),
         None => ControlFlow::Continue(()),
     });

@@ -112,8 +112,9 @@ impl Calls {
     pub fn on_error(&mut self, tag: u64, verdict: Verdict, text: &str, now: Instant) {
         let Some(call) = self.all.get_mut(&tag) else { return };
         // A script can write, and then return any error.
-        let may_have_run = call.request.effect == Effect::Script && !text.starts_with("NOSCRIPT");
-        let has_earlier_copy = call.open_copies > 1;
+        let may_have_run = call.request.effect == Effect::Script
+            && verdict != Verdict::NoSession
+            && !text.starts_with("NOSCRIPT");
         let leaves_doubt =
             matches!(verdict, Verdict::NoAnswer | Verdict::Forgotten | Verdict::BadReply);
         if !leaves_doubt && !may_have_run {
@@ -121,13 +122,12 @@ impl Calls {
         }
         let kind = match verdict {
             Verdict::NotNow | Verdict::NoAnswer => return self.repeat(tag, text, now + PAUSE),
-            Verdict::NoRoom if has_earlier_copy => return self.repeat(tag, text, now + PAUSE),
             Verdict::NoSession if call.id.is_some() && call.open_copies == 0 => {
                 call.request.effect = Effect::Unrepeatable;
                 self.free_sessions.extend(call.id.take());
                 return self.repeat(tag, text, now);
             }
-            Verdict::NoRoom | Verdict::NoSession | Verdict::Refused => ErrorKind::Refused,
+            Verdict::NoSession | Verdict::Refused => ErrorKind::Refused,
             Verdict::Forgotten => ErrorKind::Forgotten,
             Verdict::BadReply => ErrorKind::BadReply,
         };

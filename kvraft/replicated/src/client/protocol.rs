@@ -144,8 +144,6 @@ pub enum Verdict {
     NoAnswer,
     /// It may be done, and no copy can find that out.
     Forgotten,
-    /// It wasn't done for lack of room. Its session doesn't record that.
-    NoRoom,
     /// It wasn't done, because it can't have a session.
     NoSession,
     /// It is done, but its reply can't be sent.
@@ -157,7 +155,7 @@ impl Verdict {
     /// Several errors share a code. Servers of all versions begin them with the same words, so
     /// these words are part of the protocol.
     pub fn of(error: &str) -> Self {
-        const BEGINNINGS: [(&str, Verdict); 12] = [
+        const BEGINNINGS: [(&str, Verdict); 11] = [
             (FORGOTTEN, Verdict::Forgotten),
             ("ERR the session has already done", Verdict::Forgotten),
             ("UNKNOWN outcome", Verdict::NoAnswer),
@@ -166,7 +164,6 @@ impl Verdict {
             ("ERR the store has just got groups", Verdict::NotNow),
             ("ERR max number of clients", Verdict::NotNow),
             ("OOM command not allowed: the clients", Verdict::NotNow),
-            ("OOM command not allowed", Verdict::NoRoom),
             ("ERR ONCE is only for writes", Verdict::NoSession),
             ("ERR with groups,", Verdict::NoSession),
             ("BADREPLY", Verdict::BadReply),

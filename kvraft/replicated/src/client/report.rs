@@ -25,9 +25,9 @@ pub struct Report {
 impl Report {
     /// Returns `None` if the replies aren't those of a server of this workspace.
     pub fn parse(info: &Value, session: &Value, asked_at: Instant) -> Option<Self> {
-        let info = info.as_str()?;
-        let field =
-            |name: &str| info.lines().find_map(|it| it.strip_prefix(name)?.strip_prefix(':'));
+        let lines = info.as_str()?.lines();
+        let fields: Vec<_> = lines.filter_map(|line| line.split_once(':')).collect();
+        let field = |name: &str| fields.iter().find(|it| it.0 == name).map(|it| it.1);
         let number = |name| field(name)?.parse::<u64>().ok();
         let list = |name| field(name).unwrap_or_default().split(',');
         let session = session.as_str().and_then(|it| it.parse::<SessionId>().ok());

@@ -174,7 +174,7 @@ impl<'a> Run<'a> {
         self.caller.advance(&mut self.wires, now);
         let has_reason = |error: &Error| match error.kind() {
             ErrorKind::Unavailable => self.timeout < LONG_TIMEOUT,
-            _ => error.message().starts_with("OOM") && !error.may_be_done(),
+            _ => error.message().starts_with("OOM"),
         };
         for (number, result) in self.results.1.try_iter() {
             let (outcome, count) = match result {

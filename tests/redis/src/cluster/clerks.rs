@@ -16,8 +16,9 @@ const ANSWERED: &str = "a clerk gets its reply";
 const NOT_DONE: &str = "a clerk says that nothing was done";
 const TIMED_OUT: &str = "a write of a clerk times out, and may be done";
 const FORGOTTEN: &str = "a write of a clerk is forgotten, and may be done";
+const NO_ROOM: &str = "a write of a clerk lacks room, and may be done";
 
-pub const CLERK_EVENTS: [&str; 4] = [ANSWERED, NOT_DONE, TIMED_OUT, FORGOTTEN];
+pub const CLERK_EVENTS: [&str; 5] = [ANSWERED, NOT_DONE, TIMED_OUT, FORGOTTEN, NO_ROOM];
 
 /// A clerk with this timeout outlasts all faults.
 const LONG_TIMEOUT_MS: u64 = 100_000;
@@ -194,11 +195,8 @@ impl Clerk {
         let may_move = !case.changes.is_empty();
         let (has_reason, event) = match error.kind() {
             ErrorKind::Forgotten => (may_forget || may_move, FORGOTTEN),
-            ErrorKind::Unavailable => {
-                let may_stay_full = limits.max_data.is_some() || limits.max_input.is_some();
-                (self.timeout_ms < LONG_TIMEOUT_MS || may_stay_full, TIMED_OUT)
-            }
-            _ => (error.message().contains("OOM"), "a script of a clerk lacks room"),
+            ErrorKind::Unavailable => (self.timeout_ms < LONG_TIMEOUT_MS, TIMED_OUT),
+            _ => (error.message().contains("OOM"), NO_ROOM),
         };
         match (has_reason, error.may_be_done()) {
             (false, _) => Err(format!("a call fails without a reason: {error}")),
