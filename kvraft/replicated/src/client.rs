@@ -37,6 +37,8 @@ mod report;
 mod servers;
 #[cfg(test)]
 mod simulation;
+#[cfg(test)]
+mod tests;
 mod value;
 
 pub use builder::Builder;

@@ -3,7 +3,7 @@
 use super::calls::{Calls, OnResult};
 use super::connection::{Connection, Event};
 use super::error::{Error, ErrorKind};
-use super::protocol::{Effect, Request, Service, Settings, Verdict};
+use super::protocol::{Effect, Request, Settings, Verdict};
 use super::servers::Servers;
 use super::value::Value;
 use crate::host::Sockets;
@@ -59,8 +59,7 @@ impl Caller {
     }
 
     pub fn call(&mut self, request: Request, on_result: OnResult, now: Instant) {
-        let can_meet_move =
-            self.settings.service != Service::Machine && request.effect != Effect::Read;
+        let can_meet_move = request.effect != Effect::Read && self.servers.has_groups();
         if can_meet_move && now >= self.busy_at + MOVE_NOTICE {
             self.needs_report_since = now;
         }
@@ -103,7 +102,7 @@ impl Caller {
         if self.calls.next_deadline().is_some_and(|deadline| deadline <= now) {
             self.calls.fail_until(now, &self.timeout_error(now));
         }
-        self.close_useless(sockets, now);
+        self.review_connections(sockets, now);
         self.calls.resume(now);
         let interval = if self.servers.best(now).is_some() {
             self.send(sockets, now);
@@ -160,7 +159,11 @@ impl Caller {
             match event {
                 Event::Report(report) => self.servers.check(&report)?,
                 Event::Reply { tag, value: Value::Error(text) } => {
-                    let verdict = Verdict::of(&text);
+                    let mut verdict = Verdict::of(&text);
+                    // Only the first copy gets a reply that is too long to remember.
+                    if verdict == Verdict::Forgotten && self.has_hopeful_copy(tag, now) {
+                        verdict = Verdict::NoAnswer;
+                    }
                     self.calls.on_error(tag, verdict, &text, now);
                     if verdict == Verdict::Forgotten {
                         self.needs_report_since = now + MOVE_NOTICE;
@@ -192,41 +195,66 @@ impl Caller {
         }
     }
 
-    /// Closes the connections that no call needs, and those whose calls are better off elsewhere.
+    /// Returns for how long a connection may be silent although its server reports. The network can
+    /// drop a single connection.
+    fn silence_limit(&self) -> Duration {
+        (self.settings.timeout / 3).clamp(Duration::from_secs(2), Duration::from_secs(120))
+    }
+
+    /// Returns whether a copy of a call can still get its reply.
+    fn has_hopeful_copy(&self, tag: u64, now: Instant) -> bool {
+        let mut holders = self.connections.values().filter(|it| it.calls.contains(&tag));
+        holders.any(|it| now < it.active_at + self.silence_limit())
+    }
+
+    /// Closes the connections that no call needs, and repeats the calls of those that seem stuck.
     ///
-    /// Calls stay at a usable server although another one is better. Otherwise a long read would
-    /// never end:
+    /// Such a connection stays open, and the first reply counts. Otherwise a long call would never
+    /// end:
     ///
-    /// 1. The read keeps the leader busy. The client misses a report, and turns to a follower.
-    /// 2. The leader ends the first copy, and reports. The client turns back to it.
-    fn close_useless(&mut self, sockets: &mut dyn Sockets, now: Instant) {
+    /// 1. The call keeps its server busy, which misses a report. The client turns to another one.
+    /// 2. The first server has the reply, but no connection. The second server is busy in turn.
+    fn review_connections(&mut self, sockets: &mut dyn Sockets, now: Instant) {
         let best = self.servers.best(now).map(|it| &it.address);
-        // The network can drop one connection silently, while others to that server work.
-        let silence_limit =
-            (self.settings.timeout / 3).clamp(Duration::from_secs(2), Duration::from_secs(120));
-        let (mut useless, mut silent) = (Vec::new(), Vec::new());
+        let (mut useless, mut stuck) = (Vec::new(), Vec::new());
         for (&link, connection) in &self.connections {
             let silence = now.since(connection.active_at);
             let has_better = best.is_some_and(|best| *best != connection.address);
-            let is_useless = if connection.is_idle() {
-                silence >= if has_better { BUSY_INTERVAL } else { IDLE_LIMIT }
-            } else if silence >= silence_limit {
-                silent.push(link);
-                true
+            let is_needed = if connection.is_idle() {
+                !connection.is_stuck
+                    && silence < if has_better { BUSY_INTERVAL } else { IDLE_LIMIT }
+            } else if connection.is_ready() {
+                connection.calls.iter().any(|tag| self.calls.contains(*tag))
             } else {
-                let is_awaited = !connection.is_ready()
-                    || connection.calls.iter().any(|tag| self.calls.contains(*tag));
-                !is_awaited || has_better && !self.servers.is_usable(&connection.address, now)
+                !connection.is_stuck
             };
-            if is_useless {
+            if !is_needed {
                 useless.push(link);
+            } else if !connection.is_idle() && !connection.is_stuck {
+                let has_lost_server =
+                    has_better && !self.servers.is_usable(&connection.address, now);
+                if has_lost_server || silence >= self.silence_limit() {
+                    stuck.push(link);
+                }
             }
         }
-        for link in silent {
-            self.on_failure(link, &Error::new(ErrorKind::Unavailable, "it doesn't answer"), now);
-        }
         for link in useless {
-            self.close(link, "it doesn't answer", sockets, now);
+            self.connections.remove(&link);
+            sockets.close(link);
+        }
+        for link in stuck {
+            let connection = self.connections.get_mut(&link).expect("it is open");
+            connection.is_stuck = true;
+            for tag in &connection.calls {
+                self.calls.add_copy(*tag);
+            }
+            if self.servers.is_usable(&connection.address, now) {
+                self.on_failure(
+                    link,
+                    &Error::new(ErrorKind::Unavailable, "it doesn't answer"),
+                    now,
+                );
+            }
         }
     }
 
@@ -238,7 +266,10 @@ impl Caller {
         }
         let (service, writes) = (self.settings.service, self.servers.writes());
         let (mut ready, mut opening) = (0, 0);
-        for connection in self.connections.values_mut().filter(|it| it.address == server.address) {
+        for connection in self.connections.values_mut() {
+            if connection.is_stuck || connection.address != server.address {
+                continue;
+            }
             if !connection.is_ready() {
                 opening += 1;
                 continue;

@@ -14,7 +14,7 @@
 
 use super::connection::Connection;
 use super::error::{Error, ErrorKind};
-use super::protocol::{Effect, Request, Verdict, WriteId};
+use super::protocol::{Effect, NO_SCRIPT, Request, Verdict, WriteId};
 use super::value::Value;
 use kvraft::rsm::{ClientId, SessionId};
 use labrpc::{Instant, Rng};
@@ -111,12 +111,14 @@ impl Calls {
     /// Takes an error as the reply to a call.
     pub fn on_error(&mut self, tag: u64, verdict: Verdict, text: &str, now: Instant) {
         let Some(call) = self.all.get_mut(&tag) else { return };
-        // A script can write, and then return any error.
-        let may_have_run = call.request.effect == Effect::Script
-            && verdict != Verdict::NoSession
-            && !text.starts_with("NOSCRIPT");
+        // A script can write, and then return any error. `FLUSHALL` can fail between two groups.
+        let may_have_run = match call.request.effect {
+            Effect::Script => text != NO_SCRIPT,
+            Effect::Unrepeatable => verdict == Verdict::Refused && !text.starts_with("NOPERM"),
+            Effect::Read | Effect::Write => false,
+        };
         let leaves_doubt =
-            matches!(verdict, Verdict::NoAnswer | Verdict::Forgotten | Verdict::BadReply);
+            !matches!(verdict, Verdict::NotNow | Verdict::NoSession | Verdict::Refused);
         if !leaves_doubt && !may_have_run {
             call.open_copies -= 1;
         }
@@ -127,7 +129,7 @@ impl Calls {
                 self.free_sessions.extend(call.id.take());
                 return self.repeat(tag, text, now);
             }
-            Verdict::NoSession | Verdict::Refused => ErrorKind::Refused,
+            Verdict::NoSession | Verdict::PartlyDone | Verdict::Refused => ErrorKind::Refused,
             Verdict::Forgotten => ErrorKind::Forgotten,
             Verdict::BadReply => ErrorKind::BadReply,
         };
@@ -142,6 +144,13 @@ impl Calls {
             self.finish(tag, Err(Error::new(ErrorKind::Unavailable, message)));
         } else {
             self.paused.push_back((at, tag));
+        }
+    }
+
+    /// Sends a call again, if that is safe, while a copy still waits for its reply.
+    pub fn add_copy(&mut self, tag: u64) {
+        if self.all.get(&tag).is_some_and(|it| it.request.effect != Effect::Unrepeatable) {
+            self.queue.insert(tag);
         }
     }
 

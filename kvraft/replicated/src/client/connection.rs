@@ -15,6 +15,10 @@ use std::mem;
 /// The first byte of a TLS alert.
 const TLS_ALERT: u8 = 0x15;
 
+/// The memory for the reply to a call, and for any other reply, in bytes.
+const MAX_REPLY: usize = 2 << 30;
+const MAX_REPORT: usize = 1 << 20;
+
 pub struct Connection {
     /// Its number among the sockets.
     pub link: usize,
@@ -23,6 +27,8 @@ pub struct Connection {
     pub calls: VecDeque<u64>,
     /// When bytes have last passed, or when the wait for a reply has begun.
     pub active_at: Instant,
+    /// Whether its calls are also sent elsewhere. It gets no new ones.
+    pub is_stuck: bool,
     service: Service,
     stage: Stage,
     asked_at: Instant,
@@ -62,6 +68,7 @@ impl Connection {
             address: address.into(),
             calls: VecDeque::new(),
             active_at: now,
+            is_stuck: false,
             service: settings.service,
             stage: Stage::Login { replies },
             asked_at: now,
@@ -119,7 +126,7 @@ impl Connection {
 
     /// Returns the next thing that has arrived. After an error, the connection must be closed.
     pub fn next_event(&mut self) -> Result<Option<Event>, Error> {
-        while let Some(value) = self.decoder.next_reply().map_err(|why| explain_bytes(&why))? {
+        while let Some(value) = self.next_value()? {
             match (&mut self.stage, value) {
                 (Stage::Login { .. } | Stage::Info, Value::Error(text)) => {
                     return Err(explain_login(&text));
@@ -140,6 +147,20 @@ impl Connection {
             Some(why) => Err(explain_end(why)),
             None => Ok(None),
         }
+    }
+
+    fn next_value(&mut self) -> Result<Option<Value>, Error> {
+        let has_calls = !self.calls.is_empty();
+        let limit = if has_calls { MAX_REPLY } else { MAX_REPORT };
+        self.decoder.next_reply(limit).map_err(|why| match why {
+            Invalid::Start(TLS_ALERT) => {
+                Error::new(ErrorKind::Denied, "it uses TLS: give the client `certificates`")
+            }
+            Invalid::TooLarge if has_calls => {
+                Error::new(ErrorKind::BadReply, "a reply exceeds 2 GiB, or 1,000 levels of arrays")
+            }
+            _ => foreign(),
+        })
     }
 
     fn match_reply(&mut self, mut value: Value) -> Result<Event, Error> {
@@ -174,18 +195,6 @@ fn quote(error: &str) -> String {
 fn foreign() -> Error {
     let message = "it doesn't answer as kvraft 0.5.0 or a `Replica` does: check the port";
     Error::new(ErrorKind::WrongServer, message)
-}
-
-fn explain_bytes(why: &Invalid) -> Error {
-    match why {
-        Invalid::Start(TLS_ALERT) => {
-            Error::new(ErrorKind::Denied, "it uses TLS: give the client `certificates`")
-        }
-        Invalid::TooLarge => {
-            Error::new(ErrorKind::BadReply, "a reply exceeds 1 GiB, or 1,000 levels of arrays")
-        }
-        Invalid::Start(_) | Invalid::Syntax => foreign(),
-    }
 }
 
 fn explain_login(error: &str) -> Error {

@@ -7,6 +7,7 @@ use super::protocol::{Effect, Request, Settings};
 use super::value::Value;
 use crate::Pending;
 use crate::host::inbox::Inbox;
+use crate::host::thread::STACK_BYTES;
 use kvraft::rsm::internal::panic_text;
 use runtime::Stopper;
 use runtime::internal::Poller;
@@ -50,7 +51,11 @@ impl Driver {
                 on_result(Err(why.clone()));
             }
         };
-        thread::Builder::new().name("replicated-client".into()).spawn(work).map_err(stopped)?;
+        thread::Builder::new()
+            .name("client".into())
+            .stack_size(STACK_BYTES)
+            .spawn(work)
+            .map_err(stopped)?;
         Ok(driver)
     }
 
@@ -62,7 +67,7 @@ impl Driver {
     ) -> Pending<T, Error> {
         let Some(permit) = self.requests.permit(request.size()) else {
             let message =
-                "the calls that wait would exceed 100,000 or 256 MiB: begin fewer at once";
+                "a client holds at most 100,000 calls, or 256 MiB: send fewer or shorter ones";
             return Pending::failed(Error::new(ErrorKind::Busy, message));
         };
         let is_write = request.effect != Effect::Read;
@@ -73,6 +78,9 @@ impl Driver {
         let (promise, pending) = Pending::new();
         let on_result: OnResult = Box::new(move |result| {
             drop(permit);
+            let decode = |value| {
+                catch_unwind(|| decode(value)).unwrap_or_else(|it| Err(panic_text(&*it).into()))
+            };
             // The program may have dropped its side.
             let _ = promise.send(result.and_then(|value| decode(value).map_err(bad_reply)));
         });

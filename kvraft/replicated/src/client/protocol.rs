@@ -27,6 +27,8 @@ const MAX_STORE_CONNECTIONS: usize = 64;
 /// Begins the error for a session or a reply that the servers have dropped.
 pub const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes";
 
+pub const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Service {
     Store { database: u8 },
@@ -148,6 +150,8 @@ pub enum Verdict {
     NoSession,
     /// It is done, but its reply can't be sent.
     BadReply,
+    /// It has failed after some of its effects.
+    PartlyDone,
     Refused,
 }
 
@@ -168,6 +172,10 @@ impl Verdict {
             ("ERR with groups,", Verdict::NoSession),
             ("BADREPLY", Verdict::BadReply),
         ];
+        const PARTLY_DONE: [&str; 3] = ["values are set", "are deleted", "has its new TTL"];
+        if PARTLY_DONE.iter().any(|end| error.ends_with(end)) && !error.contains(". 0 of ") {
+            return Self::PartlyDone;
+        }
         if error.starts_with("NOPERM") && error.contains("the 'once' command") {
             return Self::NoSession;
         }

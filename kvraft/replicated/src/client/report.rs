@@ -11,7 +11,7 @@ pub struct Report {
     pub cluster: u64,
     /// The addresses of its cluster.
     members: Vec<String>,
-    group: Option<String>,
+    pub group: Option<String>,
     /// The servers of all groups of its store, as `group=address`. Version 0.5.0 names none.
     group_servers: Vec<String>,
     pub term: u64,

@@ -124,13 +124,16 @@ pub struct Servers {
     /// The id of the client's cluster, and those of the other groups of its store. Empty until the
     /// client has [chosen](Self::choose_cluster).
     clusters: BTreeSet<u64>,
+    /// The groups of these clusters. Another cluster with such a name is a restored copy.
+    groups: BTreeSet<String>,
     started_at: Instant,
 }
 
 impl Servers {
     pub fn new(settings: &Settings, now: Instant) -> Self {
         let clusters = settings.cluster.into_iter().collect();
-        let mut servers = Self { all: Vec::new(), given: 0, clusters, started_at: now };
+        let mut servers =
+            Self { all: Vec::new(), given: 0, clusters, groups: BTreeSet::new(), started_at: now };
         servers.add(&settings.servers);
         servers.given = servers.all.len();
         servers
@@ -173,8 +176,10 @@ impl Servers {
         }
         for report in self.all.iter().filter_map(Server::report) {
             let is_own = |it: &Report| self.clusters.contains(&it.cluster);
-            if !is_own(report) && self.reports().any(|it| is_own(it) && it.vouches_for(report)) {
+            let is_new_group = report.group.as_ref().is_some_and(|it| !self.groups.contains(it));
+            if is_new_group && self.reports().any(|it| is_own(it) && it.vouches_for(report)) {
                 self.clusters.insert(report.cluster);
+                self.groups.extend(report.group.clone());
             }
         }
         for place in 0..self.all.len() {
@@ -188,9 +193,15 @@ impl Servers {
     /// Returns the cluster of more than half of the user's addresses. An address that doesn't
     /// answer in time doesn't count.
     fn choose_cluster(&self, now: Instant) -> Option<u64> {
-        let voters = if self.has_tried_all(now) { self.reports().count() } else { self.given };
+        let denying = self.all.iter().filter(|it| it.refusal() == Some(ErrorKind::Denied));
+        let answering = self.reports().count() + denying.count();
+        let voters = if self.has_tried_all(now) { answering } else { self.given };
         let votes = |report: &Report| self.reports().filter(|it| report.vouches_for(it)).count();
         Some(self.reports().find(|it| 2 * votes(it) > voters)?.cluster)
+    }
+
+    pub fn has_groups(&self) -> bool {
+        !self.groups.is_empty()
     }
 
     fn has_tried_all(&self, now: Instant) -> bool {
@@ -283,6 +294,10 @@ impl Servers {
     /// Returns an error if no server can be used, and waiting doesn't help.
     pub fn refusal(&self, now: Instant) -> Option<Error> {
         let is_undecided = self.clusters.is_empty() && self.has_tried_all(now);
+        let refusals: Vec<_> = self.all.iter().filter_map(Server::refusal).collect();
+        if is_undecided && refusals.contains(&ErrorKind::Denied) {
+            return Some(Error::new(ErrorKind::Denied, self.describe(now)));
+        }
         if is_undecided && self.reports().next().is_some() {
             let describe =
                 |it: &Server| Some(format!("{} has the id {}", it.address, it.report()?.cluster));
@@ -293,9 +308,8 @@ impl Servers {
             );
             return Some(Error::new(ErrorKind::WrongServer, message));
         }
-        let kind = self.all.iter().find_map(Server::refusal)?;
-        let is_final = is_undecided || self.all.iter().all(|it| it.refusal().is_some());
-        is_final.then(|| Error::new(kind, self.describe(now)))
+        let kind = *refusals.first()?;
+        (refusals.len() == self.all.len()).then(|| Error::new(kind, self.describe(now)))
     }
 
     pub fn describe(&self, now: Instant) -> String {

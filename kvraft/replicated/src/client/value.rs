@@ -6,9 +6,6 @@ use std::fmt;
 /// How deeply arrays may be nested. Dropping a value takes stack for each level.
 const MAX_DEPTH: usize = 1_000;
 
-/// The length of a reply.
-const MAX_BYTES: usize = 1 << 30;
-
 /// How much memory for input is kept between replies.
 const KEPT_BYTES: usize = 64 << 10;
 
@@ -77,7 +74,7 @@ pub struct Decoder {
     searched: usize,
     /// The arrays that lack elements, the outermost first, each with its announced length.
     open: Vec<(Vec<Value>, usize)>,
-    /// The encoded size of `open`.
+    /// The memory of `open`.
     open_bytes: usize,
 }
 
@@ -97,7 +94,7 @@ impl Decoder {
     }
 
     /// Returns the next reply, or `None` if it is incomplete.
-    pub fn next_reply(&mut self) -> Result<Option<Value>, Invalid> {
+    pub fn next_reply(&mut self, max_bytes: usize) -> Result<Option<Value>, Invalid> {
         while let Some(item) = self.next_item()? {
             match item {
                 Item::Array { .. } if self.open.len() == MAX_DEPTH => {
@@ -111,7 +108,7 @@ impl Decoder {
                 }
             }
         }
-        if self.open_bytes + self.input.len() - self.start > MAX_BYTES {
+        if self.open_bytes + self.input.len() - self.start > max_bytes {
             return Err(Invalid::TooLarge);
         }
         Ok(None)
@@ -161,7 +158,7 @@ impl Decoder {
             }
         };
         self.start += end;
-        self.open_bytes += end;
+        self.open_bytes += end + size_of::<Value>();
         self.searched = 0;
         Ok(Some(item))
     }
@@ -175,7 +172,7 @@ mod tests {
         let (mut decoder, mut replies) = (Decoder::default(), Vec::new());
         for piece in bytes.chunks(piece) {
             decoder.receive(piece);
-            while let Some(reply) = decoder.next_reply()? {
+            while let Some(reply) = decoder.next_reply(1 << 20)? {
                 replies.push(reply);
             }
         }

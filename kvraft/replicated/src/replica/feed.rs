@@ -295,9 +295,7 @@ impl<M: Machine, K, V> Batch<M, K, V> {
     /// Moves the cursor past these rows. Call it when the outside system has stored them. After an
     /// error, they may be delivered again.
     pub fn done(self) -> Pending<()> {
-        if let Some(announced) = &self.announced {
-            announced.fetch_max(self.fencing_token, Relaxed);
-        }
+        self.end_announcement();
         if !self.rows.is_empty() {
             return self.move_cursor();
         }
@@ -320,7 +318,14 @@ impl<M: Machine, K, V> Batch<M, K, V> {
             Ok(key) => key,
             Err(error) => return Pending::failed(error),
         };
+        self.end_announcement();
         self.move_cursor()
+    }
+
+    fn end_announcement(&self) {
+        if let Some(announced) = &self.announced {
+            announced.fetch_max(self.fencing_token, Relaxed);
+        }
     }
 
     fn move_cursor(self) -> Pending<()> {

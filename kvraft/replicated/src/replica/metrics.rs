@@ -16,6 +16,10 @@ impl<M: Machine> Dispatch<MachineService<M>> for WithMetrics<M> {
         self.0.woken.take(clients);
     }
 
+    fn is_idle(&self) -> bool {
+        self.0.woken.next_wakeup().is_none()
+    }
+
     fn next_wakeup(&self) -> Option<labrpc::Instant> {
         self.0.woken.next_wakeup()
     }

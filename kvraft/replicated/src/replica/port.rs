@@ -111,6 +111,11 @@ impl<S: Service, M: Machine> Protocol<S> for Port<M> {
         self.calls.set_number(number);
     }
 
+    fn on_unsent(&mut self, bytes: usize, _: labrpc::Instant) -> bool {
+        self.calls.unsent = bytes;
+        true
+    }
+
     fn receive(&mut self, bytes: &[u8]) {
         self.parser.receive(bytes);
     }

@@ -17,8 +17,12 @@ use kvraft::rsm::internal::panic_text;
 use labrpc::Instant;
 use std::panic::catch_unwind;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Wake, Waker};
+
+/// Queries are refused while this many bytes wait for their connection. The client repeats them.
+const MAX_OUTPUT: usize = 32 << 20;
 
 /// Takes the requests for a server. A simulated server has no [`Inbox`].
 pub trait Intake<M: Machine>: Send + Sync {
@@ -73,13 +77,25 @@ pub struct RemoteCalls<M: Machine> {
     intake: Arc<dyn Intake<M>>,
     woken: Woken,
     waker: Waker,
+    /// The bytes that the socket hasn't taken.
+    pub unsent: usize,
+    /// The bytes that wait for the connection, with the answers that aren't written yet.
+    output: Arc<AtomicUsize>,
     /// With their tags.
     under_way: Vec<(i64, Pending<Reply>)>,
 }
 
 impl<M: Machine> RemoteCalls<M> {
     pub fn new(access: Access<M>, intake: Arc<dyn Intake<M>>, woken: Woken) -> Self {
-        Self { access, intake, woken, waker: Waker::noop().clone(), under_way: Vec::new() }
+        Self {
+            access,
+            intake,
+            woken,
+            waker: Waker::noop().clone(),
+            unsent: 0,
+            output: Arc::default(),
+            under_way: Vec::new(),
+        }
     }
 
     pub fn set_number(&mut self, number: usize) {
@@ -131,7 +147,17 @@ impl<M: Machine> RemoteCalls<M> {
         let Some(answer) = self.access.queries else {
             return Err("NOPERM the server's program doesn't use `Builder::serve_queries`".into());
         };
-        let look = move |state: &State<M>| Some(answer(&state.service().machine, &query));
+        let output = Arc::clone(&self.output);
+        let look = move |state: &State<M>| {
+            if output.load(Relaxed) > MAX_OUTPUT {
+                return Some(Err(Error::Busy));
+            }
+            let result = answer(&state.service().machine, &query);
+            if let Ok(Reply::Applied(bytes)) = &result {
+                output.fetch_add(bytes.len(), Relaxed);
+            }
+            Some(result)
+        };
         Ok(Request::read(ReadKind::Linearizable, look, permit))
     }
 
@@ -146,6 +172,7 @@ impl<M: Machine> RemoteCalls<M> {
             }
             false
         });
+        self.output.store(self.unsent + writer.output.len(), Relaxed);
     }
 }
 

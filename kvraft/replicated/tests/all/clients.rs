@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use std::fmt::Debug;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 /// The length of all texts so far.
@@ -150,4 +151,59 @@ fn another_cluster_at_the_address_gets_no_call() {
     let server = serve(cluster.builder(1).data(cluster.path(2)));
     refused(old.call("x".into()).wait(), ErrorKind::WrongServer, "another cluster");
     assert_eq!(get(server.read(|it| it.0)), 0);
+}
+
+/// Counts its queries, whose answers are long. Its replies can't be decoded without a panic.
+#[derive(Serialize, Deserialize)]
+struct Awkward;
+
+static QUERIES: AtomicUsize = AtomicUsize::new(0);
+
+#[derive(Debug, Serialize)]
+struct Explosive;
+
+impl<'de> Deserialize<'de> for Explosive {
+    fn deserialize<D: serde::Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
+        panic!("on purpose")
+    }
+}
+
+impl Machine for Awkward {
+    type Op = ();
+    type Reply = Explosive;
+
+    fn apply(&mut self, (): &(), _: At) -> Explosive {
+        Explosive
+    }
+}
+
+impl Queryable for Awkward {
+    type Query = ();
+    type Answer = String;
+
+    fn query(&self, (): &()) -> String {
+        QUERIES.fetch_add(1, Relaxed);
+        "x".repeat(4_000_000)
+    }
+}
+
+#[test]
+fn a_reply_that_panics_fails_only_its_call() {
+    let cluster = Cluster::new(1);
+    let _server = cluster.builder(1).serve_calls().start(Awkward).unwrap();
+    let client = Client::<Awkward>::builder(&cluster.peers).timeout(LONG).connect().unwrap();
+    for _ in 0..2 {
+        let error = client.call(()).wait().unwrap_err();
+        assert_eq!((error.kind(), error.may_be_done()), (ErrorKind::BadReply, true));
+    }
+}
+
+#[test]
+fn unread_answers_have_a_limit() {
+    let cluster = Cluster::new(1);
+    let _server = cluster.builder(1).serve_queries().start(Awkward).unwrap();
+    let mut socket = TcpStream::connect(&cluster.peers[0]).unwrap();
+    socket.write_all(&[&b"CALLS\n"[..], &b"QUERY 1 \xf6\n".repeat(40)].concat()).unwrap();
+    assert_eq!(BufReader::new(socket).lines().nth(1).unwrap().unwrap(), "*2");
+    assert!((1..20).contains(&QUERIES.load(Relaxed)));
 }

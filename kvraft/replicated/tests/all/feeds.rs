@@ -56,6 +56,9 @@ fn a_feed_delivers_rows_again_from_any_key() {
     let (batch, late_copy) = (get(feed.next()), get(feed.next()));
     let all = keys(&batch);
     get(batch.done());
+    let announcing = journal(&server).announce_leaders();
+    get(get(announcing.next()).resume_after(all.last()));
+    assert!(announcing.next().wait_timeout(Duration::from_millis(300)).is_none());
     get(get(journal(&server).announce_leaders().next()).resume_after(Some(&all[2])));
     let batch = get(feed.next());
     assert_eq!(keys(&batch), all[3..]);

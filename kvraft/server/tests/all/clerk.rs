@@ -52,7 +52,7 @@ fn users_send_any_single_command() {
     for (clerk, command, expected) in [
         (&writer, "RPUSH list a", "Integer(1)"),
         (&reader, "lrange list 0 -1", r#"Array([Bytes("a")])"#),
-        (&reader, "EVAL return(7) 0", "Integer(7)"),
+        (&reader, "EVAL_RO return(7) 0", "Integer(7)"),
         (&reader, "DEL list", "Refused false"),
         (&writer, "INCR list", "Refused false"),
         (&writer, "EVAL redis.call('INCR','n');error() 0", "Refused true"),
