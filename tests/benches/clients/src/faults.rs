@@ -1,0 +1,208 @@
+//! Lets clients append while servers fail, and prints what became of their appends.
+
+use crate::appenders::{Appender, RedisRs, Replicated};
+use crate::cluster::{self, Cluster, Service};
+use crate::history::{History, TAG, Totals};
+use crate::{Result, run};
+use replicated::{Clerk, Client};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread::{self, sleep};
+use std::time::{Duration, Instant};
+use support::appends::Outcome;
+
+const CLIENTS: usize = 16;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Mode {
+    Store,
+    Groups,
+    Machine,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Fault {
+    Kill,
+    Freeze,
+    CutFromServers,
+    CutFromAll,
+    Replace,
+}
+
+const FAULTS: [Fault; 5] =
+    [Fault::Kill, Fault::Freeze, Fault::CutFromServers, Fault::CutFromAll, Fault::Replace];
+
+#[derive(Default)]
+struct FaultCount {
+    all: usize,
+    at_leader: usize,
+    new_leaders: usize,
+}
+
+struct Servers<'a> {
+    kvraft: &'a str,
+    mode: Mode,
+    /// Clients get the addresses of the first group.
+    groups: Vec<Cluster>,
+}
+
+pub fn measure(kvraft: &str, mode: Mode, time: Duration) -> Result {
+    let mut servers = Servers::start(kvraft, mode)?;
+    let members = &Mutex::new(servers.groups[0].addresses());
+    let runtime =
+        &tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+    let ours = Mutex::new(History::new(if mode == Mode::Machine { "Client" } else { "Clerk" }));
+    let mut others = Vec::new();
+    if mode != Mode::Machine {
+        others.push((Mutex::new(History::new("redis-rs")), false));
+        others.push((Mutex::new(History::new("redis-rs, retry loop")), true));
+    }
+    let clients = (0..CLIENTS).map(|_| servers.connect()).collect::<Result<Vec<_>>>()?;
+    let stop = AtomicBool::new(false);
+    thread::scope(|scope| {
+        for (turn, client) in clients.into_iter().enumerate() {
+            scope.spawn(|| append_until(&stop, client, &ours));
+            for &(ref history, retries) in &others {
+                let client = RedisRs { runtime, members, retries, turn, connection: None };
+                scope.spawn(|| append_until(&stop, client, history));
+            }
+        }
+        let result = servers.inject_faults(time, members);
+        stop.store(true, Relaxed);
+        result
+    })?;
+
+    let reader = servers.connect()?;
+    println!("\n{:22}answered  doubled  lost  not done  unknown  but done  longest wait", "client");
+    let totals = print_row(&ours.into_inner()?, &reader)?;
+    for (history, _) in others {
+        print_row(&history.into_inner()?, &reader)?;
+    }
+    if let Some(violation) = totals.violation {
+        return Err(violation.into());
+    }
+    if totals.unknown > 0 && mode != Mode::Groups {
+        return Err(format!("{} outcomes are unknown without a move", totals.unknown).into());
+    }
+    if totals.answered == 0 {
+        return Err("no append was answered".into());
+    }
+    Ok(())
+}
+
+fn append_until(stop: &AtomicBool, mut client: impl Appender, history: &Mutex<History>) {
+    // An error doesn't end a wait, or a client that fails at once would look best.
+    let mut waits_since = None;
+    while !stop.load(Relaxed) {
+        sleep(Duration::from_millis(fastrand::u64(0..=120)));
+        let call = history.lock().unwrap().begin();
+        let began = *waits_since.get_or_insert_with(Instant::now);
+        let outcome = client.append(&call);
+        let mut history = history.lock().unwrap();
+        history.end(&call, outcome);
+        history.longest_wait = history.longest_wait.max(began.elapsed());
+        if let Outcome::Length(_) = outcome {
+            waits_since = None;
+        }
+    }
+}
+
+fn print_row(history: &History, reader: &Replicated) -> Result<Totals> {
+    let totals = history.check(|key| reader.read(key))?;
+    let Totals { answered, doubled, lost, not_done, unknown, unknown_but_done, .. } = totals;
+    let (name, wait) = (history.name, history.longest_wait.as_secs_f64());
+    print!("{name:20}{answered:10}{doubled:9}{lost:6}{not_done:10}");
+    println!("{unknown:9}{unknown_but_done:10}{wait:12.2} s");
+    Ok(totals)
+}
+
+impl<'a> Servers<'a> {
+    fn start(kvraft: &'a str, mode: Mode) -> Result<Self> {
+        cluster::prepare_cuts()?;
+        let service =
+            if mode == Mode::Machine { Service::Machine } else { Service::Store { kvraft } };
+        let mut groups = vec![Cluster::start(service, 7001)?];
+        if mode == Mode::Groups {
+            groups.push(Cluster::start(Service::Store { kvraft }, 9001)?);
+            let [first, second] = [0, 1].map(|it| groups[it].addresses().join(","));
+            run(kvraft, &format!("join {second} --split --wait --store {first}"))?;
+            for group in &mut groups {
+                group.is_group = true;
+            }
+        }
+        let servers = Self { kvraft, mode, groups };
+        servers.move_keys("--to 1 --wait")?;
+        Ok(servers)
+    }
+
+    fn connect(&self) -> Result<Replicated> {
+        let addresses = self.groups[0].addresses();
+        Ok(match self.mode {
+            Mode::Machine => Replicated::Client(Client::connect(addresses)?),
+            Mode::Store | Mode::Groups => Replicated::Clerk(Clerk::connect(addresses)?),
+        })
+    }
+
+    /// Moves the slot of all keys, if there are groups.
+    fn move_keys(&self, options: &str) -> Result {
+        if self.mode == Mode::Groups {
+            let addresses = self.groups[0].addresses();
+            let mut client = redis::Client::open(format!("redis://{}", addresses[0]))?;
+            let slot: u16 = redis::cmd("CLUSTER").arg("KEYSLOT").arg(TAG).query(&mut client)?;
+            run(self.kvraft, &format!("move {slot} {options} --store {}", addresses.join(",")))?;
+        }
+        Ok(())
+    }
+
+    /// Injects one fault after the other, and prints their counts. A move begins before each fault.
+    fn inject_faults(&mut self, time: Duration, members: &Mutex<Vec<String>>) -> Result {
+        let began = Instant::now();
+        let mut counts = BTreeMap::<Fault, FaultCount>::new();
+        let mut rounds = 0;
+        while began.elapsed() < time {
+            let fault = FAULTS[rounds % FAULTS.len()];
+            rounds += 1;
+            let destination = rounds % 2 + 1;
+            self.move_keys(&format!("--to {destination}"))?;
+
+            let group = fastrand::choice(&mut self.groups).expect("there is a group");
+            let leader = group.settle()?;
+            let id = if fastrand::bool() { leader } else { group.ids()[fastrand::usize(..3)] };
+            let role = if id == leader { "leader" } else { "follower" };
+            eprintln!("{:4} s: {fault:?}, {role} {}", began.elapsed().as_secs(), group.port(id));
+            inject(fault, group, id)?;
+            let count = counts.entry(fault).or_default();
+            count.all += 1;
+            count.at_leader += usize::from(id == leader);
+            count.new_leaders += usize::from(group.settle()? != leader);
+
+            *members.lock().unwrap() = self.groups[0].addresses();
+            self.move_keys(&format!("--to {destination} --wait"))?;
+            sleep(Duration::from_secs(2));
+        }
+        println!("fault           count  at a leader  new leaders");
+        for (fault, FaultCount { all, at_leader, new_leaders }) in counts {
+            println!("{:15}{all:6}{at_leader:13}{new_leaders:13}", format!("{fault:?}"));
+        }
+        if self.mode == Mode::Groups {
+            println!("{:15}{rounds:6}", "Move");
+        }
+        Ok(())
+    }
+}
+
+fn inject(fault: Fault, group: &mut Cluster, id: u16) -> Result {
+    let time = Duration::from_millis(fastrand::u64(1000..=6000));
+    match fault {
+        Fault::Kill => {
+            group.kill(id);
+            sleep(time);
+            group.spawn(id)
+        }
+        Fault::Freeze => group.freeze(id, time),
+        Fault::CutFromServers => group.cut(id, false, time),
+        Fault::CutFromAll => group.cut(id, true, time),
+        Fault::Replace => group.replace(id),
+    }
+}
