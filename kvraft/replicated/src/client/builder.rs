@@ -31,15 +31,17 @@ impl<C> Builder<C> {
         servers: impl IntoIterator<Item: ToString>,
         wrap: fn(Arc<Driver>) -> C,
     ) -> Self {
-        let servers = servers.into_iter().map(|it| it.to_string().trim().into()).collect();
+        let lists: Vec<_> = servers.into_iter().map(|it| it.to_string()).collect();
+        let servers =
+            lists.iter().flat_map(|it| it.split(',')).map(|it| it.trim().into()).collect();
         let settings = Settings::new(service, servers);
         Self { settings, allows_plain: false, certificates: None, wrap }
     }
 
     /// Logs in: at the store with its password or a user's, and at a machine with the
-    /// [password for clients](crate::Builder::client_password).
+    /// [password for clients](crate::Builder::client_password). A line break at its end is ignored.
     pub fn password(mut self, password: impl Into<String>) -> Self {
-        self.settings.password = Some(password.into());
+        self.settings.password = Some(password.into().trim_end_matches(['\r', '\n']).into());
         self
     }
 
@@ -82,6 +84,12 @@ impl<C> Builder<C> {
             return Err("the list of servers is empty: name at least one, as host:port".into());
         }
         for server in servers {
+            if server.contains("://") {
+                // A URL can contain a password, so the message doesn't quote it.
+                return Err(
+                    "a server is a URL: give only its host and port, such as db1:7001".into()
+                );
+            }
             host_and_port(server)?;
         }
         if *service != Service::Machine && user.is_some() && password.is_none() {

@@ -121,11 +121,8 @@ impl Caller {
     }
 
     fn timeout_error(&self, now: Instant) -> Error {
-        let mut message = format!(
-            "no server with a majority has answered in {:?}. {}",
-            self.settings.timeout,
-            self.servers.describe(now)
-        );
+        let mut message =
+            format!("no answer within {:?}. {}", self.settings.timeout, self.servers.describe(now));
         if let Some(failure) = &self.last_failure {
             message = format!("{message}. The last failure was at {failure}");
         }

@@ -129,7 +129,7 @@ impl Connection {
         while let Some(value) = self.next_value()? {
             match (&mut self.stage, value) {
                 (Stage::Login { .. } | Stage::Info, Value::Error(text)) => {
-                    return Err(explain_login(&text));
+                    return Err(explain_login(&text, self.service));
                 }
                 (Stage::Login { replies: 1 }, _) => self.stage = Stage::Info,
                 (Stage::Login { replies }, _) => *replies -= 1,
@@ -197,7 +197,7 @@ fn foreign() -> Error {
     Error::new(ErrorKind::WrongServer, message)
 }
 
-fn explain_login(error: &str) -> Error {
+fn explain_login(error: &str, service: Service) -> Error {
     if error == NO_KEYS {
         let message = "it isn't a store, and takes calls only from a `Client`, if its program \
                        uses `Builder::serve_calls`";
@@ -206,6 +206,12 @@ fn explain_login(error: &str) -> Error {
         Error::new(ErrorKind::WrongServer, "it has no `Machine`: for the store, use a `Clerk`")
     } else if error.starts_with("NOAUTH") {
         Error::new(ErrorKind::Denied, "it needs a login: give the client a `password`")
+    } else if error.starts_with("WRONGPASS") {
+        let needed = match service {
+            Service::Machine => "a `Client` needs the `client_password` of a `Replica`",
+            Service::Store { .. } => "a `Clerk` needs the password of a store, or of its `user`",
+        };
+        Error::new(ErrorKind::Denied, format!("it answers WRONGPASS: {needed}"))
     } else if Verdict::of(error) == Verdict::Refused {
         Error::new(ErrorKind::Denied, quote(error))
     } else {

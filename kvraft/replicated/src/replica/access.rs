@@ -52,7 +52,7 @@ impl<M> Access<M> {
             (Some(_), None) => {
                 Err("`client_password` needs a `password`, or clients could administer the cluster")
             }
-            (Some(client), Some(operator)) if client == operator => {
+            (Some(client), Some(operator)) if client == operator.trim_end() => {
                 Err("`client_password` equals `password`, so clients could administer the cluster")
             }
             (None, Some(_)) if self.has_clients() => Err(
@@ -103,11 +103,12 @@ impl<M: Machine> Builder<M> {
     }
 
     /// Sets the password of a [`Client`](crate::Client), which permits no administration. A server
-    /// with clients has both this and another [`password`](Self::password), or neither.
+    /// with clients has both this and another [`password`](Self::password), or neither. A line
+    /// break at its end is ignored.
     ///
     /// Added after version 0.5.0.
     pub fn client_password(mut self, password: impl Into<String>) -> Self {
-        self.access.password = Some(password.into());
+        self.access.password = Some(password.into().trim_end_matches(['\r', '\n']).into());
         self
     }
 }

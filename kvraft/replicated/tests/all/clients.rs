@@ -132,7 +132,7 @@ fn a_client_needs_the_authority_of_its_servers() {
     replicated::create_certificates(&own, 1).unwrap();
     replicated::create_certificates(&other, 1).unwrap();
     let _server = serve(cluster.builder(1).certificates(&own).password("a").client_password("b"));
-    let client = || client(&cluster.peers).password("b");
+    let client = || client(&[format!("{0}, {0}", cluster.peers[0])]).password("b\r\n");
     refused(client().connect(), ErrorKind::Denied, "it uses TLS");
     refused(client().certificates(other).connect(), ErrorKind::Denied, "another CA");
     refused(client().certificates(cluster.path(7)).connect(), ErrorKind::Invalid, "authority.crt");
