@@ -1,5 +1,5 @@
 //! Runs the core of a `Client` against simulated servers, under faults. In half of the runs, a
-//! server is replaced, and another cluster takes its address. `CLIENT_RUNS=20000` makes more runs.
+//! server is replaced, and another cluster takes its address. `CLIENT_SEEDS=0..20000` runs more.
 //!
 //! The package `redis` does the same for a `Clerk` and the store.
 
@@ -12,7 +12,9 @@ use super::{Error, ErrorKind, Value};
 use crate::replica::ops::encode;
 use crate::state::cbor;
 use kvraft::rsm::internal::ChangeRequest;
-use labrpc::{FaultKind, FaultSchedule, Instant, Network, NodeId, Plan, Rng, SimTime, World};
+use labrpc::{
+    Chance, Fault, FaultKind, FaultSchedule, Instant, Network, NodeId, Plan, Rng, SimTime, World,
+};
 use server::{FOUNDERS, Node, PASSWORD, address};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
@@ -93,7 +95,11 @@ impl<'a> Run<'a> {
             self.tick(0)?;
         }
         while self.world.now() < END_OF_FAULTS {
-            while let Some((_, fault)) = faults.next_if(|(at, _)| *at <= self.world.now()) {
+            while let Some((_, mut fault)) = faults.next_if(|(at, _)| *at <= self.world.now()) {
+                // TCP makes no duplicates. A refusal is final only for that reason.
+                if let Fault::Network(network) = &mut fault {
+                    network.duplicate = Chance::NEVER;
+                }
                 fault.apply(&mut self.world);
             }
             if self.rng.chance(1, 200) {
@@ -205,9 +211,12 @@ fn run(seed: u64, totals: &mut Totals) -> u64 {
 
 #[test]
 fn a_client_does_each_call_once_and_never_guesses() {
-    let runs = std::env::var("CLIENT_RUNS").map(|it| it.parse().unwrap());
+    let seeds = std::env::var("CLIENT_SEEDS").map_or(0..support::long::cases(100).max(8), |text| {
+        let (first, end) = text.split_once("..").expect("CLIENT_SEEDS is a range, such as 0..100");
+        first.parse().unwrap()..end.parse().unwrap()
+    });
     let mut totals = Totals::default();
-    for seed in 0..runs.unwrap_or(support::long::cases(100).max(8)) {
+    for seed in seeds {
         run(seed, &mut totals);
     }
     println!("{totals:?}");

@@ -70,7 +70,7 @@ fn calls_outlive_the_only_server_that_the_client_was_told_of() {
     drop(client);
     let mut replies: Vec<_> = calls.into_iter().map(|it| it.wait().unwrap()).collect();
     replies.sort_unstable();
-    assert_eq!(replies, Vec::from_iter(1..=1_501));
+    assert_eq!(replies, (1..=1_501).collect::<Vec<_>>());
 }
 
 #[test]

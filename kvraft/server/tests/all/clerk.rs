@@ -39,7 +39,7 @@ fn appends_take_effect_once_although_their_server_is_killed() {
         }
     }
     lengths.sort_unstable();
-    assert_eq!(lengths, Vec::from_iter(1..=1_000));
+    assert_eq!(lengths, (1..=1_000).collect::<Vec<_>>());
 }
 
 #[test]
