@@ -145,6 +145,7 @@ fn test_seeds<C: Testbed>(
 /// Writes the page of a run, and returns a line that says where it is.
 fn write_page(report: &Report) -> String {
     // Each test runs in a thread with its name, so the pages of two tests get different paths.
+    #[expect(clippy::disallowed_methods, reason = "only the name of the page depends on it")]
     let thread = thread::current();
     let test = thread.name().unwrap_or("main");
     let command = if test == "main" { "cargo run".into() } else { format!("cargo test {test}") };
