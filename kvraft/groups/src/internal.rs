@@ -69,6 +69,12 @@ impl Member {
         self.router.repeat(now, &self.view, &mut self.rpcs, session);
     }
 
+    /// Ends the writes under way without an answer, because a freeze has outlasted their deadline.
+    pub fn expire_writes<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant) {
+        self.router.expire_writes(now, &mut self.rpcs);
+        self.rpcs.close_abandoned(gateway);
+    }
+
     /// Returns whether the calls since the last [`advance`](Self::advance) have left something to
     /// send or to take.
     pub fn has_work(&self, now: Instant) -> bool {

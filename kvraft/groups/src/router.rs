@@ -220,6 +220,23 @@ impl Router {
         }
     }
 
+    /// Gives up the commands that still have something to write.
+    pub fn expire_writes(&mut self, now: Instant, rpcs: &mut Rpcs) {
+        for (session, job) in &mut self.jobs {
+            let is_open = |part: &usize| job.parts[*part].response.is_none();
+            let open: Vec<_> = (0..job.parts.len()).filter(is_open).collect();
+            if open.iter().all(|part| job.parts[*part].command.is_read()) {
+                continue;
+            }
+            job.give_up(&open, NoAnswer::NoMajority);
+            // A job without pieces is due already.
+            for (id, _) in job.pieces.drain(..) {
+                rpcs.cancel(id);
+                self.due.insert((now, *session));
+            }
+        }
+    }
+
     /// Begins the passes that are due, and ends the commands that need no more.
     pub fn advance(
         &mut self,

@@ -13,7 +13,7 @@
 //! | [`PeerMessage::Level`] | a part of the set `u64::MAX` |
 //! | [`Control`] | a part of the set `u64::MAX - 1` |
 //! | a [`ChangeRequest`] among a gateway's recorded calls | the variant after those of `GatewayCall` |
-//! | [`ExecutionResults`], `Gateway::shorten_log`, `step_down` and `share_capacity` among them | the four variants after that |
+//! | [`ExecutionResults`], `Gateway::shorten_log`, `step_down`, `share_capacity` and `expire_writes` among them | the five variants after that |
 //! | a part or a state with collections; the rest of a server's memory | [`NO_NUMBER`] comes first |
 //! | [`SessionId::OWN`] | client 0, since `u64::MAX` |
 //! | `NoAnswer::UNDECODABLE` | `Superseded`, which the latest operation of a session never is |
@@ -45,6 +45,7 @@ const EXECUTION_CALL: u8 = 7;
 pub(crate) const SHORTEN_CALL: u8 = 8;
 pub(crate) const STEP_DOWN_CALL: u8 = 9;
 pub(crate) const CAPACITY_CALL: u8 = 10;
+pub(crate) const EXPIRE_CALL: u8 = 11;
 
 pub(crate) use labgob::internal::NO_NUMBER;
 

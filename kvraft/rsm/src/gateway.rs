@@ -261,6 +261,9 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         if pending.is_sent() {
             return;
         }
+        if pending.is_expired {
+            return self.finish(session, Err(NoAnswer::NoMajority));
+        }
         // A write says how many writes the cluster had done before it, so that `Once` can tell a
         // new session from one that it has dropped. That number is fixed when the write first
         // leaves.
@@ -321,6 +324,10 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         if let Some(answer) = pending.slow_answer(reply, cx.now) {
             self.slow_answer = Some(answer);
         }
+        self.finish(session, outcome);
+    }
+
+    fn finish(&mut self, session: usize, outcome: Result<Outcome<S::Reply>, NoAnswer>) {
         self.sessions[session].pending = None;
         self.finished.push_back((session, outcome));
         self.drop_timeouts();

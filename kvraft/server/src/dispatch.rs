@@ -86,6 +86,10 @@ impl Dispatch<Store> for StoreDispatch {
         self.groups.next_wakeup().into_iter().chain(self.driver.next_wakeup()).min()
     }
 
+    fn expire_writes(&mut self, server: &mut Server, now: Instant) {
+        self.groups.expire_writes(server, now);
+    }
+
     fn is_ready(&self, server: &Server) -> bool {
         self.groups.is_ready(server)
     }

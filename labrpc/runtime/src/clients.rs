@@ -1,9 +1,11 @@
 //! The clients of a node, whatever protocol they speak.
 
 mod extension;
+mod freezes;
 mod frontend;
 
 pub use extension::{Extension, Reserve, Work};
+pub use freezes::{Backlog, Freeze, FreezeRule};
 pub use frontend::{Frontend, Output, Phase};
 
 use crate::logging::warn;

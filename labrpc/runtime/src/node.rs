@@ -4,6 +4,7 @@ mod busy;
 mod clients;
 mod servers;
 mod syncs;
+mod thaw;
 
 pub use busy::send_pulses;
 
@@ -40,6 +41,9 @@ const TIMER_LIMIT: Duration = Duration::from_millis(2);
 
 /// How long a node that was told to stop waits for answers to its clients.
 const STOP_LIMIT: Duration = Duration::from_secs(4);
+
+/// How many events a turn of the loop takes.
+const MAX_EVENTS: usize = 1024;
 
 const WAKER: Token = Token(0);
 const SERVERS: Token = Token(1);
@@ -175,7 +179,7 @@ impl Node {
             ..Status::default()
         };
         let peers = Peers::new(&options, cluster.standing.has_list);
-        let busy = Busy::new(self.pulses, &stopper);
+        let busy = Busy::new(self.pulses, &stopper, state.clock);
         let mut running = Running {
             purpose: self.purpose,
             options,
@@ -253,7 +257,7 @@ where
     B: FnOnce(&mut Context<'_, P::Message>) -> P,
 {
     fn run(&mut self) -> Result<(), Error> {
-        let mut events = Events::with_capacity(1024);
+        let mut events = Events::with_capacity(MAX_EVENTS);
         let mut stop_at = None;
         self.maybe_boot()?;
         if !self.cluster.is_complete() {
@@ -286,18 +290,19 @@ where
             }
             self.peers.connect(now, self.poll.registry(), |number| token(0, number));
             let timeout = self.timeout(stop_at);
-            match self.poll.poll(&mut events, timeout) {
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                result => result.map_err(|error| format!("can't wait for events: {error}"))?,
+            if !self.wait(&mut events, timeout)? {
+                continue;
             }
-            self.busy.begin_turn(self.state.clock.now());
+            let now = self.state.clock.now();
+            self.busy.begin_turn(now);
             for event in &events {
                 self.on_event(event);
             }
+            self.maybe_thaw(now)?;
             if !self.poll_sync()? {
                 return Ok(());
             }
-            self.take_steps()?;
+            self.take_steps(now)?;
             self.refuse_old_copy();
             self.settle_introductions()?;
             let roster = self.new_roster();
@@ -306,6 +311,15 @@ where
             }
             self.follow_roster(roster);
             self.end_turn();
+        }
+    }
+
+    /// Waits for events. Returns false if a signal has interrupted that.
+    fn wait(&mut self, events: &mut Events, timeout: Option<Duration>) -> Result<bool, Error> {
+        match self.poll.poll(events, timeout) {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(false),
+            Err(error) => Err(format!("can't wait for events: {error}").into()),
         }
     }
 
@@ -378,17 +392,22 @@ where
 
     /// Lets the process handle everything that has arrived, and then its timer if that is still
     /// due. After a slow sync, there may be unread heartbeats, which postpone the timer.
-    fn take_steps(&mut self) -> Result<(), Error> {
+    fn take_steps(&mut self, mut now: Instant) -> Result<(), Error> {
         for number in std::mem::take(&mut self.lost) {
             self.on_lost(number);
         }
         for number in std::mem::take(&mut self.unread_servers) {
             self.read_server(number)?;
+            now = self.state.clock.now();
+            self.maybe_thaw(now)?;
         }
         // A node that stops answers what it has read, and nothing more.
         if !self.stopper.is_stopping() {
-            let now = self.state.clock.now();
+            let has_input = self.clients.has_unread();
             self.clients.read(&mut self.frontend, &mut self.buffer, now);
+            if has_input {
+                self.maybe_thaw(self.state.clock.now())?;
+            }
         }
         let Some(process) = &mut self.process else {
             self.wakeup_before_boot = self.frontend.before_boot(self.state.clock.now());

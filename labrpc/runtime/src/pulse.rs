@@ -64,12 +64,17 @@ pub(crate) struct Pulse {
 
 impl Pulse {
     /// Starts the thread, which sets `is_busy` while it sends pulses for a long turn. Call this
-    /// from the thread of the loop.
+    /// from the thread of the loop. The thread calls `on_life` at each look, unless the loop hangs.
     #[expect(clippy::disallowed_methods, reason = "the thread of the loop can't do this")]
-    pub fn start(&self, options: PulseOptions, is_busy: Arc<AtomicBool>) {
+    pub fn start(
+        &self,
+        options: PulseOptions,
+        is_busy: Arc<AtomicBool>,
+        on_life: impl Fn() + Send + 'static,
+    ) {
         let activity = Arc::downgrade(&self.activity);
         let load = Load::of_this_thread();
-        std::thread::spawn(move || watch(&activity, load, options, &is_busy));
+        std::thread::spawn(move || watch(&activity, load, options, &is_busy, on_life));
     }
 
     /// Replaces the connections and what is sent there.
@@ -103,7 +108,13 @@ impl Pulse {
 }
 
 #[expect(clippy::disallowed_methods, reason = "this thread has nothing else to do")]
-fn watch(activity: &Weak<Activity>, mut load: Load, options: PulseOptions, is_busy: &AtomicBool) {
+fn watch(
+    activity: &Weak<Activity>,
+    mut load: Load,
+    options: PulseOptions,
+    is_busy: &AtomicBool,
+    on_life: impl Fn(),
+) {
     let mut rule = PulseRule::default();
     while let Some(activity) = activity.upgrade() {
         let sync_bytes = activity.sync_bytes.load(Relaxed);
@@ -116,6 +127,9 @@ fn watch(activity: &Weak<Activity>, mut load: Load, options: PulseOptions, is_bu
         };
         let reason = rule.on_look(look, options);
         is_busy.store(reason == Some(PulseReason::LongTurn), Relaxed);
+        if look.turn.is_none() || reason == Some(PulseReason::LongTurn) {
+            on_life();
+        }
         if reason.is_some() {
             for target in &*activity.targets.lock().unwrap_or_else(PoisonError::into_inner) {
                 target.send();

@@ -86,6 +86,11 @@ impl Stream {
         self.half_closed |= event.is_read_closed() || event.is_error();
     }
 
+    /// Returns whether the other side has closed its direction, even if input is left to read.
+    pub fn is_half_closed(&self) -> bool {
+        self.half_closed
+    }
+
     /// Goes on with opening the connection. Returns whether it is open: the other side has answered
     /// and, with TLS, has shown the right certificate.
     pub fn connect(&mut self) -> io::Result<bool> {

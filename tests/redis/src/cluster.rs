@@ -10,6 +10,7 @@ mod pace;
 mod sampling;
 mod server;
 mod sockets;
+mod thaws;
 mod types;
 mod wires;
 
@@ -286,6 +287,7 @@ impl Cluster<'_> {
                 Host::Admin => self.operator.on_packet(now, &packet, &mut self.wires),
             }
         }
+        self.follow_pauses();
         while let Some(id) = self.held.iter().find_map(|it| ready_receiver(&self.world, it)) {
             let is_due = |packet: &mut Packet| ready_receiver(&self.world, packet) == Some(id);
             let packets: Vec<Packet> = self.held.extract_if(.., is_due).collect();

@@ -78,6 +78,9 @@ pub trait Dispatch<S: Service> {
         server.close(session)
     }
 
+    /// See [`runtime::internal::Extension::expire_writes`].
+    fn expire_writes(&mut self, _server: &mut Server<S>, _now: Instant) {}
+
     /// Does all that is possible now.
     fn advance(&mut self, _server: &mut Server<S>, _cx: &mut Cx<'_, S>) {}
 

@@ -2,7 +2,7 @@
 
 use super::{Cx, Gateway};
 use crate::change::{ChangeOutcome, ChangeRequest};
-use crate::encodings::{CAPACITY_CALL, SHORTEN_CALL, STEP_DOWN_CALL};
+use crate::encodings::{CAPACITY_CALL, EXPIRE_CALL, SHORTEN_CALL, STEP_DOWN_CALL};
 use crate::envelope::Envelope;
 use crate::executions::ExecutionResults;
 use crate::hooks::Wrapper;
@@ -83,6 +83,21 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
             calls.push(SHORTEN_CALL);
         }
         self.server.shorten_log(cx);
+    }
+
+    /// Sends no write under way again, because a freeze has outlasted its deadline. An answer to an
+    /// earlier copy still counts. A program that [embeds](Self::embed) the gateway has deadlines of
+    /// its own.
+    pub fn expire_writes(&mut self) {
+        if let Some(calls) = &mut self.calls {
+            calls.push(EXPIRE_CALL);
+        }
+        for session in &mut self.sessions {
+            if let Some(pending) = &mut session.pending {
+                pending.is_expired =
+                    self.server.host != Host::Program && !S::is_read(&pending.op.op);
+            }
+        }
     }
 
     /// Returns whether operations may wait behind others, on a link to the leader that makes

@@ -52,6 +52,9 @@ pub struct Pending<O> {
     busy_timeouts: u32,
     #[serde(skip)]
     copies: Copies,
+    /// Whether the operation ends instead of being sent again.
+    #[serde(skip)]
+    pub is_expired: bool,
 }
 
 /// What has become of the copies of a request. A refusal of one says nothing about the others.
@@ -99,6 +102,7 @@ impl<O: Serialize> Pending<O> {
             requests: 0,
             busy_timeouts: 0,
             copies: Copies::default(),
+            is_expired: false,
         }
     }
 
@@ -172,7 +176,7 @@ impl<O: Serialize> Pending<O> {
 
     /// Returns whether its next steps depend only on what a recording has.
     pub fn can_resume(&self) -> bool {
-        self.copies == Copies::default()
+        self.copies == Copies::default() && !self.is_expired
     }
 
     /// Notes that [`REQUEST_TIMEOUT`] has passed once more without a reply.

@@ -2,7 +2,7 @@
 
 use super::{Cx, Gateway, Pending, Session};
 use crate::change::ChangeRequest;
-use crate::encodings::{CAPACITY_CALL, SHORTEN_CALL, STEP_DOWN_CALL};
+use crate::encodings::{CAPACITY_CALL, EXPIRE_CALL, SHORTEN_CALL, STEP_DOWN_CALL};
 use crate::executions::ExecutionResults;
 use crate::{Config, Once, OnceOp, Service};
 use labgob::internal::decode_long_prefix;
@@ -91,7 +91,7 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         cx: &mut Cx<'_, S, R>,
         calls: &'a [u8],
     ) -> Result<&'a [u8], String> {
-        // `GatewayCall` can't get variants, so five calls have their own encodings.
+        // `GatewayCall` can't get variants, so six calls have their own encodings.
         if let Some(((token, request), rest)) = ChangeRequest::read_call(calls) {
             self.request_change(cx, token, request);
             return Ok(rest);
@@ -102,6 +102,10 @@ impl<S: Service, R: Consensus> Gateway<S, R> {
         }
         if let [SHORTEN_CALL, rest @ ..] = calls {
             self.shorten_log(cx);
+            return Ok(rest);
+        }
+        if let [EXPIRE_CALL, rest @ ..] = calls {
+            self.expire_writes();
             return Ok(rest);
         }
         if let [STEP_DOWN_CALL, rest @ ..] = calls {

@@ -290,6 +290,11 @@ impl Groups {
         times.into_iter().flatten().chain(self.member.next_wakeup()).min()
     }
 
+    pub fn expire_writes(&mut self, server: &mut Server, now: Instant) {
+        self.outgoing.drop_unsent();
+        self.member.expire_writes(server, now);
+    }
+
     pub fn is_ready(&self, server: &Server) -> bool {
         self.is_informed || server.server().disk_level() < group::LEVEL
     }

@@ -50,6 +50,8 @@ pub struct Outgoing {
     /// Addresses to which requests were dropped.
     dropped: BTreeSet<String>,
     refused: Vec<(Asker, String)>,
+    /// Addresses whose links were closed with unsent requests.
+    lost: Vec<String>,
 }
 
 struct Link {
@@ -68,7 +70,17 @@ impl Outgoing {
     pub fn new(sockets: Box<dyn Sockets>, password: Box<dyn Fn() -> Option<String>>) -> Self {
         let answers = b"+OK\r\n".repeat(if password().is_some() { 2 } else { 1 });
         let (links, by_address, failures, dropped, refused) = Default::default();
-        Self { sockets, password, answers, links, by_address, failures, dropped, refused }
+        Self {
+            sockets,
+            password,
+            answers,
+            links,
+            by_address,
+            failures,
+            dropped,
+            refused,
+            lost: Vec::new(),
+        }
     }
 
     fn open(&mut self, now: Instant, address: &str, asker: Option<Asker>) -> usize {
@@ -110,6 +122,19 @@ impl Outgoing {
         write_frame(request, &mut self.links.get_mut(&number).expect("it is open").output);
     }
 
+    /// Closes the links at which requests wait, so that these never arrive.
+    pub fn drop_unsent(&mut self) {
+        self.links.retain(|number, link| {
+            let has_requests = !link.output.is_empty() || link.unsent > 0;
+            if has_requests {
+                self.sockets.close(*number);
+                self.by_address.remove(&link.address);
+                self.lost.push(link.address.clone());
+            }
+            !has_requests
+        });
+    }
+
     pub fn flush(&mut self) {
         for (number, link) in &mut self.links {
             if link.opening.is_none() && !link.output.is_empty() {
@@ -126,6 +151,9 @@ impl Outgoing {
         }
         while let Some(address) = self.dropped.pop_first() {
             take(News::Refused(&address));
+        }
+        while let Some(address) = self.lost.pop() {
+            take(News::Lost(&address));
         }
         // Each step passes here, also in a store without groups.
         if self.links.is_empty() {

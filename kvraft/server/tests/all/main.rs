@@ -59,6 +59,8 @@ mod start;
 #[cfg(unix)]
 mod status;
 mod text;
+#[cfg(unix)]
+mod thaws;
 #[cfg(all(unix, feature = "types"))]
 mod types;
 #[cfg(all(unix, feature = "types"))]

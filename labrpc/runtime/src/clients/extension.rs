@@ -23,6 +23,9 @@ pub trait Extension<P: Process> {
     /// Learns since when the other thread waits for the disk, or that it doesn't.
     fn on_sync(&mut self, since: Option<Instant>);
 
+    /// Keeps the writes under way from being sent again. A freeze has outlasted their deadline.
+    fn expire_writes(&mut self, process: &mut P, now: Instant);
+
     /// Returns the servers of the cluster, if they have changed since the last call.
     fn new_roster(&mut self, process: &P) -> Option<Roster>;
 

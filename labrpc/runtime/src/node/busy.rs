@@ -1,10 +1,12 @@
 //! Keeps a node in its cluster while it, or another one, does long work.
 
+use super::thaw::FreezeWatch;
 use super::{Node, Running};
 use crate::clients::Frontend;
 use crate::frame::{Kind, write_frame};
 use crate::peers::limit_silence;
 use crate::pulse::{Pulse, PulseOptions, Target, TimerRule};
+use crate::step::Clock;
 use crate::stopper::Stopper;
 use labrpc::{Instant, Process, Wire};
 use std::collections::BTreeMap;
@@ -26,15 +28,17 @@ pub(super) struct Busy {
     /// When the node last asked for events.
     polled_at: Option<Instant>,
     timer: TimerRule,
+    pub freezes: Option<FreezeWatch>,
 }
 
 impl Busy {
     /// Begins to send pulses for the calling thread, if there are options for them.
-    pub fn new(options: Option<PulseOptions>, stopper: &Stopper) -> Self {
+    pub fn new(options: Option<PulseOptions>, stopper: &Stopper, clock: Clock) -> Self {
         let Some(options) = options else { return Self::default() };
         let pulse = Pulse::default();
-        pulse.start(options, stopper.is_busy.clone());
-        Self { pulse: Some(pulse), ..Self::default() }
+        let (freezes, on_life) = FreezeWatch::new(options, clock);
+        pulse.start(options, stopper.is_busy.clone(), on_life);
+        Self { pulse: Some(pulse), freezes: Some(freezes), ..Self::default() }
     }
 
     pub fn begin_turn(&mut self, now: Instant) {

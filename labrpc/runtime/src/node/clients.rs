@@ -9,6 +9,10 @@ use crate::tls::Certificates;
 use labrpc::{Context, Process, Wire};
 use std::io::Write;
 
+/// How many connections are accepted at a time. A flood of them must not keep the node from its
+/// other work.
+const ACCEPTED_AT_ONCE: usize = 64;
+
 impl<P, F, B> Running<P, F, B>
 where
     P: Process<Message: Wire>,
@@ -16,8 +20,14 @@ where
     B: FnOnce(&mut Context<'_, P::Message>) -> P,
 {
     pub(super) fn accept_clients(&mut self) {
+        self.accept_up_to(ACCEPTED_AT_ONCE);
+    }
+
+    /// Accepts this many connections at most, and leaves the others to the next turn.
+    pub(super) fn accept_up_to(&mut self, count: usize) {
         let now = self.state.clock.now();
-        while let Some(mut socket) = self.client_listeners.accept(now) {
+        for _ in 0..count {
+            let Some(mut socket) = self.client_listeners.accept(now) else { return };
             let certificates = &self.options.certificates;
             let Some(place) = self.clients.make_room(&mut self.frontend, now) else {
                 if certificates.is_none() {
@@ -50,5 +60,6 @@ where
                 extension.set_surplus(client);
             }
         }
+        self.client_listeners.retry_at = Some(now);
     }
 }

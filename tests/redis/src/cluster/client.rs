@@ -83,6 +83,16 @@ impl Client {
         (self.pipelines, self.wake_at) = Default::default();
     }
 
+    /// Takes the commands that a connection has sent after a time out of the history. An answer to
+    /// them, or an effect, is then a failure. Returns whether there were any.
+    pub fn retract(&mut self, stream: Stream, after: SimTime) -> bool {
+        let (Some(line), Some(conversation)) = (&self.line, self.history.last_mut()) else {
+            return false;
+        };
+        line.stream == stream
+            && conversation.requests.extract_if(.., |it| it.sent > after).count() > 0
+    }
+
     fn half_close(&mut self, now: SimTime, wires: &mut Wires) {
         if let (Some(line), Some(conversation)) = (&self.line, self.history.last_mut()) {
             conversation.is_half_closed = true;

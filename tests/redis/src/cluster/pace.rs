@@ -7,7 +7,7 @@ use kvraft::rsm::{ClientMessage, Message};
 use kvraft::store::internal::large::Sizes;
 use kvraft_server::ServerMessage;
 use labrpc::{Instant, NodeId};
-use runtime::internal::{Look, PulseOptions, PulseRule, TimerRule};
+use runtime::internal::{FreezeRule, Look, PulseOptions, PulseReason, PulseRule, TimerRule};
 use std::time::Duration;
 
 const PULSES: PulseOptions =
@@ -44,6 +44,9 @@ pub struct Pace {
     next_look: Instant,
     pulse_rule: PulseRule,
     timer_rule: TimerRule,
+    pub freezes: FreezeRule,
+    /// Up to when `freezes` knows of the time between turns.
+    watched_to: Instant,
 }
 
 impl Pace {
@@ -58,6 +61,8 @@ impl Pace {
             next_look: Instant::ZERO,
             pulse_rule: PulseRule::default(),
             timer_rule: TimerRule::default(),
+            freezes: FreezeRule::new(PULSES),
+            watched_to: Instant::ZERO,
         }
     }
 
@@ -89,8 +94,24 @@ impl Pace {
         self.timer_rule.puts_off(now.since(self.turn_began))
     }
 
+    /// Makes up for the looks at a server that has waited for events. They need no wake-ups.
+    fn watch_to(&mut self, end: Instant) {
+        while self.stall.is_none() && self.watched_to < end {
+            self.watched_to = end.min(self.watched_to + PULSES.interval);
+            self.freezes.on_life(self.watched_to);
+        }
+        self.watched_to = end;
+    }
+
+    /// Notes that no thread of the server has run since a time.
+    pub fn on_pause(&mut self, since: Instant, now: Instant) {
+        self.watch_to(since);
+        self.watched_to = now;
+    }
+
     /// Does what the runtime's thread for pulses does.
     pub fn maybe_pulse(&mut self, cx: &mut Cx<'_>) {
+        self.watch_to(cx.now);
         if cx.now < self.next_look {
             return;
         }
@@ -105,7 +126,11 @@ impl Pace {
             is_working: matches!(self.stall, Some(Stall::Script { .. })),
             is_sending: !self.delayed.is_empty(),
         };
-        if self.pulse_rule.on_look(look, PULSES).is_some() {
+        let reason = self.pulse_rule.on_look(look, PULSES);
+        if reason == Some(PulseReason::LongTurn) {
+            self.freezes.on_life(cx.now);
+        }
+        if reason.is_some() {
             for (to, message) in &self.pulse {
                 cx.send(*to, message.clone());
             }

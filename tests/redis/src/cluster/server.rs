@@ -10,7 +10,7 @@ use kvraft::rsm::{self, MIN_RESULTS, MIN_SESSIONS, Once};
 use kvraft::store::Store;
 use kvraft_server::metrics::Published;
 use kvraft_server::{Figures, Server, ServerMessage, Shared, StoreDispatch};
-use labrpc::{Context, Instant, NodeId, Persister, Process};
+use labrpc::{Context, Instant, NodeId, Persister, Process, SimTime};
 use runtime::internal::{Extension, Work};
 use runtime::{Frontend, Phase, Status};
 use std::cell::Cell;
@@ -54,6 +54,8 @@ pub struct Node {
     next_turn: Instant,
     /// Reads the clock of commands.
     stopwatch: Box<dyn Fn() -> Duration>,
+    /// Since when the server is paused. It takes no turn until it has the packets of that time.
+    pub paused_at: Cell<Option<SimTime>>,
 }
 
 enum Event {
@@ -190,6 +192,7 @@ impl Node {
             inbox: Vec::new(),
             next_turn: cx.now,
             stopwatch,
+            paused_at: Cell::new(None),
         };
         node.turn(cx);
         node
@@ -235,12 +238,18 @@ impl Node {
     }
 
     pub fn on_packets(&mut self, cx: &mut Cx<'_>, packets: Vec<Packet>) {
+        if let Some(since) = self.paused_at.take() {
+            self.machine.pace.on_pause(Instant::ZERO + since.since(SimTime::ZERO), cx.now);
+        }
         self.inbox.push(Event::Packets(packets));
         self.advance(cx);
     }
 
     /// Goes on with the runtime's loop, as far as that is possible now.
     fn advance(&mut self, cx: &mut Cx<'_>) {
+        if self.paused_at.get().is_some() {
+            return;
+        }
         self.machine.pace.maybe_pulse(cx);
         while let Some(stall) = self.machine.pace.stall {
             match stall {
@@ -262,8 +271,9 @@ impl Node {
     /// Begins a turn of the runtime's loop.
     fn turn(&mut self, cx: &mut Cx<'_>) {
         self.machine.capacity.snapshot = self.snapshot_bytes();
+        self.machine.pace.begin_turn(cx);
+        self.maybe_thaw(cx);
         let Self { server, frontend, machine, .. } = self;
-        machine.pace.begin_turn(cx);
         for event in self.inbox.drain(..) {
             match event {
                 Event::Message(from, message) => {
@@ -283,6 +293,20 @@ impl Node {
         self.touched = self.connections.read(&mut **frontend);
         self.status.has_room = machine.capacity.limit(cx.disk).has_room();
         self.take_steps(cx, false);
+    }
+
+    /// Does what the runtime does first after a freeze.
+    fn maybe_thaw(&mut self, cx: &mut Cx<'_>) {
+        let Self { server, frontend, machine, status, connections, inbox, .. } = self;
+        let Some(freeze) = machine.pace.freezes.take(cx.now) else { return };
+        cx.note("thaws", format_args!("after {:?}", freeze.0));
+        for event in inbox {
+            if let Event::Packets(packets) = event {
+                connections.on_packets(&mut **frontend, mem::take(packets));
+            }
+        }
+        connections.on_thaw(&mut **frontend, freeze);
+        machine.step_of(server, cx, |server, cx| freeze.end(&mut **frontend, server, cx, status));
     }
 
     /// Takes the steps of a turn, and ends it unless a slow script begins.
@@ -368,6 +392,9 @@ impl Process for Node {
     }
 
     fn next_wakeup(&self) -> Option<Instant> {
+        if self.paused_at.get().is_some() {
+            return None;
+        }
         let pace = self.machine.pace.next_wakeup();
         if self.machine.pace.stall.is_some() {
             return pace;

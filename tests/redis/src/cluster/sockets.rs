@@ -3,6 +3,7 @@
 use super::wires::{Content, Host, Packet, Stream, server_at};
 use kvraft_server::{Server, Sockets};
 use labrpc::{Instant, NodeId};
+use runtime::internal::{Backlog, Freeze};
 use runtime::{Frontend, Output};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -89,6 +90,22 @@ impl Connections {
         self.clients.remove(&number);
         self.unread.remove(&number);
         frontend.close(number);
+    }
+
+    /// Closes the connections whose clients may have left during a freeze.
+    pub fn on_thaw(&mut self, frontend: &mut dyn Frontend<Server>, freeze: Freeze) {
+        for number in self.clients.keys().copied().collect::<Vec<_>>() {
+            let Client { stream, bytes, input, .. } = &self.clients[&number];
+            let backlog = Backlog {
+                has_ended: *input != Input::Open,
+                is_link: frontend.extension().is_some_and(|it| it.is_link(number)),
+                bytes: bytes.len(),
+            };
+            if freeze.closes(backlog) {
+                self.send(stream.reply(Content::Reset));
+                self.close(frontend, number);
+            }
+        }
     }
 
     /// Gives input to the frontend. Returns the connections that `write` must look at.

@@ -7,6 +7,7 @@ mod moves;
 mod paths;
 mod rounds;
 mod rows;
+mod thaws;
 mod waiting;
 mod wakeups;
 mod watching;

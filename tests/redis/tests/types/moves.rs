@@ -8,7 +8,7 @@ use std::ops::ControlFlow;
 
 const POPPED: &str = r#"-> ["{a}q", "a"]"#;
 
-fn two_groups(faults: &[&str]) -> CaseBuilder {
+pub fn two_groups(faults: &[&str]) -> CaseBuilder {
     case(faults).with("groups", 2.into()).with("joined", 2.into()).with("layout", "whole".into())
 }
 

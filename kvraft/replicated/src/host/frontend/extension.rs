@@ -33,6 +33,12 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for Gatewa
         self.disk.on_sync(began);
     }
 
+    fn expire_writes(&mut self, server: &mut Server<S>, now: Instant) {
+        self.take_calls_of(server);
+        server.expire_writes();
+        self.dispatch.expire_writes(server, now);
+    }
+
     fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
         let (latest, committed) = (server.server().members(), server.server().committed_members());
         self.members.update(latest, committed, &self.figures.servers)
