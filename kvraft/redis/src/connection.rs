@@ -20,6 +20,7 @@ use crate::engine::Engine;
 use crate::mailbox::SharedMailbox;
 use crate::users::{Right, User};
 use multi::Multi;
+use replicated::host::Admission;
 use replicated::resp::{Parser, Writer};
 use std::mem;
 use std::rc::Rc;
@@ -78,9 +79,7 @@ pub struct Connection {
     pub(crate) selecting: Option<u8>,
     /// Whether to close the connection once the output is sent.
     pub(crate) is_closing: bool,
-    /// Whether the server has too many clients, and has accepted this one only in case it is
-    /// another group.
-    pub(crate) is_surplus: bool,
+    pub(crate) admission: Admission,
     pub(crate) slot: Slot,
     /// The count of the server's orders when this connection last looked at its own.
     pub(crate) orders: u64,
@@ -131,7 +130,7 @@ impl Connection {
             database: 0,
             selecting: None,
             is_closing: false,
-            is_surplus: false,
+            admission: Admission::Client,
             slot: shared.clients.borrow_mut().add(shared.own_time_of_day()),
             orders: shared.orders.get(),
             last_command: None,

@@ -3,9 +3,13 @@
 //! A late error alone would slow down no attacker, who takes the lack of a quick `OK` as the
 //! answer. So after a failure, the *next* login from that address waits, whether or not it is
 //! right.
+//!
+//! A repeated wrong password is no new guess, so it delays nothing. It still waits like any login:
+//! a quick answer would tell an attacker which passwords others have tried.
 
 use labrpc::Instant;
-use std::collections::BTreeMap;
+use replicated::host::inspector::Login;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;
 
@@ -21,6 +25,9 @@ const MEMORY: Duration = Duration::from_secs(60);
 /// How many addresses are told apart. All further ones count as one.
 const MAX_ADDRESSES: usize = 10_000;
 
+/// How many wrong logins of an address are remembered.
+const MAX_GUESSES: usize = 64;
+
 /// The log gets at most one line in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -30,6 +37,21 @@ type Origin = Option<IpAddr>;
 struct Failures {
     count: u32,
     last: Instant,
+    /// The latest ones, the oldest first.
+    guesses: VecDeque<Guess>,
+}
+
+/// The hash of a name and a password.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Guess([u8; 8]);
+
+impl Guess {
+    pub fn of((name, password): Login<'_>) -> Self {
+        let mut hash = sha1_smol::Sha1::from(name.map_or(usize::MAX, <[u8]>::len).to_le_bytes());
+        hash.update(name.unwrap_or_default());
+        hash.update(password);
+        Self(*hash.digest().bytes().first_chunk().expect("SHA-1 has 20 bytes"))
+    }
 }
 
 #[derive(Default)]
@@ -40,6 +62,8 @@ pub struct FailedLogins {
     logged: Option<(Instant, u64)>,
     /// The numbers of the connections whose logins wait, in the order of their arrival.
     waiting: Vec<usize>,
+    /// The same numbers. A connection asks again whenever it gets input.
+    waiting_set: BTreeSet<usize>,
     wake_at: Option<Instant>,
 }
 
@@ -63,21 +87,32 @@ impl FailedLogins {
 
     /// Lets a connection be [woken](Self::take_woken) at this time, or earlier.
     pub fn wait(&mut self, connection: usize, until: Instant) {
-        self.waiting.push(connection);
+        if self.waiting_set.insert(connection) {
+            self.waiting.push(connection);
+        }
         self.wake_at = Some(self.wake_at.map_or(until, |at| at.min(until)));
     }
 
     /// Counts a failure. `user` is the name that the client has sent, if such a user exists. Any
     /// other name may be a password in the wrong place, so it must stay out of the log.
-    pub fn add(&mut self, address: Option<IpAddr>, user: Option<&str>, now: Instant) {
+    pub fn add(&mut self, address: Option<IpAddr>, user: Option<&str>, guess: Guess, now: Instant) {
         self.total += 1;
         if self.logged.is_none_or(|(at, _)| now >= at + LOG_INTERVAL) {
             self.by_origin.retain(|_, failures| now < failures.last + MEMORY);
             self.log(address, user, now);
         }
         let origin = self.origin(address);
-        let failures = self.by_origin.entry(origin).or_insert(Failures { count: 0, last: now });
-        *failures = Failures { count: failures.count.saturating_add(1), last: now };
+        let none = Failures { count: 0, last: now, guesses: VecDeque::new() };
+        let failures = self.by_origin.entry(origin).or_insert(none);
+        if failures.guesses.contains(&guess) {
+            return;
+        }
+        if failures.guesses.len() == MAX_GUESSES {
+            failures.guesses.pop_front();
+        }
+        failures.guesses.push_back(guess);
+        failures.count = failures.count.saturating_add(1);
+        failures.last = now;
     }
 
     fn log(&mut self, address: Option<IpAddr>, user: Option<&str>, now: Instant) {
@@ -100,6 +135,7 @@ impl FailedLogins {
     pub fn take_woken(&mut self, now: Instant, connections: &mut Vec<usize>) {
         if self.wake_at.take_if(|at| *at <= now).is_some() {
             connections.append(&mut self.waiting);
+            self.waiting_set.clear();
         }
     }
 }
@@ -108,19 +144,23 @@ impl FailedLogins {
 mod tests {
     use super::*;
 
+    fn guess(number: u32) -> Guess {
+        Guess::of((None, &number.to_le_bytes()))
+    }
+
     #[test]
     fn only_an_address_with_many_recent_failures_waits() {
         let address = |text: &str| text.parse().ok();
         let (mut logins, now) = (FailedLogins::default(), Instant::ZERO);
-        for _ in 0..=FREE_FAILURES {
+        for number in 0..=FREE_FAILURES {
             assert_eq!(logins.delayed_until(address("2001:db8::1"), now), None);
-            logins.add(address("2001:db8::1"), None, now);
+            logins.add(address("2001:db8::1"), None, guess(number), now);
         }
         assert_eq!(logins.delayed_until(address("2001:db8::2"), now), Some(now + PAUSE));
         assert_eq!(logins.delayed_until(address("2001:db8::2"), now + PAUSE), None);
         assert_eq!(logins.delayed_until(address("2001:db8:0:1::1"), now), None);
 
-        logins.add(address("2001:db8::1"), None, now + MEMORY);
+        logins.add(address("2001:db8::1"), None, guess(0), now + MEMORY);
         assert_eq!(logins.delayed_until(address("2001:db8::1"), now + MEMORY), None);
     }
 
@@ -129,7 +169,7 @@ mod tests {
         let address = |number: u32| Some(IpAddr::from(number.to_be_bytes()));
         let mut logins = FailedLogins::default();
         for number in 0..2 * MAX_ADDRESSES as u32 {
-            logins.add(address(number), None, Instant::ZERO);
+            logins.add(address(number), None, guess(number), Instant::ZERO);
         }
         assert_eq!(logins.by_origin.len(), MAX_ADDRESSES + 1);
         assert!(logins.delayed_until(address(u32::MAX), Instant::ZERO).is_some());

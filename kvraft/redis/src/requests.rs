@@ -25,7 +25,8 @@ use kvraft::store::internal::calls::Mode;
 use kvraft::store::{Command, MAX_COMMAND, Response, Store};
 use labgob::Bytes;
 use labrpc::{Instant, Rng};
-use replicated::host::{NodeInfo, Protocol};
+use replicated::host::inspector::TOO_MANY_CLIENTS;
+use replicated::host::{Admission, NodeInfo, Protocol};
 use replicated::resp::{Arguments, Parsed, Parser, Writer, is_web_request};
 use routed::Routed;
 use std::mem;
@@ -35,6 +36,9 @@ use std::net::SocketAddr;
 /// commands.
 const MAX_INPUT: usize = 1 << 20;
 
+/// The same while a login is delayed.
+const MAX_INPUT_AT_LOGIN: usize = 16 << 10;
+
 /// How many commands of a client the store does together, at most. The server does nothing else
 /// meanwhile.
 const MAX_BATCH: usize = 10_000;
@@ -43,8 +47,6 @@ const MAX_BATCH: usize = 10_000;
 /// libraries repeat commands after this error.
 const LOADING: &str =
     "LOADING this server has no data yet, and has done nothing: try again, or another server";
-
-const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
 
 impl Connection {
     /// Handles the received commands, up to the first that must wait for an answer of the store.
@@ -94,7 +96,8 @@ impl Connection {
     /// Handles a command. Returns `false` if the command must wait until the batch is answered.
     fn handle(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) -> bool {
         let found = self.find(arguments);
-        if self.is_surplus && !found.as_ref().is_ok_and(|entry| entry.begins_links) {
+        if self.admission != Admission::Client && !self.admit_surplus(found.as_ref().ok().copied())
+        {
             return self.refuse_and_close(TOO_MANY_CLIENTS);
         }
         let entry = match found {
@@ -276,6 +279,7 @@ impl Connection {
 
 impl Protocol<Store> for Connection {
     const CHECKS_PASSWORD: bool = true;
+    const TAKES_SURPLUS: bool = true;
 
     fn data_size(store: &Store) -> Option<(usize, usize)> {
         Some((store.data_size(), store.max_data()?))
@@ -305,7 +309,11 @@ impl Protocol<Store> for Connection {
     }
 
     fn set_surplus(&mut self) {
-        self.is_surplus = true;
+        self.admission = Admission::Surplus;
+    }
+
+    fn admission(&self) -> Admission {
+        self.admission
     }
 
     fn is_stranger(&self) -> bool {
@@ -349,7 +357,8 @@ impl Protocol<Store> for Connection {
         let unread = self.parser.unread();
         let max_command = self.shared.max_command();
         let is_crowded = self.shared.is_crowded();
-        if self.is_login_delayed {
+        // The server keeps reading, to drop the login of a client that leaves.
+        if self.is_login_delayed && unread >= MAX_INPUT_AT_LOGIN {
             return false;
         }
         if self.batch.is_waiting() && (is_crowded || unread >= MAX_INPUT) {

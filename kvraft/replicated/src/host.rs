@@ -69,4 +69,5 @@ pub use password::{PasswordCheck, is_equal};
 pub use prepared::Prepared;
 pub use protocol::{CallError, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 pub use running::{Answer, Running};
+pub use runtime::internal::Admission;
 pub use sockets::Sockets;

@@ -3,35 +3,28 @@
 mod extension;
 mod freezes;
 mod frontend;
+mod places;
 
 pub use extension::{Extension, Reserve, Work};
 pub use freezes::{Backlog, Freeze, FreezeRule};
 pub use frontend::{Frontend, Output, Phase};
+pub use places::{Admission, Occupancy};
 
 use crate::logging::warn;
 use crate::stream::Stream;
 use labrpc::{Instant, Process};
+use places::Places;
 use slab::Slab;
 use std::collections::VecDeque;
 use std::time::Duration;
-
-/// How many open files are kept for the server itself: for its journal, and for the connections to
-/// other servers. Without them it would have to stop.
-#[cfg(unix)]
-const RESERVED_FILES: u64 = 64;
 
 /// How many bytes are read from all clients together before the servers get their turn. Without a
 /// common limit, many busy clients could keep a leader from its heartbeats, and it would be
 /// deposed.
 pub(crate) const READ_AT_ONCE: usize = 256 << 10;
 
-/// How long a client may take to log in when there are too many clients.
-const LOGIN_LIMIT: Duration = Duration::from_secs(3);
-
-/// How many [surplus](Extension::set_surplus) connections there can be, and how long each may
-/// take to become a link.
-const MAX_SURPLUS: usize = 16;
-const SURPLUS_LIMIT: Duration = Duration::from_secs(1);
+/// A step of a TLS handshake takes about as long as this many bytes of requests.
+const HANDSHAKE_BYTES: usize = 8 << 10;
 
 /// How many bytes of answers are sent to all clients together in one turn, for the same reason.
 const SENT_AT_ONCE: usize = 4 << 20;
@@ -112,22 +105,13 @@ impl Client {
 /// The connections of all clients.
 pub(crate) struct Clients {
     connections: Slab<Client>,
-    /// How many clients can be connected at the same time.
-    limit: usize,
-    /// How many connections the limit on open files allows.
-    files: usize,
-    /// The [surplus](Extension::set_surplus) connections, the oldest first.
-    surplus: VecDeque<usize>,
-    /// Whether the last client was refused because of the limit.
-    is_full: bool,
-    /// When to look next for clients that don't log in.
-    next_search: Instant,
+    places: Places,
     /// Connections from which to read next, each once.
     unread: VecDeque<usize>,
     /// Connections with an event or an answer in this turn, and those that can take more output.
     touched: Vec<usize>,
-    /// When to look for clients that have [stopped reading](UNSENT_LIMIT), and for surplus
-    /// connections.
+    /// When to look for clients that have [stopped reading](UNSENT_LIMIT), and for places that
+    /// can be freed.
     pub next_look: Option<Instant>,
     /// How many bytes of answers may wait for all clients together.
     pub max_unsent: usize,
@@ -144,11 +128,7 @@ impl Clients {
     pub fn new(limit: usize) -> Self {
         Self {
             connections: Slab::new(),
-            limit,
-            files: client_limit(),
-            surplus: VecDeque::new(),
-            is_full: false,
-            next_search: Instant::ZERO,
+            places: Places::new(limit),
             unread: VecDeque::new(),
             touched: Vec::new(),
             next_look: None,
@@ -163,80 +143,13 @@ impl Clients {
         self.connections.len()
     }
 
-    /// Returns as what one more connection can be served. If there are too many, closes the
-    /// connections of those that don't log in. Otherwise idle connections could keep out all
-    /// clients.
-    pub fn make_room<P: Process>(
-        &mut self,
-        frontend: &mut impl Frontend<P>,
-        now: Instant,
-    ) -> Option<Place> {
-        let Reserve { links: reserved, used: links } =
-            frontend.extension().map(|it| it.reserve()).unwrap_or_default();
-        let spare = if reserved > 0 { (reserved + MAX_SURPLUS).min(self.files / 2) } else { 0 };
-        let limit = self.limit.min(self.files - spare);
-        if self.len() < limit {
-            self.is_full = false;
-            return Some(Place::Client);
-        }
-        if now >= self.next_search {
-            self.next_search = now + LOGIN_LIMIT / 4;
-            self.connections.retain(|client, connection| {
-                let is_late = now.since(connection.since) >= LOGIN_LIMIT;
-                let stays = !(is_late && frontend.is_stranger(client));
-                if !stays {
-                    frontend.close(client);
-                }
-                stays
-            });
-        }
-        self.update_surplus(frontend);
-        let was_full = self.is_full;
-        self.is_full = self.len() - self.surplus.len() - links.min(reserved) >= limit;
-        if self.is_full && !was_full {
-            warn!(
-                "refused a client: the limit on open files (ulimit -n) or that on clients allows \
-                 {limit} clients"
-            );
-        }
-        if self.surplus.len() >= MAX_SURPLUS {
-            self.refuse_surplus(frontend);
-        }
-        let place = if self.is_full { Place::Surplus } else { Place::Client };
-        (self.len() < self.files && (!self.is_full || links < reserved)).then_some(place)
-    }
-
-    /// Forgets the surplus connections that have ended, or have become links.
-    fn update_surplus<P: Process>(&mut self, frontend: &mut impl Frontend<P>) {
-        let extension = frontend.extension();
-        let is_link = |client| extension.as_ref().is_some_and(|it| it.is_link(client));
-        let is_open = |client| self.connections.get(client).is_some();
-        self.surplus.retain(|client| is_open(*client) && !is_link(*client));
-    }
-
-    /// Tells the oldest surplus connection that there are too many, and closes it.
-    fn refuse_surplus<P: Process>(&mut self, frontend: &mut impl Frontend<P>) {
-        let Some(client) = self.surplus.pop_front() else { return };
-        let mut stream = self.connections.remove(client).stream;
-        stream.queue(frontend.too_many_clients());
-        // The client may have gone already.
-        let _ = stream.flush();
-        frontend.close(client);
-    }
-
     fn look_at(&mut self, time: Instant) {
         self.next_look = Some(self.next_look.map_or(time, |at| at.min(time)));
     }
 
     /// Adds a connection that was accepted at the time `since`, and returns its number.
     pub fn add(&mut self, stream: Stream, since: Instant, place: Place) -> usize {
-        // A surplus connection that has ended may have had the same number.
-        let number = self.next_number();
-        self.surplus.retain(|client| *client != number);
-        if place == Place::Surplus {
-            self.surplus.push_back(number);
-            self.look_at(since + SURPLUS_LIMIT);
-        }
+        self.places.add(self.next_number(), place);
         self.connections.insert(Client {
             stream,
             since,
@@ -286,15 +199,7 @@ impl Clients {
         now: Instant,
     ) {
         if self.next_look.take_if(|at| *at <= now).is_some() {
-            self.update_surplus(frontend);
-            while let Some(oldest) = self.surplus.front() {
-                let limit = self.connections[*oldest].since + SURPLUS_LIMIT;
-                if now < limit {
-                    self.look_at(limit);
-                    break;
-                }
-                self.refuse_surplus(frontend);
-            }
+            self.free_places(frontend, now);
             let all: Vec<usize> = self.connections.iter().map(|(client, _)| client).collect();
             for client in all {
                 self.read_later(client);
@@ -327,6 +232,7 @@ impl Clients {
                 continue;
             }
             match connection.stream.read(buffer) {
+                Ok(None) if connection.stream.is_handshaking() => total += HANDSHAKE_BYTES,
                 Ok(None) => {}
                 Ok(Some(0)) => {
                     connection.state = State::InputEnded;
@@ -402,6 +308,9 @@ impl Clients {
             }
         }
         self.limit_unsent(frontend, now);
+        if self.places.counted != Some(self.len()) {
+            self.count_places(frontend, now);
+        }
     }
 
     /// Disconnects the clients that have read the least if the answers for all clients take too
@@ -437,26 +346,4 @@ impl Clients {
             );
         }
     }
-}
-
-/// Returns how many clients can be connected at the same time. Raises the limit on open files as
-/// far as the system allows.
-#[cfg(unix)]
-fn client_limit() -> usize {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    /// Older macOS refuses a higher limit, although it reports no maximum.
-    const OPEN_MAX: u64 = 10_240;
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, maximum });
-    if raise(maximum).is_err() && current.is_some_and(|files| files < OPEN_MAX) {
-        // If this fails too, the present limit stays.
-        let _ = raise(Some(OPEN_MAX));
-    }
-    let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
-    files.saturating_sub(RESERVED_FILES) as usize
-}
-
-#[cfg(not(unix))]
-fn client_limit() -> usize {
-    usize::MAX
 }

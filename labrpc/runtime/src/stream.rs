@@ -91,6 +91,10 @@ impl Stream {
         self.half_closed
     }
 
+    pub fn is_handshaking(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.is_handshaking())
+    }
+
     /// Goes on with opening the connection. Returns whether it is open: the other side has answered
     /// and, with TLS, has shown the right certificate.
     pub fn connect(&mut self) -> io::Result<bool> {
@@ -110,7 +114,7 @@ impl Stream {
             return Err(rustix::io::Errno::CONNREFUSED.into());
         }
         self.flush()?;
-        while self.tls.as_ref().is_some_and(|tls| tls.is_handshaking()) {
+        while self.is_handshaking() {
             if !self.decrypt()? {
                 return Ok(false);
             }

@@ -6,7 +6,7 @@ use super::protocol::{Request, Service, Settings, Verdict, WriteId};
 use super::report::Report;
 use super::value::{Decoder, Invalid, Value};
 use crate::host::Sockets;
-use crate::host::inspector::NO_KEYS;
+use crate::host::inspector::{NO_KEYS, TOO_MANY_CLIENTS};
 use crate::resp::Writer;
 use labrpc::Instant;
 use std::collections::VecDeque;
@@ -129,6 +129,10 @@ impl Connection {
         while let Some(value) = self.next_value()? {
             match (&mut self.stage, value) {
                 (Stage::Login { .. } | Stage::Info, Value::Error(text)) => {
+                    return Err(explain_login(&text, self.service));
+                }
+                // A full server still answers an admin's `INFO`.
+                (Stage::Session { .. }, Value::Error(text)) if text == TOO_MANY_CLIENTS => {
                     return Err(explain_login(&text, self.service));
                 }
                 (Stage::Login { replies: 1 }, _) => self.stage = Stage::Info,

@@ -4,7 +4,7 @@ use crate::host::last_backup::LastBackup;
 use crate::host::monitoring::Published;
 use labrpc::{Instant, NodeId};
 use log::info;
-use runtime::internal::log_target;
+use runtime::internal::{Occupancy, log_target};
 use std::time::Duration;
 
 /// The log target, by which users filter.
@@ -37,6 +37,8 @@ pub struct Figures {
     pub(crate) answered: Latencies,
     /// How many requests ended with a `NoAnswer`.
     pub(crate) unanswered: u64,
+    pub(crate) occupancy: Occupancy,
+    pub(crate) refused_clients: u64,
     pub(crate) input_bytes: u64,
     pub(crate) output_bytes: u64,
     pub(crate) leader_changes: u64,
@@ -64,6 +66,8 @@ impl Figures {
             unsent: Vec::new(),
             answered: Latencies::default(),
             unanswered: 0,
+            occupancy: Occupancy::default(),
+            refused_clients: 0,
             input_bytes: 0,
             output_bytes: 0,
             leader_changes: 0,

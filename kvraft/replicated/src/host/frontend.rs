@@ -16,7 +16,7 @@ use crate::host::warnings::Warnings;
 use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
 use raft::Consensus;
-use runtime::internal::Extension;
+use runtime::internal::{Admission, Extension};
 use runtime::{Frontend, Output, Phase, Status};
 use std::net::SocketAddr;
 
@@ -382,6 +382,9 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
             links.remove_link(client);
         }
         let client = self.clients[client].take();
+        if client.as_ref().is_some_and(|it| it.connection.admission() == Admission::Surplus) {
+            self.figures.refused_clients += 1;
+        }
         self.left.extend(client.and_then(|client| client.session));
     }
 

@@ -30,6 +30,8 @@ const BUSY: &str = "this server serves clients, but a long command makes them wa
 
 pub const REMOVED: &str = "this server has been removed from its cluster";
 
+const FULL: &str = "this server has reached its limit on clients, and refuses new ones";
+
 type Question = oneshot::Sender<Health>;
 
 /// Returns a function with which other threads ask a server. It waits until the server has done a
@@ -65,11 +67,19 @@ pub struct Questions {
     read: Option<(usize, Instant)>,
     pub(crate) is_removed: bool,
     pub(crate) has_hanging_disk: bool,
+    pub(crate) is_full: bool,
 }
 
 impl Questions {
     pub fn new(inbox: Receiver<Question>) -> Self {
-        Self { inbox, waiting: Vec::new(), read: None, is_removed: false, has_hanging_disk: false }
+        Self {
+            inbox,
+            waiting: Vec::new(),
+            read: None,
+            is_removed: false,
+            has_hanging_disk: false,
+            is_full: false,
+        }
     }
 
     /// Creates the state for a server that gets no questions.
@@ -98,6 +108,8 @@ impl Questions {
             self.answer(Err("this server's disk hangs"));
         } else if let Some(why) = obstacle(server).or_else(|| is_late.then(|| no_answer(server))) {
             self.answer(Err(why));
+        } else if self.is_full {
+            self.answer(Err(FULL));
         } else if is_waiting_for_work {
             self.answer(Ok(BUSY));
         } else if self.read.is_none() {

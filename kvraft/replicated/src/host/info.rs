@@ -305,8 +305,15 @@ impl<S: Service> NodeView<'_, S> {
         line.into_iter().collect()
     }
 
+    #[rustfmt::skip]
     fn about_clients(&self) -> Vec<Figure> {
-        vec![figure("connected_clients", Gauge, self.status.clients, "Connections from clients.")]
+        let occupancy = self.figures.occupancy;
+        vec![
+            figure("connected_clients", Gauge, self.status.clients, "Connections from clients."),
+            figure("maxclients", Gauge, occupancy.limit, "How many clients the server takes."),
+            figure("clients_full", Gauge, u8::from(occupancy.is_full), "1 if it has that many, and refuses new clients."),
+            figure("rejected_connections", Counter, self.figures.refused_clients, "Clients that it has refused for this reason."),
+        ]
     }
 
     #[rustfmt::skip]

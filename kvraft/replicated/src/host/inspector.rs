@@ -7,6 +7,8 @@ use std::collections::BTreeSet;
 
 pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
 
+pub const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
+
 pub const NO_KEYS: &str = "ERR this server has no keys: its service has a protocol of its own";
 
 pub const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";

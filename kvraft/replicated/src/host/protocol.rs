@@ -5,6 +5,7 @@ use kvraft::rsm::{Gateway, NoAnswer, Seq, Service, SessionId};
 use labgob::Bytes;
 use labrpc::{Instant, Process, Rng};
 use raft::Raft;
+use runtime::internal::Admission;
 use std::fmt;
 use std::net::SocketAddr;
 
@@ -34,6 +35,10 @@ pub trait Protocol<S: Service> {
     /// no password, clients can connect only from the same machine.
     const CHECKS_PASSWORD: bool = false;
 
+    /// Whether the protocol heeds [`set_surplus`](Self::set_surplus).
+    #[doc(hidden)]
+    const TAKES_SURPLUS: bool = false;
+
     /// Returns the size of the service's data, and the size at which the service begins to refuse
     /// writes. `INFO` and the metrics show both. By default, they show neither.
     fn data_size(_service: &S) -> Option<(usize, usize)> {
@@ -58,9 +63,15 @@ pub trait Protocol<S: Service> {
     }
 
     /// Learns that the server has too many clients. The connection must become a
-    /// [link](NodeInfo::link), or be closed.
+    /// [link](NodeInfo::link), serve an operator, or be closed.
     #[doc(hidden)]
     fn set_surplus(&mut self) {}
+
+    /// Returns what has become of a surplus connection.
+    #[doc(hidden)]
+    fn admission(&self) -> Admission {
+        Admission::Client
+    }
 
     /// Returns whether the client still has to log in.
     fn is_stranger(&self) -> bool {

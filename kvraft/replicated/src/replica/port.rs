@@ -4,11 +4,12 @@ use super::machine::Machine;
 use super::ops;
 use super::remote_calls::RemoteCalls;
 use crate::client::protocol::USER;
-use crate::host::inspector::{self, NO_KEYS, NO_LOGIN, WRONG_PASSWORD};
+use crate::host::inspector::{self, NO_KEYS, NO_LOGIN, TOO_MANY_CLIENTS, WRONG_PASSWORD};
 use crate::host::is_equal;
 use crate::host::protocol::{NodeInfo, Protocol};
 use crate::resp::{Arguments, Parsed, Parser, Writer, is_web_request};
 use kvraft::rsm::{ClientId, NoAnswer, Service, SessionId};
+use runtime::internal::Admission;
 use std::mem;
 
 /// The size of an operator's command, and of the answers after which other connections have their
@@ -31,6 +32,7 @@ pub struct Port<M: Machine> {
     /// That of the operators.
     password: Option<String>,
     role: Role,
+    admission: Admission,
     calls: RemoteCalls<M>,
     is_closing: bool,
 }
@@ -42,12 +44,23 @@ impl<M: Machine> Port<M> {
             writer: Writer::default(),
             role: if password.is_some() { Role::Stranger } else { Role::Operator },
             password,
+            admission: Admission::Client,
             calls,
             is_closing: false,
         }
     }
 
     fn handle(&mut self, command: Arguments<'_>, node: &dyn NodeInfo) {
+        if self.admission != Admission::Client {
+            if command[0].eq_ignore_ascii_case(b"calls") || self.role == Role::Client {
+                self.admission = Admission::Surplus;
+                self.is_closing = true;
+                return self.writer.error(TOO_MANY_CLIENTS);
+            }
+            if self.role == Role::Operator {
+                self.admission = Admission::Operator;
+            }
+        }
         let writer = &mut self.writer;
         match (&command[0].to_ascii_lowercase()[..], self.role) {
             (b"auth", _) => self.log_in(command),
@@ -102,6 +115,15 @@ impl<M: Machine> Port<M> {
 
 impl<S: Service, M: Machine> Protocol<S> for Port<M> {
     const CHECKS_PASSWORD: bool = true;
+    const TAKES_SURPLUS: bool = true;
+
+    fn set_surplus(&mut self) {
+        self.admission = Admission::Surplus;
+    }
+
+    fn admission(&self) -> Admission {
+        self.admission
+    }
 
     fn is_stranger(&self) -> bool {
         self.role == Role::Stranger

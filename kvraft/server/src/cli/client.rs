@@ -163,6 +163,9 @@ pub fn is_cut_off(info: &Info) -> bool {
         .is_some_and(|(connected, all)| 2 * (connected + 1) <= all)
 }
 
+const DELAYS_LOGINS: &str =
+    "it runs, but delays the login: see its log for failed logins from this address";
+
 /// A connection to one server.
 pub struct Client(Connection);
 
@@ -174,7 +177,17 @@ impl Client {
         certificates: Option<&Path>,
         password: Option<&str>,
     ) -> Result<Self, Failure> {
-        Connection::connect(server, certificates, password).map(Self).map_err(Failure::of)
+        let ping = || Connection::connect(server, certificates, None)?.command(&["PING"]);
+        match Connection::connect(server, certificates, password) {
+            // The login has timed out, but the server answers other commands.
+            Err(ClientError::Io(error))
+                if error.kind() == ErrorKind::WouldBlock
+                    && matches!(ping(), Err(ClientError::NeedsPassword)) =>
+            {
+                Err(Failure::Refusal(DELAYS_LOGINS.into()))
+            }
+            result => result.map(Self).map_err(Failure::of),
+        }
     }
 
     pub fn info(&mut self) -> Result<Info, Failure> {

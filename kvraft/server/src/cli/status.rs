@@ -218,6 +218,22 @@ fn warn_of_servers(clusters: &[Cluster], store: Option<&Store>) {
     }
 }
 
+/// Names the servers that refuse new clients. Returns whether there are any.
+fn warn_of_full_servers(clusters: &[Cluster]) -> bool {
+    let mut is_any_full = false;
+    for (server, info) in clusters.iter().flat_map(|it| &it.states) {
+        let Ok(info) = info else { continue };
+        if let (Some(1), Some(limit)) = (number(info, "clients_full"), number(info, "maxclients")) {
+            is_any_full = true;
+            warn(&format!(
+                "kvraft: {server} has reached its limit of {limit} clients, and refuses new ones. \
+                 Close some with CLIENT KILL, or raise --max-clients and 'ulimit -n'"
+            ));
+        }
+    }
+    is_any_full
+}
+
 pub fn run(arguments: &Status) -> Result<ExitCode, String> {
     let mut admin = admin::connect(&arguments.servers.access)?;
     let (clusters, store) = arguments.wait(&mut admin)?;
@@ -253,6 +269,9 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
     let mut status = 0;
     for (server, why) in store.iter().flat_map(|it| &it.failing) {
         warn(&format!("kvraft: {server}: {why}"));
+        status = MAJORITY_IS_UP;
+    }
+    if warn_of_full_servers(&clusters) && arguments.check {
         status = MAJORITY_IS_UP;
     }
     for cluster in &clusters {

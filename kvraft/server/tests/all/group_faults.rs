@@ -88,11 +88,7 @@ fn a_group_with_too_many_clients_takes_links() {
         "also for a client that sends nothing"
     );
     let backup = format!("backup {} {}", machine.path("backup"), machine.address(2));
-    let (is_success, output) = run(&backup);
-    assert!(
-        !is_success && output.contains("--max-clients") && !output.contains("leader"),
-        "{output}"
-    );
+    succeeds(&backup, "");
     clients.pop();
     expect_soon(machine.port(2), "PING", "PONG");
     [first, second].into_iter().for_each(stop);

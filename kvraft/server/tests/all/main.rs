@@ -11,6 +11,8 @@ mod clerk;
 mod clients;
 #[cfg(all(unix, feature = "types"))]
 mod databases;
+#[cfg(all(unix, feature = "types"))]
+mod floods;
 mod frontend;
 #[cfg(unix)]
 mod group_faults;

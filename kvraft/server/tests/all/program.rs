@@ -57,7 +57,8 @@ fn clients_that_never_log_in_make_room_for_others() {
     converse(&known, "AUTH a\r\n", "+OK\r\n");
     let _silent: Vec<_> = (0..20).map(|_| connect(port)).collect();
     // A client that is refused may get an error, or its connection is reset.
-    let logs_in = || exchange(connect(port), "AUTH a\r\n", 5).is_ok_and(|it| it == b"+OK\r\n");
+    let logs_in =
+        || exchange(connect(port), "AUTH a\r\nPING\r\n", 6).is_ok_and(|it| it == b"+OK\r\n+");
     assert!(wait_for(10, logs_in));
     converse(&mut known, "PING\r\n", "+PONG\r\n");
     stop(server);

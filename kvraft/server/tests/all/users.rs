@@ -192,7 +192,7 @@ fn a_link_between_groups_must_log_in_again_when_the_users_change() {
 fn a_pipeline_of_guesses_keeps_no_other_login_waiting() {
     let (machine, _server) = start(USERS);
     let mut guesser = machine.client(1);
-    guesser.send(&["AUTH a-guess"; 100].join("\r\n"));
+    guesser.send(&(0..100).map(|it| format!("AUTH a-guess-{it}")).collect::<Vec<_>>().join("\r\n"));
     for _ in 0..11 {
         assert!(guesser.answer().starts_with("WRONGPASS"));
     }
@@ -229,8 +229,8 @@ fn failed_logins_are_logged_and_slowed_down() {
     let mut inside = log_in(&machine, "reader");
     let start = std::time::Instant::now();
     let mut clients: Vec<_> = (0..16).map(|_| machine.client(1)).collect();
-    for client in &mut clients {
-        client.send("AUTH root a-guess");
+    for (number, client) in clients.iter_mut().enumerate() {
+        client.send(&format!("AUTH root a-guess-{number}"));
     }
     assert!(clients.iter_mut().all(|client| client.answer().starts_with("WRONGPASS")));
     log_in(&machine, "root");

@@ -1,5 +1,6 @@
 //! The hooks of a frontend for scripts, membership changes and links between clusters.
 
+use super::places::{Admission, Occupancy};
 use crate::cluster::Roster;
 use labrpc::{Instant, NodeId, Persister, Process};
 
@@ -41,9 +42,21 @@ pub trait Extension<P: Process> {
         true
     }
 
-    /// A connection that has just been opened must do nothing but become a link. Otherwise the
-    /// runtime closes it soon.
+    /// A connection that has just been opened must do nothing but become a link, or serve an
+    /// operator. Otherwise the runtime closes it soon.
     fn set_surplus(&mut self, client: usize);
+
+    /// Returns whether connections can be [surplus](Self::set_surplus).
+    fn takes_surplus(&self) -> bool;
+
+    /// Returns what has become of a surplus connection that is no link.
+    fn admission(&self, client: usize) -> Admission;
+
+    /// Learns whether the node takes more clients, whenever that may have changed.
+    fn on_occupancy(&mut self, occupancy: Occupancy);
+
+    /// Learns that a connection was refused before it was opened.
+    fn on_refused(&mut self);
 }
 
 /// What a frontend gets for its [work](Extension::work).
@@ -55,8 +68,7 @@ pub struct Work<'a> {
     pub disk: &'a dyn Persister,
 }
 
-/// The places for *links*: connections from servers of other clusters. While a place is free, a
-/// node with too many clients still accepts some [surplus](Extension::set_surplus) connections.
+/// The places for *links*: connections from servers of other clusters.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Reserve {
     /// The number of places.

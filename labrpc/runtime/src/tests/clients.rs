@@ -62,7 +62,7 @@ fn requests_wait_only_for_a_client_that_reads() {
     accepted.set_nonblocking(true).unwrap();
     let socket = mio::net::TcpStream::from_std(accepted);
     let stream = Stream::register(socket, None, poll.registry(), Token(0)).unwrap();
-    let (mut frontend, mut clients) = (Echo::default(), Clients::new(1));
+    let (mut frontend, mut clients) = (Echo::default(), Clients::new(2));
     let number = clients.add(stream, Instant::ZERO, crate::clients::Place::Client);
     let at = |ms| Instant::ZERO + Duration::from_millis(ms);
     // More than the system takes.

@@ -5,7 +5,7 @@ use crate::host::dispatch::{Dispatch, Links, Work};
 use crate::host::protocol::{Protocol, Server, ServerMessage};
 use kvraft::rsm::Service;
 use labrpc::{Instant, NodeId};
-use runtime::internal::{Extension, Reserve, Roster};
+use runtime::internal::{Admission, Extension, Occupancy, Reserve, Roster};
 
 impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {
     fn work(&mut self, server: &Server<S>, work: Work<'_>) -> bool {
@@ -54,6 +54,23 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for Gatewa
 
     fn on_unsent(&mut self, client: usize, bytes: usize, now: Instant) -> bool {
         self.clients[client].as_mut().is_none_or(|it| it.connection.on_unsent(bytes, now))
+    }
+
+    fn takes_surplus(&self) -> bool {
+        C::TAKES_SURPLUS
+    }
+
+    fn admission(&self, client: usize) -> Admission {
+        self.clients[client].as_ref().map_or(Admission::Client, |it| it.connection.admission())
+    }
+
+    fn on_occupancy(&mut self, occupancy: Occupancy) {
+        self.figures.occupancy = occupancy;
+        self.health.is_full = occupancy.is_full;
+    }
+
+    fn on_refused(&mut self) {
+        self.figures.refused_clients += 1;
     }
 
     fn set_surplus(&mut self, client: usize) {

@@ -49,6 +49,14 @@ groups:
         annotations:
           summary: The state or the replies of {{ $labels.instance }} differ from another server's
 
+      - alert: KvraftTooManyClients
+        expr: |
+          kvraft_connected_clients >= 0.9 * kvraft_maxclients
+          or increase(kvraft_rejected_connections_total[5m]) > 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} is near its limit on clients, or has refused some"
+
       - alert: KvraftRejoining
         expr: kvraft_rejoining == 1
         for: 1m
