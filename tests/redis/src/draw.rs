@@ -3,6 +3,7 @@
 
 mod combined;
 mod commands;
+mod freezes;
 mod large;
 mod moves;
 mod types;
@@ -27,7 +28,12 @@ fn at(millis: u64) -> SimTime {
 
 /// Returns the case of a kind for a seed.
 pub fn draw(seed: u64, kind: impl Into<Kind>) -> Case {
-    let kind = kind.into();
+    let mut case = without_freeze(seed, kind.into());
+    freezes::maybe_add(&mut case);
+    case
+}
+
+fn without_freeze(seed: u64, kind: Kind) -> Case {
     let rng = &mut Rng::stream(seed, [3, 0, 0]);
     let groups = pick(rng, &[1, 1, 1, 2, 2, 2, 3]);
     let is_quiet = rng.chance(1, 5);

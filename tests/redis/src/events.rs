@@ -51,8 +51,13 @@ const ERRORS: &[&str] = &[
 ];
 
 /// The notes of servers and connections that count.
-const NOTES: &[&str] =
-    &["group is silent", "link breaks in a reply", "reads after a tick", "slot has moved"];
+const NOTES: &[&str] = &[
+    "client leaves a frozen server",
+    "group is silent",
+    "link breaks in a reply",
+    "reads after a tick",
+    "slot has moved",
+];
 
 /// The errors and notes that cases with types must reach.
 const WITH_TYPES: &[&str] = &[
