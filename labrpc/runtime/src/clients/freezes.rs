@@ -11,15 +11,11 @@
 
 use super::{Clients, Frontend};
 use crate::options::Status;
-use crate::pulse::PulseOptions;
 use labrpc::{Context, Instant, Process};
 use std::time::Duration;
 
-/// The shortest freeze. Few clients give up earlier.
+/// The shortest freeze. Few clients give up earlier. A node is watched far more often.
 const MIN_FREEZE: Duration = Duration::from_secs(1);
-
-/// A freeze also lasts for this many intervals of the pulses, at which a node is watched.
-const MIN_INTERVALS: u32 = 5;
 
 /// How long gateways and routers try a request.
 const DEADLINE: Duration = Duration::from_secs(3);
@@ -28,26 +24,20 @@ const DEADLINE: Duration = Duration::from_secs(3);
 const FULL_BUFFER: usize = 32 << 10;
 
 /// Finds freezes, as gaps between a node's signs of life.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct FreezeRule {
-    min_gap: Duration,
-    alive_at: Instant,
+    alive_at: Option<Instant>,
     frozen_for: Option<Duration>,
 }
 
 impl FreezeRule {
-    /// Begins to watch a node that has just started.
-    pub fn new(pulses: PulseOptions) -> Self {
-        let min_gap = MIN_FREEZE.max(MIN_INTERVALS * pulses.interval);
-        Self { min_gap, alive_at: Instant::ZERO, frozen_for: None }
-    }
-
     /// Notes that the node waits for events, or makes progress.
     pub fn on_life(&mut self, now: Instant) {
-        if now >= self.alive_at + self.min_gap {
-            *self.frozen_for.get_or_insert_default() += now.since(self.alive_at);
+        let gap = now.since(self.alive_at.unwrap_or(now));
+        if gap >= MIN_FREEZE {
+            *self.frozen_for.get_or_insert_default() += gap;
         }
-        self.alive_at = self.alive_at.max(now);
+        self.alive_at = self.alive_at.max(Some(now));
     }
 
     /// Returns the freeze since the last call, if there was one.

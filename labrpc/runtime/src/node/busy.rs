@@ -36,7 +36,7 @@ impl Busy {
     pub fn new(options: Option<PulseOptions>, stopper: &Stopper, clock: Clock) -> Self {
         let Some(options) = options else { return Self::default() };
         let pulse = Pulse::default();
-        let (freezes, on_life) = FreezeWatch::new(options, clock);
+        let (freezes, on_life) = FreezeWatch::new(clock);
         pulse.start(options, stopper.is_busy.clone(), on_life);
         Self { pulse: Some(pulse), freezes: Some(freezes), ..Self::default() }
     }

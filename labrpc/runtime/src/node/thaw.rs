@@ -5,7 +5,6 @@ use super::{MAX_EVENTS, Running};
 use crate::clients::{Freeze, FreezeRule, Frontend};
 use crate::error::Error;
 use crate::logging::warn;
-use crate::pulse::PulseOptions;
 use crate::step::Clock;
 use labrpc::{Context, Instant, Process, Wire};
 use mio::Events;
@@ -26,8 +25,8 @@ pub(super) struct FreezeWatch {
 
 impl FreezeWatch {
     /// Also returns the function with which the other thread reports a sign of life.
-    pub fn new(pulses: PulseOptions, clock: Clock) -> (Self, impl Fn() + Send) {
-        let rule = Arc::new(Mutex::new(FreezeRule::new(pulses)));
+    pub fn new(clock: Clock) -> (Self, impl Fn() + Send) {
+        let rule = Arc::new(Mutex::new(FreezeRule::default()));
         let watch = Self { rule: rule.clone(), next_look: Instant::ZERO };
         (watch, move || rule.lock().unwrap_or_else(PoisonError::into_inner).on_life(clock.now()))
     }

@@ -61,7 +61,7 @@ impl Pace {
             next_look: Instant::ZERO,
             pulse_rule: PulseRule::default(),
             timer_rule: TimerRule::default(),
-            freezes: FreezeRule::new(PULSES),
+            freezes: FreezeRule::default(),
             watched_to: Instant::ZERO,
         }
     }
