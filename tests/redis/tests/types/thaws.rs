@@ -23,25 +23,25 @@ fn the_input_of_a_client_that_has_left_is_dropped() {
     }
 }
 
-/// The first server takes a write that reaches no other server, and freezes.
+/// A follower takes a write that reaches no other server, and freezes.
 const UNDER_WAY: [&str; 4] =
-    ["300ms isolate n0", "500ms pause n0", "8000ms rejoin n0", "9000ms resume n0"];
+    ["300ms isolate n1", "500ms pause n1", "8000ms rejoin n1", "9000ms resume n1"];
 
 #[test]
 fn the_rest_of_a_pipeline_is_dropped() {
     let pipeline = "SET {a}1 1;HELLO 2;SET {a}0 open";
     let ending = json!({"half_close_after_ms": 1_000});
-    keeps_later_write(case(&UNDER_WAY).ending(400, 0, pipeline, &ending), 2);
+    keeps_later_write(case(&UNDER_WAY).ending(400, 1, pipeline, &ending), 2);
 }
 
 #[test]
 fn a_gateway_repeats_no_write_past_its_deadline() {
-    keeps_later_write(case(&UNDER_WAY).at(400, 0, "SET {a}0 open"), 2);
+    keeps_later_write(case(&UNDER_WAY).at(400, 1, "SET {a}0 open"), 2);
 }
 
 #[test]
 fn a_router_repeats_no_write_past_its_deadline() {
-    keeps_later_write(two_groups(&UNDER_WAY).at(400, 0, "SET {a}0 open"), 2);
+    keeps_later_write(two_groups(&UNDER_WAY).at(400, 1, "SET {a}0 open"), 2);
 }
 
 #[test]
@@ -55,8 +55,8 @@ fn requests_that_have_waited_in_a_link_are_dropped() {
 
 #[test]
 fn a_read_is_repeated_and_a_short_freeze_fails_no_write() {
-    case(&UNDER_WAY).at(0, 0, "SET {a}0 1").at(400, 0, "STRLEN {a}0").passes(&["!NOMAJORITY"]);
-    case(&["300ms isolate n0", "500ms pause n0", "1900ms rejoin n0", "2000ms resume n0"])
-        .at(400, 0, "SET {a}0 open")
+    case(&UNDER_WAY).at(0, 0, "SET {a}0 1").at(400, 1, "STRLEN {a}0").passes(&["!NOMAJORITY"]);
+    case(&["300ms isolate n1", "500ms pause n1", "1900ms rejoin n1", "2000ms resume n1"])
+        .at(400, 1, "SET {a}0 open")
         .passes(&[r#"GET {a}0 -> "open""#, "!UNKNOWN"]);
 }
