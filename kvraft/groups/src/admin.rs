@@ -7,6 +7,7 @@
 //! | file | job |
 //! |---|---|
 //! | `plans` | computes the next plan |
+//! | `placement` | places its whole databases by size |
 //! | `capacity` | checks that the groups have room for it |
 //! | `joining` | checks a new group, and lets it join |
 //! | `loss` | checks that a group is gone for good, and gives it up |
@@ -17,6 +18,7 @@ mod command_line;
 mod error;
 mod joining;
 mod loss;
+mod placement;
 mod plans;
 
 pub use error::{Error, ErrorKind};
@@ -289,7 +291,8 @@ impl<T: Transport> Admin<T> {
             return Ok(now.plan);
         }
         let plan = without(&now.plan, &leaving, Standing::Leaves)?;
-        self.change_if_room(&now, plan).await
+        let plan = self.fit(&now, plan).await?;
+        Ok(self.change(&now.plan, plan).await?)
     }
 
     /// Moves some slots to a group, with the [databases](kvraft::slots::slot_of_database) in them.

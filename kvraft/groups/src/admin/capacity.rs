@@ -4,25 +4,40 @@
 //! This is an estimate that saves the operator trouble. Safety doesn't depend on it: a receiver
 //! checks its room again before each move.
 
+use super::placement::place;
 use super::plans::with_group;
 use super::{Admin, Error, ErrorKind, Overview, Transport};
 use crate::message::Sizes;
 use crate::{Answer, Ask, Name, Survey};
 use kvraft::handover::Phase;
-use kvraft::slots::{SLOTS, Slot};
-use kvraft::store::group::{GroupId, Layout, Plan};
+use kvraft::slots::{SLOTS, Slot, slot_of_database};
+use kvraft::store::DATABASES;
+use kvraft::store::group::{GroupId, Layout, Plan, Standing};
 use kvraft::store::internal::{SlotSize, limit_for_moves};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Some slots, and their size together.
-struct RangeSize {
-    slots: Range<Slot>,
-    bytes: u64,
+pub(super) struct RangeSize {
+    pub slots: Range<Slot>,
+    pub bytes: u64,
+    /// Whether this is one slot, with a whole database that has keys.
+    pub has_database: bool,
+}
+
+impl RangeSize {
+    pub fn of_database(number: u8, bytes: u64) -> Self {
+        let slot = slot_of_database(number);
+        Self { slots: slot..slot + 1, bytes, has_database: bytes > 0 }
+    }
 }
 
 impl From<&SlotSize> for RangeSize {
     fn from(size: &SlotSize) -> Self {
-        Self { slots: size.slot..size.slot.saturating_add(1), bytes: size.bytes }
+        // A server names a database in place of a key.
+        let has_database = size.example.starts_with(b"(database ")
+            && (0..DATABASES).any(|it| slot_of_database(it) == size.slot);
+        Self { slots: size.slot..size.slot.saturating_add(1), bytes: size.bytes, has_database }
     }
 }
 
@@ -60,17 +75,59 @@ impl<T: Transport> Admin<T> {
         if plan.wishes == now.plan.wishes {
             return Ok(());
         }
+        let sizes = self.sizes_of_store(now).await;
+        self.check_growth(now, plan, &sizes).await
+    }
+
+    /// Places the databases of a plan by size, and then [checks the room](Self::check_room).
+    pub(super) async fn fit(&mut self, now: &Overview, mut plan: Plan) -> Result<Plan, Error> {
+        if plan.wishes != now.plan.wishes {
+            let sizes = self.sizes_of_store(now).await;
+            self.place_databases(now, &mut plan, &sizes).await;
+            self.check_growth(now, &plan, &sizes).await?;
+        }
+        Ok(plan)
+    }
+
+    async fn place_databases(&mut self, now: &Overview, plan: &mut Plan, sizes: &[RangeSize]) {
+        if !sizes.iter().any(|it| it.has_database) {
+            return;
+        }
+        let mut limits = BTreeMap::new();
+        for group in plan.living() {
+            if group.standing != Standing::Stays || is_down(now, group.id) {
+                continue;
+            }
+            for server in &group.servers {
+                if let Some(sizes) = self.ask_for_sizes(server, None, false).await {
+                    let lowest = limits.entry(group.id).or_insert(u64::MAX);
+                    *lowest = limit_for_moves(sizes.max_data).min(*lowest);
+                }
+            }
+        }
+        place(&now.plan, plan, sizes, &limits);
+    }
+
+    async fn sizes_of_store(&mut self, now: &Overview) -> Vec<RangeSize> {
         let mut sizes = Vec::new();
         for (id, survey) in &now.surveys {
             if let Ok(survey) = survey {
-                sizes.extend(self.sizes_of_own_slots(survey, (plan.store, *id)).await);
+                sizes.extend(self.sizes_of_own_slots(survey, (now.plan.store, *id)).await);
             }
         }
+        sizes
+    }
+
+    async fn check_growth(
+        &mut self,
+        now: &Overview,
+        plan: &Plan,
+        sizes: &[RangeSize],
+    ) -> Result<(), Error> {
         for group in plan.living() {
-            let is_down = now.surveys.get(&group.id).is_some_and(Result::is_err);
-            let before = planned_size(&now.plan, group.id, &sizes);
-            let after = planned_size(plan, group.id, &sizes);
-            if after > before && !is_down {
+            let before = planned_size(&now.plan, group.id, sizes);
+            let after = planned_size(plan, group.id, sizes);
+            if after > before && !is_down(now, group.id) {
                 let name = format!("group {}", group.number);
                 self.check_size(&name, &group.servers, after).await?;
             }
@@ -78,22 +135,37 @@ impl<T: Transport> Admin<T> {
         Ok(())
     }
 
-    /// Checks that a new group has room for its share of a cluster that has just sorted its keys by
-    /// slot, or keeps database 0 whole.
-    pub(super) async fn check_first_share(
+    /// Returns the size of database 0 in a cluster without groups.
+    pub(super) async fn size_to_split(&mut self, cluster: &Survey) -> u64 {
+        if self.layout == Layout::Split
+            && let Some(sizes) = self.sizes_with_slots(&cluster.servers, None).await
+        {
+            return size_of_database_0(&sizes);
+        }
+        cluster.bytes
+    }
+
+    /// Does what [`fit`](Self::fit) does, for a cluster that has just sorted its keys by slot, or
+    /// keeps database 0 whole. In the returned plan, the new group has the default name.
+    pub(super) async fn fit_first_share(
         &mut self,
         first: &Plan,
         new: &[String],
-    ) -> Result<(), Error> {
-        let Some(Sizes { slots, .. }) = self.sizes_with_slots(&first.groups[0].servers, None).await
-        else {
-            return Ok(());
-        };
-        let sizes: Vec<_> = slots.iter().map(RangeSize::from).collect();
-        // The new group has no name yet, and any will do.
+    ) -> Result<Plan, Error> {
         let id = GroupId::default();
-        let size = planned_size(&with_group(first, id, new), id, &sizes);
-        let result = self.check_size("the new group", new, size).await;
+        let mut plan = with_group(first, id, new);
+        let Some(all) = self.sizes_with_slots(&first.groups[0].servers, None).await else {
+            return Ok(plan);
+        };
+        let mut sizes: Vec<_> = all.slots.iter().map(RangeSize::from).collect();
+        if first.layout() == Layout::Whole {
+            sizes.retain(|it| it.has_database);
+            sizes.push(RangeSize::of_database(0, size_of_database_0(&all)));
+        }
+        let now = Overview { plan: first.clone(), surveys: BTreeMap::new() };
+        self.place_databases(&now, &mut plan, &sizes).await;
+        let size = planned_size(&plan, id, &sizes);
+        let result = self.check_size("the new group", new, size).await.map(|()| plan);
         if first.layout() == Layout::Whole {
             return result;
         }
@@ -119,7 +191,7 @@ impl<T: Transport> Admin<T> {
         let all = runs.iter().map(ExactSizeIterator::len).sum();
         let estimate = |slots: Range<Slot>| {
             let bytes = part_of(survey.bytes, slots.len(), all);
-            RangeSize { slots, bytes }
+            RangeSize { slots, bytes, has_database: false }
         };
         runs.into_iter().map(estimate).collect()
     }
@@ -168,10 +240,20 @@ impl<T: Transport> Admin<T> {
     }
 }
 
+/// A cluster without groups lists only its other databases.
+fn size_of_database_0(sizes: &Sizes) -> u64 {
+    let others = sizes.slots.iter().map(RangeSize::from).filter(|it| it.has_database);
+    others.fold(sizes.bytes, |rest, it| rest.saturating_sub(it.bytes))
+}
+
+fn is_down(now: &Overview, id: GroupId) -> bool {
+    now.surveys.get(&id).is_some_and(Result::is_err)
+}
+
 /// Returns the size that a group has when all slots are where a plan wants them.
-fn planned_size(plan: &Plan, id: GroupId, sizes: &[RangeSize]) -> u64 {
+pub(super) fn planned_size(plan: &Plan, id: GroupId, sizes: &[RangeSize]) -> u64 {
     let mut total: u64 = 0;
-    for RangeSize { slots, bytes } in sizes {
+    for RangeSize { slots, bytes, .. } in sizes {
         let planned = plan.wishes.within(slots.clone()).filter(|(_, owner)| **owner == id);
         let count = planned.map(|(run, _)| run.len()).sum();
         total = total.saturating_add(part_of(*bytes, count, slots.len()));

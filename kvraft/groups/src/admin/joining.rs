@@ -20,7 +20,8 @@ use kvraft::store::internal::IndexProgress;
 
 impl<T: Transport> Admin<T> {
     /// Adds the cluster of the servers `new` to the store of the servers `store`, and gives it its
-    /// share of the slots. Returns the plan, and the name of the group.
+    /// share of the slots. Whole databases are placed by size. Returns the plan, and the name of
+    /// the group.
     ///
     /// A group of this store gets its addresses back, for example after a restore. If it is
     /// leaving, it stays.
@@ -45,21 +46,22 @@ impl<T: Transport> Admin<T> {
         }
         self.check_links(&old.servers, &new.servers).await?;
 
-        let previous = if let Some(now) = overview {
-            // If the new group has no name yet, any name will do for this check.
+        let (previous, placed) = if let Some(now) = overview {
+            // If the new group has no name yet, the default stands for it.
             let plan = with_group(&now.plan, known_id.unwrap_or_default(), &new.servers);
-            self.check_room(&now, &plan).await?;
+            let placed = self.fit(&now, plan).await?;
             // Only groups that answer are checked: a dead one must not keep others from joining.
             for other in now.surveys.values().flatten() {
                 if other.servers != old.servers && other.servers != new.servers {
                     self.check_links(&other.servers, &new.servers).await?;
                 }
             }
-            now.plan
+            (now.plan, placed)
         } else {
             if self.layout != Layout::Whole {
                 // The sizes of slots are known only after the keys are sorted. Assume half.
-                self.check_size("the new group", &new.servers, old.bytes / 2).await?;
+                let half = self.size_to_split(&old).await / 2;
+                self.check_size("the new group", &new.servers, half).await?;
             }
             self.found(&old, &new.servers).await?
         };
@@ -67,7 +69,9 @@ impl<T: Transport> Admin<T> {
             Some(id) => id,
             None => self.enter(&new, &previous).await?,
         };
-        let plan = self.change(&previous, with_group(&previous, id, &new.servers)).await?;
+        let mut plan = with_group(&previous, id, &new.servers);
+        plan.wishes = placed.wishes.map(|it| if *it == GroupId::default() { id } else { *it });
+        let plan = self.change(&previous, plan).await?;
         self.tell_if_restored(&old, &plan).await?;
         self.tell_if_restored(&new, &plan).await?;
         Ok((plan, id))
@@ -99,8 +103,8 @@ impl<T: Transport> Admin<T> {
     }
 
     /// Makes a cluster the first group of a store, if the cluster `new` has room for its share.
-    /// Returns the plan.
-    async fn found(&mut self, first: &Survey, new: &[String]) -> Result<Plan, Error> {
+    /// Returns its plan, and the plan with that share.
+    async fn found(&mut self, first: &Survey, new: &[String]) -> Result<(Plan, Plan), Error> {
         let mut done = 0;
         while self.layout != Layout::Whole {
             let response = self.submit(&first.servers, None, GroupOp::Index).await?;
@@ -117,9 +121,9 @@ impl<T: Transport> Admin<T> {
         }
         let plan = Plan::new(GroupId::new(self.rng.next_u64()), first.servers.clone());
         let plan = plan.with_layout(self.layout);
-        self.check_first_share(&plan, new).await?;
+        let placed = self.fit_first_share(&plan, new).await?;
         self.submit(&first.servers, None, plan.guard(GroupOp::Found(plan.clone()))).await?;
-        Ok(plan)
+        Ok((plan, placed))
     }
 
     /// Makes a cluster a group without slots, and returns its name.

@@ -165,3 +165,22 @@ fn the_clients_of_a_user_are_killed_in_all_groups() {
     }
     operator.expect(&[("PING", "PONG")]);
 }
+
+#[test]
+fn a_full_store_gives_half_of_its_data_to_a_new_group() {
+    for (layout, databases) in [("whole", [1, 3]), ("whole", [0, 2]), ("split", [1, 3])] {
+        let machine = Machine::new();
+        let _servers = [1, 2].map(|it| KillOnDrop(machine.start_group(it, &["--max-data", "1MB"])));
+        for number in [1, 2] {
+            expect_soon(machine.port(number), "DEL nothing", "0");
+        }
+        for database in databases {
+            machine.select(1, database).expect(&[("SETRANGE a 460000 x", "460001")]);
+        }
+        succeeds(&format!("{} --{layout}", machine.join(2, 1)), "All slots are in their places");
+        for number in [1, 2] {
+            let has_half = || machine.client(number).ask("INFO").contains("\ndata_bytes:460");
+            assert!(wait_for(60, has_half), "{layout} {databases:?}");
+        }
+    }
+}
