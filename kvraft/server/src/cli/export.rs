@@ -1,6 +1,6 @@
 //! `kvraft export` copies the keys of a cluster into a running Redis.
 
-use crate::transfer::{self, Direction, Options};
+use crate::transfer::{self, Direction, Estimate, Options};
 use std::process::ExitCode;
 
 /// The cluster evicts nothing, so only the memory of this program limits what it reads at a time.
@@ -26,5 +26,6 @@ pub struct Export {
 
 pub fn run(Export { target, options }: &Export) -> Result<ExitCode, String> {
     let Some(redis) = options.redis(target, "target") else { return Ok(ExitCode::from(2)) };
-    transfer::run(Direction::Export, &options.cluster()?, vec![redis], Some(FREE_MEMORY), options)
+    let (sources, free_memory) = (options.cluster()?, Some(FREE_MEMORY));
+    transfer::run(Direction::Export, &sources, vec![redis], free_memory, Estimate::Skip, options)
 }

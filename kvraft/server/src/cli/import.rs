@@ -1,7 +1,7 @@
 //! `kvraft import` copies the keys of a running Redis into a cluster.
 
 use crate::output::warn;
-use crate::transfer::{self, Direction, Options};
+use crate::transfer::{self, Direction, Estimate, Options};
 use std::process::ExitCode;
 
 pub const EXIT_STATUS: &str = "\
@@ -22,6 +22,12 @@ pub struct Import {
     /// import's reads can make it evict keys
     #[arg(long, value_name = "BYTES", value_parser = parse_bytes)]
     free_memory: Option<u64>,
+    /// Copy nothing, but print how much of --max-data the keys need. Fails if they don't fit
+    #[arg(long)]
+    estimate: bool,
+    /// Don't check first whether the keys fit, which can mean reading them twice
+    #[arg(long, conflicts_with = "estimate")]
+    no_estimate: bool,
     #[command(flatten)]
     options: Options,
 }
@@ -30,7 +36,13 @@ fn parse_bytes(text: &str) -> Result<u64, String> {
     parse_size::parse_size(text).map_err(|_| "write a size such as 500MB or 2GiB".into())
 }
 
-pub fn run(Import { source, free_memory, options }: &Import) -> Result<ExitCode, String> {
+pub fn run(import: &Import) -> Result<ExitCode, String> {
+    let Import { source, free_memory, options, .. } = import;
+    let estimate = match import {
+        Import { estimate: true, .. } => Estimate::Only,
+        Import { no_estimate: true, .. } => Estimate::Skip,
+        _ => Estimate::First,
+    };
     let Some(redis) = options.redis(source, "source") else { return Ok(ExitCode::from(2)) };
     if let Some(number @ 1..) = redis.database {
         warn(&format!(
@@ -38,5 +50,5 @@ pub fn run(Import { source, free_memory, options }: &Import) -> Result<ExitCode,
              --database {number} in place of /{number}"
         ));
     }
-    transfer::run(Direction::Import, &[redis], options.cluster()?, *free_memory, options)
+    transfer::run(Direction::Import, &[redis], options.cluster()?, *free_memory, estimate, options)
 }

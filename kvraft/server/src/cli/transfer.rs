@@ -4,8 +4,10 @@
 
 mod address;
 mod changes;
+mod cluster_mode;
 mod copy;
 mod databases;
+mod estimate;
 mod key;
 mod link;
 mod memory;
@@ -14,10 +16,13 @@ mod report;
 mod seen;
 mod source;
 mod streams;
+mod tally;
 mod target;
 mod tls;
 mod warnings;
 mod wire;
+
+pub use estimate::Estimate;
 
 use crate::client::DEFAULT_SERVERS;
 use crate::output::warn;
@@ -104,6 +109,7 @@ pub fn run(
     sources: &[Address],
     mut targets: Vec<Address>,
     free_memory: Option<u64>,
+    estimate: Estimate,
     options: &Options,
 ) -> Result<ExitCode, String> {
     let choice = match (sources[0].database, targets[0].database.take()) {
@@ -117,6 +123,11 @@ pub fn run(
     };
     let mut source = Source::connect(address, free_memory)?;
     let mut target = Target::connect(Link::new(direction, targets, options.wait), options.replace)?;
+    estimate::check(estimate, &choice, &mut source, &mut target, options)
+        .map_err(|why| format!("{why}\nNothing was copied."))?;
+    if estimate == Estimate::Only {
+        return Ok(ExitCode::SUCCESS);
+    }
     let result = databases::copy(&choice, &mut source, &mut target).and_then(|copied| {
         let mut warnings = warnings::collect(&mut source, &copied)?;
         warnings.extend(target.evictions()?);

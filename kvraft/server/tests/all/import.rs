@@ -1,12 +1,13 @@
 //! `kvraft import`, from a real Redis, if `redis-server` is installed.
 
 mod equality;
+mod estimate;
 mod export;
 mod memory;
 
 use crate::groups::expect_soon;
 use crate::machine::{
-    Client, KillOnDrop, Machine, program, run, start_new, stop, succeeds, wait_for,
+    Client, KillOnDrop, Machine, fails, program, run, start_new, stop, succeeds, wait_for,
 };
 use crate::pieces::command;
 use std::io::Write;
@@ -217,7 +218,8 @@ fn a_full_store_gets_no_part_of_a_key() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &["--max-data", "200000"]));
     repeat(&mut redis, 20_000, "'RPUSH', 'l', i");
-    expect(import(&machine.address(REDIS), &machine.address(1)).spawn(), 1, &["--max-data"]);
+    let mut import = import(&machine.address(REDIS), &machine.address(1));
+    expect(import.arg("--no-estimate").spawn(), 1, &["has reached --max-data"]);
     expect_soon(machine.port(1), "DBSIZE", "0");
 }
 
@@ -276,4 +278,17 @@ fn a_batch_with_a_receipt_can_be_repeated() {
         assert_eq!([client.answer(), client.ask("LLEN draft")], ["1 1", length]);
     }
     stop(server);
+}
+
+#[test]
+fn an_rdb_file_arrives_through_a_redis_even_while_that_pauses_writes() {
+    let (old, _old_redis, mut client) = or_skip!(start_redis(&[]));
+    fill(&mut client, "RPUSH jobs a b; SAVE");
+    fails(&format!("restore {} {}", old.path("dump.rdb"), old.path(1)), "is an RDB file");
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&["--dir", &old.path("")]));
+    assert!(wait_for(300, || redis.ask("PING") == "PONG"));
+    fill(&mut redis, "CLIENT PAUSE 3600000 WRITE");
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    expect(import(&machine.address(REDIS), &machine.address(1)).spawn(), 0, &[]);
+    expect_soon(machine.port(1), "LRANGE jobs 0 -1", "a b");
 }

@@ -46,9 +46,10 @@ impl<'a> Copier<'a> {
     /// `total` is the number of keys, if that is known.
     pub fn copy_all(mut self, total: Option<u64>) -> Result<(), String> {
         let total = total.map_or_else(String::new, |it| format!(" of {it}"));
+        let stage = if self.target.tally.is_some() { "estimating the size: " } else { "" };
         let mut pages = Pieces::of_names();
         loop {
-            self.progress.show(&format!("{}{total} keys", self.seen.count()));
+            self.progress.show(&format!("{stage}{}{total} keys", self.seen.count()));
             let page = match pages.next(self.source) {
                 Ok(Some(page)) => page,
                 Ok(None) | Err(Stop::Vanished) => break,
@@ -61,6 +62,9 @@ impl<'a> Copier<'a> {
             let names: Vec<_> = names.filter(|it| self.seen.insert(it)).collect();
             let keys = self.survey(&names)?;
             self.copy_keys(keys)?;
+        }
+        if self.target.tally.is_some() {
+            return Ok(());
         }
         self.target.delete_receipt()?;
         self.progress.show("looking for keys that only the target has");

@@ -77,6 +77,9 @@ pub fn copy(choice: &Choice, source: &mut Source, target: &mut Target) -> Result
         let line = format!("left out: keys of database {from}, which {refusal}: {keys}");
         target.report.warnings.push(line);
     }
+    if target.tally.is_some() {
+        return Ok(copied);
+    }
     for (number, keys) in sizes.iter().filter(|(number, _)| !numbers.contains_key(number)) {
         warn(&format!("left out: keys of database {number}, which wasn't chosen: {keys}"));
     }

@@ -108,6 +108,10 @@ impl Report {
         if self.vanished > 0 {
             print_line!("keys that expired or were deleted meanwhile: {}", self.vanished)?;
         }
+        self.print_left_out()
+    }
+
+    pub fn print_left_out(&self) -> Result<(), String> {
         for (heading, Named { count, names }) in self.by_heading.iter().filter(|it| it.1.count > 0)
         {
             print_line!("{heading}: {count}\n  {}", names.join("\n  "))?;

@@ -3,7 +3,9 @@
 -- Returns 1 or 0 for each step, whether it took effect, and then whether the temporary key exists.
 -- Its errors have the code IMPORT, because the steps before them have taken effect.
 -- KEYS[2], if given, keeps the outcome of the latest batch, whose number is then the last argument.
-local receipt = KEYS[2]
+-- Some servers demand that a script declares all its keys. For them, KEYS[2] repeats KEYS[1], which
+-- means no receipt, and the final names follow.
+local receipt = KEYS[2] ~= KEYS[1] and KEYS[2]
 local count = receipt and #ARGV - 1 or #ARGV
 local function run_steps()
   local draft, results, at = KEYS[1], {}, 3

@@ -9,9 +9,12 @@
 //! *receipt*. That moves with the database, so a new session can repeat the batch.
 
 use super::Direction;
+use super::cluster_mode::DraftNames;
 use super::databases::Selected;
 use super::link::{Link, MAX_BULK, PAUSE};
 use super::report::{DELETED_ENTRY, Report};
+use super::tally::Tally;
+use super::warnings::has_all_slots;
 use super::wire::{Command, Reply, command, size};
 use crate::client::{Info, has_groups, keys_by_database, number};
 use kvraft::store::{DATABASES, MAX_KEY, MAX_VALUE};
@@ -40,8 +43,12 @@ pub struct Target {
     /// The size of the largest value or element that the selected database takes.
     pub max_value: usize,
     pub report: Report,
+    /// While this is set, keys are counted here, and not written.
+    pub tally: Option<Tally>,
     /// The temporary name of the collection that is being copied.
     pub draft: Vec<u8>,
+    /// Set for a Redis in cluster mode. Each collection then has its own draft and batches.
+    draft_names: Option<DraftNames>,
     has_draft: bool,
     /// The collection that new steps belong to.
     key: Rc<[u8]>,
@@ -83,9 +90,11 @@ impl Target {
             ));
         }
         let info = link.pipeline(&[command!["INFO"]])?[0].info();
-        check_kind(&link, &info)?;
+        check_kind(&mut link, &info)?;
         let direction = link.direction;
         let receipt = has_groups(&info).then(|| format!("kvraft-import:{id:x}:receipt"));
+        let draft = format!("kvraft-{}:{id:x}", direction.name());
+        let draft_names = (mode(&info) == Some("cluster")).then(|| DraftNames::new(&draft));
         Ok(Self {
             link,
             replace,
@@ -93,7 +102,9 @@ impl Target {
             info,
             max_value: 0,
             report: Report::new(direction),
-            draft: format!("kvraft-{}:{id:x}", direction.name()).into(),
+            tally: None,
+            draft: draft.into(),
+            draft_names,
             has_draft: false,
             key: Rc::default(),
             refused: None,
@@ -140,6 +151,10 @@ impl Target {
     }
 
     pub fn set(&mut self, key: &[u8], value: &[u8], millis: Option<String>) -> Result<(), String> {
+        if let Some(tally) = &mut self.tally {
+            tally.set(key, value);
+            return Ok(());
+        }
         let mut set = command!["SET", key, value];
         set.extend(millis.into_iter().flat_map(|it| command!["PX", it]));
         set.extend((!self.replace).then(|| b"NX".into()));
@@ -149,6 +164,9 @@ impl Target {
     /// Begins a collection. [`finish`](Self::finish) or [`discard`](Self::discard) ends it.
     pub fn begin(&mut self, key: &[u8]) {
         self.key = key.into();
+        if let Some(names) = &self.draft_names {
+            self.draft = names.beside(key);
+        }
     }
 
     /// Adds a command for the draft.
@@ -157,6 +175,10 @@ impl Target {
     }
 
     pub fn named_step(&mut self, command: Command, name: Vec<u8>) -> Result<(), String> {
+        if let Some(tally) = &mut self.tally {
+            tally.step(&command);
+            return Ok(());
+        }
         if size(&command) > SCRIPT_BYTES || command.len() > SCRIPT_WORDS {
             return self.run_large_step(&command);
         }
@@ -166,11 +188,16 @@ impl Target {
 
     /// Gives the draft its real name and its TTL.
     pub fn finish(&mut self, millis: Option<String>) -> Result<(), String> {
-        self.step(command!["finish", self.key, millis.unwrap_or_default()])
+        self.last_step(command!["finish", self.key, millis.unwrap_or_default()])
     }
 
     pub fn discard(&mut self) -> Result<(), String> {
-        self.step(command!["DEL", self.draft])
+        self.last_step(command!["DEL", self.draft])
+    }
+
+    fn last_step(&mut self, command: Command) -> Result<(), String> {
+        self.step(command)?;
+        if self.draft_names.is_some() { self.flush() } else { Ok(()) }
     }
 
     fn make_room(&mut self, command: &Command) -> Result<&mut Batch, String> {
@@ -183,6 +210,10 @@ impl Target {
     }
 
     pub fn flush(&mut self) -> Result<(), String> {
+        if let Some(tally) = &mut self.tally {
+            let replaced_at = self.replace.then_some(&mut self.link);
+            return tally.flush(self.report.database, self.is_split, replaced_at);
+        }
         let Batch { strings, steps, .. } = mem::take(&mut self.batch);
         for (set, reply) in strings.iter().zip(self.link.repeat(&strings)?) {
             if reply.code() == Some("ERR") {
@@ -228,11 +259,15 @@ impl Target {
     }
 
     fn run_script(&mut self, steps: &[Step]) -> Result<Reply, String> {
-        let mut script = command!["EVAL", include_str!("steps.lua")];
-        script.extend(match &self.receipt {
-            Some(receipt) => command!["2", self.draft, receipt],
-            None => command!["1", self.draft],
-        });
+        let mut keys = command![self.draft];
+        keys.extend(self.receipt.clone().map(String::into_bytes));
+        if self.link.direction == Direction::Export {
+            keys.push(self.draft.clone());
+            let finished = steps.iter().filter(|it| it.command[0] == b"finish");
+            keys.extend(finished.map(|it| it.key.to_vec()));
+        }
+        let mut script = command!["EVAL", include_str!("steps.lua"), keys.len().to_string()];
+        script.append(&mut keys);
         script.extend([self.has_draft, self.replace].map(|it| vec![b'0' + u8::from(it)]));
         for step in steps {
             script.push(step.command.len().to_string().into());
@@ -365,18 +400,26 @@ impl Target {
     }
 }
 
+fn mode(info: &Info) -> Option<&str> {
+    info.get("redis_mode").or(info.get("server_mode")).map(String::as_str)
+}
+
 /// Checks that the target is what the command writes to.
-fn check_kind(link: &Link, info: &Info) -> Result<(), String> {
-    let mode = info.get("redis_mode").or(info.get("server_mode")).map(String::as_str);
-    let why = match (link.direction, info.contains_key("leader_id"), mode) {
+fn check_kind(link: &mut Link, info: &Info) -> Result<(), String> {
+    let why = match (link.direction, info.contains_key("leader_id"), mode(info)) {
         (Direction::Import, true, _) => return Ok(()),
         (Direction::Import, false, _) => {
             return Err(format!("--cluster: {} isn't a kvraft server", link.server()));
         }
         (_, true, _) => "a kvraft server. Name Redis first, and the cluster after --cluster",
         (_, _, Some("sentinel")) => "a Sentinel, which has no keys. Name its master",
-        (_, _, Some("cluster")) => "a node of a Redis Cluster, which takes only some keys",
         _ if info.get("role").is_some_and(|it| it == "slave") => "a replica. Name its master",
+        (_, _, Some("cluster")) => {
+            if has_all_slots(&link.pipeline(&[command!["CLUSTER", "NODES"]])?[0].text()) {
+                return Ok(());
+            }
+            "a node of a Redis Cluster, which takes only some keys. Give it all slots first"
+        }
         _ => return Ok(()),
     };
     Err(format!("the target {} is {why}", link.server()))

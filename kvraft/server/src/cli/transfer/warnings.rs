@@ -48,7 +48,7 @@ fn left_out(source: &mut Source, info: &Info) -> Result<Vec<String>, String> {
 
 /// Returns whether a node, or the master that it replicates, has all slots. Each line of
 /// `CLUSTER NODES` begins with an id, an address, flags and the master, and ends with the slots.
-fn has_all_slots(nodes: &str) -> bool {
+pub fn has_all_slots(nodes: &str) -> bool {
     let Some(own) = nodes.lines().find(|it| it.contains(" myself,")) else { return false };
     let master = own.split(' ').nth(3).unwrap_or("-");
     let mut owners = nodes.lines().filter(|it| *it == own || it.starts_with(master));

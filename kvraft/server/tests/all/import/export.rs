@@ -2,7 +2,7 @@
 
 use super::{REDIS, expect, fill, import, repeat, start_redis};
 use crate::groups::expect_soon;
-use crate::machine::{KillOnDrop, Machine, program, succeeds};
+use crate::machine::{KillOnDrop, Machine, program, succeeds, wait_for};
 use std::process::{Command, Stdio};
 use support::or_skip;
 
@@ -94,4 +94,31 @@ fn whole_databases_of_any_group_are_imported_and_exported() {
     fill(&mut redis, "FLUSHALL");
     expect(export(&address, &machine).spawn(), 0, &["keys copied: 4\n"]);
     redis.expect(&[("HGET h f", "2"), ("SELECT 1", "OK"), ("LPOP l", "1")]);
+}
+
+#[test]
+fn a_master_in_cluster_mode_needs_all_slots() {
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&["--cluster-enabled", "yes"]));
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    expect_soon(machine.port(1), "MSET a 1 b 2", "OK");
+    fill(&mut machine.client(1), "SADD {t}s 1; HSET }{ f 1; XADD {}x 1 f 1");
+    repeat(&mut machine.client(1), 3_000, "'RPUSH', 'list', i");
+    let mut export = export(&machine.address(REDIS), &machine);
+    fill(&mut redis, "CLUSTER ADDSLOTSRANGE 1 16383");
+    expect(export.spawn(), 1, &["Give it all slots"]);
+    fill(&mut redis, "CLUSTER ADDSLOTS 0");
+    assert!(wait_for(300, || redis.ask("DEL a") == "0"));
+    expect(export.spawn(), 0, &["keys copied: 6\n"]);
+    redis.expect(&[("DBSIZE", "6"), ("LLEN list", "3000"), ("HGET }{ f", "1"), ("XLEN {}x", "1")]);
+}
+
+#[test]
+fn the_script_of_an_export_declares_its_keys() {
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
+    let _server = KillOnDrop(machine.start_alone(1, &[]));
+    expect_soon(machine.port(1), "RPUSH jobs a", "1");
+    fill(&mut redis, "CONFIG SET slowlog-log-slower-than 0");
+    expect(export(&machine.address(REDIS), &machine).spawn(), 0, &[]);
+    let log = redis.ask("SLOWLOG GET 100");
+    assert!(log.contains(") 3 kvraft-export:") && log.contains(" jobs 0 0 3 RPUSH "), "{log}");
 }

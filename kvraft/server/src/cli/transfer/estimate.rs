@@ -1,0 +1,149 @@
+//! Finds out whether an import fits into the cluster, before it writes anything.
+//!
+//! Redis's memory says little about that, and a sample misses the few large elements among many
+//! small ones. So the estimate is an import whose writes are only [counted](Tally).
+
+use super::databases::{self, Choice};
+use super::report::Report;
+use super::source::Source;
+use super::tally::Tally;
+use super::target::Target;
+use super::{Direction, Options};
+use crate::admin;
+use crate::client::{Servers, has_groups, number};
+use crate::output::{print_line, warn};
+use kvraft::slots::BySlot;
+use kvraft_server::serve::words;
+use std::collections::BTreeMap;
+
+/// The keys count less than this many times Redis's memory, even in compressed lists of one letter.
+const MAX_EXPANSION: u64 = 1_000;
+
+/// The same, if Redis compresses no lists. It stores a field's name once for 100 stream entries.
+const MAX_PLAIN_EXPANSION: u64 = 100;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Estimate {
+    /// Copy the keys if they fit.
+    First,
+    /// Print the sizes, and copy nothing.
+    Only,
+    Skip,
+}
+
+/// The size of a group's data, and the lowest `--max-data` of its servers.
+struct Room {
+    used: u64,
+    limit: u64,
+}
+
+impl Room {
+    fn ask(servers: Vec<String>, options: &Options) -> Result<Self, String> {
+        let silence = format!("{} doesn't tell its size", servers.join(","));
+        let states = Servers::new(servers, options.access.clone()).states()?;
+        let infos = || states.iter().filter_map(|it| it.1.as_ref().ok());
+        let latest = infos().max_by_key(|it| number(it, "applied_index"));
+        let used = latest.and_then(|it| number(it, "data_bytes"));
+        let limit = infos().filter_map(|it| number(it, "max_data_bytes")).min();
+        used.zip(limit).map(|(used, limit)| Self { used, limit }).ok_or(silence)
+    }
+
+    fn free(&self) -> u64 {
+        self.limit.saturating_sub(self.used)
+    }
+}
+
+/// The groups by their numbers. The number 0 stands for the whole cluster.
+struct Groups {
+    owners: BySlot<u32>,
+    rooms: BTreeMap<u32, Result<Room, String>>,
+}
+
+impl Groups {
+    fn ask(target: &Target, options: &Options) -> Self {
+        let servers = words(&options.cluster);
+        let whole = |room| Self { owners: BySlot::all(0), rooms: [(0, room)].into() };
+        if !has_groups(&target.info) {
+            return whole(Room::ask(servers, options));
+        }
+        let admin = admin::connect(&options.access);
+        let plan = match admin.and_then(|mut it| admin::overview(&mut it, &servers)) {
+            Ok(overview) => overview.plan,
+            Err(why) => return whole(Err(why)),
+        };
+        let rooms = plan.living().map(|it| (it.number, Room::ask(it.servers.clone(), options)));
+        let owners = plan.wishes.map(|id| plan.group(*id).map_or(0, |it| it.number));
+        Self { owners, rooms: rooms.collect() }
+    }
+
+    fn have_ample_room(&self, source: &Source) -> bool {
+        let Some(memory @ 1..) = number(&source.before.info, "used_memory") else { return false };
+        let is_plain = !source.memory.may_compress_lists();
+        let most =
+            memory.saturating_mul(if is_plain { MAX_PLAIN_EXPANSION } else { MAX_EXPANSION });
+        self.rooms.values().all(|room| room.as_ref().is_ok_and(|it| it.free() >= most))
+    }
+}
+
+/// Fails if the chosen databases don't fit.
+pub fn check(
+    estimate: Estimate,
+    choice: &Choice,
+    source: &mut Source,
+    target: &mut Target,
+    options: &Options,
+) -> Result<(), String> {
+    if estimate == Estimate::Skip {
+        return Ok(());
+    }
+    let groups = Groups::ask(target, options);
+    if estimate == Estimate::First && groups.have_ample_room(source) {
+        return Ok(());
+    }
+    target.tally = Some(Tally::new(groups.owners));
+    databases::copy(choice, source, target)?;
+    let tally = target.tally.take().unwrap_or_default();
+    let report = std::mem::replace(&mut target.report, Report::new(Direction::Import));
+    if estimate == Estimate::Only {
+        report.print_left_out()?;
+        for (number, growth) in &tally.by_database {
+            print_line!("database {number} needs {}", show(growth.peak))?;
+        }
+    }
+    let mut problems = Vec::new();
+    for (number, room) in &groups.rooms {
+        let name = if *number == 0 { "the cluster".into() } else { format!("group {number}") };
+        let needed = tally.by_group.get(number).map_or(0, |it| it.peak);
+        let needs = format!("the import needs about {} in {name}", show(needed));
+        match room {
+            Ok(room) if needed > room.free() => problems.push(format!(
+                "{needs}, which has {} free. Raise its --max-data from {} to more than {}, or \
+                 choose fewer databases with --database",
+                show(room.free()),
+                show(room.limit),
+                show(room.used.saturating_add(needed))
+            )),
+            Ok(room) if estimate == Estimate::Only => {
+                print_line!("{needs}, which has {} free", show(room.free()))?;
+            }
+            Err(why) if needed > 0 => {
+                let line = format!("{needs}, whose room is unknown: {why}");
+                if estimate == Estimate::Only {
+                    problems.push(line);
+                } else {
+                    warn(&format!("kvraft: {line}"));
+                }
+            }
+            _ => {}
+        }
+    }
+    if problems.is_empty() { Ok(()) } else { Err(problems.join("\n")) }
+}
+
+fn show(bytes: u64) -> String {
+    if bytes < 1_000_000 {
+        format!("{bytes} bytes")
+    } else {
+        format!("{:.1} MB", bytes as f64 / 1e6)
+    }
+}
