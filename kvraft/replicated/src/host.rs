@@ -18,6 +18,7 @@
 //! | `members` | the membership, and the command `MEMBERS` |
 //! | `figures` | counts requests and their latencies |
 //! | `last_backup` | keeps the time of the last good backup |
+//! | `memory_limit` | how much memory the process can get |
 //! | `monitoring` | serves `/metrics` and `/health` |
 //! | `addresses` | where the servers are, and where this one listens |
 //! | `error` | why a server can't run, and what its log warns of |
@@ -45,6 +46,7 @@ mod info;
 pub mod inspector;
 mod last_backup;
 pub(crate) mod members;
+mod memory_limit;
 pub(crate) mod monitoring;
 pub(crate) mod options;
 mod password;

@@ -92,8 +92,8 @@ pub struct Serve {
     max_output: usize,
     /// Maximum size of all keys and values. Once it is reached, writes that need space are refused.
     ///
-    /// The server needs half as much memory again, and more while clients write faster than its
-    /// disk can save. Sizes can have a unit, as in 4GB or 512MiB.
+    /// Plan for four times as much memory, plus 8 times --log-limit, plus 128MiB.
+    /// Sizes can have a unit, as in 4GB or 512MiB.
     #[arg(long, value_name = "BYTES", default_value_t = 4 << 30, value_parser = any_size)]
     max_data: usize,
     #[command(flatten)]

@@ -264,6 +264,9 @@ impl<S: Service> NodeView<'_, S> {
             redis("uptime_in_days", uptime / 86_400),
         ];
         figures.extend(self.memory().map(|it| figure("memory_bytes", Gauge, it, "Memory in use.")));
+        let help = "Memory of the machine, or the limit of the container.";
+        let limit = super::memory_limit::get();
+        figures.extend(limit.map(|it| figure("memory_limit_bytes", Gauge, it, help)));
         figures.push(redis("redis_mode", "standalone"));
         figures
     }

@@ -179,6 +179,25 @@ tests:
           - { labels: '{alertname="KvraftDataNearLimit",instance="a"}', value: 1 }
           - { labels: '{alertname="KvraftDiskFull",instance="a"}', value: 1 }
 
+  - name: The memory is nearly used up, or too small for a catch-up
+    interval: 1m
+    input_series:
+      - { series: 'kvraft_memory_limit_bytes{job="kvraft",instance="a"}', values: 100x20 }
+      - { series: 'kvraft_memory_bytes{job="kvraft",instance="a"}', values: 90x20 }
+      - { series: 'kvraft_data_bytes{job="kvraft",instance="a"}', values: 10x20 }
+      - { series: 'kvraft_memory_limit_bytes{job="kvraft",instance="b"}', values: 100x20 }
+      - { series: 'kvraft_memory_bytes{job="kvraft",instance="b"}', values: 40x20 }
+      - { series: 'kvraft_data_bytes{job="kvraft",instance="b"}', values: 30x20 }
+      - { series: 'kvraft_memory_limit_bytes{job="kvraft",instance="c"}', values: 100x20 }
+      - { series: 'kvraft_memory_bytes{job="kvraft",instance="c"}', values: 80x20 }
+      - { series: 'kvraft_data_bytes{job="kvraft",instance="c"}', values: 20x20 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="KvraftMemoryLow",instance="a"}', value: 1 }
+          - { labels: '{alertname="KvraftMemoryLow",instance="b"}', value: 1 }
+
   - name: A move makes no progress
     interval: 1m
     input_series:

@@ -129,6 +129,15 @@ groups:
         annotations:
           summary: The data at {{ $labels.instance }} has reached 90 % of --max-data
 
+      # A catch-up can use up the memory within seconds, so the second half warns ahead of it.
+      - alert: KvraftMemoryLow
+        expr: |
+          kvraft_memory_bytes > 0.85 * kvraft_memory_limit_bytes
+          or 4 * kvraft_data_bytes > kvraft_memory_limit_bytes
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} is short of memory, or can be during a catch-up"
+
       - alert: KvraftDiskFull
         expr: kvraft_disk_has_room == 0
         for: 1m
