@@ -23,7 +23,7 @@ jobs:
     env:
       ARCHITECTURE: ${{ matrix.architecture }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - name: Check that the tag is the version
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" kvraft/server/Cargo.toml
       # Programs that are built on Debian 12 run on all later systems.
@@ -49,7 +49,7 @@ jobs:
           tar --create --gzip --file "files/kvraft-$version-linux-$ARCHITECTURE.tar.gz" LICENSE-APACHE \
             --directory unpacked/usr/bin kvraft lab --directory ../share/doc/kvraft copyright
           docker save "kvraft:$version" | gzip >"files/kvraft-$version-image-$ARCHITECTURE.tar.gz"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.architecture }}
           path: files
@@ -61,8 +61,8 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v5
+      - uses: actions/download-artifact@v7
         with:
           path: files
           merge-multiple: true

@@ -52,6 +52,7 @@ metadata:
     app.kubernetes.io/instance: "kvraft"
     app.kubernetes.io/component: clients
 spec:
+  type: ClusterIP
   sessionAffinity: ClientIP
   selector:
     app.kubernetes.io/name: kvraft
@@ -168,7 +169,7 @@ spec:
           resources:
             requests:
               cpu: 100m
-              memory: 768Mi
+              memory: 2594Mi
           volumeMounts:
             - { name: data, mountPath: /var/lib/kvraft }
             - { name: secrets, mountPath: /etc/kvraft, readOnly: true }
@@ -333,7 +334,7 @@ spec:
               resources:
                 requests:
                   cpu: 100m
-                  memory: 768Mi
+                  memory: 765Mi
               volumeMounts:
                 - { name: backups, mountPath: /var/backups/kvraft }
                 - { name: secrets, mountPath: /etc/kvraft, readOnly: true }

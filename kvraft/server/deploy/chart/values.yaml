@@ -17,29 +17,40 @@ replicas: 3
 neverEmpty: false
 
 # Options of `kvraft serve`, such as `plain-clients: true` or `master-names: [jobs]`.
+# If pods have only IPv6, add `listen: "[::]:7001"` and `metrics: "[::]:9001"`.
 options:
   max-data: 512MB
 
 # A Secret with the password and the certificates. Without one, the chart makes them at the first
 # install. Tools that render the chart without the cluster, such as Argo CD, need a Secret.
 existingSecret: ""
+# For the certificate that the chart makes: the DNS domain of Kubernetes, and further host names.
+clusterDomain: cluster.local
+extraHosts: []
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  labels: {}
+  annotations: {}
 
 # The volume of each server needs room for twice max-data, and for the Raft log.
 storage:
   size: 8Gi
   className: ""
 
-# A server needs 1.5 times max-data of memory when it is full.
+# Without requests.memory, a server requests 4 times max-data, plus 8 times log-limit, plus 128Mi.
+# That is 2594Mi with these values. Make limits.memory no lower, if you set it.
 resources:
   requests:
     cpu: 100m
-    memory: 768Mi
 
 # "required" leaves a server pending rather than putting two on one node.
 antiAffinity: preferred
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
+podLabels: {}
 priorityClassName: ""
 
 # On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
@@ -60,11 +71,11 @@ backups:
   storage:
     size: 10Gi
     className: ""
-  # Each backup is loaded to verify it, which needs as much memory as a server.
+  # Each backup is loaded to verify it. Without requests.memory, the job requests 1.5 times
+  # max-data, plus 32Mi. The limits also apply to the pod that keeps the volume mounted.
   resources:
     requests:
       cpu: 100m
-      memory: 768Mi
   # A container that runs after each good backup, such as rclone. It has the backups at
   # /var/backups/kvraft, and needs no name.
   upload: {}

@@ -21,6 +21,7 @@ x-options: &options
   KVRAFT_PASSWORD_FILE: /etc/kvraft/password
   # Applications on this file's network need no TLS.
   KVRAFT_PLAIN_CLIENTS: "true"
+  # Each server can need four times as much memory, plus 640 MiB.
   KVRAFT_MAX_DATA: ${KVRAFT_MAX_DATA:-1GB}
   KVRAFT_NEVER_EMPTY: ${KVRAFT_NEVER_EMPTY:-false}
 

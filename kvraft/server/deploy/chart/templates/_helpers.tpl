@@ -31,6 +31,21 @@ app.kubernetes.io/instance: {{ (index . 0).Release.Name | quote }}
 app.kubernetes.io/component: {{ index . 1 }}
 {{- end }}
 
+{{/* Takes the user's labels, and leaves out those that selectors need. */}}
+{{- define "kvraft.moreLabels" -}}
+{{- with omit (. | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" }}
+{{- toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* Takes the root and a component. */}}
+{{- define "kvraft.podLabels" -}}
+{{ include "kvraft.labels" . }}
+{{- with include "kvraft.moreLabels" (index . 0).Values.podLabels }}
+{{ . }}
+{{- end }}
+{{- end }}
+
 {{/* Takes the root, the end of the name, and a component. */}}
 {{- define "kvraft.metadata" -}}
 {{- $root := index . 0 -}}

@@ -23,7 +23,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "kvraft.labels" (list . "backups") | nindent 8 }}
+        {{- include "kvraft.podLabels" (list . "backups") | nindent 8 }}
     spec:
       {{- include "kvraft.pod" . | nindent 6 }}
       containers:
@@ -33,6 +33,10 @@ spec:
           workingDir: /var/backups/kvraft
           resources:
             requests: { cpu: 1m, memory: 8Mi }
+            {{- with (.Values.backups.resources).limits }}
+            limits:
+              {{- toYaml . | nindent 14 }}
+            {{- end }}
           volumeMounts:
             - { name: backups, mountPath: /var/backups/kvraft }
             - { name: tmp, mountPath: /tmp }
@@ -58,7 +62,7 @@ spec:
       template:
         metadata:
           labels:
-            {{- include "kvraft.labels" (list . "backup") | nindent 12 }}
+            {{- include "kvraft.podLabels" (list . "backup") | nindent 12 }}
         spec:
           {{- include "kvraft.pod" . | nindent 10 }}
           # A failed upload is then repeated without a further backup.
@@ -84,7 +88,7 @@ spec:
                 - configMapRef:
                     name: {{ $name }}
               resources:
-                {{- toYaml .Values.backups.resources | nindent 16 }}
+                {{- include "kvraft.backupResources" . | nindent 16 }}
               volumeMounts:
                 - { name: backups, mountPath: /var/backups/kvraft }
                 - { name: secrets, mountPath: /etc/kvraft, readOnly: true }

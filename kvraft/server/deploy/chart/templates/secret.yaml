@@ -15,7 +15,10 @@ data:
   {{- $service := printf "%s.%s" $name .Release.Namespace }}
   {{- $domain := include "kvraft.domain" . }}
   {{- $hosts := list "server.cluster" "localhost" $name $service (printf "%s.svc" $service) }}
-  {{- $hosts = concat $hosts (list (printf "%s.svc.cluster.local" $service) (printf "*.%s" $domain)) }}
+  {{- $suffix := .Values.clusterDomain | default "cluster.local" }}
+  {{- $pods := list (printf "*.%s" $domain) (printf "*.%s.%s" $domain $suffix) }}
+  {{- $hosts = append $hosts (printf "%s.svc.%s" $service $suffix) }}
+  {{- $hosts = concat $hosts $pods (.Values.extraHosts | default list) }}
   {{- range untilStep 1 8 1 }}
   {{- $hosts = append $hosts (printf "server-%d.cluster" .) }}
   {{- end }}

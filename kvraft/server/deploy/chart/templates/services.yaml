@@ -18,7 +18,15 @@ apiVersion: v1
 kind: Service
 metadata:
   {{- include "kvraft.metadata" (list . "" "clients") | nindent 2 }}
+  {{- with include "kvraft.moreLabels" (.Values.service).labels }}
+    {{- nindent 4 . }}
+  {{- end }}
+  {{- with (.Values.service).annotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   sessionAffinity: ClientIP
   selector:
     {{- include "kvraft.labels" (list . "server") | nindent 4 }}

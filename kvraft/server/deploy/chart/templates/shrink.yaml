@@ -13,7 +13,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "kvraft.labels" (list . "shrink") | nindent 8 }}
+        {{- include "kvraft.podLabels" (list . "shrink") | nindent 8 }}
     spec:
       {{- include "kvraft.pod" . | nindent 6 }}
       restartPolicy: Never
@@ -26,6 +26,10 @@ spec:
                 name: {{ include "kvraft.name" . }}
           resources:
             requests: { cpu: 10m, memory: 32Mi }
+            {{- with (.Values.resources).limits }}
+            limits:
+              {{- toYaml . | nindent 14 }}
+            {{- end }}
           volumeMounts:
             - { name: secrets, mountPath: /etc/kvraft, readOnly: true }
       volumes:

@@ -14,7 +14,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "kvraft.labels" (list . "server") | nindent 8 }}
+        {{- include "kvraft.podLabels" (list . "server") | nindent 8 }}
       {{- with .Values.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
@@ -72,7 +72,7 @@ spec:
             timeoutSeconds: 4
             failureThreshold: 2
           resources:
-            {{- toYaml .Values.resources | nindent 12 }}
+            {{- include "kvraft.serverResources" . | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/kvraft }
             - { name: secrets, mountPath: /etc/kvraft, readOnly: true }
