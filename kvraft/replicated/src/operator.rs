@@ -9,6 +9,7 @@
 //! | `admin` | adds and removes servers |
 //! | `stopped` | makes a backup from the data directories of stopped servers |
 //! | `backup` | writes and restores the file of a backup |
+//! | `strangers` | notices an address that leads to another cluster |
 //! | `error` | why a command fails |
 //! | `client` | a blocking client for the operator's Redis commands |
 
@@ -17,6 +18,7 @@ pub mod backup;
 pub mod client;
 pub(crate) mod error;
 pub(crate) mod stopped;
+pub mod strangers;
 
 pub use admin::MembershipClient;
 pub use error::{AdminError, BackupError, Delay, RestoreError, Unusable};

@@ -12,6 +12,7 @@
 
 use super::client::{Client, ClientError};
 use super::error::{AdminError, Delay, Unusable, system_error};
+use super::strangers::{check_known, has_address};
 use crate::host::addresses::{client_name, find_here, need_same_port, server_name};
 use crate::host::folder::JOURNAL;
 use crate::host::members::{Description, Member};
@@ -67,6 +68,11 @@ impl MembershipClient {
 
     pub fn members(&self) -> Result<Vec<Member>, AdminError> {
         Ok(self.describe()?.members)
+    }
+
+    /// Returns the addresses of the members, and of the servers with which the cluster has begun.
+    pub fn known_addresses(&self) -> Result<Vec<String>, AdminError> {
+        Ok(known_addresses(&self.describe()?))
     }
 
     /// Returns whether a committed membership lacks a server that was a member.
@@ -183,15 +189,34 @@ impl MembershipClient {
         }
     }
 
+    /// Asks all named servers, because any address may have passed to another cluster.
     fn describe_at_once(&self) -> Result<Description, AdminError> {
-        let mut failures = Vec::new();
-        for server in &self.servers {
-            match self.connect(server) {
-                Ok((_, description)) => return Ok(description),
-                Err(why) => failures.push((server.clone(), why)),
+        let (mut answers, mut failures) = (Vec::new(), Vec::new());
+        std::thread::scope(|scope| {
+            let ask = |server| scope.spawn(move || self.connect(server).map(|it| it.1));
+            let threads: Vec<_> = self.servers.iter().map(String::as_str).map(ask).collect();
+            for (server, thread) in self.servers.iter().cloned().zip(threads) {
+                match thread.join().expect("a thread has panicked") {
+                    Ok(description) => answers.push((server, description)),
+                    Err(why) => failures.push((server, why)),
+                }
             }
+        });
+        let Some((server, first)) = answers.first() else {
+            return Err(AdminError::NoUsableServer(failures));
+        };
+        if answers.iter().any(|it| it.1.id != first.id) {
+            let refuse = |(server, it)| (server, Unusable::OneOfSeveral(member_addresses(&it)));
+            return Err(AdminError::NoUsableServer(answers.into_iter().map(refuse).collect()));
         }
-        Err(AdminError::NoUsableServer(failures))
+        // A list with all members may also have the servers that are about to be added.
+        let names_all = first.members.iter().all(|it| has_address(&self.servers, &it.address));
+        if self.cluster.is_none() && !names_all {
+            let answering: Vec<_> = answers.iter().map(|it| it.0.clone()).collect();
+            check_known(&self.servers, &answering, &known_addresses(first))
+                .map_err(|why| AdminError::NoUsableServer(vec![(server.clone(), why)]))?;
+        }
+        Ok(answers.swap_remove(0).1)
     }
 
     fn connect(&self, server: &str) -> Result<(Client, Description), Unusable> {
@@ -280,6 +305,15 @@ impl MembershipClient {
         (self.on_wait)(&waiting.delay);
         Ok(None)
     }
+}
+
+fn member_addresses(cluster: &Description) -> Vec<String> {
+    cluster.members.iter().map(|it| it.address.clone()).collect()
+}
+
+fn known_addresses(cluster: &Description) -> Vec<String> {
+    let founders = cluster.founders.iter().map(|it| client_name(it));
+    founders.chain(member_addresses(cluster)).collect()
 }
 
 fn ask(client: &mut Client, command: &[&str]) -> Result<String, Unusable> {

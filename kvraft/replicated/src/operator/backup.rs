@@ -146,6 +146,12 @@ impl BackupReader {
         if header == SEVERAL_HEADER {
             return Err(RestoreError::SeveralGroups);
         }
+        if header.starts_with(b"REDIS") || header.starts_with(b"VALKEY") {
+            return Err(RestoreError::OfRedis("an RDB file"));
+        }
+        if header.starts_with(b"*2\r\n$6\r\nSELECT") {
+            return Err(RestoreError::OfRedis("an append-only file (AOF)"));
+        }
         if header != HEADER && header != LATER_HEADER {
             return Err(RestoreError::UnknownFormat);
         }

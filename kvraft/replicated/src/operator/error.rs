@@ -118,6 +118,10 @@ pub enum Unusable {
     /// Its answer lacks the id of its cluster.
     NoClusterId,
     OtherCluster,
+    /// The named servers are of several clusters. Has the members of this server's.
+    OneOfSeveral(Vec<String>),
+    /// Its cluster knows none of these addresses, which are most of the named ones.
+    Outnumbered(Vec<String>),
 }
 
 impl Unusable {
@@ -129,7 +133,7 @@ impl Unusable {
                 true
             }
             Self::Client(error) => error.is_refusal(),
-            Self::OtherCluster => true,
+            Self::OtherCluster | Self::OneOfSeveral(_) | Self::Outnumbered(_) => true,
         }
     }
 
@@ -156,6 +160,18 @@ impl fmt::Display for Unusable {
             Self::Client(error) => error.fmt(f),
             Self::NoClusterId => f.write_str("it doesn't name its cluster"),
             Self::OtherCluster => f.write_str("it runs another cluster, with other folders"),
+            Self::OneOfSeveral(members) => write!(
+                f,
+                "it is of the cluster {}, but another named server is of another cluster: name \
+                 only one cluster",
+                members.join(",")
+            ),
+            Self::Outnumbered(unknown) => write!(
+                f,
+                "it may be of another cluster, because it doesn't know {}, which don't answer: if \
+                 it is the right server, leave those out",
+                unknown.join(",")
+            ),
         }
     }
 }
@@ -289,6 +305,8 @@ pub enum RestoreError {
     /// The file ends early, or can't be read to its end.
     Incomplete(io::Error),
     UnknownFormat,
+    /// The file is an RDB file or an append-only file, as the text says.
+    OfRedis(&'static str),
     /// The file has one backup for each group of a store.
     SeveralGroups,
     /// The length of a part is impossible.
@@ -314,6 +332,11 @@ impl fmt::Display for RestoreError {
             Self::UnknownFormat => {
                 f.write_str("it isn't a backup, or another version of kvraft made it")
             }
+            Self::OfRedis(kind) => write!(
+                f,
+                "it is {kind} of Redis or Valkey, not a backup of kvraft. Start a Redis with this \
+                 file, and copy its keys with 'kvraft import'"
+            ),
             Self::SeveralGroups => f.write_str("it has several groups"),
             Self::PartTooLong => f.write_str("it is damaged"),
             Self::LaterLevel(why) => f.write_str(why),

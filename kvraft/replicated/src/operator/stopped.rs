@@ -185,6 +185,11 @@ impl LatestFolder {
         &self.folder.path
     }
 
+    /// Returns the id of its cluster, if it [names](Self::names_its_cluster) that.
+    pub fn cluster(&self) -> Option<u64> {
+        self.folder.cluster()
+    }
+
     /// Returns false if its file `cluster` is damaged or missing.
     pub fn names_its_cluster(&self) -> bool {
         self.folder.identity.is_some()

@@ -28,7 +28,8 @@ pub struct Admin {
 }
 
 impl Admin {
-    /// Names some servers of the cluster. One member that runs is enough.
+    /// Names some servers of the cluster. One member that runs is enough. The methods fail if
+    /// servers of several clusters answer.
     pub fn new(servers: impl IntoIterator<Item: ToString>) -> Self {
         let servers = servers.into_iter().map(|it| it.to_string().trim().into()).collect();
         let mut client = MembershipClient::new(servers);

@@ -1,5 +1,9 @@
 //! A client for commands that ask servers, such as `kvraft status`.
 
+mod one_store;
+
+pub use one_store::is_same_cluster;
+
 use crate::advice;
 use kvraft::store::DATABASES;
 use kvraft_groups::admin::NoReply;
@@ -99,7 +103,8 @@ impl Servers {
     /// Asks the leader for its state. `info` is the state of a server, which names the leader.
     pub fn ask_leader(&self, info: &Info) -> Option<(Info, Client)> {
         let leader = info.get("leader_address").filter(|it| !it.is_empty())?;
-        self.ask_one(leader, self.access.password().ok()?.as_deref()).ok()
+        let answer = self.ask_one(leader, self.access.password().ok()?.as_deref()).ok()?;
+        is_same_cluster(info, &answer.0).then_some(answer)
     }
 }
 

@@ -7,7 +7,7 @@ mod losses;
 pub use join::{Join, choose_layout, join};
 
 use crate::admin::{self, Admin, finish, planned_group, show_servers, wait_for_rest, wished_slots};
-use crate::client::DEFAULT_SERVERS;
+use crate::client::{DEFAULT_SERVERS, Servers};
 use crate::output::{print_line, warn};
 use crate::readiness::{wait_for_former_groups, wait_until_heard, wait_until_served};
 use kvraft::slots::{SLOTS, Slot, slot_of_database};
@@ -85,7 +85,7 @@ fn parse_slots(text: &str) -> Result<Range<Slot>, String> {
         .ok_or_else(|| format!("expected a slot from 0 to {}, or several as in 100-199", SLOTS - 1))
 }
 
-fn parse_database(text: &str) -> Result<u8, String> {
+pub fn parse_database(text: &str) -> Result<u8, String> {
     let text = text.trim();
     let number = text.strip_prefix("db").unwrap_or(text).parse().ok();
     number.filter(|it| *it < DATABASES).ok_or_else(|| {
@@ -107,6 +107,7 @@ impl Store {
     /// Returns an admin, and the survey of the named cluster.
     fn connect(&self) -> Result<(Admin, Survey), String> {
         let (mut admin, named) = (admin::connect(&self.access)?, addresses(&self.addresses)?);
+        Servers::new(named.clone(), self.access.clone()).check_one_store()?;
         admin.speed = self.speed;
         let advice = |why| format!("{why}. Name servers of the store with --store");
         let survey = finish(admin.survey(&named, None)).map_err(advice)?;

@@ -341,6 +341,7 @@ impl Groups {
             let outrun = self.member.outrun_databases();
             let servers = group.plan().living().flat_map(|it| it.servers.iter().map(|address| format!("{}={address}", it.id)));
             figures.extend([
+                figure("store_id", Text, group.plan().store, "A number that all groups share."),
                 figure("group_id", Text, group.me(), "Name of this server's group among the groups."),
                 figure("group_servers", Text, servers.collect::<Vec<_>>().join(","), "The servers of all groups, for clerks."),
                 figure("group", Gauge, group.plan().group(group.me()).map_or(0, |it| it.number), "Number of this server's group; 0 if it isn't in the store."),

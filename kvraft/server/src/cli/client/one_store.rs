@@ -1,0 +1,88 @@
+//! Checks that a list of addresses leads to one store. An address of a removed server may have
+//! passed to another cluster, which takes the same login.
+
+use super::{DEFAULT_SERVERS, Info, Servers};
+use replicated::operator::MembershipClient;
+use replicated::operator::strangers::{check_known, has_address};
+
+impl Servers {
+    /// Asks the servers, and fails unless those that answer are of one cluster, or of the groups of
+    /// one store.
+    pub fn check_one_store(&self) -> Result<(), String> {
+        if self.addresses().len() < 2 {
+            return Ok(());
+        }
+        let states = self.states()?;
+        self.compare(states.iter().filter_map(|it| Some((&it.0, it.1.as_ref().ok()?))))
+    }
+
+    /// Like [`check_one_store`](Self::check_one_store), with the answers to `INFO` at hand.
+    pub fn compare<'a>(
+        &self,
+        answers: impl Iterator<Item = (&'a String, &'a Info)>,
+    ) -> Result<(), String> {
+        // Version 0.4.0 shows no id.
+        let answers: Vec<_> = answers.filter(|it| it.1.contains_key("cluster_id")).collect();
+        // A server that lags may know no groups yet, so the best informed speaks for its cluster.
+        let speaker = |info: &'a Info| {
+            let mut own = answers.iter().map(|it| it.1).filter(|it| is_same_cluster(it, info));
+            own.find(|it| super::has_groups(it)).unwrap_or(info)
+        };
+        let Some(&(server, first)) = answers.first() else { return Ok(()) };
+        for &(other, info) in &answers {
+            if !is_same_store(speaker(first), speaker(info)) {
+                return Err(format!(
+                    "{server} is of the cluster {}, but {other} is of another cluster, {}. Name \
+                     the servers of only one",
+                    members(first).join(","),
+                    members(info).join(",")
+                ));
+            }
+        }
+        let named = self.addresses();
+        let answering: Vec<_> = answers.iter().map(|it| it.0.clone()).collect();
+        let mut known = [members(first), list(speaker(first), "group_servers")].concat();
+        if named == DEFAULT_SERVERS || check_known(&named, &answering, &known).is_ok() {
+            return Ok(());
+        }
+        // `INFO` lacks the first servers, once they are replaced.
+        known.extend(self.membership_client(server)?.known_addresses().unwrap_or_default());
+        check_known(&named, &answering, &known).map_err(|why| format!("{server}: {why}"))
+    }
+
+    /// Returns a client that asks one server about its cluster.
+    fn membership_client(&self, server: &str) -> Result<MembershipClient, String> {
+        let mut client = MembershipClient::new(vec![server.into()]);
+        client.certificates.clone_from(&self.access.certificates);
+        client.password = self.access.password()?;
+        Ok(client)
+    }
+}
+
+/// Returns false if two servers show different cluster ids.
+pub fn is_same_cluster(one: &Info, other: &Info) -> bool {
+    one.get("cluster_id").zip(other.get("cluster_id")).is_none_or(|(one, other)| one == other)
+}
+
+fn is_same_store(one: &Info, other: &Info) -> bool {
+    if is_same_cluster(one, other) {
+        return true;
+    }
+    if let Some((one, other)) = one.get("store_id").zip(other.get("store_id")) {
+        return one == other;
+    }
+    // Version 0.5.0 shows only the addresses of the groups.
+    let lists = |info: &Info, group: &Info| {
+        let servers = list(info, "group_servers");
+        super::has_groups(group) && members(group).iter().all(|it| has_address(&servers, it))
+    };
+    lists(one, other) || lists(other, one)
+}
+
+fn list(info: &Info, field: &str) -> Vec<String> {
+    info.get(field).iter().flat_map(|it| it.split(',')).map(String::from).collect()
+}
+
+fn members(info: &Info) -> Vec<String> {
+    list(info, "members").iter().filter_map(|it| Some(it.split_once('=')?.1.into())).collect()
+}
