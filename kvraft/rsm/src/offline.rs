@@ -138,7 +138,26 @@ impl<S: Service> OfflineState<S> {
         Ok(loaded)
     }
 
-    fn use_level(&mut self, level: u16) -> Result<(), String> {
+    /// Returns the first part of a saved state, after `edit` has replaced the service's share with
+    /// one that needs `level`. Returns `None` if `pieces` aren't the whole first part yet.
+    pub fn edit_first_part(
+        pieces: &[Vec<u8>],
+        level: u16,
+        edit: fn(&[u8]) -> Result<Vec<u8>, labgob::Error>,
+    ) -> Result<Option<Vec<u8>>, labgob::Error> {
+        let mut joiner = Joiner::default();
+        let Some((part, _)) = pieces.iter().find_map(|it| joiner.join(it, true)) else {
+            return Ok(None);
+        };
+        let (old_level, part) = Mark::STATE.split(&part);
+        let (sessions, service) = Once::<S>::split_first_part(part)?;
+        let mut mark = Vec::new();
+        Mark::STATE.write(old_level.max(level), &mut mark);
+        Ok(Some([&mark[..], sessions, &edit(service)?].concat()))
+    }
+
+    /// Notes that the state needs this level. Fails if the service doesn't know it.
+    pub fn use_level(&mut self, level: u16) -> Result<(), String> {
         if level > self.state.level() {
             return Err(format!("it has level {level}, and needs a later version of the program"));
         }

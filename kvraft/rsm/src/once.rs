@@ -166,6 +166,12 @@ impl<S: Service> Once<S> {
         Ok([labgob::encode(&new), S::for_new_cluster(service)?].concat())
     }
 
+    /// Splits a first part into the sessions and the service's own part.
+    pub(super) fn split_first_part(part: &[u8]) -> Result<(&[u8], &[u8]), labgob::Error> {
+        let (_, service) = labgob::decode_prefix::<Memory<S::Reply>>(part)?;
+        Ok(part.split_at(part.len() - service.len()))
+    }
+
     /// Returns for how many writes of different sessions [`answer`](Self::answer) holds. The last
     /// of them may drop sessions.
     pub(super) fn foreseeable_writes(&self) -> usize {

@@ -97,6 +97,35 @@ impl<'a> FirstPart<'a> {
     }
 }
 
+// For backups. They are inline, so that only programs that use them compile them.
+#[doc(hidden)]
+impl Store {
+    /// Creates database 1, as `DATABASES ENABLE` does.
+    #[inline]
+    pub fn enable_databases(&mut self) {
+        self.database_for_write(1);
+    }
+
+    /// Does the same to the first part of a snapshot, unless that names further databases.
+    #[inline]
+    pub fn first_part_with_databases(part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
+        if Heads::decode(part)?.1.len() < part.len() {
+            return Ok(part.into());
+        }
+        let mut store = Self::default();
+        store.enable_databases();
+        Ok([&store.freeze_databases().encode(), part].concat())
+    }
+
+    /// Makes a database number 0, and drops all others and the groups.
+    #[inline]
+    pub fn keep_only(&mut self, database: u8) {
+        let mut values = std::mem::take(self.database_for_write(database));
+        values.end_index();
+        *self = Self { values, max_data: self.max_data, ..Self::default() };
+    }
+}
+
 impl Store {
     pub(super) fn save_later_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
         self.values.next_part(min_bytes).or_else(|| self.databases.next_part(min_bytes))

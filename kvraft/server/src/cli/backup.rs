@@ -1,22 +1,26 @@
 //! `kvraft backup` saves the state of a cluster to a file.
 
+mod download;
 mod folders;
 mod series;
 mod slots;
 
-use crate::client::{Answer, Client, Info, Servers, has_groups, number, role};
+use crate::client::{
+    Answer, Client, Failure, Info, Servers, has_groups, is_same_cluster, number, role,
+};
 use crate::output::{Progress, print_line, warn};
 use crate::spool::{Spool, is_stream};
 use crate::status::is_outdated;
 use crate::{admin, advice};
+use kvraft::store::group::GroupId;
 use kvraft_server::access::Access;
-use kvraft_server::{BackupWriter, GroupsWriter, verify_backup};
+use kvraft_server::{GroupsWriter, verify_backup};
 use replicated::operator::backup::create_backup;
 use replicated::operator::client::ClientError;
 use replicated::operator::{BackupReport, OnLoss};
 use series::Series;
 use std::fs::{self, File};
-use std::io::{self, BufWriter, IsTerminal, Seek, SeekFrom};
+use std::io::{self, IsTerminal, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -37,6 +41,9 @@ const NO_LEADER: &str = "these servers know no leader that answers, so the backu
 const WAIT: Duration = Duration::from_millis(50);
 const MAX_WAITS: u32 = 2400;
 
+/// How often a download begins, if the server replaces its snapshot meanwhile.
+const MAX_DOWNLOADS: u32 = 3;
+
 /// After this time, a leader without a majority has stepped down.
 const STEPS_DOWN: Duration = Duration::from_secs(2);
 
@@ -47,7 +54,8 @@ const MAKES_WAY: Duration = Duration::from_secs(5);
 pub struct Backup {
     /// The file to write, which must not exist, or - for standard output. With --keep, a directory
     file: PathBuf,
-    /// Write a file with the time in its name, and then delete all but the latest N of these files
+    /// Write a file with the time in its name, and then delete all but the latest N of these files.
+    /// The last one from before the store shrank to less than half stays too
     #[arg(long, value_name = "N", conflicts_with = "folder")]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     keep: Option<u16>,
@@ -97,10 +105,13 @@ pub fn backup(backup: &Backup) -> Result<ExitCode, String> {
     Ok(if lacks_data { ExitCode::from(LACKS_DATA) } else { ExitCode::SUCCESS })
 }
 
+/// The address of a server, and its answer to `INFO`.
+type SavedServer = (String, Info);
+
 /// A backup that is written.
 struct Saved {
     /// The running servers whose state it has.
-    servers: Vec<String>,
+    servers: Vec<SavedServer>,
     /// What the folders of stopped servers had.
     report: Option<BackupReport>,
 }
@@ -140,9 +151,12 @@ fn show_size(file: &Path) -> Result<(), String> {
 
 /// Tells the servers of the backup, for their metric `backup_age_seconds`. A server may fail to
 /// hear it: the alert needs only one server, and versions up to 0.4.0 don't know the command.
-fn report_success(servers: &[String], access: &Access) -> Result<(), String> {
-    Servers::new(servers.to_vec(), access.clone()).each(|answer| {
-        if let Ok((_, mut client)) = answer {
+fn report_success(servers: &[SavedServer], access: &Access) -> Result<(), String> {
+    let addresses = servers.iter().map(|it| it.0.clone()).collect();
+    Servers::new(addresses, access.clone()).each(|answer| {
+        if let Ok((info, mut client)) = answer
+            && servers.iter().any(|it| is_same_cluster(&it.1, &info))
+        {
             let _ = client.command(&["BACKUPDONE"]);
         }
     })?;
@@ -171,24 +185,27 @@ fn show_report(report: &BackupReport) {
     }
 }
 
-/// Returns the addresses of the servers whose state it has saved.
-fn save_store(file: &mut File, servers: &Servers) -> io::Result<Vec<String>> {
+fn answering(answers: &[(String, Answer)]) -> Vec<SavedServer> {
+    answers.iter().filter_map(|it| Some((it.0.clone(), it.1.as_ref().ok()?.0.clone()))).collect()
+}
+
+/// Returns the servers whose state it has saved.
+fn save_store(file: &mut File, servers: &Servers) -> io::Result<Vec<SavedServer>> {
     let answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
-    let in_groups =
-        answers.iter().filter(|(_, it)| it.as_ref().is_ok_and(|(info, _)| has_groups(info)));
-    match &in_groups.map(|(server, _)| server.clone()).collect::<Vec<_>>()[..] {
-        [] => {
-            let addresses = answers.iter().map(|(address, _)| address.clone()).collect();
-            save_cluster(file, servers, answers, None)?;
-            Ok(addresses)
-        }
-        known => save_groups(file, known, &servers.access),
+    let saved = answering(&answers);
+    servers.compare(saved.iter().map(|it| (&it.0, &it.1))).map_err(io::Error::other)?;
+    let known: Vec<_> =
+        saved.iter().filter(|it| has_groups(&it.1)).map(|it| it.0.clone()).collect();
+    if !known.is_empty() {
+        return save_groups(file, &known, &servers.access);
     }
+    save_cluster(file, servers, answers, None)?;
+    Ok(saved)
 }
 
 /// Saves all groups, one after the other. No slot may move meanwhile: it could be in the backups of
 /// two groups, or in none.
-fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result<Vec<String>> {
+fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result<Vec<SavedServer>> {
     let mut admin = admin::connect(access).map_err(io::Error::other)?;
     let overview = admin::overview(&mut admin, known).map_err(io::Error::other)?;
     for group in overview.plan.living() {
@@ -198,15 +215,29 @@ fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result
     }
     let overview = admin::wait_for_rest(&mut admin, known).map_err(io::Error::other)?;
     let mut writer = GroupsWriter::new(file, overview.plan.groups.len())?;
+    let mut saved = Vec::new();
     for group in &overview.plan.groups {
         let servers = Servers::new(group.servers.clone(), access.clone());
-        let answers = servers.ask().map_err(io::Error::other)?.collect();
+        let mut answers: Vec<_> = servers.ask().map_err(io::Error::other)?.collect();
+        for (_, answer) in &mut answers {
+            if answer.as_ref().is_ok_and(|it| !is_of_group(&it.0, overview.plan.store, group.id)) {
+                *answer = Err(Failure::Refusal("it doesn't belong to this group".into()));
+            }
+        }
+        saved.extend(answering(&answers));
         let save =
             |file: &mut File| save_cluster(file, &servers, answers, Some(overview.plan.version));
         let result = writer.add(group.number, save);
         result.map_err(|error| io::Error::other(format!("group {}: {error}", group.number)))?;
     }
-    Ok(overview.plan.groups.iter().flat_map(|group| group.servers.clone()).collect())
+    Ok(saved)
+}
+
+/// A restored group keeps its id, but its store gets a new one. Earlier versions don't show both.
+fn is_of_group(info: &Info, store: u64, group: GroupId) -> bool {
+    has_groups(info)
+        && info.get("group_id").is_none_or(|it| *it == group.to_string())
+        && number(info, "store_id").is_none_or(|it| it == store)
 }
 
 /// Appends the state of one cluster to a file. If it is a group, the state must have this version
@@ -223,12 +254,12 @@ fn save_cluster(
         warn(&format!("{server} saves its state, which takes half a minute for a gigabyte"));
     }
     let (start, mut last_id) = (file.stream_position()?, None);
-    loop {
+    for attempt in 1..=MAX_DOWNLOADS {
         let info = wait_for_state(&mut client, commit).map_err(|why| failed(&why))?;
         if number(&info, "plan_version") != plan {
             return Err(failed("groups or slots have changed meanwhile. Try again"));
         }
-        if write(file, &mut client, &info)? {
+        if download::write(file, &mut client, &info)? {
             return Ok(());
         }
         // Perhaps the server has saved a later state meanwhile.
@@ -238,7 +269,14 @@ fn save_cluster(
         }
         file.set_len(start)?;
         file.seek(SeekFrom::Start(start))?;
+        warn(&format!(
+            "{server} has replaced its snapshot during download {attempt} of {MAX_DOWNLOADS}"
+        ));
     }
+    Err(failed(
+        "clients write faster than the snapshot is downloaded. Make the backup closer to the \
+         servers and copy the file, choose a quieter time, or raise --log-limit",
+    ))
 }
 
 /// Chooses the server that saves its state, if possible not the leader. Also returns the last log
@@ -347,24 +385,6 @@ fn wait_for_state(client: &mut Client, commit: u64) -> Result<Info, String> {
         #[expect(clippy::disallowed_methods, reason = "this program waits for another")]
         std::thread::sleep(WAIT);
     }
-}
-
-/// Appends the saved state to a file. Returns false if the server no longer has all parts.
-fn write(file: &mut File, client: &mut Client, info: &Info) -> io::Result<bool> {
-    let field =
-        |key| number(info, key).ok_or_else(|| io::Error::other(format!("no {key} in INFO")));
-    let mut file = BackupWriter::new(BufWriter::new(file), field("snapshot_index")?)?;
-    let id = field("snapshot_id")?.to_string();
-    for part in 0..field("snapshot_parts")? {
-        let command = ["SNAPSHOTPART", &id, &part.to_string(), "GROUP"];
-        let part = client.command(&command[..3 + usize::from(has_groups(info))]);
-        let Some(part) = part.map_err(|error| io::Error::other(advice::client(&error)))? else {
-            return Ok(false);
-        };
-        file.add(&part)?;
-    }
-    file.finish()?.into_inner().map_err(io::IntoInnerError::into_error)?;
-    Ok(true)
 }
 
 #[cfg(test)]

@@ -98,15 +98,8 @@ fn a_join_splits_only_database_0_and_only_when_told() {
 #[test]
 fn a_join_does_not_turn_on_the_databases_unasked() {
     let machine = Machine::new();
-    let [first, _second] = machine.two_clusters();
-    machine.client(1).expect(&[("SET a 1", "OK")]);
-    let file = machine.path("backup");
-    succeeds(&format!("backup {file} {}", machine.address(1)), "");
-    drop(first);
-    // Like an upgraded store, a restored one has only database 0.
-    succeeds(&format!("restore {file} {}", machine.path(3)), "");
-    let _third = KillOnDrop(machine.start_group(3, &[]));
-    expect_soon(machine.port(3), "GET a", "1");
+    let _servers = machine.two_clusters();
+    let _third = KillOnDrop(machine.start_without_databases(3));
     let join = format!("{} --whole", machine.join(2, 3));
     fails(&join, "send DATABASES ENABLE first");
     machine.client(3).expect(&[("SELECT 1", "ERR"), ("DATABASES ENABLE", "OK")]);

@@ -4,10 +4,12 @@ use super::slots::{self, Settlement};
 use kvraft::rsm::internal::OfflineState;
 use kvraft::store::Store;
 use kvraft::store::group::Membership;
+use kvraft::store::internal::large;
 use kvraft_server::GroupsWriter;
 use replicated::operator::{
     BackupError, BackupReport, LatestFolder, OnLoss, is_data_directory, save_alone,
 };
+use runtime::internal::began_after_0_4;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -58,7 +60,14 @@ pub fn save(
 }
 
 fn load(latest: &LatestFolder) -> Result<OfflineState<Store>, BackupError> {
-    latest.state(Store::large(usize::MAX))
+    let mut state = latest.state(Store::large(usize::MAX))?;
+    // The id gives this store its further databases, but a restored cluster gets a new id.
+    let has_databases = cfg!(feature = "types") && latest.cluster().is_some_and(began_after_0_4);
+    if has_databases && state.service().membership().is_none() {
+        state.service_mut().enable_databases();
+        state.use_level(large::LEVEL).map_err(io::Error::other)?;
+    }
+    Ok(state)
 }
 
 fn not_a_group(latest: &LatestFolder) -> BackupError {

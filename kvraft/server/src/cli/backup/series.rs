@@ -1,6 +1,6 @@
 //! A directory with the latest backups of a store, whose names tell their times.
 
-use crate::output::print_line;
+use crate::output::{print_line, warn};
 use replicated::operator::backup::finished_name;
 use runtime::internal::FolderLock;
 use std::fs;
@@ -40,13 +40,36 @@ impl Series {
     }
 
     /// Deletes the oldest backups, once the new one is written.
+    ///
+    /// An old backup stays while it is more than twice as large as the next one that stays: it may
+    /// be the last from before a wrong flush. All such files together take less than twice the room
+    /// of the largest.
     pub fn delete_old(self) -> Result<(), String> {
         let mut old = find(&self.folder, is_backup)?;
         // If the clock was set back, the new backup doesn't have the highest name.
         old.retain(|file| *file != self.next);
-        old.truncate((old.len() + 1).saturating_sub(self.keep));
-        old.iter().try_for_each(|file| delete(file))
+        let surplus = (old.len() + 1).saturating_sub(self.keep);
+        let mut later_size = size_of(old.get(surplus).unwrap_or(&self.next))?;
+        for file in old[..surplus].iter().rev() {
+            let size = size_of(file)?;
+            if size / 2 > later_size {
+                warn(&format!(
+                    "{}: kept, because the next backup has shrunk from {size} to {later_size} \
+                     bytes. If no data was lost, delete the file",
+                    file.display()
+                ));
+                later_size = size;
+            } else {
+                delete(file)?;
+            }
+        }
+        Ok(())
     }
+}
+
+fn size_of(file: &Path) -> Result<u64, String> {
+    let size = fs::metadata(file).map(|it| it.len());
+    size.map_err(|error| format!("can't read {}: {error}", file.display()))
 }
 
 fn name_for_now() -> String {

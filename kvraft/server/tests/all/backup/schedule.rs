@@ -127,3 +127,20 @@ fn verify_refuses_each_changed_byte_and_each_cut() {
     writer.finish().unwrap();
     fails(&format!("verify {damaged}"), "its checksum is right, but");
 }
+
+#[test]
+fn a_series_keeps_the_last_backup_from_before_a_flush() {
+    let (machine, _, server) = start_new(&[]);
+    let folder = machine.path("series");
+    let backup = format!("backup {folder} --keep 1 {}", machine.address(1));
+    machine.client(1).expect(&[("SETRANGE a 100000 x", "100001")]);
+    succeeds(&backup, "");
+    machine.client(1).expect(&[("FLUSHDB", "OK")]);
+    for _ in 0..2 {
+        succeeds(&backup, "kept, because the next backup has shrunk");
+    }
+    let names = names_in(&folder);
+    assert_eq!(names.len(), 2);
+    succeeds(&format!("verify {folder}/{}", names[0]), "with 1 key");
+    stop(server);
+}

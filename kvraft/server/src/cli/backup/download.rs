@@ -1,0 +1,59 @@
+//! Copies the snapshot of a server into a backup.
+
+use crate::advice;
+use crate::client::{Client, Info, has_groups, number};
+use kvraft::rsm::internal::OfflineState;
+use kvraft::store::Store;
+use kvraft::store::internal::large;
+use kvraft_server::BackupWriter;
+use runtime::internal::began_after_0_4;
+use std::fs::File;
+use std::io::{self, BufWriter};
+
+/// Appends the saved state to a file. Returns false if the server no longer has all parts.
+pub fn write(file: &mut File, client: &mut Client, info: &Info) -> io::Result<bool> {
+    let field =
+        |key| number(info, key).ok_or_else(|| io::Error::other(format!("no {key} in INFO")));
+    let mut file = BackupWriter::new(BufWriter::new(file), field("snapshot_index")?)?;
+    let id = field("snapshot_id")?.to_string();
+    let mut must_add_databases = has_databases_by_id(client, info)?;
+    let mut parts = Vec::new();
+    for part in 0..field("snapshot_parts")? {
+        let command = ["SNAPSHOTPART", &id, &part.to_string(), "GROUP"];
+        let Some(part) = ask(client, &command[..3 + usize::from(has_groups(info))])? else {
+            return Ok(false);
+        };
+        parts.push(part);
+        if must_add_databases {
+            let edit = Store::first_part_with_databases;
+            let edited = OfflineState::<Store>::edit_first_part(&parts, large::LEVEL, edit);
+            let Some(edited) = edited.map_err(io::Error::other)? else { continue };
+            parts = vec![edited];
+            must_add_databases = false;
+        }
+        parts.drain(..).try_for_each(|part| file.add(&part))?;
+    }
+    if !parts.is_empty() {
+        return Err(io::Error::other("the end of the snapshot is missing"));
+    }
+    file.finish()?.into_inner().map_err(io::IntoInnerError::into_error)?;
+    Ok(true)
+}
+
+/// Returns whether the id of its cluster gives a store the databases above 0. A restored cluster
+/// gets a new id, so the state in the backup must say it. With groups, the plan does.
+fn has_databases_by_id(client: &mut Client, info: &Info) -> io::Result<bool> {
+    let is_store = info.contains_key("collections");
+    if !is_store || has_groups(info) {
+        return Ok(false);
+    }
+    // `INFO` has only a part of the id.
+    let members = ask(client, &["MEMBERS"])?.unwrap_or_default();
+    let members = String::from_utf8_lossy(&members);
+    let id = members.split_whitespace().nth(1).and_then(|it| u64::from_str_radix(it, 16).ok());
+    id.map(began_after_0_4).ok_or_else(|| io::Error::other("the server doesn't name its cluster"))
+}
+
+fn ask(client: &mut Client, command: &[&str]) -> io::Result<Option<Vec<u8>>> {
+    client.command(command).map_err(|error| io::Error::other(advice::client(&error)))
+}
