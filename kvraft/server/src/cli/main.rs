@@ -83,7 +83,8 @@ enum Command {
     /// One of the servers of each group saves its state, if possible not the leader.
     #[command(after_help = backup::EXIT_STATUS)]
     Backup(backup::Backup),
-    /// Prepare the data directories of a new cluster from a backup
+    /// Prepare the data directories of a new cluster from a backup, or bring one database back into
+    /// a running store
     Restore(restore::Restore),
     /// Check that a backup is complete, and that this program can load it. No cluster is needed
     ///
@@ -129,7 +130,7 @@ fn arguments() -> Result<Vec<OsString>, String> {
         Some("start") => serve::Start::with_config_file(arguments),
         Some(
             "status" | "backup" | "add" | "remove" | "shrink" | "lead" | "join" | "leave" | "move"
-            | "balance" | "import" | "export",
+            | "balance" | "import" | "export" | "restore",
         ) => Ok(Access::with_variables(arguments)),
         _ => Ok(arguments),
     }
@@ -165,7 +166,7 @@ fn run(Arguments { command, local }: Arguments) -> Result<ExitCode, String> {
         Some(Command::Move(slots)) => groups::move_slots(&slots),
         Some(Command::Balance(balance)) => groups::balance(&balance),
         Some(Command::Backup(backup)) => return backup::backup(&backup),
-        Some(Command::Restore(restore)) => restore::restore(&restore),
+        Some(Command::Restore(restore)) => return restore::restore(&restore),
         Some(Command::Verify(verify)) => restore::verify(&verify),
         Some(Command::Rejoin(rejoin)) => restore::rejoin(&rejoin),
         Some(Command::Certificates(certificates)) => certificates::run(&certificates),

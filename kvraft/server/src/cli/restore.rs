@@ -3,15 +3,16 @@
 
 use crate::output::{Progress, print_line};
 use crate::spool::with_input;
+use crate::transfer::backup::OneDatabase;
 use kvraft::store::Store;
 use kvraft_server::serve::prepare_to_rejoin;
 use kvraft_server::{groups_in_backup, restore_group, verify_backup};
 use runtime::fill_new_folder;
 use std::path::{Path, PathBuf};
+use std::process::ExitCode;
 
-const THEN_START: &str = "\
-Restore the same file for all servers of the new cluster, then start them.
-If it refuses SELECT 1 although the old cluster took that, send it DATABASES ENABLE.";
+const THEN_START: &str =
+    "Restore the same file for all servers of the new cluster, then start them.";
 
 #[derive(clap::Args)]
 pub struct Restore {
@@ -22,11 +23,14 @@ pub struct Restore {
     ///
     /// If the backup has several groups, the first group gets the first folders, and each gets as
     /// many.
-    #[arg(value_name = "FOLDER", required = true)]
+    #[arg(value_name = "FOLDER", required_unless_present = "database")]
+    #[arg(conflicts_with_all = ["database", "into", "cluster", "replace", "wait"])]
     folders: Vec<PathBuf>,
     /// Restore only this group of the backup, into all folders
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", conflicts_with = "database")]
     group: Option<u64>,
+    #[command(flatten)]
+    one: OneDatabase,
 }
 
 #[derive(clap::Args)]
@@ -41,8 +45,11 @@ pub struct Rejoin {
     folder: PathBuf,
 }
 
-pub fn restore(Restore { file, folders, group }: &Restore) -> Result<(), String> {
-    with_input(file, |file| restore_file(file, folders, *group))
+pub fn restore(Restore { file, folders, group, one }: &Restore) -> Result<ExitCode, String> {
+    with_input(file, |file| match one.database {
+        Some(database) => one.restore(file, database),
+        None => restore_file(file, folders, *group).map(|()| ExitCode::SUCCESS),
+    })
 }
 
 fn restore_file(file: &Path, folders: &[PathBuf], group: Option<u64>) -> Result<(), String> {

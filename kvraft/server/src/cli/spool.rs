@@ -7,19 +7,19 @@ use kvraft_server::serve::on_stop;
 use std::fs::{self, File};
 use std::io::{self, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Mutex, PoisonError};
 use tempfile::TempDir;
 
 /// The exit status after a signal, as shells report Ctrl-C.
 const INTERRUPTED: i32 = 130;
 
-/// The temporary directory of this process.
-static FOLDER: OnceLock<PathBuf> = OnceLock::new();
+/// The temporary directories of this process.
+static FOLDERS: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
 /// Lets a signal delete the temporary directory, and end the process.
 pub fn exit_on_signal() -> Result<(), String> {
     let handled = on_stop(|| {
-        if let Some(folder) = FOLDER.get() {
+        for folder in FOLDERS.lock().unwrap_or_else(PoisonError::into_inner).iter() {
             let _ = fs::remove_dir_all(folder);
         }
         std::process::exit(INTERRUPTED);
@@ -36,13 +36,19 @@ pub fn is_stream(file: &Path) -> bool {
 pub struct Spool(TempDir);
 
 impl Spool {
-    fn new() -> Result<Self, String> {
-        let folder = tempfile::Builder::new().prefix("kvraft-").tempdir();
+    pub fn new() -> Result<Self, String> {
+        let mut builder = tempfile::Builder::new();
+        #[cfg(unix)]
+        builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
+        let folder = builder.prefix("kvraft-").tempdir();
         let folder = folder.map_err(|error| {
             format!("can't make a temporary file: {error}. Name another directory in TMPDIR")
         })?;
-        FOLDER.set(folder.path().into()).expect("a command has one spool");
-        exit_on_signal()?;
+        let mut folders = FOLDERS.lock().unwrap_or_else(PoisonError::into_inner);
+        folders.push(folder.path().into());
+        if folders.len() == 1 {
+            exit_on_signal()?;
+        }
         Ok(Self(folder))
     }
 

@@ -3,6 +3,7 @@
 //! Both speak the same protocol, so one [`Source`] reads either, and one [`Target`] writes either.
 
 mod address;
+pub mod backup;
 mod changes;
 mod cluster_mode;
 mod copy;
@@ -24,7 +25,7 @@ mod wire;
 
 pub use estimate::Estimate;
 
-use crate::client::DEFAULT_SERVERS;
+use crate::client::{DEFAULT_SERVERS, Servers};
 use crate::output::warn;
 use address::Address;
 use databases::Choice;
@@ -97,6 +98,7 @@ impl Options {
         if servers.is_empty() {
             return Err("--cluster names no server".into());
         }
+        Servers::new(servers.clone(), self.access.clone()).check_one_store()?;
         let certificates = &self.access.certificates;
         let address = |server| Address::of_cluster(server, certificates.clone(), password.clone());
         Ok(servers.into_iter().map(address).collect())

@@ -5,6 +5,7 @@
 
 #[cfg(doc)]
 use crate::{BackupWriter, restore};
+use kvraft::rsm::internal::OfflineState;
 use kvraft::store::Store;
 use replicated::operator::RestoreError;
 use replicated::operator::backup::{SEVERAL_HEADER, cannot_restore, fill_folder, load_backup};
@@ -109,17 +110,26 @@ pub fn restore_group(file: &Path, group: u64, folder: &Path) -> Result<(), Strin
 /// # Errors
 /// If the file can't be read, is damaged, or needs a later version.
 pub fn verify_backup(file: &Path) -> Result<usize, String> {
-    let mut starts: Vec<_> = find_groups(file)?.into_iter().map(|(_, start)| start).collect();
-    if starts.is_empty() {
-        starts.push(0);
-    }
     let mut keys = 0;
-    for start in starts {
-        let state = load_backup(file, start, Store::large(usize::MAX));
-        let state = state.map_err(|error| error.to_string())?;
+    for state in states_in_backup(file)? {
+        let state = state?;
         let store = state.service();
         let served = store.databases().filter(|(number, _)| store.serves(*number));
         keys += served.map(|(_, values)| values.len()).sum::<usize>();
     }
     Ok(keys)
+}
+
+/// Checks and loads the state of one group after the other, for the program `kvraft`.
+#[doc(hidden)]
+pub fn states_in_backup(
+    file: &Path,
+) -> Result<impl Iterator<Item = Result<OfflineState<Store>, String>>, String> {
+    let mut starts: Vec<_> = find_groups(file)?.into_iter().map(|(_, start)| start).collect();
+    if starts.is_empty() {
+        starts.push(0);
+    }
+    Ok(starts.into_iter().map(|start| {
+        load_backup(file, start, Store::large(usize::MAX)).map_err(|error| error.to_string())
+    }))
 }

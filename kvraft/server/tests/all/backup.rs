@@ -4,7 +4,10 @@
 
 mod damage;
 mod folders;
+#[cfg(feature = "types")]
+mod one_database;
 mod schedule;
+mod strangers;
 
 use crate::machine::{
     Machine, connect, converse, exchange, fails, run, start, stop, succeeds, wait_for,
@@ -32,6 +35,7 @@ fn a_new_cluster_begins_with_a_backup() {
     let restore = |file: &str| format!("restore {file} {}", [1, 2, 3].map(folder).join(" "));
     succeeds(&restore(&file), "");
     let servers = [1, 2, 3].map(|id| start(folder(id).as_ref(), ":", id, &machine.peers(), &[]));
+    assert!(wait_for(60, || machine.client(1).ask("GET a") == "1"));
     converse(connect(port), "MGET a b\r\nAPPEND b 3\r\n", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n:2\r\n");
     // Keys go on with the time that they had left.
     converse(connect(port), "EXPIRE long 4000 GT\r\nEXPIRE long 5001 GT\r\n", ":0\r\n:1\r\n");
@@ -53,9 +57,9 @@ fn a_new_cluster_begins_with_a_backup() {
     }
 }
 
-/// Directly after an election, a leader doesn't know yet that the last acknowledged write is committed.
-#[test]
-fn a_backup_waits_until_a_new_leader_knows_all_writes() {
+/// Plays a new leader, which replaces its snapshot during the first downloads. Returns its address,
+/// and in the end the last entry of each snapshot that it has sent.
+fn play_new_leader(mut replacements: u32) -> (String, std::thread::JoinHandle<Vec<u32>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let new_leader = std::thread::spawn(move || {
@@ -80,6 +84,11 @@ fn a_backup_waits_until_a_new_leader_knows_all_writes() {
                     snapshot_index = commit_index;
                     "+OK\r\n".into()
                 }
+                "SNAPSHOTPART" if replacements > 0 => {
+                    replacements -= 1;
+                    snapshot_index += 1;
+                    "$-1\r\n".into()
+                }
                 "SNAPSHOTPART" => {
                     saved.push(snapshot_index);
                     "$1\r\nx\r\n".into()
@@ -90,6 +99,32 @@ fn a_backup_waits_until_a_new_leader_knows_all_writes() {
         }
         saved
     });
+    (address, new_leader)
+}
+
+#[test]
+fn a_download_that_writes_outrun_says_so_and_gives_up() {
+    let machine = Machine::new();
+    let backup = |losses| format!("backup {} {}", machine.path("file"), play_new_leader(losses).0);
+    fails(&backup(3), "clients write faster than the snapshot is downloaded");
+    succeeds(&backup(2), "during download 2 of 3");
+}
+
+#[test]
+fn the_files_of_redis_are_named() {
+    let machine = Machine::new();
+    let file = machine.path("dump");
+    for (start, kind) in [("REDIS0011", "an RDB file"), ("*2\r\n$6\r\nSELECT", "append-only")] {
+        fs::write(&file, format!("{start:40}")).unwrap();
+        fails(&format!("restore {file} {}", machine.path(1)), kind);
+        fails(&format!("verify {file}"), "'kvraft import'");
+    }
+}
+
+/// Directly after an election, a leader doesn't know yet that the last acknowledged write is committed.
+#[test]
+fn a_backup_waits_until_a_new_leader_knows_all_writes() {
+    let (address, new_leader) = play_new_leader(0);
     let folder = tempfile::tempdir().unwrap();
     succeeds(&format!("backup {}/file {address}", folder.path().display()), "");
     assert_eq!(new_leader.join().unwrap(), [6], "the backup contains the state up to this entry");

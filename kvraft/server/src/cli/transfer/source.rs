@@ -71,7 +71,8 @@ impl Source {
         if !source.address.is_cluster() && info.contains_key("leader_id") {
             return Err(source.failure(
                 "it is a kvraft server. Name Redis first, and the cluster after --cluster. To \
-                 copy a cluster, use 'kvraft backup'",
+                 copy a cluster, use 'kvraft backup', and for one database then \
+                 'kvraft restore FILE --database N'",
             ));
         }
         if info.get("redis_mode").or(info.get("server_mode")).is_some_and(|it| it == "sentinel") {

@@ -356,7 +356,7 @@ impl Target {
         Ok(())
     }
 
-    fn run_once(&mut self, command: &Command) -> Result<Reply, String> {
+    pub fn run_once(&mut self, command: &Command) -> Result<Reply, String> {
         self.number += 1;
         if self.link.direction == Direction::Export {
             return Ok(self.link.repeat(std::slice::from_ref(command))?.remove(0));
