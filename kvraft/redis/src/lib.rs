@@ -29,6 +29,7 @@
 //! | [`connection`] | the state of a client |
 //! | `batch` | takes a pipeline to the store, in as few requests as possible |
 //! | `engine`, `hub` | what the leader's path needs of a server; its waiters and subscribers |
+//! | `flushes` | refuses and logs the flushes of scripts |
 //! | `draft` | what a command gets at the leader |
 //! | `lua`, `no_lua` | the interpreter for scripts, and its stub without the feature `types` |
 //! | `answer`, `sweep` | make the answers from the responses of the store |
@@ -64,6 +65,7 @@ mod engine;
 mod entry;
 mod errors;
 mod failed_logins;
+mod flushes;
 pub mod glob;
 mod hub;
 mod inspector;

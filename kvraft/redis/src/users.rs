@@ -2,8 +2,10 @@
 
 use kvraft::rsm::{ClientId, SessionId};
 use kvraft::store::DATABASES;
+use replicated::host::dispatch::{Figure, Kind::Gauge, figure};
 use replicated::host::is_equal;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The name that clients send if they have none.
@@ -17,6 +19,8 @@ pub(crate) enum Right {
     /// Commands about the connection and the server.
     LoggedIn,
     Read,
+    /// All writes except flushes. No command needs exactly this: see `requests/rights.rs`.
+    WriteKeys,
     Write,
     /// Commands that write to all databases.
     WriteAll,
@@ -65,6 +69,8 @@ pub struct User {
     pub role: Role,
     /// Where it may do that.
     pub databases: DatabaseSet,
+    /// Whether its writes include `FLUSHDB` and `FLUSHALL`.
+    pub may_flush: bool,
 }
 
 impl User {
@@ -73,6 +79,7 @@ impl User {
             Role::Admin => Right::Admin,
             _ if !self.databases.contains(database) => Right::LoggedIn,
             Role::Read => Right::Read,
+            Role::Write if !self.may_flush => Right::WriteKeys,
             Role::Write if self.databases == DatabaseSet::ALL => Right::WriteAll,
             Role::Write => Right::Write,
         }
@@ -115,6 +122,7 @@ impl Users {
             passwords: Vec::from_iter(password),
             role: Role::Admin,
             databases: DatabaseSet::ALL,
+            may_flush: true,
         }])
     }
 
@@ -145,6 +153,27 @@ impl Users {
         found
     }
 
+    /// Returns a checksum that covers the passwords. Only admins may see it, because it allows
+    /// guesses without a server.
+    pub(crate) fn secret_checksum(&self) -> u32 {
+        self.checksum(|user| {
+            let hash = |password| sha1_smol::Sha1::from(password).digest().to_string();
+            user.passwords.iter().map(hash).collect::<BTreeSet<_>>().into_iter().collect()
+        })
+    }
+
+    /// Doesn't depend on how the file is written. Servers of different versions compare it.
+    fn checksum(&self, describe_passwords: fn(&User) -> String) -> u32 {
+        let mut lines = BTreeSet::new();
+        for user in &self.0 {
+            let User { name, role, databases: DatabaseSet(databases), may_flush, .. } = &**user;
+            let passwords = describe_passwords(user);
+            lines.insert(format!("{name} {role:?} {databases} {may_flush} {passwords}\n"));
+        }
+        let hash = sha1_smol::Sha1::from(String::from_iter(lines)).digest().bytes();
+        u32::from_le_bytes(*hash.first_chunk().expect("SHA-1 has 20 bytes"))
+    }
+
     /// Returns the password with which this server logs in at other groups.
     pub(crate) fn admin_password(&self) -> Option<&String> {
         self.0.iter().find(|user| user.role == Role::Admin)?.passwords.first()
@@ -156,12 +185,17 @@ pub struct CurrentUsers {
     users: Mutex<Users>,
     /// Counts the replacements. The server looks at it in each step.
     version: AtomicU64,
+    is_file_invalid: AtomicBool,
 }
 
 impl CurrentUsers {
     /// Takes the first users.
     pub fn new(users: Users) -> Arc<Self> {
-        Arc::new(Self { users: Mutex::new(users), version: AtomicU64::new(0) })
+        Arc::new(Self {
+            users: Mutex::new(users),
+            version: AtomicU64::new(0),
+            is_file_invalid: AtomicBool::new(false),
+        })
     }
 
     /// Returns the users.
@@ -173,6 +207,21 @@ impl CurrentUsers {
     pub fn replace(&self, users: Users) {
         *self.users.lock().unwrap_or_else(PoisonError::into_inner) = users;
         self.version.fetch_add(1, Ordering::Release);
+    }
+
+    /// Notes whether the file of the users can't be used, so that the server couldn't start.
+    pub fn set_file_invalid(&self, is_invalid: bool) {
+        self.is_file_invalid.store(is_invalid, Ordering::Relaxed);
+    }
+
+    /// Returns its lines of `INFO`.
+    pub(crate) fn figures(&self) -> Vec<Figure> {
+        let checksum = self.get().checksum(|user| user.passwords.len().to_string());
+        let is_invalid = u8::from(self.is_file_invalid.load(Ordering::Relaxed));
+        vec![
+            figure("users_checksum", Gauge, checksum, "Of the users, without their passwords."),
+            figure("users_file_invalid", Gauge, is_invalid, "1 if --users-file can't be used."),
+        ]
     }
 
     #[inline]

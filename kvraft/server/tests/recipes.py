@@ -462,8 +462,8 @@ class Alerts:
 
     def check(self, is_complete):
         if is_complete:
-            # Two alerts are about a whole job, so only the unit tests fire them.
-            expect(self.fired | {"NoBackup", "Absent"}, set(ALERTS))
+            # These alerts are about a whole job, or need users or much data, so only the unit tests fire them.
+            expect(self.fired | {"NoBackup", "Absent", "DataShrunk", "UsersFileInvalid", "UsersDiffer"}, set(ALERTS))
         run("promtool", "check", "rules", str(RULES))
         unit_tests = DEPLOY / "tests/alerts-test.yml"
         expect(set(re.findall(r'alertname="Kvraft(\w+)"', unit_tests.read_text())), set(ALERTS))

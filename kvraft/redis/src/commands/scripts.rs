@@ -10,6 +10,7 @@ use crate::draft::words::is;
 use crate::engine::Engine;
 use crate::entry::{Entry, Route, ScriptKind, plain_read, plain_write, read, subcommand};
 use crate::errors::{MISSING_KEYS, NO_SCRIPT, NOT_AN_INTEGER, SYNTAX_ERROR};
+use crate::flushes::{self, ScriptFlushes};
 use crate::locks::MAX_GROWTH;
 use crate::lua::{Commands, Interpreter, Stop};
 use crate::scripts::cache::{MAX_LOCK_SCRIPT, Name, Origin, ScriptCache, name_of_words};
@@ -299,10 +300,12 @@ fn load(word: &[u8], source: Source, shared: &Shared, lua: &mut Interpreter) -> 
 }
 
 fn eval(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, source: Source, access: Access) -> Done {
-    let (keys, arguments) = words[3..].split_at(key_count(&words[2], words.len() - 3)?);
+    let (count, are_allowed) = flushes::split_mark(&words[2]);
+    let (keys, arguments) = words[3..].split_at(key_count(count, words.len() - 3)?);
     with_interpreter(db, |db, interpreter| {
         let name = load(&words[1], source, db.host.shared, interpreter)?;
-        let mut commands = ScriptCommands { db, access, limit: Limit::Time };
+        let flushes = ScriptFlushes { script: name.as_bytes(), are_allowed, is_logged: false };
+        let mut commands = ScriptCommands { db, access, flushes, limit: Limit::Time };
         let Writer { output, is_resp3 } = &mut out.writer;
         match interpreter.run(name, keys, arguments, *is_resp3, &mut commands, output) {
             Ok(()) => Ok(()),
@@ -318,6 +321,7 @@ fn eval(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, source: Source, access:
 struct ScriptCommands<'a, 'b> {
     db: &'a mut Db<'b>,
     access: Access,
+    flushes: ScriptFlushes<'a>,
     /// The reason if the script is told to end.
     limit: Limit,
 }
@@ -327,7 +331,9 @@ impl Commands for ScriptCommands<'_, '_> {
         let mut out = Out::new(Writer { output: mem::take(reply), is_resp3 }, self.db.limits.reply);
         let access = self.access;
         let result = self.db.call(words, &mut out, |db, out| {
-            db.host.lookup.for_script(words, access)?.run_on_draft(db, words, out)
+            let command = db.host.lookup.for_script(words, access)?;
+            self.flushes.check(&words[0], db.database)?;
+            command.run_on_draft(db, words, out)
         });
         if let Err(limit) = result {
             self.limit = limit;

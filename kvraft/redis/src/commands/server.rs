@@ -79,7 +79,9 @@ pub const CONNECTION_COMMANDS: &[Entry] = &[
 
 pub const SERVER_COMMANDS: &[Entry] = &[
     local("info", -1, "Describes the server: INFO [section ...]", |client, arguments, node| {
-        inspector::info(arguments, node, &mut client.writer);
+        if !client.answer_about_users(arguments) {
+            inspector::info(arguments, node, &mut client.writer);
+        }
     }),
     local("role", 1, "Returns that this server takes writes", |client, _, node| client.role(node)),
     read("time", 1, "Returns the leader's time of day", time).no_keys().prepare(

@@ -12,6 +12,7 @@ impl Driver {
     /// Returns its lines of a section of `INFO`.
     pub fn figures(&self, server: &Server<Store>, section: Section) -> Vec<Figure> {
         match section {
+            Section::Server => self.shared.users.figures(),
             Section::Clients => self.client_figures(server),
             Section::Stats => self.request_figures(store_of(server)),
             Section::Keyspace => further_databases(store_of(server)),

@@ -1,13 +1,57 @@
 //! Checks that the user of a connection may run a command.
 
+use crate::answer::Built;
 use crate::connection::Connection;
+use crate::engine::Engine;
 use crate::entry::{Entry, Subcommand};
+use crate::flushes::{self, is_flush};
+use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
+use kvraft::store::internal::calls::Call;
 use replicated::host::inspector::NO_LOGIN;
 use replicated::resp::Arguments;
+use std::sync::LazyLock;
+
+static EVAL: LazyLock<Entry> = LazyLock::new(|| without_flushes(b"eval"));
+static EVALSHA: LazyLock<Entry> = LazyLock::new(|| without_flushes(b"evalsha"));
+
+/// Returns the entry for the scripts of a user who may not flush.
+fn without_flushes(name: &[u8]) -> Entry {
+    fn prepare(words: Arguments<'_>, call: &mut Call, shared: &Shared, engine: &Engine) -> Built {
+        let usual = table::find(&words[0]).and_then(|it| it.prepare).expect("scripts are prepared");
+        let answer = usual(words, call, shared, engine)?;
+        flushes::forbid(call);
+        Ok(answer)
+    }
+    table::find(name).expect("the table has scripts").prepare(prepare)
+}
 
 impl Connection {
+    /// Logs an accepted command if it is a flush. It may take effect without an answer, so this
+    /// doesn't wait for one.
+    #[cold]
+    pub(super) fn log_if_flush(&self, entry: &Entry) {
+        if is_flush(entry.name.as_bytes()) {
+            let (client, name) = (self.client(), entry.name.to_ascii_uppercase());
+            let from = client.address.map(|it| format!(" at {it}")).unwrap_or_default();
+            let verb = if self.multi.is_open() { "queues" } else { "sends" };
+            log::warn!("user {}{from} {verb} {name} in database {}", client.user, self.database);
+        }
+    }
+
+    /// Answers `INFO users` of an admin, with which `kvraft status` compares the servers' users.
+    /// Returns false for any other `INFO`.
+    pub(crate) fn answer_about_users(&mut self, arguments: Arguments<'_>) -> bool {
+        let is_asked = arguments.len() == 2 && arguments[1].eq_ignore_ascii_case(b"users");
+        if !is_asked || self.right != Right::Admin {
+            return false;
+        }
+        let checksum = self.shared.users.get().secret_checksum();
+        self.writer.bulk(format!("# Users\r\npasswords_checksum:{checksum}\r\n").as_bytes());
+        true
+    }
+
     /// Returns the entry by which this client may run a command. Fails with the text of an error.
     #[inline]
     pub(super) fn permit(
@@ -19,6 +63,14 @@ impl Connection {
         let needed = subcommand.map_or(entry.right, |it| it.right.max(entry.right));
         if needed <= self.right {
             return Ok(entry);
+        }
+        if (needed, self.right) == (Right::Write, Right::WriteKeys) {
+            match entry.name {
+                "flushdb" => {}
+                "eval" => return Ok(&EVAL),
+                "evalsha" => return Ok(&EVALSHA),
+                _ => return Ok(entry),
+            }
         }
         self.find_exception(entry, arguments)
             .ok_or_else(|| self.explain_refusal(entry, subcommand, needed))
@@ -54,6 +106,7 @@ impl Connection {
         let what = match needed {
             Right::Admin => "the role admin",
             _ if self.right == Right::LoggedIn => return self.explain_missing_database(),
+            _ if self.right == Right::WriteKeys => "a user without flush = false",
             Right::WriteAll => "the role write, in all databases",
             _ => "the role write",
         };

@@ -68,6 +68,9 @@ impl Connection {
     /// Notes what it means for later commands, and for a join, that this one is accepted.
     #[inline]
     pub(super) fn note_accepted(&mut self, command: &Routed<'_>) {
+        if command.entry.keys.first == 0 {
+            self.log_if_flush(command.entry);
+        }
         let is_for_0 = command.choice.needs_whole_database && self.database == 0;
         if is_for_0 && !is_for_sentinel(command.arguments) {
             self.shared.count_single_group_command(command.entry.name);

@@ -245,6 +245,32 @@ tests:
         exp_samples:
           - { labels: '{}', value: 2 }
 
+  - name: A store is flushed, a group gives slots away, and a small queue drains
+    interval: 1m
+    input_series:
+      - { series: 'kvraft_data_bytes{job="kvraft",instance="a"}', values: 9000000x5 0x15 }
+      - { series: 'kvraft_data_bytes{job="kvraft",instance="b"}', values: 9000000x5 0x15 }
+      - { series: 'kvraft_served_slots{job="kvraft",instance="b"}', values: 16384x5 8192x15 }
+      - { series: 'kvraft_data_bytes{job="kvraft",instance="c"}', values: 9000x5 0x15 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="KvraftDataShrunk",instance="a"}', value: 1 }
+
+  - name: A server has missed a change of the users
+    interval: 1m
+    input_series:
+      - { series: 'kvraft_users_checksum{job="kvraft",instance="a"}', values: 7x20 }
+      - { series: 'kvraft_users_checksum{job="kvraft",instance="b"}', values: 7 8x19 }
+      - { series: 'kvraft_users_file_invalid{job="kvraft",instance="a"}', values: 0 1x19 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="KvraftUsersDiffer"}', value: 1 }
+          - { labels: '{alertname="KvraftUsersFileInvalid",instance="a"}', value: 1 }
+
   - name: There has never been a backup
     interval: 1m
     input_series:

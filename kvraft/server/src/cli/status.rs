@@ -7,6 +7,7 @@ mod names;
 mod roster;
 mod slots;
 mod table;
+mod users;
 
 pub use roster::Roster;
 
@@ -35,7 +36,8 @@ Exit status:
   0  a server has answered; with --check or --wait: all servers are up
   1  no server has answered, or a file can't be read
   2  an option is wrong
-  3  with --check or --wait: a majority of the voters is up, but not all servers
+  3  with --check or --wait: a majority of the voters is up, but not all servers;
+     with --check also: the users of the servers differ, or a users file is invalid
   4  with --check or --wait: no majority of the voters is up
 A learner isn't up until it votes. A removed server doesn't count.
 A server of the store is up only if its clients can read all keys. With several groups, the servers of all are asked,
@@ -273,6 +275,13 @@ pub fn run(arguments: &Status) -> Result<ExitCode, String> {
     }
     if warn_of_full_servers(&clusters) && arguments.check {
         status = MAJORITY_IS_UP;
+    }
+    for problem in users::problems(&clusters, &arguments.servers.access)? {
+        warn(&format!("kvraft: {problem}"));
+        // A rolling restart with `--wait` may be what makes the users equal.
+        if arguments.check {
+            status = MAJORITY_IS_UP;
+        }
     }
     for cluster in &clusters {
         status = status.max(report(cluster, arguments));

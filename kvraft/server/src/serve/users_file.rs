@@ -53,7 +53,9 @@ fn follow(file: &Path, mut used: Contents, current: &Weak<CurrentUsers>) {
         if contents != seen {
             seen = contents;
         } else if contents != used {
-            match parse_file(file, &contents) {
+            let users = parse_file(file, &contents);
+            current.set_file_invalid(users.is_err());
+            match users {
                 Ok(users) => {
                     log::info!("has read {} again: it has {} users", file.display(), users.len());
                     current.replace(Users::new(users));
@@ -121,13 +123,17 @@ fn parse_user(name: &str, fields: &Table) -> Result<User, String> {
         return Err(format!("a name has 1 to {MAX_NAME_BYTES} ASCII characters, and no spaces"));
     }
     let (mut passwords, mut role, mut databases) = (Vec::new(), None, None);
+    let mut may_flush = true;
     for (field, value) in fields {
         match field.as_str() {
             "password" | "passwords" => passwords.append(&mut parse_passwords(value)?),
             "role" => role = Some(parse_role(value)?),
             "database" | "databases" => databases = Some(parse_databases(value)?),
+            "flush" => {
+                may_flush = value.as_bool().ok_or("flush is true or false, without quotes")?;
+            }
             _ if value.is_table() => return Err("a name with a dot needs quotes: [\"a.b\"]".into()),
-            _ => return Err("its only fields are passwords, role and databases".into()),
+            _ => return Err("its only fields are passwords, role, databases and flush".into()),
         }
     }
     if passwords.is_empty() {
@@ -137,11 +143,15 @@ fn parse_user(name: &str, fields: &Table) -> Result<User, String> {
     if role == Role::Admin && databases.is_some_and(|it| it != DatabaseSet::ALL) {
         return Err("an admin can't be limited to some databases, because a backup has all".into());
     }
+    if role == Role::Admin && !may_flush {
+        return Err("an admin may do everything: flush = false needs role = \"write\"".into());
+    }
     Ok(User {
         name: name.into(),
         passwords,
         role,
         databases: databases.unwrap_or(DatabaseSet::ALL),
+        may_flush,
     })
 }
 
@@ -228,6 +238,8 @@ mod tests {
             ("[a]\nsecret = 'x'", "its only fields are"),
             ("[a]\nrole = ['read', 'write']", "includes those before it"),
             ("[a]\ndatabases = [64]", "from 0 to 63"),
+            ("[a]\nflush = 'no'", "true or false"),
+            ("[a]\npassword = 'secret'\nrole = 'admin'\nflush = false", "may do everything"),
             ("[a.b]\nrole = 'read'", "needs quotes"),
             ("['a b']", "no spaces"),
             ("[a]\npassword = 'first'\nrole = 'read'", "have the same password"),

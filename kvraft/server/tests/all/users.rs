@@ -262,3 +262,56 @@ fn a_server_takes_a_new_certificate_and_keeps_its_old_one_until_that_is_whole() 
     replace("authority.crt");
     assert!(wait_for(60, || is_trusted_by(&new)));
 }
+
+#[test]
+fn a_user_can_be_denied_flushes_and_those_of_others_are_logged() {
+    let careful = "[careful]\npassword = 'careful-1'\nrole = 'write'\nflush = false";
+    let (machine, _server) = start(&format!("{USERS}{careful}"));
+    let mut client = log_in(&machine, "careful");
+    let hash = client.ask("SCRIPT LOAD 'return redis.call(unpack(ARGV))'");
+    let flush = format!("EVALSHA {hash} 0 FlushDb");
+    client.expect(&[("SET a 1", "OK"), (&format!("EVALSHA {hash} 0 INCR a"), "2")]);
+    // After empty polls, a script goes to the leader in another form.
+    for _ in 0..4 {
+        client.expect(&[(&format!("EVALSHA {hash} 0 LPOP q"), "nil")]);
+    }
+    client.expect(&[(&flush, "NOPERM"), ("MULTI", "OK"), (&flush, "QUEUED"), ("EXEC", "NOPERM")]);
+    for command in ["FLUSHDB", "FLUSHALL"] {
+        expect_refusal(&machine, "careful", command);
+    }
+    assert_eq!(client.ask("GET a"), "2");
+    assert!(!machine.log(1).contains("FLUSH"));
+
+    log_in(&machine, "writer").expect(&[("SELECT 1", "OK"), ("flushdb", "OK"), (&flush, "OK")]);
+    let by_script = format!("the script {hash} calls FLUSHDB in database 1");
+    for part in ["user writer at 127.0.0.1:", "sends FLUSHDB in database 1", &by_script] {
+        assert!(wait_for(60, || machine.log(1).contains(part)), "{}", machine.log(1));
+    }
+}
+
+#[test]
+fn status_notices_users_files_that_differ_or_are_invalid() {
+    let machine = Machine::new();
+    let file = |number: u16| machine.path(&format!("users-{number}"));
+    let _servers = [1, 2, 3].map(|number| {
+        fs::write(file(number), USERS).unwrap();
+        KillOnDrop(machine.start(number, &["--users-file", &file(number)]))
+    });
+    fs::write(machine.path("password"), "root-1").unwrap();
+    let status = format!("status {} --password-file {}", machine.peers(), machine.path("password"));
+    succeeds(&format!("{status} --wait 60s"), "");
+    for (old, new, problem) in [
+        ("[0, 1]", "[0]", "the users differ"),
+        ("writer-1", "writer-2", "the passwords differ"),
+        ("[0, 1]", "[0", "can't use its users file"),
+        ("[0, 1]", "[1, 0] # the same", ""),
+    ] {
+        fs::write(file(3), USERS.replace(old, new)).unwrap();
+        let is_noticed = || {
+            let (is_success, output) = crate::machine::run(&format!("{status} --check"));
+            is_success == problem.is_empty() && output.contains(problem)
+        };
+        assert!(wait_for(30, is_noticed), "{new}");
+    }
+    assert!(!log_in(&machine, "writer").ask("INFO users").contains("checksum"));
+}

@@ -156,6 +156,28 @@ groups:
         annotations:
           summary: A move of slots from the group of {{ $labels.instance }} is stuck
 
+      # A group that gives slots away shrinks too, and so does a server that loads a snapshot.
+      - alert: KvraftDataShrunk
+        expr: |
+          2 * kvraft_data_bytes < (max_over_time(kvraft_data_bytes[1h]) > 1e6)
+          unless changes(kvraft_served_slots[70m]) > 0
+          unless kvraft_catch_up_entries
+        for: 5m
+        annotations:
+          summary: The data at {{ $labels.instance }} has shrunk to less than half within an hour
+
+      - alert: KvraftUsersFileInvalid
+        expr: kvraft_users_file_invalid == 1
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} can't use its users file, and would fail to start"
+
+      - alert: KvraftUsersDiffer
+        expr: min by (job) (kvraft_users_checksum) != max by (job) (kvraft_users_checksum)
+        for: 15m
+        annotations:
+          summary: The servers of {{ $labels.job }} have different users; 'kvraft status' names them
+
       # One server that knows of a recent backup is enough. A new cluster gets a day for its first.
       - alert: KvraftNoBackup
         expr: |
