@@ -5,7 +5,7 @@
 
 use kvraft_server::serve::on_stop;
 use std::fs::{self, File};
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use tempfile::TempDir;
@@ -79,7 +79,6 @@ pub fn with_input<T>(
     file: &Path,
     read: impl FnOnce(&Path) -> Result<T, String>,
 ) -> Result<T, String> {
-    let read = |file: &Path| refuse_rdb(file).and_then(|()| read(file));
     if !is_stream(file) {
         return read(file);
     }
@@ -97,19 +96,4 @@ pub fn with_input<T>(
         format!("can't copy standard input to {name}: {error}. TMPDIR can name another directory")
     })?;
     read(&copy).map_err(|why| why.replace(&name, "standard input"))
-}
-
-fn refuse_rdb(file: &Path) -> Result<(), String> {
-    let mut start = [0; 6];
-    // Reading a pipe would use up its first bytes.
-    let is_read =
-        file.is_file() && File::open(file).and_then(|mut it| it.read_exact(&mut start)).is_ok();
-    if is_read && matches!(&start, b"REDIS0" | b"VALKEY") {
-        return Err(format!(
-            "{} is an RDB file, not a backup of kvraft. Load it into a Redis, and run 'kvraft \
-             import': see docs/operate/IMPORT.md",
-            file.display()
-        ));
-    }
-    Ok(())
 }
