@@ -10,12 +10,13 @@
 //! [`rsm`](kvraft_rsm) has the rules by which a draft equals the state that its effects meet.
 
 use super::large::Sizes;
+use super::limited::Policy;
 use super::rows::ROW_OVERHEAD;
 use super::{Expires, OVERHEAD};
 use labgob::Bytes;
 use raft::Index;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The level of calls, effects and collections.
 pub const LEVEL: u16 = 3;
@@ -167,6 +168,8 @@ pub(super) struct ExecutorLink {
     /// Whether the server executes calls. If not, the store refuses them, and keeps nothing here.
     pub is_present: bool,
     pub sizes: Sizes,
+    /// The databases that have [limits](super::limited).
+    pub policies: BTreeMap<u8, Policy>,
     /// The entry that is being applied.
     pub entry: Index,
     /// Whether a client of the server waits for a key.
@@ -186,6 +189,10 @@ impl ExecutorLink {
     /// Returns the link to a server that executes calls.
     pub fn present() -> Self {
         Self { is_present: true, ..Self::default() }
+    }
+
+    pub fn policy(&self, database: u8) -> Policy {
+        self.policies.get(&database).copied().unwrap_or_default()
     }
 
     /// Replaces all notifications by the fact that some are missing.

@@ -8,7 +8,7 @@
 //!
 //! A store without such a database saves what version 0.4.0 does.
 
-use super::calls::Effect;
+use super::calls::{Effect, ExecutorLink};
 use super::group::{Incoming, Membership};
 use super::values::{DATABASE_MARK, Head, ResponseBudget};
 use super::{Command, Response, Store, Values};
@@ -65,7 +65,7 @@ impl Store {
 
     /// Returns a database, and creates it if necessary.
     pub(super) fn database_for_write(&mut self, number: u8) -> &mut Values {
-        self.databases.for_write(number, &mut self.values)
+        self.databases.for_write(number, &mut self.values, &self.executor)
     }
 
     /// Does a command in a database that the group serves.
@@ -85,7 +85,7 @@ impl Store {
             }
         }
         let used_versions = self.membership().map_or(0, Membership::versions_of_lost_groups);
-        let values = self.databases.for_write(database, &mut self.values);
+        let values = self.databases.for_write(database, &mut self.values, &self.executor);
         values.skip_versions(used_versions);
         values.apply_within(command, &mut ResponseBudget::new(Some(&self.sessions)))
     }
@@ -190,11 +190,20 @@ impl Databases {
     }
 
     /// Returns a database. A new one gets the limit of `first`, which is database 0.
-    fn for_write<'a>(&'a mut self, number: u8, first: &'a mut Values) -> &'a mut Values {
+    fn for_write<'a>(
+        &'a mut self,
+        number: u8,
+        first: &'a mut Values,
+        executor: &ExecutorLink,
+    ) -> &'a mut Values {
         if number == 0 {
             return first;
         }
-        self.further.entry(number).or_insert_with(|| first.emptied())
+        self.further.entry(number).or_insert_with(|| {
+            let mut values = first.emptied();
+            values.set_policy(executor.policy(number));
+            values
+        })
     }
 
     /// Tells the time to the databases that the group serves.

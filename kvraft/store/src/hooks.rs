@@ -32,6 +32,9 @@ fn execution_level(store: &Store, request: &Command, situation: Situation) -> Op
     if situation.is_read || !store.is_whole(database) || matches!(command, Command::Group { .. }) {
         return None;
     }
+    if !store.executor.policies.is_empty() && store.must_check_limit(database, command) {
+        return Some(request.level().max(calls::LEVEL));
+    }
     let unapplied = situation.unapplied_bytes.unwrap_or(large::MAX_LARGE_VALUE);
     let sizes = &store.executor.sizes;
     large::may_exceed_limits(store.database(database), command, unapplied, sizes)

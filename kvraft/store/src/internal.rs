@@ -3,13 +3,14 @@
 //!
 //! | user | what it needs |
 //! |---|---|
-//! | `kvraft-redis` | [`calls`], [`large`]; [`Access`] and [`MAX_DELETION`], to divide a pipeline; turns |
+//! | `kvraft-redis` | [`calls`], [`large`]; [`Access`] and [`MAX_DELETION`], to divide a pipeline; turns; [`DatabaseLimit`] |
 //! | `kvraft-groups` | [`Walk`], the results of a group's operations, sizes of slots, [`copy`] |
 //!
 //! The same holds for the variants `Command::Call`, `Command::Done` and `Command::Large`, and for
 //! the hidden methods of `Command` at the end of `properties.rs`.
 
 pub use super::group::op::{IndexProgress, Receipt, Walked, limit_for_moves};
+pub use super::limited::{DatabaseLimit, Policy};
 pub use super::properties::{Access, MAX_DELETION, Walk};
 pub use super::turns::ask_for_turn;
 pub use super::values::SlotSize;
@@ -38,7 +39,7 @@ pub mod calls {
     };
     pub use crate::offer::CallOffer;
     pub use crate::rows::{Iter, ROW_OVERHEAD, Rows};
-    pub use crate::values::{Collection, Draft, Shape, Value};
+    pub use crate::values::{Collection, Draft, Shape, Value, Victims};
 }
 
 use super::calls::{ExecutorLink, Notifications};

@@ -35,6 +35,7 @@ mod hooks;
 #[doc(hidden)]
 pub mod internal;
 mod large;
+mod limited;
 mod offer;
 mod properties;
 mod response;

@@ -12,6 +12,7 @@ mod frozen;
 mod index;
 mod key_map;
 mod numbers;
+mod recency;
 mod single;
 mod text;
 mod value;
@@ -32,6 +33,7 @@ use index::Index;
 use key_map::KeyMap;
 use kvraft_rsm::{ClusterClock, Stamp};
 use labgob::Bytes;
+use recency::Recency;
 use serde::{Deserialize, Serialize, Serializer};
 use single::Table;
 use std::collections::BTreeMap;
@@ -46,7 +48,7 @@ pub use backlog::MAX_BACKLOG;
 pub(super) use backlog::{Backlog, Change};
 pub(super) use budget::ResponseBudget;
 pub(super) use chunks::DATABASE_MARK;
-pub use draft::Draft;
+pub use draft::{Draft, Victims};
 pub(super) use frozen::Head;
 pub use index::{KEYS_AT_ONCE, SlotSize};
 pub use single::Shape;
@@ -102,6 +104,8 @@ pub struct Values {
     pub(super) backlog: Option<Box<Backlog>>,
     /// How many keys have expired at this replica. No snapshot has this number.
     pub(super) expiries: u64,
+    /// `None` unless this server may evict keys of the database.
+    recency: Option<Box<Recency>>,
 }
 
 type Replaced = (KeyMap<Value>, Deadlines);
@@ -126,12 +130,15 @@ impl Values {
             index: None,
             backlog: None,
             expiries: 0,
+            recency: None,
         }
     }
 
-    /// Returns no keys, under the same limit as `self` has.
+    /// Returns no keys, under the same limit and policy as `self` has.
     pub(super) fn emptied(&self) -> Self {
-        Self::with_max_size(self.max_size)
+        let mut values = Self::with_max_size(self.max_size);
+        values.set_policy(self.policy());
+        values
     }
 
     /// Returns these keys and values, under the same limit as `self` has. Fails if they exceed a
@@ -145,7 +152,9 @@ impl Values {
         values.long_strings = map.values().filter(|it| it.is_long_string()).count();
         values.collections = map.values().filter(|it| it.is_collection()).count();
         let map = KeyMap::from(map);
-        Ok(Self { blocks: Blocks::of(&map, &values.deadlines), map, ..values })
+        values = Self { blocks: Blocks::of(&map, &values.deadlines), map, ..values };
+        values.set_policy(self.policy());
+        Ok(values)
     }
 
     /// Returns how long the leader can wait before it tells the time. Returns `None` if it needn't.
@@ -186,6 +195,9 @@ impl Values {
         if let Some(backlog) = &mut self.backlog {
             backlog.on_clear();
         }
+        if let Some(recency) = &mut self.recency {
+            recency.on_clear();
+        }
         match &mut self.frozen {
             Some(frozen) if frozen.cleared.is_none() => frozen.cleared = Some(old),
             _ => self.replaced.push(old),
@@ -199,6 +211,9 @@ impl Values {
         for _ in 0..count {
             let Some((map, deadlines)) = self.replaced.last_mut() else { return };
             deadlines.free_some();
+            if let Some(recency) = &mut self.recency {
+                recency.free_some();
+            }
             match map.pop_last() {
                 Some((_, value)) => value.discard(&mut self.garbage),
                 None => drop(self.replaced.pop()),
@@ -365,8 +380,8 @@ impl Values {
         Ok(after.unwrap_or(0))
     }
 
-    /// Tells blocks and index the old and the new length of a value, and its deadlines if these
-    /// differ.
+    /// Tells blocks, recency and index the old and the new length of a value, and its deadlines if
+    /// these differ.
     fn update_tables(
         &mut self,
         key: &Bytes,
@@ -375,6 +390,9 @@ impl Values {
     ) {
         let change = [0, 1].map(|at| lengths[at].map(|_| deadlines[at].unwrap_or(NEVER)));
         self.blocks.update(key, change, &self.map, &self.deadlines);
+        if let Some(recency) = &self.recency {
+            recency.on_change(key, lengths[1].is_some(), self.deadlines.get(key).is_some());
+        }
         match (&mut self.index, lengths[1]) {
             (None, _) => {}
             (Some(index), Some(length)) => index.set(key, length, change, &self.deadlines),
@@ -387,6 +405,7 @@ impl Table for Values {
     #[inline]
     fn value(&self, key: &[u8]) -> Option<&Value> {
         let value = self.map.get(key)?;
+        self.on_read(key);
         if self.deadlines.is_expired(key) { None } else { Some(value) }
     }
 

@@ -6,6 +6,7 @@
 //! change as an [`Effect`]. The leader logs these effects, and drops the draft.
 
 mod patch;
+mod victims;
 
 use super::deadlines::{changed_deadline, rounded_down};
 use super::{
@@ -23,6 +24,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::iter;
 use std::ops::Bound;
+
+pub use victims::Victims;
 
 /// How many searches in the store a draft remembers.
 const CACHED_SEARCHES: usize = 16;
@@ -224,6 +227,7 @@ impl<'a> Draft<'a> {
             return None;
         }
         let value = self.search(key)?;
+        self.base.on_read(key);
         let deadline = self.base.deadlines.get(key);
         is_alive(deadline, self.now).then_some((value, deadline))
     }

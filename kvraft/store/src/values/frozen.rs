@@ -178,6 +178,7 @@ impl Values {
             self.deadlines.set(key, deadline);
         }
         self.blocks = Blocks::of(&self.map, &self.deadlines);
+        self.set_policy(self.policy());
         Ok(rest)
     }
 

@@ -1,0 +1,92 @@
+//! Databases with a size limit of their own.
+//!
+//! The leader runs each write that may grow such a database, as it runs a [call](super::calls). It
+//! then refuses the write, or adds deletions to its effects. So the choice of the keys and their
+//! deletion meet the same state, and a key that has lost its TTL can't be evicted as volatile.
+//!
+//! No replica looks at a limit while it applies the log, so servers may have different ones.
+
+use super::{Command, DATABASES, Store};
+
+/// What happens when a write would take a database beyond its limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Policy {
+    /// The write is refused.
+    #[default]
+    NoEviction,
+    /// The least recently used keys are deleted.
+    AllKeysLru,
+    /// The least recently used keys with a TTL are deleted.
+    VolatileLru,
+}
+
+impl Policy {
+    /// All policies.
+    pub const ALL: [Self; 3] = [Self::NoEviction, Self::AllKeysLru, Self::VolatileLru];
+
+    /// Returns its name in Redis.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::NoEviction => "noeviction",
+            Self::AllKeysLru => "allkeys-lru",
+            Self::VolatileLru => "volatile-lru",
+        }
+    }
+
+    pub(crate) fn may_evict(self, has_ttl: bool) -> bool {
+        match self {
+            Self::NoEviction => false,
+            Self::AllKeysLru => true,
+            Self::VolatileLru => has_ttl,
+        }
+    }
+}
+
+/// The limit of one database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DatabaseLimit {
+    /// The number of the database, below [`DATABASES`].
+    pub database: u8,
+    /// Its largest [size](super::Values::size).
+    pub bytes: usize,
+    /// What happens at that size.
+    pub policy: Policy,
+}
+
+impl DatabaseLimit {
+    /// Returns a bit for each limited database. The steps of a server depend on nothing else of the
+    /// limits, so its recording needs only this.
+    pub fn bits(limits: &[Self]) -> u64 {
+        limits.iter().fold(0, |bits, it| bits | 1 << it.database)
+    }
+}
+
+#[doc(hidden)]
+impl Store {
+    /// Limits some databases of a new store. Its executor needs the same limits.
+    #[must_use]
+    pub fn with_limits(mut self, limits: &[DatabaseLimit]) -> Self {
+        self.executor.policies = limits.iter().map(|it| (it.database, it.policy)).collect();
+        self.values.set_policy(self.executor.policy(0));
+        self
+    }
+
+    /// Prepares a new store to replay the recording of a server with [limits](DatabaseLimit::bits).
+    #[must_use]
+    pub fn with_recorded_limits(mut self, bits: u64) -> Self {
+        let limited = (0..DATABASES).filter(|it| bits & 1 << it != 0);
+        self.executor.policies = limited.map(|it| (it, Policy::NoEviction)).collect();
+        self
+    }
+
+    /// Returns whether the leader must run a write, to check the limit of its database.
+    #[inline(never)]
+    pub(crate) fn must_check_limit(&self, database: u8, write: &Command) -> bool {
+        self.executor.policies.contains_key(&database) && write.stores() && !has_watch(write)
+    }
+}
+
+/// A draft can't give versions. So a server that knows of the limit sends `WATCH` separately.
+fn has_watch(command: &Command) -> bool {
+    matches!(command, Command::Watch { .. }) || command.scope().commands().iter().any(has_watch)
+}
