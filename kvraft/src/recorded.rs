@@ -13,10 +13,13 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::any::type_name;
 
+/// Earlier versions take a service with flags for another one, and don't replay it wrongly.
+const FLAGS: &str = " with flags ";
+
 /// How a server boots.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Setup {
-    /// The type of the server's service.
+    /// The type of the server's service. Its flags follow after [`FLAGS`], if it has any.
     service: String,
     /// With how many servers the cluster has begun.
     pub servers: u16,
@@ -30,6 +33,24 @@ impl Setup {
     /// Describes a server of the service `S`.
     pub fn of<S: Service>(servers: u16, config: Config, max_data: usize) -> Self {
         Self { service: recorded_name::<S>(), servers, config, max_data }
+    }
+
+    /// Adds settings on which the steps of the service depend.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn with_service_flags(mut self, flags: u64) -> Self {
+        if flags != 0 {
+            self.service = format!("{}{FLAGS}{flags}", self.service);
+        }
+        self
+    }
+
+    /// Returns these settings.
+    #[doc(hidden)]
+    #[inline]
+    pub fn service_flags(&self) -> u64 {
+        self.service.split_once(FLAGS).and_then(|(_, flags)| flags.parse().ok()).unwrap_or(0)
     }
 
     /// Boots the server. `service` must be in its initial state.
@@ -83,7 +104,8 @@ impl Setup {
 
     /// Returns the type of the recorded service if it isn't `S`.
     pub fn other_service<S: Service>(&self) -> Option<&str> {
-        (self.service != recorded_name::<S>()).then_some(&self.service)
+        let name = self.service.split(FLAGS).next()?;
+        (name != recorded_name::<S>()).then_some(name)
     }
 }
 

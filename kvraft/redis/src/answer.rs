@@ -498,7 +498,10 @@ pub(crate) fn describe(failure: Failure, shared: &Shared) -> String {
         Failure::NotAnInteger => NOT_AN_INTEGER.into(),
         Failure::Overflow => OVERFLOW.into(),
         Failure::TooLarge => shared.limits().explain_too_large(),
-        Failure::Full => STORE_FULL.into(),
+        Failure::Full => match shared.selected().and_then(|it| shared.quotas.get(it)) {
+            Some(quota) => quota.refusal(),
+            None => STORE_FULL.into(),
+        },
         Failure::NoRoom => DISK_FULL.into(),
         Failure::Nested => UNEXPECTED.into(),
     }

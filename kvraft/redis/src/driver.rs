@@ -1,5 +1,6 @@
 //! Runs the calls that wait at a leader, and advances the hub of every server.
 
+mod databases;
 mod executor;
 mod failover;
 mod figures;
@@ -52,6 +53,8 @@ pub struct Driver {
     answered: Index,
     /// Results that aren't those of the hub.
     finished: VecDeque<Finished<Response>>,
+    /// How many evicted keys the trace has been told of.
+    noted_evictions: u64,
     executions: u64,
     longest_execution: Duration,
     polls: Polls,
@@ -81,6 +84,7 @@ impl Driver {
             applied: Index::BEFORE_FIRST,
             answered: Index::BEFORE_FIRST,
             finished: VecDeque::new(),
+            noted_evictions: 0,
             executions: 0,
             longest_execution: Duration::ZERO,
             polls: Polls::default(),
@@ -205,6 +209,7 @@ impl Driver {
     pub fn finish_execution(&mut self, server: &mut Server<Store>, cx: &mut Cx<'_, Store>) {
         if let Some(results) = self.results.take() {
             server.finish_execution(cx, results);
+            self.note_evictions(cx);
         }
     }
 

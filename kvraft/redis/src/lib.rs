@@ -37,6 +37,7 @@
 //! | `shared`, `scripts`, [`cursors`] | what all connections of a server share |
 //! | `clients`, `mailbox` | who is connected, and what the hub has for each client |
 //! | [`users`], `failed_logins` | who may connect |
+//! | `quotas` | evicts keys or refuses writes, in a database with a limit |
 //! | `sentinel`, `stats` | what a server remembers for `SENTINEL`, `INFO` and `SLOWLOG` |
 //! | `limits`, `meaning`, `internal_names`, `double`, `errors`, [`glob`] | small shared parts |
 //!
@@ -77,6 +78,7 @@ mod lua;
 mod mailbox;
 mod meaning;
 mod path;
+mod quotas;
 mod requests;
 mod scripts;
 mod sentinel;

@@ -4,6 +4,7 @@ use crate::clients::{Clients, Selection, Slot};
 use crate::cursors::Cursors;
 use crate::failed_logins::FailedLogins;
 use crate::limits::Limits;
+use crate::quotas::Quotas;
 use crate::scripts::cache::ScriptCache;
 use crate::sentinel::Sentinel;
 use crate::stats::{SlowLog, Stats};
@@ -68,6 +69,7 @@ pub struct Shared {
     pub(crate) failed_logins: RefCell<FailedLogins>,
     pub(crate) sentinel: RefCell<Sentinel>,
     pub(crate) stats: Stats,
+    pub(crate) quotas: Quotas,
     pub(crate) slow_log: RefCell<SlowLog>,
     /// The time of the server's latest step. `None` if it has no driver.
     pub(crate) step_time: Cell<Option<Instant>>,
@@ -116,6 +118,7 @@ impl Shared {
             failed_logins: RefCell::default(),
             sentinel: RefCell::default(),
             stats: Stats::new(),
+            quotas: Quotas::default(),
             slow_log: RefCell::default(),
             step_time: Cell::new(None),
             has_databases: Cell::new(false),

@@ -113,6 +113,10 @@ impl Dispatch<Store> for StoreDispatch {
         }
     }
 
+    fn labelled_metrics(&self, server: &Server) -> String {
+        self.driver.database_metrics(server)
+    }
+
     fn work(&mut self, server: &Server, work: Work<'_>) -> bool {
         self.driver.work(server, work)
     }

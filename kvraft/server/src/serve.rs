@@ -2,6 +2,7 @@
 
 pub(crate) mod advice;
 pub(crate) mod config_file;
+mod database_limits;
 pub(crate) mod folders;
 mod limits;
 mod logger;
@@ -21,6 +22,7 @@ pub use start::Start;
 
 use crate::access::Access;
 use crate::dispatch::StoreDispatch;
+use database_limits::DatabaseLimits;
 use kvraft::rsm::Service;
 use kvraft::store::Store;
 use kvraft_redis::connection::{Connection, Shared};
@@ -96,6 +98,8 @@ pub struct Serve {
     /// Sizes can have a unit, as in 4GB or 512MiB.
     #[arg(long, value_name = "BYTES", default_value_t = 4 << 30, value_parser = any_size)]
     max_data: usize,
+    #[command(flatten)]
+    database_limits: DatabaseLimits,
     #[command(flatten)]
     limits: CommandLimits,
     /// The size of the parts in which a snapshot is saved and sent. Longer parts would delay
@@ -291,6 +295,9 @@ impl Serve {
 
     /// Opens the sockets and the folder of a server.
     pub(crate) fn prepare<S: Service, C: Protocol<S>>(&self) -> Result<Prepared, String> {
+        if self.database_limits.bits() != 0 {
+            return Err("--database-limit: only the key/value store has databases".into());
+        }
         self.open::<S, C>(self.options(C::CHECKS_PASSWORD, None)?)
     }
 
@@ -302,7 +309,8 @@ impl Serve {
                     .into(),
             );
         }
-        let prepared = Prepared::new::<S, C>(options, advice::WORDING);
+        let limited = self.database_limits.bits();
+        let prepared = Prepared::with_service_flags::<S, C>(options, advice::WORDING, limited);
         let mut prepared = prepared.map_err(|error| advice::explain(&error))?;
         name_unsent_limit(&mut prepared.node, "--max-output");
         if self.plain_clients {
@@ -330,6 +338,8 @@ impl Serve {
         owns_process: bool,
     ) -> Result<(Prepared, impl FnOnce() -> (Connect, StoreDispatch) + Send + use<>, Store), String>
     {
+        let database_limits = self.database_limits.get(self.max_data)?;
+        let store = Driver::store(self.max_data).with_limits(&database_limits);
         let users = self.users()?;
         let is_password = users.clone().map(|users| -> PasswordCheck {
             Arc::new(move |password| users.get().log_in(None, password).is_some())
@@ -354,12 +364,13 @@ impl Serve {
             shared.limit_input(max_input);
             let mut dispatch = StoreDispatch::new(shared, links, servers);
             dispatch.driver.set_limits(limits);
+            dispatch.driver.limit_databases(&database_limits);
             dispatch.driver.set_server(me);
             dispatch.driver.set_master_names(master_names);
             dispatch.driver.use_real_time(owns_process);
             (Box::new(dispatch.connector()) as Connect, dispatch)
         };
-        Ok((prepared, protocol, Driver::store(self.max_data)))
+        Ok((prepared, protocol, store))
     }
 }
 

@@ -45,10 +45,12 @@ impl Batch {
         if kind == RequestKind::LongRead {
             end = first + 1;
         } else if self.may_split && first + 1 < end {
-            if is_first_request && let Some(request) = self.maybe_ask_for_lengths(level) {
+            let has_quota = shared.quotas.get(database).is_some();
+            let facts = Facts { lengths: None, level, is_full: self.is_full, has_quota };
+            if is_first_request && let Some(request) = self.maybe_ask_for_lengths(facts) {
                 return request.in_database(database);
             }
-            let facts = Facts { lengths: self.lengths.as_ref(), level, is_full: self.is_full };
+            let facts = Facts { lengths: self.lengths.as_ref(), ..facts };
             end = self.end_of_request(first, facts);
         }
         if !is_first_request {
@@ -85,13 +87,13 @@ impl Batch {
 
     /// Returns a request for the lengths of the values that the batch returns, if that saves
     /// others. Otherwise, these lengths count as unknown.
-    fn maybe_ask_for_lengths(&mut self, level: u16) -> Option<Command> {
+    fn maybe_ask_for_lengths(&mut self, facts: Facts<'_>) -> Option<Command> {
         let keys = self.returned_keys();
         if keys.is_empty() {
             return None;
         }
         let unknown = Lengths::new();
-        if !self.needs_lengths(Facts { lengths: Some(&unknown), level, is_full: self.is_full }) {
+        if !self.needs_lengths(Facts { lengths: Some(&unknown), ..facts }) {
             self.lengths = Some(unknown);
             return None;
         }

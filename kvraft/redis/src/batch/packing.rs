@@ -77,6 +77,8 @@ pub(super) struct Facts<'a> {
     pub level: u16,
     /// Whether the store has refused an earlier request for lack of room.
     pub is_full: bool,
+    /// Whether the database has a limit, so that the leader runs each write that stores.
+    pub has_quota: bool,
 }
 
 /// The items that one request to the store has so far.
@@ -92,6 +94,8 @@ pub(super) struct Request<'a> {
     has_watch: bool,
     /// Whether a command may make or return a string longer than the log's commands can.
     may_be_long: bool,
+    /// Whether a command stores in a database with a limit.
+    needs_quota: bool,
     call_bytes: usize,
     /// Whether it has an item that the cluster is known to understand.
     has_known_level: bool,
@@ -120,6 +124,7 @@ impl<'a> Request<'a> {
         // read. So the first write doesn't follow reads that are calls.
         let logs_earlier_calls = self.has_call && item.is_write && !self.has_write;
         self.has_write |= item.is_write;
+        self.needs_quota |= facts.has_quota && commands.iter().any(Command::stores);
 
         // Each of these also counts the item, so all must run.
         let suits_leader = self.add_for_leader(item, commands);
@@ -144,8 +149,9 @@ impl<'a> Request<'a> {
         self.has_offer |= item.has_offer;
         self.has_watch |= matches!(commands, [Command::Watch { .. }, ..]);
         self.may_be_long |= item.is_write && commands.iter().any(may_have_long_string);
+        let needs_draft = self.has_call || self.has_offer || self.may_be_long || self.needs_quota;
         // A draft can't give versions to keys.
-        if self.has_watch && (self.has_call || self.has_offer || self.may_be_long) {
+        if self.has_watch && needs_draft {
             return false;
         }
         has_room && (!self.has_call || self.items < MAX_WITH_CALLS)

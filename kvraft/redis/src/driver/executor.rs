@@ -13,6 +13,7 @@ use crate::draft::reply::{Done, Limit, Out, is_null};
 use crate::errors::shown;
 use crate::internal_names::{NAMED_MASTER, PROBE};
 use crate::lua::Interpreter;
+use crate::quotas::Writes;
 use crate::scripts::cache::Name;
 use crate::stats::SLOW;
 use crate::table;
@@ -111,6 +112,7 @@ pub fn run_writes(
         // A cluster that has used only strings must stay at its level unless it needs another one.
         let stays_plain = execution.disk_level < calls::LEVEL
             && !request.has_call()
+            && host.shared.quotas.get(outcome.database).is_none()
             && !outcome.is_large
             && outcome.reply_bytes < LONG_PLAIN_REPLY;
         if stays_plain {
@@ -330,6 +332,7 @@ impl<'a> Executor<'a> {
     ) -> Result<(), Response> {
         let first_effect = self.db.draft.effects().len();
         let size_before = self.db.size();
+        let database_before = self.db.draft.size();
         let has_call = unit[0].has_call();
         let mode = if let Command::Call(call) = &unit[0] { Some(call.mode) } else { None };
         let is_exempt = !has_call || mode == Some(Mode::PutBack);
@@ -359,7 +362,20 @@ impl<'a> Executor<'a> {
         {
             return Err(response.clone());
         }
-        self.check_room(first_effect, size_before).map_err(Response::Failed)
+        self.check_room(first_effect, size_before).map_err(Response::Failed)?;
+        self.keep_quota(first_effect, database_before).map_err(Response::Failed)
+    }
+
+    /// Keeps the database within its own limit, after the effects from this one on.
+    fn keep_quota(&mut self, first_effect: usize, size_before: usize) -> Result<(), Failure> {
+        let Db { draft, spent, host, database, .. } = &mut self.db;
+        if let Some(quota) = host.shared.quotas.get(*database)
+            && !draft.is_for_reads()
+        {
+            let writes = Writes { first_effect, size_before, has_consumed: spent.has_consumed };
+            spent.effect_bytes += quota.make_room(draft, writes)?;
+        }
+        Ok(())
     }
 
     /// Runs commands, and appends a response for each. Accepts every offer: its call runs, and its

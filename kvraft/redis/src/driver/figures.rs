@@ -15,6 +15,7 @@ impl Driver {
             Section::Server => self.shared.users.figures(),
             Section::Clients => self.client_figures(server),
             Section::Stats => self.request_figures(store_of(server)),
+            Section::Memory => self.database_figures(store_of(server)),
             Section::Keyspace => further_databases(store_of(server)),
             Section::Commandstats => {
                 self.shared.stats.by_command(table::all().map(|it| (it.index, it.name)))
@@ -31,7 +32,7 @@ impl Driver {
             figure("keyspace_misses", Counter, stats.misses.get(), "Reads that haven't."),
             figure("expired_keys", Counter, store.expiries(), "Keys whose TTL has ended."),
             figure("failed_logins", Counter, failed_logins, "Logins with a wrong name or password."),
-            redis("evicted_keys", 0),
+            redis("evicted_keys", self.shared.quotas.evicted_keys()),
             redis("total_connections_received", self.shared.clients.borrow().total),
         ]
     }

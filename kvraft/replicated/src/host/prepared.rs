@@ -48,11 +48,21 @@ pub struct Prepared {
 impl Prepared {
     /// Opens the sockets and the folder of a server whose clients speak `C`.
     pub fn new<S: Service, C: Protocol<S>>(
+        options: Options,
+        wording: Wording,
+    ) -> Result<Self, HostError> {
+        Self::with_service_flags::<S, C>(options, wording, 0)
+    }
+
+    /// Does what [`new`](Self::new) does. Recordings get these settings of the service.
+    pub fn with_service_flags<S: Service, C: Protocol<S>>(
         mut options: Options,
         wording: Wording,
+        flags: u64,
     ) -> Result<Self, HostError> {
         options.follow_folder()?;
         let setup = Setup::of::<S>(options.peers.len() as u16, options.config(), options.max_data);
+        let setup = setup.with_service_flags(flags);
         let mut prepared = Self::open(options, setup, C::CHECKS_PASSWORD, wording)?;
         prepared.send_pulses(MAX_TURN);
         Ok(prepared)

@@ -12,6 +12,8 @@ mod clients;
 #[cfg(all(unix, feature = "types"))]
 mod databases;
 #[cfg(all(unix, feature = "types"))]
+mod eviction;
+#[cfg(all(unix, feature = "types"))]
 mod floods;
 mod frontend;
 #[cfg(unix)]

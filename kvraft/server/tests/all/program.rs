@@ -13,7 +13,6 @@ use crate::machine::{Client, KillOnDrop, Machine, connect, converse, exchange, f
 use crate::machine::{program_after, run, start_new, stop, succeeds, wait_for};
 use kvraft::recorded::Setup;
 use kvraft::rsm::Gateway;
-use kvraft::store::Store;
 use kvraft_server::ServerMessage;
 use labrpc::recording::{Difference, Recording};
 use labrpc::{Context, Disk, Persister};
@@ -325,7 +324,8 @@ pub fn replay(recording: &Path) -> (Disk, Option<Difference>) {
     let setup: Setup = labgob::decode(&recording.start.setup).unwrap();
     let mut replay = recording.replay(
         |cx: &mut Context<'_, ServerMessage>, memory| {
-            setup.replay(cx, memory, Store::large(setup.max_data))
+            let store = kvraft_redis::Driver::store(setup.max_data);
+            setup.replay(cx, memory, store.with_recorded_limits(setup.service_flags()))
         },
         Gateway::repeat,
     );

@@ -41,9 +41,10 @@ pub fn replay(arguments: &Arguments, console: &mut Console<'_>) -> Result<u8, St
     let period = (arguments.from.is_some() || arguments.until.is_some()).then(|| {
         time(arguments.from).unwrap_or_default()..time(arguments.until).unwrap_or(Duration::MAX)
     });
-    let mut run =
-        recorded::replay(&recordings, |setup| Store::with_executor(setup.max_data), period)
-            .map_err(bad)?;
+    let store = |setup: &kvraft::recorded::Setup| {
+        Store::with_executor(setup.max_data).with_recorded_limits(setup.service_flags())
+    };
+    let mut run = recorded::replay(&recordings, store, period).map_err(bad)?;
     if arguments.hide_data {
         run.hide_data();
     }
