@@ -3,6 +3,7 @@
 use crate::history::Failure;
 use kvraft::store::DATABASES;
 use kvraft::store::internal::large::Sizes;
+use kvraft::store::internal::{DatabaseLimit, Policy};
 use labrpc::{Fault, Network, NodeId, Plan};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::time::Duration;
@@ -24,6 +25,8 @@ pub enum Kind {
     Combined,
     /// The stores and faults of all other kinds, with the clerks of `replicated` as clients.
     Clerks,
+    /// Cases of the first four kinds, in which a database has a limit.
+    Eviction,
 }
 
 impl From<bool> for Kind {
@@ -115,9 +118,42 @@ pub struct Limits {
     /// The sizes of the disks beside their reserves. The servers of a group take these in turn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_bytes: Option<[usize; 3]>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota: Option<Quota>,
+}
+
+/// The `--database-limit` of one database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Quota {
+    pub database: u8,
+    /// The servers of a group take these in turn. With `None`, a server lacks the option.
+    pub bytes: [Option<usize>; 3],
+    pub evicts: Evicts,
+}
+
+/// The keys that a database may lose.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Evicts {
+    #[default]
+    Nothing,
+    AllKeys,
+    Volatile,
 }
 
 impl Limits {
+    /// Returns the `--database-limit` of a server.
+    pub fn database_limit(&self, server: NodeId) -> Option<DatabaseLimit> {
+        let Quota { database, bytes, evicts } = self.quota?;
+        let policy = match evicts {
+            Evicts::Nothing => Policy::NoEviction,
+            Evicts::AllKeys => Policy::AllKeysLru,
+            Evicts::Volatile => Policy::VolatileLru,
+        };
+        Some(DatabaseLimit { database, bytes: bytes[server.index() % bytes.len()]?, policy })
+    }
+
     /// Returns the sizes above which commands are large.
     pub fn sizes(&self) -> Sizes {
         let Some(piece) = self.piece_bytes else { return Sizes::REAL };
@@ -265,6 +301,9 @@ impl Case {
         }
         if !self.clerk_timeouts_ms.is_empty() && !self.clients.is_empty() {
             return Err("a case can have clerks or clients, but not both".into());
+        }
+        if self.limits.quota.is_some_and(|it| it.database >= DATABASES) {
+            return Err(format!("the database of the quota must be below {DATABASES}"));
         }
         let mut has_lost_disk = false;
         for (_, fault) in &self.faults.0 {

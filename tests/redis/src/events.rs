@@ -86,6 +86,10 @@ const WITH_MOVES: &[&str] = &[
 const COMBINED: &[&str] =
     &["abandons pieces", "database is copied", "hands over", "makes way", "waits for a sync"];
 
+/// What cases with a limited database must reach.
+const WITH_EVICTION: &[&str] =
+    &["evicts keys", "OOM command not allowed: the store", "database is copied", EXEC_DONE];
+
 const MESSAGE: &str = "message";
 const DISMISSED: &str = "server closes a waiter or a subscriber";
 const EXEC_DONE: &str = "EXEC";
@@ -98,6 +102,9 @@ const UNANSWERED: &str = "connection ends before an answer";
 pub fn all(kind: Kind) -> Vec<&'static str> {
     if kind == Kind::Clerks {
         return crate::cluster::CLERK_EVENTS.into();
+    }
+    if kind == Kind::Eviction {
+        return WITH_EVICTION.into();
     }
     let others = [EXEC_DONE, EXEC_PREVENTED, REPEATED, RESP3, UNANSWERED];
     if kind != Kind::Strings {

@@ -38,6 +38,9 @@ struct Arguments {
     /// Run cases whose clients are the clerks of the package `replicated`
     #[arg(long, conflicts_with_all = ["types", "moves", "combined"])]
     clerks: bool,
+    /// Run cases in which a database has a limit, and refuses writes or evicts keys
+    #[arg(long, conflicts_with_all = ["types", "moves", "combined", "clerks"])]
+    eviction: bool,
     /// How many threads to use [default: one for each core]
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
@@ -55,6 +58,8 @@ impl Arguments {
     fn kind(&self) -> Kind {
         if self.clerks {
             Kind::Clerks
+        } else if self.eviction {
+            Kind::Eviction
         } else if self.combined {
             Kind::Combined
         } else if self.moves {

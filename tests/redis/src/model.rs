@@ -19,6 +19,7 @@ pub use keys::matches;
 pub use scripts::{RELEASE_TEXT, SCRIPTS};
 pub use table::{COMMANDS, Effect, Keys, Spec, Split};
 
+use crate::case::Evicts;
 use crate::reply::Reply;
 use crate::words::{show, show_all};
 use expiry::{Deadline, Expiry};
@@ -93,6 +94,8 @@ pub struct Span {
     pub to: i64,
     /// Whether keys expire in time. Changes of leaders and moves delay that.
     pub is_punctual: bool,
+    /// The keys that may have been evicted before it.
+    pub evicts: Evicts,
 }
 
 /// An action under way.
@@ -113,10 +116,7 @@ pub fn outcomes(state: &State, action: &Action, keys: Option<&[Bytes]>, span: Sp
     loop {
         let mut call = Call { state: state.clone(), span, choices, chosen: 0, returned: 0 };
         for (key, entry) in &state.entries {
-            if let Some(deadline) = entry.deadline
-                && keys.is_none_or(|keys| keys.contains(key))
-                && call.is_over(deadline)
-            {
+            if keys.is_none_or(|keys| keys.contains(key)) && call.is_gone(entry) {
                 call.remove(key);
             }
         }
@@ -137,6 +137,16 @@ impl State {
 }
 
 impl Call {
+    /// Returns whether a key has expired or was evicted.
+    fn is_gone(&mut self, entry: &Entry) -> bool {
+        let may_be_evicted = match self.span.evicts {
+            Evicts::Nothing => false,
+            Evicts::AllKeys => true,
+            Evicts::Volatile => entry.deadline.is_some(),
+        };
+        entry.deadline.is_some_and(|it| self.is_over(it)) || may_be_evicted && self.choose()
+    }
+
     /// Returns whether the answers are right.
     fn act(&mut self, action: &Action) -> bool {
         match action {

@@ -18,7 +18,7 @@ mod search;
 mod slots;
 mod waiting;
 
-use crate::case::Case;
+use crate::case::{Case, Quota};
 use crate::cluster::Run;
 use crate::history::{Conversation, Failure};
 use crate::model::{Action, Effect, MAX_KEY, Spec};
@@ -52,6 +52,8 @@ struct Facts<'a> {
     case: &'a Case,
     /// Whether groups may split the database.
     may_split: bool,
+    /// The limit of the database.
+    quota: Option<Quota>,
     /// The keys that may ever have had a value.
     keys: BTreeSet<Bytes>,
     /// The keys of `XREADGROUP`. Even an empty try changes them, because it notes its consumer.
@@ -86,6 +88,7 @@ pub fn check(case: &Case, run: &Run) -> Result<bool, Failure> {
         let facts = Facts {
             case,
             may_split,
+            quota: case.limits.quota.filter(|it| it.database == database),
             keys,
             consumed,
             end,

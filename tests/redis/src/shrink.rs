@@ -17,6 +17,7 @@ const SIMPLER: &[fn(&mut Case)] = &[
     |it| it.streams.breaks = 0,
     |it| it.streams.cuts = 0,
     |it| it.limits.max_data = None,
+    |it| it.limits.quota = None,
     |it| it.limits.max_input = None,
     |it| it.limits.log_limit = None,
     |it| it.limits.sessions = None,

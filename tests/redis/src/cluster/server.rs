@@ -154,9 +154,11 @@ impl Node {
             syncs: Syncs::default(),
             pace: Pace::new(limits),
         };
+        let database_limit = limits.database_limit(cx.me);
         let server = machine.step(cx, |cx| {
             let ids: Vec<NodeId> = (0..group.len() as u16).map(NodeId::new).collect();
             let store = Store::with_executor(limits.max_data.unwrap_or(1 << 30));
+            let store = store.with_limits(database_limit.as_slice());
             let sessions = limits.sessions.unwrap_or(MIN_SESSIONS);
             let once = Once::with_min_sessions(store.with_sizes(limits.sizes()), sessions)
                 .with_min_results(limits.reply_bytes.unwrap_or(MIN_RESULTS));
@@ -171,6 +173,7 @@ impl Node {
         let connections = Connections::new(cx.me, cx.rng.next_u64() >> 1);
         let addresses: Vec<_> = group.iter().copied().map(address).collect();
         let mut dispatch = StoreDispatch::new(shared, connections.links.clone(), addresses.clone());
+        dispatch.driver.limit_databases(database_limit.as_slice());
         if let Some(bytes) = limits.parcel_bytes {
             dispatch = dispatch.with_parcel_bytes(bytes);
         }

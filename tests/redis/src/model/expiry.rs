@@ -71,7 +71,7 @@ impl Call {
     }
 
     pub(super) fn expiry(&self, unit: Unit, time: &[u8]) -> Result<Expiry, &'static str> {
-        let Span { from, to, is_punctual } = self.span;
+        let Span { from, to, is_punctual, .. } = self.span;
         let time = integer(time)?.checked_mul(unit.millis).ok_or(INVALID)?;
         let earliest = time.checked_add(if unit.is_absolute { 0 } else { from }).ok_or(INVALID)?;
         if earliest <= from {

@@ -177,7 +177,8 @@ fn check_room(
     let may_lag = facts.case.limits.log_limit.is_some() || facts.has_long_values;
     let may_fill = facts.case.has_faults() || facts.case.limits.disk_bytes.is_some();
     allow(!is_disk || may_fill || may_lag, request, "no disk is full")?;
-    allow(is_disk || facts.case.limits.max_data.is_some(), request, "the store has no limit")
+    let has_limit = facts.case.limits.max_data.is_some() || facts.quota.is_some();
+    allow(is_disk || has_limit, request, "the store has no limit")
 }
 
 /// Returns whether the log may get a reply with values, which can be too long at shrunk sizes.

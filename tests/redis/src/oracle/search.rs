@@ -186,7 +186,9 @@ impl<'a> Search<'a> {
             let ends = Set::of(open.iter().zip(&open_keys).map(is_ended));
             let (from, to) = (op.began, op.answered.unwrap_or(facts.end));
             let is_punctual = facts.case.is_quiet();
-            let span = Span { from: time_of_day(from), to: time_of_day(to) + 1, is_punctual };
+            let evicts = facts.quota.map(|it| it.evicts).unwrap_or_default();
+            let span =
+                Span { from: time_of_day(from), to: time_of_day(to) + 1, is_punctual, evicts };
             Item { op, keys, span, after: Set::of(answered.iter().map(is_before)), ends }
         };
         let none = |ops: &[&Op]| Set::of(ops.iter().map(|_| false));

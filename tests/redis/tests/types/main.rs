@@ -2,6 +2,7 @@
 
 mod combined;
 mod databases;
+mod eviction;
 mod gaps;
 mod moves;
 mod paths;
