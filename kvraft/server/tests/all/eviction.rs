@@ -15,9 +15,15 @@ fn quoted(language: &str) -> &'static str {
     GUIDE.split(&format!("```{language}\n")).nth(1).unwrap().split("```").next().unwrap()
 }
 
+/// Connects when the server has loaded its data. Before that, it closes connections.
+fn ready_client(machine: &Machine, number: u16) -> Client {
+    assert!(wait_for(60, || machine.client(number).ask("DEL ready") == "0"));
+    machine.client(number)
+}
+
 /// Writes keys that count 50,000 bytes each to database 1.
 fn write_pages(client: &mut Client, pages: Range<u32>) {
-    assert!(wait_for(60, || client.ask("SELECT 1") == "OK" && client.ask("DEL ready") == "0"));
+    client.expect(&[("SELECT 1", "OK")]);
     for page in pages {
         client.expect(&[(&format!("SETRANGE page:{page:03} 49927 x"), "49928")]);
     }
@@ -30,7 +36,7 @@ fn a_cache_leaves_room_for_a_queue_as_the_guide_shows() {
     fs::write(&config, quoted("toml")).unwrap();
     let options = ["--config", &config, "--metrics", &machine.address(2)];
     let _server = KillOnDrop(machine.start_alone(1, &options));
-    let mut client = machine.client(1);
+    let mut client = ready_client(&machine, 1);
     write_pages(&mut client, 0..500);
     machine.client(1).expect(&[("RPUSH jobs a", "1")]);
     succeeds(&format!("status {}", machine.address(1)), quoted("text"));
@@ -66,12 +72,12 @@ fn a_cache_leaves_room_for_a_queue_as_the_guide_shows() {
 #[test]
 fn a_restored_database_shrinks_to_a_new_limit_in_steps_and_its_recording_replays() {
     let (machine, _, server) = start_new(&[]);
-    write_pages(&mut machine.client(1), 0..20);
+    write_pages(&mut ready_client(&machine, 1), 0..20);
     succeeds(&format!("backup {} {}", machine.path("backup"), machine.address(1)), "");
     stop(server);
     succeeds(&format!("restore {} {}", machine.path("backup"), machine.path(2)), "");
     let server = machine.start_alone(2, &["--database-limit=1=200KB:allkeys-lru", "--record"]);
-    let mut client = machine.client(2);
+    let mut client = ready_client(&machine, 2);
     for (page, keys) in [(20, "14"), (21, "8"), (22, "4"), (23, "4")] {
         write_pages(&mut client, page..page + 1);
         assert_eq!(client.ask("DBSIZE"), keys);
