@@ -105,7 +105,7 @@ impl Client {
 /// The connections of all clients.
 pub(crate) struct Clients {
     connections: Slab<Client>,
-    places: Places,
+    pub places: Places,
     /// Connections from which to read next, each once.
     unread: VecDeque<usize>,
     /// Connections with an event or an answer in this turn, and those that can take more output.

@@ -4,7 +4,7 @@ use crate::error::{Cause, Error};
 use crate::logging::warn;
 use labrpc::Instant;
 use mio::net::{TcpListener, TcpStream};
-use mio::{Interest, Poll, Token};
+use mio::{Interest, Poll, Registry, Token};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -85,8 +85,13 @@ impl Listeners {
 
     /// Opens a port.
     pub fn open(&mut self, poll: &Poll, address: SocketAddr) -> Result<(), Error> {
+        self.open_in(poll.registry(), address)
+    }
+
+    /// Opens a port whose events go to this registry.
+    pub fn open_in(&mut self, registry: &Registry, address: SocketAddr) -> Result<(), Error> {
         let socket = TcpListener::bind(address).and_then(|mut socket| {
-            poll.registry().register(&mut socket, self.token, Interest::READABLE)?;
+            registry.register(&mut socket, self.token, Interest::READABLE)?;
             Ok(socket)
         });
         self.sockets.push(socket.map_err(|error| cannot_listen(address, &error))?);

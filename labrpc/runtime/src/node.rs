@@ -3,6 +3,7 @@
 mod busy;
 mod clients;
 mod servers;
+pub(crate) mod side_port;
 mod syncs;
 mod thaw;
 
@@ -77,6 +78,7 @@ pub struct Node {
     cluster: Cluster,
     rng: Rng,
     link_events: Option<Sender<Event>>,
+    side_events: Option<Sender<Event>>,
     pulses: Option<PulseOptions>,
 }
 
@@ -122,6 +124,7 @@ impl Node {
             cluster,
             rng,
             link_events: None,
+            side_events: None,
             pulses: None,
         })
     }
@@ -206,6 +209,7 @@ impl Node {
             warnings: RecentWarnings::default(),
             forgetful: None,
             link_events: self.link_events,
+            side_events: self.side_events,
             busy,
         };
         running.run()
@@ -246,6 +250,7 @@ struct Running<P: Process, F, B> {
     /// The server whose folder is refused because it is an old copy.
     forgetful: Option<u16>,
     link_events: Option<Sender<Event>>,
+    side_events: Option<Sender<Event>>,
     busy: Busy,
 }
 
@@ -350,8 +355,11 @@ where
             WAKER => {}
             SERVERS => self.accept_servers(),
             CLIENTS => self.accept_clients(),
+            Token(crate::side_port::FIRST_TOKEN..) => {
+                let _ = self.side_events.as_ref().map(|it| it.send(event.clone()));
+            }
             // The frontend may have dropped its links.
-            Token(links::FIRST_TOKEN..) => {
+            Token(links::FIRST_TOKEN..crate::side_port::FIRST_TOKEN) => {
                 let _ = self.link_events.as_ref().map(|it| it.send(event.clone()));
             }
             Token(token) => {

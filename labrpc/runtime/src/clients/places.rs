@@ -53,11 +53,11 @@ pub struct Occupancy {
     pub is_full: bool,
 }
 
-pub(super) struct Places {
+pub(crate) struct Places {
     /// How many clients the options allow.
     limit: usize,
     /// How many connections the limit on open files allows.
-    files: usize,
+    pub files: usize,
     /// The oldest first.
     surplus: Vec<Surplus>,
     /// How many connections there were at the last count, unless one has been added since.
