@@ -199,6 +199,10 @@ impl Clients {
         slots
     }
 
+    pub fn count(&self) -> usize {
+        self.slots.len() - self.free.len()
+    }
+
     /// Returns the clients that have sent a command for keys.
     pub fn users_of_store(&self) -> Vec<Slot> {
         let is_meant = |client: &Client| client.activity.has_used_store && !client.is_killed;

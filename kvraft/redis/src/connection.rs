@@ -87,6 +87,7 @@ pub struct Connection {
     /// The [indexes](crate::entry::Entry::index) of the commands in the batch.
     pub(crate) timed_commands: Vec<u16>,
     pub(crate) has_used_store: bool,
+    pub(crate) is_at_sentinel_port: bool,
     pub(crate) shared: Rc<Shared>,
     /// `None` if the server has no driver. The connection knows only strings then.
     pub(crate) engine: Option<Rc<Engine>>,
@@ -136,6 +137,7 @@ impl Connection {
             last_command: None,
             timed_commands: Vec::new(),
             has_used_store: false,
+            is_at_sentinel_port: false,
             shared: Rc::clone(shared),
             engine,
             mailbox: None,

@@ -7,6 +7,7 @@ mod figures;
 mod leader_clock;
 mod memory;
 mod polls;
+mod sentinel_port;
 
 use crate::connection::Connection;
 use crate::draft::host::Host;
@@ -43,6 +44,7 @@ pub struct Driver {
     /// The version of the users that the connections know.
     users_version: u64,
     failover: Failover,
+    sentinel_port: Option<sentinel_port::SentinelPort>,
     /// The results of the latest execution, until the server takes them.
     results: Option<ExecutionResults<Command, Response>>,
     /// Whether the server has calls that are ready to run.
@@ -79,6 +81,7 @@ impl Driver {
             founders,
             users_version: shared.users.version(),
             failover: Failover::default(),
+            sentinel_port: None,
             results: None,
             has_execution: false,
             applied: Index::BEFORE_FIRST,
@@ -114,6 +117,7 @@ impl Driver {
     /// Sets the number of this server, from 0, so that no client of another one has the same id.
     pub fn set_server(&self, number: u16) {
         self.shared.clients.borrow_mut().set_server(number);
+        self.shared.sentinel.borrow_mut().me = number;
     }
 
     /// Sets the names that `SENTINEL MASTERS` lists.
@@ -227,6 +231,9 @@ impl Driver {
         self.reclaimer.advance(server, cx);
         self.has_execution = server.server().has_execution();
         self.applied = server.server().applied();
+        if self.sentinel_port.is_some() {
+            self.serve_sentinel_port(server, cx);
+        }
         let mut hub = self.engine.hub.borrow_mut();
         if self.shared.has_groups() {
             hub.use_groups();
@@ -239,17 +246,19 @@ impl Driver {
         {
             hub.on_notifications(*notifications, cx.now);
         }
-        if hub.is_used() || self.polls.is_used() || self.leader_clock.is_asking() {
+        let is_asking = self.leader_clock.is_asking() || self.failover.is_asking();
+        if hub.is_used() || self.polls.is_used() || is_asking {
             while let Some(result) = router.next_finished() {
                 let for_client = hub
                     .on_finished(server, cx, router, result)
                     .and_then(|it| self.leader_clock.on_finished(server, cx.now, &self.shared, it))
+                    .and_then(|it| self.failover.on_finished(server, &self.shared, &mut hub, it))
                     .and_then(|it| self.polls.on_finished(store_of(server), it));
                 self.finished.extend(for_client);
             }
         }
         self.leader_clock.maybe_ask(server, cx, &self.shared);
-        if self.shared.sentinel.borrow().is_used {
+        if self.shared.sentinel.borrow().is_used || self.failover.always_disconnects {
             self.failover.advance(server, cx, &self.founders, &self.shared, &mut hub);
         }
         if hub.is_used() {
@@ -322,6 +331,9 @@ impl Driver {
             self.take_rarely_woken(clients);
         }
         self.engine.hub.borrow_mut().take_woken(clients);
+        if let Some(port) = &mut self.sentinel_port {
+            port.take_own(clients);
+        }
     }
 
     #[cold]
@@ -339,6 +351,7 @@ impl Driver {
             self.engine.hub.borrow().next_wakeup(),
             self.reclaimer.next_wakeup(),
             self.failover.next_wakeup(),
+            self.sentinel_port.as_ref().and_then(|it| it.sockets.next_wakeup()),
             self.shared.failed_logins.borrow().next_wakeup(),
         ];
         all.into_iter().flatten().min()

@@ -32,6 +32,7 @@ mod dry_run;
 mod feeds;
 mod operations;
 pub mod queries;
+mod sentinel;
 mod shares;
 pub mod subscribers;
 mod visits;
@@ -51,18 +52,17 @@ use channels::Channels;
 use feeds::Feed;
 use kvraft::rsm::internal::Envelope;
 use kvraft::rsm::{Finished, Outcome};
-use kvraft::store::internal::calls::{Message, Mode, Notifications, Published};
+use kvraft::store::internal::calls::{Mode, Notifications};
 use kvraft::store::{DATABASES, Response, Store};
 use labrpc::Instant;
 use operations::{Next, Operation, OperationKind, OperationResult, Operations, call};
 use queries::{Kills, Question};
-use raft::Index;
 use replicated::host::Server;
 use replicated::host::dispatch::Cx;
 use replicated::resp::Copied;
 use std::collections::BTreeMap;
 use std::iter;
-use subscribers::{CHANNELS, Subscribers};
+use subscribers::Subscribers;
 use waiters::{Blocking, Waiters};
 
 /// The waiters and subscribers of one server.
@@ -74,6 +74,7 @@ pub struct Hub {
     kills: Kills,
     operations: Operations,
     notifier: Notifier,
+    sentinel: sentinel::SentinelClients,
     is_used: bool,
     is_stopping: bool,
 }
@@ -179,6 +180,9 @@ impl Hub {
         if let Some(Blocker::Waiter(id)) = mailbox.blocked_by {
             self.waiters.leave(id);
         }
+        if mailbox.is_at_sentinel_port {
+            return self.sentinel.at_port.leave(&mut mailbox);
+        }
         self.audience.channels(mailbox.feed).subscribers.leave(&mut mailbox);
     }
 
@@ -220,17 +224,6 @@ impl Hub {
     pub fn tell_leader(&mut self, name: &str) {
         self.is_used = true;
         self.operations.add(OperationKind::Notice, None, call(vec![name.into()], Mode::Read), None);
-    }
-
-    /// Delivers a message of this server to its own subscribers.
-    pub fn announce(&mut self, channel: &str, text: &str) {
-        self.is_used = true;
-        for channels in self.audience.all_mut() {
-            let message =
-                Message { space: CHANNELS, channel: channel.into(), payload: text.into() };
-            let entry = Index::BEFORE_FIRST;
-            channels.backlog.add(Published { entry, database: 0, number: None, message });
-        }
     }
 
     /// Notes that the store has groups. Channels belong to their databases from then on.

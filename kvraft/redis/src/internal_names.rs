@@ -10,3 +10,6 @@ pub const HAS_DATABASES: &str = "has-databases";
 /// The command with which a server tells the leader that it sends clients there: see
 /// `driver/failover.rs`.
 pub const NAMED_MASTER: &str = "named-master";
+
+/// The command that replaces it after version 0.5.0: see `sentinel/choice.rs`.
+pub const CHOOSE_MASTER: &str = "choose-master";

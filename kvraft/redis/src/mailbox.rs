@@ -96,7 +96,7 @@ impl SubscriptionCommand {
 pub(crate) enum Blocker {
     /// A blocking command, such as `BLPOP`.
     Waiter(WaiterId),
-    /// `PUBSUB` or `CLIENT`, which ask the other servers.
+    /// `PUBSUB`, `CLIENT` or `SENTINEL`, which ask the other servers.
     Query,
 }
 
@@ -116,6 +116,8 @@ pub(crate) struct Mailbox {
     pub selected: u8,
     /// The database to which its subscriptions belong, if they are in a feed.
     pub feed: Option<u8>,
+    /// Whether its subscriptions are only for the events of Sentinel.
+    pub is_at_sentinel_port: bool,
     /// The names that the client has subscribed to.
     pub subscriptions: ByKind<BTreeSet<Bytes>>,
     /// Whether the client has left, or must be disconnected.

@@ -95,6 +95,9 @@ impl Connection {
 
     /// Handles a command. Returns `false` if the command must wait until the batch is answered.
     fn handle(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) -> bool {
+        if self.is_at_sentinel_port && self.answer_at_sentinel_port(arguments) {
+            return true;
+        }
         let found = self.find(arguments);
         if self.admission != Admission::Client && !self.admit_surplus(found.as_ref().ok().copied())
         {

@@ -1,14 +1,34 @@
 //! What a server remembers of the clients that take it for a Sentinel.
 //!
-//! Such a client asks any server for the address of its master, and gets that of the leader. It
+//! Such a client asks any server for the address of its master, which is usually the leader. It
 //! asks again when its connection breaks.
 
+mod choice;
+mod replies;
+
+pub use choice::{Choice, Report};
+pub use replies::{Question, other_voters};
+
+use choice::Reports;
+use labrpc::Instant;
 use replicated::host::host_and_port;
 use replicated::resp::Arguments;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The channel on which a Sentinel announces a new master.
 pub const SWITCH_MASTER: &str = "+switch-master";
+
+/// The channel on which it says that the old master is down. node-redis listens only for this.
+pub const MASTER_DOWN: &str = "+sdown";
+
+/// The channels and patterns with which libraries hear of a failover.
+pub const FAILOVER_TOPICS: [&[u8]; 3] =
+    [SWITCH_MASTER.as_bytes(), MASTER_DOWN.as_bytes(), b"[-+]sdown"];
+
+/// A server that was full gets no new clients for this long. Otherwise the master could change
+/// with each client that leaves.
+const FULL_PAUSE: Duration = Duration::from_secs(10);
 
 /// How many names a server learns from its clients, and how long each can be.
 const MAX_NAMES: usize = 100;
@@ -20,11 +40,51 @@ pub struct Sentinel {
     pub names: BTreeSet<String>,
     /// Whether a client has asked this server, or was sent here by another one.
     pub is_used: bool,
-    /// Whether this server has named the leader since it last told the leader of that.
-    pub has_named_leader: bool,
+    /// The number of the server to name, from 1. `None` while clients should wait.
+    pub master: Option<usize>,
+    /// The number of this server, from 0.
+    pub me: u16,
+    /// Whether this server can't serve clients, although it may have room for them.
+    pub is_unable: bool,
+    pub max_clients: Option<usize>,
+    full_at: Option<Instant>,
+    pub own_port: Option<u16>,
+    pub clients_at_port: usize,
+    /// The Sentinel port of each server that has reported.
+    ports: BTreeMap<usize, Option<u16>>,
+    pub reports: Reports,
 }
 
 impl Sentinel {
+    /// Returns the condition of this server, which has this many connections at both ports.
+    pub fn report(&mut self, connections: usize, now: Instant) -> Report {
+        if self.max_clients.is_some_and(|max| connections - self.clients_at_port >= max) {
+            self.full_at = Some(now);
+        }
+        let has_room = self.full_at.is_none_or(|at| now >= at + FULL_PAUSE);
+        Report {
+            server: usize::from(self.me) + 1,
+            takes_clients: has_room && !self.is_unable,
+            sentinel_port: self.own_port,
+        }
+    }
+
+    /// Takes the encoded [`Report`] of a follower, and returns this leader's encoded [`Choice`].
+    pub fn on_report(&mut self, report: &[u8], connections: usize, now: Instant) -> Vec<u8> {
+        self.is_used = true;
+        if let Ok(report) = labgob::decode(report) {
+            self.reports.add(report, now);
+        }
+        let own = self.report(connections, now);
+        labgob::encode(&self.reports.choose(own, now))
+    }
+
+    /// Learns the ports of the other servers from a choice, and returns its master.
+    pub fn follow(&mut self, choice: &Choice) -> usize {
+        self.ports.extend(choice.reports.iter().map(|it| (it.server, it.sentinel_port)));
+        choice.master
+    }
+
     /// Remembers the name that a client has for its master, to announce changes under it.
     pub fn learn(&mut self, name: &[u8]) {
         let is_word = name.len() <= MAX_NAME_BYTES && name.iter().all(u8::is_ascii_graphic);
@@ -43,6 +103,7 @@ pub fn ip_and_port(address: &str) -> [String; 2] {
 /// Returns whether a command subscribes only to what a Sentinel announces. Its client selects no
 /// database.
 pub fn is_for_sentinel(arguments: Arguments<'_>) -> bool {
-    let is_event = |channel: &[u8]| channel.starts_with(b"+") || channel.starts_with(b"-");
-    arguments.from(1).all(is_event) && arguments.from(1).any(|it| it == SWITCH_MASTER.as_bytes())
+    let beginnings: [&[u8]; 4] = [b"+", b"-", b"[-+]", b"switch-master"];
+    let is_event = |name: &[u8]| beginnings.iter().any(|it| name.starts_with(it));
+    arguments.from(1).all(is_event) && arguments.from(1).any(|it| FAILOVER_TOPICS.contains(&it))
 }

@@ -40,6 +40,7 @@ spec:
     - { name: redis, port: 7001 }
     - { name: raft, port: 17001 }
     - { name: metrics, port: 9001 }
+    - { name: sentinel, port: 26379 }
 ---
 # The one address for clients. A SCAN cursor works only at the server that returned it.
 apiVersion: v1
@@ -60,6 +61,7 @@ spec:
     app.kubernetes.io/component: server
   ports:
     - { name: redis, port: 7001 }
+    - { name: sentinel, port: 26379 }
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -151,14 +153,21 @@ spec:
             - name: KVRAFT_ID
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            - name: KVRAFT_DISCONNECT_WHEN_CUT_OFF
+              value: "true"
             - name: KVRAFT_LISTEN
               value: "0.0.0.0:7001"
             - name: KVRAFT_MAX_DATA
               value: "512MB"
+            - name: KVRAFT_SENTINEL_PORT
+              value: "26379"
+            - name: KVRAFT_SENTINEL_WITHOUT_LOGIN
+              value: "false"
           ports:
             - { name: redis, containerPort: 7001 }
             - { name: raft, containerPort: 17001 }
             - { name: metrics, containerPort: 9001 }
+            - { name: sentinel, containerPort: 26379 }
           # The check can take three seconds. It fails at all servers when there is no majority,
           # and a restart doesn't help then, so it is no liveness probe.
           readinessProbe:

@@ -67,6 +67,7 @@ impl Dispatch<Store> for StoreDispatch {
         // The results of an execution are valid only until the server takes another step.
         self.driver.finish_execution(server, cx);
         self.groups.advance(server, cx);
+        self.driver.maybe_check_groups(cx.now, || self.groups.health(server));
         self.driver.advance(server, cx, &mut self.groups);
         while let Some((session, command)) = self.driver.next_repeat() {
             self.groups.member.start(server, cx, session, command, None);

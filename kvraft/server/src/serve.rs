@@ -6,6 +6,7 @@ mod database_limits;
 pub(crate) mod folders;
 mod limits;
 mod logger;
+mod sentinel;
 mod signals;
 #[expect(clippy::disallowed_methods, reason = "it waits for real servers")]
 mod start;
@@ -120,18 +121,8 @@ pub struct Serve {
     /// The server reads it again whenever it changes. Give all servers the same one.
     #[arg(long, value_name = "FILE")]
     users_file: Option<PathBuf>,
-    /// The names that SENTINEL MASTERS lists.
-    ///
-    /// Most libraries can use any name for their master. redis-py, and so Celery and RQ, needs one
-    /// of these.
-    #[arg(
-        long,
-        value_name = "NAME,…",
-        value_delimiter = ',',
-        num_args = 1..,
-        default_value = "mymaster"
-    )]
-    master_names: Vec<String>,
+    #[command(flatten)]
+    failover: sentinel::FailoverOptions,
     /// Let clients connect without TLS although the server has certificates. It needs a password.
     ///
     /// Such clients send the password and all data in plain text, so use this only on a network that
@@ -298,6 +289,9 @@ impl Serve {
         if self.database_limits.bits() != 0 {
             return Err("--database-limit: only the key/value store has databases".into());
         }
+        if self.failover.sentinel_port.is_some() {
+            return Err("--sentinel-port: only the key/value store has this port".into());
+        }
         self.open::<S, C>(self.options(C::CHECKS_PASSWORD, None)?)
     }
 
@@ -348,8 +342,8 @@ impl Serve {
         let password = options.password.clone();
         let mut prepared = self.open::<Store, Connection>(options)?;
         let random = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
-        let (me, max_input, master_names) =
-            (prepared.me, self.max_input, words(&self.master_names));
+        let (me, max_input) = (prepared.me, self.max_input);
+        let set_up_failover = self.failover.prepare(&mut prepared.node)?;
         let links = prepared.node.links(self.access.certificates.clone());
         let links = links.map_err(|error| format!("can't wait for events: {error}"))?;
         let servers = prepared.figures.servers.clone();
@@ -366,7 +360,7 @@ impl Serve {
             dispatch.driver.set_limits(limits);
             dispatch.driver.limit_databases(&database_limits);
             dispatch.driver.set_server(me);
-            dispatch.driver.set_master_names(master_names);
+            set_up_failover(&mut dispatch.driver);
             dispatch.driver.use_real_time(owns_process);
             (Box::new(dispatch.connector()) as Connect, dispatch)
         };

@@ -10,7 +10,7 @@ use crate::entry::{
     Entry, InMulti, Route, container, local, local_subcommand, plain_write, read, subcommand,
 };
 use crate::errors::{OTHER_DATABASE, SYNTAX_ERROR, wrong_arity};
-use crate::internal_names::{HAS_DATABASES, NAMED_MASTER, PROBE};
+use crate::internal_names::{CHOOSE_MASTER, HAS_DATABASES, NAMED_MASTER, PROBE};
 use crate::shared::Shared;
 use crate::sweep::{Sweep, empty_write};
 use crate::users::Right;
@@ -93,6 +93,13 @@ pub const SERVER_COMMANDS: &[Entry] = &[
     read(HAS_DATABASES, 1, "", |db, _, out| out.integer(db.has_further_databases))
         .no_keys()
         .route(Route::Internal),
+    read(CHOOSE_MASTER, 2, "report", |db, words, out| {
+        let shared = db.host.shared;
+        let connections = shared.clients.borrow().count();
+        out.bulk(shared.sentinel.borrow_mut().on_report(&words[1], connections, shared.now()))
+    })
+    .no_keys()
+    .route(Route::Internal),
     read(NAMED_MASTER, 1, "", |db, _, out| {
         db.host.shared.sentinel.borrow_mut().is_used = true;
         out.ok()
@@ -140,7 +147,7 @@ pub const SERVER_COMMANDS: &[Entry] = &[
             local_subcommand("master", 3, Connection::master),
             local_subcommand("masters", 2, Connection::masters),
             local_subcommand("sentinels", 3, Connection::sentinels),
-            // Clients that look for a replica fall back on the master.
+            // Libraries refuse a replica whose `ROLE` is master, and Predis then fails its reads.
             local_subcommand("replicas", 3, |client, _, _| client.writer.array(0)),
             local_subcommand("slaves", 3, |client, _, _| client.writer.array(0)),
         ],

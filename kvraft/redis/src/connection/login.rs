@@ -136,7 +136,7 @@ impl Connection {
         if login.is_some_and(|login| !self.log_in(login)) {
             return;
         }
-        if self.user.is_none() {
+        if self.right == Right::None {
             return self.writer.error(NO_LOGIN_IN_HELLO);
         }
         if let Some(name) = name {
@@ -165,7 +165,8 @@ impl Connection {
         writer.bulk(b"id");
         writer.integer(id as i64);
         // Clients can send any command to any server, so no server calls itself a replica.
-        for (name, value) in [("mode", "standalone"), ("role", "master")] {
+        let mode = if self.is_at_sentinel_port { "sentinel" } else { "standalone" };
+        for (name, value) in [("mode", mode), ("role", "master")] {
             writer.bulk(name.as_bytes());
             writer.bulk(value.as_bytes());
         }

@@ -2,7 +2,7 @@
 
 use super::Connection;
 use crate::mailbox::{Blocker, ByKind, SharedMailbox, SubscriptionCommand, TopicKind};
-use crate::sentinel::{SWITCH_MASTER, is_for_sentinel};
+use crate::sentinel::{FAILOVER_TOPICS, is_for_sentinel};
 use labrpc::Instant;
 use replicated::host::NodeInfo;
 use replicated::resp::Arguments;
@@ -23,7 +23,7 @@ const OTHER_FEED: &str = "ERR this store has several groups, so channels belong 
 impl Connection {
     /// Passes a command that subscribes or unsubscribes to the hub.
     pub(crate) fn change_subscriptions(&mut self, arguments: Arguments<'_>, _: &dyn NodeInfo) {
-        if arguments.from(1).any(|channel| channel == SWITCH_MASTER.as_bytes()) {
+        if arguments.from(1).any(|name| FAILOVER_TOPICS.contains(&name)) {
             self.shared.sentinel.borrow_mut().is_used = true;
         }
         let subscribes = SubscriptionCommand::find(&arguments[0]).is_some_and(|it| it.subscribes);
@@ -42,6 +42,10 @@ impl Connection {
         mailbox.borrow_mut().feed = present.unwrap_or(wanted);
         if subscribes {
             mailbox.borrow_mut().selected = self.database;
+        }
+        if subscribes && !needs_feed && present.is_none() {
+            self.engine().hub.borrow_mut().subscribe_to_events(&mailbox, arguments);
+            return self.take_mail();
         }
         self.engine().hub.borrow_mut().change_subscriptions(mailbox, arguments.copy());
     }

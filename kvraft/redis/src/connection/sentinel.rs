@@ -1,98 +1,113 @@
-//! The command `SENTINEL`. Each server answers from what it knows, so a server that is cut off
-//! answers at once, and its client asks the next one.
+//! The command `SENTINEL`, and the commands of the Sentinel port.
 
 use super::Connection;
-use crate::sentinel::ip_and_port;
-use replicated::Member;
-use replicated::host::{ClusterView, NodeInfo};
-use replicated::resp::{Arguments, Writer};
+use crate::errors::shown;
+use crate::mailbox::Blocker;
+use crate::sentinel::Question;
+use crate::users::Right;
+use replicated::host::inspector::NO_LOGIN;
+use replicated::host::{NodeInfo, REDIS_VERSION};
+use replicated::resp::{Arguments, is_web_request};
 
-/// It begins with the words of Redis.
-const NO_LEADER: &str = "ERR No such master with that name: this server hears no leader now";
+/// How many subscriptions a client of the Sentinel port can have, and how long each name can be.
+const MAX_SUBSCRIPTIONS: usize = 32;
+const MAX_CHANNEL: usize = 64;
+
+/// The subcommands of `CLIENT` that are about the connection itself.
+const ABOUT_ITSELF: [&[u8]; 4] = [b"id", b"getname", b"setname", b"setinfo"];
 
 impl Connection {
-    /// Returns the cluster for a client that looks for its master, perhaps under a name.
-    fn find_master(&self, name: Option<&[u8]>, node: &dyn NodeInfo) -> ClusterView {
-        let mut sentinel = self.shared.sentinel.borrow_mut();
-        sentinel.is_used = true;
-        sentinel.has_named_leader = true;
-        if let Some(name) = name {
-            sentinel.learn(name);
+    /// Answers a client that looks for its master, or lets it wait until one is chosen. Many
+    /// libraries would take "no master" as final.
+    fn find_master(&mut self, question: Question, arguments: Arguments<'_>, node: &dyn NodeInfo) {
+        let shared = self.shared.clone();
+        let mut sentinel = shared.sentinel.borrow_mut();
+        if !self.is_at_sentinel_port {
+            sentinel.is_used = true;
+            sentinel.learn(arguments.get(2).unwrap_or_default());
         }
-        node.cluster()
+        let can_wait = self.engine.is_some() && !self.multi.is_executing();
+        if sentinel.master.is_none() && can_wait {
+            let mailbox = self.await_mail(arguments);
+            mailbox.borrow_mut().blocked_by = Some(Blocker::Query);
+            self.engine().hub.borrow_mut().await_master(mailbox, question);
+        } else {
+            sentinel.answer(&question, &node.cluster(), &mut self.writer);
+        }
     }
 
     /// `SENTINEL GET-MASTER-ADDR-BY-NAME name`
     pub(crate) fn master_address(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
-        match self.find_master(arguments.get(2), node).leader {
-            Some(leader) => self.writer.bulks(&ip_and_port(&leader.address)),
-            None => self.writer.null_array(),
-        }
+        self.find_master(Question::Address, arguments, node);
     }
 
     /// `SENTINEL MASTER name`
     pub(crate) fn master(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
-        let cluster = self.find_master(arguments.get(2), node);
-        match &cluster.leader {
-            Some(leader) => write_master(&arguments[2], leader, &cluster, &mut self.writer),
-            None => self.writer.error(NO_LEADER),
-        }
+        self.find_master(Question::Master(arguments[2].into()), arguments, node);
     }
 
     /// `SENTINEL MASTERS`
-    pub(crate) fn masters(&mut self, _: Arguments<'_>, node: &dyn NodeInfo) {
-        let cluster = self.find_master(None, node);
-        let Some(leader) = &cluster.leader else { return self.writer.array(0) };
-        let names = &self.shared.sentinel.borrow().names;
-        self.writer.array(names.len());
-        for name in names {
-            write_master(name.as_bytes(), leader, &cluster, &mut self.writer);
-        }
+    pub(crate) fn masters(&mut self, arguments: Arguments<'_>, node: &dyn NodeInfo) {
+        self.find_master(Question::Masters, arguments, node);
     }
 
     /// `SENTINEL SENTINELS name`
     pub(crate) fn sentinels(&mut self, _: Arguments<'_>, node: &dyn NodeInfo) {
-        let cluster = node.cluster();
-        let others: Vec<_> = other_voters(&cluster).collect();
-        self.writer.array(others.len());
-        for server in others {
-            let flags = [("flags", "sentinel".into())];
-            write_server(server.address.as_bytes(), server, &cluster, &flags, &mut self.writer);
-        }
+        let sentinel = self.shared.sentinel.borrow();
+        sentinel.list_others(self.is_at_sentinel_port, &node.cluster(), &mut self.writer);
     }
-}
 
-fn other_voters(cluster: &ClusterView) -> impl Iterator<Item = &Member> {
-    cluster.members.iter().filter(|it| it.is_voter && it.id != cluster.me)
-}
+    /// Answers or refuses a command at the Sentinel port. Returns `false` for the few commands
+    /// that run as at the port for clients.
+    #[cold]
+    pub(crate) fn answer_at_sentinel_port(&mut self, arguments: Arguments<'_>) -> bool {
+        let name = shown(&arguments[0]).to_ascii_lowercase();
+        let second = arguments.get(1).unwrap_or_default();
+        let is_about_itself = ABOUT_ITSELF.iter().any(|it| it.eq_ignore_ascii_case(second));
+        self.is_closing |= is_web_request(&arguments[0]);
+        match name.as_str() {
+            "auth" | "hello" | "ping" | "quit" | "sentinel" => return false,
+            "client" if is_about_itself => return false,
+            _ if self.right == Right::None => self.writer.error(NO_LOGIN),
+            _ if self.answer_subscriber(&name, arguments) => {}
+            "subscribe" | "psubscribe" | "unsubscribe" | "punsubscribe"
+                if self.engine.is_some() =>
+            {
+                self.change_events(!name.contains("unsub"), arguments);
+            }
+            "role" => {
+                self.writer.array(2);
+                self.writer.bulk(b"sentinel");
+                self.writer.bulks(&Vec::from_iter(&self.shared.sentinel.borrow().names));
+            }
+            "info" => self.writer.text(&format!(
+                "# Server\r\nredis_version:{REDIS_VERSION}\r\nredis_mode:sentinel\r\n\r\n\
+                 # Sentinel\r\nsentinel_masters:{}\r\n",
+                self.shared.sentinel.borrow().names.len()
+            )),
+            _ => self.writer.error(&format!(
+                "ERR unknown command '{name}' at the Sentinel port: use the port for clients"
+            )),
+        }
+        true
+    }
 
-fn write_master(name: &[u8], leader: &Member, cluster: &ClusterView, writer: &mut Writer) {
-    let voters = cluster.members.iter().filter(|it| it.is_voter).count();
-    let fields = [
-        ("flags", "master".into()),
-        ("role-reported", "master".into()),
-        ("num-slaves", "0".into()),
-        ("num-other-sentinels", other_voters(cluster).count().to_string()),
-        ("quorum", (voters / 2 + 1).to_string()),
-    ];
-    write_server(name, leader, cluster, &fields, writer);
-}
-
-fn write_server(
-    name: &[u8],
-    server: &Member,
-    cluster: &ClusterView,
-    fields: &[(&str, String)],
-    writer: &mut Writer,
-) {
-    let [ip, port] = ip_and_port(&server.address);
-    let run_id = format!("{:016x}{:024x}", cluster.id, server.id);
-    let common = [("ip", ip), ("port", port), ("runid", run_id)];
-    writer.map(1 + common.len() + fields.len());
-    writer.bulk(b"name");
-    writer.bulk(name);
-    for (field, value) in common.iter().chain(fields) {
-        writer.bulk(field.as_bytes());
-        writer.bulk(value.as_bytes());
+    /// Changes the subscriptions of a client of the Sentinel port.
+    fn change_events(&mut self, subscribes: bool, arguments: Arguments<'_>) {
+        let present = {
+            let counts = &self.client().subscriptions;
+            counts.channels + counts.patterns
+        };
+        let fits = (1..=MAX_SUBSCRIPTIONS - present).contains(&(arguments.len() - 1))
+            && arguments.from(1).all(|name| name.len() <= MAX_CHANNEL);
+        if subscribes && !fits {
+            return self.writer.error(&format!(
+                "ERR a client of the Sentinel port can subscribe to between 1 and \
+                 {MAX_SUBSCRIPTIONS} names of up to {MAX_CHANNEL} bytes"
+            ));
+        }
+        let mailbox = self.await_mail(arguments);
+        self.engine().hub.borrow_mut().change_at_sentinel_port(&mailbox, arguments);
+        self.take_mail();
     }
 }

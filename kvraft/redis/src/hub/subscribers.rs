@@ -5,7 +5,7 @@
 
 use crate::glob::matches;
 use crate::mailbox::{ByKind, Mailbox, Notifier, SharedMailbox, SubscriptionCommand, TopicKind};
-use crate::sentinel::SWITCH_MASTER;
+use crate::sentinel::FAILOVER_TOPICS;
 use crate::shared::Shared;
 use kvraft::store::internal::calls::Message;
 use labgob::Bytes;
@@ -73,8 +73,10 @@ impl Subscribers {
     pub fn count_in(&self, database: u8) -> usize {
         let topics = TopicKind::ALL.iter().flat_map(|kind| &self.topics[*kind]);
         let clients = topics.flat_map(|(_, clients)| clients.values()).map(|it| it.borrow());
-        let is_of_sentinel =
-            |it: &Mailbox| it.subscriptions.channels.contains(SWITCH_MASTER.as_bytes());
+        let is_of_sentinel = |it: &Mailbox| {
+            let ByKind { channels, patterns, .. } = &it.subscriptions;
+            FAILOVER_TOPICS.iter().any(|name| channels.contains(*name) || patterns.contains(*name))
+        };
         clients.filter(|it| it.selected == database && !is_of_sentinel(it)).count()
     }
 
@@ -94,17 +96,25 @@ impl Subscribers {
         shared: &Shared,
         receivers: &mut VecDeque<Receiver>,
     ) {
-        let is_for_all = *message.channel == *SWITCH_MASTER.as_bytes();
         self.for_each_match(message.space, &message.channel, |clients, pattern| {
             for client in clients.values() {
                 let mailbox = client.borrow();
-                if is_for_all || mailbox.databases.contains(database) {
-                    if !is_for_all && mailbox.selected != database {
+                if mailbox.databases.contains(database) {
+                    if mailbox.selected != database {
                         shared.count_crossing_message();
                     }
                     let (client, pattern) = (client.clone(), pattern.cloned());
                     receivers.push_back(Receiver { client, pattern });
                 }
+            }
+        });
+    }
+
+    /// Delivers a message of this server at once, to users of all databases.
+    pub fn announce(&self, message: &Message, notifier: &mut Notifier) {
+        self.for_each_match(message.space, &message.channel, |clients, pattern| {
+            for client in clients.values() {
+                notifier.send(client, |it| write_message(&mut it.writer, message, pattern));
             }
         });
     }

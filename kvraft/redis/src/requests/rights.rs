@@ -5,6 +5,7 @@ use crate::connection::Connection;
 use crate::engine::Engine;
 use crate::entry::{Entry, Subcommand};
 use crate::flushes::{self, is_flush};
+use crate::sentinel::is_for_sentinel;
 use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
@@ -91,6 +92,8 @@ impl Connection {
             "members" if arguments.len() == 1 => Some(entry),
             // A connection to a Sentinel selects no database.
             "subscribe" if arguments.from(1).all(|it| it.starts_with(b"+")) => Some(entry),
+            "subscribe" | "psubscribe" if is_for_sentinel(arguments) => Some(entry),
+            "psubscribe" if arguments.from(1).eq([b"*"]) => Some(entry),
             _ => None,
         }
     }

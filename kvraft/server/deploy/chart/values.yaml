@@ -20,6 +20,11 @@ neverEmpty: false
 # If pods have only IPv6, add `listen: "[::]:7001"` and `metrics: "[::]:9001"`.
 options:
   max-data: 512MB
+  # The Service closes no connection to a server that is cut off.
+  disconnect-when-cut-off: true
+  sentinel-port: 26379
+  # For applications that can't send their password to Sentinels.
+  sentinel-without-login: false
 
 # A Secret with the password and the certificates. Without one, the chart makes them at the first
 # install. Tools that render the chart without the cluster, such as Argo CD, need a Secret.

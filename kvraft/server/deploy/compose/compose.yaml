@@ -21,6 +21,10 @@ x-options: &options
   KVRAFT_PASSWORD_FILE: /etc/kvraft/password
   # Applications on this file's network need no TLS.
   KVRAFT_PLAIN_CLIENTS: "true"
+  # Clients of the name `kvraft` would stay at a server that is cut off.
+  KVRAFT_DISCONNECT_WHEN_CUT_OFF: "true"
+  KVRAFT_SENTINEL_PORT: 26379
+  KVRAFT_SENTINEL_WITHOUT_LOGIN: ${KVRAFT_SENTINEL_WITHOUT_LOGIN:-false}
   # Each server can need four times as much memory, plus 640 MiB.
   KVRAFT_MAX_DATA: ${KVRAFT_MAX_DATA:-1GB}
   KVRAFT_NEVER_EMPTY: ${KVRAFT_NEVER_EMPTY:-false}

@@ -180,6 +180,8 @@ impl Node {
         if limits.has_long_steps() {
             dispatch.driver.set_limits(kvraft_redis::Limits::new(0, 0, 0, RUN_TIME));
         }
+        dispatch.driver.set_server(machine.peer(cx.me).expect("it is in its group").index() as u16);
+        dispatch.driver.redirect_clients_at(4);
         let (connect, stopwatch) = (dispatch.connector(), Box::new(dispatch.driver.stopwatch()));
         let figures = Figures::new(1, Published::default());
         let mut frontend =

@@ -3,6 +3,7 @@
 mod combined;
 mod databases;
 mod eviction;
+mod failover;
 mod gaps;
 mod moves;
 mod paths;

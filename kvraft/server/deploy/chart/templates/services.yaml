@@ -12,6 +12,9 @@ spec:
     - { name: redis, port: 7001 }
     - { name: raft, port: 17001 }
     - { name: metrics, port: 9001 }
+    {{- with get .Values.options "sentinel-port" }}
+    - { name: sentinel, port: {{ . }} }
+    {{- end }}
 ---
 # The one address for clients. A SCAN cursor works only at the server that returned it.
 apiVersion: v1
@@ -32,3 +35,6 @@ spec:
     {{- include "kvraft.labels" (list . "server") | nindent 4 }}
   ports:
     - { name: redis, port: 7001 }
+    {{- with get .Values.options "sentinel-port" }}
+    - { name: sentinel, port: {{ . }} }
+    {{- end }}

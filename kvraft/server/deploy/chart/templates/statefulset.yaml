@@ -64,6 +64,9 @@ spec:
             - { name: redis, containerPort: 7001 }
             - { name: raft, containerPort: 17001 }
             - { name: metrics, containerPort: 9001 }
+            {{- with get .Values.options "sentinel-port" }}
+            - { name: sentinel, containerPort: {{ . }} }
+            {{- end }}
           # The check can take three seconds. It fails at all servers when there is no majority,
           # and a restart doesn't help then, so it is no liveness probe.
           readinessProbe:

@@ -1,0 +1,117 @@
+//! The port at which a server is only a Sentinel. Some libraries refuse a Sentinel that also says
+//! that it is a master. `connection/sentinel.rs` has its commands.
+
+use super::Driver;
+use crate::connection::Connection;
+use crate::users::Right;
+use kvraft::store::Store;
+use labrpc::NodeId;
+use replicated::host::dispatch::Cx;
+use replicated::host::{ClusterView, NodeInfo, Protocol, Server};
+use runtime::internal::{SideClient, SidePort, SidePortSetup};
+
+/// The connections of this port have numbers from here on. Those of the runtime have lower ones.
+const FIRST_NUMBER: usize = usize::MAX / 2;
+
+/// A client is disconnected if its incomplete command takes more memory than this.
+const MAX_INPUT: usize = 16 << 10;
+
+pub struct SentinelPort {
+    pub sockets: SidePort<Client>,
+    needs_login: bool,
+}
+
+impl SentinelPort {
+    /// Takes its own connections out of those that have been woken.
+    #[cold]
+    pub fn take_own(&mut self, woken: &mut Vec<usize>) {
+        for number in woken.extract_if(.., |it| *it >= FIRST_NUMBER) {
+            self.sockets.wake(number - FIRST_NUMBER);
+        }
+    }
+}
+
+pub struct Client(Connection);
+
+impl Client {
+    fn answer(&mut self, input: &[u8], node: &Node<'_>) {
+        let connection = &mut self.0;
+        connection.receive(input);
+        let command = connection.next_command(node);
+        assert!(command.is_none(), "no command of the Sentinel port needs the store");
+        connection.is_closing |=
+            connection.parser.memory() > MAX_INPUT || !connection.accepts_commands();
+    }
+}
+
+impl SideClient for Client {
+    const REFUSAL: &[u8] = b"-ERR max number of clients reached\r\n";
+    const ADVICE: &str = "raise --max-sentinel-clients, or the limit on open files (ulimit -n)";
+
+    fn wants_input(&self) -> bool {
+        self.0.wants_input() && !self.0.is_querying()
+    }
+
+    fn is_stranger(&self) -> bool {
+        let is_silent = self.0.last_command.is_none() && self.0.mailbox.is_none();
+        self.0.right == Right::None || is_silent
+    }
+
+    fn is_closing(&self) -> bool {
+        self.0.is_closing
+    }
+
+    fn output(&mut self) -> &mut Vec<u8> {
+        self.0.output()
+    }
+}
+
+/// Shows the commands of this port nothing but the membership.
+struct Node<'a> {
+    server: &'a Server<Store>,
+    me: NodeId,
+    founders: &'a [String],
+}
+
+impl NodeInfo for Node<'_> {
+    fn info(&self, _: Option<&str>) -> String {
+        String::new()
+    }
+
+    fn writes(&self) -> Option<u64> {
+        None
+    }
+
+    fn cluster(&self) -> ClusterView {
+        ClusterView::new(self.server, self.me, self.founders)
+    }
+}
+
+impl Driver {
+    /// Serves a port that is only a Sentinel.
+    pub fn add_sentinel_port(&mut self, port: u16, setup: SidePortSetup, needs_login: bool) {
+        let mut sentinel = self.shared.sentinel.borrow_mut();
+        sentinel.is_used = true;
+        sentinel.own_port = Some(port);
+        self.sentinel_port = Some(SentinelPort { sockets: SidePort::new(setup), needs_login });
+    }
+
+    pub(super) fn serve_sentinel_port(&mut self, server: &Server<Store>, cx: &Cx<'_, Store>) {
+        let mut connector = self.connector();
+        let Some(SentinelPort { sockets, needs_login }) = &mut self.sentinel_port else { return };
+        let connect = |number, address| {
+            let mut connection = connector();
+            connection.is_at_sentinel_port = true;
+            connection.set_number(FIRST_NUMBER + number);
+            connection.set_address(address);
+            if !*needs_login {
+                connection.right = Right::LoggedIn;
+            }
+            Client(connection)
+        };
+        let node = Node { server, me: cx.me, founders: &self.founders };
+        sockets.serve(cx.now, connect, |client, input| client.answer(input, &node));
+        self.shared.sentinel.borrow_mut().clients_at_port = sockets.clients();
+        self.shared.select(None);
+    }
+}
