@@ -155,12 +155,19 @@ class Kvraft(Store):
         return self.port + 7 + 3 * source + target
 
     def sentinel_ports(self) -> list[int]:
+        return self.proxied_ports()
+
+    def more_options(self, server: int) -> list[str]:
+        return []
+
+    def proxied_ports(self) -> list[int]:
         """Clients reach the servers through proxies, which count the broken pops."""
         return [self.link_port(it, it) for it in SERVERS]
 
     def start_server(self, server: int) -> None:
         options = [f"--id={server + 1}", f"--data=data{server}", f"--metrics={HOST}:{self.ports[server] + 3}"]
-        peers = self.sentinel_ports() if self.uses_sentinel else self.ports
+        options += self.more_options(server)
+        peers = self.proxied_ports() if self.uses_sentinel else self.ports
         options += ["--peers", ",".join(f"{HOST}:{it}" for it in peers)]
         if self.uses_sentinel:
             options += [f"--listen={HOST}:{self.ports[server]}", "--master-names=jobs"]
@@ -238,6 +245,10 @@ class Groups(Kvraft):
 class Redis(Store):
     """A Sentinel listens 3 ports above each server. Sentinels and replicas reach a server 6 ports above its own."""
 
+    def __init__(self, program: str, folder: Path, port: int, uses_sentinel: bool) -> None:
+        super().__init__(program, folder, port, uses_sentinel)
+        self.sentinels: dict[int, subprocess.Popen[bytes]] = {}
+
     def sentinel_ports(self) -> list[int]:
         return [port + 3 for port in self.ports]
 
@@ -263,12 +274,15 @@ class Redis(Store):
         self.up.add(0)
         return self.ports[await self.leader()]
 
-    async def start_links(self) -> None:
+    def start_sentinel(self, server: int) -> None:
         lines = [f"sentinel monitor jobs {HOST} {self.ports[0] + 6} 2"]
         lines += ["sentinel down-after-milliseconds jobs 2000", "sentinel failover-timeout jobs 5000"]
+        self.sentinels[server] = self.spawn_redis(f"sentinel{server}", self.ports[server] + 3, lines, "--sentinel")
+
+    async def start_links(self) -> None:
         for server, port in enumerate(self.ports):
             await self.link(port + 6, port, {server}, has_clients=True)
-            self.spawn_redis(f"sentinel{server}", port + 3, lines, "--sentinel")
+            self.start_sentinel(server)
         self.background(self.check())
 
     async def ask_sentinels(self, question: str) -> list[str]:
