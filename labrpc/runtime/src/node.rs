@@ -181,7 +181,10 @@ impl Node {
             has_room: true,
             ..Status::default()
         };
-        let peers = Peers::new(&options, cluster.standing.has_list);
+        let mut peers = Peers::new(&options, cluster.standing.has_list);
+        if !cluster.standing.contacts.is_empty() {
+            peers.set_members(cluster.standing.contacts.clone());
+        }
         let busy = Busy::new(self.pulses, &stopper, state.clock);
         let mut running = Running {
             purpose: self.purpose,

@@ -104,7 +104,11 @@ impl MembershipClient {
             let mut arguments = vec![address.to_string()];
             arguments.extend(replaces.map(|old| old.to_string()));
             let id = self.request(&cluster, "ADD", &arguments)?;
-            let identity = Identity::added(cluster.id, cluster.founders, id - 1, name);
+            let mut identity = Identity::added(cluster.id, cluster.founders, id - 1, name);
+            for member in cluster.members.iter().filter(|it| it.id > 0 && it.address != address) {
+                let name = server_name(&member.address).ok();
+                identity.standing.contacts.extend(name.map(|it| ((member.id - 1) as u16, it)));
+            }
             identity.write(folder).map_err(|error| {
                 system_error(format_args!("can't write to {}: {error}", folder.display()))
             })?;

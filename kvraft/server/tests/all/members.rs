@@ -94,6 +94,21 @@ fn a_dead_machine_a_leader_and_a_lost_disk_are_replaced() {
 }
 
 #[test]
+fn a_new_server_learns_of_its_removal_when_all_founders_are_gone() {
+    let machine = Machine::new();
+    let founder = machine.start_alone(1, &[]);
+    expect_answer(&machine, 1, "SET a 1", "OK");
+    succeeds(&add(&machine, 2, " --replaces 1"), "");
+    let _second = KillOnDrop(serve(&machine, 2, &["--log-limit=8MiB"]));
+    settle(&machine, 2);
+    stop(founder);
+    succeeds(&add(&machine, 3, ""), "");
+    succeeds(&format!("remove 3 {}", cluster(&machine)), "");
+    let _third = KillOnDrop(serve(&machine, 3, &["--log-limit=8MiB"]));
+    assert!(wait_for(60, || machine.log(3).contains("has been removed")), "{}", machine.log(3));
+}
+
+#[test]
 fn one_server_grows_to_three_and_back() {
     let machine = Machine::new();
     let first = machine.start_alone(1, &[]);

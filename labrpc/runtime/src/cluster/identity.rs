@@ -34,6 +34,9 @@ pub struct Standing {
     pub is_removed: bool,
     /// Whether the folder of an added server lacks what that had acknowledged.
     pub is_old_copy: bool,
+    /// The members at the time when the server was added, with their numbers from 0. It greets
+    /// them until its log has a list, because all founders may be gone.
+    pub contacts: Vec<(u16, String)>,
 }
 
 impl Identity {
@@ -98,7 +101,7 @@ impl Identity {
     }
 
     pub(super) fn text(&self) -> String {
-        let Standing { has_list, address, is_removed, is_old_copy } = &self.standing;
+        let Standing { has_list, address, is_removed, is_old_copy, contacts } = &self.standing;
         let text_if = |is_set: &bool, text| if *is_set { text } else { "" };
         let mut text = format!(
             "cluster {:016x}\nserver {}{}\nservers {}\ncomplete {}\nfolders {}\n{}{}{}",
@@ -117,6 +120,11 @@ impl Identity {
             let numbers: Vec<_> = self.old_copies.iter().map(|it| (it + 1).to_string()).collect();
             text = format!("{text}refused {}\n", numbers.join(" "));
         }
+        // Version 0.5.0 does the same with this line.
+        if !contacts.is_empty() {
+            let all: Vec<_> = contacts.iter().map(|(id, at)| format!("{}={at}", id + 1)).collect();
+            text = format!("{text}contacts {}\n", all.join(" "));
+        }
         text
     }
 
@@ -129,7 +137,11 @@ impl Identity {
             .map_err(|_| "the file is damaged: the cluster's id is not a number")?;
         let number = field("server")?;
         let founders: Vec<_> = field("servers")?.split(' ').map(String::from).collect();
+        let contacts = field("contacts").unwrap_or_default().split_whitespace();
+        let contacts = contacts.map(parse_contact).collect::<Option<_>>();
         let standing = Standing {
+            contacts: contacts
+                .ok_or("the file is damaged: the line 'contacts …' needs number=address")?,
             has_list: number.ends_with(LISTED),
             address: field("address").ok().map(String::from),
             is_removed: field("removed").is_ok(),
@@ -157,6 +169,11 @@ impl Identity {
             .ok_or("the file is damaged: the line 'refused …' needs numbers of servers")?;
         Ok(Self { me, founders, standing, membership, folders, old_copies })
     }
+}
+
+fn parse_contact(text: &str) -> Option<(u16, String)> {
+    let (number, address) = text.split_once('=')?;
+    Some((parse_number(number)?, address.into()))
 }
 
 /// Parses the number of a server, which counts from 1 in the file. Returns it from 0.
