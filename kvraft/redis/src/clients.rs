@@ -45,6 +45,8 @@ pub struct Client {
     /// The number by which the runtime knows it.
     pub number: usize,
     pub address: Option<SocketAddr>,
+    /// The address of this server that it has connected to.
+    pub local_address: Option<SocketAddr>,
     /// When it has connected, by this server's time of day.
     pub opened: Duration,
     /// Empty until it has logged in.
@@ -90,11 +92,13 @@ impl Client {
             None => "NULL".into(),
         };
         let address = self.address.map(|it| it.to_string()).unwrap_or_default();
+        let local = self.local_address.map(|it| it.to_string()).unwrap_or_default();
         let [name, library, version] =
             [&self.name, &self.library[0], &self.library[1]].map(|it| String::from_utf8_lossy(it));
         // This server lacks the buffers with the size 0, but redis-py fails without their fields.
         format!(
-            "id={id} addr={address} name={name} age={age} idle={idle} flags={flags} db={database} \
+            "id={id} addr={address} laddr={local} name={name} age={age} idle={idle} \
+             flags={flags} db={database} \
              sub={} psub={} ssub={} multi={} qbuf={input} qbuf-free=0 argv-mem=0 obl=0 oll=0 \
              omem={unsent} tot-mem={} cmd={command} user={user} resp={} lib-name={library} \
              lib-ver={version} server={}\n",

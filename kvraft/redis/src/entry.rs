@@ -101,6 +101,8 @@ pub enum Movable {
     Streams,
     /// The word after the option `STORE` of `SORT`.
     Destination,
+    /// The keys that the patterns of `SORT_RO` lead to. No word names them.
+    Patterns,
 }
 
 /// The form of a command that consists of the store's own commands. It works with groups.

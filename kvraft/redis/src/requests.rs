@@ -327,6 +327,10 @@ impl Protocol<Store> for Connection {
         self.client().address = Some(address);
     }
 
+    fn set_local_address(&mut self, address: SocketAddr) {
+        self.client().local_address = Some(address);
+    }
+
     fn set_number(&mut self, number: usize) {
         self.client().number = number;
     }

@@ -70,6 +70,8 @@ pub struct Shared {
     pub(crate) sentinel: RefCell<Sentinel>,
     pub(crate) stats: Stats,
     pub(crate) quotas: Quotas,
+    /// Differs at each start.
+    pub(crate) run_id: sha1_smol::Digest,
     pub(crate) slow_log: RefCell<SlowLog>,
     /// The time of the server's latest step. `None` if it has no driver.
     pub(crate) step_time: Cell<Option<Instant>>,
@@ -119,6 +121,7 @@ impl Shared {
             sentinel: RefCell::default(),
             stats: Stats::new(),
             quotas: Quotas::default(),
+            run_id: sha1_smol::Sha1::from(random.to_le_bytes()).digest(),
             slow_log: RefCell::default(),
             step_time: Cell::new(None),
             has_databases: Cell::new(false),

@@ -270,6 +270,7 @@ fn with_interpreter(
         interpreter.reset();
     }
     db.interpreter = Some(interpreter);
+    db.script = None;
     result.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
@@ -304,6 +305,7 @@ fn eval(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, source: Source, access:
     let (keys, arguments) = words[3..].split_at(key_count(count, words.len() - 3)?);
     with_interpreter(db, |db, interpreter| {
         let name = load(&words[1], source, db.host.shared, interpreter)?;
+        db.script = Some(name);
         let flushes = ScriptFlushes { script: name.as_bytes(), are_allowed, is_logged: false };
         let mut commands = ScriptCommands { db, access, flushes, limit: Limit::Time };
         let Writer { output, is_resp3 } = &mut out.writer;

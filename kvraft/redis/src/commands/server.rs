@@ -163,7 +163,7 @@ pub const SERVER_COMMANDS: &[Entry] = &[
     )
     .with(&[
         local_subcommand("count", 2, |client, _, _| client.count_commands()),
-        local_subcommand("list", 2, |client, _, _| client.list_commands()),
+        local_subcommand("list", -2, |client, arguments, _| client.list_commands(arguments)),
         local_subcommand("info", -2, |client, arguments, _| client.describe_commands(arguments)),
         local_subcommand("docs", -2, |client, arguments, _| client.document_commands(arguments)),
         local_subcommand("getkeys", -3, |client, arguments, _| client.keys_of_command(arguments)),

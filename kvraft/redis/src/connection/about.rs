@@ -67,11 +67,14 @@ impl Connection {
         let databases = if self.has_databases(node) { DATABASES } else { 1 }.to_string();
         let (slow, max_slow) = (SLOW.as_micros().to_string(), MAX_SLOW_COMMANDS.to_string());
         let max_value = self.shared.limits().value.to_string();
+        let memory = node.info(Some("memory"));
+        let max_data = memory.lines().find_map(|line| line.strip_prefix("maxmemory:"));
         // Tools such as `redis-benchmark` ask for some of these.
         let settings = [
             ("appendfsync", "always"),
             ("appendonly", "yes"),
             ("databases", &databases),
+            ("maxmemory", max_data.unwrap_or("0")),
             ("maxmemory-policy", "noeviction"),
             ("proto-max-bulk-len", &max_value),
             ("save", ""),

@@ -54,7 +54,10 @@ fn parse_kill(arguments: Arguments<'_>, selection: &mut Selection) -> Result<Cli
     while let Some(name) = words.next() {
         let value = words.next().ok_or(SYNTAX_ERROR)?;
         match &*name.to_ascii_lowercase() {
-            b"id" => selection.ids = Some([parse_id(value)?].into()),
+            b"id" => {
+                let id = parse_id(value).ok().filter(|id| *id > 0);
+                selection.ids = Some([id.ok_or("ERR client-id should be greater than 0")?].into());
+            }
             b"addr" => selection.address = Some(shown(value).into()),
             b"user" => selection.user = Some(shown(value).into()),
             b"type" => selection.kind = Some(parse_kind(value)?),

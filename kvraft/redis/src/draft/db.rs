@@ -6,6 +6,7 @@ use crate::answer::{Answer, Build};
 use crate::errors::WRONG_TYPE;
 use crate::limits::Limits;
 use crate::lua::Interpreter;
+use crate::scripts::cache::Name;
 use kvraft::rsm::Stamp;
 use kvraft::store::internal::calls::{Draft, Effect, ROW_OVERHEAD, Rows, Value};
 use kvraft::store::{Command, MAX_KEY, Response, Store, Values};
@@ -79,6 +80,8 @@ pub struct Db<'a> {
     pub host: &'a Host<'a>,
     /// `None` while a script runs, and in a dry run, which runs no scripts.
     pub interpreter: Option<&'a mut Interpreter>,
+    /// The script that runs.
+    pub script: Option<Name>,
     pub limits: Limits,
     pub spent: Spent,
     /// The time of day, which stands still during an execution.
@@ -108,6 +111,7 @@ impl<'a> Db<'a> {
             has_further_databases: store.has_further_databases(),
             host,
             interpreter,
+            script: None,
             limits,
             spent: Spent::default(),
             now: host.shared.time_of_day(),

@@ -12,7 +12,15 @@ impl Driver {
     /// Returns its lines of a section of `INFO`.
     pub fn figures(&self, server: &Server<Store>, section: Section) -> Vec<Figure> {
         match section {
-            Section::Server => self.shared.users.figures(),
+            Section::Server => {
+                let mut figures = vec![
+                    redis("run_id", self.shared.run_id),
+                    redis("os", std::env::consts::OS),
+                    redis("arch_bits", usize::BITS),
+                ];
+                figures.extend(self.shared.users.figures());
+                figures
+            }
             Section::Clients => self.client_figures(server),
             Section::Stats => self.request_figures(store_of(server)),
             Section::Memory => self.database_figures(store_of(server)),

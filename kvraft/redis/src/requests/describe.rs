@@ -3,7 +3,10 @@
 use crate::connection::Connection;
 use crate::draft::words::is;
 use crate::entry::{Entry, KeyPlaces, Movable, Route};
+use crate::errors::{SYNTAX_ERROR, too_long_pattern};
+use crate::glob::Pattern;
 use crate::table;
+use crate::users::Right;
 use replicated::resp::{Arguments, Writer, parse_integer};
 
 impl Connection {
@@ -44,15 +47,30 @@ impl Connection {
         }
     }
 
-    /// `COMMAND LIST`. It also has subcommands, such as `config|get`.
-    pub(crate) fn list_commands(&mut self) {
+    /// `COMMAND LIST [FILTERBY kind value]`. It also has subcommands, such as `config|get`.
+    pub(crate) fn list_commands(&mut self, arguments: Arguments<'_>) {
+        let words: Vec<_> = arguments.from(2).take(4).map(<[u8]>::to_ascii_lowercase).collect();
+        let words: Vec<_> = words.iter().map(Vec::as_slice).collect();
+        let mut entries = self.entries();
+        let mut pattern = b"*".as_slice();
+        match words[..] {
+            [] => {}
+            [b"filterby", b"pattern", wanted] => pattern = wanted,
+            [b"filterby", b"aclcat", category] => entries.retain(|it| is_in_category(it, category)),
+            [b"filterby", b"module", _] => entries.clear(),
+            _ => return self.writer.error(SYNTAX_ERROR),
+        }
+        let Some(pattern) = Pattern::new(pattern) else {
+            return self.writer.error(&too_long_pattern());
+        };
         let mut names = Vec::new();
-        for entry in self.entries() {
+        for entry in entries {
             names.push(entry.name.to_string());
             for subcommand in entry.subcommands {
                 names.push(format!("{}|{}", entry.name, subcommand.name));
             }
         }
+        names.retain(|name| pattern.matches(name.as_bytes()));
         self.writer.bulks(&names);
     }
 
@@ -83,6 +101,20 @@ impl Connection {
     }
 }
 
+/// Returns whether a command is in one of Redis's ACL categories, as far as the table can tell.
+fn is_in_category(entry: &Entry, category: &[u8]) -> bool {
+    match category {
+        b"read" => entry.right == Right::Read,
+        b"write" => entry.is_write(),
+        b"admin" => entry.right == Right::Admin,
+        b"blocking" => entry.waits.is_some(),
+        b"keyspace" => entry.group == "generic",
+        b"sortedset" => entry.group == "sorted-set",
+        b"transaction" => entry.group == "transactions",
+        _ => entry.group.as_bytes() == category,
+    }
+}
+
 /// Returns the keys among the words of a command, or the error of Redis.
 fn find_keys(words: Arguments<'_>) -> Result<Vec<&[u8]>, &'static str> {
     const INVALID: &str = "ERR Invalid arguments specified for command";
@@ -102,7 +134,7 @@ fn find_keys(words: Arguments<'_>) -> Result<Vec<&[u8]>, &'static str> {
         keys.extend(fixed.iter().step_by(step as usize));
     }
     let more = match movable {
-        Movable::None => Some(&[][..]),
+        Movable::None | Movable::Patterns => Some(&[][..]),
         Movable::Counted(place) => {
             let count = parse_integer(words[place]).and_then(|it| usize::try_from(it).ok());
             count.and_then(|count| words[place + 1..].get(..count))

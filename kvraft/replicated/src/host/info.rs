@@ -122,7 +122,9 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
         if can_save {
             self.effect.set(Some(Effect::Save));
         }
-        can_save
+        // A snapshot that has all applied entries is as good as a new one.
+        let server = self.server.server();
+        can_save || server.saved_state().is_some_and(|(_, up_to)| up_to >= server.applied())
     }
 
     fn note_backup(&self) {

@@ -68,7 +68,7 @@ pub fn save(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) 
         writer.status("Background saving started");
     } else {
         writer.error(
-            "ERR can't save now: a save, load or transfer is in progress, or nothing has changed",
+            "ERR can't save now: a save, load or transfer is in progress, or there is no data yet",
         );
     }
 }

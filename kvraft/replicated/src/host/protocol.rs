@@ -83,6 +83,10 @@ pub trait Protocol<S: Service> {
         let _ = address;
     }
 
+    /// Learns to which address of this server the client has connected.
+    #[doc(hidden)]
+    fn set_local_address(&mut self, _address: SocketAddr) {}
+
     /// Learns the number by which the runtime knows the connection.
     #[doc(hidden)]
     fn set_number(&mut self, _number: usize) {}

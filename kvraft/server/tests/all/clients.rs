@@ -55,7 +55,7 @@ fn any_server_lists_and_kills_the_clients_of_all() {
     listener.expect_end();
     writer.expect(&[("EXEC", "OK")]);
     let address = field(&list, "operator", "addr");
-    operator.expect(&[("CLIENT KILL ID 0", "0"), (&format!("CLIENT KILL {address}"), "OK")]);
+    operator.expect(&[("CLIENT KILL ID 999999", "0"), (&format!("CLIENT KILL {address}"), "OK")]);
     operator.expect_end();
 }
 

@@ -49,6 +49,8 @@ mod redis;
 mod reexports;
 #[cfg(unix)]
 mod released;
+#[cfg(all(unix, feature = "types"))]
+mod replies;
 mod scan;
 mod scripts;
 #[cfg(all(unix, feature = "types"))]

@@ -3,6 +3,7 @@
 use super::places::{Admission, Occupancy};
 use crate::cluster::Roster;
 use labrpc::{Instant, NodeId, Persister, Process};
+use std::net::SocketAddr;
 
 /// What the frontend of `replicated` does beyond a [`Frontend`](crate::Frontend).
 pub trait Extension<P: Process> {
@@ -29,6 +30,9 @@ pub trait Extension<P: Process> {
 
     /// Returns the servers of the cluster, if they have changed since the last call.
     fn new_roster(&mut self, process: &P) -> Option<Roster>;
+
+    /// Learns to which address of this node a new client has connected.
+    fn set_local_address(&mut self, client: usize, address: SocketAddr);
 
     /// Returns how many links don't count as clients.
     fn reserve(&self) -> Reserve;

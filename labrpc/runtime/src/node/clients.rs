@@ -37,6 +37,7 @@ where
                 continue;
             };
             let (address, client) = (socket.peer_addr(), self.clients.next_number());
+            let local = socket.local_addr();
             let token = token(2, client);
             let tls = certificates.as_ref().map(Certificates::accept_client).transpose();
             let stream =
@@ -53,6 +54,9 @@ where
                     warn!(target: LOG, "can't serve a client: {error}");
                     continue;
                 }
+            }
+            if let (Ok(local), Some(extension)) = (local, self.frontend.extension()) {
+                extension.set_local_address(client, local);
             }
             if place == Place::Surplus
                 && let Some(extension) = self.frontend.extension()

@@ -34,6 +34,7 @@ pub const COMMANDS: &[Entry] = &[
         "key [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA]",
         |db, words, out| sort(db, words, out, Store::Refused),
     )
+    .movable_keys(Movable::Patterns)
     .any_key(),
 ];
 

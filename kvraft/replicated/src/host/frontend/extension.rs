@@ -6,6 +6,7 @@ use crate::host::protocol::{Protocol, Server, ServerMessage};
 use kvraft::rsm::Service;
 use labrpc::{Instant, NodeId};
 use runtime::internal::{Admission, Extension, Occupancy, Reserve, Roster};
+use std::net::SocketAddr;
 
 impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {
     fn work(&mut self, server: &Server<S>, work: Work<'_>) -> bool {
@@ -42,6 +43,12 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for Gatewa
     fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
         let (latest, committed) = (server.server().members(), server.server().committed_members());
         self.members.update(latest, committed, &self.figures.servers)
+    }
+
+    fn set_local_address(&mut self, client: usize, address: SocketAddr) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.set_local_address(address);
+        }
     }
 
     fn reserve(&self) -> Reserve {

@@ -1,6 +1,6 @@
 //! What `HSCAN`, `SSCAN` and `ZSCAN` share. A cursor is the checksum at which the next page begins.
 
-use super::{Field, Fields, SMALL_ROWS, SMALL_SIZE, checksum};
+use super::{Field, Fields, SMALL_ROWS, checksum};
 use crate::draft::db::{Db, Type};
 use crate::draft::reply::{Done, Out, ensure};
 use crate::draft::words::{Options, integer, pattern};
@@ -10,6 +10,8 @@ use kvraft::store::MAX_COMMAND;
 use labgob::Bytes;
 
 const DEFAULT_COUNT: usize = 10;
+/// Redis scans a collection in pages if a name or a value is longer than this.
+const SMALL_ELEMENT: usize = 64;
 /// A page ends after about this many bytes, so that it fits into a reply whatever `COUNT` says.
 const MAX_PAGE_SIZE: usize = MAX_COMMAND / 4;
 
@@ -61,21 +63,46 @@ pub fn scan<'a>(db: &'a Db<'_>, words: &[Bytes], out: &mut Out, of: Type) -> Don
     let query = Query::parse(Options(options))?;
 
     // As in Redis, a small collection is one page, whatever the cursor and the count are.
-    let is_small = fields.len <= SMALL_ROWS && fields.rows.size() <= SMALL_SIZE;
-    let has_pages = fields.is_sorted && !is_small;
-    let start =
-        if has_pages { fields.rows.partition_point(|row| checksum(row) < cursor) } else { 0 };
+    if is_small(fields) {
+        return page(
+            db,
+            fields.rows.range(0..fields.len),
+            &Query { count: usize::MAX, ..query },
+            out,
+        );
+    }
+    if fields.is_sorted {
+        let start = fields.rows.partition_point(|row| checksum(row) < cursor);
+        return page(db, fields.rows.range(start..fields.len), &query, out);
+    }
+    // Unsorted rows are few.
+    let mut rest: Vec<_> = fields.rows.iter().filter(|row| checksum(row) >= cursor).collect();
+    rest.sort_unstable();
+    page(db, rest.into_iter(), &query, out)
+}
 
+fn is_small(fields: Fields<'_>) -> bool {
+    let is_short = |field: Field<'_>| field.name.len().max(field.value.len()) <= SMALL_ELEMENT;
+    fields.len <= SMALL_ROWS && fields.iter().all(is_short)
+}
+
+/// Does what [`scan`] does, with the rows from the cursor on.
+fn page<'a>(
+    db: &Db<'_>,
+    rows: impl Iterator<Item = &'a [u8]>,
+    query: &Query,
+    out: &mut Out,
+) -> Done<Vec<Field<'a>>> {
     let mut found = Vec::new();
     let mut next_cursor = 0;
     let mut previous_checksum = None;
     let mut size = 0;
-    for (seen, row) in fields.rows.range(start..fields.len).enumerate() {
+    for (seen, row) in rows.enumerate() {
         size += row.len();
         let is_full = seen >= query.count || size > MAX_PAGE_SIZE;
         // A cursor can't point between two rows with the same checksum.
         let can_end = previous_checksum.is_some_and(|previous| previous != checksum(row));
-        if has_pages && is_full && can_end {
+        if is_full && can_end {
             next_cursor = checksum(row);
             break;
         }

@@ -207,6 +207,12 @@ impl<'a> EntryRow<'a> {
         labgob::decode_prefix::<usize>(self.value()).map_or(0, |(count, _)| count)
     }
 
+    /// Returns about the length of all [words](Self::words), without decoding them.
+    pub fn word_bytes(self) -> usize {
+        let lengths = (1 + self.word_count()) * labgob::encoded_len(&0_usize);
+        self.value().len().saturating_sub(lengths)
+    }
+
     fn value(self) -> &'a [u8] {
         &self.0[1 + Id::SIZE..]
     }

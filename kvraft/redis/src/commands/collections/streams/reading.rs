@@ -241,6 +241,11 @@ fn begin_stream(out: &mut Out, key: &[u8]) -> Done {
 /// Does `XREAD` and `XREADGROUP`.
 pub fn read(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let query = Query::parse(words)?;
+    if query.blocks && db.script.is_some() {
+        let name = String::from_utf8_lossy(&words[0]);
+        let error = format!("ERR {name} command is not allowed with BLOCK option from scripts");
+        return Err(error.into());
+    }
     // An invalid key or id must fail the command before its first change.
     let mut sources = Vec::with_capacity(query.keys.len());
     for (key, id) in query.keys.iter().zip(query.ids) {

@@ -8,8 +8,12 @@ use crate::draft::words::{Options, all_if_zero, integer, is, lower};
 use crate::errors::SYNTAX_ERROR;
 use labgob::Bytes;
 
-/// With `~`, entries are removed in blocks of this many, as from the nodes of Redis.
+/// With `~`, entries are removed in blocks of at most this many, as from the nodes of Redis.
 pub const BLOCK: usize = 100;
+/// A block with several entries has fewer bytes than this.
+const BLOCK_BYTES: usize = 4096;
+/// About what Redis needs for an entry beside its fields and values.
+const ENTRY_OVERHEAD: usize = 8;
 const DEFAULT_LIMIT: usize = 100 * BLOCK;
 
 const TWO_THRESHOLDS: &str =
@@ -90,12 +94,29 @@ impl Trim {
             count = count.min(self.limit.map_or(DEFAULT_LIMIT, all_if_zero));
             // Redis removes only full blocks, unless it removes all entries.
             if count < stream.len() {
-                count -= count % BLOCK;
+                count = in_full_blocks(db, stream, count)?;
             }
         }
         db.splice(key, KIND, 0..count, Vec::new())?;
         Ok(count)
     }
+}
+
+/// Returns how many of the first `count` entries are in blocks without any later entry. The stream
+/// must have more entries than that.
+fn in_full_blocks(db: &Db<'_>, stream: Stream<'_>, count: usize) -> Done<usize> {
+    let mut block_start = 0;
+    let mut bytes = 0;
+    for (place, entry) in stream.entries(0..count + 1).enumerate() {
+        let size = entry.word_bytes() + ENTRY_OVERHEAD;
+        if place - block_start == BLOCK || bytes + size >= BLOCK_BYTES {
+            db.work(0)?;
+            block_start = place;
+            bytes = 0;
+        }
+        bytes += size;
+    }
+    Ok(block_start)
 }
 
 fn not_negative(word: &[u8], error: &'static str) -> Done<usize> {
