@@ -11,6 +11,7 @@ mod sentinel_port;
 
 use crate::connection::Connection;
 use crate::draft::host::Host;
+use crate::draft::interrupts::Interrupts;
 use crate::draft::watchdog::Watchdog;
 use crate::engine::Engine;
 use crate::hub::{Environment, Router};
@@ -27,7 +28,8 @@ use memory::Reclaimer;
 use polls::Polls;
 use raft::Index;
 use replicated::host::Server;
-use replicated::host::dispatch::{Cx, Work};
+use replicated::host::dispatch::{Cx, ServeUrgent, Work};
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
@@ -150,7 +152,7 @@ impl Driver {
     /// Runs the calls that are ready, unless earlier replies must leave first. Returns whether it
     /// has run or refused any.
     #[inline]
-    pub fn work(&mut self, server: &Server<Store>, work: Work<'_>) -> bool {
+    pub fn work(&mut self, server: &Server<Store>, work: Work<'_>, serve: ServeUrgent<'_>) -> bool {
         let replica = server.server();
         let Some(execution) = replica.next_execution(work.now, work.disk) else { return false };
         // The replies of the last execution leave first. If they waited for this one and its sync,
@@ -158,7 +160,7 @@ impl Driver {
         if !execution.writes.is_empty() && self.answered < replica.applied() {
             return false;
         }
-        self.results = Some(self.execute(server, &execution));
+        self.results = Some(self.execute(server, &execution, work.now, serve));
         true
     }
 
@@ -166,16 +168,22 @@ impl Driver {
         &mut self,
         server: &Server<Store>,
         execution: &Execution<'_, Command>,
+        now: Instant,
+        serve: ServeUrgent<'_>,
     ) -> ExecutionResults<Command, Response> {
         self.shared.select(None);
         let began = self.engine.clock.now();
         let hub = self.engine.hub.borrow();
+        let shown = &self.engine.long_script;
+        let interrupts = Interrupts { serve: RefCell::new(serve), shown, began: (now, began) };
+        let interrupt = |script, now| interrupts.run(&self.shared, script, now);
         let host = Host {
             shared: &self.shared,
             clock: &self.engine.clock,
             audience: hub.audience(),
             lookup: &Table,
             watchdog: self.watchdog.as_ref(),
+            interrupt: Some(&interrupt),
         };
         let interpreter = &mut self.engine.interpreter.borrow_mut();
 
@@ -262,6 +270,7 @@ impl Driver {
             self.failover.advance(server, cx, &self.founders, &self.shared, &mut hub);
         }
         if hub.is_used() {
+            hub.advance_script_kills(server, cx, router, &self.founders);
             let members = server.server().members();
             let servers = members.map_or(self.founders.len(), |it| it.servers.len());
             let (shared, clock) = (&*self.shared, &self.engine.clock);

@@ -30,3 +30,5 @@ pub fn wrong_arity(name: &[u8]) -> String {
 pub fn too_long_pattern() -> String {
     format!("ERR the pattern is too long: the limit is {} bytes", Pattern::MAX_LENGTH)
 }
+
+pub const NOT_BUSY: &str = "NOTBUSY No scripts in execution right now.";

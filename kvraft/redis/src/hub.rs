@@ -17,6 +17,7 @@
 //! | [`catch_ups`] | finds out when this replica has all that the leader had applied |
 //! | [`feeds`], [`archive`] | with groups: bring the messages of a database to any server |
 //! | [`visits`] | with groups: what a server asks a server of another group |
+//! | [`script_kills`] | takes `SCRIPT KILL` to the busy leader |
 //! | [`operations`] | what the server sends for these parts |
 //!
 //! The hub makes two promises. No client keeps waiting while one of its keys has an element for it.
@@ -32,6 +33,7 @@ mod dry_run;
 mod feeds;
 mod operations;
 pub mod queries;
+pub mod script_kills;
 mod sentinel;
 mod shares;
 pub mod subscribers;
@@ -72,6 +74,7 @@ pub struct Hub {
     audience: Audience,
     archive: Archive,
     kills: Kills,
+    script_kills: script_kills::ScriptKills,
     operations: Operations,
     notifier: Notifier,
     sentinel: sentinel::SentinelClients,

@@ -110,12 +110,17 @@ pub enum Limit {
     KeyOrValue,
     /// A limit without an option. The text says what the command has done.
     Fixed(&'static str),
+    /// A script was ended from outside, for this reason.
+    Interrupted(&'static str),
 }
 
 impl Limit {
     /// Returns the error for the client. `actual` has held for the command, and the operator has
     /// set `configured`.
     pub(crate) fn explain(self, actual: Limits, configured: Limits) -> String {
+        if let Self::Interrupted(why) = self {
+            return format!("ERR nothing was done: {why}");
+        }
         let (excess, option) = self.excess(actual);
         let remedy = match option {
             Some(_) if self.excess(configured).0 != excess => {
@@ -150,7 +155,7 @@ impl Limit {
                     "--max-value",
                 )
             }
-            Self::Fixed(excess) => return (excess.into(), None),
+            Self::Fixed(excess) | Self::Interrupted(excess) => return (excess.into(), None),
         };
         (excess, Some(option))
     }

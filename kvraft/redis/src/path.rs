@@ -1,5 +1,6 @@
 //! Chooses where a command runs.
 
+use crate::draft::words::is;
 use crate::entry::{Entry, Route, ScriptKind};
 use crate::scripts::cache::ScriptCache;
 use replicated::resp::Arguments;
@@ -59,6 +60,9 @@ pub fn choose(entry: &Entry, arguments: Arguments<'_>, situation: Situation<'_>)
         Route::Local => anywhere(Path::Local),
         Route::Hub => if_whole(Path::Local),
         Route::Leader | Route::Internal => if_whole(Path::Leader),
+        Route::ByScript(_) if entry.name == "script" && is(&arguments[1], "kill") => {
+            anywhere(Path::Local)
+        }
         _ if !situation.has_leader_path => anywhere(Path::Store),
         _ if situation.is_in_transaction && !entry.plain_form().works_in_multi => {
             if_whole(Path::Leader)

@@ -7,6 +7,7 @@ mod describe;
 mod rights;
 mod routed;
 mod transactions;
+mod urgent;
 
 use crate::answer::{Answer, CROWDED};
 use crate::batch::Batch;
@@ -350,6 +351,10 @@ impl Protocol<Store> for Connection {
     fn end_input(&mut self) {
         self.has_input_ended = true;
         self.stop_waiting();
+    }
+
+    fn answer_urgent(&mut self, input: &[u8], node: &dyn NodeInfo) -> usize {
+        self.read_urgent(input, node)
     }
 
     fn receive(&mut self, bytes: &[u8]) {

@@ -7,7 +7,7 @@ use kvraft::store::{Command, Response, Store};
 use kvraft_redis::{Connection, Driver, Shared};
 use labrpc::Instant;
 use replicated::host::Sockets;
-use replicated::host::dispatch::{Cx, Dispatch, Figure, Links, Section, Work};
+use replicated::host::dispatch::{Cx, Dispatch, Figure, Links, Section, ServeUrgent, Work};
 use replicated::host::health::Health;
 use runtime::Output;
 use std::rc::Rc;
@@ -118,8 +118,8 @@ impl Dispatch<Store> for StoreDispatch {
         self.driver.database_metrics(server)
     }
 
-    fn work(&mut self, server: &Server, work: Work<'_>) -> bool {
-        self.driver.work(server, work)
+    fn work(&mut self, server: &Server, work: Work<'_>, serve: ServeUrgent<'_>) -> bool {
+        self.driver.work(server, work, serve)
     }
 
     #[inline]

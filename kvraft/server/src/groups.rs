@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `member` | takes commands to the groups that have their keys: it drives a [`Member`](kvraft_groups::Member) |
 //! | `outgoing` | the links that a server opens to other groups |
+//! | `user_requests` | single commands that a server sends to another server for a user |
 //! | [`link`] | how groups speak with each other |
 //! | `backup` | a file with the backups of all groups |
 
@@ -11,3 +12,4 @@ pub(crate) mod backup;
 pub mod link;
 pub(crate) mod member;
 pub(crate) mod outgoing;
+mod user_requests;

@@ -3,11 +3,14 @@
 mod extension;
 mod freezes;
 mod frontend;
+mod meanwhile;
 mod places;
 
 pub use extension::{Extension, Reserve, Work};
 pub use freezes::{Backlog, Freeze, FreezeRule};
 pub use frontend::{Frontend, Output, Phase};
+pub(crate) use meanwhile::Ports;
+pub use meanwhile::{BusyFrontend, Meanwhile};
 pub use places::{Admission, Occupancy};
 
 use crate::logging::warn;

@@ -9,7 +9,7 @@ mod thaw;
 
 pub use busy::send_pulses;
 
-use crate::clients::{Clients, Frontend, Phase, Work};
+use crate::clients::{Clients, Frontend, Phase, Ports, Work};
 use crate::cluster::{self, Cluster, Identity};
 use crate::error::Error;
 use crate::incoming::{self, Incoming};
@@ -30,6 +30,7 @@ use mio::event::Event;
 use mio::{Events, Poll, Token};
 use servers::RecentWarnings;
 use slab::Slab;
+use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -433,9 +434,18 @@ where
             state.record_calls(frontend);
             if state.loopback.is_empty() {
                 let now = state.clock.now();
+                let mut ports = Ports {
+                    clients: &mut self.clients,
+                    listeners: &mut self.client_listeners,
+                    stopper: &self.stopper,
+                    register: &|socket, it| {
+                        clients::register(socket, it, &self.options, &self.poll)
+                    },
+                    surplus: VecDeque::new(),
+                };
                 if !has_worked
                     && let Some(extension) = frontend.extension()
-                    && extension.work(process, Work { now, disk: &state.journal })
+                    && extension.work(process, Work { now, disk: &state.journal }, &mut ports)
                 {
                     has_worked = true;
                     continue;

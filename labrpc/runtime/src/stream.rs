@@ -29,6 +29,9 @@ const REPORTS_AFTER_SHORT_READ: bool = cfg!(all(
 /// pieces of at most this size.
 const KEPT: usize = 64 << 10;
 
+/// How many bytes [`Stream::look_ahead`] shows.
+const MAX_AHEAD: usize = 4096;
+
 /// The first byte of a TLS connection. No command of a Redis client begins with it.
 const TLS_HANDSHAKE: u8 = 0x16;
 
@@ -42,6 +45,8 @@ pub(crate) struct Stream {
     /// Whether the first byte still has to show if the other side uses `tls`.
     pub is_tls_optional: bool,
     output: Queue,
+    /// What [`look_ahead`](Self::look_ahead) has taken from the socket.
+    ahead: Option<io::Result<Vec<u8>>>,
     /// Whether a read may return something. The operating system reports only changes. With TLS,
     /// this stays true until both the socket and `tls` are empty.
     pub readable: bool,
@@ -58,6 +63,7 @@ impl Stream {
             tls: tls.map(Box::new),
             is_tls_optional: false,
             output: Queue::default(),
+            ahead: None,
             readable: false,
             writable: false,
             half_closed: false,
@@ -127,8 +133,39 @@ impl Stream {
         self.tls.as_ref().map_or(Ok(()), |tls| check_server(tls, server))
     }
 
+    /// Returns the start of the input, if any has arrived, without waiting for an event. The next
+    /// read returns what the caller leaves of it, or the error if the connection has broken.
+    pub fn look_ahead(&mut self) -> Option<&mut Vec<u8>> {
+        let ahead = self.ahead.take().unwrap_or(Ok(Vec::new())).and_then(|mut input| {
+            let mut buffer = [0; MAX_AHEAD];
+            self.readable = true;
+            while input.len() < MAX_AHEAD
+                && let Some(length @ 1..) = self.read(&mut buffer[..MAX_AHEAD - input.len()])?
+            {
+                input.extend_from_slice(&buffer[..length]);
+            }
+            Ok(input)
+        });
+        self.readable = true;
+        self.ahead.insert(ahead).as_mut().ok().filter(|input| !input.is_empty())
+    }
+
+    #[cold]
+    fn read_ahead(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        let mut input = self.ahead.take().transpose()?.unwrap_or_default();
+        if input.is_empty() {
+            return self.read(buffer);
+        }
+        let length = input.as_slice().read(buffer)?;
+        self.ahead = Some(Ok(input.split_off(length)));
+        Ok(Some(length))
+    }
+
     /// Reads what has arrived. Returns `None` if nothing has, and 0 at the end of the input.
     pub fn read(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+        if self.ahead.is_some() {
+            return self.read_ahead(buffer);
+        }
         while self.readable {
             if self.is_tls_optional {
                 self.detect_tls()?;

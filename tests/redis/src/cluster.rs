@@ -6,6 +6,7 @@ mod clerks;
 mod client;
 mod combined;
 mod disk;
+mod killer;
 mod pace;
 mod sampling;
 mod server;

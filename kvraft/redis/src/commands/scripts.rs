@@ -4,11 +4,14 @@
 use crate::answer::{Answer, Built};
 use crate::batch::requirements::Extra;
 use crate::draft::db::Db;
+use crate::draft::interrupts::ScriptRun;
 use crate::draft::lookup::Access;
 use crate::draft::reply::{Done, Limit, Out, ensure};
 use crate::draft::words::is;
 use crate::engine::Engine;
-use crate::entry::{Entry, Route, ScriptKind, plain_read, plain_write, read, subcommand};
+use crate::entry::{
+    Entry, Route, ScriptKind, local_subcommand, plain_read, plain_write, read, subcommand,
+};
 use crate::errors::{MISSING_KEYS, NO_SCRIPT, NOT_AN_INTEGER, SYNTAX_ERROR};
 use crate::flushes::{self, ScriptFlushes};
 use crate::locks::MAX_GROWTH;
@@ -65,14 +68,15 @@ pub const COMMANDS: &[Entry] = &[
         "script",
         -2,
         "Tells the server which scripts the client will run: SCRIPT LOAD text | EXISTS hash ... | \
-         FLUSH",
+         FLUSH | KILL",
         script_without_lua,
     )
     .with(&[
         subcommand("load", 3),
         subcommand("exists", -3),
         subcommand("flush", -2).needs(Right::Write),
-        subcommand("kill", 2),
+        local_subcommand("kill", 2, |client, arguments, _| client.kill_script(arguments))
+            .needs(Right::Write),
     ])
     .no_keys()
     .not_in_scripts()
@@ -198,8 +202,7 @@ fn script_without_lua(arguments: Arguments<'_>, shared: &Shared, _: &mut Vec<Com
             shared.scripts.take();
             writer.status("OK");
         }
-        // `KILL`: no command is read while a script runs.
-        _ => return Err("NOTBUSY No scripts in execution right now.".into()),
+        _ => return Err(SYNTAX_ERROR.into()),
     }
     Ok(Answer::Written(writer.output))
 }
@@ -270,7 +273,9 @@ fn with_interpreter(
         interpreter.reset();
     }
     db.interpreter = Some(interpreter);
-    db.script = None;
+    if let Some(why) = db.script.take().and_then(|script| script.end.get()) {
+        return Err(why.into());
+    }
     result.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
@@ -305,7 +310,7 @@ fn eval(db: &mut Db<'_>, words: &[Bytes], out: &mut Out, source: Source, access:
     let (keys, arguments) = words[3..].split_at(key_count(count, words.len() - 3)?);
     with_interpreter(db, |db, interpreter| {
         let name = load(&words[1], source, db.host.shared, interpreter)?;
-        db.script = Some(name);
+        db.script = Some(ScriptRun::new(name));
         let flushes = ScriptFlushes { script: name.as_bytes(), are_allowed, is_logged: false };
         let mut commands = ScriptCommands { db, access, flushes, limit: Limit::Time };
         let Writer { output, is_resp3 } = &mut out.writer;

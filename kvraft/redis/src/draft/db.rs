@@ -1,12 +1,12 @@
 //! The data as a command sees it, and the limits on what it does.
 
 use super::host::Host;
+use super::interrupts::ScriptRun;
 use super::reply::{Done, Error, Limit, Out, ensure};
 use crate::answer::{Answer, Build};
 use crate::errors::WRONG_TYPE;
 use crate::limits::Limits;
 use crate::lua::Interpreter;
-use crate::scripts::cache::Name;
 use kvraft::rsm::Stamp;
 use kvraft::store::internal::calls::{Draft, Effect, ROW_OVERHEAD, Rows, Value};
 use kvraft::store::{Command, MAX_KEY, Response, Store, Values};
@@ -81,7 +81,7 @@ pub struct Db<'a> {
     /// `None` while a script runs, and in a dry run, which runs no scripts.
     pub interpreter: Option<&'a mut Interpreter>,
     /// The script that runs.
-    pub script: Option<Name>,
+    pub script: Option<ScriptRun>,
     pub limits: Limits,
     pub spent: Spent,
     /// The time of day, which stands still during an execution.
@@ -264,7 +264,9 @@ impl<'a> Db<'a> {
     }
 
     pub fn has_time(&self) -> bool {
-        self.host.clock() < self.spent.deadline
+        let now = self.host.clock();
+        now < self.spent.deadline
+            && self.script.as_ref().is_none_or(|it| it.goes_on(self.host, self.database, now))
     }
 
     pub fn now_ms(&self) -> i64 {

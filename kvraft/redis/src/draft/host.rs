@@ -2,9 +2,12 @@
 
 use super::lookup::Lookup;
 use super::watchdog::Watchdog;
+use crate::limits::Limit;
+use crate::scripts::cache::Name;
 use crate::shared::Shared;
 use labrpc::Rng;
 use std::cell::Cell;
+use std::fmt;
 use std::time::Duration;
 
 #[expect(
@@ -47,6 +50,26 @@ pub trait Receivers {
     fn count_receivers(&self, database: u8, space: u8, channel: &[u8]) -> usize;
 }
 
+/// The script that is interrupted, as the connections see it.
+#[derive(Clone, Copy)]
+pub struct LongScript {
+    pub name: Name,
+    pub database: u8,
+    pub run_time: Duration,
+    pub is_killed: bool,
+}
+
+impl fmt::Display for LongScript {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = self.name.as_bytes().escape_ascii();
+        let (seconds, database) = (self.run_time.as_secs_f64(), self.database);
+        write!(f, "script {name} has run for {seconds:.1} s in database {database}")
+    }
+}
+
+/// Interrupts a script at a time of the [`Clock`]. Returns why it must end, if it must.
+pub type Interrupt<'a> = &'a dyn Fn(LongScript, Duration) -> Option<Limit>;
+
 /// The server on which a command runs.
 pub struct Host<'a> {
     pub shared: &'a Shared,
@@ -55,6 +78,7 @@ pub struct Host<'a> {
     pub lookup: &'a dyn Lookup,
     /// Learns of each reading of the clock. A command that reads it doesn't hang.
     pub watchdog: Option<&'a Watchdog>,
+    pub interrupt: Option<Interrupt<'a>>,
 }
 
 impl Host<'_> {

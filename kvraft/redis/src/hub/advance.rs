@@ -75,7 +75,7 @@ impl Hub {
         let Self { waiters, audience, operations, notifier, .. } = self;
         let replica = server.server();
         waiters.wake_finished_copies(replica.service(), operations);
-        let host = Host { shared, clock, audience, lookup, watchdog: None };
+        let host = Host { shared, clock, audience, lookup, watchdog: None, interrupt: None };
         waiters.set_servers(servers);
         waiters.advance(now, replica.service().service(), &host, operations, notifier);
     }

@@ -34,6 +34,13 @@ pub trait Router {
     /// Returns the next result of any session of the gateway.
     fn next_finished(&mut self) -> Option<Finished<Response>>;
 
+    /// Sends a server a login and one command, on a new connection.
+    fn ask_as_user(&mut self, now: Instant, id: u64, address: String, request: Vec<u8>);
+
+    /// Returns the id and the address of such a request, with the line of its reply or why there
+    /// is none. Each request has a result within seconds.
+    fn next_user_reply(&mut self) -> Option<(u64, String, Result<String, String>)>;
+
     /// Takes a command to the group of its database. The store must have groups.
     fn start(
         &mut self,

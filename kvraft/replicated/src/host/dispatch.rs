@@ -6,10 +6,15 @@ use labrpc::{Context, Instant};
 use runtime::Output;
 use runtime::internal::Reserve;
 use std::borrow::Cow;
+use std::ops::ControlFlow;
 
 pub type Cx<'a, S> = Context<'a, ServerMessage<S>>;
 
 pub use runtime::internal::Work;
+
+/// Answers the urgent requests of clients during long work, given the time. Breaks if the server
+/// was told to stop.
+pub type ServeUrgent<'a> = &'a mut dyn FnMut(Instant) -> ControlFlow<()>;
 
 /// A line of `INFO`, such as the Raft term of the server.
 pub struct Figure {
@@ -125,7 +130,7 @@ pub trait Dispatch<S: Service> {
     }
 
     /// See [`runtime::internal::Extension::work`].
-    fn work(&mut self, _server: &Server<S>, _work: Work<'_>) -> bool {
+    fn work(&mut self, _server: &Server<S>, _work: Work<'_>, _serve: ServeUrgent<'_>) -> bool {
         false
     }
 

@@ -1,6 +1,7 @@
 //! Connects the clients of a server with its gateway, whatever protocol they speak.
 
 mod extension;
+mod meanwhile;
 
 use crate::host::calls::{Callable, OnCalled, is_decodable};
 use crate::host::dispatch::{Cx, Direct, Dispatch};

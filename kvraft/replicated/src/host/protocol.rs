@@ -115,6 +115,13 @@ pub trait Protocol<S: Service> {
     /// for long should end. By default, does nothing.
     fn end_input(&mut self) {}
 
+    /// Answers the requests at the start of `input` that can't wait for the end of the server's
+    /// long work. Returns their length. The rest comes to [`receive`](Self::receive) later.
+    #[doc(hidden)]
+    fn answer_urgent(&mut self, _input: &[u8], _node: &dyn NodeInfo) -> usize {
+        0
+    }
+
     /// Takes bytes from the client.
     fn receive(&mut self, bytes: &[u8]);
 

@@ -193,6 +193,12 @@ impl Parser {
         self.input.len() - self.start
     }
 
+    /// Returns whether the next byte that it receives begins its next command.
+    #[doc(hidden)]
+    pub fn is_empty(&self) -> bool {
+        self.unread() == 0 && self.missing.is_none() && self.skip == 0
+    }
+
     /// Returns how much memory the input takes.
     pub fn memory(&self) -> usize {
         self.input.capacity() + self.arguments.capacity() * size_of::<Range<usize>>()

@@ -22,6 +22,9 @@ use std::thread;
 /// How many times as long a server may take if it has to wait for others. It gives up earlier.
 const LONG_WAITS: usize = 6;
 
+/// The failure of a server that has accepted the connection.
+pub const NO_REPLY: &str = "no answer within a second";
+
 /// The cluster that `kvraft` starts.
 pub const DEFAULT_SERVERS: [&str; 3] = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
 
@@ -285,7 +288,7 @@ impl Failure {
                 Self::Refusal(format!("no answer: {}", advice::client(&error)))
             }
             ClientError::Io(error) if error.kind() == ErrorKind::WouldBlock => {
-                Self::Silence("no answer within a second".into())
+                Self::Silence(NO_REPLY.into())
             }
             ClientError::Io(error) if error.kind() == ErrorKind::TimedOut => {
                 Self::Silence("no answer in time".into())

@@ -5,6 +5,7 @@ mod databases;
 mod groups;
 mod names;
 mod roster;
+mod scripts;
 mod slots;
 mod table;
 mod users;
@@ -132,9 +133,12 @@ impl Status {
         clusters: &mut [Cluster],
         others: &[String],
     ) -> Result<Vec<Missing>, String> {
-        // Other services have no keys. And without a majority in each group, the result is known.
+        // Other services have no keys. And without a majority in each group, or during a long
+        // script, the result is known.
         let may_work = |it: &Cluster| {
-            it.has_majority() && infos(&it.states).all(|info| info.contains_key("data_bytes"))
+            it.has_majority()
+                && !it.states.iter().any(scripts::is_busy)
+                && infos(&it.states).all(|info| info.contains_key("data_bytes"))
         };
         let mut rest = Vec::new();
         if self.is_check() && clusters.iter().all(may_work) {
@@ -315,7 +319,7 @@ fn report(cluster: &Cluster, arguments: &Status) -> u8 {
 }
 
 fn check_answered(states: &[State]) -> Result<(), &'static str> {
-    if infos(states).next().is_some() {
+    if infos(states).next().is_some() || states.iter().any(scripts::is_busy) {
         Ok(())
     } else if states.iter().any(|it| matches!(it.1, Err(Failure::Removed))) {
         Err("no server has shown its state. Name one that hasn't been removed")

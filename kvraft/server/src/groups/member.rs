@@ -465,6 +465,14 @@ impl Router for Groups {
         count
     }
 
+    fn ask_as_user(&mut self, now: Instant, id: u64, address: String, request: Vec<u8>) {
+        self.outgoing.ask_as_user(now, id, address, request);
+    }
+
+    fn next_user_reply(&mut self) -> Option<(u64, String, Result<String, String>)> {
+        self.outgoing.user_requests.results.pop()
+    }
+
     fn next_answer(&mut self) -> Option<(u64, Envelope)> {
         self.broadcasts.answers.pop()
     }

@@ -1,6 +1,7 @@
 //! The links that a server opens to servers of other groups.
 
 use super::link::{self, Frames, MAX_LONG_FRAME, write_frame};
+use super::user_requests::UserRequests;
 use kvraft_groups::{Reply, Request};
 use labrpc::Instant;
 use replicated::host::{Sockets, host_and_port};
@@ -52,6 +53,8 @@ pub struct Outgoing {
     refused: Vec<(Asker, String)>,
     /// Addresses whose links were closed with unsent requests.
     lost: Vec<String>,
+    /// These share the sockets with the links.
+    pub user_requests: UserRequests,
 }
 
 struct Link {
@@ -80,7 +83,13 @@ impl Outgoing {
             dropped,
             refused,
             lost: Vec::new(),
+            user_requests: UserRequests::default(),
         }
+    }
+
+    pub fn ask_as_user(&mut self, now: Instant, id: u64, address: String, request: Vec<u8>) {
+        let socket = self.sockets.open(now, &address, request);
+        self.user_requests.add(now, socket, id, address);
     }
 
     fn open(&mut self, now: Instant, address: &str, asker: Option<Asker>) -> usize {
@@ -156,13 +165,15 @@ impl Outgoing {
             take(News::Lost(&address));
         }
         // Each step passes here, also in a store without groups.
-        if self.links.is_empty() {
+        if self.links.is_empty() && self.user_requests.is_empty() {
             return;
         }
-        let Self { sockets, links, answers, failures, .. } = self;
+        let Self { sockets, links, answers, failures, user_requests, .. } = self;
         let mut ended = BTreeMap::new();
         sockets.read(now, &mut |number, bytes| {
-            let link = links.get_mut(&number).expect("each socket has a link");
+            let Some(link) = links.get_mut(&number) else {
+                return user_requests.receive(number, bytes);
+            };
             let was_opening = link.opening.is_some();
             match bytes.and_then(|bytes| link.receive(bytes, answers, &mut take)) {
                 Err(why) => drop(ended.entry(number).or_insert(Err(why))),
@@ -174,6 +185,7 @@ impl Outgoing {
                 Ok(()) => {}
             }
         });
+        user_requests.finish(now, &mut **sockets);
         for (number, link) in &mut self.links {
             if link.unsent > 0
                 && std::mem::replace(&mut link.unsent, self.sockets.unsent(*number)) > link.unsent
@@ -215,7 +227,7 @@ impl Outgoing {
             return Some(now);
         }
         let limits = self.links.values().filter_map(|link| Some(link.opening.as_ref()?.1));
-        limits.chain(self.sockets.next_wakeup(now)).min()
+        limits.chain(self.sockets.next_wakeup(now)).chain(self.user_requests.next_deadline()).min()
     }
 }
 

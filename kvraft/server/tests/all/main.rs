@@ -52,6 +52,8 @@ mod released;
 #[cfg(all(unix, feature = "types"))]
 mod replies;
 mod scan;
+#[cfg(all(unix, feature = "types"))]
+mod script_kill;
 mod scripts;
 #[cfg(all(unix, feature = "types"))]
 mod sentinel;

@@ -26,7 +26,7 @@ const NOT_COMPARED: &[(&str, &str, &str)] = &[
     ("sentinel", "only a Sentinel has it", "all/sentinel.rs"),
     ("bgsave", "the reply names a snapshot", "all/backup.rs"),
     ("cluster", "a single Redis refuses it", "all/groups.rs"),
-    ("script|kill", "its only reply is an error", "scripts/locks.txt"),
+    ("script|kill", "it needs a second client", "all/script_kill.rs"),
     ("xgroup|help", "the text is our own", "all/types.rs"),
     ("xinfo|help", "the text is our own", "all/types.rs"),
 ];

@@ -98,7 +98,8 @@ fn every_command_is_refused_to_a_user_without_its_right() {
         expect_refusal(&machine, "stranger", &command);
         let entry = name.split('|').next().unwrap();
         let is_write = root.ask(&format!("COMMAND INFO {entry}")).contains(" write ");
-        let is_write = is_write && !is_in("eval evalsha", name) || is_in("once script|flush", name);
+        let is_write = is_write && !is_in("eval evalsha", name)
+            || is_in("once script|flush script|kill", name);
         if is_write || is_in(POWERFUL, name) {
             expect_refusal(&machine, "reader", &command);
         }

@@ -1,5 +1,6 @@
 //! The hooks of a frontend for scripts, membership changes and links between clusters.
 
+use super::Meanwhile;
 use super::places::{Admission, Occupancy};
 use crate::cluster::Roster;
 use labrpc::{Instant, NodeId, Persister, Process};
@@ -9,7 +10,7 @@ use std::net::SocketAddr;
 pub trait Extension<P: Process> {
     /// Does work that only reads the process, and may take seconds. Returns whether there was any.
     /// If so, [`advance`](crate::Frontend::advance) follows before the process takes another step.
-    fn work(&mut self, process: &P, work: Work<'_>) -> bool;
+    fn work(&mut self, process: &P, work: Work<'_>, node: &mut dyn Meanwhile) -> bool;
 
     /// Returns the messages that tell other servers that this one is busy, and their receivers, if
     /// they have changed since the last call. They must depend on no write.

@@ -15,14 +15,14 @@ use std::time::Duration;
 const RESERVED_FILES: u64 = 64;
 
 /// How many more are kept for surplus connections.
-const SURPLUS_FILES: usize = 16;
+pub(super) const SURPLUS_FILES: usize = 16;
 
 /// How long a client may take to log in when there are too many clients.
 const LOGIN_LIMIT: Duration = Duration::from_secs(3);
 
 /// How many surplus connections there can be, and how long each may take to show its purpose.
-const MAX_SURPLUS: usize = 256;
-const SURPLUS_LIMIT: Duration = Duration::from_secs(1);
+pub(super) const MAX_SURPLUS: usize = 256;
+pub(super) const SURPLUS_LIMIT: Duration = Duration::from_secs(1);
 
 /// How long an operator's surplus connection stays open without an answer.
 const OPERATOR_LIMIT: Duration = Duration::from_secs(300);
@@ -77,8 +77,15 @@ impl Places {
         Self { limit, files, surplus: Vec::new(), counted: None, next_warning: Instant::ZERO }
     }
 
+    /// Returns how many clients are possible if some open files are kept for other connections.
+    pub fn limit(&self, spare_files: usize) -> usize {
+        self.limit.min(self.files - spare_files.min(self.files / 2))
+    }
+
     pub fn add(&mut self, client: usize, place: Place) {
         self.counted = None;
+        // A surplus connection that has ended may have had the same number.
+        self.surplus.retain(|it| it.client != client);
         if place == Place::Surplus {
             self.surplus.push(Surplus { client, is_operator: false });
         }
@@ -144,10 +151,10 @@ impl Clients {
                 !is_link || links > reserved
             });
             clients = clients.saturating_sub(places.surplus.len() + links.min(reserved));
-            spare_files = (reserved + SURPLUS_FILES).min(places.files / 2);
+            spare_files = reserved + SURPLUS_FILES;
         }
         places.counted = Some(connections.len());
-        let limit = places.limit.min(places.files - spare_files);
+        let limit = places.limit(spare_files);
         let occupancy = Occupancy { limit, is_full: clients >= limit };
         if let Some(extension) = frontend.extension() {
             extension.on_occupancy(occupancy);

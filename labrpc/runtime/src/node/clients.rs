@@ -4,10 +4,13 @@ use super::servers::LOG;
 use super::{Running, token};
 use crate::clients::{Frontend, Place};
 use crate::logging::warn;
+use crate::options::Options;
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use labrpc::{Context, Process, Wire};
-use std::io::Write;
+use mio::Poll;
+use mio::net::TcpStream;
+use std::io::{self, Write};
 
 /// How many connections are accepted at a time. A flood of them must not keep the node from its
 /// other work.
@@ -38,10 +41,7 @@ where
             };
             let (address, client) = (socket.peer_addr(), self.clients.next_number());
             let local = socket.local_addr();
-            let token = token(2, client);
-            let tls = certificates.as_ref().map(Certificates::accept_client).transpose();
-            let stream =
-                tls.and_then(|tls| Stream::register(socket, tls, self.poll.registry(), token));
+            let stream = register(socket, client, &self.options, &self.poll);
             let added = stream.map(|mut stream| {
                 stream.is_tls_optional = self.clients.is_tls_optional;
                 self.clients.add(stream, now, place)
@@ -66,4 +66,15 @@ where
         }
         self.client_listeners.retry_at = Some(now);
     }
+}
+
+/// Makes the connection of the client with this number.
+pub(super) fn register(
+    socket: TcpStream,
+    client: usize,
+    options: &Options,
+    poll: &Poll,
+) -> io::Result<Stream> {
+    let tls = options.certificates.as_ref().map(Certificates::accept_client).transpose()?;
+    Stream::register(socket, tls, poll.registry(), token(2, client))
 }

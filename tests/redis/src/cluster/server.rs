@@ -1,6 +1,7 @@
 //! One server with its real frontend, driven as the package `runtime` drives it.
 
 use super::disk::{Capacity, Syncs};
+use super::killer::Killer;
 use super::pace::{Pace, Stall};
 use super::sockets::Connections;
 use super::wires::{Packet, address};
@@ -322,8 +323,11 @@ impl Node {
             machine.step_of(server, cx, |server, cx| frontend.advance(server, cx, status));
             if machine.loopback.is_empty() {
                 let began = stopwatch();
+                let is_odd = cx.now.since(Instant::ZERO).as_millis() % 2 == 1;
+                let mut killer = Killer { is_awake: is_odd && machine.limits.script_ms.is_some() };
                 let work = |cx: &mut Cx<'_>| {
-                    extension(&mut **frontend).work(server, Work { now: cx.now, disk: &*cx.disk })
+                    let work = Work { now: cx.now, disk: &*cx.disk };
+                    extension(&mut **frontend).work(server, work, &mut killer)
                 };
                 if !has_worked && machine.step(cx, work) {
                     if let Some(ms) = machine.limits.script_ms

@@ -95,6 +95,23 @@ fn writes_that_are_held_behind_a_large_one_are_all_answered() {
 }
 
 #[test]
+fn a_killed_script_runs_once_and_changes_nothing() {
+    two_groups(json!({"script_ms": 1_500}), "whole", &[1])
+        .at(0, 3, "RPUSH {a}q job")
+        .at(500, 1, &"EVAL $greedy 2 {a}q unheard time|LRANGE {a}q 0 -1|".repeat(8))
+        .passes(&["Script killed by user"]);
+}
+
+#[test]
+fn script_kill_asks_the_leaders_of_all_groups() {
+    for (faults, answer) in [(json!([]), "NOTBUSY"), (json!(["100ms pause n4"]), "ERR can")] {
+        let case = two_groups(json!({}), "whole", &[1]).with("faults", faults);
+        let log = case.with("fault_phase_ms", 9_000.into()).at(500, 1, "SCRIPT KILL").log();
+        assert!(log.contains(&format!("SCRIPT KILL -> -{answer}")), "{log}");
+    }
+}
+
+#[test]
 fn a_large_job_reaches_a_worker_at_another_group() {
     two_groups(json!({"piece_ms": 5, "reply_bytes": 384, "script_ms": 1_500}), "whole", &[1])
         .at(0, 3, "RPUSH {a}q job^2000")

@@ -5,13 +5,13 @@ use crate::host::dispatch::{Dispatch, Links, Work};
 use crate::host::protocol::{Protocol, Server, ServerMessage};
 use kvraft::rsm::Service;
 use labrpc::{Instant, NodeId};
-use runtime::internal::{Admission, Extension, Occupancy, Reserve, Roster};
+use runtime::internal::{Admission, Extension, Meanwhile, Occupancy, Reserve, Roster};
 use std::net::SocketAddr;
 
 impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {
-    fn work(&mut self, server: &Server<S>, work: Work<'_>) -> bool {
+    fn work(&mut self, server: &Server<S>, work: Work<'_>, node: &mut dyn Meanwhile) -> bool {
         let began = work.now;
-        let has_worked = self.dispatch.work(server, work);
+        let has_worked = self.work_and_serve(server, work, node);
         if has_worked {
             self.disk.on_work(began);
         }

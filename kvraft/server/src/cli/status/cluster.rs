@@ -1,7 +1,7 @@
 //! Judges the servers of one cluster: which are up, and whether they are a majority of the voters.
 
 use super::roster::{Member, Roster, find_leader, infos, obstacles, show};
-use super::{is_outdated, names};
+use super::{is_outdated, names, scripts};
 use crate::client::{Failure, Info, Servers, State, has_groups, is_cut_off, number, role};
 use std::collections::BTreeSet;
 
@@ -44,7 +44,7 @@ pub struct Earlier {
 impl Cluster {
     /// Asks some servers, and the other members if the answer needs them.
     pub fn ask(servers: &Servers, group: Option<u32>, is_check: bool) -> Result<Self, String> {
-        let mut states = servers.states()?;
+        let mut states = scripts::states(servers)?;
         // Each group is a cluster, and has a check of its own for strangers.
         let main = names::main_cluster(&states);
         let is_store = infos(&states).any(|it| has_groups(it) && number(it, "cluster_id") == main);
@@ -69,7 +69,7 @@ impl Cluster {
             if others.is_empty() {
                 break;
             }
-            cluster.states.extend(Servers::new(others, servers.access.clone()).states()?);
+            cluster.states.extend(scripts::states(&Servers::new(others, servers.access.clone()))?);
             names::reject_strangers(&mut cluster.states, id);
             cluster.find_roster(servers);
         }
@@ -81,7 +81,7 @@ impl Cluster {
     }
 
     fn find_roster(&mut self, servers: &Servers) {
-        if self.leader.is_none() {
+        if self.leader.is_none() && !self.states.iter().any(scripts::is_busy) {
             self.leader = find_leader(servers, &self.states);
         }
         self.roster = Roster::latest(self.leader.as_ref(), &self.states);
@@ -212,7 +212,7 @@ impl Cluster {
     /// asked, the leader's word counts.
     pub fn has_majority(&self) -> bool {
         if self.leader.is_none() {
-            return false;
+            return self.waits_for_script();
         }
         let Some(roster) = &self.roster else { return 2 * self.missing.len() < self.voter_count() };
         let is_up = |voter: &&Member| match voter.answer(&self.states) {
@@ -223,6 +223,14 @@ impl Cluster {
         2 * roster.voters().filter(is_up).count() > self.voter_count()
     }
 
+    /// Returns whether the leader runs a long script, and nothing shows that it lacks a majority.
+    fn waits_for_script(&self) -> bool {
+        let followers = infos(&self.states).filter(|it| role(it) == "follower");
+        let followers: BTreeSet<_> = followers.map(|it| number(it, "server_id")).collect();
+        let voters = if followers.is_empty() { self.checked_count() } else { self.voter_count() };
+        self.states.iter().any(scripts::is_busy) && 2 * (followers.len() + 1) > voters
+    }
+
     fn is_replacing(&self, voter: &Member) -> bool {
         self.leader.iter().flat_map(obstacles).any(|(id, _)| id == voter.id)
     }
@@ -230,7 +238,7 @@ impl Cluster {
     /// Returns whether any server leads or hears a leader. A leader steps down without a majority.
     pub fn serves(&self) -> bool {
         let has_leader = |info: &Info| number(info, "leader_id") > Some(0) && !is_cut_off(info);
-        self.leader.iter().chain(infos(&self.states)).any(has_leader)
+        self.leader.iter().chain(infos(&self.states)).any(has_leader) || self.waits_for_script()
     }
 
     // ---- words -------------------------------------------------------------------------------
@@ -265,6 +273,9 @@ impl Cluster {
 
     /// Returns what missing voters mean for clients, and the next step.
     pub fn advice(&self) -> Option<String> {
+        if self.leader.is_none() && self.waits_for_script() {
+            return Some(scripts::ADVICE.into());
+        }
         if !self.serves() {
             return self.advice_without_majority();
         }
@@ -319,6 +330,7 @@ impl Cluster {
 /// Returns the servers that aren't up, or haven't applied the entry `last` yet.
 fn find_missing(states: &[State], leader: Option<&Info>, last: Option<u64>) -> Vec<Missing> {
     let last_term = infos(states).filter_map(|info| number(info, "term")).max();
+    let is_leader_busy = states.iter().any(scripts::is_busy);
     let find = |(server, info): &State| {
         let why = match info {
             Err(why) => why.text(),
@@ -335,7 +347,7 @@ fn find_missing(states: &[State], leader: Option<&Info>, last: Option<u64>) -> V
                 "rejoins" => "it can't vote yet",
                 "?" => "it knows no leader",
                 _ if number(info, "term") != last_term => "it follows an earlier leader",
-                _ if leader.is_none() => "its leader doesn't answer",
+                _ if leader.is_none() && !is_leader_busy => "its leader doesn't answer",
                 _ if is_cut_off(info) => "it reaches no majority",
                 _ if number(info, "applied_index") < last => "it hasn't got all data yet",
                 _ => return None,

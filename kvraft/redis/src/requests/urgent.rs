@@ -1,0 +1,107 @@
+//! `SCRIPT KILL`, and what else a server answers while a long script is interrupted.
+//!
+//! The execution has borrowed the hub and the interpreter then, so these commands use neither.
+
+use crate::connection::Connection;
+use crate::draft::host::LongScript;
+use crate::draft::words::is;
+use crate::errors::NOT_BUSY;
+use crate::hub::script_kills::KILL_HERE;
+use crate::users::Right;
+use kvraft::store::MAX_COMMAND;
+use replicated::host::NodeInfo;
+use replicated::host::inspector::NO_LOGIN;
+use replicated::resp::{Arguments, Parsed, Parser};
+
+fn has_words(arguments: Arguments<'_>, words: &[&str]) -> bool {
+    arguments.len() == words.len() && arguments.from(0).zip(words).all(|(it, word)| is(it, word))
+}
+
+impl Connection {
+    /// `SCRIPT KILL`, while this server runs no script.
+    pub(crate) fn kill_script(&mut self, command: Arguments<'_>) {
+        // A transaction can't wait for other servers, and no script runs beside it.
+        let can_ask = self.engine.is_some() && !self.multi.is_executing();
+        match self.user.clone() {
+            Some(user) if can_ask => {
+                let mailbox = self.await_mail(command);
+                self.engine().hub.borrow_mut().kill_script(mailbox, user);
+            }
+            _ => self.writer.error(NOT_BUSY),
+        }
+    }
+
+    /// Answers the urgent commands at the start of `input`, and returns their length.
+    pub(super) fn read_urgent(&mut self, input: &[u8], node: &dyn NodeInfo) -> usize {
+        self.enter();
+        let mut parser = Parser::default();
+        parser.receive(input);
+        let mut used = 0;
+        while self.is_between_commands()
+            && let Some(script) = self.engine.as_ref().and_then(|it| it.long_script.get())
+            && let Ok(Parsed::Command(arguments)) = parser.peek(self.user.is_some(), MAX_COMMAND)
+        {
+            if has_words(arguments, &["script", "kill"]) || has_words(arguments, &KILL_HERE) {
+                self.kill_own_script(script);
+            } else if has_words(arguments, &["info", "script"]) && self.user.is_some() {
+                self.writer.text(&format!("# Script\r\nlong_script:{script}\r\n"));
+            } else if !self.is_handshake(arguments, node) {
+                break;
+            } else if !self.handle(arguments, node) {
+                // A deferred command is read again from the connection's own parser.
+                self.parser.receive(&input[used..]);
+                return input.len();
+            }
+            parser.consume();
+            used = input.len() - parser.unread();
+        }
+        used
+    }
+
+    /// Returns whether the next command may be answered at once.
+    fn is_between_commands(&self) -> bool {
+        let uses_mail = self.mailbox.as_ref().is_some_and(|mailbox| {
+            let mailbox = mailbox.borrow();
+            mailbox.pending > 0 || mailbox.is_subscribed() || !mailbox.writer.output.is_empty()
+        });
+        let has_earlier = !self.parser.is_empty() || !self.batch.is_empty() || self.multi.is_open();
+        self.accepts_commands() && !self.client().is_killed && !uses_mail && !has_earlier
+    }
+
+    /// Returns whether clients send this command when they connect, and it needn't wait.
+    fn is_handshake(&self, arguments: Arguments<'_>, node: &dyn NodeInfo) -> bool {
+        let second = arguments.get(1).unwrap_or_default();
+        match arguments[0].to_ascii_lowercase().as_slice() {
+            b"auth" | b"hello" => {
+                let address = self.client().address.map(|it| it.ip());
+                let failed_logins = self.shared.failed_logins.borrow();
+                failed_logins.delayed_until(address, self.shared.now()).is_none()
+            }
+            b"client" => !is(second, "list") && !is(second, "kill"),
+            b"select" => second == b"0" || self.has_databases(node),
+            b"command" => true,
+            _ => false,
+        }
+    }
+
+    fn kill_own_script(&mut self, script: LongScript) {
+        let Some(name) = self.user.as_ref().map(|user| &user.name) else {
+            return self.writer.error(NO_LOGIN);
+        };
+        // The users may have changed since the script began.
+        let user = self.shared.users.get().named(name.as_bytes());
+        if user.is_none_or(|user| user.right_in(script.database) < Right::Write) {
+            return self.writer.error(&format!(
+                "NOPERM User {name} has no permissions to kill this script: it needs the role \
+                 write in database {}",
+                script.database
+            ));
+        }
+        if !script.is_killed {
+            let from = self.client().address.map(|it| format!(" from {it}")).unwrap_or_default();
+            log::warn!("{script}, and user {name}{from} has killed it. It has changed nothing");
+        }
+        self.engine().long_script.set(Some(LongScript { is_killed: true, ..script }));
+        self.writer.status("OK");
+    }
+}

@@ -1,0 +1,33 @@
+//! Tells a server that runs a long script from one that hangs.
+
+use crate::client::{Client, Failure, NO_REPLY, Servers, State, parse_info};
+
+const BUSY: &str = "busy: ";
+
+pub const ADVICE: &str = "the leader runs a long script, so all its clients wait. Send SCRIPT KILL \
+    to any server, or wait for --max-run-time. The script then changes nothing";
+
+/// Asks servers for their states. The failure of a server in a long script names that script.
+pub fn states(servers: &Servers) -> Result<Vec<State>, String> {
+    let mut states = servers.states()?;
+    for (server, answer) in &mut states {
+        if answer.as_ref().is_err_and(|it| it.text() == NO_REPLY)
+            && let Some(script) = long_script(servers, server)
+        {
+            *answer = Err(Failure::Refusal(format!("{BUSY}{}", script.escape_debug())));
+        }
+    }
+    Ok(states)
+}
+
+fn long_script(servers: &Servers, server: &str) -> Option<String> {
+    let password = servers.access.password().ok()?;
+    let certificates = servers.access.certificates.as_deref();
+    let mut client = Client::connect(server, certificates, password.as_deref()).ok()?;
+    parse_info(&client.command(&["INFO", "script"]).ok()??).remove("long_script")
+}
+
+/// Returns whether a server runs a long script.
+pub fn is_busy((_, answer): &State) -> bool {
+    answer.as_ref().is_err_and(|it| it.text().starts_with(BUSY))
+}

@@ -1,0 +1,153 @@
+//! Endless scripts at real servers.
+
+use crate::machine::{
+    Client, KillOnDrop, Machine, connect, converse, exchange, run, start_new, stop, succeeds,
+    wait_for,
+};
+use std::fs;
+use std::process::Command;
+
+const NO_LIMIT: &str = "--max-run-time=10m";
+const ENDLESS: &str = "EVAL \"redis.call('SET', 'a', 'lost') \
+    while true do pcall(redis.call, 'GET', 'a') end\" 0";
+const KILLED: &str = "ERR nothing was done: Script killed by user with SCRIPT KILL";
+
+const USERS: &str = r#"
+[root]
+passwords = ["root-1"]
+role = "admin"
+[owner]
+passwords = ["owner-1"]
+role = "write"
+databases = [1]
+[other]
+passwords = ["other-1"]
+role = "write"
+databases = [0]
+[reader]
+passwords = ["reader-1"]
+role = "read"
+"#;
+
+/// Returns how many long scripts the log of a server names.
+fn runs(machine: &Machine, server: u16) -> usize {
+    let log = fs::read_to_string(machine.path(server) + "/log").unwrap_or_default();
+    log.matches("and other clients wait. SCRIPT KILL ends it").count()
+}
+
+/// Sends a script, and returns the server that runs it, once it is long.
+fn begin(machine: &Machine, client: &mut Client, script: &str) -> u16 {
+    let before = [1, 2, 3].map(|server| (server, runs(machine, server)));
+    client.send(script);
+    let find = || before.iter().find(|(server, count)| runs(machine, *server) > *count);
+    assert!(wait_for(60, || find().is_some()), "no log names the script");
+    find().unwrap().0
+}
+
+fn expect_busy_status(arguments: &str) {
+    let mut output = String::new();
+    let is_named = wait_for(2, || {
+        output = run(&format!("status --check {arguments}")).1;
+        output.contains("busy: script ") && output.contains("Send SCRIPT KILL")
+    });
+    assert!(
+        is_named && !output.contains("no majority") && !output.contains("NOMAJORITY"),
+        "{output}"
+    );
+}
+
+#[test]
+fn old_and_new_connections_kill_a_script_while_other_commands_wait() {
+    let (machine, _, server) = start_new(&[NO_LIMIT]);
+    let _server = KillOnDrop(server);
+    let (mut client, mut old) = (machine.client(1), machine.client(1));
+    old.expect(&[("SET a kept", "OK"), ("SCRIPT KILL", "NOTBUSY")]);
+    let once = format!("ONCE {} 1 {ENDLESS}", client.ask("SESSION"));
+    begin(&machine, &mut client, &once);
+    let mut waiting = machine.client(1);
+    waiting.send(&format!("CLIENT SETNAME x\r\nGET a\r\nAPPEND b {}", "x".repeat(9000)));
+    assert_eq!(waiting.answer(), "OK");
+    expect_busy_status(&machine.address(1));
+    old.expect(&[("SCRIPT KILL", "OK")]);
+    assert_eq!([client.answer(), client.ask(&once)], [KILLED; 2]);
+    assert_eq!([waiting.answer(), waiting.answer()], ["kept", "9000"]);
+
+    client.expect(&[("MULTI", "OK"), ("DEL a", "QUEUED"), (ENDLESS, "QUEUED")]);
+    begin(&machine, &mut client, "EXEC");
+    machine.client(1).expect(&[("HELLO 2", "server"), ("SELECT 3", "OK"), ("SCRIPT KILL", "OK")]);
+    assert_eq!([client.answer(), client.ask("GET a")], [KILLED, "kept"]);
+    assert_eq!(runs(&machine, 1), 2);
+}
+
+#[test]
+fn a_server_with_too_many_clients_takes_the_kill() {
+    let (machine, port, server) = start_new(&[NO_LIMIT, "--max-clients=1"]);
+    let _server = KillOnDrop(server);
+    let mut client = machine.client(1);
+    begin(&machine, &mut client, ENDLESS);
+    let _idle: Vec<_> = (0..20).map(|_| connect(port)).collect();
+    assert!(wait_for(60, || exchange(connect(port), "SCRIPT KILL\r\n", 3).is_ok()));
+    assert_eq!(client.answer(), KILLED);
+}
+
+#[test]
+fn only_writers_of_its_database_kill_a_script_at_any_server_with_tls() {
+    let machine = Machine::new();
+    let [tls, users, password] = ["tls", "users", "password"].map(|name| machine.path(name));
+    succeeds(&format!("certificates --servers 3 --out {tls}"), "");
+    fs::write(&users, USERS).unwrap();
+    fs::write(&password, "root-1").unwrap();
+    let options = [NO_LIMIT, "--certificates", &tls, "--users-file", &users, "--plain-clients"];
+    let options = [&options[..], &["--election-timeout=3s"]].concat();
+    let _servers = [1, 2, 3].map(|id| KillOnDrop(machine.start(id, &options)));
+    let mut client = machine.client(2);
+    client.expect(&[("AUTH owner-1", "OK"), ("SELECT 1", "OK")]);
+    assert!(wait_for(60, || client.ask("SET a kept") == "OK"));
+    for (script, distance) in [(ENDLESS, 0), ("EVAL_RO 'while true do end' 0", 1)] {
+        let server = (begin(&machine, &mut client, script) + distance - 1) % 3 + 1;
+        machine.client(server).expect(&[
+            ("SCRIPT KILL", "NOAUTH"),
+            ("AUTH wrong", "WRONGPASS"),
+            ("AUTH reader-1", "OK"),
+            ("SCRIPT KILL", "NOPERM"),
+            ("AUTH other-1", "OK"),
+            ("SCRIPT KILL", "NOPERM"),
+        ]);
+        let address = machine.address(server);
+        expect_busy_status(&format!("{address} --certificates {tls} --password-file {password}"));
+        let owner = runtime::connect_client(tls.as_ref(), connect(machine.port(server))).unwrap();
+        converse(owner, "AUTH owner-1\r\nSELECT 1\r\nSCRIPT KILL\r\n", &"+OK\r\n".repeat(3));
+        assert_eq!([client.answer(), client.ask("GET a")], [KILLED, "kept"]);
+    }
+    assert_eq!((1..=3).map(|server| runs(&machine, server)).sum::<usize>(), 2);
+}
+
+#[test]
+fn a_server_of_another_group_passes_the_kill_on() {
+    let machine = Machine::new();
+    let _servers = machine.two_clusters();
+    succeeds(&format!("{} --whole", machine.join(2, 1)), "");
+    // A group with one server can't tell other groups to keep waiting.
+    let mut client = machine.client(1);
+    client.expect(&[("SET a kept", "OK")]);
+    let other = 3 - begin(&machine, &mut client, ENDLESS);
+    expect_busy_status(&machine.address(other));
+    machine.client(other).expect(&[("SCRIPT KILL", "OK")]);
+    assert_eq!([client.answer(), client.ask("GET a")], [KILLED, "kept"]);
+    assert_eq!(runs(&machine, 1) + runs(&machine, 2), 1);
+}
+
+#[test]
+fn sigterm_ends_a_script() {
+    let (machine, _, server) = start_new(&[NO_LIMIT]);
+    let (mut server, mut client) = (KillOnDrop(server), machine.client(1));
+    begin(&machine, &mut client, ENDLESS);
+    let kill = format!("kill {}", server.0.id());
+    assert!(Command::new("/bin/sh").args(["-c", &kill]).status().unwrap().success());
+    let ended = "ERR nothing was done: the script was ended, because the leader stops";
+    assert_eq!(client.answer(), ended);
+    assert!(support::deadline::wait(&mut server.0).success());
+    let server = machine.start_alone(1, &[]);
+    assert!(wait_for(60, || machine.client(1).ask("GET a") == "nil"));
+    stop(server);
+}
