@@ -312,8 +312,8 @@ impl Protocol<Store> for Connection {
         Some(anywhere)
     }
 
-    fn set_surplus(&mut self) {
-        self.admission = Admission::Surplus;
+    fn set_admission(&mut self, admission: Admission) {
+        self.admission = admission;
     }
 
     fn admission(&self) -> Admission {

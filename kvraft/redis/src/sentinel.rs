@@ -52,6 +52,8 @@ pub struct Sentinel {
     pub clients_at_port: usize,
     /// The Sentinel port of each server that has reported.
     ports: BTreeMap<usize, Option<u16>>,
+    /// The servers whose reports the latest choice had.
+    pub alive: Vec<usize>,
     pub reports: Reports,
 }
 
@@ -82,6 +84,7 @@ impl Sentinel {
     /// Learns the ports of the other servers from a choice, and returns its master.
     pub fn follow(&mut self, choice: &Choice) -> usize {
         self.ports.extend(choice.reports.iter().map(|it| (it.server, it.sentinel_port)));
+        self.alive = choice.reports.iter().map(|it| it.server).collect();
         choice.master
     }
 

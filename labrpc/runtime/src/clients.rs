@@ -69,7 +69,7 @@ enum State {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
     Client,
-    /// See [`Extension::set_surplus`].
+    /// See [`Extension::set_admission`].
     Surplus,
 }
 

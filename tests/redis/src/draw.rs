@@ -106,7 +106,7 @@ fn without_freeze(seed: u64, kind: Kind) -> Case {
 
 fn with_clerks(rng: &mut Rng, seed: u64) -> Case {
     let mut case =
-        draw(seed, pick(rng, &[Kind::Strings, Kind::Types, Kind::Moves, Kind::Combined]));
+        without_freeze(seed, pick(rng, &[Kind::Strings, Kind::Types, Kind::Moves, Kind::Combined]));
     case.clients.clear();
     for _ in 0..rng.between(1..4) {
         case.clerk_timeouts_ms.push(pick(rng, &[100, 2_000, 100_000, 100_000]));
@@ -116,7 +116,7 @@ fn with_clerks(rng: &mut Rng, seed: u64) -> Case {
 
 fn with_quota(rng: &mut Rng, seed: u64) -> Case {
     let kinds = [Kind::Strings, Kind::Types, Kind::Types, Kind::Moves, Kind::Combined];
-    let mut case = draw(seed, pick(rng, &kinds));
+    let mut case = without_freeze(seed, pick(rng, &kinds));
     let usual = rng.between(140..if case.has_types { 700 } else { 300 }) as usize;
     let mut bytes = [Some(usual); 3];
     if rng.chance(1, 3) {

@@ -63,7 +63,9 @@ impl Connection {
             return false;
         }
         let users = self.shared.users.get();
-        if let Some(user) = users.log_in(name, password) {
+        // With many users, a pipeline of logins takes long.
+        let check = || users.log_in(name, password);
+        if let Some(user) = self.engine.as_ref().map_or_else(check, |engine| engine.timed(check)) {
             self.set_user(Some(user));
             return true;
         }

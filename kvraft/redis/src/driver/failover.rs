@@ -206,10 +206,10 @@ impl Failover {
         let Some((old, old_leader)) = self.named.replace((master.clone(), self.leader)) else {
             return;
         };
-        // The clients of a full leader must stay there, or they would fill the next server. Nor is
+        // The clients of a full server must stay there, or they would fill the next server. Nor is
         // one guess better than the one before it.
-        let may_stay =
-            old_leader == self.leader && cluster.leader.as_ref().is_none_or(|it| it.id == old.id);
+        let is_up = |leader: &Member| leader.id == old.id || sentinel.alive.contains(&old.id);
+        let may_stay = old_leader == self.leader && cluster.leader.as_ref().is_none_or(is_up);
         if old.id == master.id || may_stay {
             return;
         }

@@ -85,11 +85,14 @@ impl Connection {
         arguments: Arguments<'_>,
     ) -> Option<&'static Entry> {
         self.user.as_ref()?;
+        let is_kill = arguments.get(1).is_some_and(|it| it.eq_ignore_ascii_case(b"kill"));
         let may_run_scripts = self.right == Right::Read && self.has_leader_path();
         match entry.name {
             "eval" if may_run_scripts => table::find(b"eval_ro"),
             "evalsha" if may_run_scripts => table::find(b"evalsha_ro"),
             "members" if arguments.len() == 1 => Some(entry),
+            // The busy server checks the right in the script's own database.
+            "script" if self.right == Right::LoggedIn && is_kill => Some(entry),
             // A connection to a Sentinel selects no database.
             "subscribe" if arguments.from(1).all(|it| it.starts_with(b"+")) => Some(entry),
             "subscribe" | "psubscribe" if is_for_sentinel(arguments) => Some(entry),

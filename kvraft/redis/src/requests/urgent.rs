@@ -90,7 +90,7 @@ impl Connection {
         };
         // The users may have changed since the script began.
         let user = self.shared.users.get().named(name.as_bytes());
-        if user.is_none_or(|user| user.right_in(script.database) < Right::Write) {
+        if user.is_none_or(|user| user.right_in(script.database) < Right::WriteKeys) {
             return self.writer.error(&format!(
                 "NOPERM User {name} has no permissions to kill this script: it needs the role \
                  write in database {}",

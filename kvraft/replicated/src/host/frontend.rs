@@ -284,7 +284,8 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend
                 self.start(client, server, cx, status);
             }
         }
-        if let Some(read) = self.health.next_read(server, cx.now) {
+        let is_full = || extension::is_full(&self.clients, self.figures.occupancy);
+        if let Some(read) = self.health.next_read_unless(server, cx.now, is_full) {
             // The read is for this server's own group. The dispatch knows of the others.
             let session = self.open_for_program(server);
             server.start(cx, session, read);

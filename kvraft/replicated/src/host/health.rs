@@ -67,19 +67,11 @@ pub struct Questions {
     read: Option<(usize, Instant)>,
     pub(crate) is_removed: bool,
     pub(crate) has_hanging_disk: bool,
-    pub(crate) is_full: bool,
 }
 
 impl Questions {
     pub fn new(inbox: Receiver<Question>) -> Self {
-        Self {
-            inbox,
-            waiting: Vec::new(),
-            read: None,
-            is_removed: false,
-            has_hanging_disk: false,
-            is_full: false,
-        }
+        Self { inbox, waiting: Vec::new(), read: None, is_removed: false, has_hanging_disk: false }
     }
 
     /// Creates the state for a server that gets no questions.
@@ -89,6 +81,16 @@ impl Questions {
 
     /// Answers the questions whose answer is known. Returns a read if the others need one.
     pub fn next_read<S: Service>(&mut self, server: &Server<S>, now: Instant) -> Option<S::Op> {
+        self.next_read_unless(server, now, || false)
+    }
+
+    /// Does the same for a server that can be full of clients.
+    pub(crate) fn next_read_unless<S: Service>(
+        &mut self,
+        server: &Server<S>,
+        now: Instant,
+        is_full: impl FnOnce() -> bool,
+    ) -> Option<S::Op> {
         self.waiting.extend(self.inbox.try_iter());
         if self.waiting.is_empty() {
             return None;
@@ -108,7 +110,7 @@ impl Questions {
             self.answer(Err("this server's disk hangs"));
         } else if let Some(why) = obstacle(server).or_else(|| is_late.then(|| no_answer(server))) {
             self.answer(Err(why));
-        } else if self.is_full {
+        } else if is_full() {
             self.answer(Err(FULL));
         } else if is_waiting_for_work {
             self.answer(Ok(BUSY));

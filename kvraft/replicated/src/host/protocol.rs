@@ -35,7 +35,7 @@ pub trait Protocol<S: Service> {
     /// no password, clients can connect only from the same machine.
     const CHECKS_PASSWORD: bool = false;
 
-    /// Whether the protocol heeds [`set_surplus`](Self::set_surplus).
+    /// Whether the protocol heeds [`set_admission`](Self::set_admission).
     #[doc(hidden)]
     const TAKES_SURPLUS: bool = false;
 
@@ -62,10 +62,10 @@ pub trait Protocol<S: Service> {
         None
     }
 
-    /// Learns that the server has too many clients. The connection must become a
+    /// Learns whether the server has room for it. A surplus connection must become a
     /// [link](NodeInfo::link), serve an operator, or be closed.
     #[doc(hidden)]
-    fn set_surplus(&mut self) {}
+    fn set_admission(&mut self, _: Admission) {}
 
     /// Returns what has become of a surplus connection.
     #[doc(hidden)]

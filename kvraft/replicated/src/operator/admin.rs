@@ -45,6 +45,8 @@ pub struct MembershipClient {
     pub(crate) servers: Vec<String>,
     /// Whether to wait for servers that don't answer yet, up to the timeout.
     pub(crate) waits_for_servers: bool,
+    /// Whether to refuse a cluster that doesn't know most of the named servers.
+    pub checks_addresses: bool,
     /// If there is an id, the servers of all other clusters are refused.
     pub cluster: Option<u64>,
     pub certificates: Option<PathBuf>,
@@ -58,6 +60,7 @@ impl MembershipClient {
         Self {
             servers,
             waits_for_servers: false,
+            checks_addresses: false,
             cluster: None,
             certificates: None,
             password: None,
@@ -215,7 +218,7 @@ impl MembershipClient {
         }
         // A list with all members may also have the servers that are about to be added.
         let names_all = first.members.iter().all(|it| has_address(&self.servers, &it.address));
-        if self.cluster.is_none() && !names_all {
+        if self.checks_addresses && self.cluster.is_none() && !names_all {
             let answering: Vec<_> = answers.iter().map(|it| it.0.clone()).collect();
             check_known(&self.servers, &answering, &known_addresses(first))
                 .map_err(|why| AdminError::NoUsableServer(vec![(server.clone(), why)]))?;

@@ -12,14 +12,15 @@ pub fn has_address(list: &[String], address: &str) -> bool {
 }
 
 /// Fails if most of the `named` addresses aren't among those `known` to the cluster that answers.
-/// If the user has other names for the servers, as behind a proxy, addresses prove nothing.
+/// If most of them answer under other names, as behind a proxy, addresses prove nothing.
 pub fn check_known(
     named: &[String],
     answering: &[String],
     known: &[String],
 ) -> Result<(), Unusable> {
     let unknown: Vec<_> = named.iter().filter(|it| !has_address(known, it)).cloned().collect();
-    let has_other_names = answering.iter().any(|it| unknown.contains(it));
+    let has_other_names =
+        2 * answering.len() > named.len() && answering.iter().any(|it| unknown.contains(it));
     if !has_other_names && 2 * unknown.len() > named.len() {
         return Err(Unusable::Outnumbered(unknown));
     }

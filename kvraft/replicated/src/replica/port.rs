@@ -117,8 +117,8 @@ impl<S: Service, M: Machine> Protocol<S> for Port<M> {
     const CHECKS_PASSWORD: bool = true;
     const TAKES_SURPLUS: bool = true;
 
-    fn set_surplus(&mut self) {
-        self.admission = Admission::Surplus;
+    fn set_admission(&mut self, admission: Admission) {
+        self.admission = admission;
     }
 
     fn admission(&self) -> Admission {

@@ -224,7 +224,12 @@ fn save_groups(file: &mut File, known: &[String], access: &Access) -> io::Result
                 *answer = Err(Failure::Refusal("it doesn't belong to this group".into()));
             }
         }
-        saved.extend(answering(&answers));
+        let own = answering(&answers);
+        if own.iter().any(|it| !is_same_cluster(&it.1, &own[0].1)) {
+            let why = format!("the addresses of group {} lead to several clusters", group.number);
+            return Err(io::Error::other(why));
+        }
+        saved.extend(own);
         let save =
             |file: &mut File| save_cluster(file, &servers, answers, Some(overview.plan.version));
         let result = writer.add(group.number, save);

@@ -82,6 +82,7 @@ impl Cluster {
 
     fn configure(&self, mut client: MembershipClient) -> Result<MembershipClient, String> {
         client.timeout = self.wait;
+        client.checks_addresses = true;
         client.certificates.clone_from(&self.access.certificates);
         client.password = self.access.password()?;
         // The reason comes once a second, but is shown only when it changes.

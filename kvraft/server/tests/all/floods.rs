@@ -61,17 +61,25 @@ fn a_full_server_says_so_and_serves_operators() {
     assert!(page.contains(" 503 ") && page.contains("limit on clients"), "{page}");
 
     // Some libraries begin each connection as an operator does.
-    let _idle: Vec<_> = (0..260).map(|_| ask_as(&machine, "root-1", "SELECT 0")).collect();
+    let idle: Vec<_> = (0..260).map(|_| ask_as(&machine, "root-1", "SELECT 0")).collect();
     assert!(metric(&mut admin, "connected_clients") <= 2 + 256);
     let (is_success, output) = run(&format!("status --check {}", access(&machine)));
     assert!(!is_success && output.contains("its limit of 2 clients"), "{output}");
     assert!(!output.contains("majority"), "{output}");
     succeeds(&format!("backup {} {}", machine.path("backup"), access(&machine)), "");
-    assert_eq!(ask_as(&machine, "root-1", "CLIENT KILL USER app").0, "1");
+    drop(idle);
+    assert!(wait_for(60, || metric(&mut admin, "connected_clients") == 2));
+    let (killed, mut operator) = ask_as(&machine, "root-1", "CLIENT KILL USER app");
+    assert_eq!(killed, "1");
+    assert!(wait_for(60, || metric(&mut admin, "connected_clients") == 2));
+    operator.expect(&[("GET a", "1"), ("QUIT", "OK")]);
     assert!(wait_for(60, || health(&machine).contains(" 200 ")));
 
     // A connection that never logs in loses its place, although no new client asks for it.
-    machine.client(1).expect_end();
+    let mut stranger = machine.client(1);
+    stranger.expect(&[("PING", "NOAUTH")]);
+    assert!(health(&machine).contains(" 200 "));
+    stranger.expect_end();
     assert_eq!(ask_as(&machine, "app-1", "GET a").0, "1");
 }
 

@@ -20,6 +20,7 @@ role = "admin"
 passwords = ["owner-1"]
 role = "write"
 databases = [1]
+flush = false
 [other]
 passwords = ["other-1"]
 role = "write"
@@ -67,6 +68,10 @@ fn old_and_new_connections_kill_a_script_while_other_commands_wait() {
     let mut waiting = machine.client(1);
     waiting.send(&format!("CLIENT SETNAME x\r\nGET a\r\nAPPEND b {}", "x".repeat(9000)));
     assert_eq!(waiting.answer(), "OK");
+    let mut impatient = machine.client(1);
+    impatient.expect(&[("SELECT 0", "OK")]);
+    impatient.send("SET a late");
+    drop(impatient);
     expect_busy_status(&machine.address(1));
     old.expect(&[("SCRIPT KILL", "OK")]);
     assert_eq!([client.answer(), client.ask(&once)], [KILLED; 2]);
@@ -116,7 +121,7 @@ fn only_writers_of_its_database_kill_a_script_at_any_server_with_tls() {
         let address = machine.address(server);
         expect_busy_status(&format!("{address} --certificates {tls} --password-file {password}"));
         let owner = runtime::connect_client(tls.as_ref(), connect(machine.port(server))).unwrap();
-        converse(owner, "AUTH owner-1\r\nSELECT 1\r\nSCRIPT KILL\r\n", &"+OK\r\n".repeat(3));
+        converse(owner, "AUTH owner-1\r\nSCRIPT KILL\r\n", &"+OK\r\n".repeat(2));
         assert_eq!([client.answer(), client.ask("GET a")], [KILLED, "kept"]);
     }
     assert_eq!((1..=3).map(|server| runs(&machine, server)).sum::<usize>(), 2);

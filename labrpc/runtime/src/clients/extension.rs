@@ -47,11 +47,11 @@ pub trait Extension<P: Process> {
         true
     }
 
-    /// A connection that has just been opened must do nothing but become a link, or serve an
-    /// operator. Otherwise the runtime closes it soon.
-    fn set_surplus(&mut self, client: usize);
+    /// Says whether there is room. A surplus connection must do nothing but become a link, or
+    /// serve an operator. Otherwise the runtime closes it soon.
+    fn set_admission(&mut self, client: usize, admission: Admission);
 
-    /// Returns whether connections can be [surplus](Self::set_surplus).
+    /// Returns whether connections can be [surplus](Self::set_admission).
     fn takes_surplus(&self) -> bool;
 
     /// Returns what has become of a surplus connection that is no link.

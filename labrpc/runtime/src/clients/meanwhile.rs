@@ -54,8 +54,10 @@ impl Ports<'_> {
     fn accept(&mut self, frontend: &mut dyn BusyFrontend, now: Instant) {
         let limit = self.clients.places.limit(SURPLUS_FILES);
         let mut count = frontend.count_clients();
+        // Older surplus connections can't be closed now, so some reserved files stand in.
+        let files = self.clients.places.files.saturating_add(SURPLUS_FILES);
         while self.surplus.len() < MAX_SURPLUS
-            && self.clients.len() < self.clients.places.files
+            && self.clients.len() < files
             && let Some(socket) = self.listeners.accept(now)
         {
             // The client may have gone already.
@@ -101,6 +103,8 @@ impl Meanwhile for Ports<'_> {
             stream.writable = true;
             if let Some(input) = stream.look_ahead() {
                 let output = frontend.answer(client, input);
+                let is_answered = input.is_empty();
+                stream.has_waited |= is_answered;
                 stream.queue(&output);
                 // After an error, the loop's next write fails too.
                 let _ = stream.flush();

@@ -1,7 +1,7 @@
 //! Which connections a node keeps when it has too many clients.
 //!
 //! Only its first commands tell an operator or another group from a client. So a full node still
-//! accepts some [surplus](super::Extension::set_surplus) connections. New ones displace old ones,
+//! accepts some [surplus](super::Extension::set_admission) connections. New ones displace old ones,
 //! so a leak of connections can't use up these places too.
 
 use super::{Clients, Frontend, Place, Reserve};
@@ -155,6 +155,14 @@ impl Clients {
         }
         places.counted = Some(connections.len());
         let limit = places.limit(spare_files);
+        // A library's handshake can pass for an operator's. It must work once there is room.
+        while clients < limit
+            && let Some(extension) = frontend.extension()
+            && let Some(newest) = places.surplus.iter().rposition(|it| it.is_operator)
+        {
+            extension.set_admission(places.surplus.remove(newest).client, Admission::Client);
+            clients += 1;
+        }
         let occupancy = Occupancy { limit, is_full: clients >= limit };
         if let Some(extension) = frontend.extension() {
             extension.on_occupancy(occupancy);
@@ -180,7 +188,9 @@ impl Clients {
             } else {
                 connection.since + SURPLUS_LIMIT
             };
-            if now >= end {
+            // A long turn may have kept the node from reading its login.
+            let has_input = connection.is_unread && now < end + LOGIN_LIMIT;
+            if now >= end && !has_input {
                 self.refuse(client, frontend);
             }
         }

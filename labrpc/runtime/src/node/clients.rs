@@ -2,7 +2,7 @@
 
 use super::servers::LOG;
 use super::{Running, token};
-use crate::clients::{Frontend, Place};
+use crate::clients::{Admission, Frontend, Place};
 use crate::logging::warn;
 use crate::options::Options;
 use crate::stream::Stream;
@@ -61,7 +61,7 @@ where
             if place == Place::Surplus
                 && let Some(extension) = self.frontend.extension()
             {
-                extension.set_surplus(client);
+                extension.set_admission(client, Admission::Surplus);
             }
         }
         self.client_listeners.retry_at = Some(now);

@@ -54,6 +54,8 @@ fn a_leader_is_named_again_when_it_has_room() {
     let full_leader = || fill(case(&[]), 0, 2_000).between(0, 200, 1, "SUBSCRIBE +sdown");
     assert_eq!(named(&full_leader().at(3_000, 2, WHERE).log()), [1]);
     assert_eq!(named(&full_leader().at(13_000, 2, WHERE).log()), [0]);
+    let log = full_leader().at(3_000, 2, WHERE).between(3_000, 14_000, 2, "SUBSCRIBE +sdown").log();
+    assert!(!log.contains("master x n1"), "the clients of the stand-in must stay\n{log}");
 }
 
 #[test]

@@ -73,16 +73,26 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for Gatewa
 
     fn on_occupancy(&mut self, occupancy: Occupancy) {
         self.figures.occupancy = occupancy;
-        self.health.is_full = occupancy.is_full;
     }
 
     fn on_refused(&mut self) {
         self.figures.refused_clients += 1;
     }
 
-    fn set_surplus(&mut self, client: usize) {
+    fn set_admission(&mut self, client: usize, admission: Admission) {
         if let Some(Client { connection, .. }) = &mut self.clients[client] {
-            connection.set_surplus();
+            connection.set_admission(admission);
         }
     }
+}
+
+/// Returns whether clients that have logged in take all places. Strangers must not fail the health
+/// check, or a load balancer would disconnect all others.
+pub(super) fn is_full<S: Service, C: Protocol<S>>(
+    clients: &[Option<Client<C>>],
+    occupancy: Occupancy,
+) -> bool {
+    let connections = clients.iter().flatten().map(|it| &it.connection);
+    let known = connections.filter(|it| !it.is_stranger() && it.admission() == Admission::Client);
+    occupancy.is_full && known.count() >= occupancy.limit
 }

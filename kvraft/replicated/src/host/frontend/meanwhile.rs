@@ -5,7 +5,7 @@ use crate::host::dispatch::{Dispatch, Work};
 use crate::host::members::ClusterView;
 use crate::host::protocol::{NodeInfo, Protocol, Server};
 use kvraft::rsm::Service;
-use runtime::internal::{BusyFrontend, Meanwhile};
+use runtime::internal::{Admission, BusyFrontend, Meanwhile};
 use std::marker::PhantomData;
 use std::mem;
 use std::net::SocketAddr;
@@ -74,7 +74,7 @@ impl<S: Service, C: Protocol<S>> BusyFrontend for Waiting<'_, S, C> {
         connection.set_address(from);
         connection.set_local_address(to);
         if is_surplus {
-            connection.set_surplus();
+            connection.set_admission(Admission::Surplus);
         }
         self.clients.resize_with(self.clients.len().max(client + 1), || None);
         self.clients[client] = Some(Client { connection, session: None, started: None });

@@ -39,7 +39,7 @@
 {{- end }}
 
 {{- define "kvraft.serverResources" -}}
-{{- $lowest := mul 2 (include "kvraft.maxData" .) -}}
+{{- $lowest := div (mul 3 (include "kvraft.maxData" .)) 2 -}}
 {{ include "kvraft.resources" (list "resources" .Values.resources (include "kvraft.serverMemory" .) $lowest) }}
 {{- end }}
 

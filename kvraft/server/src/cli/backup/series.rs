@@ -11,6 +11,9 @@ use time::OffsetDateTime;
 /// The name of a backup, with `0` for each digit. Such names sort by their times.
 const PATTERN: &str = "kvraft-00000000T000000Z.backup";
 
+/// The extension of a backup that is kept beyond the count.
+const SPARED: &str = "before-shrink.backup";
+
 pub struct Series {
     folder: PathBuf,
     keep: usize,
@@ -41,26 +44,34 @@ impl Series {
 
     /// Deletes the oldest backups, once the new one is written.
     ///
-    /// An old backup stays while it is more than twice as large as the next one that stays: it may
-    /// be the last from before a wrong flush. All such files together take less than twice the room
-    /// of the largest.
+    /// A backup that is more than twice as large as the next one may be the last from before a
+    /// wrong flush. It gets another name, and stays until a later such file has half its size. So
+    /// these files together take less than twice the room of the largest.
     pub fn delete_old(self) -> Result<(), String> {
         let mut old = find(&self.folder, is_backup)?;
         // If the clock was set back, the new backup doesn't have the highest name.
         old.retain(|file| *file != self.next);
         let surplus = (old.len() + 1).saturating_sub(self.keep);
-        let mut later_size = size_of(old.get(surplus).unwrap_or(&self.next))?;
-        for file in old[..surplus].iter().rev() {
+        for (place, file) in old[..surplus].iter().enumerate() {
             let size = size_of(file)?;
-            if size / 2 > later_size {
-                warn(&format!(
-                    "{}: kept, because the next backup has shrunk from {size} to {later_size} \
-                     bytes. If no data was lost, delete the file",
-                    file.display()
-                ));
-                later_size = size;
-            } else {
+            let next_size = size_of(old.get(place + 1).unwrap_or(&self.next))?;
+            if size / 2 <= next_size {
                 delete(file)?;
+                continue;
+            }
+            let earlier = find(&self.folder, is_spared)?;
+            let spared = file.with_extension(SPARED);
+            runtime::rename_durably(file, &spared)
+                .map_err(|error| format!("can't rename {}: {error}", file.display()))?;
+            warn(&format!(
+                "{}: kept, because the next backup has shrunk from {size} to {next_size} bytes. If \
+                 no data was lost, delete the file",
+                spared.display()
+            ));
+            for file in earlier {
+                if size_of(&file)? / 2 <= size {
+                    delete(&file)?;
+                }
             }
         }
         Ok(())
@@ -83,6 +94,10 @@ fn name_for_now() -> String {
 
 fn is_backup(name: &str) -> bool {
     name.replace(|it: char| it.is_ascii_digit(), "0") == PATTERN
+}
+
+fn is_spared(name: &str) -> bool {
+    name.strip_suffix(SPARED).is_some_and(|stem| is_backup(&format!("{stem}backup")))
 }
 
 /// Returns the files whose names match, the oldest first.

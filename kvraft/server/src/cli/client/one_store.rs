@@ -3,7 +3,7 @@
 
 use super::{DEFAULT_SERVERS, Info, Servers};
 use replicated::operator::MembershipClient;
-use replicated::operator::strangers::{check_known, has_address};
+use replicated::operator::strangers::check_known;
 
 impl Servers {
     /// Asks the servers, and fails unless those that answer are of one cluster, or of the groups of
@@ -39,9 +39,13 @@ impl Servers {
                 ));
             }
         }
+        // Version 0.5.0 doesn't show the addresses of other groups.
+        if super::has_groups(speaker(first)) && !speaker(first).contains_key("group_servers") {
+            return Ok(());
+        }
         let named = self.addresses();
         let answering: Vec<_> = answers.iter().map(|it| it.0.clone()).collect();
-        let mut known = [members(first), list(speaker(first), "group_servers")].concat();
+        let mut known = [members(first), addresses(speaker(first), "group_servers")].concat();
         if named == DEFAULT_SERVERS || check_known(&named, &answering, &known).is_ok() {
             return Ok(());
         }
@@ -71,18 +75,31 @@ fn is_same_store(one: &Info, other: &Info) -> bool {
     if let Some((one, other)) = one.get("store_id").zip(other.get("store_id")) {
         return one == other;
     }
-    // Version 0.5.0 shows only the addresses of the groups.
-    let lists = |info: &Info, group: &Info| {
-        let servers = list(info, "group_servers");
-        super::has_groups(group) && members(group).iter().all(|it| has_address(&servers, it))
-    };
-    lists(one, other) || lists(other, one)
+    // Version 0.5.0 doesn't show its store.
+    super::has_groups(one) && super::has_groups(other) && one.get("group") != other.get("group")
 }
 
-fn list(info: &Info, field: &str) -> Vec<String> {
-    info.get(field).iter().flat_map(|it| it.split(',')).map(String::from).collect()
+/// Returns the addresses in a list of `name=address`.
+fn addresses(info: &Info, field: &str) -> Vec<String> {
+    let items = info.get(field).into_iter().flat_map(|it| it.split(','));
+    items.filter_map(|it| Some(it.split_once('=')?.1.into())).collect()
 }
 
 fn members(info: &Info) -> Vec<String> {
-    list(info, "members").iter().filter_map(|it| Some(it.split_once('=')?.1.into())).collect()
+    addresses(info, "members")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_groups_without_a_store_id_may_be_one_store() {
+        let group = |cluster: &str, number: &str| -> Info {
+            let fields = [("cluster_id", cluster), ("group", number), ("plan_version", "2")];
+            fields.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
+        };
+        assert!(is_same_store(&group("7", "1"), &group("8", "2")));
+        assert!(!is_same_store(&group("7", "1"), &group("8", "1")));
+    }
 }

@@ -10,12 +10,15 @@ use super::address::Address;
 use super::copy::Copier;
 use super::databases::Selected;
 use super::link::Link;
-use super::report::Named;
+use super::report::{Named, Report};
 use super::source::Source;
+use super::tally::Tally;
 use super::target::Target;
 use super::wire::command;
 use crate::client::Servers;
 use crate::groups::parse_database;
+use kvraft::store::Store;
+use kvraft_server::Running;
 use kvraft_server::access::Access;
 use kvraft_server::serve::words;
 use share::Share;
@@ -105,14 +108,19 @@ impl OneDatabase {
                 share.longest_string, target.max_value
             ));
         }
-        room::check(shares, target, into, &self.access)
+        target.check_limit(into.into(), shares.iter().map(|it| it.bytes).sum())?;
+        room::check(shares, target, into, &self.access)?;
+        if keys > 0 {
+            for share in shares.iter().filter(|it| it.has_collections) {
+                check_elements(share, target)?;
+            }
+        }
+        Ok(())
     }
 
     fn copy(&self, shares: &[Share], target: &mut Target) -> Result<(), String> {
         for (at, share) in shares.iter().enumerate() {
-            let (_server, address) = share.serve()?;
-            let link = Link::new(Direction::Export, vec![address], share::MAX_START);
-            let mut source = Source::connect(link.find_server()?, Some(FREE_MEMORY))?;
+            let (_server, mut source) = open(share)?;
             if at == 0 && self.replace {
                 clear(target)?;
             }
@@ -134,6 +142,31 @@ impl OneDatabase {
     }
 }
 
+/// Returns a source with the keys of a share, which works until its server is dropped.
+fn open(share: &Share) -> Result<(Running<Store>, Source), String> {
+    let (server, address) = share.serve()?;
+    let link = Link::new(Direction::Export, vec![address], share::MAX_START);
+    Ok((server, Source::connect(link.find_server()?, Some(FREE_MEMORY))?))
+}
+
+/// Fails if the target would refuse an element. It only counts the writes of a copy.
+fn check_elements(share: &Share, target: &mut Target) -> Result<(), String> {
+    let (_server, mut source) = open(share)?;
+    let report = std::mem::replace(&mut target.report, Report::new(Direction::Import));
+    target.tally = Some(Tally::default());
+    target.replace = true;
+    Copier::new(&mut source, target).copy_all(Some(share.keys))?;
+    target.tally = None;
+    target.replace = false;
+    let mut trial = std::mem::replace(&mut target.report, report);
+    *trial.under(&trial.only_at_target()) = Named::default();
+    if trial.is_complete() {
+        return Ok(());
+    }
+    trial.print_left_out()?;
+    Err("the store wouldn't take all of its keys".into())
+}
+
 /// Deletes the keys of the selected database. A `FLUSHDB` that waits at a frozen server must not
 /// take effect after the copy. So it has a session, or it goes to only one server.
 fn clear(target: &mut Target) -> Result<(), String> {
@@ -142,7 +175,7 @@ fn clear(target: &mut Target) -> Result<(), String> {
         let wait = std::mem::take(&mut target.link.wait);
         let reply = target.link.ask(flush);
         target.link.wait = wait;
-        reply?
+        reply.map_err(|why| format!("{why}. That server may still flush: restart it first"))?
     } else {
         target.run_once(&flush)?
     };

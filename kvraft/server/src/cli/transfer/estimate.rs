@@ -10,7 +10,7 @@ use super::tally::Tally;
 use super::target::Target;
 use super::{Direction, Options};
 use crate::admin;
-use crate::client::{Servers, has_groups, number};
+use crate::client::{Servers, has_groups, number, part};
 use crate::output::{print_line, warn};
 use kvraft::slots::BySlot;
 use kvraft_server::serve::words;
@@ -97,7 +97,8 @@ pub fn check(
         return Ok(());
     }
     let groups = Groups::ask(target, options);
-    if estimate == Estimate::First && groups.have_ample_room(source) {
+    let has_limits = target.info.values().any(|it| it.contains(",policy="));
+    if estimate == Estimate::First && !has_limits && groups.have_ample_room(source) {
         return Ok(());
     }
     target.tally = Some(Tally::new(groups.owners));
@@ -111,6 +112,12 @@ pub fn check(
         }
     }
     let mut problems = Vec::new();
+    for (number, growth) in &tally.by_database {
+        let used = part(&target.info, &format!("database{number}"), "bytes").unwrap_or(0);
+        if growth.peak > 0 {
+            problems.extend(target.check_limit(*number, used + growth.peak).err());
+        }
+    }
     for (number, room) in &groups.rooms {
         let name = if *number == 0 { "the cluster".into() } else { format!("group {number}") };
         let needed = tally.by_group.get(number).map_or(0, |it| it.peak);
@@ -138,6 +145,21 @@ pub fn check(
         }
     }
     if problems.is_empty() { Ok(()) } else { Err(problems.join("\n")) }
+}
+
+impl Target {
+    /// Fails if a database of this size would refuse writes, or evict keys.
+    pub fn check_limit(&self, database: u32, bytes: u64) -> Result<(), String> {
+        let is_split = database == 0 && self.info.get("database_0").is_some_and(|it| it == "split");
+        match part(&self.info, &format!("database{database}"), "limit") {
+            Some(limit) if bytes > limit && !is_split => Err(format!(
+                "database {database} would have {}: raise its --database-limit from {}",
+                show(bytes),
+                show(limit)
+            )),
+            _ => Ok(()),
+        }
+    }
 }
 
 fn show(bytes: u64) -> String {

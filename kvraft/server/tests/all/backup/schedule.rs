@@ -136,9 +136,9 @@ fn a_series_keeps_the_last_backup_from_before_a_flush() {
     machine.client(1).expect(&[("SETRANGE a 100000 x", "100001")]);
     succeeds(&backup, "");
     machine.client(1).expect(&[("FLUSHDB", "OK")]);
-    for _ in 0..2 {
-        succeeds(&backup, "kept, because the next backup has shrunk");
-    }
+    succeeds(&backup, "kept, because the next backup has shrunk");
+    machine.client(1).expect(&[("SETRANGE b 100000 x", "100001"), ("SET c 1", "OK")]);
+    succeeds(&backup, "");
     let names = names_in(&folder);
     assert_eq!(names.len(), 2);
     succeeds(&format!("verify {folder}/{}", names[0]), "with 1 key");

@@ -30,6 +30,9 @@ fn each_command_refuses_the_addresses_of_two_clusters() {
     let error = replicated::Admin::new([&one, &other]).members().unwrap_err();
     assert!(error.to_string().contains("is of another cluster"), "{error}");
     fails(&format!("backup {file} {free},{},{other}", machine.address(4)), "may be of another");
+    let mostly_silent =
+        [free.clone(), machine.address(4), format!("localhost:{}", machine.port(2))];
+    fails(&format!("backup {file} {}", mostly_silent.join(",")), "may be of another");
     assert!(!machine.client(2).ask("INFO disk").contains("backup_age"));
     succeeds(&format!("backup {file} {free},{other}"), "");
 }

@@ -65,3 +65,12 @@ fn each_group_needs_room_for_its_own_keys() {
         succeeds(&format!("{line} --database 0 --replace"), "keys copied: 120\n");
     }
 }
+
+#[test]
+fn an_import_that_would_evict_its_own_keys_is_refused() {
+    let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
+    let _server = KillOnDrop(machine.start_alone(1, &["--database-limit=0=50KB:allkeys-lru"]));
+    repeat(&mut redis, 100, "'SET', i, string.rep('x', 1000)");
+    let line = format!("import {} --cluster {}", machine.address(REDIS), machine.address(1));
+    fails(&line, "raise its --database-limit");
+}
