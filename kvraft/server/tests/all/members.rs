@@ -201,6 +201,10 @@ fn a_group_with_a_dead_machine_takes_another_group_and_keeps_its_addresses() {
     settle(&machine, 1);
     settle(&machine, 4);
     succeeds(&format!("join {} --store {}", machine.address(4), machine.peers()), "");
+    // The address of the other group would leave open which cluster is meant.
+    let only_own = |line: String| line.replace(&format!(",{}", machine.address(4)), "");
+    let add = |machine, number, more| only_own(add(machine, number, more));
+    let cluster = |machine| only_own(cluster(machine));
     fails(&add(&machine, 5, " --replaces 3"), "a group keeps its addresses");
     fails(&format!("remove 3 {}", cluster(&machine)), "a group keeps its addresses");
     fs::remove_dir_all(machine.path(3)).unwrap();

@@ -79,12 +79,12 @@ fn split_and_whole_databases_come_back_into_groups() {
 #[test]
 fn the_limits_of_the_target_are_checked_before_anything_is_deleted() {
     let (machine, _, server) = start_new(&[]);
-    let push = "EVAL \"return redis.call('RPUSH', 'list', string.rep('x', 3000000))\" 0";
+    let push = "EVAL \"return redis.call('RPUSH', 'list', string.rep('x', 9000000))\" 0";
     machine.client(1).expect(&[(push, "1")]);
     let restore = back_up(&machine);
     stop(server);
     let _server =
-        KillOnDrop(machine.start_alone(1, &["--max-value=2MiB", "--database-limit=1=1MB"]));
+        KillOnDrop(machine.start_alone(1, &["--max-value=8MiB", "--database-limit=1=1MB"]));
     crate::groups::expect_soon(machine.port(1), "SET later 1", "OK");
     fails(&format!("{restore} 0 --replace"), "Nothing has changed");
     fails(&format!("{restore} 0 --into 1"), "raise its --database-limit");

@@ -85,8 +85,6 @@ impl Share {
             format!("can't write {}: {error}. TMPDIR can name another directory", file.display())
         };
         save(state, &file).map_err(failed)?;
-        kvraft_server::restore(&file, &file.with_file_name("data"), Store::default())?;
-        fs::remove_file(&file).map_err(failed)?;
         Ok(share)
     }
 
@@ -94,6 +92,11 @@ impl Share {
     pub fn serve(&self) -> Result<(Running<Store>, Address), String> {
         let path = |name| self.spool.file().with_file_name(name);
         let failed = |why: String| format!("can't start a temporary server for the backup: {why}");
+        // A data directory is bound to the address of its first server.
+        if path("data").exists() {
+            fs::remove_dir_all(path("data")).map_err(|it| failed(it.to_string()))?;
+        }
+        kvraft_server::restore(&self.spool.file(), &path("data"), Store::default())?;
         let mut random = [0; 16];
         getrandom::fill(&mut random).map_err(|it| failed(it.to_string()))?;
         let password = u128::from_le_bytes(random).to_string();
