@@ -60,6 +60,9 @@ pub struct Client {
     pub unsent: usize,
     pub activity: Activity,
     pub is_killed: bool,
+    /// Whether its login waits, because many others from its address have failed. The client
+    /// may still be logged in from before.
+    pub is_login_delayed: bool,
 }
 
 impl Client {

@@ -71,9 +71,6 @@ pub struct Connection {
     pub(crate) user: Option<Arc<User>>,
     /// What that user may do in the selected database.
     pub(crate) right: Right,
-    /// Whether its login waits, because many others from its address have failed. The client
-    /// may still be logged in from before.
-    pub(crate) is_login_delayed: bool,
     pub(crate) database: u8,
     /// The database of a `SELECT` that waits for the leader. It is alone in its batch.
     pub(crate) selecting: Option<u8>,
@@ -127,7 +124,6 @@ impl Connection {
             pause: None,
             user: None,
             right: Right::None,
-            is_login_delayed: false,
             database: 0,
             selecting: None,
             is_closing: false,

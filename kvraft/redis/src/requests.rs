@@ -80,7 +80,9 @@ impl Connection {
                 return;
             }
             parser.consume();
-            if self.engine.as_ref().is_some_and(|it| it.take_must_yield()) {
+            let must_yield = self.engine.as_ref().is_some_and(|it| it.take_must_yield());
+            // The Sentinel port limits the input of a turn itself.
+            if must_yield && !self.is_at_sentinel_port {
                 self.pause = Some(Pause::Yielding);
             }
             // An answer that is known already must wait for those of the earlier commands.
@@ -370,7 +372,7 @@ impl Protocol<Store> for Connection {
         let max_command = self.shared.max_command();
         let is_crowded = self.shared.is_crowded();
         // The server keeps reading, to drop the login of a client that leaves.
-        if self.is_login_delayed && unread >= MAX_INPUT_AT_LOGIN {
+        if unread >= MAX_INPUT_AT_LOGIN && self.client().is_login_delayed {
             return false;
         }
         if self.batch.is_waiting() && (is_crowded || unread >= MAX_INPUT) {

@@ -427,6 +427,7 @@ class Alerts:
             (None, {"kvraft_pending_changes": "0 1+0x9 0+0x9"}),
             ("Stopped", {"kvraft_stopped": "0+0x5 1+0x14"}),
             ("Differs", {"kvraft_differing_servers": "0+0x5 1+0x14"}),
+            ("TooManyClients", {"kvraft_connected_clients": f"{figures[0]['kvraft_maxclients']}+0x20"}),
             ("Rejoining", {"kvraft_rejoining": "0+0x5 1+0x14"}),
             ("LeaderChanges", {"kvraft_leader_changes_total": "1+1x20"}),
             (None, {"kvraft_leader_changes_total": "1+0x5 2 3 4+0x12", "kvraft_leader_id": "1+0x5 0 2+0x13"}),

@@ -8,6 +8,7 @@ mod syncs;
 mod thaw;
 
 pub use busy::send_pulses;
+pub use clients::{allow_plain_clients, name_unsent_limit};
 
 use crate::clients::{Clients, Frontend, Phase, Ports, Work};
 use crate::cluster::{self, Cluster, Identity};
@@ -400,8 +401,6 @@ where
         }
     }
 
-    // ---- steps -------------------------------------------------------------------------------
-
     /// Lets the process handle everything that has arrived, and then its timer if that is still
     /// due. After a slow sync, there may be unread heartbeats, which postpone the timer.
     fn take_steps(&mut self, mut now: Instant) -> Result<(), Error> {
@@ -489,16 +488,6 @@ where
 /// Returns whether the data directory of a node has neither entries nor a snapshot.
 pub fn has_no_data(node: &Node) -> bool {
     is_empty(&node.journal)
-}
-
-/// Sets how the log names the limit of [`Node::limit_unsent`].
-pub fn name_unsent_limit(node: &mut Node, name: &'static str) {
-    node.clients.max_unsent_name = name;
-}
-
-/// Lets clients connect without TLS, at the same port as those with TLS.
-pub fn allow_plain_clients(node: &mut Node) {
-    node.clients.is_tls_optional = true;
 }
 
 fn token(kind: usize, number: usize) -> Token {

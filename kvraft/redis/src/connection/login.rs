@@ -1,11 +1,10 @@
 //! Login, and the choice of the protocol.
 
 use super::Connection;
-use crate::entry::Entry;
 use crate::failed_logins::Guess;
 use crate::users::{Right, User};
+use replicated::host::REDIS_VERSION;
 use replicated::host::inspector::{Login, WRONG_PASSWORD, parse_auth};
-use replicated::host::{Admission, REDIS_VERSION};
 use replicated::resp::{Arguments, parse_integer};
 use std::sync::Arc;
 
@@ -16,25 +15,7 @@ const NO_LOGIN_IN_HELLO: &str = "NOAUTH HELLO must be called with the client alr
     authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to \
     authenticate the client and select the RESP protocol version at the same time";
 
-/// What an admin may send to a server with too many clients, beside the commands only for admins.
-/// Without users, every client is an admin. So none of these reads or writes a key.
-const FOR_OPERATORS: [&str; 8] =
-    ["client", "command", "config", "dbsize", "info", "quit", "script", "select"];
-
 impl Connection {
-    /// Returns whether a connection beyond the limit on clients may send a command.
-    #[cold]
-    pub(crate) fn admit_surplus(&mut self, entry: Option<&Entry>) -> bool {
-        if entry.is_some_and(|it| it.begins_links || it.name == "hello") {
-            return true;
-        }
-        let is_for_operators =
-            |it: &Entry| it.right == Right::Admin || FOR_OPERATORS.contains(&it.name);
-        let is_operator = self.right == Right::Admin && entry.is_some_and(is_for_operators);
-        self.admission = if is_operator { Admission::Operator } else { Admission::Surplus };
-        is_operator
-    }
-
     pub(crate) fn set_user(&mut self, user: Option<Arc<User>>) {
         self.right = user.as_ref().map_or(Right::None, |user| user.right_in(self.database));
         self.client().user = user.as_ref().map(|user| user.name.clone()).unwrap_or_default();
@@ -95,7 +76,7 @@ impl Connection {
             self.writer.error(TOO_MANY_FAILURES);
             return true;
         }
-        self.is_login_delayed = until.is_some();
+        self.client().is_login_delayed = until.is_some();
         let Some(until) = until else { return false };
         self.shared.failed_logins.borrow_mut().wait(number, until);
         self.defer();

@@ -10,6 +10,7 @@ use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
 use kvraft::store::internal::calls::Call;
+use replicated::host::Admission;
 use replicated::host::inspector::NO_LOGIN;
 use replicated::resp::Arguments;
 use std::sync::LazyLock;
@@ -28,7 +29,25 @@ fn without_flushes(name: &[u8]) -> Entry {
     table::find(name).expect("the table has scripts").prepare(prepare)
 }
 
+/// What an admin may send to a server with too many clients, beside the commands only for admins.
+/// Without users, every client is an admin. So none of these reads or writes a key.
+const FOR_OPERATORS: [&str; 8] =
+    ["client", "command", "config", "dbsize", "info", "quit", "script", "select"];
+
 impl Connection {
+    /// Returns whether a connection beyond the limit on clients may send a command.
+    #[cold]
+    pub(super) fn admit_surplus(&mut self, entry: Option<&Entry>) -> bool {
+        if entry.is_some_and(|it| it.begins_links || it.name == "hello") {
+            return true;
+        }
+        let is_for_operators =
+            |it: &Entry| it.right == Right::Admin || FOR_OPERATORS.contains(&it.name);
+        let is_operator = self.right == Right::Admin && entry.is_some_and(is_for_operators);
+        self.admission = if is_operator { Admission::Operator } else { Admission::Surplus };
+        is_operator
+    }
+
     /// Logs an accepted command if it is a flush. It may take effect without an answer, so this
     /// doesn't wait for one.
     #[cold]

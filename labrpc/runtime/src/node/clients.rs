@@ -1,7 +1,7 @@
 //! How a node accepts clients.
 
 use super::servers::LOG;
-use super::{Running, token};
+use super::{Node, Running, token};
 use crate::clients::{Admission, Frontend, Place};
 use crate::logging::warn;
 use crate::options::Options;
@@ -77,4 +77,14 @@ pub(super) fn register(
 ) -> io::Result<Stream> {
     let tls = options.certificates.as_ref().map(Certificates::accept_client).transpose()?;
     Stream::register(socket, tls, poll.registry(), token(2, client))
+}
+
+/// Sets how the log names the limit of [`Node::limit_unsent`].
+pub fn name_unsent_limit(node: &mut Node, name: &'static str) {
+    node.clients.max_unsent_name = name;
+}
+
+/// Lets clients connect without TLS, at the same port as those with TLS.
+pub fn allow_plain_clients(node: &mut Node) {
+    node.clients.is_tls_optional = true;
 }

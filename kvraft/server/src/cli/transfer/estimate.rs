@@ -10,7 +10,7 @@ use super::tally::Tally;
 use super::target::Target;
 use super::{Direction, Options};
 use crate::admin;
-use crate::client::{Servers, has_groups, number, part};
+use crate::client::{Info, Servers, has_groups, number, part};
 use crate::output::{print_line, warn};
 use kvraft::slots::BySlot;
 use kvraft_server::serve::words;
@@ -35,6 +35,8 @@ pub enum Estimate {
 struct Room {
     used: u64,
     limit: u64,
+    /// Of the server that has applied the most.
+    info: Info,
 }
 
 impl Room {
@@ -45,7 +47,8 @@ impl Room {
         let latest = infos().max_by_key(|it| number(it, "applied_index"));
         let used = latest.and_then(|it| number(it, "data_bytes"));
         let limit = infos().filter_map(|it| number(it, "max_data_bytes")).min();
-        used.zip(limit).map(|(used, limit)| Self { used, limit }).ok_or(silence)
+        let info = latest.cloned().unwrap_or_default();
+        used.zip(limit).map(|(used, limit)| Self { used, limit, info }).ok_or(silence)
     }
 
     fn free(&self) -> u64 {
@@ -113,7 +116,9 @@ pub fn check(
     }
     let mut problems = Vec::new();
     for (number, growth) in &tally.by_database {
-        let used = part(&target.info, &format!("database{number}"), "bytes").unwrap_or(0);
+        let infos = groups.rooms.values().flatten().map(|it| &it.info).chain([&target.info]);
+        let field = format!("database{number}");
+        let used = infos.filter_map(|it| part(it, &field, "bytes")).max().unwrap_or(0);
         if growth.peak > 0 {
             problems.extend(target.check_limit(*number, used + growth.peak).err());
         }
