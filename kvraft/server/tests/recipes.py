@@ -413,8 +413,9 @@ class Alerts:
         self.add(name, figures, changes, fires=("NoQuorum", "Lagging", "UnansweredRequests"))
 
     def add_imitations(self, figures):
-        # Only the servers of a `Machine` have this metric.
-        expect(self.names - {it.split("{")[0] for it in figures[0]}, {"kvraft_differing_servers"})
+        # Only the servers of a `Machine` have the first metric, and only one that catches up has the second.
+        absent = {"kvraft_differing_servers", "kvraft_catch_up_entries"}
+        expect(self.names - {it.split("{")[0] for it in figures[0]}, absent)
         limit = int(figures[0]["kvraft_max_data_bytes"])
         slow = {it: f"{value}+9x20" for it, value in figures[0].items() if re.search(r'le="[+1-9]', it)}
         for alert, values in (
