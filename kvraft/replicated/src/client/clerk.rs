@@ -38,22 +38,26 @@ impl Clerk {
 
     /// Returns the value of a key, or `None` if it has none. The read is linearizable.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Pending<Option<Vec<u8>>, Error> {
-        self.0.call(Request::new(Effect::Read, &[b"GET", key.as_ref()]), |reply| match reply {
-            Value::Bytes(value) => Ok(Some(value)),
-            Value::Null => Ok(None),
-            _ => Err("it isn't a string".into()),
+        self.0.call(Request::new(Effect::Read, &[b"GET".as_slice(), key.as_ref()]), |reply| {
+            match reply {
+                Value::Bytes(value) => Ok(Some(value)),
+                Value::Null => Ok(None),
+                _ => Err("it isn't a string".into()),
+            }
         })
     }
 
     /// Sets the value of a key.
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Pending<(), Error> {
-        let request = Request::new(Effect::Write, &[b"SET", key.as_ref(), value.as_ref()]);
+        let request =
+            Request::new(Effect::Write, &[b"SET".as_slice(), key.as_ref(), value.as_ref()]);
         self.0.call(request, |_| Ok(()))
     }
 
     /// Appends to the value of a key, or sets it if it has none. Returns the new length in bytes.
     pub fn append(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Pending<u64, Error> {
-        let request = Request::new(Effect::Write, &[b"APPEND", key.as_ref(), value.as_ref()]);
+        let request =
+            Request::new(Effect::Write, &[b"APPEND".as_slice(), key.as_ref(), value.as_ref()]);
         self.0.call(request, |reply| match reply {
             Value::Integer(length @ 0..) => Ok(length.unsigned_abs()),
             _ => Err("it isn't a length".into()),
