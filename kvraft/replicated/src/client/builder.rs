@@ -59,8 +59,8 @@ impl<C> Builder<C> {
         self
     }
 
-    /// Uses only the cluster whose `INFO` and metrics show this `cluster_id`. By default, the client
-    /// takes the cluster of most of the addresses that answer while it connects.
+    /// Uses only the cluster whose `INFO` and metrics show this `cluster_id`. By default, the
+    /// client takes the cluster of most of the addresses that answer while it connects.
     pub fn cluster_id(mut self, id: u64) -> Self {
         self.settings.cluster = Some(id);
         self

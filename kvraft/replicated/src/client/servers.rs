@@ -159,7 +159,8 @@ impl Servers {
         self.all.iter().filter_map(Server::report)
     }
 
-    /// Takes what has arrived. Afterwards, all reports are from the client's cluster, if it has one.
+    /// Takes what has arrived. Afterwards, all reports are from the client's cluster, if it has
+    /// one.
     pub fn take_reports(&mut self, sockets: &mut dyn Sockets, now: Instant) {
         let mut has_news = false;
         for server in &mut self.all {
@@ -234,7 +235,8 @@ impl Servers {
         self.add(&members);
     }
 
-    /// Asks each server whose last report is older than `interval`, or was requested before `since`.
+    /// Asks each server whose last report is older than `interval`, or was requested before
+    /// `since`.
     pub fn ask(
         &mut self,
         (interval, since): (Duration, Instant),

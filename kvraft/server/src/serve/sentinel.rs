@@ -31,8 +31,8 @@ pub struct FailoverOptions {
     max_sentinel_clients: usize,
     /// Disconnect clients while this server is cut off, so that they try another one.
     ///
-    /// Use this if one DNS name or Kubernetes Service stands for all servers. With Sentinel, servers
-    /// do it anyway.
+    /// Use this if one DNS name or Kubernetes Service stands for all servers. With Sentinel,
+    /// servers do it anyway.
     #[arg(long)]
     disconnect_when_cut_off: bool,
 }

@@ -121,7 +121,8 @@ fn the_files_of_redis_are_named() {
     }
 }
 
-/// Directly after an election, a leader doesn't know yet that the last acknowledged write is committed.
+/// Directly after an election, a leader doesn't know yet that the last acknowledged write is
+/// committed.
 #[test]
 fn a_backup_waits_until_a_new_leader_knows_all_writes() {
     let (address, new_leader) = play_new_leader(0);
