@@ -196,7 +196,8 @@ impl Serve {
     /// // For more options, write them as on the command line:
     /// let args = ["", "--id", "1", "--peers", &peers.join(","), "--data", "data/1", "--max-clients", "9"];
     /// let with_limit = Serve::try_parse_from(args)?;
-    /// # assert_eq!(format!("{first:?}").replace("10000", "9"), format!("{with_limit:?}"));
+    /// # let expected = format!("{first:?}").replace("max_clients: 10000", "max_clients: 9");
+    /// # assert_eq!(format!("{with_limit:?}"), expected);
     /// # Ok::<_, clap::Error>(())
     /// ```
     pub fn new(number: usize, peers: &[&str], data: impl Into<PathBuf>) -> Self {
