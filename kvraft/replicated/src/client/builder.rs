@@ -4,14 +4,12 @@ use super::driver::Driver;
 use super::error::{Error, ErrorKind};
 use super::protocol::{Service, Settings};
 use crate::host::host_and_port;
+use crate::replica::builder::MAX_TIMEOUT;
 use runtime::internal::Poller;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// A longer timeout means "never", and would overflow the clock.
-const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// The options of a [`Clerk`](super::Clerk::builder) or a [`Client`](super::Client::builder).
 ///

@@ -1,4 +1,4 @@
-//! The core of a client: gives calls to the best server, and takes them back when it fails.
+//! The core of a client: gives calls to the best server, and repeats them when it fails.
 
 use super::calls::{Calls, OnResult};
 use super::connection::{Connection, Event};
@@ -129,7 +129,7 @@ impl Caller {
         Error::new(ErrorKind::Unavailable, message)
     }
 
-    /// Handles all news. It opens no link, because a link that has ended may pass its number on.
+    /// Handles all news. It opens no link, because a new link can get an ended link's number.
     fn receive(&mut self, sockets: &mut dyn Sockets, now: Instant) {
         let mut touched = Vec::new();
         sockets.read(now, &mut |link, news| {
@@ -158,7 +158,7 @@ impl Caller {
                 Event::Reply { tag, value: Value::Error(text) } => {
                     let mut verdict = Verdict::of(&text);
                     // Only the first copy gets a reply that is too long to remember.
-                    if verdict == Verdict::Forgotten && self.has_hopeful_copy(tag, now) {
+                    if verdict == Verdict::Forgotten && self.has_pending_copy(tag, now) {
                         verdict = Verdict::NoAnswer;
                     }
                     self.calls.on_error(tag, verdict, &text, now);
@@ -199,7 +199,7 @@ impl Caller {
     }
 
     /// Returns whether a copy of a call can still get its reply.
-    fn has_hopeful_copy(&self, tag: u64, now: Instant) -> bool {
+    fn has_pending_copy(&self, tag: u64, now: Instant) -> bool {
         let mut holders = self.connections.values().filter(|it| it.calls.contains(&tag));
         holders.any(|it| now < it.active_at + self.silence_limit())
     }
