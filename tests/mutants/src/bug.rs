@@ -39,13 +39,13 @@ pub struct Bug {
     /// Whether the bug is in code that only a store with groups runs.
     pub only_groups: bool,
     /// The files that the patch changes.
-    files: Vec<String>,
+    pub files: Vec<String>,
     /// The only system whose random cases reach the bug, if its file names one.
     pub fuzz: Option<fuzz::Subject>,
 }
 
 /// A `#[test]` that is known to catch a bug.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct DirectedTest {
     /// The package that contains the test.
     pub package: String,

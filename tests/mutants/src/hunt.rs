@@ -9,6 +9,7 @@ use scenarios::catalogue::Catalogue;
 use scenarios::fuzz::{self, System};
 use scenarios::suites::kvsrv;
 use scenarios::suites::part_server::groups;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
@@ -104,19 +105,21 @@ const MAX_NOTES: usize = 3;
 impl Hunt {
     /// Checks that the tests which the bugs name pass without them.
     pub fn check_tests(&self, bugs: &[Bug], tree: &Tree) -> Result<(), AnyError> {
-        let mut passed = Vec::new();
-        for (bug, test) in bugs.iter().flat_map(|bug| bug.tests.iter().map(move |test| (bug, test)))
-        {
-            if self.scenarios && !passed.contains(&test) && !tree.passes(test, self.limits())? {
-                return Err(format!(
-                    "the test {} already fails without the bug {}, so it can't detect the bug",
-                    test.name, bug.id
-                )
-                .into());
-            }
-            passed.push(test);
+        if !self.scenarios {
+            return Ok(());
         }
-        Ok(())
+        let mut failed = Vec::new();
+        for test in bugs.iter().flat_map(|bug| &bug.tests).collect::<BTreeSet<_>>() {
+            match tree.run_test(test)? {
+                PackageTests::Pass => {}
+                PackageTests::Fail(name) => failed.push(name),
+                PackageTests::NotBuilt(errors) => return Err(errors.into()),
+            }
+        }
+        if failed.is_empty() {
+            return Ok(());
+        }
+        Err(format!("these tests already fail without a bug: {}", failed.join(", ")).into())
     }
 
     /// Plants a bug, tries to catch it, and removes it.
@@ -162,9 +165,14 @@ impl Hunt {
                 return Ok(finding);
             }
         }
-        for test in &bug.tests {
-            if !tree.passes(test, self.limits())? {
-                finding.caught = Some(Catch::by_test(&test.name, true));
+        match run_directed_tests(bug, tree)? {
+            PackageTests::Pass => {}
+            PackageTests::Fail(name) => {
+                finding.caught = Some(Catch::by_test(&name, true));
+                return Ok(finding);
+            }
+            PackageTests::NotBuilt(errors) => {
+                finding.notes.push(format!("a directed test doesn't compile:\n{errors}"));
                 return Ok(finding);
             }
         }
@@ -185,12 +193,16 @@ impl Hunt {
             return Ok(Examined::default());
         }
         let run = |tests| tree.test_packages(&bug.tested_packages(), tests, TEST_LIMITS);
-        for test in &bug.tests {
-            if !tree.passes(test, self.limits())? {
-                let caught = Some(Catch::by_test(&test.name, true));
+        match run_directed_tests(bug, tree)? {
+            PackageTests::Pass => {}
+            PackageTests::Fail(name) => {
+                let caught = Some(Catch::by_test(&name, true));
                 let scenarios = Some(Finding { caught, ..Finding::default() });
                 let package_tests = self.package_tests.then(|| run(&[])).transpose()?;
                 return Ok(Examined { scenarios, package_tests, ..Examined::default() });
+            }
+            PackageTests::NotBuilt(errors) => {
+                return Ok(Examined { build_errors: Some(errors), ..Examined::default() });
             }
         }
         if bug.is_for_named_tests() && !self.package_tests {
@@ -242,6 +254,17 @@ impl Hunt {
         let cpu = Duration::from_secs(40.max(2 * self.seeds));
         Limits { cpu, real: 5 * cpu, memory: 4 << 30 }
     }
+}
+
+/// Runs the tests that the bug's file names with their packages, until one doesn't pass.
+fn run_directed_tests(bug: &Bug, tree: &Tree) -> Result<PackageTests, AnyError> {
+    for test in &bug.tests {
+        let result = tree.run_test(test)?;
+        if result != PackageTests::Pass {
+            return Ok(result);
+        }
+    }
+    Ok(PackageTests::Pass)
 }
 
 /// Returns the scenarios that reach the changed code, without those that the bug's file names.

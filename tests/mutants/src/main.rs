@@ -79,6 +79,11 @@ struct Arguments {
     /// cases. With --only, the row says "not run" for the other stage.
     #[arg(long, conflicts_with_all = ["seeds", "fuzz_time", "package_tests"])]
     update: bool,
+    /// With --update, skip the bugs whose rows are complete and as expected
+    ///
+    /// To renew all rows over several runs, first delete RESULTS.md.
+    #[arg(long, requires = "update")]
+    resume: bool,
     /// Write each result to FILE as soon as it is known: JSON, one line per bug
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -113,13 +118,27 @@ fn main() -> ExitCode {
 /// Tries to catch the bugs, and returns whether every bug was caught as expected.
 fn mutants(arguments: &Arguments) -> Result<bool, AnyError> {
     let all = bug::read_all()?;
-    let bugs = bug::select(all.clone(), &arguments.patterns)?;
+    let mut bugs = bug::select(all.clone(), &arguments.patterns)?;
     if arguments.list {
         report::list(&bugs);
         return Ok(true);
     }
     let path = bug::workspace().join("tests/mutants/RESULTS.md");
     let page = arguments.update.then(|| Page::open(path, all)).transpose()?;
+    if let Some(page) = &page
+        && arguments.resume
+    {
+        let selected = bugs.len();
+        bugs = page.unfinished(bugs)?;
+        eprintln!("{} of {selected} bugs are left.", bugs.len());
+        if bugs.is_empty() {
+            return Ok(true);
+        }
+    }
+    // A build also undoes the previous bug, which costs less if both are in the same file.
+    if page.is_some() {
+        bugs.sort_by(|a, b| a.files.cmp(&b.files));
+    }
     let fuzz_time = if arguments.update { page::FUZZ_TIME } else { arguments.fuzz_time };
     let cores = thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let jobs = arguments.jobs.map_or(cores, NonZeroUsize::get).min(bugs.len());

@@ -3,7 +3,7 @@
 use crate::AnyError;
 use crate::bug::Bug;
 use crate::hunt::Examined;
-use crate::report::{NOT_RUN, row, table_head};
+use crate::report::{NOT_BUILT, NOT_RUN, row, table_head};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -47,6 +47,13 @@ impl Page {
         fs::write(&temporary, self.render(&rows))
             .and_then(|()| fs::rename(&temporary, &self.path))
             .map_err(|error| format!("cannot write {}: {error}", self.path.display()).into())
+    }
+
+    /// Returns those of `bugs` whose rows are missing, incomplete, or not as their files expect.
+    pub fn unfinished(&self, mut bugs: Vec<Bug>) -> Result<Vec<Bug>, AnyError> {
+        let rows = self.read_rows()?;
+        bugs.retain(|bug| rows.get(&bug.name()).is_none_or(|row| !is_finished(bug, row)));
+        Ok(bugs)
     }
 
     /// Returns the rows by the names of their bugs.
@@ -117,6 +124,19 @@ fn cells(row: &str) -> Vec<&str> {
     row.split_terminator('|').skip(1).map(str::trim).collect()
 }
 
+fn is_finished(bug: &Bug, row: &str) -> bool {
+    let cells = cells(row);
+    if cells.contains(&NOT_RUN) || cells.contains(&NOT_BUILT) {
+        return false;
+    }
+    let (property, fuzz_property) = (cells[2], cells[5]);
+    if bug.equivalent.is_some() {
+        property.is_empty() && fuzz_property.is_empty()
+    } else {
+        is_expected(property)
+    }
+}
+
 /// Returns whether a cell names an expected property. Others are in parentheses.
 fn is_expected(property: &str) -> bool {
     !property.is_empty() && !property.starts_with('(')
@@ -178,7 +198,7 @@ mod tests {
         for (examined, expected) in [
             (Examined { fuzz: None, ..caught("new", true) }, ["new, seed 1", NOT_RUN]),
             (Examined { scenarios: None, ..caught("new", true) }, [NOT_RUN, "new, seed 1"]),
-            (broken, ["doesn't compile", NOT_RUN]),
+            (broken, [NOT_BUILT, NOT_RUN]),
         ] {
             update(&folder, &["a"], "a", &caught("old", true));
             let lines = update(&folder, &["a"], "a", &examined);
@@ -186,6 +206,22 @@ mod tests {
             assert_eq!([cells[1], cells[4]], expected);
             assert_eq!(lines[3], "Not run, or only in part: 1.");
         }
+    }
+
+    #[test]
+    fn a_run_resumes_with_the_bugs_that_lack_an_expected_result() {
+        let folder = tempdir().unwrap();
+        let all = ["caught", "by_luck", "in_part", "broken", "new"];
+        let broken = Examined { build_errors: Some(String::new()), ..Examined::default() };
+        update(&folder, &all, "caught", &caught("it", true));
+        update(&folder, &all, "by_luck", &caught("it", false));
+        update(&folder, &all, "in_part", &Examined { fuzz: None, ..caught("it", true) });
+        update(&folder, &all, "broken", &broken);
+
+        let bugs = all.map(bug).to_vec();
+        let page = Page::open(folder.path().join("RESULTS.md"), bugs.clone()).unwrap();
+        let left: Vec<_> = page.unfinished(bugs).unwrap().into_iter().map(|it| it.id).collect();
+        assert_eq!(left, all[1..]);
     }
 
     #[test]

@@ -13,6 +13,9 @@ use std::time::Duration;
 /// The cell of a stage that was left out.
 pub const NOT_RUN: &str = "not run";
 
+/// The cell of a bug whose patch is out of date.
+pub const NOT_BUILT: &str = "doesn't compile";
+
 /// Prints the bugs, what they break, and which failures are expected.
 pub fn list(bugs: &[Bug]) {
     let mut out = io::stdout().lock();
@@ -174,7 +177,7 @@ pub fn table_head(has_package_tests: bool) -> String {
 pub fn row(bug: &Bug, examined: &Examined) -> String {
     let scenarios = match &examined.scenarios {
         Some(finding) => cells(bug, finding),
-        None if examined.build_errors.is_some() => "doesn't compile | | ".to_string(),
+        None if examined.build_errors.is_some() => format!("{NOT_BUILT} | | "),
         None => format!("{NOT_RUN} | | "),
     };
     let fuzz = match &examined.fuzz {

@@ -110,25 +110,28 @@ impl Tree {
         Ok(built.map(|()| folder.join(format!("mutants{EXE_SUFFIX}"))))
     }
 
-    /// Returns whether a test passes.
-    pub fn passes(&self, test: &DirectedTest, limits: Limits) -> Result<bool, AnyError> {
+    /// Builds and runs one test.
+    pub fn run_test(&self, test: &DirectedTest) -> Result<PackageTests, AnyError> {
         let target =
             if test.target == "lib" { "--lib".into() } else { format!("--test={}", test.target) };
         let words = ["test", "--package", &test.package, &target];
         let output = self.cargo(&words).arg("--no-run").output()?;
         if !output.status.success() {
-            return Err(String::from_utf8_lossy(&output.stderr).into());
+            return Ok(PackageTests::NotBuilt(String::from_utf8_lossy(&output.stderr).into()));
         }
         let cargo = self.cargo(&words);
-        let mut command = limited(Path::new(cargo.get_program()), limits);
+        let mut command = limited(Path::new(cargo.get_program()), TEST_LIMITS);
         command.args(cargo.get_args()).current_dir(&self.root);
         command.args(["--", "--include-ignored", "--exact", &test.name]);
-        let said = communicate(command, &[], limits, 1 << 20, false)?;
+        let said = communicate(command, &[], TEST_LIMITS, 1 << 20, false)?;
         if !String::from_utf8_lossy(&said.stdout).contains("running 1 test\n") {
             let DirectedTest { package, target, name } = test;
             return Err(format!("{package}/tests/{target}.rs has no test `{name}`").into());
         }
-        Ok(said.end == End::Exited(0))
+        if said.end == End::Exited(0) {
+            return Ok(PackageTests::Pass);
+        }
+        Ok(PackageTests::Fail(test.name.clone()))
     }
 
     /// Runs these tests of the packages. Without any, runs all except the scenarios, including the
