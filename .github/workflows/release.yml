@@ -31,10 +31,10 @@ jobs:
         run: |
           docker run --rm --volume "$PWD:/source" --workdir /source rust:1-bookworm bash -ec '
             git config --global --add safe.directory /source
-            cargo build --release --locked --package kvraft-server --package lab
-            target/release/lab run 2a
-            kvraft/server/debian/build target/release
-            kvraft/server/deploy/image/pack target/release/kvraft program'
+            cargo build --profile dist --locked --package kvraft-server --package lab
+            target/dist/lab run 2a
+            kvraft/server/debian/build target/dist
+            kvraft/server/deploy/image/pack target/dist/kvraft program'
       - name: Build the image
         run: |
           docker build --file kvraft/server/deploy/image/Dockerfile --build-context program=program \
@@ -44,7 +44,7 @@ jobs:
         run: |
           version=${GITHUB_REF_NAME#v}
           mkdir files unpacked
-          cp target/release/*.deb files
+          cp target/dist/*.deb files
           dpkg-deb --extract files/*.deb unpacked
           tar --create --gzip --file "files/kvraft-$version-linux-$ARCHITECTURE.tar.gz" LICENSE-APACHE \
             --directory unpacked/usr/bin kvraft lab --directory ../share/doc/kvraft copyright

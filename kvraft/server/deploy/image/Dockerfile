@@ -10,8 +10,8 @@ ARG DEBIAN=debian:bookworm-slim
 FROM $RUST AS compile
 COPY . /source
 WORKDIR /source
-RUN CARGO_INCREMENTAL=0 cargo build --release --locked --package kvraft-server \
-    && kvraft/server/deploy/image/pack target/release/kvraft /program
+RUN cargo build --profile dist --locked --package kvraft-server \
+    && kvraft/server/deploy/image/pack target/dist/kvraft /program
 
 FROM scratch AS program
 COPY --from=compile /program/ /
