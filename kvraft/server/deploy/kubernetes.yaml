@@ -138,7 +138,7 @@ spec:
                     app.kubernetes.io/component: server
       containers:
         - name: kvraft
-          image: "kvraft:0.5.0"
+          image: "kvraft:0.6.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -255,7 +255,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: backups
-          image: "kvraft:0.5.0"
+          image: "kvraft:0.6.0"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -324,7 +324,7 @@ spec:
                       app.kubernetes.io/component: backups
           containers:
             - name: backup
-              image: "kvraft:0.5.0"
+              image: "kvraft:0.6.0"
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
