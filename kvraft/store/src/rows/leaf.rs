@@ -1,6 +1,7 @@
 //! Neighbouring rows in one allocation.
 
 use labgob::Bytes;
+use std::mem;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -29,6 +30,16 @@ pub struct Leaf(Arc<[u8]>);
 fn with_spare(length: usize) -> usize {
     let block = length + COUNTERS;
     block.next_multiple_of(block.next_power_of_two() / 8) - COUNTERS
+}
+
+/// Adds a number to offsets. It wraps around if their rows have moved towards the start.
+#[inline]
+fn shift(offsets: &mut [[u8; OFFSET]], by: u16) {
+    if by != 0 {
+        for offset in offsets {
+            *offset = u16::from_le_bytes(*offset).wrapping_add(by).to_le_bytes();
+        }
+    }
 }
 
 impl Leaf {
@@ -111,37 +122,63 @@ impl Leaf {
     /// large.
     #[inline]
     pub fn splice(&mut self, old: Range<usize>, new: &[Bytes]) -> bool {
-        let (before, after) =
-            (self.start(0)..self.start(old.start), self.start(old.end)..self.end());
-        let len = self.len() - old.len() + new.len();
+        // Three parts stay: the offsets of the earlier rows, the later offsets together with the
+        // earlier rows, and the later rows.
+        let front = 0..OFFSET * (1 + old.start);
+        let middle = OFFSET * (1 + old.end)..self.start(old.start);
+        let back = self.start(old.end)..self.end();
         let added: usize = new.iter().map(|row| row.len()).sum();
-        if len == 0 || OFFSET * len + before.len() + added + after.len() > MAX_LEAF {
+        let middle_to = front.end + OFFSET * new.len();
+        let back_to = middle_to + middle.len() + added;
+        let end = back_to + back.len();
+        let len = self.len() - old.len() + new.len();
+        if len == 0 || end > OFFSET + MAX_LEAF {
             return false;
         }
-        let (mut bytes, mut end, mut count) = ([0; OFFSET + MAX_LEAF], OFFSET * (1 + len), 1);
-        // `offsets` count from `base` bytes before the rows.
-        let mut append = |offsets: &[u8], base: usize, rows: &[u8]| {
-            let shift = end.wrapping_sub(base) as u16;
-            let targets = &mut bytes.as_chunks_mut().0[count..];
-            for (target, offset) in targets.iter_mut().zip(offsets.as_chunks().0) {
-                *target = u16::from_le_bytes(*offset).wrapping_add(shift).to_le_bytes();
-            }
-            bytes[end..end + rows.len()].copy_from_slice(rows);
-            (end, count) = (end + rows.len(), count + offsets.len() / OFFSET);
+        let earlier_shift = middle_to.wrapping_sub(middle.start) as u16;
+        let later_shift = back_to.wrapping_sub(back.start) as u16;
+        // A part must not be overwritten before it has moved.
+        let moves = if middle_to > middle.start {
+            [(front, 0), (back, back_to), (middle, middle_to)]
+        } else {
+            [(front, 0), (middle, middle_to), (back, back_to)]
         };
-        append(&self.0[OFFSET..OFFSET * (1 + old.start)], before.start, &self.0[before]);
-        for row in new {
-            append(&[0; OFFSET], 0, row);
-        }
-        append(&self.0[OFFSET * (1 + old.end)..self.start(0)], after.start, &self.0[after]);
-        let bytes = &mut bytes[..with_spare(end)];
+        let bytes = self.rearrange(&moves, end);
+
         let spare = (bytes.len() - end) as u16;
-        bytes[..OFFSET].copy_from_slice(&spare.to_le_bytes());
-        match Arc::get_mut(&mut self.0) {
-            Some(own) if own.len() == bytes.len() => own.copy_from_slice(bytes),
-            _ => self.0 = bytes.into(),
+        let numbers = bytes.as_chunks_mut().0;
+        numbers[0] = spare.to_le_bytes();
+        let offsets = &mut numbers[1..=len];
+        shift(&mut offsets[..old.start], earlier_shift);
+        shift(&mut offsets[old.start + new.len()..], later_shift);
+        let mut start = back_to - added;
+        for (at, row) in new.iter().enumerate() {
+            bytes.as_chunks_mut().0[1 + old.start + at] = (start as u16).to_le_bytes();
+            bytes[start..start + row.len()].copy_from_slice(row);
+            start += row.len();
         }
         true
+    }
+
+    /// Moves ranges of bytes to new places, in an unshared allocation with room for `length` bytes.
+    #[inline]
+    fn rearrange(&mut self, moves: &[(Range<usize>, usize)], length: usize) -> &mut [u8] {
+        const ZEROS: &[u8] = &[0; OFFSET + MAX_LEAF];
+        if (length..=with_spare(length)).contains(&self.0.len()) {
+            let bytes = Arc::make_mut(&mut self.0);
+            for (from, to) in moves {
+                if from.start != *to {
+                    bytes.copy_within(from.clone(), *to);
+                }
+            }
+            return bytes;
+        }
+        let old = mem::replace(&mut self.0, ZEROS[..with_spare(length)].into());
+        let bytes = Arc::make_mut(&mut self.0);
+        for (from, to) in moves {
+            bytes[*to..to + from.len()].copy_from_slice(&old[from.clone()]);
+        }
+        bytes
     }
 
     /// Does what [`splice`](Self::splice) does, with any number of leaves. Rows at an end get new

@@ -14,7 +14,7 @@ const MAX_CHILDREN: usize = 16;
 
 impl Rows {
     /// Replaces some rows with others. Positions beyond the end mean the end.
-    // This package is built with little optimisation. With `inline`, drafts get a faster copy.
+    // The profile `release` hardly optimises this package. With `inline`, drafts get a faster copy.
     #[inline]
     pub(crate) fn splice(
         &mut self,
