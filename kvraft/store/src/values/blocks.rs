@@ -67,7 +67,7 @@ impl Blocks {
     /// `deadlines` have the change.
     pub fn update<V>(
         &mut self,
-        key: &[u8],
+        key: &Bytes,
         [old, new]: [Option<u64>; 2],
         map: &KeyMap<V>,
         deadlines: &Deadlines,
@@ -111,7 +111,7 @@ impl Blocks {
         after: Option<&'a [u8]>,
         now: u64,
     ) -> impl Iterator<Item = &'a Bytes> {
-        let first = after.map_or(0, |key| self.position(key));
+        let first = after.map_or(0, |key| self.position(&key.into()));
         let is_alive = move |at: &usize| self.0[*at].deadlines.keys().next_back() > Some(&now);
         let end = if (first..self.0.len()).any(|at| is_alive(&at)) { self.0.len() } else { first };
         let is_needed = move |at: &usize| *at == first || is_alive(at) || is_alive(&(at - 1));
@@ -131,8 +131,8 @@ impl Blocks {
     }
 
     /// Returns the block to which a key belongs.
-    fn position(&self, key: &[u8]) -> usize {
-        self.0.get(1..).map_or(0, |later| later.partition_point(|block| *block.start <= *key))
+    fn position(&self, key: &Bytes) -> usize {
+        self.0.get(1..).map_or(0, |later| later.partition_point(|block| block.start <= *key))
     }
 
     fn end(&self, at: usize) -> Bound<&[u8]> {

@@ -6,6 +6,7 @@
 //! counted by deadline.
 
 use super::blocks::NEVER;
+use super::key_map::KeyMap;
 use crate::Expires;
 use kvraft_rsm::{ClusterClock, Stamp};
 use labgob::Bytes;
@@ -19,12 +20,12 @@ use std::time::Duration;
 const MAX_SILENCE: Duration = Duration::from_secs(1);
 
 /// The deadlines of keys, in milliseconds of cluster time.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq)]
 pub(super) struct Deadlines {
     /// The clock runs only while there are deadlines. So a state without them doesn't depend on the
     /// time.
     pub clock: ClusterClock,
-    by_key: BTreeMap<Bytes, u64>,
+    by_key: KeyMap<u64>,
     by_time: BTreeSet<(u64, Bytes)>,
     /// The number of keys for each deadline that the clock hasn't reached.
     ahead: BTreeMap<u64, usize>,
@@ -54,7 +55,7 @@ impl Deadlines {
     }
 
     pub fn get(&self, key: &[u8]) -> Option<u64> {
-        self.by_key.get(key).copied()
+        if self.is_empty() { None } else { self.by_key.get(key).copied() }
     }
 
     pub fn is_expired(&self, key: &[u8]) -> bool {
@@ -141,7 +142,7 @@ impl Deadlines {
 
     /// Frees a little memory of deadlines that were [taken](Self::take).
     pub fn free_some(&mut self) {
-        self.by_key.pop_first();
+        self.by_key.pop_last();
         self.by_time.pop_first();
         self.ahead.pop_first();
     }

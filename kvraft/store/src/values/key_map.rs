@@ -8,6 +8,7 @@ use labgob::Bytes;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::{fmt, mem};
@@ -37,7 +38,21 @@ fn search<V, K: Ord + ?Sized>(leaf: &[(Bytes, V)], key: &K) -> Result<usize, usi
 where
     Bytes: Borrow<K>,
 {
-    leaf.binary_search_by(|(other, _)| other.borrow().cmp(key))
+    // Most leaves aren't in the processor's cache. A binary search would wait for one entry after
+    // the other. With fixed steps, the processor loads several at once.
+    let mut start = 0;
+    let mut end = leaf.len();
+    for step in [16, 4, 1] {
+        while start + step <= end {
+            let at = start + step - 1;
+            match leaf[at].0.borrow().cmp(key) {
+                Ordering::Less => start = at + 1,
+                Ordering::Equal => return Ok(at),
+                Ordering::Greater => end = at,
+            }
+        }
+    }
+    Err(start)
 }
 
 /// Returns the entries of a leaf that are within the bounds.
