@@ -225,8 +225,9 @@ impl<S: Service, R: Consensus> Server<S, R> {
     fn after_raft(&mut self, cx: &mut Cx<'_, S, R>) {
         let was_leader = self.leading_term.is_some();
         self.follow_list(cx.me, cx.now);
+        let mut cost = 0;
         loop {
-            self.apply_committed(cx);
+            cost = self.apply_committed(cx).max(cost);
             if self.has_stopped() {
                 return;
             }
@@ -243,7 +244,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
         let size = self.service.state_bytes().unwrap_or(0);
         self.parts.largest_state = self.parts.largest_state.max(size);
         self.plan_tick(cx.now);
-        self.maybe_announce(cx);
+        self.maybe_announce(cx, cost);
         self.send_all(cx, was_leader || self.leading_term.is_some());
     }
 

@@ -412,6 +412,10 @@ where
             now = self.state.clock.now();
             self.maybe_thaw(now)?;
         }
+        // The other servers can work while this one reads its clients and runs their commands.
+        if self.state.steps_during_sync() {
+            self.send_messages();
+        }
         // A node that stops answers what it has read, and nothing more.
         if !self.stopper.is_stopping() {
             let has_input = self.clients.has_unread();

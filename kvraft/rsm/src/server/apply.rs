@@ -20,16 +20,17 @@ const MAX_APPLIED: usize = 1 << 20;
 const MIN_COST: usize = 256;
 
 impl<S: Service, R: Consensus> Server<S, R> {
-    pub(super) fn apply_committed(&mut self, cx: &mut Cx<'_, S, R>) {
+    /// Returns the cost of what it has applied, in the unit of [`MAX_APPLIED`].
+    pub(super) fn apply_committed(&mut self, cx: &mut Cx<'_, S, R>) -> usize {
         let mut cost = 0;
         self.apply_at = None;
         while !self.parts.is_loading() {
             if cost >= MAX_APPLIED && R::SHOWS_SNAPSHOTS {
                 self.apply_at = Some(cx.now);
-                return;
+                break;
             }
             let disk: &dyn Persister = cx.disk;
-            let Some(applied) = self.raft.next_applied(disk) else { return };
+            let Some(applied) = self.raft.next_applied(disk) else { break };
             match applied {
                 Applied::Command { id: last, .. } | Applied::Snapshot { last, .. }
                     if self.parts.replaced.is_some_and(|replaced| last.index <= replaced.index) =>
@@ -42,7 +43,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
                     self.unapplied.bytes = self.unapplied.bytes.saturating_sub(command.len());
                     let (level, read) = self.entries.read(command);
                     if !self.use_level(cx, level, "an entry in the log") {
-                        return;
+                        break;
                     }
                     let Some((command, bytes)) = read else {
                         self.entries.last_piece = id.index;
@@ -73,9 +74,10 @@ impl<S: Service, R: Consensus> Server<S, R> {
                 }
             }
             if self.has_stopped() {
-                return;
+                break;
             }
         }
+        cost
     }
 
     /// Applies the command of an entry with this many bytes, and replies to its client.

@@ -6,12 +6,19 @@ use crate::{Answer, Once, Service};
 use raft::Consensus;
 use std::collections::BTreeSet;
 
+/// From this [cost](Server::apply_committed) on, entries take longer than two more messages do.
+const COSTLY: usize = 16 << 10;
+
 impl<S: Service, R: Consensus> Server<S, R> {
-    /// Tells the followers of a commit that their clients may wait for. That is needless while
-    /// writes wait, because their entries will carry the commit index.
+    /// Tells the followers of a commit that their clients may wait for.
+    ///
+    /// While writes wait, their entries will carry the commit index. But followers apply before
+    /// they acknowledge. So they hear of costly entries at once, and apply them during the
+    /// execution.
     #[inline]
-    pub(super) fn maybe_announce(&mut self, cx: &mut Cx<'_, S, R>) {
-        if !self.requests.has_barrier() && self.executions.take_announcement(self.applied) {
+    pub(super) fn maybe_announce(&mut self, cx: &mut Cx<'_, S, R>, applied_cost: usize) {
+        let is_useful = !self.requests.has_barrier() || applied_cost >= COSTLY;
+        if is_useful && self.executions.take_announcement(self.applied) {
             self.raft.announce_commit(&mut cx.nested(&mut self.outbox));
         }
     }

@@ -287,7 +287,7 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
 
     // ---- the rest of a turn ------------------------------------------------------------------
 
-    fn send_messages(&mut self) {
+    pub(super) fn send_messages(&mut self) {
         self.lost.extend(self.peers.flush(self.state.clock.now()));
     }
 
