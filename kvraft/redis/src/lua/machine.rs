@@ -4,8 +4,8 @@ use std::{cell::Cell, panic, rc::Rc};
 
 use labgob::Bytes;
 use mlua::{
-    Error, Function, HookTriggers, Lua, LuaOptions, RegistryKey, StdLib, Table, Value, VmState,
-    chunk::ChunkMode,
+    Error, Function, HookTriggers, Lua, LuaOptions, LuaString, RegistryKey, StdLib, Table, Value,
+    VmState, chunk::ChunkMode,
 };
 
 use super::{
@@ -46,6 +46,8 @@ pub(super) struct Machine {
     globals: Table,
     /// The read-only view of `globals`.
     environment: Table,
+    /// `KEYS` and `ARGV`, which each run sets.
+    input_names: [LuaString; 2],
     xpcall: Function,
     /// The handler for `xpcall`. It notes the line of an error while the stack still has it.
     note_line: Function,
@@ -84,7 +86,8 @@ impl Machine {
                 Err(fault) => Err(call.raise(Fault::Stop(as_stop(&fault)))),
             }
         })?;
-        Ok(Self { lua, lender, state, json, globals, environment, xpcall, note_line })
+        let input_names = [lua.create_string("KEYS")?, lua.create_string("ARGV")?];
+        Ok(Self { lua, lender, state, json, globals, environment, input_names, xpcall, note_line })
     }
 
     pub fn compile(&self, text: &[u8]) -> Result<RegistryKey, String> {
@@ -154,7 +157,7 @@ impl Machine {
 
     fn evaluate(&self, request: &Request, reply: &mut Vec<u8>) -> NativeResult {
         let call = NativeCall::new(&self.lua, &self.state);
-        for (name, words) in [("KEYS", request.keys), ("ARGV", request.arguments)] {
+        for (name, words) in self.input_names.iter().zip([request.keys, request.arguments]) {
             let list = self.lua.create_table_with_capacity(words.len(), 0)?;
             for (at, word) in words.iter().enumerate() {
                 list.raw_seti(at + 1, call.string(word)?)?;
@@ -165,8 +168,9 @@ impl Machine {
         self.lua.set_memory_limit(self.state.limits.max_heap.get())?;
         let result = self.xpcall.call((request.compiled, &self.note_line));
         self.lua.set_memory_limit(0)?;
-        self.globals.raw_set("KEYS", false)?;
-        self.globals.raw_set("ARGV", false)?;
+        for name in &self.input_names {
+            self.globals.raw_set(name, false)?;
+        }
 
         let (is_ok, value): (bool, Value) = result?;
         let mut writer = Writer::new(&call, request.is_resp3, reply);
