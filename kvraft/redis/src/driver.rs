@@ -6,6 +6,7 @@ mod failover;
 mod figures;
 mod leader_clock;
 mod memory;
+mod merging;
 mod polls;
 mod sentinel_port;
 

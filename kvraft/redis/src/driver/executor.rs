@@ -6,6 +6,7 @@
 //!
 //! An offer doesn't count as a call: it shares a unit with the plain commands around it.
 
+use super::merging::merge;
 use crate::draft::db::Db;
 use crate::draft::host::Host;
 use crate::draft::lookup::Runnable;
@@ -133,7 +134,8 @@ pub fn run_writes(
     let mut results = Vec::with_capacity(outcomes.len());
     for (outcome, request) in outcomes.into_iter().zip(&execution.writes) {
         let of_database = all_effects.get_mut(&outcome.database).into_iter().flatten();
-        let effects = of_database.take(outcome.effects).collect();
+        let mut effects = of_database.take(outcome.effects).collect();
+        merge(&mut effects);
         results.push(outcome.into_entry(effects, stamp, route_of(request)));
     }
     if let Some(mut request) = plain {
