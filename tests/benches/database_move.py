@@ -3,22 +3,18 @@
 
 The database has one long list that is pushed and popped, or many keys that expire. Before, during
 and after the move, prints the longest wait of a client of that database, and of a client of another
-database in each group. Fails after any error, and if the moved data is wrong.
-The servers' errors go to standard error. Needs Linux.
+database in each group. Fails after any error, and if the moved data is wrong. Needs Linux.
 """
 
 import argparse
-import os
 import random
 import re
 import subprocess
-import tempfile
 import threading
 import time
 from collections.abc import Callable
-from contextlib import ExitStack
 
-from sizes import HOST, Client, connect, encode
+from servers import Client, Cluster, addresses, encode, program
 
 ELEMENT_BYTES = 1000
 BATCH = 20
@@ -129,24 +125,16 @@ def run_phase(name: str, port: int, data: BusyList | ExpiringKeys, work: Callabl
 
 def measure(given: argparse.Namespace, data: BusyList | ExpiringKeys) -> None:
     port = given.port
-    groups = [",".join(f"{HOST}:{first + it}" for it in range(given.servers)) for first in (port, port + 3)]
+    sender, receiver = (Cluster(given.kvraft, it, ["--max-data=4GB"], given.servers) for it in (port, port + 3))
 
     def kvraft(*words: str) -> None:
-        command = [given.kvraft, *words, "--wait", "--store", groups[0]]
+        command = [given.kvraft, *words, "--wait", "--store", addresses(sender.ports)]
         result = subprocess.run(command, capture_output=True, text=True, check=False)
         if result.returncode != 0:
             raise SystemExit(result.stderr)
 
-    with ExitStack() as stack:
-        folder = stack.enter_context(tempfile.TemporaryDirectory())
-        for number in [3 * group + it for group in (0, 1) for it in range(given.servers)]:
-            options = [f"--id={number % 3 + 1}", f"--peers={groups[number // 3]}", f"--data={folder}/{number}"]
-            command = ["setpriv", "--pdeathsig", "KILL", given.kvraft, "serve", *options, "--max-data=4GB"]
-            server = stack.enter_context(subprocess.Popen(command, env={"RUST_LOG": "error", **os.environ}))
-            stack.callback(server.kill)
-        for first in (port, port + 3):
-            connect(first).ask("DEL", "ready")
-        kvraft("join", groups[1], "--whole")
+    with sender, receiver:
+        kvraft("join", addresses(receiver.ports), "--whole")
         client = select(port, MOVED)
         for _ in range(data.count // 1000):
             client.exchange(b"".join(data.add() for _ in range(1000)), 1000)
@@ -167,7 +155,7 @@ def measure(given: argparse.Namespace, data: BusyList | ExpiringKeys) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
-    add("kvraft", help="the program")
+    add("kvraft", type=program, help="the program")
     add("--megabytes", type=int, nargs="+", default=[100, 1000], metavar="N", help="the sizes (default: 100 1000)")
     add("--servers", type=int, choices=[1, 3], default=3, help="servers in each group (default: %(default)s)")
     add("--seconds", type=float, default=10, help="how long to measure before and after (default: %(default)s)")

@@ -8,21 +8,13 @@ election. Needs Linux.
 """
 
 import argparse
-import io
-import socket
-import subprocess
 import sys
-import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from pathlib import Path
 
-HOST = "127.0.0.1"
-MIB = 1 << 20
-Word = str | bytes | int
+from servers import DURABLE, MIB, SHIPPED, Client, Cluster, RedisServer, RefusedError, Servers, Word, encode, program
 
 # What BullMQ does for each completed job that it removes.
 REMOVE_JOBS = """
@@ -41,108 +33,10 @@ failure_callback_name stopped_callback_name worker_name origin description enque
 status""".split()
 
 
-class RefusedError(Exception):
-    """An error reply."""
-
-
-def encode(*words: Word) -> bytes:
-    parts = [b"*%d\r\n" % len(words)]
-    for word in words:
-        data = word if isinstance(word, bytes) else str(word).encode()
-        parts += [b"$%d\r\n" % len(data), data, b"\r\n"]
-    return b"".join(parts)
-
-
-class Client:
-    def __init__(self, port: int) -> None:
-        self.socket = socket.create_connection((HOST, port), timeout=300)
-        self.input = io.BufferedReader(socket.SocketIO(self.socket, "r"), MIB)
-
-    def reply(self) -> bytes:
-        """Returns a reply's text, or that of its last element."""
-        line = self.input.readline()
-        kind, text = line[:1], line[1:-2]
-        if kind in (b"-", b""):
-            raise RefusedError(text.decode() or "the connection is closed")
-        if kind == b"$" and int(text) >= 0:
-            return self.input.read(int(text) + 2)[:-2]
-        if kind == b"*":
-            for _ in range(int(text)):
-                text = self.reply()
-        return text
-
-    def exchange(self, commands: bytes, count: int) -> bytes:
-        """Sends commands, and returns the last of `count` replies."""
-        sender = threading.Thread(target=self.socket.sendall, args=(commands,), daemon=True)
-        sender.start()
-        try:
-            for _ in range(count - 1):
-                self.reply()
-            return self.reply()
-        finally:
-            # A refusal can come before the whole command is sent.
-            sender.join(10)
-
-    def ask(self, *words: Word) -> bytes:
-        return self.exchange(encode(*words), 1)
-
-    def figure(self, name: str) -> int:
-        lines = dict(it.split(":", 1) for it in self.ask("INFO").decode().split() if ":" in it)
-        return int(lines.get(name, 0))
-
-
-@dataclass
-class Store:
-    servers: list[subprocess.Popen[bytes]]
-    # The port of the measured client, and that of the other one. Both are followers of kvraft.
-    port: int
-    other_port: int
-
-    def peaks(self) -> str:
-        """Returns each server's peak memory in MB, and starts a new measurement."""
-        peaks = []
-        for server in self.servers:
-            status = Path(f"/proc/{server.pid}/status").read_text()
-            peaks.append(int(status.split("VmHWM:")[1].split()[0]) * 1024 // 10**6)
-            Path(f"/proc/{server.pid}/clear_refs").write_text("5")
-        return ", ".join(map(str, peaks))
-
-
-def connect(port: int) -> Client:
-    """Returns a client as soon as it can write."""
-    deadline = time.monotonic() + 60
-    while True:
-        try:
-            client = Client(port)
-            client.ask("SET", "ready", 1)
-        except (OSError, RefusedError):
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.1)
-        else:
-            return client
-
-
-@contextmanager
-def start(program: str, port: int, *, is_redis: bool, cap: int = 0) -> Iterator[Store]:
-    with ExitStack() as stack:
-        folder = stack.enter_context(tempfile.TemporaryDirectory())
-        ports = [port, port + 1, port + 2]
-        peers = ",".join(f"{HOST}:{it}" for it in ports)
-        lines = [f"serve --id {it} --peers {peers} --data {it}" for it in (1, 2, 3)]
-        if is_redis:
-            durable = "--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0"
-            lines = [f"--bind {HOST} --port {port} {durable} --busy-reply-threshold 300000"]
-        prefix = ["setpriv", "--pdeathsig", "KILL", *(["prlimit", f"--data={cap}"] if cap else [])]
-        servers = []
-        for line in lines:
-            words, quiet = [*prefix, program, *line.split()], subprocess.DEVNULL
-            server = subprocess.Popen(words, cwd=folder, stdout=quiet, stderr=quiet)
-            servers.append(stack.enter_context(server))
-            stack.callback(server.kill)
-        leader = connect(port).figure("leader_id")
-        followers = [port, port] if is_redis else [it for it in ports if it != port + leader - 1]
-        yield Store(servers, *followers)
+def followers(store: Servers) -> list[int]:
+    """Returns the ports for the measured client and for the other one. Redis has only one port."""
+    leader = store.leader_port()
+    return [it for it in store.ports if it != leader] or [leader, leader]
 
 
 @dataclass
@@ -239,12 +133,13 @@ class Bystander(threading.Thread):
             self.longest_wait = max(self.longest_wait, time.monotonic() - began)
 
 
-def measure(store: Store, prepare: Callable[[Client, float], Request], share: float) -> bool:
+def measure(store: Servers, prepare: Callable[[Client, float], Request], share: float) -> bool:
     """Prints the cells of a row. Returns whether no client has noticed more than a wait."""
-    client = connect(store.port)
+    port, other_port = followers(store)
+    client = Client(port)
     request = prepare(client, share)
     time.sleep(1)
-    term, bystander = client.figure("term"), Bystander(store.other_port)
+    term, bystander = client.figure("term"), Bystander(other_port)
     store.peaks()
     bystander.start()
     began = time.monotonic()
@@ -260,9 +155,9 @@ def measure(store: Store, prepare: Callable[[Client, float], Request], share: fl
     return elections == 0 and not bystander.errors
 
 
-def exceed(store: Store) -> bool:
+def exceed(store: Servers) -> bool:
     """Prints a refusal for each limit. Returns whether each names its option and changes nothing."""
-    client = connect(store.port)
+    client = Client(followers(store)[0])
     value = b"x" * (60 * MIB)
     client.ask("SET", "big", value)
 
@@ -296,27 +191,29 @@ def exceed(store: Store) -> bool:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--kvraft", default="target/release/kvraft", help="the program")
-    parser.add_argument("--redis", help="the program redis-server [default: no comparison]")
+    parser.add_argument("--kvraft", type=program, default=SHIPPED, help="the program")
+    parser.add_argument("--redis", type=program, help="the program redis-server [default: no comparison]")
     parser.add_argument("--shares", type=float, nargs="+", default=[0.1, 1], help="of the sizes")
     parser.add_argument("--only", default="", help="run the cases with this text, or 'limits'")
     parser.add_argument("--cap", type=int, default=2000, help="MB per server, beyond the limits")
     parser.add_argument("--port", type=int, default=10500, help="the first of three ports")
     options = parser.parse_args()
-    kvraft = str(Path(options.kvraft).resolve())
-    programs = {"kvraft": kvraft} | ({"Redis": options.redis} if options.redis else {})
+    stores: dict[str, Callable[[], Servers]] = {"kvraft": lambda: Cluster(options.kvraft, options.port)}
+    if options.redis:
+        settings = [*DURABLE, "--busy-reply-threshold", "300000"]
+        stores["Redis"] = lambda: RedisServer(options.redis, options.port, settings)
 
     print("| command | share | store | seconds | peak MB | longest wait, s | elections |")
     print("|---|---|---|---|---|---|---|")
     is_right = True
     for name, prepare in CASES.items():
         for share in options.shares if options.only in name else []:
-            for kind, program in programs.items():
+            for kind, servers in stores.items():
                 print(f"| {name} | {share:g} | {kind} | ", end="", flush=True)
-                with start(program, options.port, is_redis=kind == "Redis") as store:
+                with servers() as store:
                     is_right &= measure(store, prepare, share)
     if options.only in ("", "limits"):
-        with start(kvraft, options.port, is_redis=False, cap=options.cap * 10**6) as store:
+        with Cluster(options.kvraft, options.port, cap=options.cap * 10**6) as store:
             is_right &= exceed(store)
     sys.exit(0 if is_right else 1)
 

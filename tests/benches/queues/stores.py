@@ -13,6 +13,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from proxy import HOST, Pops, Proxy
+from servers import addresses, serve_arguments, spawn
 
 SERVERS = range(3)
 PEER_OFFSET = 10_000
@@ -69,10 +70,6 @@ class Store(ExitStack, ABC):
     def sentinel_ports(self) -> list[int]: ...
 
     @abstractmethod
-    async def start_alone(self) -> int:
-        """Starts the store without proxies. Returns the leader's port."""
-
-    @abstractmethod
     async def start_links(self) -> None:
         """Starts the proxies between the servers, and the balancer's checks."""
 
@@ -84,14 +81,7 @@ class Store(ExitStack, ABC):
         """Returns whether both other servers follow the leader."""
 
     def spawn(self, name: str, *command: object, folder: Path | None = None) -> subprocess.Popen[bytes]:
-        """Starts a process that ends with the run, even if this program is killed."""
-        folder = folder or self.folder
-        with open(folder / f"{name}.log", "ab") as log:
-            words = ["setpriv", "--pdeathsig", "KILL", *map(str, command)]
-            process = subprocess.Popen(words, bufsize=0, cwd=folder, stdin=subprocess.PIPE, stdout=log, stderr=log)
-        self.enter_context(process)
-        self.callback(process.kill)
-        return process
+        return spawn(self, folder or self.folder, name, *command)
 
     def background(self, work: Coroutine[None, None, None]) -> None:
         self.callback(asyncio.create_task(work).cancel)
@@ -165,20 +155,12 @@ class Kvraft(Store):
         return [self.link_port(it, it) for it in SERVERS]
 
     def start_server(self, server: int) -> None:
-        options = [f"--id={server + 1}", f"--data=data{server}", f"--metrics={HOST}:{self.ports[server] + 3}"]
-        options += self.more_options(server)
-        peers = self.proxied_ports() if self.uses_sentinel else self.ports
-        options += ["--peers", ",".join(f"{HOST}:{it}" for it in peers)]
+        options = serve_arguments(server, self.proxied_ports() if self.uses_sentinel else self.ports)
+        options += [f"--metrics={HOST}:{self.ports[server] + 3}", *self.more_options(server)]
         if self.uses_sentinel:
             options += [f"--listen={HOST}:{self.ports[server]}", "--master-names=jobs"]
-        if self.links:
-            options += ["--through", ",".join(f"{HOST}:{self.link_port(server, it)}" for it in SERVERS)]
-        self.servers[server] = self.spawn(f"server{server}", self.program, "serve", *options)
-
-    async def start_alone(self) -> int:
-        for server in SERVERS:
-            self.start_server(server)
-        return self.ports[await self.leader()]
+        options += ["--through", addresses([self.link_port(server, it) for it in SERVERS])]
+        self.servers[server] = self.spawn(f"server{server}", self.program, *options)
 
     async def start_links(self) -> None:
         for source, target in itertools.permutations(SERVERS, 2):
@@ -221,8 +203,7 @@ class Groups(Kvraft):
 
     async def change(self, *words: str) -> bool:
         """Runs a command such as `kvraft move`. Returns whether it has succeeded."""
-        store = ",".join(f"{HOST}:{port}" for port in self.ports)
-        process = self.spawn("changes", self.program, *words, "--wait", "--store", store)
+        process = self.spawn("changes", self.program, *words, "--wait", "--store", addresses(self.ports))
         while process.poll() is None:
             await asyncio.sleep(0.1)
         return process.returncode == 0
@@ -262,17 +243,11 @@ class Redis(Store):
 
     def start_server(self, server: int) -> None:
         lines = ["appendonly yes", "appendfsync always", 'save ""']
-        if self.links:
-            lines += [f"replica-announce-port {self.ports[server] + 6}", "repl-diskless-sync-delay 0"]
-            lines += ["min-replicas-to-write 1", "min-replicas-max-lag 2"]
+        lines += [f"replica-announce-port {self.ports[server] + 6}", "repl-diskless-sync-delay 0"]
+        lines += ["min-replicas-to-write 1", "min-replicas-max-lag 2"]
         if server:
             lines.append(f"replicaof {HOST} {self.ports[0] + 6}")
         self.servers[server] = self.spawn_redis(f"server{server}", self.ports[server], lines)
-
-    async def start_alone(self) -> int:
-        self.start_server(0)
-        self.up.add(0)
-        return self.ports[await self.leader()]
 
     def start_sentinel(self, server: int) -> None:
         lines = [f"sentinel monitor jobs {HOST} {self.ports[0] + 6} 2"]
