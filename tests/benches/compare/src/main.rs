@@ -109,6 +109,11 @@ fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Option<Options>,
             _ => return Err(format!("unknown option {name}")),
         }
     }
+    programs.retain(|it| match it.kind {
+        Kind::Kvraft => true,
+        Kind::Etcd => [seconds, slow_disks, kills, changes] != [0; 4],
+        Kind::Redis => seconds > 0 || millions > 0,
+    });
     Ok(Some(Options {
         time: Duration::from_secs(seconds.into()),
         clients,
@@ -146,14 +151,11 @@ async fn compare(options: Options) -> Result<(), Box<dyn Error>> {
     if options.keys > 0 {
         memory::measure(&programs, options.keys).await?;
     }
-    let (mut outages, mut waits) = (Vec::new(), Vec::new());
-    for Program { kind, name, path } in programs.iter().filter(|it| it.kind != Kind::Redis) {
-        if options.kills > 0 {
-            outages.push((name.clone(), measure_outages(*kind, path, options.kills).await?));
-        }
-        if options.changes > 0 {
-            waits.extend(measure_changes(*kind, path, options.changes).await?);
-        }
+    programs.retain(|it| it.kind != Kind::Redis);
+    let outages = measure_outages(&programs, options.kills).await?;
+    let mut waits = Vec::new();
+    for program in &programs {
+        waits.extend(measure_changes(program, options.changes).await?);
     }
     print_times("without service after `kill -9` of the leader", outages);
     print_times("longest wait of 16 writing clients", waits);
@@ -170,47 +172,49 @@ fn find(program: &Path) -> Option<(PathBuf, String)> {
     Some((program, version))
 }
 
-/// Returns how long there was no service after each of several kills.
+/// Returns how long each program was without service after each kill. The programs take turns.
 async fn measure_outages(
-    kind: Kind,
-    program: &Path,
+    programs: &[Program],
     kills: usize,
-) -> Result<Vec<Duration>, Box<dyn Error>> {
-    let mut outages = Vec::new();
+) -> Result<Vec<(String, Vec<Duration>)>, Box<dyn Error>> {
+    let mut rows = Vec::from_iter(programs.iter().map(|it| (it.name.clone(), Vec::new())));
     for _ in 0..kills {
-        let mut cluster = Cluster::start(kind, program)?;
-        let leader = cluster.leader().await?;
-        let mut others = cluster.ports.clone();
-        others.remove(leader);
-        let outage = load::outage(&others, kind == Kind::Etcd, || cluster.kill(leader)).await;
-        eprintln!("{}: {} ms without service", kind.name(), outage.as_millis());
-        outages.push(outage);
+        for (Program { kind, path, .. }, (name, outages)) in programs.iter().zip(&mut rows) {
+            let mut cluster = Cluster::start(*kind, path)?;
+            let leader = cluster.leader().await?;
+            let mut others = cluster.ports.clone();
+            others.remove(leader);
+            let outage = load::outage(&others, *kind == Kind::Etcd, || cluster.kill(leader)).await;
+            eprintln!("{name}: {} ms without service", outage.as_millis());
+            outages.push(outage);
+        }
     }
-    Ok(outages)
+    Ok(rows)
 }
 
 /// Returns the longest waits in several runs, for each event.
 async fn measure_changes(
-    kind: Kind,
-    program: &Path,
+    Program { kind, name, path }: &Program,
     runs: u16,
 ) -> Result<[(String, Vec<Duration>); 4], Box<dyn Error>> {
-    let mut rows = changes::EVENTS.map(|event| (format!("{}, {event}", kind.name()), Vec::new()));
+    let mut rows = changes::EVENTS.map(|event| (format!("{name}, {event}"), Vec::new()));
     for _ in 0..runs {
-        let waits = changes::measure(kind, program).await?;
-        eprintln!("{}: longest waits {waits:.0?}", kind.name());
+        let waits = changes::measure(*kind, path).await?;
+        eprintln!("{name}: longest waits {waits:.0?}");
         rows.iter_mut().zip(waits).for_each(|(row, wait)| row.1.push(wait));
     }
     Ok(rows)
 }
 
-fn print_times(title: &str, rows: Vec<(String, Vec<Duration>)>) {
+fn print_times(title: &str, mut rows: Vec<(String, Vec<Duration>)>) {
+    rows.retain(|(_, times)| !times.is_empty());
     if !rows.is_empty() {
-        println!("\n| {title} | median | longest |\n|---|---|---|");
+        println!("\n| {title} | median | longest | all, in ms |\n|---|---|---|---|");
     }
     for (name, mut times) in rows {
         times.sort_unstable();
         let (median, longest) = (times[times.len() / 2], times[times.len() - 1]);
-        println!("| {name} | {} ms | {} ms |", median.as_millis(), longest.as_millis());
+        let all = Vec::from_iter(times.iter().map(|it| it.as_millis().to_string())).join(" ");
+        println!("| {name} | {} ms | {} ms | {all} |", median.as_millis(), longest.as_millis());
     }
 }
