@@ -17,6 +17,10 @@ const INTERVAL: Duration = Duration::from_millis(5);
 /// How long an outage is watched after the leader was killed.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(6);
 
+/// Answers that were on their way can arrive this long after a kill. A gap that begins later has
+/// another cause, such as a slow sync.
+const LATE_ANSWERS: Duration = Duration::from_millis(100);
+
 /// During a change, a client repeats a put after this time. etcd leaves some unanswered while its leader changes.
 const PUT_LIMIT: Duration = Duration::from_secs(1);
 
@@ -141,7 +145,7 @@ pub async fn longest_wait(
 }
 
 /// Sends puts to the given servers at fixed times, whether or not earlier ones are answered. Calls
-/// `kill` after a second, and returns the longest time without an answer.
+/// `kill` after a second, and returns the longest time without an answer around that call.
 pub async fn outage(ports: &[u16], is_grpc: bool, kill: impl FnOnce()) -> Duration {
     let answers = Rc::new(RefCell::new(vec![Instant::now()]));
     let idle: Vec<Rc<RefCell<Vec<Client>>>> = ports.iter().map(|_| Rc::default()).collect();
@@ -174,5 +178,6 @@ pub async fn outage(ports: &[u16], is_grpc: bool, kill: impl FnOnce()) -> Durati
     }
     let mut answers = answers.take();
     answers.push(Instant::now());
-    answers.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
+    let gaps = answers.windows(2).filter(|it| it[1] > kill_at && it[0] < kill_at + LATE_ANSWERS);
+    gaps.map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
 }
