@@ -36,6 +36,12 @@ struct Call {
     open_copies: u32,
 }
 
+impl Call {
+    fn may_repeat(&self) -> bool {
+        self.request.effect != Effect::Unrepeatable || self.open_copies == 0
+    }
+}
+
 pub struct Calls {
     /// By their tags, which is also the order of their deadlines.
     all: BTreeMap<u64, Call>,
@@ -87,7 +93,8 @@ impl Calls {
             && until <= now
         {
             self.paused.pop_front();
-            if self.contains(tag) {
+            // Another copy may have gone out during the pause.
+            if self.all.get(&tag).is_some_and(Call::may_repeat) {
                 self.queue.insert(tag);
             }
         }
@@ -139,11 +146,11 @@ impl Calls {
     /// Sends a call again at a time, if that is safe. Otherwise it fails for the reason `why`.
     pub fn repeat(&mut self, tag: u64, why: &str, at: Instant) {
         let Some(call) = self.all.get(&tag) else { return };
-        if call.request.effect == Effect::Unrepeatable && call.open_copies > 0 {
+        if call.may_repeat() {
+            self.paused.push_back((at, tag));
+        } else {
             let message = format!("{why}. This command can't be repeated safely");
             self.finish(tag, Err(Error::new(ErrorKind::Unavailable, message)));
-        } else {
-            self.paused.push_back((at, tag));
         }
     }
 

@@ -1,7 +1,9 @@
 //! The core of a clerk, with scripted servers.
 
+use super::calls::Calls;
+use super::connection::Connection;
 use super::internal::{Caller, Service, Settings, request_of};
-use super::protocol::FORGOTTEN;
+use super::protocol::{FORGOTTEN, Verdict};
 use super::{Error, ErrorKind, Value};
 use crate::host::Sockets;
 use labrpc::Instant;
@@ -167,4 +169,21 @@ fn an_endless_greeting_is_refused() {
     let login = format!("*999999999{}", "\r\n+".repeat(100_000));
     let result = Test::new([Server { login, ..Server::default() }]).call("GET");
     assert_eq!(result.unwrap_err().kind(), ErrorKind::WrongServer);
+}
+
+#[test]
+fn a_command_without_a_session_goes_out_once_although_it_had_two_copies() {
+    let mut network = Network { servers: vec![server(1, 1, "")], ..Network::default() };
+    let settings = Settings::new(Service::Store { database: 0 }, Vec::new());
+    let now = Instant::ZERO;
+    let later = now + Duration::from_secs(1);
+    let mut connection = Connection::open("s:0", &settings, &mut network, now);
+    let mut calls = Calls::new(0);
+    calls.add(request_of(&["FLUSHALL"]).unwrap(), Box::new(drop), later);
+    calls.send_next(&mut connection, 0, now);
+    calls.add_copy(1);
+    calls.on_error(1, Verdict::NoSession, "ERR with groups, it has no session", now);
+    calls.send_next(&mut connection, 0, now);
+    calls.resume(later);
+    assert_eq!((connection.calls.len(), calls.queued()), (2, 0));
 }
