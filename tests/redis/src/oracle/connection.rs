@@ -177,8 +177,13 @@ impl<'a> Reader<'a, '_> {
                 Err(request.failure("model", "the model doesn't know this in a transaction"))
             }
             (b"DATABASES", [_]) => Ok(()),
+            // A server that can't tell whether there are databases does no more for the client.
+            (b"SELECT", [_]) if request.reply().is_some_and(|it| it.is_error("NOMAJORITY")) => {
+                self.is_closing = true;
+                refusals::check_trouble(self.facts, request)
+            }
             (b"SELECT", [_]) if self.place.1 == 1 && self.conversation.database > 0 => {
-                self.select_first(request)
+                expect(request, &Reply::ok())
             }
             (b"SELECT", [number]) if is_open && **number != *b"0" => {
                 self.refuse(request, "ERR a command, a script or a transaction")
@@ -201,15 +206,6 @@ impl<'a> Reader<'a, '_> {
             transaction.is_aborted = true;
         }
         expect_error(request, error)
-    }
-
-    /// A server that can't tell whether there are databases must do nothing more for the client.
-    fn select_first(&mut self, request: &Request) -> Checked {
-        if request.reply().is_some_and(|reply| reply.is_error("NOMAJORITY")) {
-            self.is_closing = true;
-            return refusals::check_trouble(self.facts, request);
-        }
-        expect(request, &Reply::ok())
     }
 
     fn hello(&mut self, request: &Request, version: &[u8]) -> Checked {

@@ -359,3 +359,8 @@ fn a_new_subscriber_waits_behind_a_long_reply_of_another_group() {
 fn a_save_begins_again_after_a_needless_fetch() {
     passes(include_str!("needless_fetch.json"));
 }
+
+#[test]
+fn a_select_without_a_majority_may_close_a_connection_that_is_in_use() {
+    passes(include_str!("failed_select.json"));
+}
