@@ -300,3 +300,20 @@ fn a_leader_with_a_full_disk_tells_the_clients_of_kept_requests_to_retry() {
     assert!(driver.server().leading_term().is_some(), "it still waits for a successor");
     assert_eq!(clients.map(|client| driver.must_retry(client)), [true; 3]);
 }
+
+#[test]
+fn followers_apply_many_entries_while_the_next_write_waits_for_its_execution() {
+    for (writes, is_announced) in [(2, false), (100, true)] {
+        let mut driver = Driver::start();
+        for _ in 0..writes {
+            driver.send(write("a"));
+        }
+        driver.execute();
+        driver.send(write("b"));
+        driver.run_for(MOMENT);
+        let last = driver.last_entry();
+        assert_eq!(driver.server().applied(), last);
+        let applied = driver.world.node(FOLLOWERS[0]).unwrap().server().applied();
+        assert_eq!(applied == last, is_announced, "after {writes} writes");
+    }
+}
