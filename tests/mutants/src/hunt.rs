@@ -39,6 +39,12 @@ pub struct Examined {
     pub package_tests: Option<PackageTests>,
 }
 
+impl Examined {
+    fn not_built(errors: String) -> Self {
+        Self { build_errors: Some(errors), ..Self::default() }
+    }
+}
+
 /// What one kind of search found: scenarios and directed tests, or random cases.
 #[derive(Debug, Default)]
 pub struct Finding {
@@ -136,12 +142,13 @@ impl Hunt {
         }
         let program = match tree.build()? {
             Ok(program) => program,
-            Err(errors) => {
-                return Ok(Examined { build_errors: Some(errors), ..Examined::default() });
-            }
+            Err(errors) => return Ok(Examined::not_built(errors)),
         };
-        let scenarios =
-            self.scenarios.then(|| self.run_scenarios(bug, tree, &program)).transpose()?;
+        let scenarios = self.scenarios.then(|| self.run_scenarios(bug, tree, &program));
+        let scenarios = match scenarios.transpose()?.transpose() {
+            Ok(finding) => finding,
+            Err(errors) => return Ok(Examined::not_built(errors)),
+        };
         let fuzz = self.fuzz_time.map(|time| self.fuzz(bug, &program, time)).transpose()?;
         let package_tests = self
             .package_tests
@@ -151,8 +158,13 @@ impl Hunt {
     }
 
     /// Runs the scenarios and tests that the bug's file names, then all other scenarios that reach
-    /// the changed code. Stops at the first expected failure.
-    fn run_scenarios(&self, bug: &Bug, tree: &Tree, program: &Path) -> Result<Finding, AnyError> {
+    /// the changed code. Stops at the first expected failure, or at the compiler's errors.
+    fn run_scenarios(
+        &self,
+        bug: &Bug,
+        tree: &Tree,
+        program: &Path,
+    ) -> Result<Result<Finding, String>, AnyError> {
         let mut finding = Finding::default();
         let mut scenario = |subject: &Subject, until: &[String]| {
             let (subjects, until) = (vec![subject.clone()], until.to_vec());
@@ -162,19 +174,16 @@ impl Hunt {
         };
         for subject in &bug.scenarios {
             if scenario(subject, &bug.expects)? {
-                return Ok(finding);
+                return Ok(Ok(finding));
             }
         }
         match run_directed_tests(bug, tree)? {
             PackageTests::Pass => {}
             PackageTests::Fail(name) => {
                 finding.caught = Some(Catch::by_test(&name, true));
-                return Ok(finding);
+                return Ok(Ok(finding));
             }
-            PackageTests::NotBuilt(errors) => {
-                finding.notes.push(format!("a directed test doesn't compile:\n{errors}"));
-                return Ok(finding);
-            }
+            PackageTests::NotBuilt(errors) => return Ok(Err(errors)),
         }
         for subject in other_scenarios(bug) {
             // Any failure ends the scenario, even an unexpected one: more seeds would rarely cause
@@ -183,7 +192,7 @@ impl Hunt {
                 break;
             }
         }
-        Ok(finding)
+        Ok(Ok(finding))
     }
 
     /// Runs the tests that the bug's file names, and if they pass, all others of the package. Reports the first that
@@ -201,9 +210,7 @@ impl Hunt {
                 let package_tests = self.package_tests.then(|| run(&[])).transpose()?;
                 return Ok(Examined { scenarios, package_tests, ..Examined::default() });
             }
-            PackageTests::NotBuilt(errors) => {
-                return Ok(Examined { build_errors: Some(errors), ..Examined::default() });
-            }
+            PackageTests::NotBuilt(errors) => return Ok(Examined::not_built(errors)),
         }
         if bug.is_for_named_tests() && !self.package_tests {
             return Ok(Examined { scenarios: Some(Finding::default()), ..Examined::default() });
@@ -215,10 +222,7 @@ impl Hunt {
         let caught = match &tests {
             PackageTests::Pass => None,
             PackageTests::Fail(test) => Some(Catch::by_test(test, bug.expects.contains(test))),
-            PackageTests::NotBuilt(errors) => {
-                let build_errors = Some(errors.clone());
-                return Ok(Examined { build_errors, ..Examined::default() });
-            }
+            PackageTests::NotBuilt(errors) => return Ok(Examined::not_built(errors.clone())),
         };
         let scenarios = Some(Finding { caught, ..Finding::default() });
         let package_tests = self.package_tests.then_some(tests);
