@@ -313,7 +313,6 @@ where
                 return Ok(());
             }
             self.take_steps(now)?;
-            self.refuse_old_copy();
             self.settle_introductions()?;
             let roster = self.new_roster();
             if !self.sync_and_send()? {
@@ -412,6 +411,7 @@ where
             now = self.state.clock.now();
             self.maybe_thaw(now)?;
         }
+        self.refuse_old_copy();
         // The other servers can work while this one reads its clients and runs their commands.
         if self.state.steps_during_sync() {
             self.send_messages();

@@ -6,7 +6,8 @@ use kvraft::store::internal::calls::Effect;
 /// A splice with this many rows takes no more. Each merge may have to shift all of them.
 const MAX_ROWS: usize = 64;
 
-/// Replaces the effects of a draft by fewer that make the same change.
+/// Replaces the effects of a draft by fewer that make the same change. No splice may begin beyond
+/// the end of its collection.
 pub fn merge(effects: &mut Vec<Effect>) {
     effects.dedup_by(|next, previous| absorb(previous, next));
 }
