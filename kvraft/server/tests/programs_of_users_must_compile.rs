@@ -3,6 +3,9 @@
 
 #![expect(clippy::disallowed_types, reason = "the servers are real")]
 
+#[path = "../../../tests/released/programs/clients.rs"]
+#[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
+mod clients;
 #[path = "../../../tests/released/programs/node.rs"]
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "this code never changes")]
 mod node;
@@ -28,7 +31,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use support::ports::free_port;
-use support::servers::stop;
+use support::servers::{connect, stop};
 use support::{Promise, deadline};
 
 /// The variable with the arguments of the server, one per line.
@@ -116,6 +119,26 @@ fn the_store_in_a_program() {
     let folder = tempfile::tempdir().unwrap();
     let address = format!("127.0.0.1:{}", free_port());
     deadline::run(move || queue_embedded::a_key_of_the_store_expires(folder.path(), &address));
+}
+
+#[test]
+fn a_clerk_of_the_store() {
+    let _promise = Promise("a `Clerk` keeps its replies and its kinds of errors");
+    let folder = tempfile::tempdir().unwrap();
+    let port = free_port();
+    let address = format!("127.0.0.1:{port}");
+    let server = Command::new(env!("CARGO_BIN_EXE_kvraft"))
+        .args(["serve", "--stop-with-input", "--log-limit=65536", "--id=1", "--peers", &address])
+        .arg("--data")
+        .arg(folder.path())
+        .env_remove("KVRAFT_PASSWORD")
+        .env("RUST_LOG", "error")
+        .stdin(Stdio::piped())
+        .spawn()
+        .unwrap();
+    connect(port);
+    deadline::run(move || clients::a_clerk_calls_the_store(&address).unwrap());
+    stop(server);
 }
 
 /// Unpacks the data of one server. Its old port may be in use, so it gets this one.

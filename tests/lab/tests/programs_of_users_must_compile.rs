@@ -14,12 +14,14 @@ macro_rules! programs {
 programs! {
     "../../released/programs/groups.rs" groups
     "../../released/programs/histories.rs" histories
+    "../../released/programs/lab_clusters.rs" lab_clusters
     "../../released/programs/protocol.rs" protocol
     "../../released/programs/queue.rs" queue
     "../../released/programs/queue_in_simulator.rs" queue_in_simulator
     "../../released/programs/raft_by_hand.rs" raft_by_hand
     "../../released/programs/student.rs" student
     "../../released/programs/student_since_2024.rs" student_since_2024
+    "../../released/programs/token_ring.rs" token_ring
 }
 
 use support::Promise;
@@ -30,6 +32,21 @@ fn programs_on_labrpc() {
     protocol::random_faults();
     protocol::a_failure_is_made_smaller_and_drawn();
     protocol::chosen_faults();
+}
+
+#[test]
+fn simulations_of_protocols() {
+    let _promise = Promise("a `Simulation` finds a bug, and replays the cases that users saved");
+    token_ring::a_bug_is_found();
+    token_ring::saved_cases_are_replayed();
+}
+
+#[test]
+fn scripts_on_test_clusters() {
+    let _promise = Promise("scripts of users run on the labs' test clusters");
+    lab_clusters::a_raft_is_partitioned();
+    lab_clusters::a_store_loses_its_leader();
+    lab_clusters::shards_move();
 }
 
 #[test]

@@ -6,15 +6,19 @@
 mod collections;
 #[cfg(feature = "types")]
 mod databases;
+#[cfg(feature = "types")]
+mod eviction;
 
 use crate::answers;
-use crate::machine::{Client, Machine, connect, converse, run, start, stop, succeeds, wait_for};
+use crate::machine::{
+    Client, KillOnDrop, Machine, connect, converse, program, run, start, stop, succeeds, wait_for,
+};
 use ring::digest::{SHA256, digest};
-use std::fs;
+use std::fs::{self, File};
 use std::net::TcpListener;
 use std::ops::Range;
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
 use std::time::Duration;
 use support::deadline;
@@ -35,6 +39,13 @@ const MEMBERS_SAMPLE: Range<u16> = 21_444..21_449;
 /// The ports of a released store with whole databases, and one more.
 #[cfg(feature = "types")]
 const DATABASES_SAMPLE: Range<u16> = 21_450..21_453;
+
+/// The port of a released server, the Sentinel port in its configuration file, and one more.
+#[cfg(feature = "types")]
+const EVICTION_SAMPLE: Range<u16> = 21_460..21_463;
+
+/// The ports of a released cluster whose founder is gone, and one more.
+const CONTACTS_SAMPLE: Range<u16> = 21_463..21_467;
 
 /// Unpacks stored data in a new folder.
 fn unpack(name: &str) -> TempDir {
@@ -239,6 +250,22 @@ fn backups_of_groups() {
 }
 
 #[test]
+fn contacts_of_an_added_server() {
+    let _promise = Promise("a server that 0.6.0 has added finds a cluster whose founder is gone");
+    let _lock = reserve(CONTACTS_SAMPLE);
+    let machine = Machine(unpack("contacts-0.6.0.tar.xz"), CONTACTS_SAMPLE.start);
+    let _servers = [2, 3].map(|id| {
+        let log = File::create(machine.path(id) + "/log").unwrap();
+        let mut command = program();
+        command.args(["serve", "--stop-with-input", "--log-limit=65536", "--data"]);
+        KillOnDrop(command.arg(machine.path(id)).stdin(Stdio::piped()).stderr(log).spawn().unwrap())
+    });
+    assert_eq!(get(machine.port(2), "a"), "1");
+    // No member calls a removed server, so server 3 can learn this only from its contacts.
+    assert!(wait_for(60, || machine.log(3).contains("has been removed")), "{}", machine.log(3));
+}
+
+#[test]
 fn lines_of_the_log() {
     let _promise = Promise("a line of the log keeps its format and its target");
     let machine = Machine::new();
@@ -279,9 +306,12 @@ fn certificates_and_configuration_files() {
 
 #[test]
 fn command_lines_in_scripts() {
-    const COMMANDS: &str = include_str!("../../../../tests/released/commands/kvraft.txt");
-    const LATER: &str = include_str!("../../../../tests/released/commands/kvraft-0.5.0.txt");
-    for commands in [COMMANDS, LATER] {
+    for commands in [
+        include_str!("../../../../tests/released/commands/kvraft.txt"),
+        include_str!("../../../../tests/released/commands/kvraft-0.5.0.txt"),
+        #[cfg(feature = "types")]
+        include_str!("../../../../tests/released/commands/kvraft-0.6.0.txt"),
+    ] {
         commands::check(env!("CARGO_BIN_EXE_kvraft"), env!("CARGO_TARGET_TMPDIR"), commands);
     }
 }

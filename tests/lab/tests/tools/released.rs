@@ -4,9 +4,10 @@ use support::commands;
 
 #[test]
 fn released_command_lines() {
-    commands::check(
-        env!("CARGO_BIN_EXE_lab"),
-        env!("CARGO_TARGET_TMPDIR"),
+    for commands in [
         include_str!("../../../released/commands/lab.txt"),
-    );
+        include_str!("../../../released/commands/lab-0.6.0.txt"),
+    ] {
+        commands::check(env!("CARGO_BIN_EXE_lab"), env!("CARGO_TARGET_TMPDIR"), commands);
+    }
 }
