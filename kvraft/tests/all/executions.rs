@@ -302,18 +302,18 @@ fn a_leader_with_a_full_disk_tells_the_clients_of_kept_requests_to_retry() {
 }
 
 #[test]
-fn followers_apply_many_entries_while_the_next_write_waits_for_its_execution() {
-    for (writes, is_announced) in [(2, false), (100, true)] {
+fn followers_apply_a_long_entry_while_the_next_write_waits_for_its_execution() {
+    for (bytes, is_announced) in [(10, false), (20_000, true)] {
         let mut driver = Driver::start();
-        for _ in 0..writes {
-            driver.send(write("a"));
-        }
-        driver.execute();
+        driver.send(write("a"));
+        let (_, mut results) = driver.compute().unwrap();
+        results.writes = vec![Ok(put("a", &"x".repeat(bytes)))];
+        driver.finish(results);
         driver.send(write("b"));
         driver.run_for(MOMENT);
         let last = driver.last_entry();
         assert_eq!(driver.server().applied(), last);
         let applied = driver.world.node(FOLLOWERS[0]).unwrap().server().applied();
-        assert_eq!(applied == last, is_announced, "after {writes} writes");
+        assert_eq!(applied == last, is_announced, "with {bytes} bytes");
     }
 }
