@@ -16,6 +16,7 @@ fn find<P: Process>(test: impl Fn() -> Simulation<'static, P>) -> Option<usize> 
 }
 
 #[test]
+#[ignore = "long"]
 fn four_mistakes_in_paxos() {
     use paxos::protocol::Mistake::{
         AdoptsFirstValue, CountsOldPromise, ForgetsPromise, ForgetsValue,

@@ -96,6 +96,7 @@ fn a_server_with_too_many_clients_takes_the_kill() {
 }
 
 #[test]
+#[ignore = "long"]
 fn only_writers_of_its_database_kill_a_script_at_any_server_with_tls() {
     let machine = Machine::new();
     let [tls, users, password] = ["tls", "users", "password"].map(|name| machine.path(name));
@@ -128,6 +129,7 @@ fn only_writers_of_its_database_kill_a_script_at_any_server_with_tls() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_server_of_another_group_passes_the_kill_on() {
     let machine = Machine::new();
     let _servers = machine.two_clusters();

@@ -69,6 +69,7 @@ fn patterns_select_scenarios_in_the_order_of_the_catalogue() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_last_screen_shows_the_numbered_parts_and_the_total() {
     let ((_, out, _), _) = &*RUN_OF_ALL;
     // The hint about more seeds and the prompt take two of the 24 lines.

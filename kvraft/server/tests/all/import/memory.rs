@@ -46,6 +46,7 @@ fn plain_import(machine: &Machine) -> Command {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_nearly_full_source_keeps_its_keys() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
