@@ -85,10 +85,14 @@ fn a_full_store_takes_back_the_element_of_a_client_that_has_left() {
     case.at(500, 0, "EXISTS {a}q|SET b 1^500").passes(&["EXISTS {a}q -> 0", KEPT]);
 }
 
-/// The first call of a cluster is sent again until all servers have the level.
 #[test]
 fn a_pop_with_once_waits_although_its_request_was_repeated() {
-    case(&[]).at(0, 0, "ONCE 0-a 1 BLPOP {a}q 0").at(500, 0, "RPUSH {a}q a").passes(&[POPPED]);
+    let pop = "ONCE 0-a 1 BLPOP {a}q 0";
+    // The first call of a cluster is sent again until all servers have the level.
+    case(&[]).at(0, 0, pop).at(500, 0, "RPUSH {a}q a").passes(&[POPPED]);
+
+    let lost_refusal = ready(&["300ms cut n0 -> n2", "400ms mend n0 -> n2"]);
+    lost_refusal.at(320, 2, pop).at(3_000, 0, "RPUSH {a}q a").passes(&[POPPED]);
 }
 
 #[test]
