@@ -7,6 +7,9 @@ use std::time::Duration;
 /// How long a server believes what it has last heard from another one.
 const RECENT: Duration = Duration::from_millis(3500);
 
+/// A running server answers its leader several times in this time.
+const PROMPT: Duration = Duration::from_secs(1);
+
 /// Returns whether there is such a time, and it is [recent](RECENT).
 pub fn is_recent(at: Option<&Instant>, now: Instant) -> bool {
     at.is_some_and(|at| now < *at + RECENT)
@@ -33,6 +36,12 @@ impl Voters<'_> {
     /// Returns whether a server has had the time to answer, and hasn't.
     pub fn is_silent(&self, server: NodeId) -> bool {
         !is_recent(Some(&self.leading_since), self.now) && !self.is_heard(server)
+    }
+
+    /// Returns whether a voter has stopped answering, but doesn't count as silent yet.
+    pub fn is_one_falling_silent(&self) -> bool {
+        let mut last_answers = self.others.iter().filter_map(|server| self.heard.get(server));
+        last_answers.any(|at| *at + PROMPT <= self.now && self.now < *at + RECENT)
     }
 
     /// Returns whether a majority passes a test, and each voter that may be alive. This server

@@ -364,3 +364,8 @@ fn a_save_begins_again_after_a_needless_fetch() {
 fn a_select_without_a_majority_may_close_a_connection_that_is_in_use() {
     passes(include_str!("failed_select.json"));
 }
+
+#[test]
+fn two_outages_in_a_row_do_not_make_the_first_large_value_too_large() {
+    passes(include_str!("two_outages.json"));
+}
