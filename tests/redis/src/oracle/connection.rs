@@ -227,10 +227,13 @@ impl<'a> Reader<'a, '_> {
             (false, false) => b'$',
         };
         // A call with `ONCE` repeats its first answer byte for byte.
-        let is_typed = |null| {
-            self.facts.case.has_types
-                && (null == b'*' && !self.is_resp3 || is(&request.words[0], "ONCE"))
-        };
+        let has_types = self.facts.case.has_types;
+        let has_two_forms = |name: &Bytes| is(name, "GETDEL") || is(name, "GETEX");
+        let may_be_call = has_types || request.words.get(3).is_some_and(has_two_forms);
+        if may_be_call && is(&request.words[0], "ONCE") {
+            return Ok(());
+        }
+        let is_typed = |null| has_types && null == b'*' && !self.is_resp3;
         if answer.nulls.iter().all(|null| *null == expected || is_typed(*null)) {
             return Ok(());
         }

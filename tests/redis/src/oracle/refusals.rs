@@ -153,8 +153,10 @@ fn check_forgotten(facts: &Facts<'_>, request: &Request) -> Result<(), Failure> 
     if case.limits.sessions.is_some() {
         return Ok(());
     }
-    // A group refuses sessions that may be older than the arrival of the slot.
-    let may_be_old = case.groups > 1 && (!case.changes.is_empty() || case.may_time_out());
+    // A group refuses sessions that may be older than the arrival of the slot. Clients begin
+    // before all servers have heard how a third group got its slots.
+    let has_recent_move = !case.changes.is_empty() || case.joined > 2;
+    let may_be_old = case.groups > 1 && (has_recent_move || case.may_time_out());
     let may_forget = may_be_old || facts.has_long_values || case.limits.reply_bytes.is_some();
     allow(may_forget, request, "the servers have room for all sessions and answers")?;
     let may_repeat = is(&request.words[0], "ONCE") || case.may_time_out();

@@ -369,3 +369,8 @@ fn a_select_without_a_majority_may_close_a_connection_that_is_in_use() {
 fn two_outages_in_a_row_do_not_make_the_first_large_value_too_large() {
     passes(include_str!("two_outages.json"));
 }
+
+#[test]
+fn a_repeated_getdel_may_keep_the_protocol_of_its_first_copy() {
+    passes(include_str!("other_protocol.json"));
+}
