@@ -184,6 +184,10 @@ impl Router {
                 job.deadline = job.deadline.max(deadline(cx.now, 0));
                 match parts[..] {
                     [part] if job.parts[part].slot.is_none() => job.on_walked(part, response),
+                    // The remembered response may be that to another form of the command.
+                    _ if job.once.is_some() && parts.len() == job.parts.len() => {
+                        job.respond_to_whole(response);
+                    }
                     _ => job.respond(&parts, response),
                 }
             }
@@ -398,6 +402,12 @@ impl Job {
         for (part, response) in parts.iter().zip(responses) {
             self.parts[*part].response = Some(response);
         }
+    }
+
+    fn respond_to_whole(&mut self, response: Response) {
+        self.is_all = false;
+        self.parts.truncate(1);
+        self.respond(&[0], response);
     }
 
     fn give_up(&mut self, parts: &[usize], why: NoAnswer) {

@@ -374,3 +374,8 @@ fn two_outages_in_a_row_do_not_make_the_first_large_value_too_large() {
 fn a_repeated_getdel_may_keep_the_protocol_of_its_first_copy() {
     passes(include_str!("other_protocol.json"));
 }
+
+#[test]
+fn a_getdel_that_is_repeated_after_a_split_gets_its_first_reply() {
+    passes(include_str!("getdel_across_split.json"));
+}
