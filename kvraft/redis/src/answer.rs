@@ -45,11 +45,6 @@ pub(crate) const NO_GROUP: &str = "NOMAJORITY no majority of the servers answere
 pub(crate) const OLD_VERSION: &str = "UNKNOWN outcome: no majority of the servers answered in \
     time, or one has an earlier version, which doesn't know this command, or can't write to its \
     data folder, or the store has just run full. 'kvraft status' shows the versions";
-/// The answer to a command that was made for a cluster without groups, and meets one with groups. A
-/// leader without the feature `types` refuses calls with the same response. `kvraft import`
-/// knows this line.
-pub const JUST_JOINED: &str = "ERR the store has just got groups, or its leader knows only \
-    strings. Nothing was done: repeat the command";
 const KEYS_OUTDATED: &str = "ERR the store has just got groups, which changes the order of its \
     keys: repeat only this command. The rest of the transaction is done";
 pub(crate) const SUPERSEDED: &str = "ERR the session has already done a command with a higher \
@@ -62,11 +57,6 @@ const DISK_FULL: &str = "OOM command not allowed: the disks of the servers are n
     delete keys, at most 2 MiB in one command";
 const STORE_FULL: &str = "OOM command not allowed: the store has reached --max-data. Delete keys \
     to make room, or start the servers with a higher limit";
-
-/// The answer to a long command while all clients together have sent too much. `kvraft import`
-/// knows this line.
-pub const CROWDED: &str = "OOM command not allowed: the clients of this server have sent \
-    too much at a time. Repeat the command later, or at another server";
 
 /// Appends the commands of the store that do a client's command.
 pub(crate) type Build = fn(Arguments<'_>, &Shared, &mut Vec<Command>) -> Built;

@@ -22,7 +22,8 @@ pub mod requirements;
 pub mod transaction;
 pub mod watched;
 
-use crate::answer::{Answer, Built, Guarantee, JUST_JOINED};
+use crate::answer::{Answer, Built, Guarantee};
+use crate::errors::JUST_JOINED;
 use crate::mailbox::OnceId;
 use crate::scripts::cache::must_precede_later_scripts;
 use crate::shared::{Shared, has_command_for_all_keys};

@@ -5,6 +5,17 @@ use std::borrow::Cow;
 
 pub use replicated::resp::{NOT_AN_INTEGER, SYNTAX_ERROR};
 
+/// The answer to a command that was made for a cluster without groups, and meets one with groups. A
+/// leader without the feature `types` refuses calls with the same response. `kvraft import`
+/// knows this line.
+pub const JUST_JOINED: &str = "ERR the store has just got groups, or its leader knows only \
+    strings. Nothing was done: repeat the command";
+
+/// The answer to a long command while all clients together have sent too much. `kvraft import`
+/// knows this line.
+pub const CROWDED: &str = "OOM command not allowed: the clients of this server have sent \
+    too much at a time. Repeat the command later, or at another server";
+
 pub const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
 pub const NOT_A_FLOAT: &str = "ERR value is not a valid float";
 pub const OVERFLOW: &str = "ERR increment or decrement would overflow";

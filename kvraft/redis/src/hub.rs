@@ -42,9 +42,9 @@ pub mod waiters;
 
 pub use operations::Router;
 
-use crate::answer::JUST_JOINED;
 use crate::draft::host::{Clock, Receivers};
 use crate::draft::lookup::Lookup;
+use crate::errors::JUST_JOINED;
 use crate::mailbox::{Blocker, Notifier, SharedMailbox, WaiterId};
 use crate::meaning::is_unanswered;
 use crate::shared::Shared;

@@ -9,13 +9,14 @@ mod routed;
 mod transactions;
 mod urgent;
 
-use crate::answer::{Answer, CROWDED};
+use crate::answer::Answer;
 use crate::batch::Batch;
 use crate::batch::requirements::Requirements;
 use crate::batch::watched::Watched;
 use crate::clients::LastCommand;
 use crate::connection::{Connection, Pause};
 use crate::entry::{Entry, InMulti};
+use crate::errors::CROWDED;
 use crate::hub::waiters::Blocking;
 use crate::mailbox::OnceId;
 use crate::path::Path;

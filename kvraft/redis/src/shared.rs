@@ -2,6 +2,7 @@
 
 use crate::clients::{Clients, Selection, Slot};
 use crate::cursors::Cursors;
+use crate::errors::JUST_JOINED;
 use crate::failed_logins::FailedLogins;
 use crate::limits::Limits;
 use crate::quotas::Quotas;
@@ -218,6 +219,10 @@ impl Shared {
         }
         if is_one_slot || !self.has_groups() {
             return Ok(());
+        }
+        // A transaction has queued the call before the split.
+        if commands.iter().any(Command::has_call) {
+            return Err(JUST_JOINED);
         }
         Err(if has_command_for_all_keys(commands) { ALL_KEYS } else { CROSS_SLOT })
     }

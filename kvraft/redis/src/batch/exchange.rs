@@ -3,7 +3,8 @@
 use super::item::{Answers, Item, for_each_call};
 use super::packing::{self, Facts, Lengths, Request};
 use super::{Batch, RequestKind, Stage};
-use crate::answer::{Answer, JUST_JOINED, Offered, failure_of};
+use crate::answer::{Answer, Offered, failure_of};
+use crate::errors::JUST_JOINED;
 use crate::meaning::is_unanswered;
 use crate::shared::Shared;
 use kvraft::rsm::NoAnswer;

@@ -2,11 +2,12 @@
 
 use super::requirements::Sharing;
 use crate::answer::{
-    Answer, FORGOTTEN, Guarantee, JUST_JOINED, NO_GROUP, NO_MAJORITY, OLD_VERSION, SUPERSEDED,
+    Answer, FORGOTTEN, Guarantee, NO_GROUP, NO_MAJORITY, OLD_VERSION, SUPERSEDED,
     UNKNOWN_IN_GROUPS, UNKNOWN_OUTCOME,
 };
 use crate::batch::transaction::Dated;
 use crate::batch::watched::Watched;
+use crate::errors::JUST_JOINED;
 use crate::meaning::Condition;
 use crate::shared::Shared;
 use kvraft::rsm::NoAnswer;

@@ -2,10 +2,10 @@
 
 use super::arguments::{for_each_key, key, value};
 use super::expiry::time_of_day_if_asked;
-use crate::answer::{Answer, Built, CROWDED};
+use crate::answer::{Answer, Built};
 use crate::batch::requirements::{Extra, Sharing};
 use crate::entry::{Entry, Route, plain_read, plain_write};
-use crate::errors::{INFINITE, NOT_AN_INTEGER, wrong_arity};
+use crate::errors::{CROWDED, INFINITE, NOT_AN_INTEGER, wrong_arity};
 use crate::shared::Shared;
 use crate::times::{EX, ExpiryOption, PX, Times};
 use kvraft::rsm::Stamp;

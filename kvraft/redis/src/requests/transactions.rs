@@ -1,12 +1,12 @@
 //! `MULTI` and `EXEC`, and writes with `ONCE`.
 
 use super::routed::Routed;
-use crate::answer::{Answer, CROWDED, describe};
+use crate::answer::{Answer, describe};
 use crate::batch::Once;
 use crate::connection::multi::{Multi, Queue};
 use crate::connection::{Connection, parse_database};
 use crate::entry::Route;
-use crate::errors::OTHER_DATABASE;
+use crate::errors::{CROWDED, OTHER_DATABASE};
 use crate::path::Path;
 use kvraft::rsm::{Seq, SessionId};
 use kvraft::store::{Failure, MAX_COMMAND};

@@ -379,3 +379,8 @@ fn a_repeated_getdel_may_keep_the_protocol_of_its_first_copy() {
 fn a_getdel_that_is_repeated_after_a_split_gets_its_first_reply() {
     passes(include_str!("getdel_across_split.json"));
 }
+
+#[test]
+fn a_transaction_on_one_key_gets_no_crossslot_if_a_split_comes_before_its_exec() {
+    passes(include_str!("split_before_exec.json"));
+}
