@@ -307,7 +307,7 @@ fn followers_apply_a_long_entry_while_the_next_write_waits_for_its_execution() {
         let mut driver = Driver::start();
         driver.send(write("a"));
         let (_, mut results) = driver.compute().unwrap();
-        results.writes = vec![Ok(put("a", &"x".repeat(bytes)))];
+        results.writes = vec![Ok(put("a", vec![0; bytes]))];
         driver.finish(results);
         driver.send(write("b"));
         driver.run_for(MOMENT);
