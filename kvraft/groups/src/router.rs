@@ -184,7 +184,7 @@ impl Router {
                 job.deadline = job.deadline.max(deadline(cx.now, 0));
                 match parts[..] {
                     [part] if job.parts[part].slot.is_none() => job.on_walked(part, response),
-                    // The remembered response may be that to another form of the command.
+                    // A repeated command gets its first response, which may have other parts.
                     _ if job.once.is_some() && parts.len() == job.parts.len() => {
                         job.respond_to_whole(response);
                     }

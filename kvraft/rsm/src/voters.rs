@@ -39,7 +39,7 @@ impl Voters<'_> {
     }
 
     /// Returns whether a voter has stopped answering, but doesn't count as silent yet.
-    pub fn is_one_falling_silent(&self) -> bool {
+    pub fn has_recent_failure(&self) -> bool {
         let mut last_answers = self.others.iter().filter_map(|server| self.heard.get(server));
         last_answers.any(|at| *at + PROMPT <= self.now && self.now < *at + RECENT)
     }

@@ -26,7 +26,7 @@ use crate::stopper::Stopper;
 use busy::Busy;
 use getrandom::u64 as random_seed;
 use labrpc::recording::Input;
-use labrpc::{Context, Instant, NodeId, Persister, Process, Rng, Wire};
+use labrpc::{Context, Instant, Persister, Process, Rng, Wire};
 use mio::event::Event;
 use mio::{Events, Poll, Token};
 use servers::RecentWarnings;
@@ -388,15 +388,6 @@ where
                     _ => self.clients.on_event(number, event),
                 }
             }
-        }
-    }
-
-    /// Tells the process that the connection to another server broke.
-    fn on_lost(&mut self, number: usize) {
-        if let Some(process) = &mut self.process {
-            let peer = NodeId::new(number as u16);
-            let input = Some(Input::Lost(peer));
-            self.state.step(&mut self.peers, process, input, |it, cx| it.on_lost(cx, peer));
         }
     }
 

@@ -144,11 +144,13 @@ impl Hunt {
             Ok(program) => program,
             Err(errors) => return Ok(Examined::not_built(errors)),
         };
-        let scenarios = self.scenarios.then(|| self.run_scenarios(bug, tree, &program));
-        let scenarios = match scenarios.transpose()?.transpose() {
-            Ok(finding) => finding,
-            Err(errors) => return Ok(Examined::not_built(errors)),
-        };
+        let mut scenarios = None;
+        if self.scenarios {
+            match self.run_scenarios(bug, tree, &program)? {
+                Ok(finding) => scenarios = Some(finding),
+                Err(errors) => return Ok(Examined::not_built(errors)),
+            }
+        }
         let fuzz = self.fuzz_time.map(|time| self.fuzz(bug, &program, time)).transpose()?;
         let package_tests = self
             .package_tests

@@ -6,7 +6,7 @@ use crate::{Answer, Once, Service};
 use raft::Consensus;
 use std::collections::BTreeSet;
 
-/// From this [cost](Server::apply_committed) on, entries take longer than two more messages do.
+/// Entries with this [cost](Server::apply_committed) are worth an announcement of their commit.
 const COSTLY: usize = 16 << 10;
 
 impl<S: Service, R: Consensus> Server<S, R> {

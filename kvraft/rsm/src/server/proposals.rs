@@ -198,7 +198,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
             Stage::Level { deadline, .. } if cx.now >= deadline => {
                 // Two servers that fail one after the other use up the time, although no server
                 // lacks the level. Clients must not be told that their values are too large.
-                if !self.room.voters(self.leading_since, cx.now).is_one_falling_silent() {
+                if !self.room.voters(self.leading_since, cx.now).has_recent_failure() {
                     self.executions.on_level_failed(cx.now);
                 }
                 self.decline(cx, &kept, NotLeader { leader: None });

@@ -241,6 +241,15 @@ where
         self.peers.drop_strangers(|number| hellos().any(|it| usize::from(it.from) == number));
     }
 
+    /// Tells the process that the connection to another server broke.
+    pub(super) fn on_lost(&mut self, number: usize) {
+        if let Some(process) = &mut self.process {
+            let peer = NodeId::new(number as u16);
+            let input = Some(Input::Lost(peer));
+            self.state.step(&mut self.peers, process, input, |it, cx| it.on_lost(cx, peer));
+        }
+    }
+
     /// Refuses a server whose folder was set back to an older copy. It ends when it learns of that.
     pub(super) fn refuse_old_copy(&mut self) {
         let found = self.process.as_ref().and_then(|process| self.frontend.forgetful(process));
