@@ -10,8 +10,8 @@ const VARIABLE: &str = "KVRAFT_PASSWORD";
 /// other users of the machine can see the arguments of a program.
 #[derive(clap::Args, Clone, Debug, Default)]
 pub struct Access {
-    /// Use TLS, with the certificates in this folder. `kvraft certificates` makes them
-    #[arg(long, value_name = "FOLDER")]
+    /// Use TLS, with the certificates in this directory. `kvraft certificates` makes them
+    #[arg(long, value_name = "DIR")]
     pub certificates: Option<PathBuf>,
     /// File with the password for clients. It can also be in the variable `KVRAFT_PASSWORD`
     #[arg(long, value_name = "FILE")]

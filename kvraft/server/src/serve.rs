@@ -51,8 +51,8 @@ pub struct Serve {
     /// win over the file.
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// This server's number in the list of servers, from 1, or its host name there. A folder that
-    /// is in use knows it
+    /// This server's number in the list of servers, from 1, or its host name there. A directory
+    /// that is in use knows it
     #[arg(long, value_name = "N")]
     id: Option<String>,
     /// Addresses of all servers, this one included, in the same order everywhere.
@@ -62,7 +62,7 @@ pub struct Serve {
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', num_args = 1..)]
     peers: Vec<String>,
     /// This server's data directory
-    #[arg(long, value_name = "FOLDER", default_value = "kvraft-data")]
+    #[arg(long, value_name = "DIR", default_value = "kvraft-data")]
     data: PathBuf,
     /// Address for monitoring, which serves /metrics in the format of Prometheus, and /health.
     ///
@@ -75,7 +75,7 @@ pub struct Serve {
     #[arg(
         long,
         value_name = "BYTES",
-        default_value = "67108864",
+        default_value = "64MiB",
         value_parser = |text: &str| size(text, 64 << 10..=1 << 30)
     )]
     log_limit: u64,
@@ -87,17 +87,17 @@ pub struct Serve {
     election_timeout: Duration,
     /// Refuse all but short commands while the commands that clients have sent take more memory
     /// than this
-    #[arg(long, value_name = "BYTES", default_value_t = 1 << 30, value_parser = any_size)]
+    #[arg(long, value_name = "BYTES", default_value = "1GiB", value_parser = any_size)]
     max_input: usize,
     /// Disconnect the client with the most unread answers while those of all clients take more
     /// memory than this
-    #[arg(long, value_name = "BYTES", default_value_t = 1 << 30, value_parser = any_size)]
+    #[arg(long, value_name = "BYTES", default_value = "1GiB", value_parser = any_size)]
     max_output: usize,
     /// Maximum size of all keys and values. Once it is reached, writes that need space are refused.
     ///
     /// Plan for four times as much memory, plus 8 times --log-limit, plus 128MiB.
     /// Sizes can have a unit, as in 4GB or 512MiB.
-    #[arg(long, value_name = "BYTES", default_value_t = 4 << 30, value_parser = any_size)]
+    #[arg(long, value_name = "BYTES", default_value = "4GiB", value_parser = any_size)]
     max_data: usize,
     #[command(flatten)]
     database_limits: DatabaseLimits,
@@ -146,7 +146,7 @@ pub struct Serve {
 /// Whether a server records its run.
 #[derive(clap::Args, Clone, Copy, Debug)]
 pub struct Record {
-    /// Record what happens to a server, in its data folder, so that 'lab replay' can show it.
+    /// Record what happens to a server, in its data directory, so that 'lab replay' can show it.
     ///
     /// Recordings contain all keys and values that clients send. The limit is for all recordings of
     /// a server: old ones are deleted.

@@ -8,7 +8,7 @@ const MOVE_GROUP: &str = ". To take it to other machines, use 'kvraft join' and 
 
 pub fn client(error: &ClientError) -> String {
     match error {
-        ClientError::UsesTls => format!("{error}: add --certificates FOLDER"),
+        ClientError::UsesTls => format!("{error}: add --certificates DIR"),
         ClientError::NeedsPassword => format!("{error}: add --password-file FILE"),
         ClientError::TooManyClients => {
             "it has as many clients as --max-clients allows: close one, or raise the limit".into()
@@ -27,8 +27,8 @@ pub fn admin(error: &AdminError) -> String {
         AdminError::Refused(RefusalReason::FixedAddresses) => format!("{error}{MOVE_GROUP}"),
         AdminError::TimedOut { last, .. } => format!("{error}{}", for_delay(last)),
         AdminError::NeedsCertificates(_) => format!(
-            "{error}. Make them with 'kvraft certificates --peers … --out FOLDER', copy them to \
-             the servers, and add --certificates FOLDER"
+            "{error}. Make them with 'kvraft certificates --peers … --out DIR', copy them to \
+             the servers, and add --certificates DIR"
         ),
         _ => error.to_string(),
     }

@@ -63,9 +63,10 @@ pub struct Backup {
     /// server
     #[arg(long)]
     verify: bool,
-    /// Read the folders of stopped servers instead, as when a majority is gone for good. Name the
-    /// remaining folders of all groups, or their parent, such as kvraft-data. They are only read
-    #[arg(long, value_name = "FOLDER", num_args = 1.., conflicts_with = "named")]
+    /// Read the directories of stopped servers instead, as when a majority is gone for good. Name
+    /// the remaining directories of all groups, or their parent, such as kvraft-data. They are only
+    /// read
+    #[arg(long, value_name = "DIR", num_args = 1.., conflicts_with = "named")]
     folder: Vec<PathBuf>,
     /// With --folder: if files are damaged or a group is missing, save what is left, and say what
     /// is lost

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 #[command(
     group(clap::ArgGroup::new("which").args(["servers", "peers", "cluster"]).required(true)),
     mut_arg("certificates", |it| it.conflicts_with_all(["servers", "peers"])
-        .help("With --cluster: the folder with the present certificates")),
+        .help("With --cluster: the directory with the present certificates")),
     mut_arg("password_file", |it| it.conflicts_with_all(["servers", "peers"])),
 )]
 pub struct Certificates {
@@ -33,8 +33,8 @@ pub struct Certificates {
     /// begin with '*.'
     #[arg(long, value_name = "HOST,…", value_delimiter = ',')]
     hosts: Vec<String>,
-    /// The folder to write to
-    #[arg(long, value_name = "FOLDER")]
+    /// The directory to write to
+    #[arg(long, value_name = "DIR")]
     out: PathBuf,
     #[command(flatten)]
     access: Access,
@@ -71,7 +71,7 @@ pub fn run(arguments: &Certificates) -> Result<(), String> {
     if is_renewal {
         print_line!("{RENEWAL}")?;
     } else {
-        print_line!("Then start each server with --certificates FOLDER.")?;
+        print_line!("Then start each server with --certificates DIR.")?;
     }
     print_line!(
         "The .key files are secret. The certificates are valid until the end of {LAST_YEAR}."

@@ -150,8 +150,8 @@ pub fn keys_by_database(info: &Info) -> BTreeMap<u32, u64> {
 }
 
 /// Returns the role of a server: `leader`, `follower`, `stopped` if it has left the cluster after
-/// an error, `rejoins` if it has lost its folder and can't vote yet, `learner` if it is new, or `?`
-/// if it knows no leader.
+/// an error, `rejoins` if it has lost its directory and can't vote yet, `learner` if it is new, or
+/// `?` if it knows no leader.
 pub fn role(info: &Info) -> &'static str {
     match info.get("leader_id") {
         _ if info.get("stopped").is_some_and(|it| it == "1") => "stopped",

@@ -40,8 +40,8 @@ pub struct Local {
     /// Port of the first server; the others follow
     #[arg(long, default_value_t = folders::DEFAULT_PORT, value_parser = clap::value_parser!(u16).range(1..=55526))]
     port: u16,
-    /// Folder for the data of all servers
-    #[arg(long, value_name = "FOLDER", default_value = DEFAULT_DATA)]
+    /// Directory for the data of all servers
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_DATA)]
     data: PathBuf,
     #[command(flatten)]
     record: Record,

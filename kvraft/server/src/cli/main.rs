@@ -104,9 +104,9 @@ enum Command {
     Export(export::Export),
     /// Prepare a new data directory for a server that has lost its own
     ///
-    /// All other servers must have kept their folders, and the cluster needs three servers or more.
-    /// Start the server with the new folder while all others run. The old folder is useless from
-    /// then on. Once the servers have changed, use 'kvraft add' instead.
+    /// All other servers must have kept their directories, and the cluster needs three servers or
+    /// more. Start the server with the new directory while all others run. The old directory is
+    /// useless from then on. Once the servers have changed, use 'kvraft add' instead.
     Rejoin(restore::Rejoin),
     /// Make a certificate authority (CA) and the TLS certificates for servers on several machines
     Certificates(certificates::Certificates),

@@ -37,7 +37,7 @@ pub struct Add {
     /// Its data directory, which must be new or empty
     folder: Option<PathBuf>,
     /// The data of the cluster on this machine. It names the servers, in place of --cluster
-    #[arg(long, value_name = "FOLDER", default_value = DEFAULT_DATA, conflicts_with = "address")]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_DATA, conflicts_with = "address")]
     data: PathBuf,
     /// Remove this server, alive or dead, when the new one has caught up. A server at the same
     /// address is replaced in any case

@@ -18,15 +18,15 @@ const THEN_START: &str =
 pub struct Restore {
     /// The backup, or - for standard input
     file: PathBuf,
-    /// A new or empty folder for the data of each server, such as kvraft-data/1 kvraft-data/2
+    /// A new or empty directory for the data of each server, such as kvraft-data/1 kvraft-data/2
     /// kvraft-data/3
     ///
-    /// If the backup has several groups, the first group gets the first folders, and each gets as
-    /// many.
-    #[arg(value_name = "FOLDER", required_unless_present = "database")]
+    /// If the backup has several groups, the first group gets the first directories, and each gets
+    /// as many.
+    #[arg(value_name = "DIR", required_unless_present = "database")]
     #[arg(conflicts_with_all = ["database", "into", "cluster", "replace", "wait"])]
     folders: Vec<PathBuf>,
-    /// Restore only this group of the backup, into all folders
+    /// Restore only this group of the backup, into all directories
     #[arg(long, value_name = "N", conflicts_with = "database")]
     group: Option<u64>,
     #[command(flatten)]
@@ -41,7 +41,7 @@ pub struct Verify {
 
 #[derive(clap::Args)]
 pub struct Rejoin {
-    /// A new or empty folder for its data
+    /// A new or empty directory for its data
     folder: PathBuf,
 }
 

@@ -17,15 +17,15 @@ pub(crate) fn explain(error: &HostError) -> String {
         HostError::Listen(_) => format!("--listen: {error}"),
         HostError::Metrics(_) => format!("--metrics: {error}"),
         HostError::OpenMetrics { checks_password: true, .. } => format!(
-            "--metrics: {error}: add --certificates FOLDER and --password-file FILE, or use an \
+            "--metrics: {error}: add --certificates DIR and --password-file FILE, or use an \
              address such as 127.0.0.1"
         ),
         HostError::OpenMetrics { .. } => {
             format!("--metrics: {error}. Use an address such as 127.0.0.1")
         }
         HostError::NeedsCertificates(_) => format!(
-            "{error}. Make them with 'kvraft certificates --peers … --out FOLDER', copy them to \
-             the servers, and add --certificates FOLDER"
+            "{error}. Make them with 'kvraft certificates --peers … --out DIR', copy them to \
+             the servers, and add --certificates DIR"
         ),
         HostError::ElectionTimeout { .. } => format!("--election-timeout {error}"),
         HostError::Proxies { .. } => format!("--through {error} in --peers"),
@@ -86,8 +86,7 @@ mod tests {
     #[test]
     fn open_metrics_name_the_options_that_close_them() {
         let address = "192.0.2.1:9001".parse().unwrap();
-        for (checks_password, advice) in [(true, "add --certificates FOLDER"), (false, "127.0.0.1")]
-        {
+        for (checks_password, advice) in [(true, "add --certificates DIR"), (false, "127.0.0.1")] {
             let text = explain(&HostError::OpenMetrics { address, checks_password });
             assert!(text.starts_with("--metrics: ") && text.contains(advice), "{text}");
         }
