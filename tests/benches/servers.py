@@ -29,7 +29,7 @@ HOST = "127.0.0.1"
 MIB = 1 << 20
 # Redis syncs every write, and does no other work on the disk.
 DURABLE = "--appendonly yes --appendfsync always --auto-aof-rewrite-percentage 0 --save".split() + [""]
-# Before a command, this ends it when this program ends, even by SIGKILL.
+# A command with this prefix ends when its parent ends, even if the parent is killed.
 AS_CHILD = ["setpriv", "--pdeathsig", "TERM"]
 Word = str | bytes | int
 
