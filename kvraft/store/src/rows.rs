@@ -148,7 +148,13 @@ impl Rows {
                 Node::Leaf(leaf) => return before + leaf.partition_point(&is_before),
                 Node::Branch(children) => {
                     // The point is in the last child that begins before it, or in the first one.
-                    let at = children[1..].partition_point(begins_before);
+                    // Heads are read in order, so that the processor can load them in advance.
+                    let later = &children[1..];
+                    let mut at =
+                        later.iter().take_while(|it| by_head(it.head) == Some(true)).count();
+                    if later.get(at).is_some_and(|it| by_head(it.head).is_none()) {
+                        at += later[at..].partition_point(begins_before);
+                    }
                     before += children[..at].iter().map(Self::len).sum::<usize>();
                     tree = &children[at];
                 }
@@ -176,8 +182,11 @@ impl Rows {
         let Node::Branch(children) = self.node() else {
             return Self { node: self.node().clone(), ..*self };
         };
-        let child = |at| Self { node: Node::Child(children.clone(), at as u8), ..children[at] };
-        Self { node: Node::Branch((0..children.len()).map(child).collect()), ..*self }
+        let child = |(at, it): (usize, &Self)| Self {
+            node: Node::Child(children.clone(), at as u8),
+            ..*it
+        };
+        Self { node: Node::Branch(children.iter().enumerate().map(child).collect()), ..*self }
     }
 
     /// Returns the leaf with a row, and the position of the leaf's first row.

@@ -83,6 +83,19 @@ fn sorted_rows_are_found() {
     }
 }
 
+#[test]
+fn sorted_rows_are_found_if_many_begin_with_the_same_eight_bytes() {
+    for alike in [10, 500, 9_000, usize::MAX] {
+        let row = |number: usize| [number / alike, number].map(usize::to_be_bytes).concat();
+        let mut store = Store::large(usize::MAX);
+        splice(&mut store, 0, 0, (0..20_000).map(|it| row(2 * it).into()).collect());
+        let rows = rows(&store);
+        for number in (0..=40_000).step_by(5) {
+            assert_eq!(rows.count_below(&row(number)), number.div_ceil(2), "{alike} are alike");
+        }
+    }
+}
+
 fn random_effect(rng: &mut Rng) -> Effect {
     let [key, from] = [(); 2].map(|()| Bytes::from(&[b'a' + rng.below(6) as u8]));
     let expires = [Expires::Keep, Expires::Never, Expires::In(Duration::from_millis(rng.below(9)))]

@@ -1,6 +1,7 @@
 //! Neighbouring rows in one allocation.
 
 use labgob::Bytes;
+use std::hint::black_box;
 use std::mem;
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,6 +11,8 @@ pub const MAX_LEAF: usize = (1 << 10) - COUNTERS - OFFSET;
 
 /// What an `Arc` adds to its allocation.
 const COUNTERS: usize = 16;
+
+const CACHE_LINE: usize = 64;
 
 /// The length of an offset.
 pub const OFFSET: usize = 2;
@@ -109,7 +112,16 @@ impl Leaf {
         &self.0[self.offset(at)..self.start(at + 1)]
     }
 
+    /// Reads a byte of each cache line, so that the processor loads them all at once. A search
+    /// would wait for one after the other.
+    #[inline]
+    fn prefetch(&self) {
+        let bytes = &self.0[..self.0.len().min(MAX_LEAF)];
+        black_box(bytes.iter().step_by(CACHE_LINE).fold(0, |all, byte| all | byte));
+    }
+
     pub fn partition_point(&self, is_before: impl Fn(&[u8]) -> bool) -> usize {
+        self.prefetch();
         let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low.midpoint(high);
