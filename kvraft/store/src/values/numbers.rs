@@ -5,8 +5,10 @@ use crate::Failure;
 /// Parses a decimal number. There is one way to write each number: without leading zeros or a plus
 /// sign. So adding 0 never changes a value.
 pub fn parse(value: &[u8]) -> Option<i64> {
-    let text = str::from_utf8(value).ok()?;
-    text.parse().ok().filter(|number: &i64| number.to_string() == text)
+    match value {
+        [b'+', ..] | [b'0', _, ..] | [b'-', b'0', ..] => None,
+        _ => str::from_utf8(value).ok()?.parse().ok(),
+    }
 }
 
 /// Adds two numbers that may have fractions.
