@@ -103,7 +103,7 @@ fn key_count(word: &[u8], rest: usize) -> Result<usize, &'static str> {
 // ---- which path a script takes ----
 
 fn find_lock(text: &[u8], cache: &ScriptCache) -> Option<&'static LockScript> {
-    if text.len() > MAX_LOCK_SCRIPT { None } else { cache.recognise(Name::of(text), text) }
+    if text.len() > MAX_LOCK_SCRIPT { None } else { cache.recognise(cache.name_of(text), text) }
 }
 
 /// A lock script runs in Lua only if the store has no command for what it does.
@@ -173,8 +173,8 @@ fn learn_lock(
     if text.len() > MAX_LOCK_SCRIPT {
         return Err(unknown(&format!("with {} bytes", text.len())));
     }
-    let name = Name::of(text);
     let mut cache = shared.scripts.borrow_mut();
+    let name = cache.name_of(text);
     let Some(script) = cache.recognise(name, text) else {
         return Err(unknown(&String::from_utf8_lossy(name_of_words(text).as_bytes())));
     };
@@ -216,7 +216,7 @@ fn learn(
     shared: &Shared,
     interpreter: &mut Interpreter,
 ) -> Result<Name, String> {
-    let name = Name::of(text);
+    let name = shared.scripts.borrow().name_of(text);
     interpreter.compile(name, text)?;
     shared.scripts.borrow_mut().insert(name, text, origin);
     Ok(name)

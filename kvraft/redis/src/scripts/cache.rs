@@ -30,7 +30,9 @@ impl Name {
 
     /// Reads a client's word, in any letter case. Returns `None` if its length is wrong.
     pub fn parse(word: &[u8]) -> Option<Self> {
-        Some(Self(<[u8; 40]>::try_from(word).ok()?.map(|digit| digit.to_ascii_lowercase())))
+        let mut name = Self(word.try_into().ok()?);
+        name.0.make_ascii_lowercase();
+        Some(name)
     }
 
     pub fn as_bytes(&self) -> &[u8] {
@@ -82,6 +84,19 @@ pub struct ScriptCache {
 impl ScriptCache {
     pub fn text(&self, name: Name) -> Option<&Bytes> {
         Some(&self.by_name.get(&name)?.text)
+    }
+
+    /// Returns [`Name::of`] a text. Each `EVAL` needs that three times, so a script that was just
+    /// used isn't hashed again.
+    pub fn name_of(&self, text: &[u8]) -> Name {
+        for space in &self.spaces {
+            if let Some((_, latest)) = space.by_last_use.last_key_value()
+                && *self.by_name[latest].text == *text
+            {
+                return *latest;
+            }
+        }
+        Name::of(text)
     }
 
     /// Returns the lock script with this name. Every server knows the usual names from its start.
@@ -229,6 +244,18 @@ mod tests {
         cache.spaces[Origin::Eval as usize].bytes = MAX_BYTES;
         add(&mut cache, "return 'three go for me'");
         assert_eq!(kept(&cache), [true, false, false, false, true]);
+    }
+
+    #[test]
+    fn a_name_does_not_depend_on_the_scripts_in_the_cache() {
+        let mut cache = ScriptCache::default();
+        let texts = [&b"return 1"[..], b"return 2", b"return 12", b""];
+        for origin in [Origin::Eval, Origin::Load] {
+            for text in texts {
+                cache.insert(Name::of(text), text, origin);
+                assert_eq!(texts.map(|it| cache.name_of(it)), texts.map(Name::of));
+            }
+        }
     }
 
     #[test]
