@@ -35,6 +35,7 @@ pub struct Add {
     #[arg(value_name = "HOST:PORT", requires = "folder")]
     address: Option<String>,
     /// Its data directory, which must be new or empty
+    #[arg(value_name = "DIR")]
     folder: Option<PathBuf>,
     /// The data of the cluster on this machine. It names the servers, in place of --cluster
     #[arg(long, value_name = "DIR", default_value = DEFAULT_DATA, conflicts_with = "address")]

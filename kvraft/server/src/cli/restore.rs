@@ -42,6 +42,7 @@ pub struct Verify {
 #[derive(clap::Args)]
 pub struct Rejoin {
     /// A new or empty directory for its data
+    #[arg(value_name = "DIR")]
     folder: PathBuf,
 }
 
