@@ -117,8 +117,8 @@ impl Clerk {
         self.answer.as_ref()
     }
 
-    /// Returns the [`answer`](Clerk::answer), under the name that all other clerks use. Added after
-    /// version 0.5.0.
+    /// Returns the [`answer`](Clerk::answer), under the name that all other clerks use. Added in
+    /// version 0.6.0.
     pub fn reply(&self) -> Option<&Result<Reply, Failure>> {
         self.answer()
     }

@@ -1,4 +1,4 @@
-//! Finds a short way to break a protocol. Start at [`Simulation`]. Added after version 0.5.0.
+//! Finds a short way to break a protocol. Start at [`Simulation`]. Added in version 0.6.0.
 //!
 //! # A run
 //!

@@ -403,7 +403,7 @@ pub trait View {
     }
 
     /// Returns a follower's `matchIndex`, if this server leads. By default, returns `None`. Added
-    /// after version 0.5.0.
+    /// in version 0.6.0.
     fn match_index(&self, _follower: NodeId) -> Option<Index> {
         None
     }

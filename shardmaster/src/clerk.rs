@@ -4,8 +4,8 @@ use crate::{ConfigNum, Gid, Op, Reply, Shard};
 use kvraft::rsm::{self, Answer, ClientId, ClientMessage, Outcome, Seq};
 use labrpc::{Context, Instant, NodeId};
 
-/// A client of the shard master: an [`rsm::Clerk`] with one method per operation. Added after
-/// version 0.5.0.
+/// A client of the shard master: an [`rsm::Clerk`] with one method per operation. Added in
+/// version 0.6.0.
 ///
 /// It runs one operation at a time, finds the leader, and never gives up. Each operation takes
 /// effect once.

@@ -11,5 +11,5 @@ pub const HAS_DATABASES: &str = "has-databases";
 /// `driver/failover.rs`.
 pub const NAMED_MASTER: &str = "named-master";
 
-/// The command that replaces it after version 0.5.0: see `sentinel/choice.rs`.
+/// The command that replaces it in version 0.6.0: see `sentinel/choice.rs`.
 pub const CHOOSE_MASTER: &str = "choose-master";

@@ -5,7 +5,7 @@
 //! takes effect once. They follow changes of the membership, and never use a server of another
 //! cluster. Clones share one thread and its connections.
 //!
-//! Added after version 0.5.0.
+//! Added in version 0.6.0.
 
 // Each module uses only the modules below it. Those from `caller` on have no clock, thread or
 // socket, so the simulator runs them too.

@@ -181,7 +181,7 @@ impl<M: Testable> Simulation<M> {
 
     /// Raises the state to the [level](Machine::LEVEL) of the first version before clients and
     /// faults begin. Use it if your cluster has that level, and the next version drops the fields
-    /// or the rules of lower levels. Added after version 0.5.0.
+    /// or the rules of lower levels. Added in version 0.6.0.
     pub fn start_upgraded(mut self) -> Self {
         self.starts_upgraded = true;
         self

@@ -96,8 +96,8 @@ impl RaftImpl {
         }
     }
 
-    /// Selects the Raft `R`, and lets the command `play` show its `Debug` text. Added after version
-    /// 0.5.0.
+    /// Selects the Raft `R`, and lets the command `play` show its `Debug` text. Added in version
+    /// 0.6.0.
     pub fn with_debug_text<R: Consensus + Debug + 'static>() -> Self {
         Self {
             codec: AnyMessage::codec::<R::Message>(),

@@ -122,7 +122,7 @@ pub trait Testbed: Sized + 'static {
     fn add_context(&self, _failure: &mut Failure) {}
 
     /// Adds what may help to understand a run to its finished report. By default, adds nothing.
-    /// Added after version 0.5.0.
+    /// Added in version 0.6.0.
     fn complete_report(&self, _report: &mut Report) {}
 
     /// Returns how often each rare event occurred.

@@ -195,7 +195,7 @@ impl<C: Testbed> Script<C> {
     }
 
     /// Delivers a [held](World::take_held) message. If it completes a client's operation, the task
-    /// that waits for the operation goes on. Added after version 0.5.0.
+    /// that waits for the operation goes on. Added in version 0.6.0.
     pub fn deliver_held(&self, message: &HeldMessage) {
         self.world(|world| world.deliver_held(message));
         if self.simulation().world().node(message.receiver()).is_some_and(Node::is_done) {

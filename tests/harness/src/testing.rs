@@ -26,7 +26,7 @@ const SCRIPT: Scenario = Scenario {
 };
 
 impl RaftLab {
-    /// Runs a script on a new cluster for each seed. Added after version 0.5.0.
+    /// Runs a script on a new cluster for each seed. Added in version 0.6.0.
     ///
     /// Monitors check Raft's safety properties after every step.
     ///
@@ -47,22 +47,22 @@ impl RaftLab {
     }
 
     /// Splits the servers into groups that can't reach each other. They still count as
-    /// [connected](Self::is_connected), so a leader in a minority may get commands. Added after
-    /// version 0.5.0.
+    /// [connected](Self::is_connected), so a leader in a minority may get commands. Added in
+    /// version 0.6.0.
     pub fn partition(&self, groups: &[Vec<usize>]) {
         let ids: Vec<Vec<NodeId>> =
             groups.iter().map(|group| group.iter().map(|it| it.node()).collect()).collect();
         self.world(|world| world.partition(&ids));
     }
 
-    /// Ends a partition. Added after version 0.5.0.
+    /// Ends a partition. Added in version 0.6.0.
     pub fn heal(&self) {
         self.world(World::heal);
     }
 }
 
 impl KvLab {
-    /// Runs a script on a new cluster for each seed. Added after version 0.5.0.
+    /// Runs a script on a new cluster for each seed. Added in version 0.6.0.
     ///
     /// Monitors check Raft's safety properties after every step. At the end, the operations of all
     /// clients must be linearizable.
@@ -85,7 +85,7 @@ impl KvLab {
 }
 
 impl ShardLab {
-    /// Runs a script on a new cluster for each seed. Added after version 0.5.0.
+    /// Runs a script on a new cluster for each seed. Added in version 0.6.0.
     ///
     /// Monitors check Raft's safety properties after every step. At the end, the operations of all
     /// clients must be linearizable.
@@ -107,12 +107,12 @@ impl ShardLab {
     }
 
     /// Splits nodes into sets that can't reach each other. All other nodes stay connected. Added
-    /// after version 0.5.0.
+    /// in version 0.6.0.
     pub fn partition(&self, sets: &[Vec<NodeId>]) {
         self.world(|world| world.partition(sets));
     }
 
-    /// Ends a partition. Added after version 0.5.0.
+    /// Ends a partition. Added in version 0.6.0.
     pub fn heal(&self) {
         self.world(World::heal);
     }

@@ -104,7 +104,7 @@ pub fn main<L: Lab3>() -> ExitCode {
 }
 
 /// Like [`main`], for a solution of lab 4B: runs its master and three groups, with three servers
-/// each. Added after version 0.5.0.
+/// each. Added in version 0.6.0.
 ///
 /// ```no_run
 /// # type MyLab = lab::ReferenceShardKv<lab::raft::Raft>;

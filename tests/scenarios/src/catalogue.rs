@@ -130,7 +130,7 @@ const EXTRA_PARTS: [(&str, &str); 3] = [
 ];
 
 /// Returns the part that `4ax`, `replicasx` or `controllersx` extends, and any other part itself.
-/// Added after version 0.5.0.
+/// Added in version 0.6.0.
 pub fn base_of(part: &str) -> &str {
     let is_extra = EXTRA_PARTS.iter().any(|(name, _)| *name == part);
     if is_extra { part.trim_end_matches('x') } else { part }

@@ -195,7 +195,7 @@ impl<'a> Page<'a> {
     }
 
     /// Creates the page of a [simulation](labrpc::Simulation::on_failure) that has failed. It opens
-    /// at the failure. Added after version 0.5.0.
+    /// at the failure. Added in version 0.6.0.
     pub fn of_failure<P: Process>(world: &'a World<P>, failure: &simulation::Failure) -> Self {
         let (property, facts) = (failure.property.clone(), failure.reason.clone());
         Self {

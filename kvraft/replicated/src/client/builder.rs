@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// The options of a [`Clerk`](super::Clerk::builder) or a [`Client`](super::Client::builder).
 ///
-/// Added after version 0.5.0.
+/// Added in version 0.6.0.
 #[must_use = "`connect` creates the client"]
 #[derive(Clone)]
 pub struct Builder<C> {

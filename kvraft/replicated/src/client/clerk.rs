@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// can be done in any order. A clerk and its clones send up to 64 to a server, each on a
 /// connection of its own. Further calls wait.
 ///
-/// Added after version 0.5.0.
+/// Added in version 0.6.0.
 #[derive(Clone, Debug)]
 pub struct Clerk(Arc<Driver>);
 

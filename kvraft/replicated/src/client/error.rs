@@ -5,7 +5,7 @@ use std::fmt;
 /// Why a client can't connect, or why a call has no result.
 /// [`may_be_done`](Error::may_be_done) tells whether the call may have had an effect.
 ///
-/// Added after version 0.5.0.
+/// Added in version 0.6.0.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Error {
     kind: ErrorKind,
@@ -15,7 +15,7 @@ pub struct Error {
 
 /// The cause of an [`Error`], for programs.
 ///
-/// Added after version 0.5.0.
+/// Added in version 0.6.0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum ErrorKind {

@@ -25,7 +25,7 @@ use std::sync::Arc;
 /// can be done in any order. A client and its clones send up to 1,024 to a server, on one
 /// connection. Further calls wait.
 ///
-/// Added after version 0.5.0.
+/// Added in version 0.6.0.
 pub struct Client<M> {
     driver: Arc<Driver>,
     machine: PhantomData<fn() -> M>,

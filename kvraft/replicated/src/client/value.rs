@@ -11,7 +11,7 @@ const KEPT_BYTES: usize = 64 << 10;
 
 /// The store's reply to a [command](super::Clerk::command).
 ///
-/// Added after version 0.5.0.
+/// Added in version 0.6.0.
 #[derive(Clone, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Value {

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 /// A [`Machine`] that a [`Client`](crate::Client) can read. A closure can't travel to another
 /// process, so the client sends a query.
 ///
-/// Added after version 0.5.0.
+/// Added in version 0.6.0.
 pub trait Queryable: Machine {
     /// A question about the state.
     type Query: Serialize + DeserializeOwned;
@@ -78,7 +78,7 @@ impl<M: Machine> Builder<M> {
     ///
     /// Without passwords, all users of this machine can call, and no other machine.
     ///
-    /// Added after version 0.5.0.
+    /// Added in version 0.6.0.
     pub fn serve_calls(mut self) -> Self {
         self.access.serves_calls = true;
         self.options.max_clients = MAX_CONNECTIONS;
@@ -88,7 +88,7 @@ impl<M: Machine> Builder<M> {
     /// Lets a [`Client`](crate::Client) send queries to this server, as
     /// [`serve_calls`](Self::serve_calls) does for calls.
     ///
-    /// Added after version 0.5.0.
+    /// Added in version 0.6.0.
     pub fn serve_queries(mut self) -> Self
     where
         M: Queryable,
@@ -106,7 +106,7 @@ impl<M: Machine> Builder<M> {
     /// with clients has both this and another [`password`](Self::password), or neither. A line
     /// break at its end is ignored.
     ///
-    /// Added after version 0.5.0.
+    /// Added in version 0.6.0.
     pub fn client_password(mut self, password: impl Into<String>) -> Self {
         self.access.password = Some(password.into().trim_end_matches(['\r', '\n']).into());
         self

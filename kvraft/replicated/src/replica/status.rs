@@ -20,7 +20,7 @@ pub struct Status {
     #[serde(serialize_with = "serialize_members")]
     pub members: Arc<[Member]>,
     /// The numbers of the voters that haven't answered this server for 3.5 seconds. Only the leader
-    /// hears all servers, so it is empty at the others. Added after version 0.5.0.
+    /// hears all servers, so it is empty at the others. Added in version 0.6.0.
     pub missing_voters: Vec<usize>,
     /// The latest term that this server knows. Each term has at most one leader.
     pub term: u64,

@@ -21,7 +21,7 @@ use scenarios::fuzz::{FuzzTarget, System};
 const SCENARIOS: [&str; 3] = ["stale_snapshot_2x", "deposed_leader_2x", "any_order_2x"];
 
 /// Returns [`Catalogue::of_raft`] for a Raft. If the Raft implements `Debug`, the command `play`
-/// also shows that text. Added after version 0.5.0.
+/// also shows that text. Added in version 0.6.0.
 ///
 /// ```no_run
 /// # use lab::raft::Raft as MyRaft;

@@ -188,7 +188,7 @@ macro_rules! master_tests {
 }
 
 /// Creates a `#[test]` for each scenario of part 4AX, which checks every rule of the master. The
-/// arguments are those of [`master_tests!`]. Added after version 0.5.0.
+/// arguments are those of [`master_tests!`]. Added in version 0.6.0.
 #[macro_export]
 macro_rules! master_tests_4ax {
     ($implementation:ty $(, $program:expr)? $(,)? $(; seeds = $seeds:expr)?) => {

@@ -1,5 +1,5 @@
-//! Part 4ax, beyond the labs: each rule of the chapter about the shard master. Added after version
-//! 0.5.0.
+//! Part 4ax, beyond the labs: each rule of the chapter about the shard master. Added in version
+//! 0.6.0.
 
 pub(super) mod requests;
 mod rules;
