@@ -149,7 +149,7 @@ pub async fn longest_wait(
 pub async fn outage(ports: &[u16], is_grpc: bool, kill: impl FnOnce()) -> Duration {
     let answers = Rc::new(RefCell::new(vec![Instant::now()]));
     let idle: Vec<Rc<RefCell<Vec<Client>>>> = ports.iter().map(|_| Rc::default()).collect();
-    let kill_at = Instant::now() + Duration::from_secs(1);
+    let mut kill_at = Instant::now() + Duration::from_secs(1);
     let mut kill = Some(kill);
     let mut ticks = tokio::time::interval(INTERVAL);
     for key in 0.. {
@@ -157,6 +157,8 @@ pub async fn outage(ports: &[u16], is_grpc: bool, kill: impl FnOnce()) -> Durati
         if Instant::now() >= kill_at
             && let Some(kill) = kill.take()
         {
+            // This thread may be late.
+            kill_at = Instant::now();
             kill();
         }
         if Instant::now() >= kill_at + OUTAGE_LIMIT {
