@@ -31,7 +31,10 @@ pub fn wait_at_gate(file: &Path) {
 }
 
 /// Tells the other server of each sync. Messages that begin with `!` may leave at once.
-struct Reporter;
+#[derive(Default)]
+struct Reporter {
+    has_heard: bool,
+}
 
 fn send(cx: &mut Context<'_, Message>, text: &str) {
     cx.send(NodeId::new(1), Message(text.into()));
@@ -40,7 +43,9 @@ fn send(cx: &mut Context<'_, Message>, text: &str) {
 impl Process for Reporter {
     type Message = Message;
 
-    fn on_message(&mut self, _: &mut Context<'_, Message>, _: NodeId, _: Message) {}
+    fn on_message(&mut self, _: &mut Context<'_, Message>, _: NodeId, _: Message) {
+        self.has_heard = true;
+    }
 
     fn on_wakeup(&mut self, _: &mut Context<'_, Message>) {}
 
@@ -67,9 +72,16 @@ impl Process for Reporter {
 struct Commands {
     received: Vec<u8>,
     answers: Vec<u8>,
+    /// The step after the other server's first message lasts until this channel closes.
+    long_step: Option<Receiver<()>>,
 }
 
 impl Frontend<Reporter> for Commands {
+    /// Any message shows that the other server is an old copy.
+    fn forgetful(&self, reporter: &Reporter) -> Option<u16> {
+        reporter.has_heard.then_some(1)
+    }
+
     fn open(&mut self, _: usize) {}
 
     fn receive(&mut self, _: usize, bytes: &[u8]) {
@@ -90,7 +102,10 @@ impl Frontend<Reporter> for Commands {
 
     fn close(&mut self, _: usize) {}
 
-    fn advance(&mut self, _: &mut Reporter, cx: &mut Context<'_, Message>, _: &Status) {
+    fn advance(&mut self, reporter: &mut Reporter, cx: &mut Context<'_, Message>, _: &Status) {
+        if let Some(end) = self.long_step.take_if(|_| reporter.has_heard) {
+            let _ = end.recv();
+        }
         for byte in self.received.drain(..) {
             if byte.is_ascii_digit() {
                 cx.disk.append(cx.disk.log().end, &[byte]);
@@ -118,12 +133,29 @@ impl Frontend<Reporter> for Commands {
     }
 }
 
+/// Returns the content of the next frame of a kind.
+fn next_frame(peer: &mut TcpStream, frames: &mut FrameReader, wanted: Kind) -> Vec<u8> {
+    // A lost frame must fail the test soon.
+    peer.set_read_timeout(Some(60 * SECOND)).unwrap();
+    loop {
+        match frames.next_frame().unwrap() {
+            Some((kind, content)) if kind == wanted => return content.to_vec(),
+            Some(_) => {}
+            None => {
+                let mut byte = [0];
+                peer.read_exact(&mut byte).unwrap();
+                frames.receive(&byte);
+            }
+        }
+    }
+}
+
 #[test]
 fn messages_wait_for_their_own_batch_and_answers_for_none() {
     let folder = new_folder();
     let (node, options, listener) = first_of_two(folder.path());
     let (permits, stopper) = (close_gate(folder.path()), node.stopper());
-    let node = std::thread::spawn(|| node.run(|_| Reporter, Commands::default()));
+    let node = std::thread::spawn(|| node.run(|_| Reporter::default(), Commands::default()));
     let (mut peer, mut frames) = (accept(&listener), FrameReader::default());
     assert_eq!(join(&options), "");
     let mut client = connect(options.clients);
@@ -132,21 +164,10 @@ fn messages_wait_for_their_own_batch_and_answers_for_none() {
         client.write_all(&[byte]).unwrap();
         client.read_exact(&mut [0]).unwrap();
     };
-    // A lost message must fail the test soon.
-    peer.set_read_timeout(Some(60 * SECOND)).unwrap();
-    let mut next_message = || loop {
-        match frames.next_frame().unwrap() {
-            Some((Kind::Message, content)) => {
-                let Message(text) = labgob::decode(content).unwrap();
-                return String::from_utf8(text.to_vec()).unwrap();
-            }
-            Some(_) => {}
-            None => {
-                let mut byte = [0];
-                peer.read_exact(&mut byte).unwrap();
-                frames.receive(&byte);
-            }
-        }
+    let mut next_message = || {
+        let Message(text) =
+            labgob::decode(&next_frame(&mut peer, &mut frames, Kind::Message)).unwrap();
+        String::from_utf8(text.to_vec()).unwrap()
     };
 
     (*b"1a2b!").into_iter().for_each(&mut command);
@@ -164,4 +185,37 @@ fn messages_wait_for_their_own_batch_and_answers_for_none() {
     drop(permits);
     result_of(node).expect("the node stops").unwrap();
     assert_eq!(Journal::open(folder.path(), options.journal).unwrap().log(), 1..5);
+}
+
+#[test]
+fn an_old_copy_is_refused_before_a_long_step() {
+    let folder = new_folder();
+    let (node, options, listener) = first_of_two(folder.path());
+    let stopper = node.stopper();
+    let (end_of_step, long_step) = channel();
+    let commands = Commands { long_step: Some(long_step), ..Commands::default() };
+    let node = std::thread::spawn(|| node.run(|_| Reporter::default(), commands));
+    let (mut peer, mut frames) = (accept(&listener), FrameReader::default());
+    let mut to_node = connect(options.listen);
+    assert_eq!(say_hello(&hello(&options.servers, 1, Membership::Joined(7)), &mut to_node), "");
+    // An answer shows that the process runs.
+    let mut client = connect(options.clients);
+    client.set_read_timeout(Some(LIMIT)).unwrap();
+    client.write_all(b"a").unwrap();
+    client.read_exact(&mut [0]).unwrap();
+
+    let mut frame = Vec::new();
+    write_frame(Kind::Message, &mut frame, |to| labgob::encode_into(&Message("old".into()), to));
+    to_node.write_all(&frame).unwrap();
+    let folders = loop {
+        let hello = Hello::decode(&next_frame(&mut peer, &mut frames, Kind::Hello)).unwrap();
+        if hello.folders.contains(&1) {
+            break hello.folders;
+        }
+    };
+    assert_eq!(folders, [0, 1]);
+
+    drop(end_of_step);
+    stopper.stop();
+    result_of(node).expect("the node stops").unwrap();
 }
