@@ -82,7 +82,7 @@ struct Arguments {
     /// With --update, skip the bugs whose rows are complete and as expected
     ///
     /// To renew all rows over several runs, first delete RESULTS.md.
-    #[arg(long, requires = "update")]
+    #[arg(long, requires = "update", conflicts_with = "json")]
     resume: bool,
     /// Write each result to FILE as soon as it is known: JSON, one line per bug
     #[arg(long, value_name = "FILE")]
