@@ -308,7 +308,7 @@ impl<M: Machine, K, V> Batch<M, K, V> {
     /// [`done`](Batch::done) if the outside system has lost rows, or has later ones already. Like
     /// `done`, it does nothing if another batch has moved the cursor meanwhile.
     ///
-    /// Added after version 0.5.0, whose feeds fail with [`Error::BadState`] while a cursor is back
+    /// Added in version 0.6.0. Earlier feeds fail with [`Error::BadState`] while a cursor is back
     /// at `None`.
     pub fn resume_after(mut self, key: Option<&K>) -> Pending<()>
     where
