@@ -152,6 +152,7 @@ impl Rows {
                     let later = &children[1..];
                     let mut at =
                         later.iter().take_while(|it| by_head(it.head) == Some(true)).count();
+                    // Where heads decide nothing, a binary search reads the fewest rows.
                     if later.get(at).is_some_and(|it| by_head(it.head).is_none()) {
                         at += later[at..].partition_point(begins_before);
                     }

@@ -84,7 +84,7 @@ fn sorted_rows_are_found() {
 }
 
 #[test]
-fn sorted_rows_are_found_if_many_begin_with_the_same_eight_bytes() {
+fn sorted_rows_with_equal_heads_are_found() {
     for alike in [10, 500, 9_000, usize::MAX] {
         let row = |number: usize| [number / alike, number].map(usize::to_be_bytes).concat();
         let mut store = Store::large(usize::MAX);

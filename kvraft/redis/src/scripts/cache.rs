@@ -86,7 +86,7 @@ impl ScriptCache {
         Some(&self.by_name.get(&name)?.text)
     }
 
-    /// Returns [`Name::of`] a text. An `EVAL` needs that several times, so a script that was just
+    /// Returns the name of a script. An `EVAL` needs it several times, so a script that was just
     /// used isn't hashed again.
     pub fn name_of(&self, text: &[u8]) -> Name {
         for space in &self.spaces {

@@ -157,7 +157,7 @@ pub async fn outage(ports: &[u16], is_grpc: bool, kill: impl FnOnce()) -> Durati
         if Instant::now() >= kill_at
             && let Some(kill) = kill.take()
         {
-            // This thread may be late.
+            // The kill can be later than planned.
             kill_at = Instant::now();
             kill();
         }
