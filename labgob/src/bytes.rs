@@ -63,6 +63,7 @@ impl Deref for Bytes {
 }
 
 impl Default for Bytes {
+    #[inline]
     fn default() -> Self {
         Self(Contents::Short(0, [0; SHORT]))
     }
@@ -78,6 +79,7 @@ impl PartialEq for Bytes {
 impl Eq for Bytes {}
 
 impl PartialOrd for Bytes {
+    #[inline]
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
@@ -125,12 +127,14 @@ impl Borrow<[u8]> for Bytes {
 
 /// Copies the bytes, because the allocation of a long value also holds the reference count.
 impl From<Vec<u8>> for Bytes {
+    #[inline]
     fn from(bytes: Vec<u8>) -> Self {
         bytes.as_slice().into()
     }
 }
 
 impl From<&[u8]> for Bytes {
+    #[inline]
     fn from(bytes: &[u8]) -> Self {
         if bytes.len() > SHORT {
             return Self(Contents::Long(bytes.into()));
@@ -142,12 +146,14 @@ impl From<&[u8]> for Bytes {
 }
 
 impl<const N: usize> From<&[u8; N]> for Bytes {
+    #[inline]
     fn from(bytes: &[u8; N]) -> Self {
         bytes.as_slice().into()
     }
 }
 
 impl From<&str> for Bytes {
+    #[inline]
     fn from(text: &str) -> Self {
         text.as_bytes().into()
     }

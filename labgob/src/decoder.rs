@@ -71,6 +71,7 @@ pub(crate) struct Decoder<'de> {
 }
 
 impl<'de> Decoder<'de> {
+    #[inline]
     pub(crate) fn new(bytes: &'de [u8]) -> Self {
         Self {
             primitives: DecoderImpl::new(Rest(bytes), config::standard(), ()),
@@ -81,10 +82,12 @@ impl<'de> Decoder<'de> {
     }
 
     /// Creates a decoder that accepts any length up to that of the input.
+    #[inline]
     pub(crate) fn for_long_input(bytes: &'de [u8]) -> Self {
         Self { length_limit: bytes.len().max(LENGTH_LIMIT), ..Self::new(bytes) }
     }
 
+    #[inline]
     pub(crate) fn rest(&mut self) -> &'de [u8] {
         self.primitives.reader().0
     }

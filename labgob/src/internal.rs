@@ -27,6 +27,7 @@ const ONE_BYTE: u8 = 251;
 #[inline]
 pub fn encode_number(number: u64, buffer: &mut Vec<u8>) {
     #[cold]
+    #[inline]
     fn large(number: u64, buffer: &mut Vec<u8>) {
         encode_into(&number, buffer);
     }
@@ -37,6 +38,7 @@ pub fn encode_number(number: u64, buffer: &mut Vec<u8>) {
 #[inline]
 pub fn decode_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
     #[cold]
+    #[inline]
     fn large(bytes: &[u8]) -> Option<(u64, &[u8])> {
         decode_prefix(bytes).ok()
     }
