@@ -47,7 +47,7 @@ fn rows_change_as_a_vector_does_and_copies_stay() {
     for seed in 0..10 {
         let (mut rng, mut store, mut model) =
             (Rng::new(seed), Store::large(usize::MAX), Vec::<Bytes>::new());
-        for _ in 0..20 {
+        for _ in 0..support::long::cases(20) {
             let (copy, expected) = (rows(&store), model.clone());
             let mut draft = Draft::for_writes(store.values(), Stamp::default());
             for _ in 0..100 {
@@ -150,7 +150,7 @@ fn random_round(store: &mut Store, rng: &mut Rng, ms: &mut u64) {
 fn a_store_becomes_its_draft_and_a_snapshot_has_the_state_at_its_start() {
     let (mut rng, mut store, mut ms) = (Rng::new(1), Store::large(usize::MAX), 0);
     let mut loaded = store.clone();
-    for _ in 0..1_000 {
+    for _ in 0..support::long::cases(1_000) {
         random_round(&mut store, &mut rng, &mut ms);
         store.apply(&Command::Watch { key: "a".into() });
         let before = store.clone();

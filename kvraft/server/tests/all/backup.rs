@@ -19,6 +19,7 @@ use std::path::Path;
 use support::deadline;
 
 #[test]
+#[ignore = "long"]
 fn a_new_cluster_begins_with_a_backup() {
     let machine = Machine::new();
     let (port, file) = (machine.port(1), machine.path("file"));

@@ -76,6 +76,7 @@ impl Machine {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_store_grows_and_shrinks_while_clients_write() {
     const KEYS: usize = 6_000;
     let machine = Machine::new();
@@ -349,6 +350,7 @@ fn a_higher_speed_ends_the_pause_after_a_large_slot() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_backup_has_all_groups() {
     let machine = Machine::new();
     let old = machine.two_groups();
@@ -383,6 +385,7 @@ fn a_backup_has_all_groups() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_join_checks_certificates_and_passwords_before_it_changes_anything() {
     let machine = Machine::new();
     let [one, two, password] = ["one", "two", "password"].map(|name| machine.path(name));

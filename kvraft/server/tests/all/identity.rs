@@ -1,7 +1,7 @@
 //! Copies of servers, and servers with other secrets.
 
 use crate::machine::{
-    KillOnDrop, Machine, connect, exchange, fails, program, stop, succeeds, wait_for,
+    KillOnDrop, Machine, connect, exchange, fails, program, short_log, stop, succeeds, wait_for,
 };
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
@@ -12,6 +12,7 @@ fn serve(machine: &Machine, number: u16, more: &[&str]) -> Child {
     let log = File::create(machine.path(number) + "/log").unwrap();
     let mut command = program();
     command.args(["serve", "--stop-with-input", "--data", &machine.path(number)]).args(more);
+    command.args(short_log(more));
     command.stdin(Stdio::piped()).stderr(log).spawn().unwrap()
 }
 
@@ -234,6 +235,7 @@ impl Encrypted {
 
 /// These are the steps in the manual.
 #[test]
+#[ignore = "long"]
 fn the_present_members_get_a_new_authority_without_an_outage() {
     let mut cluster = Encrypted::start();
     let (new, member) = (cluster.machine.path("new"), cluster.machine.address(2));

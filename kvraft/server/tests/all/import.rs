@@ -224,6 +224,7 @@ fn a_full_store_gets_no_part_of_a_key() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_list_arrives_once_although_the_leader_is_killed() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let mut servers = [1, 2, 3].map(|id| KillOnDrop(machine.start(id, &[])));
@@ -244,6 +245,7 @@ fn a_list_arrives_once_although_the_leader_is_killed() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_list_arrives_once_although_its_database_moves() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _servers = machine.two_clusters();

@@ -98,12 +98,16 @@ pub fn start(folder: &Path, before: &str, id: u16, peers: &str, more: &[&str]) -
     fs::create_dir_all(folder).unwrap();
     let mut command = program_after(before);
     command.args(["serve", "--stop-with-input", "--id", &id.to_string(), "--peers", peers]);
-    command.arg("--data").arg(folder).args(more);
-    // A new server fills two files of this size, which is most of the work in a short test.
-    if !support::long::is_on() && !more.iter().any(|it| it.starts_with("--log-limit")) {
-        command.arg("--log-limit=8MiB");
-    }
+    command.arg("--data").arg(folder).args(more).args(short_log(more));
     command.stdin(Stdio::piped()).stderr(File::create(folder.join("log")).unwrap()).spawn().unwrap()
+}
+
+/// Returns the option for a short log, unless `options` have a limit or the long tests run.
+///
+/// A new server fills two files of that size, which would be most of the work in a short test.
+pub fn short_log(options: &[&str]) -> Option<&'static str> {
+    let has_limit = options.iter().any(|it| it.starts_with("--log-limit"));
+    (!has_limit && !support::long::is_on()).then_some("--log-limit=8MiB")
 }
 
 pub fn program() -> Command {

@@ -1,6 +1,6 @@
 //! Real servers come and go.
 
-use crate::machine::{KillOnDrop, Machine, fails, program, stop, succeeds, wait_for};
+use crate::machine::{KillOnDrop, Machine, fails, program, short_log, stop, succeeds, wait_for};
 use crate::program::replay;
 use std::fs::{self, File};
 use std::process::{Child, Command, Stdio};
@@ -13,6 +13,7 @@ pub fn serve(machine: &Machine, number: u16, more: &[&str]) -> Child {
     command
         .args(["serve", "--stop-with-input", "--record", "--data", &machine.path(number)])
         .args(more);
+    command.args(short_log(more));
     command.stdin(Stdio::piped()).stderr(log).spawn().unwrap()
 }
 

@@ -192,6 +192,7 @@ fn elements(answer: &str) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_server_answers_like_redis() {
     let redis = or_skip!(Redis::start());
     let mut client = redis.connect();

@@ -58,6 +58,7 @@ fn expect_busy_status(arguments: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn old_and_new_connections_kill_a_script_while_other_commands_wait() {
     let (machine, _, server) = start_new(&[NO_LIMIT]);
     let _server = KillOnDrop(server);

@@ -5,7 +5,7 @@
 
 #![expect(clippy::disallowed_types, clippy::disallowed_methods, reason = "the servers are real")]
 
-use crate::machine::{KillOnDrop, Machine, connect, program, wait_for};
+use crate::machine::{KillOnDrop, Machine, connect, program, short_log, wait_for};
 use crate::monitoring::get;
 use crate::program::{check_same, replay};
 use clap::Parser;
@@ -76,6 +76,7 @@ impl Cluster {
         let mut arguments = vec!["serve", "--stop-with-input", "--id", &number, "--peers", &peers];
         arguments.extend(["--data", &data, "--metrics", &metrics]);
         arguments.extend(self.options);
+        arguments.extend(short_log(self.options));
         fs::create_dir_all(&data).unwrap();
         let mut command = Command::new(env::current_exe().unwrap());
         command.args(["--exact", "slow_disks::child", "--ignored", "--nocapture"]);
@@ -254,6 +255,7 @@ fn check_memory(cluster: &Cluster, id: u16) {
 
 /// `torture` has a short test with these faults whose replay also checks Raft's safety rules.
 #[test]
+#[ignore = "long"]
 fn a_run_with_slow_syncs_a_hang_and_a_kill_can_be_repeated() {
     let mut cluster = Cluster::new(&["--record=8000000", "--log-limit", "65536"]);
     for id in 1..=3 {

@@ -1,6 +1,6 @@
 //! `kvraft start` takes the same options through the life of a cluster.
 
-use crate::machine::{KillOnDrop, Machine, fails, program, stop, succeeds, wait_for};
+use crate::machine::{KillOnDrop, Machine, fails, program, short_log, stop, succeeds, wait_for};
 use crate::members::settle;
 use std::fs::{self, File};
 use std::process::{Child, Stdio};
@@ -14,6 +14,7 @@ fn start_in(machine: &Machine, number: u16, folder: &str, more: &[&str]) -> Chil
     let mut command = program();
     command.args(["start", "--stop-with-input", "--record", "--id", &number.to_string()]);
     command.args(["--data", folder]).args(more).env("KVRAFT_PEERS", machine.peers());
+    command.args(short_log(more));
     command.env("KVRAFT_SPARE_PEERS", [4, 5].map(|it| machine.address(it)).join(","));
     let log = File::create(format!("{folder}.log")).unwrap();
     command.stdin(Stdio::piped()).stderr(log).spawn().unwrap()

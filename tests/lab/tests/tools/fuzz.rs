@@ -116,6 +116,7 @@ fn an_interrupted_campaign_leaves_an_incomplete_report() {
 }
 
 #[test]
+#[ignore = "long"]
 fn determinism_runs_scenarios_and_fuzz_cases() {
     let run = |words: &[&str]| succeed(&[&["determinism", "--seeds", "2"], words].concat());
     let last = |out: &str| out.lines().last().unwrap().to_string();

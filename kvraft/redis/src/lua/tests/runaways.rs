@@ -75,6 +75,7 @@ fn a_small_table_with_a_huge_length_is_interrupted() {
 }
 
 #[test]
+#[ignore = "long"]
 fn memory_is_limited() {
     let lines = "local s = 'a' while true do s = s .. s end
         xpcall(function() local s = 'a' while true do s = s .. s end end, spin)

@@ -71,6 +71,7 @@ fn ttls_of_fields_are_reported() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_key_that_the_cluster_refuses_is_named_and_leaves_nothing_behind() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &LOW_LIMITS));

@@ -6,6 +6,7 @@ use crate::machine::{KillOnDrop, fails, run, succeeds};
 use support::or_skip;
 
 #[test]
+#[ignore = "long"]
 fn the_estimate_is_within_a_percent_for_each_type() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));

@@ -14,6 +14,7 @@ fn export(target: &str, machine: &Machine) -> Command {
 }
 
 #[test]
+#[ignore = "long"]
 fn redis_to_the_cluster_and_back_gives_equal_data() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&["--enable-debug-command", "local"]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));

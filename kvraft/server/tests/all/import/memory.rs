@@ -76,6 +76,7 @@ fn a_full_source_is_read_only_if_it_evicts_nothing() {
 }
 
 #[test]
+#[ignore = "long"]
 fn what_the_source_hides_is_not_guessed() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
@@ -100,6 +101,7 @@ fn what_the_source_hides_is_not_guessed() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_compressed_list_counts_with_the_size_of_its_elements() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&["--list-compress-depth", "1"]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));

@@ -2,7 +2,7 @@
 
 use super::{MEMBERS_SAMPLE, Promise, hex, reserve, start_restored, unpack};
 use crate::groups::expect_soon;
-use crate::machine::{Client, program, stop, wait_for};
+use crate::machine::{Client, program, short_log, stop, wait_for};
 use ring::digest::{SHA256, digest};
 use std::fs::{self, File};
 use std::path::Path;
@@ -14,7 +14,7 @@ const SAMPLE: &str = "collections-0.4.0.tar.xz";
 /// Starts a server with the id and the addresses that its data directory has.
 fn start(data: &Path) -> Child {
     let mut command = program();
-    command.args(["serve", "--stop-with-input", "--data"]).arg(data);
+    command.args(["serve", "--stop-with-input", "--data"]).arg(data).args(short_log(&[]));
     command.stdin(Stdio::piped()).stderr(File::create(data.join("log")).unwrap()).spawn().unwrap()
 }
 

@@ -47,6 +47,7 @@ fn clerks_may_wait_long() {
 }
 
 #[test]
+#[ignore = "long"]
 fn groups_may_send_or_pull_shards_and_wait_long() {
     for design in [Bug::None, Bug::PullsShards, Bug::WaitsLong] {
         for scenario in OF_LAB_4 {
@@ -103,6 +104,7 @@ fn finds_wrong_sessions_of_a_group() {
 }
 
 #[test]
+#[ignore = "long"]
 fn finds_wrong_phases_after_a_snapshot() {
     for bug in [
         Bug::InstallsOldShards,
