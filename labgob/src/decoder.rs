@@ -284,6 +284,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         self.nested(|decoder| visitor.visit_enum(Variant { decoder }))
     }
 
+    #[inline]
     fn is_human_readable(&self) -> bool {
         false
     }
@@ -309,6 +310,7 @@ impl<'de> SeqAccess<'de> for Fields<'_, 'de> {
         seed.deserialize(&mut *self.decoder).map(Some)
     }
 
+    #[inline]
     fn size_hint(&self) -> Option<usize> {
         Some(self.left)
     }
@@ -340,6 +342,7 @@ impl<'a, 'de> Elements<'a, 'de> {
 
     /// Returns how many elements a visitor should allocate memory for: at most one per byte that is
     /// left in the input.
+    #[inline]
     fn capacity(&self) -> usize {
         self.left.min(self.before)
     }
@@ -361,6 +364,7 @@ impl<'de> SeqAccess<'de> for Elements<'_, 'de> {
         Ok(Some(element))
     }
 
+    #[inline]
     fn size_hint(&self) -> Option<usize> {
         Some(self.capacity())
     }
@@ -387,6 +391,7 @@ impl<'de> MapAccess<'de> for Elements<'_, 'de> {
         Ok(value)
     }
 
+    #[inline]
     fn size_hint(&self) -> Option<usize> {
         Some(self.capacity())
     }

@@ -26,6 +26,7 @@ const ONE_BYTE: u8 = 251;
 /// Does what [`encode_into`] does, faster for small numbers.
 #[inline]
 pub fn encode_number(number: u64, buffer: &mut Vec<u8>) {
+    // Without `inline`, debug builds would share this crate's unoptimised code for all numbers.
     #[cold]
     #[inline]
     fn large(number: u64, buffer: &mut Vec<u8>) {
@@ -37,6 +38,7 @@ pub fn encode_number(number: u64, buffer: &mut Vec<u8>) {
 /// Does what [`decode_prefix`] does, faster for small numbers.
 #[inline]
 pub fn decode_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    // For `inline`, see `encode_number`.
     #[cold]
     #[inline]
     fn large(bytes: &[u8]) -> Option<(u64, &[u8])> {

@@ -10,7 +10,6 @@ fn leader(servers: &[Replica<Flags>]) -> &Replica<Flags> {
 }
 
 #[test]
-#[ignore = "long"]
 fn a_leader_that_computes_for_long_stays_the_leader() {
     const ELECTION_TIMEOUT: Duration = Duration::from_millis(300);
     let cluster = Cluster::new(3);

@@ -76,7 +76,6 @@ impl Machine {
 }
 
 #[test]
-#[ignore = "long"]
 fn a_store_grows_and_shrinks_while_clients_write() {
     const KEYS: usize = 6_000;
     let machine = Machine::new();
@@ -385,7 +384,6 @@ fn a_backup_has_all_groups() {
 }
 
 #[test]
-#[ignore = "long"]
 fn a_join_checks_certificates_and_passwords_before_it_changes_anything() {
     let machine = Machine::new();
     let [one, two, password] = ["one", "two", "password"].map(|name| machine.path(name));

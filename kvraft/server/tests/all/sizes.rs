@@ -66,7 +66,6 @@ fn values_of_64_mib_survive_a_restart_and_a_backup() {
 }
 
 #[test]
-#[ignore = "long"]
 fn a_string_grows_beyond_8_mib_and_only_then_raises_the_level() {
     let (machine, _, server) = start_new(&[]);
     let mut clients = [(); 4].map(|()| machine.client(1));

@@ -179,7 +179,6 @@ impl Cluster {
 }
 
 #[test]
-#[ignore = "long"]
 fn a_server_that_gains_on_the_leader_needs_one_snapshot() {
     for slow in [VOTER, LEARNER] {
         Cluster::new(slow, 80).expect_one_snapshot(40 * SECOND);

@@ -83,7 +83,6 @@ fn a_program_without_a_sharded_store_has_nothing_to_measure() {
 }
 
 #[test]
-#[ignore = "long"]
 fn the_table_has_a_row_for_each_number_of_groups() {
     let catalogue = Catalogue::of_shards::<ReferenceShardKv<Raft>>();
     let table = |words: &[&str]| expect(WELL, lab_with(&catalogue, words));

@@ -78,7 +78,6 @@ fn split_and_whole_databases_come_back_into_groups() {
 }
 
 #[test]
-#[ignore = "long"]
 fn the_limits_of_the_target_are_checked_before_anything_is_deleted() {
     let (machine, _, server) = start_new(&[]);
     let push = "EVAL \"return redis.call('RPUSH', 'list', string.rep('x', 9000000))\" 0";
