@@ -41,4 +41,5 @@ jobs:
       - uses: actions/checkout@v5
       - run: rustup toolchain install stable --profile minimal
       - run: cargo test --locked
+      - run: cargo test --locked --test tools -- --ignored fingerprints
       - run: cargo run --release --locked

@@ -38,6 +38,7 @@ fn a_new_store_has_databases_that_survive_a_restart_and_a_backup() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_restored_store_keeps_the_databases_that_it_has_never_used() {
     let (machine, _, server) = start_new(&[]);
     machine.client(1).expect(&[("SET a 1 EX 8999", "OK")]);

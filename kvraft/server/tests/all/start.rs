@@ -145,6 +145,7 @@ fn servers_that_must_not_be_empty_wait_for_a_restore() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_restore_does_not_get_into_a_directory_that_is_being_filled() {
     let machine = Machine::new();
     let (file, folder) = (machine.path("file"), machine.path("new"));

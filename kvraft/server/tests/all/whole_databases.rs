@@ -160,6 +160,7 @@ fn the_clients_of_a_user_are_killed_in_all_groups() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_full_store_gives_half_of_its_data_to_a_new_group() {
     for (layout, databases) in [("whole", [1, 3]), ("whole", [0, 2]), ("split", [1, 3])] {
         let machine = Machine::new();

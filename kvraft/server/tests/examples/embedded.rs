@@ -22,10 +22,10 @@ use support::ports::free_port;
 
 /// Starts a server that is a cluster of its own.
 fn start_alone(folder: &tempfile::TempDir, port: u16) -> Result<Running<Tickets>, String> {
-    Running::start(
-        &Serve::new(1, &[&format!("127.0.0.1:{port}")], folder.path()),
-        Tickets::default(),
-    )
+    let peers = format!("--peers=127.0.0.1:{port}");
+    let data = format!("--data={}", folder.path().display());
+    let options = Serve::parse_from(["tickets", "--id=1", "--log-limit=8MiB", &peers, &data]);
+    Running::start(&options, Tickets::default())
 }
 
 #[test]

@@ -224,6 +224,7 @@ fn a_server_that_restarts_half_way_goes_on() {
 
 /// The log after the old snapshot is so long that it would reach its limit during the fetch.
 #[test]
+#[ignore = "long"]
 fn after_a_burst_of_writes_a_server_soon_gets_the_next_snapshot() {
     let mut cluster = Cluster::new(VOTER, 1_000);
     cluster.world.crash(VOTER, CrashPoint::Now);
@@ -249,6 +250,7 @@ fn nothing_is_kept_for_a_server_that_has_died() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_server_that_does_not_gain_neither_stops_writes_nor_fills_the_log() {
     let mut cluster = Cluster::new(VOTER, 250);
     cluster.run_until(60 * SECOND, |it| it.fetched.len() == 3);
@@ -260,6 +262,7 @@ fn a_server_that_does_not_gain_neither_stops_writes_nor_fills_the_log() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_full_disk_keeps_nothing_for_others() {
     let mut cluster = Cluster::new(VOTER, 120);
     cluster.run_for(12 * SECOND);

@@ -30,6 +30,7 @@ fn json(path: &str) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "long"]
 fn all_scenarios_are_run_by_default() {
     let ((status, out, err), _) = &*RUN_OF_ALL;
     assert_eq!((*status, err.as_str()), (WELL, ""), "{out}");

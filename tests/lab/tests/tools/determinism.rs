@@ -3,7 +3,8 @@
 //!
 //! `golden/fingerprints.txt` has the fingerprints of scenarios with one seed. If you change what happens in a
 //! run, for example a Raft rule, a script or a random draw, update the file with
-//! `UPDATE_GOLDENFILES=1 cargo test -p lab fingerprints`. Do the same for a new scenario.
+//! `UPDATE_GOLDENFILES=1 cargo test -p lab -- --ignored fingerprints`. Do the same for a new
+//! scenario.
 
 use crate::{lab, path_in};
 use harness::run::Options;
@@ -11,16 +12,20 @@ use lab::Catalogue;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::fs;
-use std::path::Path;
 use std::sync::LazyLock;
 
 /// The seed of the runs whose fingerprints are in the golden file.
 const SEED: u64 = 1;
 
-/// Runs all scenarios in this process. Returns their fingerprints in the format of the golden file.
-fn in_this_process() -> String {
+const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/fingerprints.txt");
+
+const UPDATE: &str = "UPDATE_GOLDENFILES=1 cargo test -p lab -- --ignored fingerprints";
+
+/// Runs some scenarios in this process, chosen by their parts. Returns their fingerprints in the
+/// format of the golden file.
+fn in_this_process(mut is_chosen: impl FnMut(&str) -> bool) -> String {
     let mut lines = String::new();
-    for case in Catalogue::reference().cases() {
+    for case in Catalogue::reference().cases().iter().filter(|it| is_chosen(it.scenario.part)) {
         let report = case.run(SEED, &Options::default());
         let _ = writeln!(lines, "{:016x} {}", report.fingerprint, case.name());
     }
@@ -55,29 +60,38 @@ fn sorted(lines: &str) -> BTreeSet<&str> {
 #[test]
 #[ignore = "long"]
 fn two_processes_have_the_same_runs() {
-    assert_eq!(sorted(&in_this_process()), sorted(&in_another_process()));
+    assert_eq!(sorted(&in_this_process(|_| true)), sorted(&in_another_process()));
 }
 
 #[test]
+#[ignore = "long"]
 fn fingerprints_have_not_changed() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/fingerprints.txt");
     let now = in_another_process();
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() {
-        fs::write(&path, &now).expect("the golden file can be written");
+        fs::write(GOLDEN, &now).expect("the golden file can be written");
     }
-    let golden = fs::read_to_string(&path).expect("the golden file can be read").replace('\r', "");
-    let changed: Vec<&str> = golden.lines().filter(|line| !now.contains(line)).collect();
-    assert!(
-        changed.is_empty(),
-        "with seed {SEED} these lines of {} have changed:\n{}\n\
-         If you wanted to change runs, update the file with UPDATE_GOLDENFILES=1 and say so in the commit. If \
-         not, compare a trace with one of the old version: `lab replay --trace`, `lab diff`.",
-        path.display(),
-        changed.join("\n"),
-    );
-    let unrecorded = &sorted(&now) - &sorted(&golden);
+    assert_recorded(&now);
+    let recorded = golden().lines().count();
+    assert_eq!(now.lines().count(), recorded, "a recorded scenario is gone; run `{UPDATE}`");
+}
+
+#[test]
+fn raft_and_the_first_scenario_of_each_part_have_their_fingerprints() {
+    let mut seen = BTreeSet::new();
+    assert_recorded(&in_this_process(|part| part.starts_with('2') || seen.insert(part.to_owned())));
+}
+
+fn golden() -> String {
+    fs::read_to_string(GOLDEN).expect("the golden file can be read")
+}
+
+fn assert_recorded(lines: &str) {
+    let golden = golden();
+    let unrecorded = &sorted(lines) - &sorted(&golden);
     assert!(
         unrecorded.is_empty(),
-        "record these scenarios with UPDATE_GOLDENFILES=1: {unrecorded:#?}"
+        "with seed {SEED}, these runs are new or differ from {GOLDEN}: {unrecorded:#?}\n\
+         If you wanted that, run `{UPDATE}` and say so in the commit. If not, compare a trace with \
+         one of the old version: `lab replay --trace`, `lab diff`."
     );
 }

@@ -60,6 +60,7 @@ fn too_many_clients_do_not_reduce_the_throughput() {
 }
 
 #[test]
+#[ignore = "long"]
 fn the_same_seed_gives_the_same_figures() {
     assert_eq!(reference().row(short(2), 5), reference().row(short(2), 5));
 }

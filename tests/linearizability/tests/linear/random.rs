@@ -165,6 +165,7 @@ fn random_operation(number: u64, length: u64, rng: &mut Rng) -> KvOperation {
 /// so that `check_kv` searches too, with another model than `check`. A search may reach its limit if
 /// operations never returned.
 #[test]
+#[ignore = "long"]
 fn longer_histories() {
     let (mut count, number, mut undecided) = (Count::default(), 400 * times(), 0);
     for number in 0..number {

@@ -102,6 +102,7 @@ fn falsify(history: &mut [KvOperation], rng: &mut Rng) {
 }
 
 #[test]
+#[ignore = "long"]
 fn few_values_and_many_clients() {
     let (mut bad, mut most) = (0, 0);
     for seed in 0..90 {

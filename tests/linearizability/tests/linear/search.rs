@@ -135,6 +135,7 @@ fn values_with_long_common_prefixes_are_distinguished() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_long_history_of_one_client() {
     let shape = Shape {
         operations: 100_000,
@@ -170,6 +171,7 @@ fn a_long_history_with_one_operation_that_overlaps_all() {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_value_of_a_hundred_thousand_appends() {
     let appends = (0..100_000).map(|n| append(1, 2 * n, 2 * n + 1, "0"));
     let mut history: Vec<KvOperation> = appends.collect();

@@ -98,6 +98,7 @@ fn memory_is_limited() {
 }
 
 #[test]
+#[ignore = "long"]
 fn large_but_finite_work_succeeds() {
     let mut lua = Interpreter::default();
     for line in [

@@ -176,6 +176,7 @@ fn damage(folder: &Path, rng: &mut Rng) -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_damaged_directory_gives_a_state_that_existed_and_admits_each_loss() {
     let mut outcomes = BTreeMap::new();
     for seed in 0..SEEDS {

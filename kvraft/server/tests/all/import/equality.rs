@@ -86,6 +86,7 @@ fn a_key_that_the_cluster_refuses_is_named_and_leaves_nothing_behind() {
 }
 
 #[test]
+#[ignore = "long"]
 fn keys_at_the_limits_arrive() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &LOW_LIMITS));

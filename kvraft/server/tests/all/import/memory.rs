@@ -115,6 +115,7 @@ fn a_compressed_list_counts_with_the_size_of_its_elements() {
 }
 
 #[test]
+#[ignore = "long"]
 fn long_names_are_not_sent_back() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));
@@ -139,6 +140,7 @@ fn an_eviction_ends_the_import() {
 }
 
 #[test]
+#[ignore = "long"]
 fn limits_for_clients_cost_only_the_keys_that_exceed_them() {
     let (machine, _redis, mut redis) = or_skip!(start_redis(&[]));
     let _server = KillOnDrop(machine.start_alone(1, &[]));

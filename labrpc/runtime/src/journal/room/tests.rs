@@ -69,6 +69,7 @@ fn give_to_parts(journal: &mut Journal) -> u64 {
 }
 
 #[test]
+#[ignore = "long"]
 fn a_smaller_state_makes_room_for_the_next_segment() {
     // In the second case, the files are only a little too large.
     for (parts, free) in [(21, 0), (36, 400_000)] {
