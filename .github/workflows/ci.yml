@@ -41,5 +41,6 @@ jobs:
       - uses: actions/checkout@v5
       - run: rustup toolchain install stable --profile minimal
       - run: cargo test --locked
+      # Each seed gives the same run as on Linux.
       - run: cargo test --locked --test tools -- --ignored fingerprints
       - run: cargo run --release --locked

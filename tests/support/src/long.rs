@@ -1,7 +1,7 @@
 //! Keeps `cargo test` short.
 //!
-//! A test with large data or long waits has `#[ignore = "long"]`, and a random test runs only some
-//! of its cases. `cargo test -- --include-ignored` runs both kinds in full, and CI does that.
+//! A test that computes or waits for long has `#[ignore = "long"]`, and a random test runs only
+//! some cases. `cargo test -- --include-ignored` runs both kinds in full, and CI does that.
 
 use std::ops::Div;
 

@@ -37,7 +37,6 @@ fn upgrades_and_replacements_of_a_machine_with_hash_maps_raise_no_alarm() {
 }
 
 #[test]
-#[ignore = "long"]
 fn each_cause_of_a_difference_is_found_and_its_place_is_named() {
     let by_server = |id| Till::<First> { sum: id as u64, ..Till::default() };
     let by_server = Simulation::with_initial(by_server).clients(1, |_, _| till::Op::Pay(1));

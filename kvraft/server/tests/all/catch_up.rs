@@ -7,7 +7,6 @@ use std::path::Path;
 
 /// The snapshot is so large that the server requests several parts at a time.
 #[test]
-#[ignore = "long"]
 fn a_server_logs_its_progress_and_the_run_can_be_repeated() {
     let machine = Machine::new();
     let more = ["--log-limit", "65536", "--part-bytes", "30000", "--record"];

@@ -349,7 +349,6 @@ fn a_higher_speed_ends_the_pause_after_a_large_slot() {
 }
 
 #[test]
-#[ignore = "long"]
 fn a_backup_has_all_groups() {
     let machine = Machine::new();
     let old = machine.two_groups();

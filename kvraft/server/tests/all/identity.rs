@@ -235,7 +235,6 @@ impl Encrypted {
 
 /// These are the steps in the manual.
 #[test]
-#[ignore = "long"]
 fn the_present_members_get_a_new_authority_without_an_outage() {
     let mut cluster = Encrypted::start();
     let (new, member) = (cluster.machine.path("new"), cluster.machine.address(2));

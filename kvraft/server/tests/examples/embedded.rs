@@ -20,7 +20,7 @@ use std::time::Duration;
 use support::deadline;
 use support::ports::free_port;
 
-/// Starts a server that is a cluster of its own.
+/// Starts a server that is a cluster of its own. Its log is short, which makes the start cheap.
 fn start_alone(folder: &tempfile::TempDir, port: u16) -> Result<Running<Tickets>, String> {
     let peers = format!("--peers=127.0.0.1:{port}");
     let data = format!("--data={}", folder.path().display());

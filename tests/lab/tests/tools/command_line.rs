@@ -38,7 +38,10 @@ fn all_scenarios_are_run_by_default() {
     let count = names(|_| true).len();
     assert!(out.contains(&format!("\n{count} scenarios, {count} runs: all passed\n")), "{out}");
     assert!(out.contains("of simulated time in") && !out.contains("For more seeds"), "{out}");
+}
 
+#[test]
+fn a_run_has_ten_seeds_and_says_how_to_get_more() {
     let out = succeed(&["run", "2a"]);
     assert!(out.starts_with("3 scenarios, seeds 0 to 9, on "), "{out}");
     let hint = "\nFor more seeds: cargo run --release -- run 2a --seeds 1000\n";

@@ -3,8 +3,7 @@
 //!
 //! `golden/fingerprints.txt` has the fingerprints of scenarios with one seed. If you change what happens in a
 //! run, for example a Raft rule, a script or a random draw, update the file with
-//! `UPDATE_GOLDENFILES=1 cargo test -p lab -- --ignored fingerprints`. Do the same for a new
-//! scenario.
+//! the command [`UPDATE`]. Do the same for a new scenario. Only the long test checks all of them.
 
 use crate::{lab, path_in};
 use harness::run::Options;
@@ -19,7 +18,7 @@ const SEED: u64 = 1;
 
 const GOLDEN: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/golden/fingerprints.txt");
 
-const UPDATE: &str = "UPDATE_GOLDENFILES=1 cargo test -p lab -- --ignored fingerprints";
+const UPDATE: &str = "UPDATE_GOLDENFILES=1 cargo test --test tools -- --ignored fingerprints";
 
 /// Runs some scenarios in this process, chosen by their parts. Returns their fingerprints in the
 /// format of the golden file.
@@ -71,12 +70,13 @@ fn fingerprints_have_not_changed() {
         fs::write(GOLDEN, &now).expect("the golden file can be written");
     }
     assert_recorded(&now);
-    let recorded = golden().lines().count();
-    assert_eq!(now.lines().count(), recorded, "a recorded scenario is gone; run `{UPDATE}`");
+    let golden = golden();
+    let gone = &sorted(&golden) - &sorted(&now);
+    assert!(gone.is_empty(), "these scenarios are gone: {gone:#?}\nRun `{UPDATE}`.");
 }
 
 #[test]
-fn raft_and_the_first_scenario_of_each_part_have_their_fingerprints() {
+fn raft_and_the_first_scenario_of_each_part_run_as_recorded() {
     let mut seen = BTreeSet::new();
     assert_recorded(&in_this_process(|part| part.starts_with('2') || seen.insert(part.to_owned())));
 }

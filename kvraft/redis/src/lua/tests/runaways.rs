@@ -79,7 +79,6 @@ fn a_small_table_with_a_huge_length_is_interrupted() {
 fn memory_is_limited() {
     let lines = "local s = 'a' while true do s = s .. s end
         xpcall(function() local s = 'a' while true do s = s .. s end end, spin)
-        string.rep('a', 2^31 - 1)
         table.concat(copies(big('a')))
         string.format(('%d'):rep(7000), unpack(copies(big(' ') .. 1)))
         string.char(unpack(copies(big(' ') .. 1)))
@@ -94,6 +93,11 @@ fn memory_is_limited() {
     assert_stops(Stop::Memory, 1_000_000, "cmsgpack.unpack('\\221' .. big('\\144\\144'))");
     let doubles_at_last = r"cmsgpack.unpack('\221\0\32\0\1\1' .. big('\1\1'))";
     assert_stops(Stop::Memory, 1_000_000, doubles_at_last);
+}
+
+#[test]
+fn a_huge_string_or_reply_stops_the_script() {
+    assert_stops(Stop::Memory, 10_000, "string.rep('a', 2^31 - 1)");
     assert_stops(Stop::Reply, 10_000, "return copies(big('a'))");
 }
 
