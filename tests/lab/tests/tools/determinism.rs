@@ -3,7 +3,8 @@
 //!
 //! `golden/fingerprints.txt` has the fingerprints of scenarios with one seed. If you change what happens in a
 //! run, for example a Raft rule, a script or a random draw, update the file with
-//! the command [`UPDATE`]. Do the same for a new scenario. Only the long test checks all of them.
+//! the command [`UPDATE`]. Do the same for a new scenario. Without the long tests, only some
+//! fingerprints are checked.
 
 use crate::{lab, path_in};
 use harness::run::Options;
