@@ -6,13 +6,14 @@
 
 use super::error::RestoreError::Incomplete;
 use super::error::{BackupError, RestoreError, system_error};
+use crate::host::folder::JOURNAL;
 use crc32fast::Hasher;
 use kvraft::rsm::internal::OfflineState;
 use kvraft::rsm::{Restore, Service, level_of_state};
 use labrpc::Persister;
 use raft::Index;
 use runtime::internal::try_fill_new_folder;
-use runtime::{Journal, JournalOptions, mark_rejoining, mark_restored};
+use runtime::{Journal, mark_rejoining, mark_restored};
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -288,9 +289,7 @@ pub fn restore_folder<S: Service>(
     folder: &Path,
     service: S,
 ) -> Result<(), RestoreError> {
-    try_fill_new_folder(folder, |folder| {
-        fill_folder(file, 0, folder, service, JournalOptions::default())
-    })
+    try_fill_new_folder(folder, |folder| fill_folder(file, 0, folder, service))
 }
 
 /// Fills a data directory from the backup that begins at `start` in a file.
@@ -299,11 +298,10 @@ pub fn fill_folder<S: Service>(
     start: u64,
     folder: &Path,
     service: S,
-    options: JournalOptions,
 ) -> Result<(), RestoreError> {
     let mut reader = BackupReader::open(file, start)?;
     let up_to = reader.up_to;
-    let mut journal = Journal::open(folder, options).map_err(system_error)?;
+    let mut journal = Journal::open(folder, JOURNAL).map_err(system_error)?;
     let known_level = service.level();
     let mut first_level = None;
     let mut restore = Restore::new(service);
@@ -331,8 +329,8 @@ pub fn fill_folder<S: Service>(
 
 /// Prepares an empty data directory for a server that has lost its own: see
 /// [`raft::prepare_to_rejoin`].
-pub fn fill_to_rejoin(folder: &Path, options: JournalOptions) -> Result<(), runtime::Error> {
-    let mut journal = Journal::open(folder, options).map_err(system_error)?;
+pub fn fill_to_rejoin(folder: &Path) -> Result<(), runtime::Error> {
+    let mut journal = Journal::open(folder, JOURNAL).map_err(system_error)?;
     raft::prepare_to_rejoin(&mut journal);
     journal.sync().map_err(system_error)?;
     mark_rejoining(folder).map_err(system_error)

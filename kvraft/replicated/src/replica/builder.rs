@@ -218,7 +218,7 @@ pub fn restore<M: Machine>(
 ) -> Result<(), ServerError> {
     let (file, service) = (backup.as_ref(), service_of(initial)?);
     let filled = try_fill_new_folder(folder.as_ref(), |folder| {
-        fill_folder(file, 0, folder, service, JOURNAL)?;
+        fill_folder(file, 0, folder, service)?;
         Ok(mark_for_machine(folder)?)
     });
     filled.map_err(|error| advice::restore(file, &error))
@@ -261,7 +261,7 @@ pub fn salvage_folders<M: Machine>(
 /// the server while all others run. They refuse the old folder from then on.
 pub fn rejoin(folder: impl AsRef<Path>) -> Result<(), ServerError> {
     let folder = folder.as_ref();
-    try_fill_new_folder(folder, |folder| fill_to_rejoin(folder, JOURNAL)).map_err(|why| {
+    try_fill_new_folder(folder, fill_to_rejoin).map_err(|why| {
         ServerError::new(
             advice::kind_of(&why),
             format!("can't prepare {}: {why}", folder.display()),

@@ -97,8 +97,7 @@ pub fn restore_group(file: &Path, group: u64, folder: &Path) -> Result<(), Strin
         let found = find_groups(file)?.into_iter().find(|(number, _)| *number == group);
         let (_, start) = found.ok_or_else(|| format!("it has no group {group}"))?;
         fill_new_folder(folder, |folder| {
-            fill_folder(file, start, folder, Store::default(), runtime::JournalOptions::default())
-                .map_err(|error| error.to_string())
+            fill_folder(file, start, folder, Store::default()).map_err(|error| error.to_string())
         })
     };
     restore().map_err(cannot_restore(file))

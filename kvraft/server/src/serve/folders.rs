@@ -3,7 +3,6 @@
 use kvraft::rsm::Service;
 use replicated::operator::backup::{cannot_restore, fill_to_rejoin, restore_folder};
 use replicated::operator::{BackupError, BackupReport, OnLoss, RestoreError, save_cluster};
-use runtime::JournalOptions;
 use std::path::Path;
 
 /// Prepares the data directory of a server of a new cluster from a backup. The directory must be
@@ -80,5 +79,5 @@ fn explain_backup(error: &BackupError) -> String {
 /// # Errors
 /// If the directory can't be written.
 pub fn prepare_to_rejoin(folder: &Path) -> Result<(), String> {
-    fill_to_rejoin(folder, JournalOptions::default()).map_err(|error| error.to_string())
+    fill_to_rejoin(folder).map_err(|error| error.to_string())
 }

@@ -10,13 +10,30 @@ mod schedule;
 mod strangers;
 
 use crate::machine::{
-    Machine, connect, converse, exchange, fails, run, start, stop, succeeds, wait_for,
+    Machine, connect, converse, exchange, fails, run, start, start_new, stop, succeeds, wait_for,
 };
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;
 use support::deadline;
+
+/// These commands don't know the `--log-limit` of the server, whose disk may be small.
+#[test]
+fn restore_and_rejoin_reserve_little_space_for_the_log() {
+    let (machine, _, server) = start_new(&[]);
+    let [file, restored, rejoins] = ["file", "restored", "rejoins"].map(|it| machine.path(it));
+    machine.client(1).expect(&[("SET a 1", "OK")]);
+    succeeds(&format!("backup {file} {}", machine.address(1)), "");
+    stop(server);
+    succeeds(&format!("restore {file} {restored}"), "");
+    succeeds(&format!("rejoin {rejoins}"), "");
+    for folder in [restored, rejoins] {
+        let files = fs::read_dir(&folder).unwrap();
+        let bytes: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
+        assert!(bytes < 10 << 20, "{folder} has {bytes} bytes");
+    }
+}
 
 #[test]
 #[ignore = "long"]
