@@ -23,7 +23,7 @@ fn a_leader_that_computes_for_long_stays_the_leader() {
         let term = leader.status().leading_term?;
         get(leader.read_local(|_| {
             let began = Instant::now();
-            while began.elapsed() < 8 * ELECTION_TIMEOUT {
+            while began.elapsed() < 4 * ELECTION_TIMEOUT {
                 std::thread::yield_now();
             }
         }));

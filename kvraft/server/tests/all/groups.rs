@@ -106,6 +106,10 @@ fn a_store_grows_and_shrinks_while_clients_write() {
                 let (answer, next) = (client.ask("INCR foo"), count + 1);
                 count = if answer.starts_with("UNKNOWN") { return None } else { next };
                 assert_eq!(answer, count.to_string());
+                if !support::long::is_on() {
+                    // Otherwise this client would keep a core busy while the commands wait.
+                    std::thread::sleep(std::time::Duration::from_millis(5));
+                }
             }
             Some(count)
         });

@@ -1,19 +1,15 @@
 //! Copies of servers, and servers with other secrets.
 
 use crate::machine::{
-    KillOnDrop, Machine, connect, exchange, fails, program, short_log, stop, succeeds, wait_for,
+    KillOnDrop, Machine, connect, exchange, fails, start_from, stop, succeeds, wait_for,
 };
-use std::fs::{self, File};
-use std::process::{Child, Command, Stdio};
+use std::fs;
+use std::process::{Child, Command};
 use support::deadline;
 
 /// Starts a server that knows all from its data directory.
 fn serve(machine: &Machine, number: u16, more: &[&str]) -> Child {
-    let log = File::create(machine.path(number) + "/log").unwrap();
-    let mut command = program();
-    command.args(["serve", "--stop-with-input", "--data", &machine.path(number)]).args(more);
-    command.args(short_log(more));
-    command.stdin(Stdio::piped()).stderr(log).spawn().unwrap()
+    start_from(machine.path(number).as_ref(), more)
 }
 
 /// Prepares a server that replaces another. `access` are options for TLS and the password.

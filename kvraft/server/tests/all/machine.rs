@@ -17,6 +17,10 @@ use tempfile::TempDir;
 
 pub use support::servers::{KillOnDrop, connect, stop};
 
+/// The default limit, for tests that write many megabytes. A server refuses writes while its log
+/// has many times the limit: see [`short_log`].
+pub const LONG_LOG: &str = "--log-limit=64MiB";
+
 /// Folders and ports for up to five servers, whose numbers count from 1.
 pub struct Machine(pub TempDir, pub u16);
 
@@ -102,12 +106,20 @@ pub fn start(folder: &Path, before: &str, id: u16, peers: &str, more: &[&str]) -
     command.stdin(Stdio::piped()).stderr(File::create(folder.join("log")).unwrap()).spawn().unwrap()
 }
 
+/// Starts a server with the id and the addresses that its data directory has.
+pub fn start_from(folder: &Path, more: &[&str]) -> Child {
+    let mut command = program();
+    command.args(["serve", "--stop-with-input", "--data"]).arg(folder);
+    command.args(more).args(short_log(more));
+    command.stdin(Stdio::piped()).stderr(File::create(folder.join("log")).unwrap()).spawn().unwrap()
+}
+
 /// Returns the option for a short log, unless `options` have a limit or the long tests run.
 ///
 /// A new server fills two files of that size, which would be most of the work in a short test.
 pub fn short_log(options: &[&str]) -> Option<&'static str> {
     let has_limit = options.iter().any(|it| it.starts_with("--log-limit"));
-    (!has_limit && !support::long::is_on()).then_some("--log-limit=8MiB")
+    (!has_limit && !support::long::is_on()).then_some("--log-limit=1MiB")
 }
 
 pub fn program() -> Command {

@@ -1,20 +1,14 @@
 //! Real servers come and go.
 
-use crate::machine::{KillOnDrop, Machine, fails, program, short_log, stop, succeeds, wait_for};
+use crate::machine::{KillOnDrop, Machine, fails, program, start_from, stop, succeeds, wait_for};
 use crate::program::replay;
-use std::fs::{self, File};
+use std::fs;
 use std::process::{Child, Command, Stdio};
 use support::deadline;
 
 /// Starts a server that knows all from its folder.
 pub fn serve(machine: &Machine, number: u16, more: &[&str]) -> Child {
-    let log = File::create(machine.path(number) + "/log").unwrap();
-    let mut command = program();
-    command
-        .args(["serve", "--stop-with-input", "--record", "--data", &machine.path(number)])
-        .args(more);
-    command.args(short_log(more));
-    command.stdin(Stdio::piped()).stderr(log).spawn().unwrap()
+    start_from(machine.path(number).as_ref(), &[&["--record"], more].concat())
 }
 
 pub fn cluster(machine: &Machine) -> String {

@@ -340,7 +340,7 @@ pub fn replay(recording: &Path) -> (Disk, Option<Difference>) {
 
 /// Checks that a journal has the same contents as a disk.
 pub fn check_same(folder: &Path, disk: &Disk) {
-    let journal = Journal::open(folder, JournalOptions::default()).unwrap();
+    let journal = Journal::open(folder, JournalOptions { segment_bytes: 4096 }).unwrap();
     assert_eq!((journal.state(), journal.snapshot()), (disk.state(), disk.snapshot()));
     assert_eq!(journal.log(), disk.log());
     assert!(disk.log().all(|index| journal.record(index) == disk.record(index)));

@@ -332,7 +332,7 @@ fn a_leader_that_is_told_to_stop_first_syncs_what_it_has_answered() {
     assert!(deadline::wait(server).success(), "{}", cluster.machine.log(leader));
 
     let folder = PathBuf::from(cluster.machine.path(leader));
-    let journal = Journal::open(&folder, JournalOptions::default()).unwrap();
+    let journal = Journal::open(&folder, JournalOptions { segment_bytes: 4096 }).unwrap();
     let mut stored: Vec<_> = journal.log().flat_map(|it| journal.record(it).to_vec()).collect();
     // A snapshot may have replaced the beginning of the log.
     for file in fs::read_dir(&folder).unwrap().map(Result::unwrap) {

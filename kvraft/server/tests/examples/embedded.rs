@@ -13,6 +13,7 @@ use kvraft_server::{CallError, Running, TextProtocol};
 use signal_hook::consts::SIGTERM;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -20,11 +21,16 @@ use std::time::Duration;
 use support::deadline;
 use support::ports::free_port;
 
-/// Starts a server that is a cluster of its own. Its log is short, which makes the start cheap.
+/// Returns the options of server 1. Its log is short, which makes the start cheap.
+fn first_of(peers: &str, folder: &Path, more: &[&str]) -> Serve {
+    let data = folder.to_str().unwrap();
+    let options = ["tickets", "--id=1", "--log-limit=1MiB", "--peers", peers, "--data", data];
+    Serve::parse_from(options.iter().chain(more))
+}
+
+/// Starts a server that is a cluster of its own.
 fn start_alone(folder: &tempfile::TempDir, port: u16) -> Result<Running<Tickets>, String> {
-    let peers = format!("--peers=127.0.0.1:{port}");
-    let data = format!("--data={}", folder.path().display());
-    let options = Serve::parse_from(["tickets", "--id=1", "--log-limit=8MiB", &peers, &data]);
+    let options = first_of(&format!("127.0.0.1:{port}"), folder.path(), &[]);
     Running::start(&options, Tickets::default())
 }
 
@@ -75,9 +81,8 @@ fn a_server_that_has_stopped_does_nothing() {
 fn a_new_cluster_waits_for_all_servers() {
     let folder = tempfile::tempdir().unwrap();
     let port = free_port();
-    let peers = [port, port + 1].map(|port| format!("127.0.0.1:{port}"));
-    let peers = peers.each_ref().map(String::as_str);
-    let server = Running::start(&Serve::new(1, &peers, folder.path()), Tickets::default()).unwrap();
+    let peers = [port, port + 1].map(|port| format!("127.0.0.1:{port}")).join(",");
+    let server = Running::start(&first_of(&peers, folder.path(), &[]), Tickets::default()).unwrap();
     let answer = server.begin(Op::Take);
     assert_eq!(answer.wait_for(Duration::from_millis(100)), None);
     deadline::run(move || {
@@ -111,7 +116,7 @@ fn services_share_a_process() {
     let port = free_port();
     let addresses = [port, port + 1].map(|port| format!("127.0.0.1:{port}"));
     let servers = addresses.clone().map(|address| {
-        let arguments = Serve::new(1, &[&address], folder.path().join(&address));
+        let arguments = first_of(&address, &folder.path().join(&address), &[]);
         let parse = |line: &str| if line == "take" { Ok(Op::Take) } else { Err("take".into()) };
         let connect = move || TextProtocol::new(parse, u64::to_string);
         thread::spawn(move || run_service(&arguments, Tickets::default(), connect))
@@ -134,10 +139,8 @@ fn services_share_a_process() {
 fn a_server_frees_its_ports() {
     let folder = tempfile::tempdir().unwrap();
     let port = free_port();
-    let arguments =
-        format!("kvraft --id 1 --peers 127.0.0.1:{port} --metrics 127.0.0.1:{}", port + 1);
-    let data = folder.path().to_str().unwrap();
-    let arguments = Serve::parse_from(arguments.split(' ').chain(["--data", data]));
+    let [address, metrics] = [port, port + 1].map(|port| format!("127.0.0.1:{port}"));
+    let arguments = first_of(&address, folder.path(), &["--metrics", &metrics]);
     for ticket in 1..=3 {
         let server = Running::start(&arguments, Tickets::default()).unwrap();
         assert_eq!(server.call(Op::Take), Ok(ticket));

@@ -31,7 +31,7 @@ fn read_frames(mut peer: TcpStream, wanted: Kind) -> Vec<Vec<u8>> {
 
 #[test]
 fn messages_and_answers_wait_for_the_sync() {
-    let disk = Recorded::new(new_folder(), JournalOptions::default(), Rng::new(1));
+    let disk = Recorded::new(new_folder(), JournalOptions { segment_bytes: 1 << 16 }, Rng::new(1));
     let (node, options, listener) = first_of_two(disk.path());
     let node = std::thread::spawn(|| node.run(|_| Talker::silent(2), Echo::default()));
 

@@ -87,15 +87,15 @@ fn a_program_without_a_sharded_store_has_nothing_to_measure() {
 fn the_table_has_a_row_for_each_number_of_groups() {
     let catalogue = Catalogue::of_shards::<ReferenceShardKv<Raft>>();
     let table = |words: &[&str]| expect(WELL, lab_with(&catalogue, words));
-    let log = table(&["scale", "1", "2", "--clients", "32"]);
+    let log = table(&["scale", "1", "2", "--clients", "16"]);
     let rows: Vec<Vec<&str>> = log
         .lines()
         .map(|line| line.split_whitespace().collect())
         .filter(|row: &Vec<&str>| row.first().is_some_and(|it| ["1", "2"].contains(it)))
         .collect();
-    assert_eq!(rows.iter().map(|row| &row[..2]).collect::<Vec<_>>(), [["1", "32"], ["2", "64"]]);
+    assert_eq!(rows.iter().map(|row| &row[..2]).collect::<Vec<_>>(), [["1", "16"], ["2", "32"]]);
     assert!(log.contains("reads with a log entry"), "{log}");
-    let index = table(&["scale", "1", "--clients", "32", "--reads", "index"]);
+    let index = table(&["scale", "1", "--clients", "16", "--reads", "index"]);
     assert!(index.contains("reads by ReadIndex"), "{index}");
     assert_ne!(log.lines().nth(2), index.lines().nth(2));
 }

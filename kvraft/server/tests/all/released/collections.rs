@@ -2,21 +2,13 @@
 
 use super::{MEMBERS_SAMPLE, Promise, hex, reserve, start_restored, unpack};
 use crate::groups::expect_soon;
-use crate::machine::{Client, program, short_log, stop, wait_for};
+use crate::machine::{Client, start_from, stop, wait_for};
 use ring::digest::{SHA256, digest};
-use std::fs::{self, File};
+use std::fs;
 use std::path::Path;
-use std::process::{Child, Stdio};
 use support::ports::free_port;
 
 const SAMPLE: &str = "collections-0.4.0.tar.xz";
-
-/// Starts a server with the id and the addresses that its data directory has.
-fn start(data: &Path) -> Child {
-    let mut command = program();
-    command.args(["serve", "--stop-with-input", "--data"]).arg(data).args(short_log(&[]));
-    command.stdin(Stdio::piped()).stderr(File::create(data.join("log")).unwrap()).spawn().unwrap()
-}
 
 fn check_contents(folder: &Path, port: u16) {
     expect_soon(port, "DBSIZE", "12");
@@ -45,7 +37,7 @@ fn collections_and_a_replaced_server() {
     let folder = unpack(SAMPLE);
     let _lock = reserve(MEMBERS_SAMPLE);
     let port = |id: u16| MEMBERS_SAMPLE.start + id - 1;
-    let [first, second, added] = ["1", "2", "4"].map(|id| start(&folder.path().join(id)));
+    let [first, second, added] = ["1", "2", "4"].map(|id| start_from(&folder.path().join(id), &[]));
     check_contents(folder.path(), port(4));
 
     // A quorum needs server 4 from here on.
