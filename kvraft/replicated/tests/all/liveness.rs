@@ -12,6 +12,7 @@ fn leader(servers: &[Replica<Flags>]) -> &Replica<Flags> {
 #[test]
 fn a_leader_that_computes_for_long_stays_the_leader() {
     const ELECTION_TIMEOUT: Duration = Duration::from_millis(300);
+    let busy_time = ELECTION_TIMEOUT * if support::long::is_on() { 8 } else { 4 };
     let cluster = Cluster::new(3);
     let servers = [1, 2, 3].map(|id| {
         cluster.builder(id).election_timeout(ELECTION_TIMEOUT).start(Flags::default()).unwrap()
@@ -21,9 +22,9 @@ fn a_leader_that_computes_for_long_stays_the_leader() {
         let leader = leader(&servers);
         get(leader.call(Op::Count));
         let term = leader.status().leading_term?;
-        get(leader.read_local(|_| {
+        get(leader.read_local(move |_| {
             let began = Instant::now();
-            while began.elapsed() < 4 * ELECTION_TIMEOUT {
+            while began.elapsed() < busy_time {
                 std::thread::yield_now();
             }
         }));

@@ -60,6 +60,9 @@ fn a_new_cluster_begins_with_a_backup() {
     assert!(wait_for(60, || exchange(connect(port), "EXISTS short\r\n", 2).unwrap() == b":0"));
     // The old cluster may have done this write after the backup.
     converse(connect(port), "ONCE 0-7 1 SET a 1\r\n", "-UNKNOWN outcome: the servers remember");
+    // This value doesn't fit into the segment that `restore` has made.
+    let set = format!("*3\r\n$3\r\nSET\r\n$1\r\nc\r\n$5000000\r\n{}", "x".repeat(5_000_000));
+    assert!(wait_for(60, || machine.client(1).ask(&set) == "OK"));
     servers.into_iter().for_each(stop);
 
     fails(&restore(&file), "isn't empty. Name an empty folder");

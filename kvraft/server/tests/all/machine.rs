@@ -17,8 +17,8 @@ use tempfile::TempDir;
 
 pub use support::servers::{KillOnDrop, connect, stop};
 
-/// The default limit, for tests that write many megabytes. A server refuses writes while its log
-/// has many times the limit: see [`short_log`].
+/// The default limit, for tests that write many megabytes. With a [`short_log`], a server would
+/// refuse writes until a snapshot has brought its log below 6 to 8 MiB.
 pub const LONG_LOG: &str = "--log-limit=64MiB";
 
 /// Folders and ports for up to five servers, whose numbers count from 1.
