@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-/// The size of a disk. A group must have room for the slots of all.
+/// The size of a disk. A group must have room for the slots of all groups.
 pub const BYTES: u64 = 144 << 20;
 
 /// Shuts file systems down without writing anything more, with `EXT4_IOC_SHUTDOWN`. Rust could only do

@@ -18,17 +18,17 @@ use std::net::TcpListener;
 use std::path::Path;
 use support::deadline;
 
-/// These commands don't know the `--log-limit` of the server, whose disk may be small.
+/// `restore` and `rejoin` don't know the `--log-limit` of the server, whose disk may be small.
 #[test]
-fn restore_and_rejoin_reserve_little_space_for_the_log() {
+fn restore_and_rejoin_preallocate_little_space_for_the_log() {
     let (machine, _, server) = start_new(&[]);
-    let [file, restored, rejoins] = ["file", "restored", "rejoins"].map(|it| machine.path(it));
+    let [file, restored, rejoining] = ["file", "restored", "rejoining"].map(|it| machine.path(it));
     machine.client(1).expect(&[("SET a 1", "OK")]);
     succeeds(&format!("backup {file} {}", machine.address(1)), "");
     stop(server);
     succeeds(&format!("restore {file} {restored}"), "");
-    succeeds(&format!("rejoin {rejoins}"), "");
-    for folder in [restored, rejoins] {
+    succeeds(&format!("rejoin {rejoining}"), "");
+    for folder in [restored, rejoining] {
         let files = fs::read_dir(&folder).unwrap();
         let bytes: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
         assert!(bytes < 10 << 20, "{folder} has {bytes} bytes");

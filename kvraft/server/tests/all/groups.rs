@@ -107,7 +107,7 @@ fn a_store_grows_and_shrinks_while_clients_write() {
                 count = if answer.starts_with("UNKNOWN") { return None } else { next };
                 assert_eq!(answer, count.to_string());
                 if !support::long::is_on() {
-                    // Otherwise this client would keep a core busy while the commands wait.
+                    // Otherwise this client would keep a core busy until all slots have moved.
                     #[expect(clippy::disallowed_methods, reason = "the servers are real")]
                     std::thread::sleep(std::time::Duration::from_millis(5));
                 }

@@ -17,9 +17,9 @@ use tempfile::TempDir;
 
 pub use support::servers::{KillOnDrop, connect, stop};
 
-/// The default limit, for tests that write many megabytes. With a [`short_log`], a server would
-/// refuse writes until a snapshot has brought its log below 6 to 8 MiB.
-pub const LONG_LOG: &str = "--log-limit=64MiB";
+/// For tests that write many megabytes. With a [`short_log`], a server would refuse some of their
+/// writes, because its log may only grow to 6 to 8 times the limit.
+pub const DEFAULT_LOG_LIMIT: &str = "--log-limit=64MiB";
 
 /// Folders and ports for up to five servers, whose numbers count from 1.
 pub struct Machine(pub TempDir, pub u16);
@@ -101,16 +101,16 @@ pub fn start_new(more: &[&str]) -> (Machine, u16, Child) {
 pub fn start(folder: &Path, before: &str, id: u16, peers: &str, more: &[&str]) -> Child {
     fs::create_dir_all(folder).unwrap();
     let mut command = program_after(before);
-    command.args(["serve", "--stop-with-input", "--id", &id.to_string(), "--peers", peers]);
-    command.arg("--data").arg(folder).args(more).args(short_log(more));
-    command.stdin(Stdio::piped()).stderr(File::create(folder.join("log")).unwrap()).spawn().unwrap()
+    spawn_server(command.args(["serve", "--id", &id.to_string(), "--peers", peers]), folder, more)
 }
 
 /// Starts a server with the id and the addresses that its data directory has.
 pub fn start_from(folder: &Path, more: &[&str]) -> Child {
-    let mut command = program();
-    command.args(["serve", "--stop-with-input", "--data"]).arg(folder);
-    command.args(more).args(short_log(more));
+    spawn_server(program().arg("serve"), folder, more)
+}
+
+fn spawn_server(command: &mut Command, folder: &Path, more: &[&str]) -> Child {
+    command.args(["--stop-with-input", "--data"]).arg(folder).args(more).args(short_log(more));
     command.stdin(Stdio::piped()).stderr(File::create(folder.join("log")).unwrap()).spawn().unwrap()
 }
 

@@ -6,7 +6,7 @@ use std::fs;
 use std::process::{Child, Command, Stdio};
 use support::deadline;
 
-/// Starts a server that knows all from its folder.
+/// Starts a server that knows all from its data directory, and records its run.
 pub fn serve(machine: &Machine, number: u16, more: &[&str]) -> Child {
     start_from(machine.path(number).as_ref(), &[&["--record"], more].concat())
 }

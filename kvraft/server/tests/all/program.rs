@@ -338,9 +338,14 @@ pub fn replay(recording: &Path) -> (Disk, Option<Difference>) {
     (replay.disk().clone(), difference)
 }
 
+/// Opens the journal of a stopped server. That creates a spare segment, so segments are small.
+pub fn open_journal(folder: &Path) -> Journal {
+    Journal::open(folder, JournalOptions { segment_bytes: 4096 }).unwrap()
+}
+
 /// Checks that a journal has the same contents as a disk.
 pub fn check_same(folder: &Path, disk: &Disk) {
-    let journal = Journal::open(folder, JournalOptions { segment_bytes: 4096 }).unwrap();
+    let journal = open_journal(folder);
     assert_eq!((journal.state(), journal.snapshot()), (disk.state(), disk.snapshot()));
     assert_eq!(journal.log(), disk.log());
     assert!(disk.log().all(|index| journal.record(index) == disk.record(index)));

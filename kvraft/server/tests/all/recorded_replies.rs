@@ -3,7 +3,7 @@
 mod notation;
 mod reply;
 
-use crate::machine::{Client, LONG_LOG, connect, start_new, stop};
+use crate::machine::{Client, DEFAULT_LOG_LIMIT, connect, start_new, stop};
 use crate::pieces::command;
 use notation::{Case, Expected, Step};
 use reply::matches;
@@ -33,7 +33,7 @@ const NOT_COMPARED: &[(&str, &str, &str)] = &[
 
 #[test]
 fn the_server_gives_the_recorded_replies_of_redis() {
-    let (_machine, port, server) = start_new(&[LONG_LOG]);
+    let (_machine, port, server) = start_new(&[DEFAULT_LOG_LIMIT]);
     let cases = notation::parse(RECORDING);
     let differences: Vec<String> = cases.iter().filter_map(|it| replay(it, port).err()).collect();
     assert!(differences.is_empty(), "{}", differences.join("\n"));

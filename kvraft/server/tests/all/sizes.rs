@@ -2,7 +2,9 @@
 //! sizes, which take long without optimisation.
 
 use crate::groups::expect_soon;
-use crate::machine::{Client, LONG_LOG, Machine, fails, start_new, stop, succeeds, wait_for};
+use crate::machine::{
+    Client, DEFAULT_LOG_LIMIT, Machine, fails, start_new, stop, succeeds, wait_for,
+};
 use std::io::Write;
 use std::process::Child;
 use support::resp::Reply;
@@ -67,7 +69,7 @@ fn values_of_64_mib_survive_a_restart_and_a_backup() {
 
 #[test]
 fn a_string_grows_beyond_8_mib_and_only_then_raises_the_level() {
-    let (machine, _, server) = start_new(&[LONG_LOG]);
+    let (machine, _, server) = start_new(&[DEFAULT_LOG_LIMIT]);
     let mut clients = [(); 4].map(|()| machine.client(1));
     let part = vec![b'x'; MIB];
     for round in 0..3 {
@@ -127,7 +129,8 @@ fn a_command_makes_more_than_100_000_changes() {
 
 #[test]
 fn each_limit_names_its_option_and_changes_nothing() {
-    let limits = [LONG_LOG, "--max-value=9MiB", "--max-command=33MiB", "--max-reply=17MiB"];
+    let limits =
+        [DEFAULT_LOG_LIMIT, "--max-value=9MiB", "--max-command=33MiB", "--max-reply=17MiB"];
     let (machine, _, server) = start_new(&limits);
     let mut client = machine.client(1);
     let value = vec![b'x'; 9 * MIB];

@@ -7,11 +7,10 @@
 
 use crate::machine::{KillOnDrop, Machine, connect, program, short_log, wait_for};
 use crate::monitoring::get;
-use crate::program::{check_same, replay};
+use crate::program::{check_same, open_journal, replay};
 use clap::Parser;
 use kvraft_server::serve::{self, Serve};
 use labrpc::Persister;
-use runtime::{Journal, JournalOptions};
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};
@@ -332,7 +331,7 @@ fn a_leader_that_is_told_to_stop_first_syncs_what_it_has_answered() {
     assert!(deadline::wait(server).success(), "{}", cluster.machine.log(leader));
 
     let folder = PathBuf::from(cluster.machine.path(leader));
-    let journal = Journal::open(&folder, JournalOptions { segment_bytes: 4096 }).unwrap();
+    let journal = open_journal(&folder);
     let mut stored: Vec<_> = journal.log().flat_map(|it| journal.record(it).to_vec()).collect();
     // A snapshot may have replaced the beginning of the log.
     for file in fs::read_dir(&folder).unwrap().map(Result::unwrap) {

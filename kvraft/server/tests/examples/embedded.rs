@@ -22,7 +22,7 @@ use support::deadline;
 use support::ports::free_port;
 
 /// Returns the options of server 1. Its log is short, which makes the start cheap.
-fn first_of(peers: &str, folder: &Path, more: &[&str]) -> Serve {
+fn server_options(peers: &str, folder: &Path, more: &[&str]) -> Serve {
     let data = folder.to_str().unwrap();
     let options = ["tickets", "--id=1", "--log-limit=1MiB", "--peers", peers, "--data", data];
     Serve::parse_from(options.iter().chain(more))
@@ -30,7 +30,7 @@ fn first_of(peers: &str, folder: &Path, more: &[&str]) -> Serve {
 
 /// Starts a server that is a cluster of its own.
 fn start_alone(folder: &tempfile::TempDir, port: u16) -> Result<Running<Tickets>, String> {
-    let options = first_of(&format!("127.0.0.1:{port}"), folder.path(), &[]);
+    let options = server_options(&format!("127.0.0.1:{port}"), folder.path(), &[]);
     Running::start(&options, Tickets::default())
 }
 
@@ -82,7 +82,8 @@ fn a_new_cluster_waits_for_all_servers() {
     let folder = tempfile::tempdir().unwrap();
     let port = free_port();
     let peers = [port, port + 1].map(|port| format!("127.0.0.1:{port}")).join(",");
-    let server = Running::start(&first_of(&peers, folder.path(), &[]), Tickets::default()).unwrap();
+    let server =
+        Running::start(&server_options(&peers, folder.path(), &[]), Tickets::default()).unwrap();
     let answer = server.begin(Op::Take);
     assert_eq!(answer.wait_for(Duration::from_millis(100)), None);
     deadline::run(move || {
@@ -116,7 +117,7 @@ fn services_share_a_process() {
     let port = free_port();
     let addresses = [port, port + 1].map(|port| format!("127.0.0.1:{port}"));
     let servers = addresses.clone().map(|address| {
-        let arguments = first_of(&address, &folder.path().join(&address), &[]);
+        let arguments = server_options(&address, &folder.path().join(&address), &[]);
         let parse = |line: &str| if line == "take" { Ok(Op::Take) } else { Err("take".into()) };
         let connect = move || TextProtocol::new(parse, u64::to_string);
         thread::spawn(move || run_service(&arguments, Tickets::default(), connect))
@@ -140,7 +141,7 @@ fn a_server_frees_its_ports() {
     let folder = tempfile::tempdir().unwrap();
     let port = free_port();
     let [address, metrics] = [port, port + 1].map(|port| format!("127.0.0.1:{port}"));
-    let arguments = first_of(&address, folder.path(), &["--metrics", &metrics]);
+    let arguments = server_options(&address, folder.path(), &["--metrics", &metrics]);
     for ticket in 1..=3 {
         let server = Running::start(&arguments, Tickets::default()).unwrap();
         assert_eq!(server.call(Op::Take), Ok(ticket));
