@@ -48,9 +48,10 @@
 //! | [`rsm`] | replicates any deterministic service: servers, sessions, a clerk | `rsm` |
 //! | [`store`] | the key/value store, a service | `store` |
 //! | [`Clerk`] | a client of that store, with the lab's operations | `src` |
-//! | [`handover`] | when to install a shard, and when to delete it | `store` |
+//! | [`balance`] | which group gets a shard | `sharding` |
+//! | [`handover`] | when to install a shard, and when to delete it | `sharding` |
 //! | [`slots`] | the slots of keys, for a store with several groups | `store` |
-//! | [`recorded`] | the setup and the version of a recorded server | `src` |
+//! | [`recorded`] | the setup and the version of a recorded server | `rsm`, `store` |
 //!
 //! ```
 //! use kvraft::rsm::{Outcome, Service};
@@ -89,9 +90,6 @@
 
 #![cfg_attr(not(feature = "default"), allow(rustdoc::broken_intra_doc_links))]
 
-#[doc(hidden)]
-#[cfg(feature = "balance")]
-pub mod balance;
 #[cfg(feature = "textbook")]
 pub mod client;
 #[cfg(feature = "textbook")]
@@ -106,8 +104,14 @@ mod store_clerk;
 
 #[doc(inline)]
 pub use kvraft_rsm as rsm;
+#[cfg(feature = "balance")]
+#[doc(inline)]
+pub use kvraft_sharding::balance;
+#[cfg(feature = "handover")]
+#[doc(inline)]
+pub use kvraft_sharding::handover;
 #[cfg(feature = "store")]
 #[doc(inline)]
-pub use kvraft_store::{self as store, handover, slots};
+pub use kvraft_store::{self as store, slots};
 #[cfg(feature = "store")]
 pub use store_clerk::Clerk;

@@ -26,10 +26,10 @@ pub use error::{Error, ErrorKind};
 use super::encodings::Outcome;
 use super::{Answer, Ask, MAX_LEAD, Name, Reply, Request, Survey};
 use crate::view::is_fulfilled_by;
-use kvraft::rsm::{ClientId, OnceOp, Seq, SessionId};
-use kvraft::slots::Slot;
-use kvraft::store::Response;
-use kvraft::store::group::{Group, GroupId, GroupOp, Layout, Membership, Plan, Refusal, Standing};
+use kvraft_rsm::{ClientId, OnceOp, Seq, SessionId};
+use kvraft_store::Response;
+use kvraft_store::group::{Group, GroupId, GroupOp, Layout, Membership, Plan, Refusal, Standing};
+use kvraft_store::slots::Slot;
 use labrpc::Rng;
 use plans::{find, find_living, spread, without};
 use std::collections::BTreeMap;
@@ -295,7 +295,7 @@ impl<T: Transport> Admin<T> {
         Ok(self.change(&now.plan, plan).await?)
     }
 
-    /// Moves some slots to a group, with the [databases](kvraft::slots::slot_of_database) in them.
+    /// Moves some slots to a group, with the [databases](kvraft_store::slots::slot_of_database) in them.
     pub async fn try_move_slots(
         &mut self,
         servers: &[String],

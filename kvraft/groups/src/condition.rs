@@ -4,7 +4,7 @@ use super::encodings::SECOND_OPINION;
 use super::failure_detector::FailureDetector;
 use super::view::View;
 use super::{Ask, Request};
-use kvraft::store::group::GroupId;
+use kvraft_store::group::GroupId;
 use labrpc::Instant;
 use std::time::Duration;
 

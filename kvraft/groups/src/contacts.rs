@@ -1,7 +1,7 @@
 //! Chooses the server to which the requests for a group go: its leader, unless only others can be
 //! reached.
 
-use kvraft::store::group::{Group, GroupId};
+use kvraft_store::group::{Group, GroupId};
 use labrpc::Instant;
 use litemap::LiteMap;
 use std::time::Duration;

@@ -2,9 +2,9 @@
 //! servers know no others.
 
 use crate::message::Answer;
-use kvraft::rsm::NoAnswer;
-use kvraft::store::group::{GroupOp, Plan, Refusal, Route};
-use kvraft::store::{Command, Response};
+use kvraft_rsm::NoAnswer;
+use kvraft_store::group::{GroupOp, Plan, Refusal, Route};
+use kvraft_store::{Command, Response};
 
 /// The id of the requests for surveys. No RPC has it.
 pub(super) const SURVEY: u64 = 0;

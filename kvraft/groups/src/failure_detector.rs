@@ -8,8 +8,8 @@
 use super::encodings::{Outcome, empty_read};
 use super::rpcs::{Caller, Rpcs, deadline};
 use super::view::View;
-use kvraft::rsm::{ClientId, NoAnswer, OnceOp, Seq, SessionId};
-use kvraft::store::group::GroupId;
+use kvraft_rsm::{ClientId, NoAnswer, OnceOp, Seq, SessionId};
+use kvraft_store::group::GroupId;
 use labrpc::{Context, Instant};
 use litemap::LiteMap;
 

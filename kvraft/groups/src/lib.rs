@@ -2,7 +2,7 @@
 //! between groups.
 //!
 //! A group is an ordinary cluster of [gateways](Gateway). To other groups, it is a client.
-//! [`kvraft::store::group`] has what is in its log. This module has what each server does beside
+//! [`kvraft_store::group`] has what is in its log. This module has what each server does beside
 //! that, as one state machine: the [`Member`].
 //!
 //! | module | job |
@@ -62,9 +62,9 @@ use condition::Health;
 use contacts::Trouble;
 use encodings::{GROUP_IS_BUSY, Outcome, SECOND_OPINION, SURVEY, TRY_AGAIN, ping};
 use failure_detector::FailureDetector;
-use kvraft::rsm::{ClientId, Finished, Gateway, MessageOf, NoAnswer, Once, OnceOp, Seq, SessionId};
-use kvraft::store::group::{GroupId, LEVEL, Membership};
-use kvraft::store::{Command, Response, Store};
+use kvraft_rsm::{ClientId, Finished, Gateway, MessageOf, NoAnswer, Once, OnceOp, Seq, SessionId};
+use kvraft_store::group::{GroupId, LEVEL, Membership};
+use kvraft_store::{Command, Response, Store};
 use labrpc::{Context, Instant, NodeId, Rng};
 use message::Sizes;
 use mover::Mover;
@@ -190,7 +190,7 @@ impl Member {
     /// In a split database 0, the commands in an [`All`](Command::All) are done at one moment
     /// only if they have the same [slot](Command::slot). Each slot keeps their order. If only some
     /// groups answer, the other commands get the response
-    /// [`UNANSWERED`](kvraft::store::group::UNANSWERED). So does a `When`, or a command with
+    /// [`UNANSWERED`](kvraft_store::group::UNANSWERED). So does a `When`, or a command with
     /// `once`, whose keys are in several slots.
     pub fn start<R: Consensus>(
         &mut self,

@@ -1,11 +1,11 @@
 //! The messages between servers of different groups. The operator's commands use them too.
 
 use super::Name;
-use kvraft::handover::Phase;
-use kvraft::rsm::{Gateway, NoAnswer, OnceOp, Outcome};
-use kvraft::store::group::{GroupId, Membership};
-use kvraft::store::internal::SlotSize;
-use kvraft::store::{Command, Response, Store};
+use kvraft_rsm::{Gateway, NoAnswer, OnceOp, Outcome};
+use kvraft_store::group::{GroupId, Membership};
+use kvraft_store::handover::Phase;
+use kvraft_store::internal::SlotSize;
+use kvraft_store::{Command, Response, Store};
 use labrpc::{NodeId, Persister};
 use raft::Consensus;
 use serde::{Deserialize, Serialize};
@@ -59,7 +59,7 @@ pub struct Reply {
 pub enum Answer {
     /// The operation is done.
     Done(Response),
-    /// The operation is [refused](kvraft::store::group::Refusal::of).
+    /// The operation is [refused](kvraft_store::group::Refusal::of).
     Refused(Response),
     /// The operation has no result.
     None(NoAnswer),

@@ -12,11 +12,11 @@ use super::encodings::Outcome;
 use super::failure_detector::FailureDetector;
 use super::rpcs::{Caller, Rpcs, deadline, put_off};
 use super::view::View;
-use kvraft::rsm::{self, ClientId, Finished, NoAnswer, OnceOp, Seq, SessionId};
-use kvraft::slots::{SLOTS, Slot, slot_of, slot_of_database};
-use kvraft::store::group::{GroupId, GroupOp, Refusal, Route, UNANSWERED};
-use kvraft::store::internal::{Walk, Walked};
-use kvraft::store::{Command, DATABASES, Response};
+use kvraft_rsm::{self as rsm, ClientId, Finished, NoAnswer, OnceOp, Seq, SessionId};
+use kvraft_store::group::{GroupId, GroupOp, Refusal, Route, UNANSWERED};
+use kvraft_store::internal::{Walk, Walked};
+use kvraft_store::slots::{SLOTS, Slot, slot_of, slot_of_database};
+use kvraft_store::{Command, DATABASES, Response};
 use labrpc::{Context, Instant};
 use litemap::LiteMap;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -453,7 +453,7 @@ impl Job {
 
 #[test]
 fn a_command_is_not_repeated_at_a_lost_group() {
-    use kvraft::store::group::{Plan, Standing};
+    use kvraft_store::group::{Plan, Standing};
     let (now, group) = (Instant::ZERO, GroupId::new(1));
     let (mut router, mut view, mut rpcs) = (Router::new(0), View::default(), Rpcs::new(0));
     let (detector, mut finished) = (FailureDetector::default(), VecDeque::new());

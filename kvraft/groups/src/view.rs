@@ -3,9 +3,9 @@
 use super::contacts::{Contacts, Trouble};
 use super::encodings::SURVEY;
 use super::{Answer, Ask, Name, Reply, Request, Survey};
-use kvraft::handover::Phase;
-use kvraft::slots::{BySlot, Slot};
-use kvraft::store::group::{Group, GroupId, Membership, Plan, Route, Standing};
+use kvraft_store::group::{Group, GroupId, Membership, Plan, Route, Standing};
+use kvraft_store::handover::Phase;
+use kvraft_store::slots::{BySlot, Slot};
 use labrpc::Instant;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;

@@ -1,11 +1,11 @@
 //! Requests that wait at a server of a database's group, for a waiter or a subscriber elsewhere.
 //!
 //! A *visit* is routed and repeated like a client's read. But it never reaches a leader: the driver
-//! of the server that gets it answers it, within [`MAX_VISIT`](kvraft::store::internal::MAX_VISIT).
+//! of the server that gets it answers it, within [`MAX_VISIT`](kvraft_store::internal::MAX_VISIT).
 
-use kvraft::rsm::internal::Envelope;
-use kvraft::store::Command;
-use kvraft::store::group::GroupOp;
+use kvraft_rsm::internal::Envelope;
+use kvraft_store::Command;
+use kvraft_store::group::GroupOp;
 use std::collections::{BTreeMap, VecDeque};
 
 /// A visit that the driver must answer.

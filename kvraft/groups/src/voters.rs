@@ -3,8 +3,8 @@
 //! A reply names the leader by its *place* among the addresses in the plan. So the order of the
 //! voters must stay that of the plan, also when a server is replaced and gets a higher id.
 
-use kvraft::rsm::internal::{AddedServer, is_same_address};
-use kvraft::store::group::Membership;
+use kvraft_rsm::internal::{AddedServer, is_same_address};
+use kvraft_store::group::Membership;
 use labrpc::NodeId;
 use raft::Members;
 

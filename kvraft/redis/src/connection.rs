@@ -37,7 +37,7 @@ const MAX_OUTPUT: usize = 1 << 20;
 /// only read, or return long values.
 ///
 /// ```
-/// use kvraft::store::{Command, Response};
+/// use kvraft_store::{Command, Response};
 /// # use kvraft_redis::connection::{Connection, NodeInfo, Shared};
 /// # use replicated::host::Protocol;
 ///

@@ -1,6 +1,6 @@
 //! The cursors of SCAN.
 
-use kvraft::store::OVERHEAD;
+use kvraft_store::OVERHEAD;
 use labgob::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 

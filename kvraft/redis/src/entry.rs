@@ -15,7 +15,7 @@ use crate::errors::{shown, wrong_arity};
 use crate::scripts::cache::ScriptCache;
 use crate::shared::Shared;
 use crate::users::Right;
-use kvraft::store::internal::calls::{Call, Mode, Shape};
+use kvraft_store::internal::calls::{Call, Mode, Shape};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
 use replicated::resp::Arguments;

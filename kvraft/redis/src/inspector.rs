@@ -2,7 +2,7 @@
 
 use crate::connection::Connection;
 use crate::shared::Shared;
-use kvraft::rsm::{NoAnswer, Service};
+use kvraft_rsm::{NoAnswer, Service};
 use replicated::host::inspector::NO_KEYS;
 use replicated::host::{NodeInfo, Protocol};
 use replicated::resp::Parser;

@@ -4,7 +4,7 @@
 //! [`Mailbox`] instead. The runtime then wakes the connection, which moves the mail to its output.
 
 use crate::users::DatabaseSet;
-use kvraft::rsm::{Seq, SessionId};
+use kvraft_rsm::{Seq, SessionId};
 use labgob::Bytes;
 use labrpc::Instant;
 use replicated::resp::{Parsed, Writer};

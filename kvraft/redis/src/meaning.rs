@@ -1,8 +1,8 @@
 //! Responses of the store that mean something else than they say. Their encoding is released, so
 //! they get no variants.
 
-use kvraft::store::Response;
-use kvraft::store::group::UNANSWERED;
+use kvraft_store::Response;
+use kvraft_store::group::UNANSWERED;
 use std::slice;
 
 /// Returns whether no group has answered a command. It may have been done, although the response is
@@ -11,7 +11,7 @@ pub(crate) fn is_unanswered(response: &Response) -> bool {
     *response == UNANSWERED
 }
 
-/// The response to a [`When`](kvraft::store::Command::When).
+/// The response to a [`When`](kvraft_store::Command::When).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Condition<'a> {
     /// The store has done nothing. The response is a missing value.

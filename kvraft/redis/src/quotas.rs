@@ -1,8 +1,8 @@
 //! Keeps databases within their own limits. `limited.rs` of the store has the idea.
 
-use kvraft::store::Failure;
-use kvraft::store::internal::DatabaseLimit;
-use kvraft::store::internal::calls::Draft;
+use kvraft_store::Failure;
+use kvraft_store::internal::DatabaseLimit;
+use kvraft_store::internal::calls::Draft;
 use std::cell::{Cell, OnceCell};
 
 /// How much a write evicts beyond what it adds. A database can be far above a new limit, and to

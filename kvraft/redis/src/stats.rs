@@ -1,6 +1,6 @@
 //! What a server counts for `INFO` and `SLOWLOG`.
 
-use kvraft::store::{Command, Response};
+use kvraft_store::{Command, Response};
 use labgob::Bytes;
 use replicated::host::dispatch::{Figure, redis};
 use replicated::resp::Writer;

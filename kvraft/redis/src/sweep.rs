@@ -5,8 +5,8 @@
 //! that all groups answer and know databases, and which databases have keys.
 
 use crate::shared::Shared;
-use kvraft::rsm::Stamp;
-use kvraft::store::{Command, DATABASES, Response};
+use kvraft_rsm::Stamp;
+use kvraft_store::{Command, DATABASES, Response};
 
 const NONE_CLEARED: &str =
     "NOMAJORITY not all groups answered in time, so no key was deleted: see 'kvraft status'";

@@ -5,7 +5,7 @@
 
 use crate::errors::{NOT_AN_INTEGER, SYNTAX_ERROR};
 use crate::shared::Shared;
-use kvraft::store::Expires;
+use kvraft_store::Expires;
 use replicated::resp::parse_integer;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Who may log in, and what each user may do.
 
-use kvraft::rsm::{ClientId, SessionId};
-use kvraft::store::DATABASES;
+use kvraft_rsm::{ClientId, SessionId};
+use kvraft_store::DATABASES;
 use replicated::host::dispatch::{Figure, Kind::Gauge, figure};
 use replicated::host::is_equal;
 use std::collections::BTreeSet;

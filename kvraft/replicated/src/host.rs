@@ -1,4 +1,4 @@
-//! Runs any [`Service`](kvraft::rsm::Service) on a real server, for a `Replica` and for the package
+//! Runs any [`Service`](kvraft_rsm::Service) on a real server, for a `Replica` and for the package
 //! `kvraft-server`. That package re-exports the items that are promised to users. All others can
 //! change.
 //!

@@ -149,6 +149,7 @@
 //! | `gateway` | [`Gateway`]: a server that also passes its clients' operations to the leader |
 //! | `once` | [`Once`]: sessions in bounded memory, for gateways |
 //! | `restore` | [`Restore`]: a new cluster that begins with a backup |
+//! | [`recorded`] | how a real server boots, and how its recording is replayed |
 //! | `internal`, `hooks` | what only the other packages of this workspace use |
 //!
 //! # Invalid input
@@ -230,6 +231,8 @@ mod message;
 mod offline;
 #[cfg(feature = "reference")]
 mod once;
+#[cfg(feature = "reference")]
+pub mod recorded;
 #[cfg(feature = "reference")]
 mod requests;
 #[cfg(feature = "reference")]

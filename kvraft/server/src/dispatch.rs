@@ -2,9 +2,9 @@
 
 use crate::Server;
 use crate::groups::member::Groups;
-use kvraft::rsm::{Finished, Seq, SessionId};
-use kvraft::store::{Command, Response, Store};
 use kvraft_redis::{Connection, Driver, Shared};
+use kvraft_rsm::{Finished, Seq, SessionId};
+use kvraft_store::{Command, Response, Store};
 use labrpc::Instant;
 use replicated::host::Sockets;
 use replicated::host::dispatch::{Cx, Dispatch, Figure, Links, Section, ServeUrgent, Work};

@@ -2,9 +2,9 @@
 
 use crate::serve::Serve;
 use crate::serve::advice::explain;
-use kvraft::rsm::{Outcome, Service};
-use kvraft::store::Store;
 use kvraft_redis::{Inspector, shared_by_inspectors};
+use kvraft_rsm::{Outcome, Service};
+use kvraft_store::Store;
 use replicated::host::dispatch::Direct;
 use replicated::host::{Answer, CallError, Protocol};
 

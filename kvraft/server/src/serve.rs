@@ -24,11 +24,11 @@ pub use start::Start;
 use crate::access::Access;
 use crate::dispatch::StoreDispatch;
 use database_limits::DatabaseLimits;
-use kvraft::rsm::Service;
-use kvraft::store::Store;
 use kvraft_redis::connection::{Connection, Shared};
 use kvraft_redis::users::CurrentUsers;
 use kvraft_redis::{Driver, shared_with_users};
+use kvraft_rsm::Service;
+use kvraft_store::Store;
 use limits::CommandLimits;
 use logger::time_of_day;
 use replicated::host::dispatch::Direct;
@@ -274,7 +274,7 @@ impl Serve {
             users,
             data: self.data.clone(),
             has_machine: false,
-            record: self.record.record.map(|limit| (limit, kvraft::recorded::program())),
+            record: self.record.record.map(|limit| (limit, kvraft_store::recorded::program())),
             log_limit: self.log_limit,
             segment_bytes: self.log_limit,
             election_timeout: self.election_timeout,

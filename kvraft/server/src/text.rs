@@ -1,6 +1,6 @@
 //! A text protocol for services of your own: one request per line, one answer per line.
 
-use kvraft::rsm::{NoAnswer, Service};
+use kvraft_rsm::{NoAnswer, Service};
 use replicated::host::{CallError, NodeInfo, Protocol};
 use replicated::resp::{Parser, is_web_request};
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -30,7 +30,6 @@ mod command;
 mod databases;
 mod encodings;
 pub mod group;
-pub mod handover;
 mod hooks;
 #[doc(hidden)]
 pub mod internal;
@@ -38,6 +37,7 @@ mod large;
 mod limited;
 mod offer;
 mod properties;
+pub mod recorded;
 mod response;
 mod rows;
 pub mod slots;
@@ -57,6 +57,8 @@ use values::ResponseBudget;
 
 pub use command::{Command, Existing, Expires, OldDeadline};
 pub use databases::DATABASES;
+#[doc(inline)]
+pub use kvraft_sharding::handover;
 pub use response::{Failure, Response};
 pub use values::Values;
 

@@ -40,7 +40,7 @@ fn run(Arguments { folder, year, mut labs, give, safety_cap }: Arguments) -> Res
     labs.extend(year.into_iter().flat_map(labs_of_year).map(ToString::to_string));
     // Students can edit the record, and `moves` comes with parts of other labs.
     let has_moves = folder.join("tests/harness/src/kvsrv_cluster/moves.rs").exists()
-        && folder.join("kvraft/src/balance.rs").exists();
+        && folder.join("shardmaster/src/balance.rs").exists();
     let earlier = Record::read(&folder)?.into_iter().flat_map(|it| it.course.labs);
     labs.extend(earlier.filter(|lab| has_moves || !lab.to_lowercase().contains("moves")));
     let mut course = Course::new(&labs, &give)?;

@@ -10,13 +10,14 @@ use std::path::Path;
 use toml::{Table, Value};
 
 /// The packages that labs compile, with their folders.
-const PACKAGES: [(&str, &str); 14] = [
+const PACKAGES: [(&str, &str); 15] = [
     ("labgob", "labgob"),
     ("labrpc", "labrpc"),
     ("runtime", "labrpc/runtime"),
     ("raft", "raft"),
     ("kvraft", "kvraft"),
     ("kvraft-rsm", "kvraft/rsm"),
+    ("kvraft-sharding", "kvraft/sharding"),
     ("shardmaster", "shardmaster"),
     ("shardkv", "shardkv"),
     ("kvsrv", "shardkv/kvsrv"),
@@ -50,7 +51,12 @@ pub fn files(root: &Path, course: &Course) -> Result<Files, String> {
     let features = manifests.features(course);
     let mut files = Files::new();
     for (package, folder) in PACKAGES {
-        if package == "runtime" && !features.contains("lab/dep:runtime") {
+        let is_needed = match package {
+            "runtime" => features.contains("lab/dep:runtime"),
+            "kvraft-sharding" => features.contains("kvraft/dep:kvraft-sharding"),
+            _ => true,
+        };
+        if !is_needed {
             continue;
         }
         let is_on = |feature: &str| features.contains(&format!("{package}/{feature}"));

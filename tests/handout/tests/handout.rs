@@ -39,8 +39,8 @@ fn revealed(folder: &Path) -> Vec<&'static str> {
     let files = [
         "raft/src/election.rs",
         "raft/src/replication.rs",
-        "kvraft/src/balance.rs",
-        "kvraft/store/src/handover.rs",
+        "kvraft/sharding/src/balance.rs",
+        "kvraft/sharding/src/handover.rs",
         "kvraft/rsm/src/server.rs",
         "kvraft/store/src/lib.rs",
         "kvraft/groups/src/router.rs",
@@ -64,12 +64,13 @@ fn only_given_solutions_are_handed_out() {
     for (arguments, says, expected) in [
         ("--year 2024", "It has no solution", vec![]),
         ("--labs versions,lab2,rsm", "It has no solution", vec![]),
-        ("--year 2025", "like the clerk of versions", vec!["kvraft/src/balance.rs"]),
+        ("--year 2025", "like the clerk of versions", vec!["kvraft/sharding/src/balance.rs"]),
         ("--labs lab3 --give Raft", "It reveals Raft", raft.to_vec()),
         (
             "--labs moves --give lab2,rsm",
             "the replicated state machine",
-            [&raft[..], &["kvraft/src/balance.rs", "shardkv/kvsrv/src/reference/rsm.rs"]].concat(),
+            [&raft[..], &["kvraft/sharding/src/balance.rs", "shardkv/kvsrv/src/reference/rsm.rs"]]
+                .concat(),
         ),
     ] {
         let folder = tempfile::tempdir().unwrap();

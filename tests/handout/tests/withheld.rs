@@ -56,7 +56,7 @@ fn permitted(course: &Course) -> Vec<&'static str> {
         paths.extend(["shardmaster/src/lib.rs", "shardmaster/src/master.rs"]);
     }
     if course.gives("lab4a") || course.has("moves") {
-        paths.extend(["kvraft/src/balance.rs", "shardmaster/src/balance.rs"]);
+        paths.extend(["kvraft/sharding/src/balance.rs", "shardmaster/src/balance.rs"]);
     }
     paths
 }

@@ -9,11 +9,11 @@ use super::plans::with_group;
 use super::{Admin, Error, ErrorKind, Overview, Transport};
 use crate::message::Sizes;
 use crate::{Answer, Ask, Name, Survey};
-use kvraft::handover::Phase;
-use kvraft::slots::{SLOTS, Slot, slot_of_database};
-use kvraft::store::DATABASES;
-use kvraft::store::group::{GroupId, Layout, Plan, Standing};
-use kvraft::store::internal::{SlotSize, limit_for_moves};
+use kvraft_store::DATABASES;
+use kvraft_store::group::{GroupId, Layout, Plan, Standing};
+use kvraft_store::handover::Phase;
+use kvraft_store::internal::{SlotSize, limit_for_moves};
+use kvraft_store::slots::{SLOTS, Slot, slot_of_database};
 use std::collections::BTreeMap;
 use std::ops::Range;
 

@@ -1,8 +1,8 @@
 //! The changes of a plan, with errors in the words of the program `kvraft`.
 
 use super::{Admin, Error, Transport};
-use kvraft::slots::Slot;
-use kvraft::store::group::{GroupId, Plan};
+use kvraft_store::group::{GroupId, Plan};
+use kvraft_store::slots::Slot;
 use std::ops::Range;
 
 /// These functions fail with a text that tells a user of the program `kvraft` what to run next.

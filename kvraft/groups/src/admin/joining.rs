@@ -13,10 +13,10 @@
 use super::plans::with_group;
 use super::{Admin, Error, ErrorKind, NoReply, Overview, Transport};
 use crate::{Answer, Ask, Request, Survey};
-use kvraft::store::group::{
+use kvraft_store::group::{
     Group, GroupId, GroupOp, KEYS_AT_ONCE, Layout, Membership, Plan, Standing,
 };
-use kvraft::store::internal::IndexProgress;
+use kvraft_store::internal::IndexProgress;
 
 impl<T: Transport> Admin<T> {
     /// Adds the cluster of the servers `new` to the store of the servers `store`, and gives it its
@@ -262,7 +262,7 @@ fn check_no_copy(survey: &Survey, plan: &Plan) -> Result<(), String> {
 mod tests {
     use super::*;
     use crate::Reply;
-    use kvraft::store::Response;
+    use kvraft_store::Response;
     use std::task::{Context, Poll, Waker};
 
     /// The answers in reverse order.

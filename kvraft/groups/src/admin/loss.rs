@@ -10,7 +10,7 @@
 use super::plans::{find_living, without};
 use super::{ATTEMPTS, Admin, Error, ErrorKind, NoReply, Transport};
 use crate::{Answer, Ask, Reply, Request};
-use kvraft::store::group::{Group, Plan, Standing};
+use kvraft_store::group::{Group, Plan, Standing};
 
 impl<T: Transport> Admin<T> {
     /// Declares that some groups are gone for good. The others serve their slots again, without the

@@ -7,9 +7,9 @@
 //! groups never wait for each other.
 
 use super::capacity::{RangeSize, planned_size};
-use kvraft::slots::{SLOTS, Slot, slot_of_database};
-use kvraft::store::DATABASES;
-use kvraft::store::group::{GroupId, Plan};
+use kvraft_store::DATABASES;
+use kvraft_store::group::{GroupId, Plan};
+use kvraft_store::slots::{SLOTS, Slot, slot_of_database};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A step must relieve the fuller group by this part of the databases that it moves.
@@ -179,7 +179,7 @@ fn trade(previous: &Plan, plan: &mut Plan, sizes: &[RangeSize], slot: Slot, to: 
 mod tests {
     use super::super::plans::{spread, with_group, without};
     use super::*;
-    use kvraft::store::group::Standing;
+    use kvraft_store::group::Standing;
 
     fn store(groups: u64) -> Plan {
         let first = Plan::new(GroupId::new(1), Vec::new());

@@ -1,8 +1,8 @@
 //! Computes the next plan. Nothing here asks a server.
 
-use kvraft::balance::balance;
-use kvraft::slots::{BySlot, SLOTS, Slot};
-use kvraft::store::group::{Group, GroupId, Plan, Standing};
+use kvraft_sharding::balance::balance;
+use kvraft_store::group::{Group, GroupId, Plan, Standing};
+use kvraft_store::slots::{BySlot, SLOTS, Slot};
 
 /// Returns the group with a number.
 pub(super) fn find(plan: &Plan, number: u32) -> Result<&Group, String> {

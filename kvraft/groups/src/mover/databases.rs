@@ -9,10 +9,10 @@ use super::own::{Own, Run};
 use super::slots::ask;
 use super::transfer::{Next, ParcelSize, Transfer};
 use super::{BATCHES_PER_PARCEL, Mover, Work, ready};
-use kvraft::slots::slot_of_database;
-use kvraft::store::Store;
-use kvraft::store::group::{GroupId, GroupOp};
-use kvraft::store::internal::copy::{Broken, Outgoing};
+use kvraft_store::Store;
+use kvraft_store::group::{GroupId, GroupOp};
+use kvraft_store::internal::copy::{Broken, Outgoing};
+use kvraft_store::slots::slot_of_database;
 use labrpc::{Context, Instant};
 
 impl Mover {

@@ -3,11 +3,11 @@
 use super::own::Run;
 use super::transfer::Transfer;
 use crate::encodings::Outcome;
-use kvraft::rsm::{ClientId, Seq};
-use kvraft::slots::slot_of_database;
-use kvraft::store::group::{GroupId, Refusal};
-use kvraft::store::internal::Receipt;
-use kvraft::store::{Failure, Response, Store};
+use kvraft_rsm::{ClientId, Seq};
+use kvraft_store::group::{GroupId, Refusal};
+use kvraft_store::internal::Receipt;
+use kvraft_store::slots::slot_of_database;
+use kvraft_store::{Failure, Response, Store};
 use labgob::Bytes;
 use labrpc::{Context, Instant};
 use std::time::Duration;

@@ -1,11 +1,11 @@
 //! What a leader finds to do in its own replica.
 
 use crate::view::{View, is_fulfilled};
-use kvraft::handover::Phase;
-use kvraft::slots::{BySlot, Slot, slot_of_database};
-use kvraft::store::Store;
-use kvraft::store::group::{GroupId, GroupOp, Membership, Standing};
-use kvraft::store::internal::copy;
+use kvraft_store::Store;
+use kvraft_store::group::{GroupId, GroupOp, Membership, Standing};
+use kvraft_store::handover::Phase;
+use kvraft_store::internal::copy;
+use kvraft_store::slots::{BySlot, Slot, slot_of_database};
 use std::ops::Range;
 
 /// Neighbouring slots with the same number, which move together.
@@ -187,8 +187,8 @@ impl<'a> Own<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvraft::rsm::Service;
-    use kvraft::store::group::{Parcel, Plan};
+    use kvraft_rsm::Service;
+    use kvraft_store::group::{Parcel, Plan};
 
     #[test]
     fn a_group_repeats_its_own_take_until_it_serves_the_slot() {

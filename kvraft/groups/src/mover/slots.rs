@@ -4,9 +4,9 @@ use super::lane::Step;
 use super::own::{Own, Run};
 use super::{Mover, Work, ready};
 use crate::view::View;
-use kvraft::slots::Slot;
-use kvraft::store::Store;
-use kvraft::store::group::{GroupId, GroupOp};
+use kvraft_store::Store;
+use kvraft_store::group::{GroupId, GroupOp};
+use kvraft_store::slots::Slot;
 use labrpc::Instant;
 use std::ops::Range;
 

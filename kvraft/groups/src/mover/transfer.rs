@@ -1,9 +1,9 @@
 //! Decides how the copy of a database goes on. [`Outgoing`] makes its parcels.
 
-use kvraft::store::Store;
-use kvraft::store::group::GroupOp;
-use kvraft::store::internal::Receipt;
-use kvraft::store::internal::copy::Outgoing;
+use kvraft_store::Store;
+use kvraft_store::group::GroupOp;
+use kvraft_store::internal::Receipt;
+use kvraft_store::internal::copy::Outgoing;
 use labrpc::Instant;
 
 /// How much a parcel may have.

@@ -1,6 +1,6 @@
 //! The commands that a batch has for the store, with their responses.
 
-use kvraft::store::{Command, Response};
+use kvraft_store::{Command, Response};
 use std::mem;
 use std::ops::{Deref, DerefMut, Range};
 

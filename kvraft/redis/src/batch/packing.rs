@@ -2,8 +2,8 @@
 
 use super::item::Item;
 use super::requirements::Sharing;
-use kvraft::store::internal::{Access, MAX_DELETION};
-use kvraft::store::{Command, MAX_VALUE, OVERHEAD};
+use kvraft_store::internal::{Access, MAX_DELETION};
+use kvraft_store::{Command, MAX_VALUE, OVERHEAD};
 use labgob::Bytes;
 use std::collections::BTreeMap;
 

@@ -3,7 +3,7 @@
 use super::requirements::Requirements;
 use crate::answer::{Answer, Built};
 use crate::shared::Shared;
-use kvraft::store::Command;
+use kvraft_store::Command;
 use replicated::resp::Arguments;
 use std::ops::Range;
 use std::time::Duration;

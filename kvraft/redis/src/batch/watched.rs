@@ -1,7 +1,7 @@
 //! The keys that a client watches, and whether its transactions keep failing.
 
-use kvraft::store::internal::ask_for_turn;
-use kvraft::store::{Command, MIN_WATCHED, OVERHEAD, Response};
+use kvraft_store::internal::ask_for_turn;
+use kvraft_store::{Command, MIN_WATCHED, OVERHEAD, Response};
 use labgob::Bytes;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

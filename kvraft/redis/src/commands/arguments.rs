@@ -1,7 +1,7 @@
 //! Checks the keys and values in commands for the store.
 
 use crate::shared::Shared;
-use kvraft::store::{Command, MAX_KEY};
+use kvraft_store::{Command, MAX_KEY};
 use labgob::Bytes;
 use replicated::resp::Arguments;
 

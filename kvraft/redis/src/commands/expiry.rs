@@ -6,8 +6,8 @@ use crate::batch::requirements::Extra;
 use crate::entry::{Entry, Route, plain_read, plain_write};
 use crate::shared::Shared;
 use crate::times::{EX, EXAT, ExpiryOption, PX, PXAT, Times};
-use kvraft::rsm::Stamp;
-use kvraft::store::{Command, Expires, OldDeadline};
+use kvraft_rsm::Stamp;
+use kvraft_store::{Command, Expires, OldDeadline};
 use replicated::resp::Arguments;
 use std::time::Duration;
 

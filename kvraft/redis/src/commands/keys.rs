@@ -16,8 +16,8 @@ use crate::glob::Pattern;
 use crate::shared::Shared;
 use crate::sweep::Sweep;
 use crate::users::Right;
-use kvraft::store::internal::calls::{Call, Effect, Value};
-use kvraft::store::{Command, Response};
+use kvraft_store::internal::calls::{Call, Effect, Value};
+use kvraft_store::{Command, Response};
 use labgob::Bytes;
 use replicated::resp::{Arguments, Copied, parse_integer};
 

@@ -13,7 +13,7 @@ use crate::hub::subscribers::{CHANNELS, MAX_CHANNEL, SHARD_CHANNELS};
 use crate::sentinel::SWITCH_MASTER;
 use crate::shared::Shared;
 use crate::users::Right;
-use kvraft::store::internal::calls::{Effect, Message};
+use kvraft_store::internal::calls::{Effect, Message};
 use labgob::Bytes;
 use replicated::host::NodeInfo;
 use replicated::resp::Arguments;

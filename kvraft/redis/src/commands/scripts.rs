@@ -20,8 +20,8 @@ use crate::scripts::cache::{MAX_LOCK_SCRIPT, Name, Origin, ScriptCache, name_of_
 use crate::scripts::lock_table::LockScript;
 use crate::shared::Shared;
 use crate::users::Right;
-use kvraft::store::Command;
-use kvraft::store::internal::calls::Call;
+use kvraft_store::Command;
+use kvraft_store::internal::calls::Call;
 use labgob::Bytes;
 use replicated::resp::{Arguments, Writer, parse_integer};
 use std::mem;

@@ -4,8 +4,8 @@ use super::Connection;
 use crate::errors::{SYNTAX_ERROR, too_long_pattern, wrong_arity};
 use crate::glob::Pattern;
 use crate::stats::{MAX_SLOW_COMMANDS, SLOW};
-use kvraft::slots::slot_of;
-use kvraft::store::DATABASES;
+use kvraft_store::DATABASES;
+use kvraft_store::slots::slot_of;
 use replicated::host::{NodeInfo, inspector};
 use replicated::resp::{Arguments, parse_integer};
 

@@ -5,7 +5,7 @@ use crate::clients::{Activity, Client, Selection};
 use crate::errors::{NOT_AN_INTEGER, SYNTAX_ERROR, shown};
 use crate::hub::queries::{ClientAction, Question};
 use crate::mailbox::Blocker;
-use kvraft::store::internal::calls::LEVEL;
+use kvraft_store::internal::calls::LEVEL;
 use replicated::host::NodeInfo;
 use replicated::resp::{Arguments, parse_integer};
 use std::cell::RefMut;

@@ -2,8 +2,8 @@
 
 use super::{Driver, store_of};
 use crate::quotas::Quota;
-use kvraft::store::internal::DatabaseLimit;
-use kvraft::store::{DATABASES, Store};
+use kvraft_store::internal::DatabaseLimit;
+use kvraft_store::{DATABASES, Store};
 use replicated::host::Server;
 use replicated::host::dispatch::{Cx, Figure, redis};
 use std::fmt::Write;

@@ -3,7 +3,7 @@
 use super::{Driver, store_of};
 use crate::mailbox::TopicKind;
 use crate::table;
-use kvraft::store::{Store, Values};
+use kvraft_store::{Store, Values};
 use replicated::host::Server;
 use replicated::host::dispatch::Kind::{Counter, Gauge, Text};
 use replicated::host::dispatch::{Figure, Section, figure, redis};

@@ -11,9 +11,9 @@
 //! the leader's clock, it doesn't ask, because an older leader may not understand the question.
 
 use crate::shared::{ClockOffset, Shared};
-use kvraft::rsm::{Finished, Outcome};
-use kvraft::store::internal::calls::{Call, LEVEL, Mode};
-use kvraft::store::{Command, Response, Store};
+use kvraft_rsm::{Finished, Outcome};
+use kvraft_store::internal::calls::{Call, LEVEL, Mode};
+use kvraft_store::{Command, Response, Store};
 use labrpc::{Instant, NodeId};
 use replicated::host::Server;
 use replicated::host::dispatch::Cx;

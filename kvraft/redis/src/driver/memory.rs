@@ -3,8 +3,8 @@
 //! A step frees only a few rows, so that deleting a long list stalls no server. The log can take
 //! more memory than the collections, and a quiet server would keep it for long.
 
-use kvraft::store::Store;
-use kvraft::store::internal::calls::LEVEL;
+use kvraft_store::Store;
+use kvraft_store::internal::calls::LEVEL;
 use labrpc::Instant;
 use replicated::host::Server;
 use replicated::host::dispatch::Cx;

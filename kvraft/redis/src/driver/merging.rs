@@ -1,7 +1,7 @@
 //! Merges neighbouring effects of a request, so that each replica decodes and applies fewer.
 
-use kvraft::store::Expires;
-use kvraft::store::internal::calls::Effect;
+use kvraft_store::Expires;
+use kvraft_store::internal::calls::Effect;
 
 /// A splice with this many rows takes no more. Each merge may have to shift all of them.
 const MAX_ROWS: usize = 64;
@@ -43,9 +43,9 @@ fn absorb(previous: &mut Effect, next: &mut Effect) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kvraft::rsm::Stamp;
-    use kvraft::store::internal::calls::{Draft, Value};
-    use kvraft::store::{Command, Response, Values};
+    use kvraft_rsm::Stamp;
+    use kvraft_store::internal::calls::{Draft, Value};
+    use kvraft_store::{Command, Response, Values};
     use labgob::Bytes;
     use labrpc::Rng;
     use std::time::Duration;

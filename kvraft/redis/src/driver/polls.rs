@@ -12,10 +12,10 @@
 //! leader whose version has no probes.
 
 use crate::internal_names::PROBE;
-use kvraft::rsm::{Finished, Outcome};
-use kvraft::store::group::UNANSWERED;
-use kvraft::store::internal::calls::{Call, Mode};
-use kvraft::store::{Command, Response, Store};
+use kvraft_rsm::{Finished, Outcome};
+use kvraft_store::group::UNANSWERED;
+use kvraft_store::internal::calls::{Call, Mode};
+use kvraft_store::{Command, Response, Store};
 use std::collections::VecDeque;
 use std::{iter, mem};
 

@@ -4,7 +4,7 @@
 use super::Driver;
 use crate::connection::Connection;
 use crate::users::Right;
-use kvraft::store::Store;
+use kvraft_store::Store;
 use labrpc::NodeId;
 use replicated::host::dispatch::Cx;
 use replicated::host::{ClusterView, NodeInfo, Protocol, Server};

@@ -5,7 +5,7 @@ use super::operations::Router;
 use super::{Environment, Hub};
 use crate::draft::host::Host;
 use crate::shared::Shared;
-use kvraft::store::Store;
+use kvraft_store::Store;
 use labrpc::Instant;
 use raft::Index;
 use replicated::host::Server;

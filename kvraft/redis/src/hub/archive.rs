@@ -5,9 +5,9 @@
 
 use super::operations::Operations;
 use super::visits::Answer;
-use kvraft::store::Store;
-use kvraft::store::internal::MAX_VISIT;
-use kvraft::store::internal::calls::Message;
+use kvraft_store::Store;
+use kvraft_store::internal::MAX_VISIT;
+use kvraft_store::internal::calls::Message;
 use labrpc::Instant;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

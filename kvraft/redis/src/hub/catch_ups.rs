@@ -14,9 +14,9 @@
 
 use super::operations::{Next, Operation, OperationKind, OperationResult, Operations, call};
 use crate::mailbox::{Notifier, SharedMailbox, WaiterId};
-use kvraft::rsm::Outcome;
-use kvraft::store::Response;
-use kvraft::store::internal::calls::Mode;
+use kvraft_rsm::Outcome;
+use kvraft_store::Response;
+use kvraft_store::internal::calls::Mode;
 use labrpc::Instant;
 use raft::Index;
 use replicated::resp::Copied;

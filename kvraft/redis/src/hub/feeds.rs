@@ -13,8 +13,8 @@ use super::operations::{OperationKind, Operations};
 use super::visits::{Answer, Question};
 use crate::mailbox::Notifier;
 use crate::shared::Shared;
-use kvraft::store::Store;
-use kvraft::store::internal::calls::{Message, Published};
+use kvraft_store::Store;
+use kvraft_store::internal::calls::{Message, Published};
 use labrpc::Instant;
 use raft::Index;
 

@@ -8,7 +8,7 @@ use super::operations::Router;
 use crate::errors::NOT_BUSY;
 use crate::mailbox::{Blocker, SharedMailbox};
 use crate::users::User;
-use kvraft::store::Store;
+use kvraft_store::Store;
 use replicated::host::ClusterView;
 use replicated::host::Server;
 use replicated::host::dispatch::Cx;

@@ -5,7 +5,7 @@ use super::Hub;
 use super::subscribers::{CHANNELS, Subscribers};
 use crate::mailbox::SharedMailbox;
 use crate::sentinel::{Question, Sentinel};
-use kvraft::store::internal::calls::Message;
+use kvraft_store::internal::calls::Message;
 use replicated::host::ClusterView;
 use replicated::resp::Arguments;
 

@@ -7,7 +7,7 @@ use crate::glob::matches;
 use crate::mailbox::{ByKind, Mailbox, Notifier, SharedMailbox, SubscriptionCommand, TopicKind};
 use crate::sentinel::FAILOVER_TOPICS;
 use crate::shared::Shared;
-use kvraft::store::internal::calls::Message;
+use kvraft_store::internal::calls::Message;
 use labgob::Bytes;
 use replicated::resp::{Arguments, Writer};
 use std::collections::{BTreeMap, VecDeque};

@@ -1,15 +1,15 @@
 //! What a server asks a server of another group, for its waiters and subscribers.
 //!
 //! Only a replica that serves a database can show that nothing has happened in it. So the question
-//! waits there, for [a second](kvraft::store::internal::MAX_VISIT) at most. It is routed like a
+//! waits there, for [a second](kvraft_store::internal::MAX_VISIT) at most. It is routed like a
 //! read, so it follows its database.
 
 use super::operations::OperationResult;
 use crate::mailbox::OnceId;
-use kvraft::rsm::Outcome;
-use kvraft::rsm::internal::Envelope;
-use kvraft::store::Command;
-use kvraft::store::internal::calls::{Call, Message};
+use kvraft_rsm::Outcome;
+use kvraft_rsm::internal::Envelope;
+use kvraft_store::Command;
+use kvraft_store::internal::calls::{Call, Message};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;

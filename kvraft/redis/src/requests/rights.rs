@@ -9,7 +9,7 @@ use crate::sentinel::is_for_sentinel;
 use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
-use kvraft::store::internal::calls::Call;
+use kvraft_store::internal::calls::Call;
 use replicated::host::Admission;
 use replicated::host::inspector::NO_LOGIN;
 use replicated::resp::Arguments;

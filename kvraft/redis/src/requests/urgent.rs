@@ -8,7 +8,7 @@ use crate::draft::words::is;
 use crate::errors::NOT_BUSY;
 use crate::hub::script_kills::KILL_HERE;
 use crate::users::Right;
-use kvraft::store::MAX_COMMAND;
+use kvraft_store::MAX_COMMAND;
 use replicated::host::NodeInfo;
 use replicated::host::inspector::NO_LOGIN;
 use replicated::resp::{Arguments, Parsed, Parser};

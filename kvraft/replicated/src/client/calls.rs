@@ -2,7 +2,7 @@
 //!
 //! All copies of a write have the same session and number, so the servers do at most one. A session
 //! serves one write at a time. For each new write, it takes a recent count of the cluster's writes,
-//! as the sessions of a [gateway](kvraft::rsm::SessionId::since) do. So it never gets too old.
+//! as the sessions of a [gateway](kvraft_rsm::SessionId::since) do. So it never gets too old.
 //!
 //! An error speaks only for the copy that it answers:
 //!
@@ -16,7 +16,7 @@ use super::connection::Connection;
 use super::error::{Error, ErrorKind};
 use super::protocol::{Effect, NO_SCRIPT, Request, Verdict, WriteId};
 use super::value::Value;
-use kvraft::rsm::{ClientId, SessionId};
+use kvraft_rsm::{ClientId, SessionId};
 use labrpc::{Instant, Rng};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

@@ -8,7 +8,7 @@ use super::value::Value;
 use crate::Pending;
 use crate::host::inbox::Inbox;
 use crate::host::thread::STACK_BYTES;
-use kvraft::rsm::internal::panic_text;
+use kvraft_rsm::internal::panic_text;
 use runtime::Stopper;
 use runtime::internal::Poller;
 use std::fmt::{self, Display};

@@ -13,7 +13,7 @@
 
 use crate::host::health::REMOVED;
 use crate::resp::Writer;
-use kvraft::rsm::SessionId;
+use kvraft_rsm::SessionId;
 use std::time::Duration;
 
 /// The user name with which clients log in at the servers of a machine.

@@ -2,7 +2,7 @@
 
 use super::value::Value;
 use crate::host::host_and_port;
-use kvraft::rsm::SessionId;
+use kvraft_rsm::SessionId;
 use labrpc::Instant;
 
 /// The replies to `INFO raft groups` and `SESSION`.

@@ -11,7 +11,7 @@ use super::protocol::USER;
 use super::{Error, ErrorKind, Value};
 use crate::replica::ops::encode;
 use crate::state::cbor;
-use kvraft::rsm::internal::ChangeRequest;
+use kvraft_rsm::internal::ChangeRequest;
 use labrpc::{
     Chance, Fault, FaultKind, FaultSchedule, Instant, Network, NodeId, Plan, Rng, SimTime, World,
 };

@@ -3,8 +3,8 @@
 
 use crate::host::dispatch::Cx;
 use crate::host::protocol::{CallError, Server};
-use kvraft::rsm::internal::check_value;
-use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
+use kvraft_rsm::internal::check_value;
+use kvraft_rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
 use runtime::{Frontend, Status};
 use std::collections::VecDeque;

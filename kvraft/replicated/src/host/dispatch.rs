@@ -1,7 +1,7 @@
 //! What stands between the clients of a server and its gateway.
 
 use crate::host::protocol::{Health, SERVES, Server, ServerMessage};
-use kvraft::rsm::{Finished, Seq, Service, SessionId};
+use kvraft_rsm::{Finished, Seq, Service, SessionId};
 use labrpc::{Context, Instant};
 use runtime::Output;
 use runtime::internal::Reserve;

@@ -14,7 +14,7 @@ use crate::host::protocol::{CallError, Protocol, Server};
 use crate::host::pulse::PulseMessages;
 use crate::host::transfer::LeadershipTransfer;
 use crate::host::warnings::Warnings;
-use kvraft::rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
+use kvraft_rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
 use raft::Consensus;
 use runtime::internal::{Admission, Extension};

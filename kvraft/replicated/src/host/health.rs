@@ -7,7 +7,7 @@ use crate::host::dispatch::Dispatch;
 pub use crate::host::protocol::{Health, SERVES};
 
 use crate::host::protocol::Server;
-use kvraft::rsm::Service;
+use kvraft_rsm::Service;
 use labrpc::{Instant, NodeId};
 use oneshot::RecvTimeoutError;
 use runtime::Stopper;

@@ -3,8 +3,8 @@
 use crate::host::addresses::{Addresses, Explain, client_name, only_here, server_address};
 use crate::host::error::HostError;
 use crate::host::password::PasswordCheck;
-use kvraft::rsm::internal::is_same_address;
-use kvraft::rsm::{Config, Reads};
+use kvraft_rsm::internal::is_same_address;
+use kvraft_rsm::{Config, Reads};
 use runtime::internal::Identity;
 use runtime::{Certificates, JournalOptions};
 use std::net::{Ipv4Addr, SocketAddr};

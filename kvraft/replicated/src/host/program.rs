@@ -4,7 +4,7 @@ use crate::host::calls::Callable;
 use crate::host::dispatch::Cx;
 use crate::host::error::HostError;
 use crate::host::protocol::Server;
-use kvraft::rsm::Service;
+use kvraft_rsm::Service;
 use labrpc::Instant;
 use runtime::internal::Extension;
 use runtime::{Frontend, Output, Phase, Status};

@@ -1,7 +1,7 @@
 //! What a client's protocol and its server need from each other.
 
 use crate::host::members::ClusterView;
-use kvraft::rsm::{Gateway, NoAnswer, Seq, Service, SessionId};
+use kvraft_rsm::{Gateway, NoAnswer, Seq, Service, SessionId};
 use labgob::Bytes;
 use labrpc::{Instant, Process, Rng};
 use raft::Raft;
@@ -181,11 +181,11 @@ pub trait NodeInfo {
     fn info(&self, section: Option<&str>) -> String;
 
     /// Returns how many writes this server's replica has applied; see
-    /// [`Once::writes`](kvraft::rsm::Once::writes). Returns `None` while it has [no
-    /// state](kvraft::rsm::Server::has_state).
+    /// [`Once::writes`](kvraft_rsm::Once::writes). Returns `None` while it has [no
+    /// state](kvraft_rsm::Server::has_state).
     fn writes(&self) -> Option<u64>;
 
-    /// Returns the [level](kvraft::rsm::Service::level) that the servers have begun to use.
+    /// Returns the [level](kvraft_rsm::Service::level) that the servers have begun to use.
     fn level(&self) -> u16 {
         0
     }

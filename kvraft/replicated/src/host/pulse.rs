@@ -1,8 +1,8 @@
 //! The messages with which a busy server tells the others that it is alive.
 
 use crate::host::protocol::{Server, ServerMessage};
-use kvraft::rsm::internal::Envelope;
-use kvraft::rsm::{Message, Service};
+use kvraft_rsm::internal::Envelope;
+use kvraft_rsm::{Message, Service};
 use labrpc::NodeId;
 use raft::{AppendEntries, AppendEntriesReply, AppendOutcome, Consensus, Index, Term};
 

@@ -8,7 +8,7 @@ use crate::host::prepared::{Prepared, check_service};
 use crate::host::program::Program;
 use crate::host::protocol::{CallError, Protocol, Server};
 use crate::host::thread::ServerThread;
-use kvraft::rsm::{NoAnswer, Outcome, Service};
+use kvraft_rsm::{NoAnswer, Outcome, Service};
 use labrpc::Instant;
 use runtime::Status;
 use std::pin::Pin;

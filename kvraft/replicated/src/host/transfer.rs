@@ -3,8 +3,8 @@
 
 use super::dispatch::Cx;
 use super::protocol::Server;
-use kvraft::rsm::Service;
-use kvraft::rsm::internal::ChangeRequest;
+use kvraft_rsm::Service;
+use kvraft_rsm::internal::ChangeRequest;
 use labrpc::Instant;
 use std::time::Duration;
 

@@ -3,7 +3,7 @@
 use crate::host::dispatch::Cx;
 use crate::host::error::Warning;
 use crate::host::protocol::{Protocol, Server};
-use kvraft::rsm::Service;
+use kvraft_rsm::Service;
 use labrpc::{Instant, NodeId};
 use runtime::internal::log_target;
 use std::time::Duration;
@@ -30,18 +30,18 @@ struct LoggedCatchUp {
 pub struct Warnings {
     /// Adds the advice of the program to a warning.
     pub explain: Option<fn(&Warning) -> String>,
-    /// Whether the log says that the server [has stopped](kvraft::rsm::Server::has_stopped).
+    /// Whether the log says that the server [has stopped](kvraft_rsm::Server::has_stopped).
     has_logged_stop: bool,
     /// Whether the server could not vote at the last step, because it had [lost its
     /// disk](raft::prepare_to_rejoin).
     was_rejoining: bool,
-    /// Whether the server [had lost its state](kvraft::rsm::Server::has_lost_state) at the last
+    /// Whether the server [had lost its state](kvraft_rsm::Server::has_lost_state) at the last
     /// step.
     had_lost_state: bool,
-    /// The server that [needed an update](kvraft::rsm::Server::outdated) at the last step.
+    /// The server that [needed an update](kvraft_rsm::Server::outdated) at the last step.
     outdated: Option<NodeId>,
     catch_up: LoggedCatchUp,
-    /// The last catch-up that this server has [given up](kvraft::rsm::Server::given_up).
+    /// The last catch-up that this server has [given up](kvraft_rsm::Server::given_up).
     given_up: Option<(NodeId, u64)>,
     /// Until then, refused writes are not logged again: see [`WARNING_PAUSE`].
     next_warning: Option<Instant>,

@@ -16,7 +16,7 @@ use super::strangers::{check_known, has_address};
 use crate::host::addresses::{client_name, find_here, need_same_port, server_name};
 use crate::host::folder::JOURNAL;
 use crate::host::members::{Description, Member};
-use kvraft::rsm::internal::{RefusalReason, WaitReason, is_same_address};
+use kvraft_rsm::internal::{RefusalReason, WaitReason, is_same_address};
 use runtime::Journal;
 use runtime::internal::{Identity, try_fill_new_folder};
 use std::net::SocketAddr;

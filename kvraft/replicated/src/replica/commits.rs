@@ -5,7 +5,7 @@
 
 use crate::host::dispatch::Cx;
 use crate::host::protocol::Server;
-use kvraft::rsm::Service;
+use kvraft_rsm::Service;
 use labrpc::Instant;
 use raft::{Consensus, Index};
 use std::time::Duration;

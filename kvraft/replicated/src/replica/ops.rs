@@ -8,7 +8,7 @@ use super::error::Error;
 use super::machine::Machine;
 use crate::state::cbor::{self, OP_DEPTH, STATE_DEPTH};
 use crate::state::check;
-use kvraft::rsm::Stamp;
+use kvraft_rsm::Stamp;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -8,7 +8,7 @@
 
 use super::error::Error;
 use crate::host::thread::IS_SERVER;
-use kvraft::rsm::internal::panic_text;
+use kvraft_rsm::internal::panic_text;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;

@@ -8,7 +8,7 @@ use crate::host::inspector::{self, NO_KEYS, NO_LOGIN, TOO_MANY_CLIENTS, WRONG_PA
 use crate::host::is_equal;
 use crate::host::protocol::{NodeInfo, Protocol};
 use crate::resp::{Arguments, Parsed, Parser, Writer, is_web_request};
-use kvraft::rsm::{ClientId, NoAnswer, Service, SessionId};
+use kvraft_rsm::{ClientId, NoAnswer, Service, SessionId};
 use runtime::internal::Admission;
 use std::mem;
 

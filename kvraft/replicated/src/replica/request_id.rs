@@ -1,6 +1,6 @@
 //! The names of calls that can be repeated.
 
-use kvraft::rsm::SessionId;
+use kvraft_rsm::SessionId;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::fmt;

@@ -22,7 +22,7 @@ use crate::host::dispatch::Cx;
 use crate::host::inbox::Permit;
 use crate::host::members::Member;
 use crate::host::protocol::{CallError, Server};
-use kvraft::rsm::{ClientId, NoAnswer, Once, Outcome, Seq, SessionId, Stamp};
+use kvraft_rsm::{ClientId, NoAnswer, Once, Outcome, Seq, SessionId, Stamp};
 use labrpc::Instant;
 use raft::{Consensus, Index, Term};
 use std::time::Duration;

@@ -7,7 +7,7 @@ use super::machine::Machine;
 use super::service::MachineService;
 use crate::host::dispatch::Cx;
 use crate::host::protocol::Server;
-use kvraft::rsm::Service;
+use kvraft_rsm::Service;
 use labrpc::Instant;
 use std::time::Duration;
 

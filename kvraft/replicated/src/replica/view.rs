@@ -9,7 +9,7 @@ use super::service::FrozenService;
 use crate::host::thread::STACK_BYTES;
 use crate::operator::backup::{BackupWriter, create_backup};
 use crate::state::frozen::Frozen;
-use kvraft::rsm::internal::OfflineState;
+use kvraft_rsm::internal::OfflineState;
 use std::fs::File;
 use std::io;
 use std::ops::Deref;

@@ -16,9 +16,9 @@ use crate::replica::reads::ReadKind;
 use crate::replica::requests::{Request, Requests, Settings, State};
 use crate::replica::service::MachineService;
 use crate::{Builder, Error, Pending, RequestId, Status};
-use kvraft::recorded::Setup;
-use kvraft::rsm::internal::{ChangeOutcome, ChangeRequest};
-use kvraft::rsm::{NoAnswer, OnceOp};
+use kvraft_rsm::internal::{ChangeOutcome, ChangeRequest};
+use kvraft_rsm::recorded::Setup;
+use kvraft_rsm::{NoAnswer, OnceOp};
 use labrpc::{Context, Instant, NodeId, Persister, Process};
 use std::cell::RefCell;
 use std::pin::Pin;
@@ -32,7 +32,7 @@ pub const SERVERS: u16 = 3;
 const PART_BYTES: usize = 1 << 10;
 
 /// The same for all machines.
-pub type Message = kvraft::rsm::Message<raft::Message, OnceOp<Op>, Result<Reply, NoAnswer>>;
+pub type Message = kvraft_rsm::Message<raft::Message, OnceOp<Op>, Result<Reply, NoAnswer>>;
 
 pub type Cx<'a> = Context<'a, Message>;
 

@@ -4,7 +4,7 @@ use super::Testable;
 use super::value::short;
 use crate::replica::ops::encode;
 use crate::{At, Machine};
-use kvraft::rsm::internal::panic_text;
+use kvraft_rsm::internal::panic_text;
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;

@@ -2,12 +2,12 @@
 
 use crate::client::Client;
 use crate::output::Progress;
-use kvraft::handover::Phase;
-use kvraft::slots::{Slot, slot_of_database};
-use kvraft::store::group::{GroupId, Layout, Plan, Standing};
 use kvraft_groups::admin::{self, NoReply, Overview, Transport};
 use kvraft_groups::{Reply, Request};
 use kvraft_server::access::Access;
+use kvraft_store::group::{GroupId, Layout, Plan, Standing};
+use kvraft_store::handover::Phase;
+use kvraft_store::slots::{Slot, slot_of_database};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
 //! Puts the errors of the operator's commands into words, with the options and commands that help.
 
-use kvraft::rsm::internal::{RefusalReason, WaitReason};
+use kvraft_rsm::internal::{RefusalReason, WaitReason};
 use replicated::operator::client::ClientError;
 use replicated::operator::{AdminError, BackupError, Delay, Unusable};
 

@@ -5,12 +5,12 @@ mod one_store;
 pub use one_store::is_same_cluster;
 
 use crate::advice;
-use kvraft::store::DATABASES;
 use kvraft_groups::admin::NoReply;
 use kvraft_groups::{Ask, Reply, Request};
 use kvraft_server::access::Access;
 use kvraft_server::link::{self, Frames, MAX_FRAME, write_frame};
 use kvraft_server::serve::words;
+use kvraft_store::DATABASES;
 use replicated::host::health::REMOVED;
 use replicated::operator::client::{CLOSED, Client as Connection, ClientError};
 use std::collections::BTreeMap;

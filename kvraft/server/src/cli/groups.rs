@@ -10,12 +10,12 @@ use crate::admin::{self, Admin, finish, planned_group, show_servers, wait_for_re
 use crate::client::{DEFAULT_SERVERS, Servers};
 use crate::output::{print_line, warn};
 use crate::readiness::{wait_for_former_groups, wait_until_heard, wait_until_served};
-use kvraft::slots::{SLOTS, Slot, slot_of_database};
-use kvraft::store::DATABASES;
-use kvraft::store::group::{Group, Layout, Membership, Plan, Standing};
 use kvraft_groups::Survey;
 use kvraft_server::access::Access;
 use kvraft_server::serve::{host_and_port, size, words};
+use kvraft_store::DATABASES;
+use kvraft_store::group::{Group, Layout, Membership, Plan, Standing};
+use kvraft_store::slots::{SLOTS, Slot, slot_of_database};
 use std::ops::Range;
 
 /// The store that a command changes.

@@ -5,7 +5,7 @@ use crate::client::{DEFAULT_SERVERS, Servers};
 use crate::local::folders::{DEFAULT_DATA, NewServer, next_place};
 use crate::output::{print_line, warn};
 use crate::status::Roster;
-use kvraft::rsm::internal::is_same_address;
+use kvraft_rsm::internal::is_same_address;
 use kvraft_server::access::Access;
 use kvraft_server::serve::words;
 use replicated::Member;

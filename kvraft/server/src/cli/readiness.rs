@@ -1,8 +1,8 @@
 //! Finds out whether the clients of all servers of a store would agree that a change is done.
 
 use crate::client::{Client, Servers, is_cut_off, number, role};
-use kvraft::store::group::Plan;
 use kvraft_server::access::Access;
+use kvraft_store::group::Plan;
 use std::time::{Duration, Instant};
 
 /// Servers ask each other for news once a second.

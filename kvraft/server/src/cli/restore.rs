@@ -4,9 +4,9 @@
 use crate::output::{Progress, print_line};
 use crate::spool::with_input;
 use crate::transfer::backup::OneDatabase;
-use kvraft::store::Store;
 use kvraft_server::serve::prepare_to_rejoin;
 use kvraft_server::{groups_in_backup, restore_group, verify_backup};
+use kvraft_store::Store;
 use runtime::fill_new_folder;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -5,8 +5,8 @@
 
 #[cfg(doc)]
 use crate::{BackupWriter, restore};
-use kvraft::rsm::internal::OfflineState;
-use kvraft::store::Store;
+use kvraft_rsm::internal::OfflineState;
+use kvraft_store::Store;
 use replicated::operator::RestoreError;
 use replicated::operator::backup::{SEVERAL_HEADER, cannot_restore, fill_folder, load_backup};
 use runtime::fill_new_folder;

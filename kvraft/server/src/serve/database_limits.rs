@@ -1,8 +1,8 @@
 //! The option that limits single databases.
 
 use super::any_size;
-use kvraft::store::DATABASES;
-use kvraft::store::internal::{DatabaseLimit, Policy};
+use kvraft_store::DATABASES;
+use kvraft_store::internal::{DatabaseLimit, Policy};
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct DatabaseLimits {

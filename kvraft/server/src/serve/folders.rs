@@ -1,6 +1,6 @@
 //! Prepares the data directories of a service's servers, and makes backups from them.
 
-use kvraft::rsm::Service;
+use kvraft_rsm::Service;
 use replicated::operator::backup::{cannot_restore, fill_to_rejoin, restore_folder};
 use replicated::operator::{BackupError, BackupReport, OnLoss, RestoreError, save_cluster};
 use std::path::Path;

@@ -15,7 +15,7 @@
 //! majority, and it can't serve beside the new one.
 
 use super::{Serve, advice, host_and_port, logger, on_stop_request, position, words};
-use kvraft::rsm::internal::is_same_address;
+use kvraft_rsm::internal::is_same_address;
 use replicated::host::{HostError, client_name};
 use replicated::operator::{AdminError, MembershipClient, Unusable};
 use runtime::internal::{FolderState, Identity, discard_folder};

@@ -1,8 +1,8 @@
 //! The file of `--users-file`, which a server reads again whenever it changes.
 
 use super::config_file::decode;
-use kvraft::store::DATABASES;
 use kvraft_redis::users::{CurrentUsers, DatabaseSet, Role, User, Users};
+use kvraft_store::DATABASES;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Weak};

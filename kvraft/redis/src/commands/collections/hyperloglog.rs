@@ -8,8 +8,8 @@ use crate::draft::db::Db;
 use crate::draft::reply::{Done, Out};
 use crate::entry::{Entry, read, write};
 use estimate::{REGISTERS, estimate, observe};
-use kvraft::store::Expires;
-use kvraft::store::internal::calls::Effect;
+use kvraft_store::Expires;
+use kvraft_store::internal::calls::Effect;
 use labgob::Bytes;
 use layout::{Encoding, Stored};
 

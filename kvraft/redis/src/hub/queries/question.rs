@@ -10,7 +10,7 @@ use replicated::resp::Writer;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The [spaces](kvraft::store::internal::calls::Message::space) of questions. The channel is the id
+/// The [spaces](kvraft_store::internal::calls::Message::space) of questions. The channel is the id
 /// of the query. Version 0.4.0 ignores the second one.
 const ABOUT_SUBSCRIBERS: u8 = 2;
 const ABOUT_CLIENTS: u8 = 4;

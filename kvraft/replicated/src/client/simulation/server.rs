@@ -8,7 +8,7 @@ use crate::replica::remote_calls::{Intake, RemoteCalls, Woken};
 use crate::replica::requests::{Request, Requests, Settings};
 use crate::replica::service::MachineService;
 use crate::{At, Builder, Machine, Queryable};
-use kvraft::recorded::Setup;
+use kvraft_rsm::recorded::Setup;
 use labrpc::{Context, Instant, NodeId, Process};
 use runtime::{Frontend, Status};
 use serde::{Deserialize, Serialize};

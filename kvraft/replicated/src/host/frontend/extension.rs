@@ -3,7 +3,7 @@
 use super::{Client, GatewayFrontend};
 use crate::host::dispatch::{Dispatch, Links, Work};
 use crate::host::protocol::{Protocol, Server, ServerMessage};
-use kvraft::rsm::Service;
+use kvraft_rsm::Service;
 use labrpc::{Instant, NodeId};
 use runtime::internal::{Admission, Extension, Meanwhile, Occupancy, Reserve, Roster};
 use std::net::SocketAddr;

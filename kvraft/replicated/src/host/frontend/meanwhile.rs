@@ -4,7 +4,7 @@ use super::{Client, GatewayFrontend};
 use crate::host::dispatch::{Dispatch, Work};
 use crate::host::members::ClusterView;
 use crate::host::protocol::{NodeInfo, Protocol, Server};
-use kvraft::rsm::Service;
+use kvraft_rsm::Service;
 use runtime::internal::{Admission, BusyFrontend, Meanwhile};
 use std::marker::PhantomData;
 use std::mem;

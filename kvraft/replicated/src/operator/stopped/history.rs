@@ -13,8 +13,8 @@
 //! term. Then one leader has created both, and a leader never changes its log.
 
 use crate::operator::error::BackupError;
-use kvraft::rsm::Manifest;
-use kvraft::rsm::internal::OfflineReplica;
+use kvraft_rsm::Manifest;
+use kvraft_rsm::internal::OfflineReplica;
 use labrpc::{Disk, NodeId, Persister};
 use raft::{Index, LogId, Term};
 use runtime::internal::{Damage, JournalReader, Record};

@@ -4,7 +4,7 @@ use super::*;
 use crate::replica::cursors::{Cursor, CursorMove};
 use crate::testing::Simulation;
 use crate::{At, Machine};
-use kvraft::rsm::{ClientId, Service, SessionId, Stamp};
+use kvraft_rsm::{ClientId, Service, SessionId, Stamp};
 use labrpc::{Network, World};
 use serde::{Deserialize, Serialize};
 

@@ -2,10 +2,10 @@
 
 use crate::advice;
 use crate::client::{Client, Info, has_groups, number};
-use kvraft::rsm::internal::OfflineState;
-use kvraft::store::Store;
-use kvraft::store::internal::large;
+use kvraft_rsm::internal::OfflineState;
 use kvraft_server::BackupWriter;
+use kvraft_store::Store;
+use kvraft_store::internal::large;
 use runtime::internal::began_after_0_4;
 use std::fs::File;
 use std::io::{self, BufWriter};

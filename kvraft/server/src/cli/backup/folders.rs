@@ -1,11 +1,11 @@
 //! `kvraft backup --folder` saves a store from the data directories of its stopped servers.
 
 use super::slots::{self, Settlement};
-use kvraft::rsm::internal::OfflineState;
-use kvraft::store::Store;
-use kvraft::store::group::Membership;
-use kvraft::store::internal::large;
+use kvraft_rsm::internal::OfflineState;
 use kvraft_server::GroupsWriter;
+use kvraft_store::Store;
+use kvraft_store::group::Membership;
+use kvraft_store::internal::large;
 use replicated::operator::{
     BackupError, BackupReport, LatestFolder, OnLoss, is_data_directory, save_alone,
 };

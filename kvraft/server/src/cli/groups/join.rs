@@ -5,10 +5,10 @@ use super::{Change, addresses, report};
 use crate::admin::finish;
 use crate::client::{Info, Servers, has_groups, number};
 use crate::output::warn;
-use kvraft::store::group::Layout;
-use kvraft::store::internal::large;
 use kvraft_groups::Survey;
 use kvraft_server::access::Access;
+use kvraft_store::group::Layout;
+use kvraft_store::internal::large;
 
 const TURNS_ON_DATABASES: &str = "--whole turns on the databases 1 to 63, which this store \
     refuses so far. Clients that ignore that refusal have their keys in database 0, and would no \

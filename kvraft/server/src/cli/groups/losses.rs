@@ -2,9 +2,9 @@
 
 use crate::client::{Info, Servers, number};
 use crate::output::warn;
-use kvraft::store::internal::calls;
 use kvraft_groups::Survey;
 use kvraft_server::access::Access;
+use kvraft_store::internal::calls;
 
 /// Commands count if they are younger than this, in seconds. A job may run only once a day.
 const LATELY: u64 = 25 * 3600;

@@ -5,7 +5,7 @@ use super::roster::infos;
 use crate::admin::planned_group;
 use crate::client::{Info, keys_by_database, number, part, role};
 use crate::output::print_line;
-use kvraft::store::group::{Layout, Plan};
+use kvraft_store::group::{Layout, Plan};
 use serde::Serialize;
 use std::collections::BTreeSet;
 

@@ -4,10 +4,10 @@ use crate::admin::{
     self, Admin, bytes_to_move, misplaced, planned_group, show_slots, wished_slots,
 };
 use crate::output::print_line;
-use kvraft::handover::Phase;
-use kvraft::store::DATABASES;
-use kvraft::store::group::{Group, Layout, Standing};
 use kvraft_groups::admin::Overview;
+use kvraft_store::DATABASES;
+use kvraft_store::group::{Group, Layout, Standing};
+use kvraft_store::handover::Phase;
 use serde::Serialize;
 use std::time::{Duration, Instant};
 

@@ -2,8 +2,8 @@
 
 use crate::admin::{Admin, finish};
 use crate::output::{print_line, warn};
-use kvraft::handover::Phase;
 use kvraft_groups::admin::Overview;
+use kvraft_store::handover::Phase;
 use serde::Serialize;
 use std::cmp::Reverse;
 

@@ -1,6 +1,6 @@
 //! Names temporary keys for a Redis in cluster mode, which renames a key only within its slot.
 
-use kvraft::slots::{SLOTS, slot_of};
+use kvraft_store::slots::{SLOTS, slot_of};
 
 pub struct DraftNames {
     prefix: String,

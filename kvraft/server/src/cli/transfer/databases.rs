@@ -6,7 +6,7 @@ use super::target::Target;
 use super::wire::command;
 use crate::client::keys_by_database;
 use crate::output::warn;
-use kvraft::store::DATABASES;
+use kvraft_store::DATABASES;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The databases that the user wants.

@@ -12,8 +12,8 @@ use super::{Direction, Options};
 use crate::admin;
 use crate::client::{Info, Servers, has_groups, number, part};
 use crate::output::{print_line, warn};
-use kvraft::slots::BySlot;
 use kvraft_server::serve::words;
+use kvraft_store::slots::BySlot;
 use std::collections::BTreeMap;
 
 /// The keys count less than this many times Redis's memory, even in compressed lists of one letter.

@@ -8,7 +8,7 @@ use super::key::{Key, Stop, Type, check, ensure};
 use super::report::UNMEASURED;
 use super::source::{CUT_OFF, Source};
 use super::wire::{Command, Reply, command};
-use kvraft::store::MAX_KEY;
+use kvraft_store::MAX_KEY;
 
 /// How many keys or elements one read asks for, at most.
 pub const PAGE: u64 = 500;

@@ -8,7 +8,7 @@ use super::memory::{Memory, SETTINGS};
 use super::tls;
 use super::wire::{Command, Reply, command, exchange, size};
 use crate::client::{Info, number};
-use kvraft::store::MAX_VALUE;
+use kvraft_store::MAX_VALUE;
 use replicated::operator::client::Client;
 use std::collections::BTreeSet;
 use std::fmt::Display;

@@ -6,8 +6,8 @@
 //! 2. The users have changed, so a server closes an idle link when the question arrives on it.
 
 use crate::groups::outgoing::{Outgoing, PAUSE};
-use kvraft::rsm::internal::Envelope;
 use kvraft_groups::{Answer, Reply, Request};
+use kvraft_rsm::internal::Envelope;
 use labrpc::Instant;
 use std::time::Duration;
 

@@ -7,7 +7,7 @@ use crate::draft::db::Db;
 use crate::draft::reply::{Done, Out, ensure};
 use crate::draft::words::{Options, integer, lower};
 use crate::errors::{SYNTAX_ERROR, WRONG_TYPE};
-use kvraft::store::internal::calls::Effect;
+use kvraft_store::internal::calls::Effect;
 use labgob::Bytes;
 use replicated::resp::parse_integer;
 use std::ops::Range;

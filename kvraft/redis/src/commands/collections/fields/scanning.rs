@@ -6,7 +6,7 @@ use crate::draft::reply::{Done, Out, ensure};
 use crate::draft::words::{Options, integer, pattern};
 use crate::errors::SYNTAX_ERROR;
 use crate::glob::Pattern;
-use kvraft::store::MAX_COMMAND;
+use kvraft_store::MAX_COMMAND;
 use labgob::Bytes;
 
 const DEFAULT_COUNT: usize = 10;

@@ -3,7 +3,7 @@
 use super::id::Id;
 use super::layout::EntryRow;
 use crate::draft::reply::{Done, Out};
-use kvraft::store::MAX_COMMAND;
+use kvraft_store::MAX_COMMAND;
 
 /// The bytes of a reply that entries may fill. The rest is a margin for keys and array heads.
 const MAX_ENTRY_BYTES: usize = MAX_COMMAND - MAX_COMMAND / 8;

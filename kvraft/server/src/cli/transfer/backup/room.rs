@@ -5,9 +5,9 @@ use crate::admin;
 use crate::client::{Servers, has_groups, number};
 use crate::transfer::target::Target;
 use crate::transfer::wire::command;
-use kvraft::slots::{SLOTS, Slot, slot_of, slot_of_database};
-use kvraft::store::OVERHEAD;
 use kvraft_server::access::Access;
+use kvraft_store::OVERHEAD;
+use kvraft_store::slots::{SLOTS, Slot, slot_of, slot_of_database};
 
 /// Fails if a group would reach its `--max-data`. The present keys of the database don't count.
 pub fn check(

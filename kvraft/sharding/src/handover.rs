@@ -1,7 +1,7 @@
 //! The rules by which a shard goes from one group to another, whatever has decided the move.
 //!
-//! Lab 4B and the [groups of the store](crate::group) both follow them. Each move of a shard
-//! has a higher number than the last one. In the lab, it is that of the configuration.
+//! Lab 4B and the groups of the store both follow them. Each move of a shard has a higher number
+//! than the last one. In the lab, it is that of the configuration.
 //!
 //! 1. The old owner freezes the shard, and sends it with this number until the new owner confirms
 //!    it.
@@ -9,7 +9,7 @@
 //! 3. After the confirmation, the old owner deletes its copy: [`Place::may_drop`].
 //!
 //! ```
-//! use kvraft::handover::{Install, Phase, Place};
+//! use kvraft_sharding::handover::{Install, Phase, Place};
 //!
 //! assert_eq!(Place { number: 3, phase: None }.on_install(7), Install::New);
 //! assert_eq!(Place { number: 7, phase: Some(Phase::Serving) }.on_install(7), Install::Repeated);

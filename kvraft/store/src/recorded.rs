@@ -1,13 +1,15 @@
 //! The version of the program that has made a recording.
 
-use super::Setup;
-use crate::rsm::{Config, Gateway, MIN_RESULTS, MIN_SESSIONS, Reads, Service};
-use crate::store::{
+use crate::{
     Command, Existing, MAX_COMMAND, MAX_KEY, MAX_PAGE, MAX_SESSIONS, MAX_STATE, MAX_VALUE, Store,
 };
+use kvraft_rsm::recorded::Setup;
+use kvraft_rsm::{Config, Gateway, MIN_RESULTS, MIN_SESSIONS, Reads, Service};
 use labgob::Bytes;
 use labrpc::{CrashPoint, Fingerprint, Network, NodeId, World};
 use raft::{Consensus, Raft};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::time::Duration;
 
 /// Grows when servers do something else in a rare situation that the hash doesn't cover, such as a
@@ -28,7 +30,7 @@ pub fn program() -> String {
 
 /// Returns [`program`]. `R` must wrap [`Raft`] and change nothing.
 #[doc(hidden)]
-pub fn program_over<R: Consensus + 'static>() -> String {
+pub fn program_over<R: Consensus + Serialize + DeserializeOwned + 'static>() -> String {
     let mut world = World::new(1, Network::unreliable());
     let servers = [0, 1, 2].map(NodeId::new);
     let config = Config {
@@ -46,7 +48,11 @@ pub fn program_over<R: Consensus + 'static>() -> String {
     let setup = Setup::of::<Store>(3, config, usize::MAX);
     for _ in servers {
         let setup = setup.clone();
-        world.add(move |cx| setup.boot_over::<_, R>(cx, Store::large(usize::MAX)));
+        world.add(move |cx| {
+            setup
+                .replay_over::<_, R>(cx, None, Store::large(usize::MAX))
+                .expect("only a memory can be invalid")
+        });
     }
     for number in 0..40_u8 {
         world.poke(servers[usize::from(number) % 3], |gateway, cx| {
