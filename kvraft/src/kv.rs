@@ -4,7 +4,7 @@
 //! has these operations: each [`Op`] converts to a [`Command`](crate::store::Command), and the
 //! [`Response`](crate::store::Response) to a [`Reply`].
 
-#[cfg(feature = "store")]
+#[cfg(feature = "values")]
 mod commands;
 
 use serde::{Deserialize, Serialize};

@@ -110,7 +110,7 @@ pub use kvraft_sharding::balance;
 #[cfg(feature = "handover")]
 #[doc(inline)]
 pub use kvraft_sharding::handover;
-#[cfg(feature = "store")]
+#[cfg(feature = "values")]
 #[doc(inline)]
 pub use kvraft_store::{self as store, slots};
 #[cfg(feature = "store")]

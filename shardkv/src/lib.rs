@@ -294,34 +294,34 @@
 
 #![cfg_attr(not(feature = "reference"), allow(rustdoc::broken_intra_doc_links))]
 
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 mod clerk;
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 mod group;
 mod lab;
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 mod master;
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 mod message;
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 mod migrate;
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 mod shard;
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 mod store;
 
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 pub use clerk::Clerk;
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 pub use group::Group;
 #[cfg(feature = "groups")]
 pub use kvraft_groups as groups;
 pub use lab::{Phase, shard_of};
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 pub use master::MasterServer;
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 pub use message::{MasterMessage, Message, StoreMessage};
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 pub use shard::{Contents, State};
-#[cfg(feature = "reference")]
+#[cfg(feature = "solution")]
 pub use store::{Store, StoreOp, StoreReply};

@@ -104,9 +104,10 @@ impl Setup {
 }
 
 /// The paths that recordings have for the types that `kvraft` re-exports.
-const RECORDED_PATHS: [(&str, &str); 4] = [
+const RECORDED_PATHS: [(&str, &str); 5] = [
     ("kvraft_rsm::", "kvraft::rsm::"),
     ("kvraft_sharding::handover::", "kvraft::handover::"),
+    ("kvraft_store::service::", "kvraft::store::"),
     ("kvraft_store::slots::", "kvraft::slots::"),
     ("kvraft_store::", "kvraft::store::"),
 ];

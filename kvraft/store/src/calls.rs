@@ -10,7 +10,7 @@
 //! [`rsm`](kvraft_rsm) has the rules by which a draft equals the state that its effects meet.
 
 use super::large::Sizes;
-use super::limited::Policy;
+use super::policy::Policy;
 use super::rows::ROW_OVERHEAD;
 use super::{Expires, OVERHEAD};
 use labgob::Bytes;

@@ -16,8 +16,8 @@
 //! | `Receipt` | `Response::Stored` or `Response::Value` |
 //! | `Walked` | `Response::All` with two responses |
 
+use crate::group::op::{IndexProgress, Receipt, Walked};
 use crate::group::{GroupOp, Refusal};
-use crate::internal::{IndexProgress, Receipt, Walked};
 use crate::slots::{SLOTS, Slot};
 use crate::{Command, Failure, Response};
 use kvraft_rsm::internal::Envelope;

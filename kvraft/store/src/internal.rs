@@ -10,7 +10,8 @@
 //! the hidden methods of `Command` at the end of `properties.rs`.
 
 pub use super::group::op::{IndexProgress, Receipt, Walked, limit_for_moves};
-pub use super::limited::{DatabaseLimit, Policy};
+pub use super::limited::DatabaseLimit;
+pub use super::policy::Policy;
 pub use super::properties::{Access, MAX_DELETION, Walk};
 pub use super::turns::ask_for_turn;
 pub use super::values::SlotSize;

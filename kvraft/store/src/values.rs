@@ -6,6 +6,7 @@ mod blocks;
 mod budget;
 mod chunks;
 mod deadlines;
+#[cfg(any(feature = "whole", not(feature = "values")))]
 mod draft;
 mod draw;
 mod frozen;
@@ -48,6 +49,7 @@ pub use backlog::MAX_BACKLOG;
 pub(super) use backlog::{Backlog, Change};
 pub(super) use budget::ResponseBudget;
 pub(super) use chunks::DATABASE_MARK;
+#[cfg(any(feature = "whole", not(feature = "values")))]
 pub use draft::{Draft, Victims};
 pub(super) use frozen::Head;
 pub use index::{KEYS_AT_ONCE, SlotSize};

@@ -34,7 +34,7 @@ const EXPLAINED: [&str; 5] = [
     "kvraft/textbook",
     "kvraft-rsm/reference",
     "shardmaster/reference",
-    "shardkv/reference",
+    "shardkv/solution",
 ];
 
 /// Features as `package/feature`, and optional dependencies as `package/dep:name`.

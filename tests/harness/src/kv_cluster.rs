@@ -7,6 +7,8 @@ mod implementation;
 mod lab;
 #[cfg(feature = "reference-kv")]
 mod reference;
+#[cfg(any(feature = "reference-kv", feature = "reference-shards"))]
+pub(crate) mod replies;
 #[cfg(feature = "textbook")]
 mod textbook;
 
@@ -14,8 +16,6 @@ pub use client::{Client, KvTestbed};
 pub use implementation::Lab3;
 pub use lab::{ELECTION_MS, KvLab};
 pub(crate) use lab::{check_disk, check_group};
-#[cfg(feature = "reference-kv")]
-pub(crate) use reference::text;
 #[cfg(feature = "reference-kv")]
 pub use reference::{KvClerkNode, ReferenceKv};
 

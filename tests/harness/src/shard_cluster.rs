@@ -6,7 +6,7 @@ mod implementation;
 mod lab;
 mod master_model;
 mod moves;
-#[cfg(feature = "reference")]
+#[cfg(feature = "reference-shards")]
 mod reference;
 mod shard_monitor;
 
@@ -14,7 +14,7 @@ pub use implementation::{GroupInfo, Lab4A, Lab4B};
 pub use lab::{Admin, ShardLab};
 pub use master_model::{Configs, MasterModel, fewest_moves};
 pub(crate) use moves::STUCK_NOTE;
-#[cfg(feature = "reference")]
+#[cfg(feature = "reference-shards")]
 pub use reference::{MasterClerkNode, ReferenceShardKv, ShardClerkNode};
 
 use crate::client_history::ClientHistory;

@@ -42,6 +42,7 @@
 //! | `lab3`, `lab4a`, `rsm` | of the skeleton | Raft |
 //! | `lab4b` | of `lab4a` and `lab4b` | Raft, [`kvraft::rsm`], the shard master |
 //! | `moves` | of the skeleton | Raft, and the replicated state machine of `rsm` |
+//! | `reference-shards` | none | Raft, [`kvraft::rsm`], and the solutions of labs 4A and 4B |
 //! | `store` | none | Raft, [`kvraft::rsm`] and [`kvraft::store`] |
 //! | `reference`, the default | all | all, and the simulated server |
 //!
@@ -87,13 +88,14 @@ pub use harness::kvsrv_cluster::ReferenceRsm;
 pub use harness::kvsrv_cluster::{MovesLab, OnceLab, RsmLab, VersionsLab};
 pub use harness::node::{GroupStatus, KvClerk, LabServer, MasterClerk};
 pub use harness::shard_cluster::{GroupInfo, Lab4A, Lab4B};
+#[cfg(feature = "reference-shards")]
+pub use harness::shard_cluster::{MasterClerkNode, ReferenceShardKv, ShardClerkNode};
 pub use harness::simulation::{ApplyRecords, RecordingRaft, Replica};
 pub use harness::{ensure, fail, not_written};
 #[cfg(feature = "reference")]
 pub use harness::{
     kv_cluster::{KvClerkNode, ReferenceKv},
     kvsrv_cluster::ReferenceKvsrv,
-    shard_cluster::{MasterClerkNode, ReferenceShardKv, ShardClerkNode},
 };
 pub use scenarios::catalogue::Catalogue;
 pub use {

@@ -3,7 +3,7 @@
 //! A [`Catalogue`] holds the scenarios for one implementation. Each scenario is stored as a
 //! [`Case`], because scenarios of different labs have different types of clusters.
 
-mod labs;
+pub(crate) mod labs;
 mod selection;
 pub(crate) mod years;
 
@@ -165,6 +165,7 @@ pub struct Catalogue {
     scale: Option<Measure>,
     /// Only the reference has a server.
     pub(crate) server: Option<MeasureServer>,
+    pub(crate) is_textbook: bool,
     program: String,
     test_seeds: Option<u64>,
     reads: Reads,
@@ -182,6 +183,7 @@ impl Catalogue {
             solutions: BTreeMap::new(),
             scale: None,
             server: None,
+            is_textbook: false,
             program: PROGRAM.to_string(),
             test_seeds: None,
             reads: Reads::Log,

@@ -1,6 +1,8 @@
 //! What the program `lab` and the tests of this package need beyond the public interface. All of it
 //! may change in any version.
 
+#[cfg(feature = "textbook")]
+pub use crate::catalogue::labs::textbook::textbook;
 pub use crate::catalogue::years::{explain_other_year, part_in_year, with_year};
 pub use crate::safety::{INCONCLUSIVE_CHECKS, SAFETY_PROPERTIES, violates_safety};
 #[cfg(any(feature = "lab3", feature = "lab4a"))]
@@ -20,4 +22,9 @@ pub type MeasureServer = fn(Scale, u64) -> Outcome<(usize, f64)>;
 /// Returns what measures the throughput of the real server, or `None` if the catalogue has none.
 pub fn scale_of_server(catalogue: &Catalogue) -> Option<MeasureServer> {
     catalogue.server
+}
+
+/// Returns whether this is the catalogue of the program `textbook`.
+pub fn is_textbook(catalogue: &Catalogue) -> bool {
+    catalogue.is_textbook
 }

@@ -1,8 +1,11 @@
-//! The program `lab` for the textbook solution.
+//! The program `lab` for the solutions in `raft`, `kvraft`, `shardmaster` and `shardkv`.
 
-use lab::Catalogue;
+use harness::kv_cluster::KvImpl;
+use harness::raft_cluster::RaftImpl;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    lab::main(&Catalogue::of_kv::<textbook::Lab>().with_program("cargo run -p textbook --"))
+    let raft = RaftImpl::with_debug_text::<textbook::Raft>();
+    let catalogue = scenarios::internal::textbook(raft, KvImpl::of::<textbook::Lab>());
+    lab::main(&catalogue.with_program("cargo run -p textbook --"))
 }

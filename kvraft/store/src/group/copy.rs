@@ -8,6 +8,7 @@
 //! No group serves the database only between `Give` and `Take`. The progress of a copy is in the
 //! memory of A's leader. The next leader begins a new copy, also after `Give`.
 
+use super::database_parcel::{DatabaseParcel, End};
 use super::op::Receipt;
 use super::{GroupId, GroupOp, Membership, Refusal, Stage};
 use crate::Store;
@@ -17,45 +18,6 @@ use crate::values::{Backlog, Change, MAX_BACKLOG};
 use kvraft_rsm::Stamp;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
-use std::time::Duration;
-
-/// A part of a database on its way to another group. Added in version 0.5.0.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct DatabaseParcel {
-    from: GroupId,
-    database: u8,
-    /// The number that the move gives the database's slot.
-    number: u64,
-    /// Names the copy. Otherwise the first parcels of the next leader would pass for repetitions.
-    id: u64,
-    /// How many parcels of the copy come before this one.
-    position: u64,
-    /// Whether the sender has stopped serving the database.
-    is_given: bool,
-    changes: Vec<Change>,
-    /// Only the last parcel has this.
-    end: Option<End>,
-}
-
-/// What a database has beside its keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-struct End {
-    time: Duration,
-    last_version: i64,
-    messages: u64,
-}
-
-impl DatabaseParcel {
-    /// Returns whether a full group refuses it. After `Give`, no group would serve the database.
-    pub(crate) fn needs_room(&self) -> bool {
-        !self.is_given && !self.changes.is_empty()
-    }
-
-    /// Returns about how much it adds to the receiver's data.
-    pub(crate) fn growth(&self, receiver: &Store) -> usize {
-        receiver.database(self.database).growth(&self.changes)
-    }
-}
 
 /// A copy that a group has begun to receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -206,6 +168,11 @@ impl DatabaseParcel {
         let from = store.membership().map(Membership::me).unwrap_or_default();
         let changes = Vec::new();
         Self { from, database, number, id, position: 0, is_given: false, changes, end: None }
+    }
+
+    /// Returns about how much it adds to the receiver's data.
+    pub(crate) fn growth(&self, receiver: &Store) -> usize {
+        receiver.database(self.database).growth(&self.changes)
     }
 }
 

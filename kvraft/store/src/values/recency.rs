@@ -4,7 +4,7 @@
 
 use super::Values;
 use super::key_map::KeyMap;
-use crate::limited::Policy;
+use crate::policy::Policy;
 use labgob::Bytes;
 use std::collections::BTreeMap;
 use std::mem;

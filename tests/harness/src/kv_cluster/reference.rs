@@ -1,12 +1,13 @@
 //! The reference solution of lab 3, over any Raft.
 
+use super::replies::text;
 use super::{KvImpl, Lab3};
 use crate::node::{KvClerk, LabServer};
 use crate::simulation::{RecordingRaft, Replica};
 use kvraft::Clerk;
-use kvraft::kv::{Op, Reply};
+use kvraft::kv::Op;
 use kvraft::rsm::{self, ClientId, ClientMessage, Message, Server};
-use kvraft::store::{Command, Failure, Response, Store};
+use kvraft::store::{Command, Response, Store};
 use labrpc::{Context, Instant, NodeId, Process};
 use raft::Consensus;
 use std::marker::PhantomData;
@@ -93,17 +94,6 @@ impl<R: Consensus> Process for KvClerkNode<R> {
 
     fn next_wakeup(&self) -> Option<Instant> {
         self.clerk.next_wakeup()
-    }
-}
-
-/// Returns the text of a store's reply.
-///
-/// # Panics
-/// If the store has refused the operation. All values of scenarios are short.
-pub(crate) fn text(reply: &Result<Reply, Failure>) -> &str {
-    match reply {
-        Ok(reply) => reply.text(),
-        Err(failure) => panic!("the store has refused an operation: {failure:?}"),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{GroupInfo, Lab4A, Lab4B, ShardImpl};
 use crate::Failure;
-use crate::kv_cluster::text;
+use crate::kv_cluster::replies::text;
 use crate::node::{GroupStatus, KvClerk, LabServer, MasterClerk};
 use crate::panics::throw;
 use crate::simulation::{ApplyRecords, RecordingRaft, Replica};

@@ -11,6 +11,7 @@ use super::{DEFAULT_SEEDS, explain};
 use clap::Args;
 use harness::run::Report;
 use scenarios::catalogue::{Case, Catalogue};
+use scenarios::internal::is_textbook;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -68,7 +69,8 @@ pub fn run(
 
     let start = Stopwatch::now();
     let (mut total, mut failures, mut scenarios) = (Sum::default(), Vec::new(), 0);
-    let mut grade = Grade::new(arguments.mode.graded && !catalogue.is_reference());
+    let is_of_student = !catalogue.is_reference() && !is_textbook(catalogue);
+    let mut grade = Grade::new(arguments.mode.graded && is_of_student);
     let mut parts = PartTable::new(arguments.numbering.year);
     let mut first_failure = None;
     let progress = Progress::new(plan.runs(), console.progress);
@@ -123,7 +125,7 @@ pub fn run(
     if arguments.mode.graded && total.runs == plan.runs() {
         write!(console.out, "{grade}")?;
     }
-    if total.failed == 0 && !arguments.mode.graded && !catalogue.is_reference() {
+    if total.failed == 0 && !arguments.mode.graded && is_of_student {
         print_objection(catalogue, &plan, console)?;
     }
     if arguments.seeds.is_default() && total.failed == 0 {

@@ -10,7 +10,7 @@ use harness::viewer;
 use labrpc::{Event, Trace};
 use scenarios::catalogue::Catalogue;
 use scenarios::fuzz::FuzzTarget;
-use scenarios::internal::{DEVIATION, Deviations, MESSAGES, search_case};
+use scenarios::internal::{DEVIATION, Deviations, MESSAGES, is_textbook, search_case};
 use std::fs;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -83,7 +83,7 @@ pub fn search(
     Ok(WELL)
 }
 
-/// Returns the system that the arguments name, or the only one.
+/// Returns the system that the arguments name, or the only one. `textbook` defaults to lab 3.
 fn target(catalogue: &Catalogue, arguments: &Arguments) -> Result<FuzzTarget, Stop> {
     let (mut targets, mut names) = (Vec::new(), Vec::new());
     for system in catalogue.systems() {
@@ -99,6 +99,7 @@ fn target(catalogue: &Catalogue, arguments: &Arguments) -> Result<FuzzTarget, St
     let names = names.join(", ");
     match (&targets[..], &arguments.system) {
         ([target], _) => Ok(*target),
+        ([kv @ FuzzTarget::Kv(_), ..], None) if is_textbook(catalogue) => Ok(*kv),
         _ if names.is_empty() => Err(bad("`search` is for labs 3, 4A and 4B; use `fuzz`".into())),
         (_, Some(name)) => Err(bad(format!("can't search `{name}`; choose one of: {names}"))),
         (_, None) => Err(bad(format!("name the system to search: {names}"))),

@@ -155,6 +155,22 @@ mod moves {
     }
 }
 
+#[cfg(feature = "textbook")]
+pub mod textbook {
+    use crate::catalogue::Catalogue;
+    use harness::{kv_cluster::KvImpl, raft_cluster::RaftImpl, shard_cluster::ShardImpl};
+
+    /// Returns the scenarios of labs 2 to 4, to test the solutions in the labs' crates. The caller
+    /// compiles the first two, because this package isn't optimised.
+    pub fn textbook(raft: RaftImpl, kv: KvImpl) -> Catalogue {
+        let labs = Catalogue::raft(raft)
+            .and(Catalogue::kv(kv))
+            .and(Catalogue::master(ShardImpl::reference_master()))
+            .and(Catalogue::store(ShardImpl::reference()));
+        Catalogue { is_textbook: true, ..labs }
+    }
+}
+
 #[cfg(feature = "reference")]
 mod reference {
     use crate::catalogue::{Case, Catalogue};

@@ -2,7 +2,7 @@
 
 use super::{Draft, Entry, is_alive, size_of};
 use crate::calls::Effect;
-use crate::limited::Policy;
+use crate::policy::Policy;
 use labgob::Bytes;
 use std::collections::BTreeSet;
 

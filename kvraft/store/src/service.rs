@@ -1,0 +1,236 @@
+//! The store as a replicated service.
+
+use crate::calls::ExecutorLink;
+use crate::databases::Databases;
+use crate::group::{self, GroupOp, Stage, UNANSWERED};
+use crate::snapshot::FirstPart;
+use crate::values::ResponseBudget;
+use crate::{Command, Failure, Response, Values, hooks, large};
+use kvraft_rsm::internal::Hooks;
+use kvraft_rsm::{Outcome, Service, Sessions, Stamp};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The state of one replica of the store.
+///
+/// [`save`](Service::save) encodes all of it. `labgob::encode` leaves out when keys expire, which
+/// are watched, collections, databases above 0, and the [groups](group).
+///
+/// ```
+/// use kvraft::rsm::{Outcome, Service};
+/// use kvraft::store::{Command, Response, Store};
+///
+/// let mut store = Store::default();
+/// let get = Command::Get { key: "x".into() };
+/// assert_eq!(store.apply(&get), Outcome::Done(Response::Value(None)));
+/// let append = |value: &str| Command::Append { key: "x".into(), value: value.into() };
+/// assert_eq!(store.apply(&append("1")), Outcome::Done(Response::Integer(1)));
+/// assert_eq!(store.apply(&append("23")), Outcome::Done(Response::Integer(3)));
+/// assert_eq!(store.apply(&get), Outcome::Done(Response::Value(Some("123".into()))));
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Store {
+    pub(crate) values: Values,
+    pub(crate) sessions: Sessions<Response>,
+    #[serde(skip)]
+    pub(crate) databases: Databases,
+    /// The limit of [`large`](Store::large).
+    #[serde(skip)]
+    pub(crate) max_data: Option<usize>,
+    #[serde(skip)]
+    pub(crate) stage: Stage,
+    #[serde(skip)]
+    pub(crate) executor: ExecutorLink,
+}
+
+impl Store {
+    /// Creates a store that can grow beyond [`MAX_STATE`](crate::MAX_STATE), so its snapshots must
+    /// be saved in parts. A leader refuses writes that need space while keys and values have more
+    /// than `max_data` bytes. This limit may be different on each server.
+    pub fn large(max_data: usize) -> Self {
+        let values = Values::with_max_size(usize::MAX);
+        Self { values, max_data: Some(max_data), ..Self::default() }
+    }
+
+    /// Returns the limit of a [`large`](Store::large) store.
+    pub fn max_data(&self) -> Option<usize> {
+        self.max_data
+    }
+
+    /// Returns the keys and values of database 0 at this replica. This is for tests and monitors:
+    /// it is not a linearizable read, because the replica may lack recent writes.
+    pub fn values(&self) -> &Values {
+        &self.values
+    }
+
+    pub(crate) fn set_stage(&mut self, stage: Stage) {
+        self.stage = stage;
+        if self.has_whole_layout() {
+            self.values.end_index();
+        } else if self.stage != Stage::Alone {
+            self.values.begin_index();
+        }
+        self.find_served_databases();
+    }
+
+    /// Returns whether the store has groups, and a whole database 0.
+    pub(crate) fn has_whole_layout(&self) -> bool {
+        self.membership().is_some() && self.is_whole(0)
+    }
+}
+
+impl Service for Store {
+    type Op = Command;
+    type Reply = Response;
+
+    const HOOKS: Hooks<Self> = hooks::HOOKS;
+
+    fn apply(&mut self, command: &Command) -> Outcome<Response> {
+        match command {
+            Command::Group { op, stamp } => return self.apply_to_group(op, *stamp),
+            Command::In { database, command } if self.has_kept(*database) => {
+                return Outcome::Done(self.apply_in(*database, command));
+            }
+            Command::In { .. } => return Outcome::Refused(UNANSWERED),
+            Command::Tick(_) => {
+                self.databases.tick(command);
+                if !self.serves(0) {
+                    return Outcome::Done(Response::Stored);
+                }
+            }
+            _ if !self.takes_unrouted(command) => return Outcome::Refused(UNANSWERED),
+            _ => {}
+        }
+        if let Some(effects) = command.effects() {
+            self.on_effects(0, effects);
+        }
+        let sessions = (!command.is_read()).then_some(&self.sessions);
+        Outcome::Done(self.values.apply_within(command, &mut ResponseBudget::new(sessions)))
+    }
+
+    fn sessions(&mut self, _: &Command) -> Option<&mut Sessions<Response>> {
+        Some(&mut self.sessions)
+    }
+
+    fn is_read(command: &Command) -> bool {
+        command.is_read()
+    }
+
+    fn health_read() -> Option<Command> {
+        Some(Command::Get { key: "".into() })
+    }
+
+    /// Tests check its encodings, and its state may not fit into memory twice.
+    fn checks_encoding() -> bool {
+        false
+    }
+
+    fn is_idempotent(command: &Command) -> bool {
+        matches!(command, Command::Tick(_))
+    }
+
+    fn stamp(command: &mut Command, stamp: Stamp) {
+        command.stamp(stamp);
+    }
+
+    #[inline]
+    fn time_left(&self, now: Stamp) -> Option<Duration> {
+        let has_one = self.databases.is_empty() && self.serves(0);
+        if has_one { self.values.wait(now) } else { self.wait_of_all(now) }
+    }
+
+    fn tick() -> Option<Command> {
+        Some(Command::Tick(Stamp::default()))
+    }
+
+    #[inline]
+    fn state_bytes(&self) -> Option<usize> {
+        Some(self.data_size())
+    }
+
+    fn sees_expired(&self, command: &Command, now: Stamp) -> bool {
+        let (database, command) = command.split_database();
+        self.serves(database) && self.database(database).sees_expired(command, now)
+    }
+
+    fn extra_bytes(command: &Command) -> usize {
+        command.extra_bytes()
+    }
+
+    fn level(&self) -> u16 {
+        large::LEVEL
+    }
+
+    #[inline]
+    fn on_entry(&mut self, index: raft::Index) {
+        self.executor.entry = index;
+    }
+
+    fn shares_count(command: &Command) -> bool {
+        matches!(command, Command::Group { .. })
+    }
+
+    fn needs(command: &Command) -> u16 {
+        command.level()
+    }
+
+    fn without_room(&self, command: &Command) -> Option<Response> {
+        command.split_database().1.fails_without_room(Failure::NoRoom)
+    }
+
+    fn refuses(&self, command: &Command) -> Option<Response> {
+        // Only the leader makes a `Done`. From a client, it could change anything unchecked.
+        let is_forged = command.effects().is_some();
+        let lacks_executor = !self.executor.is_present && command.has_call();
+        // Each database has the fixed limit, so their sum could exceed a snapshot's.
+        let lacks_databases = self.max_data.is_none() && command.level() >= large::LEVEL;
+        if is_forged || lacks_executor || lacks_databases {
+            return Some(UNANSWERED);
+        }
+        let size = self.data_size();
+        if let Command::Group { op, .. } = command {
+            if let Some(refusal) = self.group_refusal(op) {
+                return Some(refusal.into());
+            }
+            if let (Some(bytes @ 1..), Some(limit)) = (op.needed_room(), self.max_data) {
+                let for_moves = group::op::limit_for_moves(limit as u64);
+                // Clients may have written a large value since the receiver said that it has room.
+                let added =
+                    if let GroupOp::Receive(parcel) = &**op { parcel.growth(self) } else { 0 };
+                let is_full = (size as u64).saturating_add(bytes) > for_moves
+                    || size.saturating_add(added) > limit;
+                return is_full.then_some(Response::Failed(Failure::Full));
+            }
+        }
+        let is_full = self.max_data.is_some_and(|limit| size >= limit);
+        is_full.then(|| command.split_database().1.fails_without_room(Failure::Full)).flatten()
+    }
+
+    fn save(&self) -> Vec<u8> {
+        self.save_whole()
+    }
+
+    fn load(&mut self, state: &[u8]) -> Result<(), labgob::Error> {
+        self.load_whole(state)
+    }
+
+    fn first_part(&mut self) -> Vec<u8> {
+        FirstPart::freeze(self).encode()
+    }
+
+    fn for_new_cluster(first_part: &[u8]) -> Result<Vec<u8>, labgob::Error> {
+        Ok(FirstPart::decode(first_part)?.for_new_cluster().encode())
+    }
+
+    fn next_part(&mut self, min_bytes: usize) -> Option<Vec<u8>> {
+        self.save_later_part(min_bytes)
+    }
+
+    fn load_part(&mut self, part: &[u8], is_first: bool) -> Result<(), labgob::Error> {
+        if !is_first {
+            return self.load_later_part(part);
+        }
+        FirstPart::decode(part)?.load_into(self);
+        Ok(())
+    }
+}
