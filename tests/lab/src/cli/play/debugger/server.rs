@@ -22,11 +22,9 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'u
 const PAGE: &str = include_str!("page/page.html");
 const STYLE: [&str; 3] =
     [linearizability::PAGE_STYLE, include_str!("page/shared.css"), include_str!("page/page.css")];
-const SCRIPT: [&str; 3] = [
-    include_str!("page/shared.js"),
-    include_str!("../../../../../viewer/src/page/terms.js"),
-    include_str!("page/page.js"),
-];
+// A packed crate can't include the files of `viewer`, so terms.js is a copy.
+const SCRIPT: [&str; 3] =
+    [include_str!("page/shared.js"), include_str!("page/terms.js"), include_str!("page/page.js")];
 
 pub struct Server {
     pub port: u16,
