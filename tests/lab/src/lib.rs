@@ -102,6 +102,7 @@ pub use {
     harness, kvraft, kvsrv, labgob, labrpc, linearizability, raft, scenarios, shardkv, shardmaster,
 };
 
+// Cargo copies the README into a packed crate, and changes this path.
 #[cfg(doctest)]
-#[doc = include_str!("../../../README.md")]
+#[doc = include_str!(concat!("../", env!("CARGO_PKG_README")))]
 struct Readme;
