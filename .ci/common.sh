@@ -1,5 +1,6 @@
 # shellcheck shell=bash
 # What `run` and `tools` share. Both read this file in the root of the repository.
+# `.ci/run quick` reads it in Bash 3 too.
 
 say() { printf '\n== %s (after %d min %02d s)\n' "$*" $((SECONDS / 60)) $((SECONDS % 60)); }
 
@@ -52,6 +53,32 @@ together() {
 from_conda() {
     [ -x "$out/conda/$2-$3/bin/$1" ] ||
         micromamba create --quiet --yes --prefix "$out/conda/$2-$3" --channel conda-forge "$2=$3"
+}
+
+update_apt() {
+    if [ -z "${is_apt_updated:-}" ]; then apt-get update && is_apt_updated=1; fi
+}
+
+# Installs a package of Debian if its program is missing. That needs root, so a failure is left to
+# the check that lacks the program. Usage: PROGRAM PACKAGE
+from_apt() {
+    if command -v "$1" >/dev/null || ! command -v apt-get >/dev/null; then return; fi
+    {
+        update_apt
+        apt-get install -y --no-install-recommends "$2"
+    } >/dev/null 2>&1 || echo "apt-get could not install $2"
+}
+
+install_browser() { [ -n "${LAB_CHROMIUM:-}" ] || from_apt chromium chromium; }
+
+# Runs these checks of cargo-deny.
+deny() {
+    if ! from_conda cargo-deny cargo-deny 0.19; then
+        skip "micromamba could not install cargo-deny"
+        return
+    fi
+    "$out/conda/cargo-deny-0.19/bin/cargo-deny" --workspace --locked \
+        check --config .ci/deny.toml "$@"
 }
 
 # Sets `browser` to cargo's options for the tests in a browser. Commands with the same options
