@@ -1,7 +1,17 @@
 name: ci
 on:
   push:
+    branches: [main]
   pull_request:
+  workflow_dispatch:
+  workflow_call: # from release.yml
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ci-${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
   everything:
@@ -12,9 +22,10 @@ jobs:
     runs-on: ubuntu-latest
     # The scripts install Debian's packages as root, and `torture` mounts loop devices.
     container:
-      image: rust:1-bookworm
+      # Each Rust has new lints, and the tool in `.ci/semver` reads only a few versions of Rust.
+      image: rust:1.95-bookworm
       options: --privileged --init --volume /dev:/dev
-    timeout-minutes: 90
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
         with:
@@ -28,19 +39,43 @@ jobs:
         with:
           init-shell: none
       - run: rustup component add rustfmt clippy
+      # Downloads and the tool of `.ci/semver`. The many builds would crowd out the other caches.
+      - uses: actions/cache@v5
+        with:
+          path: |
+            /usr/local/cargo/registry/cache
+            /usr/local/cargo/registry/index
+            target/semver/tool
+          key: ${{ matrix.script }}-${{ hashFiles('Cargo.lock', '.ci/semver') }}
+      # Some checks run cargo offline.
+      - run: cargo fetch --locked
       - run: bash .ci/${{ matrix.script }}
 
+  advisories:
+    runs-on: ubuntu-latest
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+      - uses: mamba-org/setup-micromamba@v3
+        with:
+          init-shell: none
+      - run: bash .ci/tools advisories
+
+  # A user's build: the newest stable Rust, whose warnings don't fail the job.
   tests:
     strategy:
       fail-fast: false
       matrix:
-        os: [macos-latest, windows-latest]
+        os: [ubuntu-latest, macos-latest, windows-latest]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
-      - run: rustup toolchain install stable --profile minimal
+      - run: rustup toolchain install stable --profile minimal --no-self-update
+      - run: rustup default stable
+      - uses: Swatinem/rust-cache@v2
       - run: cargo test --locked
       # Each seed gives the same run as on Linux.
       - run: cargo test --locked --test tools -- --ignored fingerprints
+      - run: cargo run --release --locked -p textbook
       - run: cargo run --release --locked

@@ -12,6 +12,9 @@ defaults:
     shell: bash
 
 jobs:
+  checks:
+    uses: ./.github/workflows/ci.yml
+
   build:
     strategy:
       matrix:
@@ -55,7 +58,7 @@ jobs:
           path: files
 
   publish:
-    needs: build
+    needs: [checks, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:
