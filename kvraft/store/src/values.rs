@@ -1,60 +1,70 @@
 //! The keys and values of a store, and the tables beside them.
 
 mod apply;
+#[cfg(any(feature = "whole", not(feature = "values")))]
 mod backlog;
 mod blocks;
 mod budget;
+mod change;
 mod chunks;
 mod deadlines;
 #[cfg(any(feature = "whole", not(feature = "values")))]
 mod draft;
 mod draw;
+#[cfg(any(feature = "whole", not(feature = "values")))]
 mod frozen;
+#[cfg(any(feature = "whole", not(feature = "values")))]
 mod index;
 mod key_map;
 mod numbers;
+#[cfg(any(feature = "whole", not(feature = "values")))]
 mod recency;
 mod single;
 mod text;
+mod traits;
 mod value;
 mod versions;
+#[cfg(all(feature = "values", not(feature = "whole")))]
+mod without_store;
 
 use super::calls::{Call, Mode};
 use super::large::MAX_LARGE_VALUE;
 use super::offer::CallOffer;
 use super::properties::Scope;
 use super::rows::Garbage;
-use super::{
-    Command, Expires, Failure, MAX_KEY, MAX_PAGE, MAX_STATE, MAX_VALUE, OVERHEAD, Response,
-};
+use super::{Command, Expires, Failure, MAX_KEY, MAX_PAGE, MAX_VALUE, OVERHEAD, Response};
 use blocks::{Blocks, NEVER};
 use deadlines::Deadlines;
-use frozen::Frozen;
-use index::Index;
 use key_map::KeyMap;
 use kvraft_rsm::{ClusterClock, Stamp};
 use labgob::Bytes;
-use recency::Recency;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::Deserialize;
 use single::Table;
 use std::collections::BTreeMap;
+use std::mem;
 use std::ops::RangeInclusive;
 use std::time::Duration;
-use std::{fmt, mem};
 use text::Text;
 use value::Edit;
 use versions::Versions;
-
-pub use backlog::MAX_BACKLOG;
-pub(super) use backlog::{Backlog, Change};
-pub(super) use budget::ResponseBudget;
-pub(super) use chunks::DATABASE_MARK;
+#[cfg(all(feature = "values", not(feature = "whole")))]
+use without_store::{Backlog, Frozen, Index, Recency};
 #[cfg(any(feature = "whole", not(feature = "values")))]
-pub use draft::{Draft, Victims};
-pub(super) use frozen::Head;
-pub use index::{KEYS_AT_ONCE, SlotSize};
+use {frozen::Frozen, index::Index, recency::Recency};
+
+pub(super) use budget::ResponseBudget;
+pub(super) use change::Change;
+pub(super) use chunks::DATABASE_MARK;
 pub use single::Shape;
 pub use value::{Collection, Value};
+#[cfg(any(feature = "whole", not(feature = "values")))]
+pub(super) use {backlog::Backlog, frozen::Head};
+#[cfg(any(feature = "whole", not(feature = "values")))]
+pub use {backlog::MAX_BACKLOG, draft::Draft, draft::Victims, index::SlotSize};
+
+/// How many keys one entry in the log deletes or adds to the index, at most. The server does
+/// nothing else meanwhile.
+pub const KEYS_AT_ONCE: usize = 4_096;
 
 /// How many runs of expired keys one page steps over. Each can take three [blocks](Blocks).
 const MAX_GAPS: usize = 16;
@@ -458,42 +468,7 @@ fn integer(number: usize) -> Response {
     Response::Integer(i64::try_from(number).expect("the store's limits are far below"))
 }
 
-/// Returns how much a key with a value counts towards [`MAX_STATE`].
+/// Returns how much a key with a value counts towards [`MAX_STATE`](crate::MAX_STATE).
 fn size_of(key: &[u8], value: usize) -> usize {
     key.len() + value + OVERHEAD
-}
-
-impl Default for Values {
-    fn default() -> Self {
-        Self::with_max_size(MAX_STATE)
-    }
-}
-
-impl PartialEq for Values {
-    fn eq(&self, other: &Self) -> bool {
-        (&self.map, &self.deadlines, &self.versions, self.size)
-            == (&other.map, &other.deadlines, &other.versions, other.size)
-    }
-}
-
-impl Eq for Values {}
-
-impl fmt::Debug for Values {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.map.fmt(f)
-    }
-}
-
-impl Serialize for Values {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.map.serialize(serializer)
-    }
-}
-
-impl TryFrom<BTreeMap<Bytes, Value>> for Values {
-    type Error = String;
-
-    fn try_from(map: BTreeMap<Bytes, Value>) -> Result<Self, String> {
-        Self::default().with_map(map)
-    }
 }

@@ -8,34 +8,19 @@
 //!
 //! A backlog is in no log and no snapshot, and no response depends on it.
 
-use super::{Edit, Value, Values};
+use super::{Change, Edit, Value, Values};
 use crate::calls::Effect;
 use crate::large::MAX_LARGE_VALUE;
 use crate::rows::ROW_OVERHEAD;
 use crate::{Expires, Failure};
 use kvraft_rsm::Stamp;
 use labgob::Bytes;
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 use std::time::Duration;
 
 /// A copy fails if more bytes of changes than this wait, and another change comes.
 pub const MAX_BACKLOG: usize = 64 << 20;
-
-/// What the receiver of a database does to its copy.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(crate) struct Change {
-    effect: Effect,
-    /// When the key expires afterwards, on the database's own clock.
-    deadline: Option<u64>,
-}
-
-impl Change {
-    pub fn size(&self) -> usize {
-        self.effect.size()
-    }
-}
 
 #[derive(Clone)]
 enum Walk {

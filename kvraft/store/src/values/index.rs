@@ -3,7 +3,9 @@
 //! To sort a million keys into it takes longer than an election. So entries in the log add a few
 //! each, before the slots are created.
 
-use super::{Blocks, Deadlines, KeyMap, NEVER, Table, Value, Values, integer, size_of};
+use super::{
+    Blocks, Deadlines, KEYS_AT_ONCE, KeyMap, NEVER, Table, Value, Values, integer, size_of,
+};
 use crate::Response;
 use crate::properties::Walk;
 use crate::slots::{SLOTS, Slot, slot_of};
@@ -13,10 +15,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
 use std::time::Duration;
-
-/// How many keys one entry in the log deletes or adds to the index, at most. The server does
-/// nothing else meanwhile.
-pub const KEYS_AT_ONCE: usize = 4_096;
 
 /// How many deadlines one count of keys looks at, before it stops at the end of a slot.
 const DEADLINES_AT_ONCE: usize = 16 * KEYS_AT_ONCE;
