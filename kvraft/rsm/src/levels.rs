@@ -33,9 +33,9 @@
 use super::voters::Voters;
 use super::{Message, PartMessage};
 use labrpc::{Context, Instant, NodeId, Persister, times};
+use litemap::LiteMap;
 use raft::{Index, Term};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A server that answers this many messages of Raft without becoming ready is
@@ -97,9 +97,9 @@ pub struct Levels {
     /// The highest level that this server has applied, loaded or proposed.
     used: u16,
     /// The latest answer of each other server.
-    others: BTreeMap<NodeId, Notice>,
+    others: LiteMap<NodeId, Notice>,
     /// How many messages of Raft each server has answered while it wasn't ready.
-    unready: BTreeMap<NodeId, u32>,
+    unready: LiteMap<NodeId, u32>,
     #[serde(with = "times")]
     asked_at: Option<Instant>,
     /// The log of a new leader may have operations of any level up to this index.

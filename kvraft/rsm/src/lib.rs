@@ -232,6 +232,8 @@ mod offline;
 #[cfg(feature = "reference")]
 mod once;
 #[cfg(feature = "reference")]
+mod peer_times;
+#[cfg(feature = "reference")]
 pub mod recorded;
 #[cfg(feature = "reference")]
 mod requests;

@@ -17,9 +17,9 @@ pub use planner::{Decision, Planner, Step, added_servers};
 
 use super::change::WaitReason;
 use labrpc::{Instant, NodeId, times};
+use litemap::LiteMap;
 use raft::{Members, Term};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long a [`Report`] counts.
@@ -79,16 +79,16 @@ pub struct Changes {
     founders: Vec<NodeId>,
     /// The membership of the snapshot that was fetched last.
     fetched_list: Option<Members>,
-    reports: BTreeMap<NodeId, Report>,
-    #[serde(with = "times")]
-    reported_at: BTreeMap<NodeId, Instant>,
+    reports: LiteMap<NodeId, Report>,
+    #[serde(with = "crate::peer_times")]
+    reported_at: LiteMap<NodeId, Instant>,
     /// The latest transfer, which may be over.
     transfer: Option<Transfer>,
     /// When a leader takes its next step.
     #[serde(with = "times")]
     next_at: Option<Instant>,
     /// Why each added server hasn't taken its place yet.
-    wait_reasons: BTreeMap<NodeId, WaitReason>,
+    wait_reasons: LiteMap<NodeId, WaitReason>,
 }
 
 impl Changes {

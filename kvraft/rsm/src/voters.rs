@@ -1,7 +1,7 @@
 //! The other voters, and which of them may be alive.
 
 use labrpc::{Instant, NodeId};
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 use std::time::Duration;
 
 /// How long a server believes what it has last heard from another one.
@@ -21,7 +21,7 @@ pub struct Voters<'a> {
     /// All voters but this server.
     pub others: &'a [NodeId],
     /// When each server last answered a message of Raft. Learners are in here, too.
-    pub heard: &'a BTreeMap<NodeId, Instant>,
+    pub heard: &'a LiteMap<NodeId, Instant>,
     /// Only from this time on have the others got requests from this server.
     pub leading_since: Instant,
     pub now: Instant,

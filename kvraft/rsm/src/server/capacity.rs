@@ -5,9 +5,9 @@ use crate::envelope::Envelope;
 use crate::voters::is_recent;
 use crate::{Message, Service, window};
 use labrpc::{Instant, NodeId, times};
+use litemap::LiteMap;
 use raft::Consensus;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How often a server measures its disk.
@@ -20,7 +20,7 @@ const AMPLE: u64 = 2 << 30;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Capacities {
     own: Option<u64>,
-    others: BTreeMap<NodeId, Capacity>,
+    others: LiteMap<NodeId, Capacity>,
     /// No step depends on this.
     #[serde(skip)]
     measured_at: Option<Instant>,

@@ -18,9 +18,9 @@ use crate::voters::{Voters, is_recent};
 use crate::{Message, Service};
 use labrpc::times;
 use labrpc::{Instant, NodeId, Persister};
+use litemap::LiteMap;
 use raft::Consensus;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How often a server says that it has no room.
@@ -38,11 +38,11 @@ pub(super) struct Room {
     /// All voters but this one.
     others: Vec<NodeId>,
     /// When each of the others last said that it has no room.
-    #[serde(with = "times")]
-    notices: BTreeMap<NodeId, Instant>,
+    #[serde(with = "crate::peer_times")]
+    notices: LiteMap<NodeId, Instant>,
     /// When each of the others last answered a message of Raft.
-    #[serde(with = "times")]
-    heard: BTreeMap<NodeId, Instant>,
+    #[serde(with = "crate::peer_times")]
+    heard: LiteMap<NodeId, Instant>,
     /// When this server next says that it has no room. Zero while it has room.
     #[serde(with = "times")]
     next_notice: Instant,
@@ -58,8 +58,8 @@ impl Room {
     pub fn new(me: NodeId, servers: &[NodeId]) -> Self {
         Self {
             others: servers.iter().copied().filter(|&server| server != me).collect(),
-            notices: BTreeMap::new(),
-            heard: BTreeMap::new(),
+            notices: LiteMap::new(),
+            heard: LiteMap::new(),
             next_notice: Instant::ZERO,
             due_since: None,
             makes_way: false,
@@ -119,7 +119,7 @@ impl Room {
 
     /// Makes the time between two moments not count towards the silence of the others.
     pub fn skip_time(&mut self, from: Instant, to: Instant) {
-        for at in self.heard.values_mut().chain(self.notices.values_mut()) {
+        for (_, at) in self.heard.iter_mut().chain(self.notices.iter_mut()) {
             *at = to.min(*at + to.since(from));
         }
     }

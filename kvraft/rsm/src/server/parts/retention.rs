@@ -25,9 +25,9 @@ use super::{Manifest, Work};
 use crate::Service;
 use crate::server::{Cx, Server};
 use labrpc::{Instant, NodeId, Persister, times};
+use litemap::LiteMap;
 use raft::{Consensus, Index, Members};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// A server that was asked for a part within this time delays its next snapshot.
@@ -63,7 +63,7 @@ const SAMPLES: u64 = 1024;
 /// Recordings contain it without the names of the fields, so these keep their types and order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::server) struct Retention {
-    holds: BTreeMap<NodeId, Hold>,
+    holds: LiteMap<NodeId, Hold>,
     /// About how many bytes of the log the snapshot covers. It is 0 without holds.
     tail_bytes: usize,
     /// The server whose hold has last reached the limit, and how often a hold has.

@@ -7,7 +7,7 @@
 use super::Manifest;
 use labgob::Bytes;
 use labrpc::Instant;
-use std::collections::BTreeMap;
+use litemap::LiteMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -29,9 +29,9 @@ pub(super) struct Window {
     /// How many parts to request in addition to the next one.
     ahead: u32,
     max_ahead: u32,
-    requested_at: BTreeMap<u32, Instant>,
+    requested_at: LiteMap<u32, Instant>,
     /// Parts that have overtaken the next one. A disk takes parts only in order.
-    early: BTreeMap<u32, Bytes>,
+    early: LiteMap<u32, Bytes>,
 }
 
 impl Window {
