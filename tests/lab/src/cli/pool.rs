@@ -7,7 +7,6 @@ use indicatif::ProgressBar;
 use scenarios::catalogue::Case;
 use std::cell::Cell;
 use std::ops::{ControlFlow, Range};
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The order in which the seeds of a scenario are run. The results are always in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,25 +44,23 @@ impl Plan<'_> {
     ) -> Result<(), Stop> {
         let cases: Vec<Case> = self.cases.iter().map(|case| (*case).clone()).collect();
         let (seeds, per_case, order) = (self.seeds.clone(), self.seeds_per_case(), self.order);
-        let next_run = AtomicU64::new(0);
-        let next = move || {
-            let number = next_run.fetch_add(1, Ordering::Relaxed);
+        let run_at = move |number: u64| {
             let (case, offset) = (usize::try_from(number / per_case).ok()?, number % per_case);
             let seed = match order {
                 Order::Ascending => seeds.start + offset,
                 Order::Descending => seeds.end - 1 - offset,
             };
-            Some(((case, offset), TimedRun::of(cases.get(case)?, seed)))
+            Some(TimedRun::of(cases.get(case)?, seed))
         };
         let threads = self.runs().min(self.jobs as u64) as usize;
         let mut open: Vec<OpenCase> = self.cases.iter().map(|_| OpenCase::new(per_case)).collect();
         let mut next_case = 0;
         progress.wait_for(self.cases.first());
-        run_all(threads, &Options::default(), next, |(case, offset), mut run| {
+        run_all(threads, &Options::default(), Box::new(run_at), &mut |number, mut run| {
             run.history = Vec::new(); // Thousands of runs may fail, and only `replay` shows a history.
             progress.add(&run);
             let is_last = is_endless(&run) || (fail_fast && run.outcome.is_err());
-            open[case].add(offset, run, is_last);
+            open[(number / per_case) as usize].add(number % per_case, run, is_last);
             while let Some((runs, is_last)) = open.get_mut(next_case).and_then(OpenCase::finish) {
                 progress.bar.suspend(|| finished(self.cases[next_case], runs))?;
                 if is_last {

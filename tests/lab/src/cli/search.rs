@@ -14,7 +14,6 @@ use scenarios::internal::{DEVIATION, Deviations, MESSAGES, is_textbook, search_c
 use std::fs;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 #[derive(Debug, Args)]
 pub struct Arguments {
@@ -121,16 +120,14 @@ impl Search<'_> {
     /// on the number of threads.
     fn run_level(&self, level: &[Deviations], shows_progress: bool) -> Result<Vec<u64>, Stop> {
         let (runs, target, seed) = (level.to_vec(), self.target, self.arguments.seed);
-        let taken = AtomicUsize::new(0);
-        let next = move || {
-            let at = taken.fetch_add(1, Ordering::Relaxed);
-            Some((at, timed_run(target, runs.get(at)?, seed)))
-        };
+        let run_at = move |at: u64| Some(timed_run(target, runs.get(at as usize)?, seed));
         let progress =
             bar(Some(level.len() as u64), "{bar:30} {pos} of {len} runs", shows_progress);
         let (mut messages, mut passed) = (vec![None; level.len()], Vec::new());
         let mut first_failure = level.len();
-        run_all(self.arguments.jobs.count(), &Options::default(), next, |at, report| {
+        let threads = self.arguments.jobs.count();
+        run_all(threads, &Options::default(), Box::new(run_at), &mut |number, report| {
+            let at = number as usize;
             progress.inc(1);
             if report.outcome.is_ok() {
                 messages[at] = report.events.get(MESSAGES).copied();

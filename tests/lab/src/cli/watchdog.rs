@@ -17,6 +17,7 @@ use scenarios::fuzz::AnyCase;
 use std::io;
 use std::ops::ControlFlow;
 use std::panic::{self, AssertUnwindSafe};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
@@ -159,43 +160,49 @@ impl Attempt {
 }
 
 /// A run that a worker thread is making.
-struct Active<K> {
-    key: K,
+struct Active {
+    number: u64,
     run: TimedRun,
     progress: ProgressCounter,
     stall: Stall,
 }
 
 /// The run of a worker thread. The worker takes it out when the run ends, and [`run_all`] if it never ends.
-type Slot<K> = Arc<Mutex<Option<Active<K>>>>;
+type Slot = Arc<Mutex<Option<Active>>>;
 
-fn lock<K>(slot: &Slot<K>) -> MutexGuard<'_, Option<Active<K>>> {
+fn lock(slot: &Slot) -> MutexGuard<'_, Option<Active>> {
     slot.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Makes the runs that `next` returns, on several threads, and passes their reports to `done` on this thread. Ends when
-/// `next` returns `None` on all threads, or when `done` breaks or fails.
-pub fn run_all<K: Copy + PartialEq + Send + 'static>(
+/// Makes the runs 0, 1, 2 and so on, which `run_at` returns, on several threads. Passes their
+/// numbers and reports to `done` on this thread. Ends when `run_at` has returned `None` on all
+/// threads, or when `done` breaks or fails.
+pub fn run_all(
     threads: usize,
     options: &Options,
-    next: impl Fn() -> Option<(K, TimedRun)> + Send + Sync + 'static,
-    mut done: impl FnMut(K, Report) -> Result<ControlFlow<()>, Stop>,
+    run_at: Box<dyn Fn(u64) -> Option<TimedRun> + Send + Sync>,
+    done: &mut dyn FnMut(u64, Report) -> Result<ControlFlow<()>, Stop>,
 ) -> Result<(), Stop> {
     let (sender, results) = unbounded();
-    let (next, mut slots) = (Arc::new(next), Vec::new());
+    let started = AtomicU64::new(0);
+    let next = Arc::new(move || {
+        let number = started.fetch_add(1, Ordering::Relaxed);
+        Some((number, run_at(number)?))
+    });
+    let mut slots = Vec::new();
     for _ in 0..threads {
-        let slot: Slot<K> = Arc::default();
+        let slot: Slot = Arc::default();
         let (options, next, sender) = (options.clone(), Arc::clone(&next), sender.clone());
         let own_slot = Arc::clone(&slot);
         let work = move || {
-            while let Some((key, run)) = next() {
+            while let Some((number, run)) = next() {
                 let progress = ProgressCounter::default();
                 let options = Options { progress: Some(progress.clone()), ..options.clone() };
-                let active = Active { key, run: run.clone(), progress, stall: Stall::NEW };
+                let active = Active { number, run: run.clone(), progress, stall: Stall::NEW };
                 *lock(&own_slot) = Some(active);
                 let result = panic::catch_unwind(AssertUnwindSafe(|| (run.run)(&options)));
                 let is_needed = lock(&own_slot).take().is_some();
-                if !is_needed || sender.send(Some((key, result))).is_err() {
+                if !is_needed || sender.send(Some((number, result))).is_err() {
                     return;
                 }
             }
@@ -215,12 +222,12 @@ pub fn run_all<K: Copy + PartialEq + Send + 'static>(
             recv(results) -> result => match result.expect("this function has a sender") {
                 None => working -= 1,
                 Some((_, Err(panicked))) => panic::resume_unwind(panicked),
-                Some((key, Ok(report))) => if done(key, report)?.is_break() { return Ok(()) },
+                Some((number, Ok(report))) => if done(number, report)?.is_break() { return Ok(()) },
             },
             recv(checks) -> _ => for slot in &slots {
-                let Some((key, report)) = find_endless(slot, options) else { continue };
+                let Some((number, report)) = find_endless(slot, options) else { continue };
                 working -= 1;
-                if done(key, report)?.is_break() { return Ok(()) }
+                if done(number, report)?.is_break() { return Ok(()) }
             },
         }
     }
@@ -228,15 +235,15 @@ pub fn run_all<K: Copy + PartialEq + Send + 'static>(
 }
 
 /// Returns the report of a worker's run if it is in an endless loop.
-fn find_endless<K: Copy + PartialEq>(slot: &Slot<K>, options: &Options) -> Option<(K, Report)> {
-    let (key, run, progress, place) = {
+fn find_endless(slot: &Slot, options: &Options) -> Option<(u64, Report)> {
+    let (number, run, progress, place) = {
         let mut slot = lock(slot);
-        let Active { key, run, progress, stall } = slot.as_mut()?;
+        let Active { number, run, progress, stall } = slot.as_mut()?;
         let place = stall.check(progress)?;
-        (*key, run.clone(), progress.clone(), place)
+        (*number, run.clone(), progress.clone(), place)
     };
     let report = run.investigate(options, &progress, place, STEP_TIMEOUT)?;
-    lock(slot).take_if(|active| active.key == key).map(|_| (key, report))
+    lock(slot).take_if(|active| active.number == number).map(|_| (number, report))
 }
 
 /// Whether a run was stopped because a step didn't return.

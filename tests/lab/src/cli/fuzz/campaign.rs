@@ -18,7 +18,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{ControlFlow, Range};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 #[allow(clippy::disallowed_types, reason = "a campaign may have a time limit")]
@@ -217,24 +216,23 @@ impl Campaign {
         mut report: impl FnMut(&Results) -> Result<(), Stop>,
     ) -> Result<Results, Stop> {
         let start = Stopwatch::now();
-        let (campaign, next_case) = (self.clone(), AtomicU64::new(0));
-        let next = move || {
+        let campaign = self.clone();
+        let run_at = move |number| {
             if let SeedChoice::For(limit) = campaign.seeds
                 && start.elapsed() >= limit
             {
                 return None;
             }
-            let number = next_case.fetch_add(1, Ordering::Relaxed);
             let (system, seed) = campaign.case(number)?;
             let case = AnyCase::draw_for(&campaign.catalogue, system, seed);
-            let run = TimedRun::of_fuzz_case(&campaign.catalogue, &case)?;
-            Some(((number, system), run))
+            TimedRun::of_fuzz_case(&campaign.catalogue, &case)
         };
         let bar = progress(self.count(), visible);
         let mut results = Results::new(self);
         let (mut waiting, mut reported) = (BTreeMap::new(), start.elapsed());
         let options = Options { count_events: true, ..Options::default() };
-        run_all(self.jobs, &options, next, |(number, system), case| {
+        run_all(self.jobs, &options, Box::new(run_at), &mut |number, case| {
+            let (system, _) = self.case(number).expect("it has run");
             bar.inc(1);
             waiting.insert(number, (system, case));
             while let Some((system, case)) = waiting.remove(&results.next) {
