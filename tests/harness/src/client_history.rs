@@ -182,18 +182,14 @@ impl<C: Testbed> Script<C> {
         (client, number): (NodeId, u64),
         op: M::Op,
         history: impl Fn(&mut C) -> &mut ClientHistory<M>,
-        start: impl FnOnce(&mut Node, &mut Cx<'_>, M::Op),
+        start: impl Fn(&mut Node, &mut Cx<'_>, M::Op),
         reply: impl Fn(&Node) -> Option<M::Ret>,
     ) -> M::Ret {
         let now = self.now();
         let call = history(&mut self.cluster_mut()).begin(number, client, now, op.clone());
         let life = self.simulation().world().life(client);
-        self.world(|world| {
-            world.poke(client, |node, cx| {
-                cx.note("request", format_args!("{op:?}"));
-                start(node, cx, op);
-            })
-        });
+        let start = |node: &mut Node, cx: &mut Cx<'_>| start(node, cx, op.clone());
+        self.cluster_mut().simulation_mut().request(client, &op, &start);
         loop {
             let reply = {
                 let simulation = self.simulation();

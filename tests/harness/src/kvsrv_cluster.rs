@@ -139,6 +139,7 @@ impl Testbed for KvsrvCluster {
         self.calls.operations().len() as u64 + self.increments.submitted
     }
 
+    #[inline]
     fn waiting(&self) -> Option<String> {
         let world = self.simulation.world();
         match (self.locks.describe(&self.calls), self.calls.stuck_in(world)) {
@@ -147,6 +148,8 @@ impl Testbed for KvsrvCluster {
         }
     }
 
+    // Other labs never call it, so they needn't optimise the search.
+    #[cfg_attr(not(feature = "since-2024"), inline)]
     fn check_histories(&self) -> Outcome {
         self.calls.outcome(check(&Register, self.calls.operations(), DEFAULT_LIMIT).verdict)
     }

@@ -31,6 +31,15 @@ pub fn throw(failure: Failure) -> ! {
 
 /// Runs code under test, and returns a failure if it panics. Nothing is printed.
 pub fn catch_panic<T>(run: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
+    install_hook();
+    PLACE.take();
+    let was_catching = CATCHING.replace(true);
+    let result = panic::catch_unwind(AssertUnwindSafe(run));
+    CATCHING.set(was_catching);
+    result.unwrap_or_else(|payload| Err(failure(&*payload)))
+}
+
+fn install_hook() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let usual = panic::take_hook();
@@ -43,11 +52,6 @@ pub fn catch_panic<T>(run: impl FnOnce() -> Outcome<T>) -> Outcome<T> {
             }
         }));
     });
-    PLACE.take();
-    let was_catching = CATCHING.replace(true);
-    let result = panic::catch_unwind(AssertUnwindSafe(run));
-    CATCHING.set(was_catching);
-    result.unwrap_or_else(|payload| Err(failure(&*payload)))
 }
 
 /// Does the same as [`catch_panic`], and also returns the function calls that led to the panic,

@@ -263,6 +263,17 @@ pub fn run_script<C: Testbed>(
     testbed: impl FnOnce() -> C,
     script: impl FnOnce(Script<C>) -> ScriptFuture,
 ) -> Report {
+    run_boxed(scenario, seed, options, Box::new(testbed), Box::new(script))
+}
+
+/// Is compiled once for each testbed, instead of once for each caller of [`run_script`].
+fn run_boxed<C: Testbed>(
+    scenario: Scenario,
+    seed: u64,
+    options: &Options,
+    testbed: Box<dyn FnOnce() -> C + '_>,
+    script: Box<dyn FnOnce(Script<C>) -> ScriptFuture + '_>,
+) -> Report {
     let began = ThreadTime::now();
     if options.progress.as_ref().is_some_and(ProgressCounter::count) {
         return Report { outcome: Err(endless_start()), ..Report::empty(scenario, seed) };

@@ -23,6 +23,7 @@ use progress::ProgressCounter;
 use raft::{Status, View};
 use state_history::{Cluster, StateHistory, StateRecorder};
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -281,13 +282,34 @@ impl Simulation {
         let steps = self.world.totals().steps;
         let stops_here = self.begin_call();
         let result = f(&mut self.world);
+        self.end_act(steps, stops_here);
+        result
+    }
+
+    /// Checks the step of an [`act`](Self::act), before which the world had made `steps` steps.
+    fn end_act(&mut self, steps: u64, stops_here: bool) {
         self.end_call(stops_here);
         match self.world.totals().steps - steps {
             0 => {}
             1 => self.observe(),
             more => panic!("{more} steps in one call of `act`: the monitors see only the last one"),
         }
-        result
+    }
+
+    /// Lets a client start an operation. This isn't generic, so that the step is compiled here,
+    /// with optimisation.
+    pub(crate) fn request(
+        &mut self,
+        client: NodeId,
+        op: &dyn Debug,
+        start: &dyn Fn(&mut Node, &mut Cx<'_>),
+    ) {
+        self.act(|world| {
+            world.poke(client, |node, cx| {
+                cx.note("request", format_args!("{op:?}"));
+                start(node, cx);
+            })
+        });
     }
 
     /// From now on, checks durability after every step, not only after a random sample of steps:

@@ -1,6 +1,8 @@
 //! Writes a run as one HTML page, with the package [`::viewer`]. Adds to the trace what only
 //! the harness knows: roles, terms and logs of the servers, operations of clients, and the failure.
 
+// All functions are inline. So their callers compile them, which is faster without optimisation.
+
 use crate::run::Report;
 use crate::shard_cluster::STUCK_NOTE;
 use crate::simulation::state_history::{self, StateChange, StateHistory};
@@ -29,6 +31,7 @@ const HIDDEN_NOTES: [&str; 5] =
 /// assert!(page.starts_with("<!doctype html>"));
 /// # }
 /// ```
+#[inline]
 pub fn html(report: &Report, command: &str) -> String {
     let none = StateHistory::default();
     let states = report.states.as_ref().unwrap_or(&none);
@@ -45,6 +48,7 @@ pub fn html(report: &Report, command: &str) -> String {
 }
 
 /// Returns the page of a run, without what only the caller knows, such as its title.
+#[inline]
 pub(crate) fn page<'a>(
     trace: &'a [Record],
     states: &'a StateHistory,
@@ -77,6 +81,7 @@ pub(crate) fn page<'a>(
 }
 
 /// Says what went wrong. The name of a property says what should have held.
+#[inline]
 fn headline(property: &str, trace: &[Record]) -> String {
     let is_stuck =
         |it: &Record| matches!(&it.event, Event::Note { what, .. } if what == STUCK_NOTE);
@@ -102,6 +107,7 @@ fn headline(property: &str, trace: &[Record]) -> String {
 }
 
 /// Returns the lanes of all nodes in the trace.
+#[inline]
 fn lanes(trace: &[Record], states: &StateHistory) -> Vec<Lane> {
     let nodes_of = |record: &Record| match record.event {
         Event::Deliver { from, .. } | Event::Drop { from, .. } => record.node.max(Some(from)),
@@ -125,6 +131,7 @@ fn lanes(trace: &[Record], states: &StateHistory) -> Vec<Lane> {
 
 /// Names the kinds of messages between Rafts, and tells heartbeats from other messages. A server
 /// replies to a heartbeat at the moment when it arrives.
+#[inline]
 fn kinds(trace: &[Record]) -> BTreeMap<usize, &str> {
     let mut kinds = BTreeMap::new();
     let mut heartbeat_replies: BTreeSet<(Option<NodeId>, Option<NodeId>, _)> = BTreeSet::new();
@@ -147,6 +154,7 @@ fn kinds(trace: &[Record]) -> BTreeMap<usize, &str> {
     kinds
 }
 
+#[inline]
 fn server_state(change: &StateChange) -> ServerState {
     let state = &change.state;
     ServerState {

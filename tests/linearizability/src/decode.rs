@@ -34,6 +34,7 @@ mod explain;
 mod tokens;
 
 use super::{KvOp, KvOperation, Violation};
+use crate::order::sort_by_key;
 use tokens::Tokens;
 
 /// Stands for a missing entry or epoch.
@@ -404,7 +405,7 @@ impl<'a> Key<'a> {
                 Some((decoded.epoch_of[get as usize], count, entry.call, get))
             })
             .collect();
-        gets.sort_unstable();
+        sort_by_key(&mut gets, |it| it);
         let mut order = Vec::new();
         for block in &decoded.blocks {
             let Some(epoch) = decoded.epochs.get(block.epoch as usize) else {
@@ -429,11 +430,11 @@ impl<'a> Key<'a> {
 
 /// Sorts the blocks into a valid order, if there is one.
 fn sort_blocks(blocks: &mut [Block]) -> Result<(), Conflict> {
-    let bounds = |block: &Block| {
+    let bounds = |block: Block| {
         let (r, c) = (block.first.0, block.last.0);
         (r.min(c), r.max(c))
     };
-    blocks.sort_by_key(bounds);
+    sort_by_key(blocks, bounds);
     let mut latest: Option<Block> = None;
     for block in &*blocks {
         if let Some(before) = latest

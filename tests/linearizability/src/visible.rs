@@ -6,6 +6,7 @@
 
 use super::search::{Kind, Rules};
 use super::{KvOp, KvOperation};
+use crate::order::sort_by_key;
 use std::collections::BTreeMap;
 
 /// A key whose gets returned only `answers`.
@@ -37,7 +38,7 @@ impl<'a> VisibleKv<'a> {
                 write => _ = classes.entry(write).or_insert(*place),
             }
         }
-        answers.sort_unstable();
+        sort_by_key(&mut answers, |it| it);
         answers.dedup();
         Self { history, answers, classes }
     }

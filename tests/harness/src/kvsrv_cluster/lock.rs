@@ -48,6 +48,7 @@ pub struct Handles(Vec<Handle>);
 
 impl Handles {
     /// Says who holds locks and who waits for them. Returns `None` if no handle is in a call.
+    #[inline] // Only failures need it, so `scenarios` compiles it, without optimisation.
     pub fn describe(&self, calls: &ClientHistory<Register>) -> Option<String> {
         let stuck =
             self.0.iter().find(|it| matches!(it.stage, Stage::Acquires | Stage::Releases))?;
@@ -71,6 +72,7 @@ impl Handles {
 }
 
 /// Says what a client has last read, and which client has written that.
+#[inline] // Only failures need it, so `scenarios` compiles it, without optimisation.
 fn latest_value(calls: &ClientHistory<Register>, client: NodeId) -> Option<String> {
     let latest_first = || calls.with_nodes().rev();
     let (key, value, version) =

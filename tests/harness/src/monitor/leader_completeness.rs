@@ -14,15 +14,15 @@
 use super::{Monitor, Step};
 use crate::{Outcome, ensure, fail};
 use labrpc::{Disk, NodeId};
+use litemap::LiteMap;
 use raft::{Index, LogId, Term, View};
-use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub struct LeaderCompleteness {
     /// The last committed entry, and the first term in which a server knew that it was committed.
     committed: Option<(LogId, Term)>,
     /// The leader of each term, and the last entry of its log when it was elected.
-    leaders: BTreeMap<Term, (NodeId, LogId)>,
+    leaders: LiteMap<Term, (NodeId, LogId)>,
 }
 
 /// Returns the term of an entry that is in a server's log, or is the last one in its snapshot.
@@ -81,7 +81,8 @@ impl LeaderCompleteness {
         let Some(term) = term_at(view, step.disk, commit) else { return Ok(()) };
         let (id, now) = (LogId { term, index: commit }, step.status.term);
         self.committed = Some((id, now));
-        for (&term, &(leader, last)) in self.leaders.range(now.next()..) {
+        let (Ok(first) | Err(first)) = self.leaders.find_index(&now.next());
+        for (&term, &(leader, last)) in self.leaders.iter().skip(first) {
             ensure!(
                 last >= id,
                 "leader completeness",

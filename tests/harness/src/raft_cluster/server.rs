@@ -3,6 +3,7 @@
 use crate::Failure;
 use crate::node::{LabServer, RaftServer};
 use crate::simulation::{ApplyRecords, RecordingRaft, Replica};
+use labgob::Bytes;
 use labrpc::{Context, Instant, NodeId, Process};
 use raft::{Applied, Config, Consensus, Index, LogId, NotLeader, Status, View};
 use std::fmt::Debug;
@@ -26,7 +27,7 @@ pub struct Server<R> {
     raft: RecordingRaft<R>,
     applier: Applier,
     /// All commands that the service has applied. Kept only if it takes snapshots.
-    history: Vec<Vec<u8>>,
+    history: Vec<Bytes>,
     last: Index,
     /// Whether the service has applied a command since its last snapshot.
     has_changed: bool,
@@ -91,7 +92,7 @@ impl<R: Consensus> Server<R> {
                     }
                 }
             } else {
-                self.history.push(bytes.to_vec());
+                self.history.push(bytes.into());
                 if (id.index.get() + 1).is_multiple_of(every) {
                     self.save_snapshot(cx);
                 }
@@ -107,7 +108,7 @@ impl<R: Consensus> Server<R> {
 
 /// Returns the commands in a snapshot. Fails unless the snapshot covers exactly the entries up to
 /// `up_to`, which is its last entry according to the Raft.
-fn load(up_to: Index, state: &[u8]) -> Result<Vec<Vec<u8>>, String> {
+fn load(up_to: Index, state: &[u8]) -> Result<Vec<Bytes>, String> {
     let (index, history) = decode(state).map_err(|error| format!("invalid bytes: {error}"))?;
     let commands = history.len() as u64;
     if index == up_to && commands == up_to.get() {
@@ -120,7 +121,7 @@ fn load(up_to: Index, state: &[u8]) -> Result<Vec<Vec<u8>>, String> {
 }
 
 /// Decodes a snapshot: the last index that it covers, and the commands, starting with index 1.
-fn decode(state: &[u8]) -> Result<(Index, Vec<Vec<u8>>), labgob::Error> {
+fn decode(state: &[u8]) -> Result<(Index, Vec<Bytes>), labgob::Error> {
     labgob::decode(state)
 }
 
@@ -183,7 +184,8 @@ impl<R: Consensus> Replica for Server<R> {
         if self.applier == Applier::Plain {
             return None;
         }
-        decode(snapshot).ok().map(|(_, commands)| commands)
+        let (_, commands) = decode(snapshot).ok()?;
+        Some(commands.iter().map(|it| it.to_vec()).collect())
     }
 }
 

@@ -147,13 +147,21 @@ impl_lab_server! {
 
 fn status_of<R: Consensus>(group: &Group<RecordingRaft<R>>) -> GroupStatus<'_> {
     let store = group.server().service();
-    let shards = store.shards().iter();
+    let shards = store.shards();
+    let mut phases = Vec::with_capacity(shards.len());
+    let mut keys = Vec::with_capacity(shards.len());
+    for (shard, state) in shards {
+        phases.push((*shard, state.phase()));
+        if has_keys(state) {
+            keys.push(*shard);
+        }
+    }
     GroupStatus {
         gid: store.gid(),
         applied: group.server().applied().get(),
         config: Cow::Borrowed(store.config()),
-        phases: shards.clone().map(|(shard, state)| (*shard, state.phase())).collect(),
-        keys: shards.filter(|(_, state)| has_keys(state)).map(|(shard, _)| *shard).collect(),
+        phases,
+        keys,
     }
 }
 

@@ -260,8 +260,13 @@ impl ClusterMonitor {
             count_holders: &count_holders,
             state: &|| node.state(),
         };
-        let mut failures = monitors.iter_mut().filter_map(|monitor| monitor.after(&step).err());
-        failures.find(|it| Some(&*it.property) != self.tolerated).map_or(Ok(()), Err)?;
+        for monitor in monitors {
+            if let Err(failure) = monitor.after(&step)
+                && Some(&*failure.property) != self.tolerated
+            {
+                return Err(failure);
+            }
+        }
         self.snapshots_agree.after(id, life, node)?;
         check_requests(id, replica)?;
         if may_change {

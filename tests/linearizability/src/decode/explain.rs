@@ -6,6 +6,7 @@
 
 use super::{Block, Conflict, Cut, Decoded, Entry, Epoch, Key, Kind, NONE};
 use crate::kv::{Kv, short, short_head};
+use crate::order::sort_by_key;
 use crate::violation::sentence;
 use crate::{KvOperation, Reason, Violation};
 use std::fmt::Write;
@@ -13,7 +14,7 @@ use std::fmt::Write;
 /// Explains a key that has no order.
 pub fn explain(history: &[KvOperation], key: &Key<'_>) -> Violation {
     let mut gets: Vec<u32> = key.gets(Cut::NOTHING).map(|(get, _)| get).collect();
-    gets.sort_unstable_by_key(|get| (key.at(*get).returned, key.at(*get).place));
+    sort_by_key(&mut gets, |get| (key.at(get).returned, key.at(get).place));
     let is_valid = |get: &u32| key.check(Cut::at(key.at(*get), true)).is_ok();
     let get = gets[gets.partition_point(is_valid)];
     let (before, after) = (Cut::at(key.at(get), false), Cut::at(key.at(get), true));

@@ -1,7 +1,7 @@
 //! The operations of one part, as the search sees them.
 
 use super::{Kind, Rules, Times};
-use crate::order::sort_numbers;
+use crate::order::sort_by_key;
 
 /// The operations, numbered for the search: first the completed ones in the order of their returns,
 /// then the others by class and call.
@@ -38,7 +38,7 @@ impl<'a, R: Rules> Part<'a, R> {
         // A read that never returned explains nothing.
         operations.retain(|it| it.2.is_some() || rules.kind(it.0) != Kind::Read);
         let mut order: Vec<u32> = (0..operations.len() as u32).collect();
-        sort_numbers(&mut order, &|it| match operations[it as usize] {
+        sort_by_key(&mut order, |it| match operations[it as usize] {
             (place, _, Some(returned)) => (0, returned, place),
             (place, call, None) => (1 + u64::from(rules.class(place)), call, place),
         });
@@ -49,7 +49,7 @@ impl<'a, R: Rules> Part<'a, R> {
         let classes: Vec<u32> = places.iter().map(|place| rules.class(*place)).collect();
         let kinds = places.iter().map(|place| rules.kind(*place)).collect();
         let mut called: Vec<u32> = (0..returns.len() as u32).collect();
-        sort_numbers(&mut called, &|it| (calls[it as usize], 0, 0));
+        sort_by_key(&mut called, |it| calls[it as usize]);
         let count = |at: &u64| called.partition_point(|it| calls[*it as usize] <= *at) as u32;
         let until = returns.iter().map(count).collect();
         let (first, end) = (returns.len(), places.len());
@@ -72,7 +72,7 @@ impl<'a, R: Rules> Part<'a, R> {
     pub fn writes(&self) -> Vec<u32> {
         let mut writes: Vec<u32> = (0..self.places.len() as u32).collect();
         writes.retain(|it| self.kind(*it) != Kind::Read);
-        sort_numbers(&mut writes, &|it| (0, 0, self.classes[it as usize]));
+        sort_by_key(&mut writes, |it| self.classes[it as usize]);
         writes.dedup_by_key(|it| self.classes[*it as usize]);
         writes
     }

@@ -6,15 +6,15 @@ use crate::node::Node;
 use crate::simulation::StepObserver;
 use crate::{Outcome, ensure};
 use labrpc::{NodeId, World};
+use litemap::LiteMap;
 use raft::{LogId, Term};
-use std::collections::BTreeMap;
 
 /// Checks that no step removes a committed entry, not even if the server crashes in it.
 pub(super) struct StepChecker {
     /// The number of restarts of each server, and its state after its latest step.
     servers: Vec<Option<(u32, State)>>,
     /// The committed entries, each with the term in which it was committed.
-    committed: BTreeMap<LogId, Term>,
+    committed: LiteMap<LogId, Term>,
 }
 
 impl StepChecker {
@@ -23,7 +23,7 @@ impl StepChecker {
             let state = State::of(world.node(id)?.replica()?, world.disk(id))?;
             Some((world.life(id), state))
         };
-        Self { servers: world.ids().map(state).collect(), committed: BTreeMap::new() }
+        Self { servers: world.ids().map(state).collect(), committed: LiteMap::new() }
     }
 
     fn check_committed(&mut self, id: NodeId, before: &State, after: &State) -> Outcome {
