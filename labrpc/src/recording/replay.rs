@@ -1,5 +1,7 @@
 //! Repeats the steps of a recorded node.
 
+// The functions are inline, so that only programs that replay recordings compile them.
+
 use super::disk::Answers;
 use super::{HEADER_BYTES, Input, Item, MAGIC, RecordedDisk, Start, header};
 use crate::{
@@ -36,6 +38,7 @@ impl<'a> Recording<'a> {
     ///
     /// # Errors
     /// If this isn't a recording, or one of another version, or if its beginning is incomplete.
+    #[inline]
     pub fn read(bytes: &'a [u8]) -> Result<Self, String> {
         let mut rest = bytes
             .strip_prefix(MAGIC)
@@ -66,11 +69,13 @@ impl<'a> Recording<'a> {
     }
 
     /// Returns the disk as it was before the first step.
+    #[inline]
     pub fn disk(&self) -> &Disk {
         &self.disk
     }
 
     /// Returns the number of steps, and the times of the first and the last one.
+    #[inline]
     pub fn steps(&self) -> (usize, RangeInclusive<Instant>) {
         let (mut count, mut first, mut last) = (0, Instant::ZERO, Instant::ZERO);
         for item in self.frames.iter().flat_map(|frame| Items(frame).map_while(Result::ok)) {
@@ -86,6 +91,7 @@ impl<'a> Recording<'a> {
     /// Returns the recording up to where its writes are known to be durable. A crash may have undone
     /// the later writes.
     #[must_use]
+    #[inline]
     pub fn without_last_writes(&self) -> Self {
         let (mut last_write, mut begun, mut synced) = (self.frames.len(), 0, None);
         for (number, frame) in self.frames.iter().enumerate() {
@@ -106,6 +112,7 @@ impl<'a> Recording<'a> {
     /// Returns the recording up to the beginning of its last sync. If the process takes
     /// [steps during syncs](Process::steps_during_sync), a crash has undone all later writes.
     #[must_use]
+    #[inline]
     pub fn up_to_last_sync(&self) -> Self {
         let begins_sync = |frame: &&[u8]| {
             Items(frame).map_while(Result::ok).any(|item| matches!(item, Item::SyncBegins))
@@ -144,6 +151,7 @@ impl<'a> Recording<'a> {
 
 /// Returns the content of the first frame and the bytes after the frame, if it is complete and
 /// valid.
+#[inline]
 fn split_frame(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let length = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
     let content = bytes.get(HEADER_BYTES..HEADER_BYTES.checked_add(length)?)?;
@@ -151,6 +159,7 @@ fn split_frame(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 }
 
 /// Returns whether a frame contains steps, instead of contents of the disk.
+#[inline]
 fn is_step(frame: &[u8]) -> bool {
     let Some(Ok(first)) = Items(frame).next() else { return false };
     !matches!(
@@ -170,6 +179,7 @@ struct Items<'a>(&'a [u8]);
 impl Iterator for Items<'_> {
     type Item = Result<Item<Bytes, Input>, String>;
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         (!self.0.is_empty()).then(|| {
             let (item, rest) =
@@ -206,6 +216,7 @@ pub enum Difference {
 }
 
 impl fmt::Display for Difference {
+    #[inline]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Writes => f.write_str("the replay writes something else to the disk"),

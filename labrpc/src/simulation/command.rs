@@ -1,5 +1,7 @@
 //! The command that replays a failure, and its variable.
 
+// The functions are inline, so that only programs that use a `Simulation` compile them.
+
 use super::case::Case;
 use std::env;
 use std::path::Path;
@@ -8,6 +10,7 @@ const VARIABLE: &str = "LABRPC_REPLAY";
 
 /// Returns the case in the variable, unless it belongs to a simulation with another tag. One test
 /// can have several simulations, and a forgotten variable must not turn off all others.
+#[inline]
 pub(super) fn requested_case(tag: &dyn Fn() -> String) -> Option<Case> {
     let text = env::var(VARIABLE).ok().filter(|text| !text.is_empty())?;
     let case = text.parse().unwrap_or_else(|why| panic!("{VARIABLE}: {why}"));
@@ -19,6 +22,7 @@ pub(super) fn requested_case(tag: &dyn Fn() -> String) -> Option<Case> {
 }
 
 /// Returns a command for the shell, or for PowerShell on Windows.
+#[inline]
 pub(super) fn replaying(tag: &str, case: &Case) -> String {
     let program = this_program();
     if cfg!(windows) {
@@ -29,12 +33,14 @@ pub(super) fn replaying(tag: &str, case: &Case) -> String {
 }
 
 /// Returns the name of the test that this thread runs.
+#[inline]
 pub(super) fn test_name() -> Option<String> {
     #[expect(clippy::disallowed_methods, reason = "no run depends on it")]
     let thread = std::thread::current();
     thread.name().filter(|name| *name != "main").map(String::from)
 }
 
+#[inline]
 fn this_program() -> String {
     let path = env::current_exe().unwrap_or_default();
     let folder = path.parent().unwrap_or(Path::new(""));
@@ -65,6 +71,7 @@ fn this_program() -> String {
     if arguments.is_empty() { cargo } else { format!("{cargo} --{arguments}") }
 }
 
+#[inline]
 fn quoted(word: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=".contains(&byte);
     if !word.is_empty() && word.bytes().all(is_plain) {

@@ -1,5 +1,7 @@
 //! Tells a trace as a numbered story.
 
+// The functions are inline, so that only programs that use a `Simulation` compile them.
+
 use super::case::{Action, Choice, Point};
 use crate::{Event, Loss, Record, Trace};
 use std::fmt::Write;
@@ -17,6 +19,7 @@ const MAX_WIDTH: usize = 240;
 
 /// Says what a deviation does. `object` is its message, the groups of a partition, or the
 /// [`moment`] of a crash.
+#[inline]
 pub(super) fn describe(Choice { point, action, lasts }: Choice, object: &str) -> String {
     let subject = match point {
         Point::Message { from, to, .. } => format!("{object} from {from} to {to}"),
@@ -35,6 +38,7 @@ pub(super) fn describe(Choice { point, action, lasts }: Choice, object: &str) ->
 }
 
 /// Says when a crash has interrupted a step with this many writes.
+#[inline]
 pub(super) fn moment(tear: Choice, writes: u32) -> String {
     match tear.action {
         Action::Tear(0) => "before it syncs its writes".into(),
@@ -52,6 +56,7 @@ struct Line<'a> {
 pub(super) struct Story<'a>(Vec<Line<'a>>);
 
 impl<'a> Story<'a> {
+    #[inline]
     pub fn of(trace: &'a Trace) -> Self {
         let mut lines: Vec<Line<'_>> = Vec::new();
         for record in trace.records() {
@@ -79,10 +84,12 @@ impl<'a> Story<'a> {
         Self(lines)
     }
 
+    #[inline]
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
+    #[inline]
     pub fn text(&self, is_whole: bool) -> String {
         let lines = &self.0;
         let max_width = if is_whole { usize::MAX } else { MAX_WIDTH };
@@ -108,6 +115,7 @@ impl<'a> Story<'a> {
 }
 
 /// Escapes control characters, and leaves out the middle of a line that is too long.
+#[inline]
 fn push_line(text: &mut String, line: &str, max_width: usize) {
     let middle = max_width / 2..line.chars().count().saturating_sub(max_width / 2);
     for (at, letter) in line.chars().enumerate() {
@@ -125,6 +133,7 @@ fn push_line(text: &mut String, line: &str, max_width: usize) {
 }
 
 /// Returns `None` for the settings of the setup, and for the events that a deviation's note tells.
+#[inline]
 fn tell(record: &Record) -> Option<String> {
     let node = record.node.map(|it| it.to_string()).unwrap_or_default();
     Some(match &record.event {
