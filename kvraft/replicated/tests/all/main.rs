@@ -24,6 +24,7 @@ mod liveness;
 mod local;
 mod logs;
 mod members;
+mod reexports;
 mod replica;
 mod simulation;
 mod stops;
