@@ -6,11 +6,11 @@ use crate::locks::Reply;
 use crate::meaning::Condition;
 use crate::shared::Shared;
 use crate::sweep::Sweep;
+use kvraft_host::NodeInfo;
+use kvraft_resp::{Arguments, Copied, Parsed, Parser, Writer};
 use kvraft_store::internal::calls::CallOffer;
 use kvraft_store::{Command, Failure, MAX_COMMAND, OVERHEAD, Response};
 use labgob::Bytes;
-use replicated::host::NodeInfo;
-use replicated::resp::{Arguments, Copied, Parsed, Parser, Writer};
 use std::fmt::Write;
 use std::time::Duration;
 

@@ -11,7 +11,7 @@ mod sentinel;
 pub use crate::shared::{MAX_ALL_INPUT, Shared};
 pub(crate) use databases::parse_database;
 #[doc(inline)]
-pub use replicated::host::{NodeInfo, REDIS_VERSION};
+pub use kvraft_host::{NodeInfo, REDIS_VERSION};
 
 use crate::batch::Batch;
 use crate::batch::watched::Watched;
@@ -19,9 +19,9 @@ use crate::clients::{LastCommand, Slot};
 use crate::engine::Engine;
 use crate::mailbox::SharedMailbox;
 use crate::users::{Right, User};
+use kvraft_host::Admission;
+use kvraft_resp::{Parser, Writer};
 use multi::Multi;
-use replicated::host::Admission;
-use replicated::resp::{Parser, Writer};
 use std::mem;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ const MAX_OUTPUT: usize = 1 << 20;
 /// ```
 /// use kvraft_store::{Command, Response};
 /// # use kvraft_redis::connection::{Connection, NodeInfo, Shared};
-/// # use replicated::host::Protocol;
+/// # use kvraft_host::Protocol;
 ///
 /// struct Node;
 /// impl NodeInfo for Node {

@@ -15,10 +15,10 @@ use crate::errors::{shown, wrong_arity};
 use crate::scripts::cache::ScriptCache;
 use crate::shared::Shared;
 use crate::users::Right;
+use kvraft_host::NodeInfo;
+use kvraft_resp::Arguments;
 use kvraft_store::internal::calls::{Call, Mode, Shape};
 use labgob::Bytes;
-use replicated::host::NodeInfo;
-use replicated::resp::Arguments;
 
 /// Answers a command without the store.
 pub type Local = fn(&mut Connection, Arguments<'_>, &dyn NodeInfo);

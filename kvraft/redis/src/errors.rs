@@ -3,7 +3,7 @@
 use crate::glob::Pattern;
 use std::borrow::Cow;
 
-pub use replicated::resp::{NOT_AN_INTEGER, SYNTAX_ERROR};
+pub use kvraft_resp::{NOT_AN_INTEGER, SYNTAX_ERROR};
 
 /// The answer to a command that was made for a cluster without groups, and meets one with groups. A
 /// leader without the feature `types` refuses calls with the same response. `kvraft import`

@@ -7,8 +7,8 @@
 //! A repeated wrong password is no new guess, so it delays nothing. It still waits like any login:
 //! a quick answer would tell an attacker which passwords others have tried.
 
+use kvraft_host::inspector::Login;
 use labrpc::Instant;
-use replicated::host::inspector::Login;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::Duration;

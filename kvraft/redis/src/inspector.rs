@@ -2,10 +2,10 @@
 
 use crate::connection::Connection;
 use crate::shared::Shared;
+use kvraft_host::inspector::NO_KEYS;
+use kvraft_host::{NodeInfo, Protocol};
+use kvraft_resp::Parser;
 use kvraft_rsm::{NoAnswer, Service};
-use replicated::host::inspector::NO_KEYS;
-use replicated::host::{NodeInfo, Protocol};
-use replicated::resp::Parser;
 use std::net::SocketAddr;
 use std::rc::Rc;
 

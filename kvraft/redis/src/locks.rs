@@ -18,10 +18,10 @@ use crate::meaning::Condition;
 use crate::scripts::lock_table::{Does, Keys, Lock, LockScript, Returns};
 use crate::shared::Shared;
 use crate::times::PX;
+use kvraft_resp::{Arguments, Writer, parse_integer};
 use kvraft_rsm::Stamp;
 use kvraft_store::{Command, Expires, OldDeadline, Response};
 use labgob::Bytes;
-use replicated::resp::{Arguments, Writer, parse_integer};
 use std::time::Duration;
 
 /// How much larger than a script's arguments the commands to the store can be. The lock's token is

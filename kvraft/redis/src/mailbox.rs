@@ -4,10 +4,10 @@
 //! [`Mailbox`] instead. The runtime then wakes the connection, which moves the mail to its output.
 
 use crate::users::DatabaseSet;
+use kvraft_resp::{Parsed, Writer};
 use kvraft_rsm::{Seq, SessionId};
 use labgob::Bytes;
 use labrpc::Instant;
-use replicated::resp::{Parsed, Writer};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::ops::{Index, IndexMut};

@@ -3,7 +3,7 @@
 use crate::draft::words::is;
 use crate::entry::{Entry, Route, ScriptKind};
 use crate::scripts::cache::ScriptCache;
-use replicated::resp::Arguments;
+use kvraft_resp::Arguments;
 use std::cell::RefCell;
 
 /// Where a command runs.

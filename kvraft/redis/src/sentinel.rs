@@ -10,9 +10,9 @@ pub use choice::{Choice, Report};
 pub use replies::{Question, other_voters};
 
 use choice::Reports;
+use kvraft_host::host_and_port;
+use kvraft_resp::Arguments;
 use labrpc::Instant;
-use replicated::host::host_and_port;
-use replicated::resp::Arguments;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

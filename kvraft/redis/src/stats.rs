@@ -1,9 +1,9 @@
 //! What a server counts for `INFO` and `SLOWLOG`.
 
+use kvraft_host::dispatch::{Figure, redis};
+use kvraft_resp::Writer;
 use kvraft_store::{Command, Response};
 use labgob::Bytes;
-use replicated::host::dispatch::{Figure, redis};
-use replicated::resp::Writer;
 use std::array;
 use std::cell::Cell;
 use std::collections::VecDeque;

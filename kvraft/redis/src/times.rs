@@ -5,8 +5,8 @@
 
 use crate::errors::{NOT_AN_INTEGER, SYNTAX_ERROR};
 use crate::shared::Shared;
+use kvraft_resp::parse_integer;
 use kvraft_store::Expires;
-use replicated::resp::parse_integer;
 use std::time::Duration;
 
 /// How a client writes a time.

@@ -1,9 +1,9 @@
 //! Who may log in, and what each user may do.
 
+use kvraft_host::dispatch::{Figure, Kind::Gauge, figure};
+use kvraft_host::is_equal;
 use kvraft_rsm::{ClientId, SessionId};
 use kvraft_store::DATABASES;
-use replicated::host::dispatch::{Figure, Kind::Gauge, figure};
-use replicated::host::is_equal;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};

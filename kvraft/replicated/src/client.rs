@@ -19,10 +19,9 @@
 // | `servers` | asks all servers for reports, and chooses one |
 // | `connection` | logs in, and matches replies with requests |
 // | `report`, `commands`, `protocol` | what requests and replies mean |
-// | `value`, `error` | results |
+// | `error` | why a call fails |
 
 mod builder;
-#[doc(hidden)]
 mod caller;
 mod calls;
 mod clerk;
@@ -31,7 +30,6 @@ mod connection;
 mod driver;
 mod error;
 mod machine;
-#[doc(hidden)]
 pub(crate) mod protocol;
 mod report;
 mod servers;
@@ -39,13 +37,13 @@ mod servers;
 mod simulation;
 #[cfg(test)]
 mod tests;
-mod value;
 
 pub use builder::Builder;
 pub use clerk::Clerk;
 pub use error::{Error, ErrorKind};
+#[doc(inline)]
+pub use kvraft_resp::Value;
 pub use machine::Client;
-pub use value::Value;
 
 /// The core of both clients, for simulators. It can change in any version.
 #[doc(hidden)]

@@ -23,22 +23,13 @@
 // | `client` | calls a cluster from another process. `replica` shares its protocol |
 // | `replica` | the library: all that a program with a `Machine` uses |
 // | `table`, `state` | tables, and how values are encoded, frozen and compared |
-// | `operator` | the operator's commands: backups and membership changes |
-// | `host` | runs any `kvraft::rsm::Service` on a real server |
-// | `resp` | reads and writes the Redis protocol |
 //
-// The last three are hidden. They are for the other packages of this workspace, and can change.
+// The package `kvraft-host` runs the servers, and `kvraft-resp` has their wire protocol.
 
 pub mod client;
 #[cfg(all(doc, not(doctest)))]
 pub mod guide;
-#[doc(hidden)]
-pub mod host;
-#[doc(hidden)]
-pub mod operator;
 mod replica;
-#[doc(hidden)]
-pub mod resp;
 mod state;
 pub mod table;
 #[cfg(any(feature = "testing", doc))]
@@ -47,9 +38,9 @@ pub mod testing;
 #[doc(inline)]
 pub use client::{Clerk, Client};
 #[doc(inline)]
-pub use host::members::Member;
+pub use kvraft_host::Member;
 #[doc(inline)]
-pub use operator::stopped::BackupReport;
+pub use kvraft_host::operator::BackupReport;
 #[cfg(any(feature = "tls", doc))]
 pub use replica::builder::create_certificates;
 pub use replica::{

@@ -27,18 +27,14 @@ mod snapshots;
 pub(crate) mod status;
 pub(crate) mod view;
 
-use crate::host::calls::Callable;
-use crate::host::dispatch::Cx;
-use crate::host::error::HostError;
-use crate::host::inbox::{Inbox, Permit};
-use crate::host::monitoring::Published;
-use crate::host::prepared::Prepared;
-use crate::host::program::Program;
-use crate::host::protocol::Server;
-use crate::host::thread::{IS_SERVER, ServerThread};
 use access::Access;
 use backlogs::Backlogs;
 use error::{Error, ServerError};
+use kvraft_host::calls::Callable;
+use kvraft_host::dispatch::Cx;
+use kvraft_host::inbox::{Inbox, Permit};
+use kvraft_host::thread::{IS_SERVER, ServerThread};
+use kvraft_host::{HostError, Prepared, Program, Published, Server};
 use labrpc::Instant;
 use machine::{At, Machine};
 use metrics::WithMetrics;
@@ -91,7 +87,7 @@ impl<M: Machine> Replica<M> {
             inbox: Arc::new(Inbox::new(stopper.clone())),
             woken: Woken::default(),
             status: SharedStatus::new(requests.status.clone()),
-            metrics: prepared.figures.published.clone(),
+            metrics: prepared.published(),
             backlogs: Backlogs::new(),
         });
         let mut program = MachineProgram { shared: Arc::clone(&shared), requests };
@@ -106,7 +102,7 @@ impl<M: Machine> Replica<M> {
         let run = move || prepared.run_in(Some(&mut program), service, clients);
         let ending = Arc::clone(&shared);
         let thread = ServerThread::start(stopper, advice::WORDING.error, run, move |result| {
-            *ending.metrics.lock() = None;
+            kvraft_host::end_metrics(&ending.metrics);
             for request in ending.inbox.close() {
                 request.refuse();
             }
@@ -231,7 +227,7 @@ impl<M: Machine> Replica<M> {
     /// Returns the metrics of the last second, in the text format of Prometheus. The text is empty
     /// while a new cluster waits for its servers, and when this one has ended.
     pub fn metrics(&self) -> String {
-        self.shared.metrics.lock().clone().unwrap_or_default()
+        kvraft_host::latest_metrics(&self.shared.metrics).unwrap_or_default()
     }
 
     /// Stops the server, and blocks until its ports and its folder are free. Calls that have begun

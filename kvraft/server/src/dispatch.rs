@@ -2,13 +2,13 @@
 
 use crate::Server;
 use crate::groups::member::Groups;
+use kvraft_host::Sockets;
+use kvraft_host::dispatch::{Cx, Dispatch, Figure, Links, Section, ServeUrgent, Work};
+use kvraft_host::health::Health;
 use kvraft_redis::{Connection, Driver, Shared};
 use kvraft_rsm::{Finished, Seq, SessionId};
 use kvraft_store::{Command, Response, Store};
 use labrpc::Instant;
-use replicated::host::Sockets;
-use replicated::host::dispatch::{Cx, Dispatch, Figure, Links, Section, ServeUrgent, Work};
-use replicated::host::health::Health;
 use runtime::Output;
 use std::rc::Rc;
 

@@ -2,11 +2,11 @@
 
 use crate::serve::Serve;
 use crate::serve::advice::explain;
+use kvraft_host::dispatch::Direct;
+use kvraft_host::{Answer, CallError, Protocol};
 use kvraft_redis::{Inspector, shared_by_inspectors};
 use kvraft_rsm::{Outcome, Service};
 use kvraft_store::Store;
-use replicated::host::dispatch::Direct;
-use replicated::host::{Answer, CallError, Protocol};
 
 /// A server of a replicated service that runs in this program, on a thread of its own.
 ///
@@ -15,7 +15,7 @@ use replicated::host::{Answer, CallError, Protocol};
 /// signals to it. The server stops when this value is dropped.
 ///
 /// The example `embedded` runs three servers in one program.
-pub struct Running<S: Service>(replicated::host::Running<S>);
+pub struct Running<S: Service>(kvraft_host::Running<S>);
 
 impl<S> Running<S>
 where
@@ -36,11 +36,8 @@ where
             let shared = shared_by_inspectors(password);
             (move || Inspector::new(&shared), Direct)
         };
-        let running = replicated::host::Running::start(
-            arguments.prepare::<S, Inspector>()?,
-            service,
-            connect,
-        );
+        let running =
+            kvraft_host::Running::start(arguments.prepare::<S, Inspector>()?, service, connect);
         running.map(Self).map_err(|error| explain(&error))
     }
 
@@ -54,10 +51,9 @@ where
         service: S,
         connect: impl FnMut() -> C + Send + 'static,
     ) -> Result<Self, String> {
-        let running =
-            replicated::host::Running::start(arguments.prepare::<S, C>()?, service, || {
-                (connect, Direct)
-            });
+        let running = kvraft_host::Running::start(arguments.prepare::<S, C>()?, service, || {
+            (connect, Direct)
+        });
         running.map(Self).map_err(|error| explain(&error))
     }
 }
@@ -69,7 +65,7 @@ impl Running<Store> {
     /// As [`start`](Running::start).
     pub fn start_store(arguments: &Serve) -> Result<Self, String> {
         let (prepared, protocol, store) = arguments.prepare_store(false)?;
-        let running = replicated::host::Running::start(prepared, store, protocol);
+        let running = kvraft_host::Running::start(prepared, store, protocol);
         running.map(Self).map_err(|error| explain(&error))
     }
 }

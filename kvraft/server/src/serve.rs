@@ -16,7 +16,7 @@ mod users_file;
 
 pub use folders::prepare_to_rejoin;
 #[doc(inline)]
-pub use replicated::host::host_and_port;
+pub use kvraft_host::host_and_port;
 pub use signals::on_stop;
 #[doc(hidden)]
 pub use start::Start;
@@ -24,6 +24,8 @@ pub use start::Start;
 use crate::access::Access;
 use crate::dispatch::StoreDispatch;
 use database_limits::DatabaseLimits;
+use kvraft_host::dispatch::Direct;
+use kvraft_host::{Options, PasswordCheck, Prepared, Protocol, client_name};
 use kvraft_redis::connection::{Connection, Shared};
 use kvraft_redis::users::CurrentUsers;
 use kvraft_redis::{Driver, shared_with_users};
@@ -31,8 +33,6 @@ use kvraft_rsm::Service;
 use kvraft_store::Store;
 use limits::CommandLimits;
 use logger::time_of_day;
-use replicated::host::dispatch::Direct;
-use replicated::host::{Options, PasswordCheck, Prepared, Protocol, client_name};
 use runtime::internal::{Identity, allow_plain_clients, name_unsent_limit, plain_host};
 use std::io::Read;
 use std::net::SocketAddr;

@@ -1,8 +1,8 @@
 //! A text protocol for services of your own: one request per line, one answer per line.
 
+use kvraft_host::{CallError, NodeInfo, Protocol};
+use kvraft_resp::{Parser, is_web_request};
 use kvraft_rsm::{NoAnswer, Service};
-use replicated::host::{CallError, NodeInfo, Protocol};
-use replicated::resp::{Parser, is_web_request};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// A request, with its line break, has at most this many bytes.

@@ -7,12 +7,12 @@ use crate::answer::{Answer, Offered, failure_of};
 use crate::errors::JUST_JOINED;
 use crate::meaning::is_unanswered;
 use crate::shared::Shared;
+use kvraft_host::NodeInfo;
 use kvraft_rsm::NoAnswer;
 use kvraft_store::group::UNANSWERED;
 use kvraft_store::internal::{Access, large};
 use kvraft_store::{Command, Failure, MAX_COMMAND, Response};
 use labgob::Bytes;
-use replicated::host::NodeInfo;
 use std::collections::BTreeSet;
 use std::{mem, slice};
 

@@ -3,8 +3,8 @@
 use super::requirements::Requirements;
 use crate::answer::{Answer, Built};
 use crate::shared::Shared;
+use kvraft_resp::Arguments;
 use kvraft_store::Command;
-use replicated::resp::Arguments;
 use std::ops::Range;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! Checks the keys and values in commands for the store.
 
 use crate::shared::Shared;
+use kvraft_resp::Arguments;
 use kvraft_store::{Command, MAX_KEY};
 use labgob::Bytes;
-use replicated::resp::Arguments;
 
 pub(super) fn key(key: &[u8]) -> Result<Bytes, String> {
     limited(key, "key", MAX_KEY)

@@ -6,9 +6,9 @@ use crate::batch::requirements::Extra;
 use crate::entry::{Entry, Route, plain_read, plain_write};
 use crate::shared::Shared;
 use crate::times::{EX, EXAT, ExpiryOption, PX, PXAT, Times};
+use kvraft_resp::Arguments;
 use kvraft_rsm::Stamp;
 use kvraft_store::{Command, Expires, OldDeadline};
-use replicated::resp::Arguments;
 use std::time::Duration;
 
 pub const COMMANDS: &[Entry] = &[

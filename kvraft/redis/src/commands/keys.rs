@@ -16,10 +16,10 @@ use crate::glob::Pattern;
 use crate::shared::Shared;
 use crate::sweep::Sweep;
 use crate::users::Right;
+use kvraft_resp::{Arguments, Copied, parse_integer};
 use kvraft_store::internal::calls::{Call, Effect, Value};
 use kvraft_store::{Command, Response};
 use labgob::Bytes;
-use replicated::resp::{Arguments, Copied, parse_integer};
 
 pub const COMMANDS: &[Entry] = &[
     plain_write("del", -2, "Deletes keys, and returns how many there were", delete).keys(1, -1),

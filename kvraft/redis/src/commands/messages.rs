@@ -13,10 +13,10 @@ use crate::hub::subscribers::{CHANNELS, MAX_CHANNEL, SHARD_CHANNELS};
 use crate::sentinel::SWITCH_MASTER;
 use crate::shared::Shared;
 use crate::users::Right;
+use kvraft_host::NodeInfo;
+use kvraft_resp::Arguments;
 use kvraft_store::internal::calls::{Effect, Message};
 use labgob::Bytes;
-use replicated::host::NodeInfo;
-use replicated::resp::Arguments;
 
 pub const COMMANDS: &[Entry] = &[
     write("publish", 3, "channel message", |db, words, out| publish(db, words, out, CHANNELS))

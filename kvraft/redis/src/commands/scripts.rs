@@ -20,10 +20,10 @@ use crate::scripts::cache::{MAX_LOCK_SCRIPT, Name, Origin, ScriptCache, name_of_
 use crate::scripts::lock_table::LockScript;
 use crate::shared::Shared;
 use crate::users::Right;
+use kvraft_resp::{Arguments, Writer, parse_integer};
 use kvraft_store::Command;
 use kvraft_store::internal::calls::Call;
 use labgob::Bytes;
-use replicated::resp::{Arguments, Writer, parse_integer};
 use std::mem;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 

@@ -14,11 +14,11 @@ use crate::internal_names::{CHOOSE_MASTER, HAS_DATABASES, NAMED_MASTER, PROBE};
 use crate::shared::Shared;
 use crate::sweep::{Sweep, empty_write};
 use crate::users::Right;
+use kvraft_host::inspector;
+use kvraft_resp::Arguments;
 use kvraft_store::group::Layout;
 use kvraft_store::{Command, OVERHEAD};
 use labgob::Bytes;
-use replicated::host::inspector;
-use replicated::resp::Arguments;
 use std::time::Duration;
 
 /// How long a probe may take. If it fails, its poll runs again.

@@ -8,9 +8,9 @@ use crate::entry::{Entry, Route, plain_read, plain_write};
 use crate::errors::{CROWDED, INFINITE, NOT_AN_INTEGER, wrong_arity};
 use crate::shared::Shared;
 use crate::times::{EX, ExpiryOption, PX, Times};
+use kvraft_resp::{Arguments, parse_integer};
 use kvraft_rsm::Stamp;
 use kvraft_store::{Command, Existing, Expires, MAX_VALUE, OVERHEAD};
-use replicated::resp::{Arguments, parse_integer};
 
 pub const COMMANDS: &[Entry] = &[
     plain_read("get", 2, "Returns the value of a key", get),

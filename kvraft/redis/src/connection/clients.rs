@@ -5,9 +5,9 @@ use crate::clients::{Activity, Client, Selection};
 use crate::errors::{NOT_AN_INTEGER, SYNTAX_ERROR, shown};
 use crate::hub::queries::{ClientAction, Question};
 use crate::mailbox::Blocker;
+use kvraft_host::NodeInfo;
+use kvraft_resp::{Arguments, parse_integer};
 use kvraft_store::internal::calls::LEVEL;
-use replicated::host::NodeInfo;
-use replicated::resp::{Arguments, parse_integer};
 use std::cell::RefMut;
 use std::time::Duration;
 

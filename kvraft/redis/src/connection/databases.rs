@@ -17,11 +17,11 @@ use crate::errors::{NO_SUCH_DATABASE, NOT_AN_INTEGER};
 use crate::internal_names::HAS_DATABASES;
 use crate::meaning::is_unanswered;
 use crate::users::Right;
+use kvraft_host::NodeInfo;
+use kvraft_resp::{Arguments, parse_integer};
 use kvraft_rsm::NoAnswer;
 use kvraft_store::internal::calls::{Call, CallOffer, Mode};
 use kvraft_store::{Command, DATABASES, Response};
-use replicated::host::NodeInfo;
-use replicated::resp::{Arguments, parse_integer};
 use runtime::internal::began_after_0_4;
 
 const NOT_ENABLED: &str = "ERR DB index is out of range: this store has only database 0 until its \

@@ -3,9 +3,9 @@
 use super::Connection;
 use crate::failed_logins::Guess;
 use crate::users::{Right, User};
-use replicated::host::REDIS_VERSION;
-use replicated::host::inspector::{Login, WRONG_PASSWORD, parse_auth};
-use replicated::resp::{Arguments, parse_integer};
+use kvraft_host::REDIS_VERSION;
+use kvraft_host::inspector::{Login, WRONG_PASSWORD, parse_auth};
+use kvraft_resp::{Arguments, parse_integer};
 use std::sync::Arc;
 
 const TOO_MANY_FAILURES: &str =

@@ -3,9 +3,9 @@
 use super::Connection;
 use crate::mailbox::{Blocker, ByKind, SharedMailbox, SubscriptionCommand, TopicKind};
 use crate::sentinel::{FAILOVER_TOPICS, is_for_sentinel};
+use kvraft_host::NodeInfo;
+use kvraft_resp::Arguments;
 use labrpc::Instant;
-use replicated::host::NodeInfo;
-use replicated::resp::Arguments;
 use std::mem;
 use std::time::Duration;
 

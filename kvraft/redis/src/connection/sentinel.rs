@@ -5,9 +5,9 @@ use crate::errors::shown;
 use crate::mailbox::Blocker;
 use crate::sentinel::Question;
 use crate::users::Right;
-use replicated::host::inspector::NO_LOGIN;
-use replicated::host::{NodeInfo, REDIS_VERSION};
-use replicated::resp::{Arguments, is_web_request};
+use kvraft_host::inspector::NO_LOGIN;
+use kvraft_host::{NodeInfo, REDIS_VERSION};
+use kvraft_resp::{Arguments, is_web_request};
 
 /// How many subscriptions a client of the Sentinel port can have, and how long each name can be.
 const MAX_SUBSCRIPTIONS: usize = 32;

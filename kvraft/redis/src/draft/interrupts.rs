@@ -4,8 +4,8 @@ use super::host::{Host, LongScript};
 use crate::limits::Limit;
 use crate::scripts::cache::Name;
 use crate::shared::Shared;
+use kvraft_host::dispatch::ServeUrgent;
 use labrpc::Instant;
-use replicated::host::dispatch::ServeUrgent;
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 

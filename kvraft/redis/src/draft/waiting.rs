@@ -6,8 +6,8 @@
 use super::db::{Db, Type};
 use super::reply::{Done, ensure};
 use super::words::float;
+use kvraft_resp::parse_integer;
 use labgob::Bytes;
-use replicated::resp::parse_integer;
 use std::time::Duration;
 
 /// The keys that a command waits for, and how long.

@@ -3,8 +3,8 @@
 use crate::draft::reply::{Done, ensure};
 use crate::errors::{NOT_AN_INTEGER, SYNTAX_ERROR, too_long_pattern};
 use crate::glob::Pattern;
+use kvraft_resp::parse_integer;
 use labgob::Bytes;
-use replicated::resp::parse_integer;
 use std::ops::Range;
 
 /// The length of the longest name of a command or an option.

@@ -2,10 +2,10 @@
 
 use super::{Driver, store_of};
 use crate::quotas::Quota;
+use kvraft_host::Server;
+use kvraft_host::dispatch::{Cx, Figure, redis};
 use kvraft_store::internal::DatabaseLimit;
 use kvraft_store::{DATABASES, Store};
-use replicated::host::Server;
-use replicated::host::dispatch::{Cx, Figure, redis};
 use std::fmt::Write;
 
 /// What a server has of a database. A copy that its group doesn't serve counts as empty.

@@ -15,14 +15,13 @@ use crate::hub::Hub;
 use crate::internal_names::{CHOOSE_MASTER, NAMED_MASTER};
 use crate::sentinel::{Choice, MASTER_DOWN, SWITCH_MASTER, Sentinel, ip_and_port, other_voters};
 use crate::shared::Shared;
+use kvraft_host::dispatch::Cx;
+use kvraft_host::health::{Health, live_leader};
+use kvraft_host::{ClusterView, Member, Server};
 use kvraft_rsm::{Finished, Outcome};
 use kvraft_store::internal::calls::{Call, Mode};
 use kvraft_store::{Command, Response, Store};
 use labrpc::{Instant, NodeId};
-use replicated::Member;
-use replicated::host::dispatch::Cx;
-use replicated::host::health::{Health, live_leader};
-use replicated::host::{ClusterView, Server};
 use std::time::Duration;
 
 /// A server without a leader counts as cut off after this time. An election takes less.

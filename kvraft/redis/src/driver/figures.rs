@@ -3,10 +3,10 @@
 use super::{Driver, store_of};
 use crate::mailbox::TopicKind;
 use crate::table;
+use kvraft_host::Server;
+use kvraft_host::dispatch::Kind::{Counter, Gauge, Text};
+use kvraft_host::dispatch::{Figure, Section, figure, redis};
 use kvraft_store::{Store, Values};
-use replicated::host::Server;
-use replicated::host::dispatch::Kind::{Counter, Gauge, Text};
-use replicated::host::dispatch::{Figure, Section, figure, redis};
 
 impl Driver {
     /// Returns its lines of a section of `INFO`.

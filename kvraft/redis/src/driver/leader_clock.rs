@@ -11,12 +11,12 @@
 //! the leader's clock, it doesn't ask, because an older leader may not understand the question.
 
 use crate::shared::{ClockOffset, Shared};
+use kvraft_host::Server;
+use kvraft_host::dispatch::Cx;
 use kvraft_rsm::{Finished, Outcome};
 use kvraft_store::internal::calls::{Call, LEVEL, Mode};
 use kvraft_store::{Command, Response, Store};
 use labrpc::{Instant, NodeId};
-use replicated::host::Server;
-use replicated::host::dispatch::Cx;
 use std::time::Duration;
 
 /// How often a follower asks the same leader. Either clock may be set at any time.

@@ -3,11 +3,11 @@
 //! A step frees only a few rows, so that deleting a long list stalls no server. The log can take
 //! more memory than the collections, and a quiet server would keep it for long.
 
+use kvraft_host::Server;
+use kvraft_host::dispatch::Cx;
 use kvraft_store::Store;
 use kvraft_store::internal::calls::LEVEL;
 use labrpc::Instant;
-use replicated::host::Server;
-use replicated::host::dispatch::Cx;
 use std::time::Duration;
 
 const GARBAGE_INTERVAL: Duration = Duration::from_millis(2);

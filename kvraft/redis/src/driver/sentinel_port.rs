@@ -4,10 +4,10 @@
 use super::Driver;
 use crate::connection::Connection;
 use crate::users::Right;
+use kvraft_host::dispatch::Cx;
+use kvraft_host::{ClusterView, NodeInfo, Protocol, Server};
 use kvraft_store::Store;
 use labrpc::NodeId;
-use replicated::host::dispatch::Cx;
-use replicated::host::{ClusterView, NodeInfo, Protocol, Server};
 use runtime::internal::{SideClient, SidePort, SidePortSetup};
 
 /// The connections of this port have numbers from here on. Those of the runtime have lower ones.

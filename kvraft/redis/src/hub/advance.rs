@@ -5,11 +5,11 @@ use super::operations::Router;
 use super::{Environment, Hub};
 use crate::draft::host::Host;
 use crate::shared::Shared;
+use kvraft_host::Server;
+use kvraft_host::dispatch::Cx;
 use kvraft_store::Store;
 use labrpc::Instant;
 use raft::Index;
-use replicated::host::Server;
-use replicated::host::dispatch::Cx;
 
 impl Hub {
     /// Does all that is possible now, in this order:

@@ -14,12 +14,12 @@
 
 use super::operations::{Next, Operation, OperationKind, OperationResult, Operations, call};
 use crate::mailbox::{Notifier, SharedMailbox, WaiterId};
+use kvraft_resp::Copied;
 use kvraft_rsm::Outcome;
 use kvraft_store::Response;
 use kvraft_store::internal::calls::Mode;
 use labrpc::Instant;
 use raft::Index;
-use replicated::resp::Copied;
 use std::collections::VecDeque;
 use std::mem;
 use std::time::Duration;

@@ -4,11 +4,11 @@ use crate::draft::db::{Db, OnDraft};
 use crate::draft::host::Host;
 use crate::draft::reply::{Out, is_null};
 use crate::draft::waiting::Wait;
+use kvraft_resp::Writer;
 use kvraft_rsm::Stamp;
 use kvraft_store::Store;
 use kvraft_store::internal::calls::Draft;
 use labgob::Bytes;
-use replicated::resp::Writer;
 use std::time::Duration;
 
 /// After this time, a dry run promises a reply to every command, so that the leader decides.

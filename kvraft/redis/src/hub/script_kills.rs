@@ -8,11 +8,10 @@ use super::operations::Router;
 use crate::errors::NOT_BUSY;
 use crate::mailbox::{Blocker, SharedMailbox};
 use crate::users::User;
+use kvraft_host::dispatch::Cx;
+use kvraft_host::{ClusterView, Server};
+use kvraft_resp::Writer;
 use kvraft_store::Store;
-use replicated::host::ClusterView;
-use replicated::host::Server;
-use replicated::host::dispatch::Cx;
-use replicated::resp::Writer;
 use std::sync::Arc;
 
 /// The form of `SCRIPT KILL` that isn't passed on. Only a server in a long script knows it. Any

@@ -5,9 +5,9 @@ use super::Hub;
 use super::subscribers::{CHANNELS, Subscribers};
 use crate::mailbox::SharedMailbox;
 use crate::sentinel::{Question, Sentinel};
+use kvraft_host::ClusterView;
+use kvraft_resp::Arguments;
 use kvraft_store::internal::calls::Message;
-use replicated::host::ClusterView;
-use replicated::resp::Arguments;
 
 #[derive(Default)]
 pub struct SentinelClients {

@@ -7,9 +7,9 @@ use crate::glob::matches;
 use crate::mailbox::{ByKind, Mailbox, Notifier, SharedMailbox, SubscriptionCommand, TopicKind};
 use crate::sentinel::FAILOVER_TOPICS;
 use crate::shared::Shared;
+use kvraft_resp::{Arguments, Writer};
 use kvraft_store::internal::calls::Message;
 use labgob::Bytes;
-use replicated::resp::{Arguments, Writer};
 use std::collections::{BTreeMap, VecDeque};
 use std::mem;
 

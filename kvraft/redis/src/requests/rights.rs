@@ -9,10 +9,10 @@ use crate::sentinel::is_for_sentinel;
 use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
+use kvraft_host::Admission;
+use kvraft_host::inspector::NO_LOGIN;
+use kvraft_resp::Arguments;
 use kvraft_store::internal::calls::Call;
-use replicated::host::Admission;
-use replicated::host::inspector::NO_LOGIN;
-use replicated::resp::Arguments;
 use std::sync::LazyLock;
 
 static EVAL: LazyLock<Entry> = LazyLock::new(|| without_flushes(b"eval"));

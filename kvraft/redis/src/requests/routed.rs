@@ -10,11 +10,11 @@ use crate::sentinel::is_for_sentinel;
 use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
+use kvraft_host::NodeInfo;
+use kvraft_resp::Arguments;
 use kvraft_store::internal::calls::{Call, CallOffer, LEVEL};
 use kvraft_store::{Command, MAX_KEY, OVERHEAD};
 use labgob::Bytes;
-use replicated::host::NodeInfo;
-use replicated::resp::Arguments;
 use std::fmt::Write;
 
 /// A valid command of a client, with its entry and its path.

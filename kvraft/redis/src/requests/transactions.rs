@@ -8,11 +8,11 @@ use crate::connection::{Connection, parse_database};
 use crate::entry::Route;
 use crate::errors::{CROWDED, OTHER_DATABASE};
 use crate::path::Path;
+use kvraft_host::inspector::NO_LOGIN;
+use kvraft_host::{NodeInfo, Protocol};
+use kvraft_resp::{Arguments, Writer, parse_integer};
 use kvraft_rsm::{Seq, SessionId};
 use kvraft_store::{Failure, MAX_COMMAND};
-use replicated::host::inspector::NO_LOGIN;
-use replicated::host::{NodeInfo, Protocol};
-use replicated::resp::{Arguments, Writer, parse_integer};
 use std::mem;
 
 impl Connection {

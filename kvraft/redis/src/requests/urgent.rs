@@ -8,10 +8,10 @@ use crate::draft::words::is;
 use crate::errors::NOT_BUSY;
 use crate::hub::script_kills::KILL_HERE;
 use crate::users::Right;
+use kvraft_host::NodeInfo;
+use kvraft_host::inspector::NO_LOGIN;
+use kvraft_resp::{Arguments, Parsed, Parser};
 use kvraft_store::MAX_COMMAND;
-use replicated::host::NodeInfo;
-use replicated::host::inspector::NO_LOGIN;
-use replicated::resp::{Arguments, Parsed, Parser};
 
 fn has_words(arguments: Arguments<'_>, words: &[&str]) -> bool {
     arguments.len() == words.len() && arguments.from(0).zip(words).all(|(it, word)| is(it, word))

@@ -1,10 +1,10 @@
 //! The replies to `SENTINEL`. Predis reads their fields by position.
 
 use super::{Sentinel, ip_and_port};
+use kvraft_host::ClusterView;
+use kvraft_resp::Writer;
 use labgob::Bytes;
 use replicated::Member;
-use replicated::host::ClusterView;
-use replicated::resp::Writer;
 
 /// A subcommand that asks for the master.
 pub enum Question {

@@ -3,8 +3,8 @@
 use super::driver::Driver;
 use super::error::{Error, ErrorKind};
 use super::protocol::{Service, Settings};
-use crate::host::host_and_port;
 use crate::replica::builder::MAX_TIMEOUT;
+use kvraft_host::host_and_port;
 use runtime::internal::Poller;
 use std::fmt;
 use std::path::PathBuf;

@@ -15,7 +15,7 @@
 use super::connection::Connection;
 use super::error::{Error, ErrorKind};
 use super::protocol::{Effect, NO_SCRIPT, Request, Verdict, WriteId};
-use super::value::Value;
+use kvraft_resp::Value;
 use kvraft_rsm::{ClientId, SessionId};
 use labrpc::{Instant, Rng};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -5,8 +5,8 @@ use super::commands::request_of;
 use super::driver::Driver;
 use super::error::Error;
 use super::protocol::{Effect, Request, Service};
-use super::value::Value;
 use crate::Pending;
+use kvraft_resp::Value;
 use std::sync::Arc;
 
 /// A client of the store `kvraft`, from its version 0.5.0 on, with or without groups. Each write

@@ -4,10 +4,9 @@
 use super::error::{Error, ErrorKind};
 use super::protocol::{Request, Service, Settings, Verdict, WriteId};
 use super::report::Report;
-use super::value::{Decoder, Invalid, Value};
-use crate::host::Sockets;
-use crate::host::inspector::{NO_KEYS, TOO_MANY_CLIENTS};
-use crate::resp::Writer;
+use kvraft_host::Sockets;
+use kvraft_host::inspector::{NO_KEYS, TOO_MANY_CLIENTS};
+use kvraft_resp::{Decoder, Invalid, Value, Writer};
 use labrpc::Instant;
 use std::collections::VecDeque;
 use std::mem;

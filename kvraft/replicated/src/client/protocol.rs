@@ -11,8 +11,8 @@
 //! The store does one `ONCE` of a connection at a time, so each call in flight needs a connection.
 //! A machine takes many calls on one, and answers them in any order.
 
-use crate::host::health::REMOVED;
-use crate::resp::Writer;
+use kvraft_host::health::REMOVED;
+use kvraft_resp::Writer;
 use kvraft_rsm::SessionId;
 use std::time::Duration;
 

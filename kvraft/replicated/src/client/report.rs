@@ -1,7 +1,7 @@
 //! What a server says about itself and its cluster.
 
-use super::value::Value;
-use crate::host::host_and_port;
+use kvraft_host::host_and_port;
+use kvraft_resp::Value;
 use kvraft_rsm::SessionId;
 use labrpc::Instant;
 

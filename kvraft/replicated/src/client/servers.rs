@@ -7,7 +7,7 @@ use super::connection::{Connection, Event};
 use super::error::{Error, ErrorKind};
 use super::protocol::Settings;
 use super::report::Report;
-use crate::host::Sockets;
+use kvraft_host::Sockets;
 use labrpc::Instant;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use super::connection::Connection;
 use super::internal::{Caller, Service, Settings, request_of};
 use super::protocol::{FORGOTTEN, Verdict};
 use super::{Error, ErrorKind, Value};
-use crate::host::Sockets;
+use kvraft_host::Sockets;
 use labrpc::Instant;
 use std::sync::mpsc::channel;
 use std::time::Duration;

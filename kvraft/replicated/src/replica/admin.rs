@@ -2,8 +2,8 @@
 
 use super::advice;
 use super::error::ServerError;
-use crate::host::members::Member;
-use crate::operator::admin::MembershipClient;
+use kvraft_host::Member;
+use kvraft_host::operator::MembershipClient;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

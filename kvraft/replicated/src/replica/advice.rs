@@ -1,9 +1,9 @@
 //! Puts errors and warnings into words for users of the library, with the functions that help.
 
 use super::error::{ServerError, ServerErrorKind as Kind};
-use crate::host::error::{DoubtfulName, HostError, Warning, Wording};
-use crate::operator::client::ClientError;
-use crate::operator::error::{AdminError, BackupError, Delay, RestoreError, Unusable};
+use kvraft_host::operator::client::ClientError;
+use kvraft_host::operator::{AdminError, BackupError, Delay, RestoreError, Unusable};
+use kvraft_host::{DoubtfulName, HostError, Warning, Wording};
 use runtime::internal::{Cause, cause_of};
 use runtime::{JournalError, Remedy};
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! The metric of the rows that feeds haven't delivered.
 
 use super::service::MachineService;
-use crate::host::thread::lock;
+use kvraft_host::thread::lock;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -3,8 +3,8 @@
 //! Followers learn the commit index with the next entries, or with the next heartbeat. Reads and
 //! waits run on each server's own state, so on an idle cluster they would lag by a heartbeat.
 
-use crate::host::dispatch::Cx;
-use crate::host::protocol::Server;
+use kvraft_host::Server;
+use kvraft_host::dispatch::Cx;
 use kvraft_rsm::Service;
 use labrpc::Instant;
 use raft::{Consensus, Index};

@@ -3,9 +3,9 @@
 use super::Shared;
 use super::machine::Machine;
 use super::service::MachineService;
-use crate::host::dispatch::Kind::{Gauge, Text};
-use crate::host::dispatch::{Dispatch, Figure, Section, figure};
-use crate::host::protocol::Server;
+use kvraft_host::Server;
+use kvraft_host::dispatch::Kind::{Gauge, Text};
+use kvraft_host::dispatch::{Dispatch, Figure, Section, figure};
 use std::sync::Arc;
 
 /// Gives all operations to the server's own gateway, wakes clients, and adds the metrics.

@@ -7,7 +7,7 @@
 )]
 
 use super::error::Error;
-use crate::host::thread::IS_SERVER;
+use kvraft_host::thread::IS_SERVER;
 use kvraft_rsm::internal::panic_text;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -11,7 +11,7 @@
 //! 3. The server applies its log again, and a step ends between the two operations.
 
 use super::pending::Watcher;
-use crate::host::inbox::Permit;
+use kvraft_host::inbox::Permit;
 use labrpc::Instant;
 use std::time::Duration;
 

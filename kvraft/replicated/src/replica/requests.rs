@@ -17,11 +17,10 @@ use super::request_id::RequestId;
 use super::service::MachineService;
 use super::snapshots::{LongSaves, SnapshotTimer};
 use super::status::Status;
-use crate::host::calls::{CallResult, Callable, Calls, Failure};
-use crate::host::dispatch::Cx;
-use crate::host::inbox::Permit;
-use crate::host::members::Member;
-use crate::host::protocol::{CallError, Server};
+use kvraft_host::calls::{CallResult, Callable, Calls, Failure};
+use kvraft_host::dispatch::Cx;
+use kvraft_host::inbox::Permit;
+use kvraft_host::{CallError, Server, list_members};
 use kvraft_rsm::{ClientId, NoAnswer, Once, Outcome, Seq, SessionId, Stamp};
 use labrpc::Instant;
 use raft::{Consensus, Index, Term};
@@ -189,7 +188,7 @@ impl<M: Machine> Requests<M> {
 
     pub fn with_founders(mut self, founders: &[String]) -> Self {
         self.founders = founders.to_vec();
-        self.status.members = Member::all(None, founders).into();
+        self.status.members = list_members(None, founders).into();
         self
     }
 
@@ -322,7 +321,7 @@ impl<M: Machine> Requests<M> {
             && members.version > self.members_version
         {
             self.members_version = members.version;
-            status.members = Member::all(Some(members), &self.founders).into();
+            status.members = list_members(Some(members), &self.founders).into();
         }
         status.level = replica.service().service().now().level;
         status.compared_up_to = self.comparison.compared_up_to;

@@ -5,8 +5,8 @@
 
 use super::machine::Machine;
 use super::service::MachineService;
-use crate::host::dispatch::Cx;
-use crate::host::protocol::Server;
+use kvraft_host::Server;
+use kvraft_host::dispatch::Cx;
 use kvraft_rsm::Service;
 use labrpc::Instant;
 use std::time::Duration;

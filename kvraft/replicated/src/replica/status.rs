@@ -3,8 +3,8 @@
 use super::difference::Difference;
 use super::error::ServerError;
 use super::pending::Watcher;
-use crate::host::members::Member;
-use crate::host::thread::lock;
+use kvraft_host::Member;
+use kvraft_host::thread::lock;
 use serde::{Serialize, Serializer};
 use std::sync::{Arc, Mutex};
 

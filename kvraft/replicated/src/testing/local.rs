@@ -2,8 +2,8 @@
 
 #![expect(clippy::disallowed_types, reason = "real servers need real ports")]
 
-use crate::host::addresses::SERVER_PORT_OFFSET;
 use crate::{Builder, Machine, Replica};
+use kvraft_host::SERVER_PORT_OFFSET;
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind};
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};

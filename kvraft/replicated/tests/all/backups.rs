@@ -1,6 +1,6 @@
 //! Backups that choose the same file.
 
-use replicated::operator::backup::create_backup;
+use kvraft_host::operator::backup::create_backup;
 use std::fs::{self, File};
 use std::io::Write;
 use std::time::UNIX_EPOCH;

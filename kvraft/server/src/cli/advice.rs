@@ -1,8 +1,8 @@
 //! Puts the errors of the operator's commands into words, with the options and commands that help.
 
+use kvraft_host::operator::client::ClientError;
+use kvraft_host::operator::{AdminError, BackupError, Delay, Unusable};
 use kvraft_rsm::internal::{RefusalReason, WaitReason};
-use replicated::operator::client::ClientError;
-use replicated::operator::{AdminError, BackupError, Delay, Unusable};
 
 const MOVE_GROUP: &str = ". To take it to other machines, use 'kvraft join' and 'kvraft leave'";
 

@@ -2,9 +2,9 @@
 
 use crate::advice;
 use crate::output::print_line;
+use kvraft_host::operator::MembershipClient;
 use kvraft_server::access::Access;
 use kvraft_server::serve::{host_and_port, words};
-use replicated::operator::MembershipClient;
 use runtime::LAST_YEAR;
 use std::collections::BTreeMap;
 use std::net::IpAddr;

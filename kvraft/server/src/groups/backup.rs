@@ -5,10 +5,10 @@
 
 #[cfg(doc)]
 use crate::{BackupWriter, restore};
+use kvraft_host::operator::RestoreError;
+use kvraft_host::operator::backup::{SEVERAL_HEADER, cannot_restore, fill_folder, load_backup};
 use kvraft_rsm::internal::OfflineState;
 use kvraft_store::Store;
-use replicated::operator::RestoreError;
-use replicated::operator::backup::{SEVERAL_HEADER, cannot_restore, fill_folder, load_backup};
 use runtime::fill_new_folder;
 use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom, Write};

@@ -4,9 +4,9 @@
 //! answer, both sides send only *frames*: a length (4 bytes, little-endian), and then a [request or
 //! a reply](kvraft_groups::Request). Replies can come in any order.
 
+use kvraft_host::operator::client::ClientError;
 use kvraft_redis::Limits;
 use kvraft_store::MAX_COMMAND;
-use replicated::operator::client::ClientError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 

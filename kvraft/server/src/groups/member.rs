@@ -8,6 +8,10 @@ use super::outgoing::{News, Outgoing};
 use broadcasts::Broadcasts;
 use kvraft_groups::internal::{Condition, Visit, as_visit};
 use kvraft_groups::{Answer, Ask, Member, Request, membership};
+use kvraft_host::Sockets;
+use kvraft_host::dispatch::Kind::{Counter, Gauge, Text};
+use kvraft_host::dispatch::{Cx, Figure, Links, figure};
+use kvraft_host::health::{Health, SERVES};
 use kvraft_redis::{Router, Shared, SharedWithGroups};
 use kvraft_rsm::internal::Envelope;
 use kvraft_rsm::{Finished, Seq, SessionId};
@@ -16,10 +20,6 @@ use kvraft_store::handover::Phase;
 use kvraft_store::{Command, Response, Store, group};
 use labrpc::{Instant, NodeId};
 use raft::{Consensus, Index};
-use replicated::host::Sockets;
-use replicated::host::dispatch::Kind::{Counter, Gauge, Text};
-use replicated::host::dispatch::{Cx, Figure, Links, figure};
-use replicated::host::health::{Health, SERVES};
 use runtime::Output;
 use runtime::internal::Reserve;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ use std::rc::Rc;
 /// The log target, by which users filter.
 const LOG: &str = "kvraft_server::member";
 
-type Server = replicated::host::Server<Store>;
+type Server = kvraft_host::Server<Store>;
 
 /// How many requests of a link that may have long replies are under way together. The next ones
 /// wait until the other side has read the replies: some bytes of reads could otherwise take
@@ -233,7 +233,7 @@ impl Groups {
     }
 }
 
-/// The methods of [`Dispatch`](replicated::host::dispatch::Dispatch) with the same names pass on to
+/// The methods of [`Dispatch`](kvraft_host::dispatch::Dispatch) with the same names pass on to
 /// these.
 impl Groups {
     pub fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {

@@ -1,7 +1,7 @@
 //! Connections on which a server sends another server a user's login, and one command.
 
+use kvraft_host::Sockets;
 use labrpc::Instant;
-use replicated::host::Sockets;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
 //! Puts the errors and warnings of a server into words, with the options and commands that help.
 
-use replicated::host::{DoubtfulName, HostError, Warning, Wording};
+use kvraft_host::{DoubtfulName, HostError, Warning, Wording};
 use runtime::Remedy;
 
 pub(crate) const WORDING: Wording = Wording { error: explain, warning: explain_warning };
@@ -95,8 +95,7 @@ mod tests {
     #[test]
     fn an_unknown_own_name_needs_an_address_to_listen_on() {
         let (address, why) = ("db1:7001".into(), "timed out".into());
-        let error =
-            HostError::OwnAddress(replicated::host::AddressError::NotFound { address, why });
+        let error = HostError::OwnAddress(kvraft_host::AddressError::NotFound { address, why });
         assert!(explain(&error).contains("Use --listen"));
     }
 }

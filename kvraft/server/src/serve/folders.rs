@@ -1,8 +1,8 @@
 //! Prepares the data directories of a service's servers, and makes backups from them.
 
+use kvraft_host::operator::backup::{cannot_restore, fill_to_rejoin, restore_folder};
+use kvraft_host::operator::{BackupError, BackupReport, OnLoss, RestoreError, save_cluster};
 use kvraft_rsm::Service;
-use replicated::operator::backup::{cannot_restore, fill_to_rejoin, restore_folder};
-use replicated::operator::{BackupError, BackupReport, OnLoss, RestoreError, save_cluster};
 use std::path::Path;
 
 /// Prepares the data directory of a server of a new cluster from a backup. The directory must be

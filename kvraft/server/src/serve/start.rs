@@ -15,9 +15,9 @@
 //! majority, and it can't serve beside the new one.
 
 use super::{Serve, advice, host_and_port, logger, on_stop_request, position, words};
+use kvraft_host::operator::{AdminError, MembershipClient, Unusable};
+use kvraft_host::{HostError, client_name};
 use kvraft_rsm::internal::is_same_address;
-use replicated::host::{HostError, client_name};
-use replicated::operator::{AdminError, MembershipClient, Unusable};
 use runtime::internal::{FolderState, Identity, discard_folder};
 use runtime::{Remedy, Stopper};
 use std::path::Path;

@@ -2,10 +2,10 @@
 
 use crate::frontend::{add, lose_disk};
 use kvraft::rsm::{Config, Reads};
+use kvraft_host::dispatch::Direct;
+use kvraft_host::health::{Health, LIMIT, Questions, SERVES};
 use kvraft_server::Server;
 use labrpc::{Network, NodeId, World};
-use replicated::host::dispatch::Direct;
-use replicated::host::health::{Health, LIMIT, Questions, SERVES};
 use std::sync::mpsc;
 use std::time::Duration;
 

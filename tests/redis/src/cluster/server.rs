@@ -118,7 +118,7 @@ impl Machine {
 
 /// Returns the settings of `kvraft serve`.
 fn config(me: usize, limits: Limits) -> rsm::Config {
-    let options = replicated::host::Options {
+    let options = kvraft_host::Options {
         election_timeout: Duration::from_millis(500),
         has_machine: false,
         users: None,
@@ -185,8 +185,7 @@ impl Node {
         dispatch.driver.redirect_clients_at(4);
         let (connect, stopwatch) = (dispatch.connector(), Box::new(dispatch.driver.stopwatch()));
         let figures = Figures::new(1, Published::default());
-        let mut frontend =
-            replicated::host::simulated_frontend(connect, dispatch, figures, addresses);
+        let mut frontend = kvraft_host::simulated_frontend(connect, dispatch, figures, addresses);
         Frontend::<Server>::on_phase(&mut frontend, Phase::Booted(group[0].index() as u64 + 1));
         let mut node = Self {
             server,

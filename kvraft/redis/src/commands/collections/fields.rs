@@ -26,9 +26,9 @@ pub mod scanning;
 use super::places::Place;
 use crate::draft::db::{Db, Type, UNSORTED};
 use crate::draft::reply::Done;
+use kvraft_resp::parse_integer;
 use kvraft_store::internal::calls::Rows;
 use labgob::Bytes;
-use replicated::resp::parse_integer;
 
 /// The bytes of a row before its name.
 const HEAD: usize = 7;

@@ -8,11 +8,11 @@ use crate::hub::subscribers::Subscribers;
 use crate::hub::visits::{self, Answer};
 use crate::mailbox::{Blocker, Notifier, SharedMailbox};
 use crate::shared::Shared;
+use kvraft_host::dispatch::Cx;
 use kvraft_rsm::internal::Envelope;
 use kvraft_store::Store;
 use labgob::Bytes;
 use labrpc::Instant;
-use replicated::host::dispatch::Cx;
 use std::collections::BTreeMap;
 
 #[derive(Default)]

@@ -5,8 +5,8 @@ use crate::glob::matches;
 use crate::hub::subscribers::{Subscribers, after_star};
 use crate::mailbox::TopicKind;
 use crate::shared::Shared;
+use kvraft_resp::Writer;
 use labgob::Bytes;
-use replicated::resp::Writer;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

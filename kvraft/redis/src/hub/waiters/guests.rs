@@ -9,10 +9,10 @@ use super::{Blocking, Waiters};
 use crate::hub::operations::{Next, OperationKind, Operations};
 use crate::hub::visits::{Answer, Question};
 use crate::mailbox::{Notifier, WaiterId};
+use kvraft_resp::Writer;
 use kvraft_store::Store;
 use kvraft_store::internal::MAX_VISIT;
 use labrpc::Instant;
-use replicated::resp::Writer;
 use std::time::Duration;
 
 /// After this time, the other waiters look at the keys of a guest that was told to try. Its client

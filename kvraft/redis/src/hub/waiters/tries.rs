@@ -6,11 +6,11 @@ use crate::answer::{Answer, FORGOTTEN, NO_MAJORITY, SUPERSEDED, UNKNOWN_OUTCOME}
 use crate::draft::reply::is_null;
 use crate::hub::operations::{Next, OperationKind, Operations, call};
 use crate::mailbox::{Notifier, WaiterId};
+use kvraft_resp::Writer;
 use kvraft_rsm::{NoAnswer, Outcome};
 use kvraft_store::Response;
 use kvraft_store::internal::calls::Mode;
 use labrpc::Instant;
-use replicated::resp::Writer;
 
 const STAYS: &str = "a waiter stays during its try";
 

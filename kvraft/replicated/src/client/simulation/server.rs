@@ -1,13 +1,13 @@
 //! A simulated server of a machine, with its real port.
 
-use crate::host::dispatch::Dispatch;
-use crate::host::inbox::Permit;
-use crate::host::{Figures, GatewayFrontend, Published, Server, ServerMessage, simulated_frontend};
 use crate::replica::port::Port;
 use crate::replica::remote_calls::{Intake, RemoteCalls, Woken};
 use crate::replica::requests::{Request, Requests, Settings};
 use crate::replica::service::MachineService;
 use crate::{At, Builder, Machine, Queryable};
+use kvraft_host::dispatch::Dispatch;
+use kvraft_host::inbox::Permit;
+use kvraft_host::{Figures, GatewayFrontend, Published, Server, ServerMessage, simulated_frontend};
 use kvraft_rsm::recorded::Setup;
 use labrpc::{Context, Instant, NodeId, Process};
 use runtime::{Frontend, Status};

@@ -1,8 +1,8 @@
 //! The connections of a simulated client. They stall, break, or lose everything in silence.
 
 use super::server::Node;
-use crate::host::Sockets;
-use crate::resp::Writer;
+use kvraft_host::Sockets;
+use kvraft_resp::Writer;
 use labrpc::{Instant, NodeId, Rng, World};
 use std::collections::BTreeMap;
 use std::mem;

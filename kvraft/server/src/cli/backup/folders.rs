@@ -1,14 +1,14 @@
 //! `kvraft backup --folder` saves a store from the data directories of its stopped servers.
 
 use super::slots::{self, Settlement};
+use kvraft_host::operator::{
+    BackupError, BackupReport, LatestFolder, OnLoss, is_data_directory, save_alone,
+};
 use kvraft_rsm::internal::OfflineState;
 use kvraft_server::GroupsWriter;
 use kvraft_store::Store;
 use kvraft_store::group::Membership;
 use kvraft_store::internal::large;
-use replicated::operator::{
-    BackupError, BackupReport, LatestFolder, OnLoss, is_data_directory, save_alone,
-};
 use runtime::internal::began_after_0_4;
 use std::fs::{self, File};
 use std::io;

@@ -1,7 +1,7 @@
 //! A directory with the latest backups of a store, whose names tell their times.
 
 use crate::output::{print_line, warn};
-use replicated::operator::backup::finished_name;
+use kvraft_host::operator::backup::finished_name;
 use runtime::internal::FolderLock;
 use std::fs;
 use std::path::{Path, PathBuf};

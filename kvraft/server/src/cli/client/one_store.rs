@@ -2,8 +2,8 @@
 //! passed to another cluster, which takes the same login.
 
 use super::{DEFAULT_SERVERS, Info, Servers};
-use replicated::operator::MembershipClient;
-use replicated::operator::strangers::check_known;
+use kvraft_host::operator::MembershipClient;
+use kvraft_host::operator::strangers::check_known;
 
 impl Servers {
     /// Asks the servers, and fails unless those that answer are of one cluster, or of the groups of

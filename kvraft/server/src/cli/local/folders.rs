@@ -1,8 +1,8 @@
 //! The numbered folders in which the cluster on this machine keeps its servers.
 
 use super::Local;
-use replicated::host::{client_name, host_and_port, server_name};
-use replicated::operator::MembershipClient;
+use kvraft_host::operator::MembershipClient;
+use kvraft_host::{client_name, host_and_port, server_name};
 use runtime::internal::Identity;
 use std::fs;
 use std::net::TcpListener;

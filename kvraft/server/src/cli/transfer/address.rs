@@ -3,7 +3,7 @@
 
 use super::tls;
 use super::wire::{Command, command};
-use replicated::operator::client::{Client, ClientError};
+use kvraft_host::operator::client::{Client, ClientError};
 use std::path::PathBuf;
 use std::time::Duration;
 

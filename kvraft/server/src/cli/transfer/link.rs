@@ -6,8 +6,8 @@ use super::address::Address;
 use super::databases::Selected;
 use super::wire::{Command, Reply, command, exchange, size};
 use crate::advice;
+use kvraft_host::operator::client::{Client, ClientError};
 use kvraft_redis::{CROWDED, FORGOTTEN, JUST_JOINED};
-use replicated::operator::client::{Client, ClientError};
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 

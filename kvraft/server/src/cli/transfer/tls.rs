@@ -1,6 +1,6 @@
 //! TLS with the source, for `rediss://`.
 
-use replicated::operator::client::{Client, open};
+use kvraft_host::operator::client::{Client, open};
 use rustls::pki_types::ServerName;
 use rustls::{
     AlertDescription, CertificateError, ClientConfig, ClientConnection, Error, RootCertStore,

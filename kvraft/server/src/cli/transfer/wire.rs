@@ -1,8 +1,8 @@
 //! Pipelines of commands with any bytes, and their nested replies.
 
 use crate::client::{Info, parse_info};
-use replicated::operator::client::{CLOSED, Client};
-use replicated::resp::Writer;
+use kvraft_host::operator::client::{CLOSED, Client};
+use kvraft_resp::Writer;
 use std::io::{self, BufRead, ErrorKind, Read, Write};
 
 /// No reply that is asked for has more levels of arrays.

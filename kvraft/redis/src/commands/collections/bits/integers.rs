@@ -7,9 +7,9 @@ use crate::draft::db::Db;
 use crate::draft::reply::{Done, Out, ensure};
 use crate::draft::words::{Options, integer, lower};
 use crate::errors::{SYNTAX_ERROR, WRONG_TYPE};
+use kvraft_resp::parse_integer;
 use kvraft_store::internal::calls::Effect;
 use labgob::Bytes;
-use replicated::resp::parse_integer;
 use std::ops::Range;
 
 const INVALID_OFFSET: &str = "ERR bit offset is not an integer or out of range";

@@ -1,0 +1,487 @@
+//! Connects the clients of a server with its gateway, whatever protocol they speak.
+
+mod extension;
+mod meanwhile;
+
+use crate::calls::{Callable, OnCalled, is_decodable};
+use crate::dispatch::{Cx, Direct, Dispatch};
+use crate::figures::Figures;
+use crate::hanging_disk::DiskWatch;
+use crate::health::{Questions, REMOVED};
+use crate::info::{Effect, NodeView};
+use crate::members::KnownMembers;
+use crate::protocol::{CallError, Protocol, Server};
+use crate::pulse::PulseMessages;
+use crate::transfer::LeadershipTransfer;
+use crate::warnings::Warnings;
+use kvraft_rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
+use labrpc::Instant;
+use raft::Consensus;
+use runtime::internal::{Admission, Extension};
+use runtime::{Frontend, Output, Phase, Status};
+use std::net::SocketAddr;
+
+/// All clients of a server. `C` is the [`Protocol`] that they speak.
+pub struct GatewayFrontend<C, D = Direct> {
+    connect: Box<dyn FnMut() -> C>,
+    dispatch: D,
+    /// The clients, indexed by the numbers of their connections. Links of `dispatch` aren't here.
+    clients: Vec<Option<Client<C>>>,
+    /// The connection that uses each session of the gateway. `None` if the program uses it.
+    by_session: Vec<Option<usize>>,
+    /// Connections that have new input or a new answer.
+    touched: Vec<usize>,
+    /// Connections with new output.
+    with_output: Vec<usize>,
+    /// Sessions whose clients have left.
+    left: Vec<usize>,
+    in_progress: usize,
+    figures: Figures,
+    /// The questions of monitoring, which need reads.
+    health: Questions,
+    /// The encoded calls of the gateway since [`take_calls`](Frontend::take_calls) was last called.
+    /// `None` if the server isn't recorded.
+    calls: Option<Vec<u8>>,
+    pub(super) warnings: Warnings,
+    members: KnownMembers,
+    pulse: PulseMessages,
+    transfer: LeadershipTransfer,
+    disk: DiskWatch,
+    /// Whether a program in this process makes calls.
+    pub(super) has_program: bool,
+}
+
+struct Client<C> {
+    connection: C,
+    /// The client's session in the gateway. `None` before the first operation.
+    session: Option<usize>,
+    /// When the operation under way began.
+    started: Option<Instant>,
+}
+
+impl<C> GatewayFrontend<C> {
+    /// Creates the frontend of a server without clients. `connect` creates the state for a client
+    /// that has just connected.
+    pub fn new(connect: impl FnMut() -> C + 'static, figures: Figures) -> Self {
+        Self::with_dispatch(connect, Direct, figures, Questions::none())
+    }
+}
+
+/// Creates a frontend that gets no questions about its health. Its cluster has these `servers`.
+pub fn simulated_frontend<C, D>(
+    connect: impl FnMut() -> C + 'static,
+    dispatch: D,
+    mut figures: Figures,
+    servers: Vec<String>,
+) -> GatewayFrontend<C, D> {
+    figures.servers = servers;
+    GatewayFrontend::with_dispatch(connect, dispatch, figures, Questions::none())
+}
+
+impl<C, D> GatewayFrontend<C, D> {
+    pub(crate) fn with_dispatch(
+        connect: impl FnMut() -> C + 'static,
+        dispatch: D,
+        figures: Figures,
+        health: Questions,
+    ) -> Self {
+        Self {
+            connect: Box::new(connect),
+            dispatch,
+            clients: Vec::new(),
+            by_session: Vec::new(),
+            touched: Vec::new(),
+            with_output: Vec::new(),
+            left: Vec::new(),
+            in_progress: 0,
+            figures,
+            health,
+            calls: None,
+            warnings: Warnings::default(),
+            members: KnownMembers::default(),
+            pulse: PulseMessages::default(),
+            transfer: LeadershipTransfer::default(),
+            disk: DiskWatch::default(),
+            has_program: false,
+        }
+    }
+
+    /// Keeps the calls of the gateway, for a server that is recorded.
+    #[must_use]
+    pub fn with_recording(self) -> Self {
+        Self { calls: Some(Vec::new()), ..self }
+    }
+
+    /// Gives each result to the client that waits for it.
+    fn take_results<S: Service>(
+        &mut self,
+        server: &mut Server<S>,
+        now: Instant,
+        on_called: OnCalled<'_, S::Reply>,
+    ) where
+        C: Protocol<S>,
+        D: Dispatch<S>,
+    {
+        while let Some((session, outcome)) = self.dispatch.next_finished(server) {
+            self.in_progress -= 1;
+            let is_answer = outcome.is_ok();
+            let (requests, started) = if let Some(client) = self.by_session[session] {
+                let Some(Client { connection, started, .. }) = &mut self.clients[client] else {
+                    continue;
+                };
+                self.touched.push(client);
+                let result = outcome.map(|outcome| match outcome {
+                    Outcome::Done(reply) | Outcome::Refused(reply) => reply,
+                });
+                (connection.finish(result), started.take().expect("an operation is under way"))
+            } else {
+                self.left.push(session);
+                if self.health.on_result(session, is_answer, server, &self.dispatch) {
+                    continue;
+                }
+                (1, on_called(session, outcome))
+            };
+            if is_answer {
+                self.figures.on_answers(requests, started, now);
+            } else {
+                self.figures.unanswered += requests as u64;
+            }
+        }
+    }
+
+    /// Returns a session for an operation that no client has sent.
+    fn open_for_program<S: Service>(&mut self, server: &mut Server<S>) -> usize {
+        let session = server.open();
+        use_session(&mut self.by_session, session, None);
+        self.in_progress += 1;
+        session
+    }
+
+    /// Lets the gateway record its calls if the server is recorded, and takes those so far.
+    fn take_calls_of<S: Service>(&mut self, server: &mut Server<S>) {
+        if let Some(calls) = &mut self.calls {
+            server.take_calls(calls);
+        }
+    }
+
+    /// Starts the next operation of a client.
+    fn start<S: Service>(
+        &mut self,
+        client: usize,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+        status: &Status,
+    ) where
+        C: Protocol<S>,
+        D: Dispatch<S>,
+    {
+        let Some(Client { connection, session, started }) = &mut self.clients[client] else {
+            return;
+        };
+        if self.health.is_removed {
+            // Most client libraries try another server only when their connection breaks.
+            if session.is_none() && connection.output().is_empty() {
+                connection.tell(REMOVED);
+            }
+            return self.with_output.push(client);
+        }
+        let view = NodeView::new::<C>(server, &self.dispatch, status, &self.figures, cx);
+        let mut command = connection.next_command(&view);
+        while let Some(op) = &command {
+            if !can_send(server, &self.dispatch, op, connection.once().is_some()) {
+                connection.refuse();
+            } else if !is_decodable::<S>(op) {
+                connection.refuse_undecodable();
+            } else {
+                break;
+            }
+            command = connection.next_command(&view);
+        }
+        let (effect, change) = view.into_effects();
+        if let Some((token, request)) = change {
+            server.request_change(cx, token, request);
+        }
+        match effect {
+            Some(Effect::Save) => server.save(cx),
+            Some(Effect::KeepParts) => server.on_part_read(cx.now),
+            Some(Effect::Link) => {
+                if let Some(links) = self.dispatch.links_mut() {
+                    links.add_link(client, std::mem::take(connection.output()));
+                }
+                self.left.extend(*session);
+                self.clients[client] = None;
+                return;
+            }
+            None => {}
+        }
+        if let Some(command) = command {
+            let session = *session.get_or_insert_with(|| server.open());
+            use_session(&mut self.by_session, session, Some(client));
+            self.in_progress += 1;
+            *started = Some(cx.now);
+            self.dispatch.start(server, cx, session, command, connection.once());
+        }
+        if !connection.output().is_empty() || connection.is_closing() || connection.is_yielding() {
+            self.with_output.push(client);
+        }
+    }
+}
+
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Callable<S> for GatewayFrontend<C, D> {
+    fn can_start(&self, server: &Server<S>, op: &S::Op, has_session: bool) -> bool {
+        can_send(server, &self.dispatch, op, has_session)
+    }
+
+    fn start_call(
+        &mut self,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+        op: S::Op,
+        once: Option<(SessionId, Seq)>,
+    ) -> Result<usize, CallError> {
+        self.take_calls_of(server);
+        if !self.dispatch.is_atomic(server, &op) {
+            return Err(CallError::CrossSlot);
+        }
+        let session = self.open_for_program(server);
+        self.dispatch.start(server, cx, session, op, once);
+        Ok(session)
+    }
+
+    fn cancel_call(&mut self, server: &mut Server<S>, session: usize) {
+        self.in_progress -= usize::from(self.dispatch.close(server, session));
+        self.figures.unanswered += 1;
+    }
+
+    fn advance_with(
+        &mut self,
+        server: &mut Server<S>,
+        cx: &mut Cx<'_, S>,
+        status: &Status,
+        on_called: OnCalled<'_, S::Reply>,
+    ) {
+        self.take_calls_of(server);
+        if let Some(last_sent) = status.last_sent {
+            self.figures.on_sent(last_sent);
+        }
+        // This comes first, because a new client may have the number of a client that has left. It
+        // must not get the old client's answers.
+        for session in std::mem::take(&mut self.left) {
+            self.in_progress -= usize::from(self.dispatch.close(server, session));
+        }
+        let has_others = status.connected_servers > 0;
+        self.disk.advance(server, cx, self.figures.election_timeout, has_others);
+        self.figures.has_hanging_disk = self.disk.is_hanging();
+        self.health.has_hanging_disk = self.disk.is_hanging();
+        loop {
+            self.dispatch.advance(server, cx);
+            self.take_results(server, cx.now, on_called);
+            self.dispatch.take_woken(&mut self.touched);
+            if self.touched.is_empty() {
+                break;
+            }
+            for client in std::mem::take(&mut self.touched) {
+                self.start(client, server, cx, status);
+            }
+        }
+        let is_full = || extension::is_full(&self.clients, self.figures.occupancy);
+        if let Some(read) = self.health.next_read_unless(server, cx.now, is_full) {
+            // The read is for this server's own group. The dispatch knows of the others.
+            let session = self.open_for_program(server);
+            server.start(cx, session, read);
+            self.health.on_read(session, cx.now);
+        }
+        self.transfer.advance(server, cx, has_others);
+        let replica = server.server();
+        if replica.has_shrunk(cx.now, &*cx.disk) || replica.owes_save(cx.now, &*cx.disk) {
+            server.save(cx);
+        }
+        self.take_calls_of(server);
+        self.figures.on_leader(server.leader());
+        self.warnings.log_changes(server);
+        self.warnings.log_refusals::<S, C>(server, cx);
+        if self.figures.is_due(cx.now) {
+            let view = NodeView::new::<C>(server, &self.dispatch, status, &self.figures, cx);
+            let metrics = self.figures.has_readers().then(|| view.metrics());
+            self.figures.publish(metrics, cx.now);
+        }
+    }
+}
+
+/// Notes which client uses a session of the gateway.
+fn use_session(by_session: &mut Vec<Option<usize>>, session: usize, client: Option<usize>) {
+    if session >= by_session.len() {
+        by_session.resize(session + 1, None);
+    }
+    by_session[session] = client;
+}
+
+/// Returns whether the gateway can send an operation to the leader. While the server fetches its
+/// first state, the gateway can't number writes, so the client must have a session of its own. It
+/// may also know no leader for long, because the server needs an answer from all others first.
+fn can_send<S: Service>(
+    server: &Server<S>,
+    dispatch: &impl Dispatch<S>,
+    op: &S::Op,
+    has_session: bool,
+) -> bool {
+    let can_number = has_session || S::is_read(op);
+    dispatch.is_ready(server)
+        && (server.server().has_state() || can_number && server.leader().is_some())
+}
+
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for GatewayFrontend<C, D> {
+    fn open(&mut self, client: usize) {
+        if client >= self.clients.len() {
+            self.clients.resize_with(client + 1, || None);
+        }
+        let mut connection = (self.connect)();
+        connection.set_number(client);
+        self.clients[client] = Some(Client { connection, session: None, started: None });
+    }
+
+    fn open_from(&mut self, client: usize, address: SocketAddr) {
+        self.open(client);
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.set_address(address);
+        }
+    }
+
+    fn receive(&mut self, client: usize, bytes: &[u8]) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.receive(bytes);
+            self.figures.input_bytes += bytes.len() as u64;
+            self.touched.push(client);
+        } else if let Some(links) = self.dispatch.links_mut() {
+            links.receive(client, bytes);
+        }
+    }
+
+    fn end_input(&mut self, client: usize) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.end_input();
+        }
+    }
+
+    fn wants_input(&self, client: usize) -> bool {
+        match &self.clients[client] {
+            Some(Client { connection, .. }) => connection.wants_input(),
+            None => self.dispatch.links().is_some_and(|links| links.wants_input(client)),
+        }
+    }
+
+    fn is_stranger(&self, client: usize) -> bool {
+        self.clients[client].as_ref().is_some_and(|client| client.connection.is_stranger())
+    }
+
+    fn is_answered(&self, client: usize) -> bool {
+        let client = self.clients[client].as_ref();
+        client.is_none_or(|client| client.started.is_none() && !client.connection.owes_answer())
+    }
+
+    fn close(&mut self, client: usize) {
+        if let Some(links) = self.dispatch.links_mut() {
+            links.remove_link(client);
+        }
+        let client = self.clients[client].take();
+        if client.as_ref().is_some_and(|it| it.connection.admission() == Admission::Surplus) {
+            self.figures.refused_clients += 1;
+        }
+        self.left.extend(client.and_then(|client| client.session));
+    }
+
+    fn advance(&mut self, server: &mut Server<S>, cx: &mut Cx<'_, S>, status: &Status) {
+        self.advance_with(server, cx, status, &mut |_, _| {
+            unreachable!("the program calls nothing")
+        });
+    }
+
+    fn next_wakeup(&self) -> Option<Instant> {
+        // A server that is alone and idle has no other reason to wake up.
+        let figures = self.figures.has_readers().then_some(self.figures.publish_at);
+        self.dispatch
+            .next_wakeup()
+            .into_iter()
+            .chain(figures)
+            .chain(self.transfer.next_wakeup())
+            .chain(self.disk.next_wakeup(self.figures.election_timeout))
+            .min()
+    }
+
+    fn take_calls(&mut self, calls: &mut Vec<u8>) {
+        if let Some(own) = &mut self.calls {
+            calls.append(own);
+        }
+    }
+
+    fn memory(&self, server: &Server<S>) -> Option<Vec<u8>> {
+        server.memory()
+    }
+
+    fn forgetful(&self, server: &Server<S>) -> Option<u16> {
+        let raft = Consensus::view(server.server().raft())?;
+        raft.forgetful().map(|server| server.index() as u16)
+    }
+
+    fn next_output(&mut self) -> Option<Output<'_>> {
+        while let Some(client) = self.with_output.pop() {
+            // The client may have left since.
+            if self.clients[client].is_some() {
+                let Client { connection, started, .. } = self.clients[client].as_mut()?;
+                // The operation under way is answered first.
+                let close =
+                    started.is_none() && (connection.is_closing() || self.health.is_removed);
+                let has_more = started.is_none() && !connection.wants_input();
+                let bytes = connection.output();
+                self.figures.output_bytes += bytes.len() as u64;
+                return Some(Output { client, bytes, close, has_more });
+            }
+        }
+        self.dispatch.next_output()
+    }
+
+    fn on_phase(&mut self, phase: Phase) {
+        if matches!(phase, Phase::Removed | Phase::Stopping) {
+            self.dispatch.stop();
+        }
+        match phase {
+            Phase::Booted(cluster) => self.figures.cluster = cluster,
+            Phase::Removed => {
+                self.health.is_removed = true;
+                self.figures.is_removed = true;
+                self.with_output.extend(0..self.clients.len());
+            }
+            Phase::Stopping => self.transfer.begin(),
+            _ => {}
+        }
+    }
+
+    fn steps_during_sync(&self) -> bool {
+        true
+    }
+
+    fn extension(&mut self) -> Option<&mut dyn Extension<Server<S>>> {
+        Some(self)
+    }
+
+    fn too_many_clients(&self) -> &'static [u8] {
+        b"-ERR max number of clients reached\r\n"
+    }
+
+    fn is_idle(&self) -> bool {
+        self.in_progress == usize::from(self.health.is_reading())
+            && self.dispatch.is_idle()
+            && self.transfer.next_wakeup().is_none()
+    }
+
+    fn give_up(&mut self) {
+        for (number, client) in self.clients.iter_mut().enumerate() {
+            if let Some(Client { connection, started, .. }) = client
+                && started.take().is_some()
+            {
+                connection.finish(Err(NoAnswer::NoMajority));
+                self.with_output.push(number);
+            }
+        }
+    }
+}

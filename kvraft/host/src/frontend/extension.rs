@@ -1,0 +1,98 @@
+//! What the runtime asks of a [`GatewayFrontend`] beyond the interface of every frontend.
+
+use super::{Client, GatewayFrontend};
+use crate::dispatch::{Dispatch, Links, Work};
+use crate::protocol::{Protocol, Server, ServerMessage};
+use kvraft_rsm::Service;
+use labrpc::{Instant, NodeId};
+use runtime::internal::{Admission, Extension, Meanwhile, Occupancy, Reserve, Roster};
+use std::net::SocketAddr;
+
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {
+    fn work(&mut self, server: &Server<S>, work: Work<'_>, node: &mut dyn Meanwhile) -> bool {
+        let began = work.now;
+        let has_worked = self.work_and_serve(server, work, node);
+        if has_worked {
+            self.disk.on_work(began);
+        }
+        has_worked
+    }
+
+    fn new_pulse(&mut self, server: &Server<S>) -> Option<Vec<(NodeId, ServerMessage<S>)>> {
+        self.pulse.update(server, self.figures.servers.len())
+    }
+
+    fn has_busy_server(&self, server: &Server<S>, now: Instant) -> bool {
+        server.server().is_cluster_busy(now)
+    }
+
+    fn may_block(&self, server: &Server<S>) -> bool {
+        !self.has_program && server.server().leading_term().is_none()
+    }
+
+    fn on_sync(&mut self, began: Option<Instant>) {
+        self.disk.on_sync(began);
+    }
+
+    fn expire_writes(&mut self, server: &mut Server<S>, now: Instant) {
+        self.take_calls_of(server);
+        server.expire_writes();
+        self.dispatch.expire_writes(server, now);
+    }
+
+    fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
+        let (latest, committed) = (server.server().members(), server.server().committed_members());
+        self.members.update(latest, committed, &self.figures.servers)
+    }
+
+    fn set_local_address(&mut self, client: usize, address: SocketAddr) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.set_local_address(address);
+        }
+    }
+
+    fn reserve(&self) -> Reserve {
+        self.dispatch.links().map(Links::reserve).unwrap_or_default()
+    }
+
+    fn is_link(&self, client: usize) -> bool {
+        self.clients[client].is_none()
+    }
+
+    fn on_unsent(&mut self, client: usize, bytes: usize, now: Instant) -> bool {
+        self.clients[client].as_mut().is_none_or(|it| it.connection.on_unsent(bytes, now))
+    }
+
+    fn takes_surplus(&self) -> bool {
+        C::TAKES_SURPLUS
+    }
+
+    fn admission(&self, client: usize) -> Admission {
+        self.clients[client].as_ref().map_or(Admission::Client, |it| it.connection.admission())
+    }
+
+    fn on_occupancy(&mut self, occupancy: Occupancy) {
+        self.figures.occupancy = occupancy;
+    }
+
+    fn on_refused(&mut self) {
+        self.figures.refused_clients += 1;
+    }
+
+    fn set_admission(&mut self, client: usize, admission: Admission) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.set_admission(admission);
+        }
+    }
+}
+
+/// Returns whether clients that have logged in take all places. Strangers must not fail the health
+/// check, or a load balancer would disconnect all others.
+pub(super) fn is_full<S: Service, C: Protocol<S>>(
+    clients: &[Option<Client<C>>],
+    occupancy: Occupancy,
+) -> bool {
+    let connections = clients.iter().flatten().map(|it| &it.connection);
+    let known = connections.filter(|it| !it.is_stranger() && it.admission() == Admission::Client);
+    occupancy.is_full && known.count() >= occupancy.limit
+}

@@ -1,0 +1,102 @@
+//! The clients of a [`GatewayFrontend`], while its dispatch does long work.
+
+use super::{Client, GatewayFrontend};
+use crate::dispatch::{Dispatch, Work};
+use crate::members::ClusterView;
+use crate::protocol::{NodeInfo, Protocol, Server};
+use kvraft_rsm::Service;
+use runtime::internal::{Admission, BusyFrontend, Meanwhile};
+use std::marker::PhantomData;
+use std::mem;
+use std::net::SocketAddr;
+use std::ops::ControlFlow;
+
+impl<C, D> GatewayFrontend<C, D> {
+    /// Lets the dispatch work. Returns whether it had anything to do.
+    #[inline]
+    pub(super) fn work_and_serve<S: Service>(
+        &mut self,
+        server: &Server<S>,
+        work: Work<'_>,
+        node: &mut dyn Meanwhile,
+    ) -> bool
+    where
+        C: Protocol<S>,
+        D: Dispatch<S>,
+    {
+        let Self { dispatch, connect, clients, touched, figures, .. } = self;
+        dispatch.work(server, work, &mut |now| {
+            if node.is_stopping() {
+                return ControlFlow::Break(());
+            }
+            let info = BusyNode { cluster: figures.cluster };
+            node.serve(&mut Waiting { connect, clients, touched, info, service: PhantomData }, now);
+            ControlFlow::Continue(())
+        })
+    }
+}
+
+/// What a handshake can learn of a busy server.
+struct BusyNode {
+    cluster: u64,
+}
+
+impl NodeInfo for BusyNode {
+    fn info(&self, _: Option<&str>) -> String {
+        String::new()
+    }
+
+    fn writes(&self) -> Option<u64> {
+        None
+    }
+
+    fn cluster(&self) -> ClusterView {
+        ClusterView { id: self.cluster, ..ClusterView::default() }
+    }
+}
+
+struct Waiting<'a, S, C> {
+    connect: &'a mut dyn FnMut() -> C,
+    clients: &'a mut Vec<Option<Client<C>>>,
+    touched: &'a mut Vec<usize>,
+    info: BusyNode,
+    service: PhantomData<S>,
+}
+
+impl<S: Service, C: Protocol<S>> BusyFrontend for Waiting<'_, S, C> {
+    fn count_clients(&self) -> usize {
+        self.clients.iter().flatten().count()
+    }
+
+    fn open(&mut self, client: usize, from: SocketAddr, to: SocketAddr, is_surplus: bool) {
+        let mut connection = (self.connect)();
+        connection.set_number(client);
+        connection.set_address(from);
+        connection.set_local_address(to);
+        if is_surplus {
+            connection.set_admission(Admission::Surplus);
+        }
+        self.clients.resize_with(self.clients.len().max(client + 1), || None);
+        self.clients[client] = Some(Client { connection, session: None, started: None });
+    }
+
+    fn close(&mut self, client: usize) {
+        self.clients[client] = None;
+    }
+
+    fn answer(&mut self, client: usize, input: &mut Vec<u8>) -> Vec<u8> {
+        let Some(Client { connection, session, .. }) = &mut self.clients[client] else {
+            return Vec::new();
+        };
+        // Only the loop knows when the result of an operation may leave.
+        if session.is_some() && !connection.output().is_empty() {
+            return Vec::new();
+        }
+        let used = connection.answer_urgent(input, &self.info);
+        if used > 0 {
+            input.drain(..used);
+            self.touched.push(client);
+        }
+        mem::take(connection.output())
+    }
+}

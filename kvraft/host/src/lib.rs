@@ -1,0 +1,90 @@
+//! Runs any [`Service`](kvraft_rsm::Service) on a real server, and has the operator's commands.
+//!
+//! Users get the promised items through `replicated` and `kvraft-server`. The other items serve
+//! the packages of this workspace, and may change.
+//!
+//! To start a server, turn its [`Options`] into a [`Prepared`]. Run that on the current thread, or
+//! on its own as a [`Running`]. A product adds its behaviour through these traits:
+//!
+//! | trait | job |
+//! |---|---|
+//! | [`Protocol`] | turns a client's bytes into operations, and their results into bytes |
+//! | [`Dispatch`](dispatch::Dispatch) | takes operations to where they are done |
+//! | [`Program`] | makes calls from within the server's process |
+//!
+//! # Layers
+//!
+//! Each module uses only the modules below it:
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`operator`] | backups and membership changes, from outside the cluster |
+//! | `running` | a server on a thread of a program, which calls the service |
+//! | `prepared` | opens the sockets and the data directory of a server, and runs it |
+//! | `options` | the options of a server, and their checks |
+//! | `program` | joins the clients of a server with its program |
+//! | `frontend` | connects the clients of a server with its gateway |
+//! | `calls`, `inbox`, `thread` | pass the calls of a program to its server |
+//! | `transfer` | transfers the leadership before a server stops |
+//! | `warnings` | logs the troubles of a server |
+//! | `info` | the answer to `INFO`, and the metrics |
+//! | `members` | the membership, and the command `MEMBERS` |
+//! | `figures` | counts requests and their latencies |
+//! | `last_backup` | keeps the time of the last good backup |
+//! | `memory_limit` | how much memory the process can get |
+//! | `monitoring` | serves `/metrics` and `/health` |
+//! | `addresses` | where the servers are, and where this one listens |
+//! | `error` | why a server can't run, and what its log warns of |
+//! | `health` | finds out whether a server can serve clients now |
+//! | `hanging_disk` | lets a leader whose disk hangs hand over |
+//! | `inspector` | answers the operator's commands |
+//! | `dispatch` | what stands between clients and the gateway |
+//! | `protocol` | what a client's protocol and its server need from each other |
+//! | `folder` | tells the data directory of a `Machine` from that of a `Service` |
+//! | `sockets` | outgoing connections, real or simulated |
+//! | `password` | compares passwords |
+
+#[expect(clippy::disallowed_types, reason = "it checks which addresses this machine has")]
+mod addresses;
+pub mod calls;
+pub mod dispatch;
+mod error;
+mod figures;
+pub mod folder;
+mod frontend;
+mod hanging_disk;
+pub mod health;
+pub mod inbox;
+mod info;
+pub mod inspector;
+mod last_backup;
+mod members;
+mod memory_limit;
+mod monitoring;
+pub mod operator;
+mod options;
+mod password;
+mod prepared;
+mod program;
+mod protocol;
+mod pulse;
+mod running;
+mod sockets;
+pub mod thread;
+mod transfer;
+mod warnings;
+
+pub use addresses::{SERVER_PORT_OFFSET, client_name, host_and_port, server_name};
+pub use error::{AddressError, DoubtfulName, HostError, Warning, Wording};
+pub use figures::Figures;
+pub use frontend::{GatewayFrontend, simulated_frontend};
+pub use members::{ClusterView, Member, list_members};
+pub use monitoring::{Published, latest_metrics};
+pub use options::Options;
+pub use password::{PasswordCheck, is_equal};
+pub use prepared::Prepared;
+pub use program::Program;
+pub use protocol::{CallError, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
+pub use running::{Answer, Running};
+pub use runtime::internal::Admission;
+pub use sockets::Sockets;

@@ -1,0 +1,25 @@
+//! What an operator does with a cluster from outside.
+//!
+//! Each module uses only the modules below it:
+//!
+//! | module | contents |
+//! |---|---|
+//! | `admin` | adds and removes servers |
+//! | `stopped` | makes a backup from the data directories of stopped servers |
+//! | `backup` | writes and restores the file of a backup |
+//! | `strangers` | notices an address that leads to another cluster |
+//! | `error` | why a command fails |
+//! | `client` | a blocking client for the operator's Redis commands |
+
+mod admin;
+pub mod backup;
+pub mod client;
+mod error;
+mod stopped;
+pub mod strangers;
+
+pub use admin::MembershipClient;
+pub use error::{AdminError, BackupError, Delay, RestoreError, Unusable};
+pub use stopped::{
+    BackupReport, LatestFolder, OnLoss, is_data_directory, save_alone, save_cluster,
+};
