@@ -7,7 +7,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `decoder` | the [`Decoder`] splits a server's bytes into replies |
+//! | `decoder` | the [`Decoder`] and [`read_reply`] split a server's bytes into replies |
 //! | `value` | a [`Value`] is one reply |
 //! | `parser` | the [`Parser`] splits a client's bytes into commands |
 //! | `inline` | splits a command that was typed as a line |
@@ -19,7 +19,7 @@ mod parser;
 mod value;
 mod writer;
 
-pub use decoder::{Decoder, Invalid};
+pub use decoder::{Decoder, Invalid, ReadError, ReadLimits, read_reply};
 pub use parser::{Arguments, Copied, OVERHEAD, Parsed, Parser, ProtocolError, parse_integer};
 pub use value::Value;
 pub use writer::Writer;

@@ -3,7 +3,7 @@
 #![expect(clippy::disallowed_types, reason = "this client speaks with real servers")]
 
 use crate::health::REMOVED;
-use kvraft_resp::Writer;
+use kvraft_resp::{ReadError, ReadLimits, Value, Writer, read_reply};
 use std::fmt;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -12,6 +12,10 @@ use std::time::Duration;
 
 /// How long a server may take for an answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// No answer is an array, and a snapshot chunk can have any size.
+const LIMITS: ReadLimits =
+    ReadLimits { depth: 0, line: u64::MAX, length: usize::MAX, truncate_at: usize::MAX };
 
 /// The text of the error for a connection that ends before its reply.
 pub const CLOSED: &str = "the server has closed the connection";
@@ -177,28 +181,30 @@ impl Client {
 
     /// Waits for the next answer, and returns it as [`command`](Self::command) does.
     pub fn answer(&mut self) -> Result<Option<Vec<u8>>, ClientError> {
+        // Errors quote the first line, even if it isn't RESP.
         let mut line = String::new();
         if self.socket.read_line(&mut line)? == 0 {
             return Err(io::Error::new(ErrorKind::UnexpectedEof, CLOSED).into());
         }
         let line = line.trim_end();
-        let Some(length) = line.strip_prefix('$') else {
-            return match line.strip_prefix(['+', ':']) {
-                Some(status) => Ok(Some(status.into())),
-                None => Err(ClientError::from_line(line)),
-            };
-        };
-        if length == "-1" {
-            return Ok(None);
+        if !line.starts_with(['+', ':', '$']) {
+            return Err(ClientError::from_line(line));
         }
-        let length: u64 = length.parse().map_err(|_| ClientError::from_line(line))?;
-        let mut bytes = Vec::new();
-        self.socket.by_ref().take(length + 2).read_to_end(&mut bytes)?;
-        if bytes.len() as u64 != length + 2 {
-            return Err(ClientError::Io(ErrorKind::UnexpectedEof.into()));
+        let first = format!("{line}\r\n");
+        match read_reply(&mut first.as_bytes().chain(&mut self.socket), LIMITS) {
+            Ok(Value::Null) => Ok(None),
+            Ok(Value::Bytes(bytes)) => Ok(Some(bytes)),
+            Ok(Value::Status(text)) => Ok(Some(text.into())),
+            Ok(Value::Integer(number)) => Ok(Some(number.to_string().into())),
+            // The text of `read_exact` speaks of a buffer. An error of TLS keeps its own text.
+            Err(ReadError::Io(error))
+                if error.kind() == ErrorKind::UnexpectedEof && error.get_ref().is_none() =>
+            {
+                Err(ClientError::Io(ErrorKind::UnexpectedEof.into()))
+            }
+            Err(ReadError::Io(error)) => Err(error.into()),
+            _ => Err(ClientError::from_line(line)),
         }
-        bytes.truncate(length as usize);
-        Ok(Some(bytes))
     }
 }
 

@@ -2,8 +2,8 @@
 
 use crate::client::{Info, parse_info};
 use kvraft_host::operator::client::{CLOSED, Client};
-use kvraft_resp::Writer;
-use std::io::{self, BufRead, ErrorKind, Read, Write};
+use kvraft_resp::{ReadError, ReadLimits, Value, Writer, read_reply};
+use std::io::{self, BufRead, ErrorKind, Write};
 
 /// No reply that is asked for has more levels of arrays.
 const MAX_DEPTH: usize = 8;
@@ -75,6 +75,19 @@ impl Reply {
     }
 }
 
+impl From<Value> for Reply {
+    fn from(value: Value) -> Self {
+        match value {
+            Value::Integer(number) => Self::Bytes(number.to_string().into()),
+            Value::Bytes(bytes) => Self::Bytes(bytes),
+            Value::Status(text) => Self::Bytes(text.into()),
+            Value::Error(text) => Self::Error(text),
+            Value::Array(values) => Self::Array(values.into_iter().map(Self::from).collect()),
+            _ => Self::Null,
+        }
+    }
+}
+
 impl AsRef<[u8]> for Reply {
     fn as_ref(&self) -> &[u8] {
         self.bytes()
@@ -97,39 +110,25 @@ pub fn exchange(
         writer.bulks(command);
     }
     let sent = client.socket.get_mut().write_all(&writer.output);
-    sent.and_then(|()| commands.iter().map(|_| read(&mut client.socket, max_value, 0)).collect())
+    sent.and_then(|()| commands.iter().map(|_| read(&mut client.socket, max_value)).collect())
         .map_err(|error| {
             if error.kind() == ErrorKind::WouldBlock { ErrorKind::TimedOut.into() } else { error }
         })
 }
 
-fn read(from: &mut impl BufRead, max_value: usize, depth: usize) -> io::Result<Reply> {
-    let invalid = || io::Error::other("it uses TLS, or doesn't speak the Redis protocol");
-    let closed = || io::Error::new(ErrorKind::UnexpectedEof, CLOSED);
-    let mut line = Vec::new();
-    from.take(MAX_LINE).read_until(b'\n', &mut line)?;
-    let (kind, rest) = line.split_first().ok_or_else(closed)?;
-    if !b"+:-$*".contains(kind) || depth > MAX_DEPTH {
-        return Err(invalid());
-    }
-    let text = String::from_utf8_lossy(rest.strip_suffix(b"\r\n").ok_or_else(closed)?);
-    let length = || text.parse::<u32>().map_err(|_| invalid());
-    Ok(match kind {
-        b'-' => Reply::Error(text.into()),
-        b'+' | b':' => Reply::Bytes(text.as_bytes().into()),
-        _ if text == "-1" => Reply::Null,
-        b'*' => Reply::Array(
-            (0..length()?).map(|_| read(from, max_value, depth + 1)).collect::<Result<_, _>>()?,
-        ),
-        _ => {
-            let length = length()? as usize;
-            let mut bytes = vec![0; length.min(max_value + 1)];
-            from.read_exact(&mut bytes)?;
-            if length > bytes.len() {
-                io::copy(&mut from.take((length - bytes.len()) as u64), &mut io::sink())?;
-            }
-            from.read_exact(&mut [0; 2])?;
-            Reply::Bytes(bytes)
+fn read(from: &mut impl BufRead, max_value: usize) -> io::Result<Reply> {
+    let limits = ReadLimits {
+        depth: MAX_DEPTH,
+        line: MAX_LINE,
+        length: u32::MAX as usize,
+        truncate_at: max_value + 1,
+    };
+    match read_reply(from, limits) {
+        Ok(value) => Ok(value.into()),
+        Err(ReadError::IncompleteLine) => Err(io::Error::new(ErrorKind::UnexpectedEof, CLOSED)),
+        Err(ReadError::Invalid) => {
+            Err(io::Error::other("it uses TLS, or doesn't speak the Redis protocol"))
         }
-    })
+        Err(ReadError::Io(error)) => Err(error),
+    }
 }
