@@ -14,6 +14,7 @@ use crate::protocol::{CallError, Protocol, Server};
 use crate::pulse::PulseMessages;
 use crate::transfer::LeadershipTransfer;
 use crate::warnings::Warnings;
+use kvraft_resp::ErrorReply;
 use kvraft_rsm::{NoAnswer, Outcome, Seq, Service, SessionId};
 use labrpc::Instant;
 use raft::Consensus;
@@ -465,7 +466,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
     }
 
     fn too_many_clients(&self) -> &'static [u8] {
-        b"-ERR max number of clients reached\r\n"
+        ErrorReply::TooManyClients.encoded()
     }
 
     fn is_idle(&self) -> bool {

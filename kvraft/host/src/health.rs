@@ -5,6 +5,7 @@
 
 use crate::dispatch::Dispatch;
 pub use crate::protocol::{Health, SERVES};
+use kvraft_resp::ErrorReply;
 
 use crate::protocol::Server;
 use kvraft_rsm::Service;
@@ -29,7 +30,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 const BUSY: &str = "this server serves clients, but a long command makes them wait";
 
 /// Why a removed server serves no clients.
-pub const REMOVED: &str = "this server has been removed from its cluster";
+pub const REMOVED: &str = ErrorReply::Removed.text().split_at("ERR ".len()).1;
 
 const FULL: &str = "this server has reached its limit on clients, and refuses new ones";
 

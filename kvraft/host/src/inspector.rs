@@ -2,16 +2,8 @@
 
 use crate::password::is_equal;
 use crate::protocol::NodeInfo;
-use kvraft_resp::{Arguments, NOT_AN_INTEGER, SYNTAX_ERROR, Writer};
+use kvraft_resp::{Arguments, ErrorReply, NOT_AN_INTEGER, SYNTAX_ERROR, Writer};
 use std::collections::BTreeSet;
-
-pub const NO_LOGIN: &str = "NOAUTH Authentication required.";
-
-pub const TOO_MANY_CLIENTS: &str = "ERR max number of clients reached";
-
-pub const NO_KEYS: &str = "ERR this server has no keys: its service has a protocol of its own";
-
-pub const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 
 /// The name of a user, if the client has sent one, and a password.
 pub type Login<'a> = (Option<&'a [u8]>, &'a [u8]);
@@ -19,10 +11,7 @@ pub type Login<'a> = (Option<&'a [u8]>, &'a [u8]);
 /// Reads the arguments of `AUTH`. Fails with the text of an error.
 pub fn parse_auth(arguments: Arguments<'_>, has_password: bool) -> Result<Login<'_>, &'static str> {
     match (arguments.get(1), arguments.get(2), arguments.len()) {
-        (_, _, 2) if !has_password => Err(
-            "ERR AUTH <password> called without any password configured for the default user. Are \
-             you sure your configuration is correct?",
-        ),
+        (_, _, 2) if !has_password => Err(ErrorReply::NeedlessPassword.text()),
         (Some(password), _, 2) => Ok((None, password)),
         (name, Some(password), 3) => Ok((name, password)),
         _ => Err(SYNTAX_ERROR),
@@ -35,7 +24,7 @@ pub fn auth(arguments: Arguments<'_>, expected: Option<&str>, writer: &mut Write
     let result = parse_auth(arguments, expected.is_some()).and_then(|(name, password)| {
         let is_valid = expected.is_none_or(|it| is_equal(it.as_bytes(), password))
             && name.is_none_or(|name| name == b"default");
-        if is_valid { Ok(()) } else { Err(WRONG_PASSWORD) }
+        if is_valid { Ok(()) } else { Err(ErrorReply::WrongPassword.text()) }
     });
     match result {
         Ok(()) => writer.status("OK"),

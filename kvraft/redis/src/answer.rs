@@ -7,11 +7,10 @@ use crate::meaning::Condition;
 use crate::shared::Shared;
 use crate::sweep::Sweep;
 use kvraft_host::NodeInfo;
-use kvraft_resp::{Arguments, Copied, Parsed, Parser, Writer};
+use kvraft_resp::{Arguments, Copied, ErrorReply, Parsed, Parser, Writer};
 use kvraft_store::internal::calls::CallOffer;
 use kvraft_store::{Command, Failure, MAX_COMMAND, OVERHEAD, Response};
 use labgob::Bytes;
-use std::fmt::Write;
 use std::time::Duration;
 
 /// The bytes with which a reply can begin.
@@ -29,29 +28,6 @@ pub(crate) const RANDOM_PAGE: u32 = 32;
 
 const TOO_MANY_KEYS: &str = "ERR too many keys match: use SCAN, which returns them in pages";
 
-// Client libraries (go-redis, redis-rs, redis-py) repeat a command on their own after errors such
-// as LOADING, TRYAGAIN, READONLY, CLUSTERDOWN, MASTERDOWN and NOREPLICAS. A write could then be
-// done twice. So the errors below have codes after which no library repeats a command.
-pub(crate) const UNKNOWN_OUTCOME: &str = "UNKNOWN outcome: no majority of the servers answered in \
-    time, and the write may still take effect";
-pub(crate) const NO_MAJORITY: &str =
-    "NOMAJORITY no majority of the servers answered in time: read again later";
-pub(crate) const UNKNOWN_IN_GROUPS: &str = "UNKNOWN outcome: no majority of the servers answered \
-    in time, and the write may still take effect. A group may be down or have no known address, or \
-    a slot is still on its way: see 'kvraft status'";
-pub(crate) const NO_GROUP: &str = "NOMAJORITY no majority of the servers answered in time: read \
-    again later. A group may be down or have no known address, or a slot is still on its way: see \
-    'kvraft status'";
-pub(crate) const OLD_VERSION: &str = "UNKNOWN outcome: no majority of the servers answered in \
-    time, or one has an earlier version, which doesn't know this command, or can't write to its \
-    data folder, or the store has just run full. 'kvraft status' shows the versions";
-const KEYS_OUTDATED: &str = "ERR the store has just got groups, which changes the order of its \
-    keys: repeat only this command. The rest of the transaction is done";
-pub(crate) const SUPERSEDED: &str = "ERR the session has already done a command with a higher \
-    number: give each new command a higher one";
-/// The answer to a write with `ONCE` whose session is dropped. `kvraft import` knows this line.
-pub const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes, and \
-    this one may have been done. Read the data to find out";
 const DISK_FULL: &str = "OOM command not allowed: the disks of the servers are nearly full, or too \
     slow for so many writes, or too small for this command. Make room on them, write less, or \
     delete keys, at most 2 MiB in one command";
@@ -265,13 +241,13 @@ impl Answer {
         };
         if let Self::AllStored(count) = self {
             let stored = responses.iter().filter(|it| **it == Response::Stored).count();
-            let _ = write!(text, ". {stored} of {count} values are set");
+            text = ErrorReply::PartlySet.with(&[&text, &stored.to_string(), &count.to_string()]);
         } else if matches!(self, Self::Sum(_)) && responses.contains(&Response::Integer(1)) {
-            text.push_str(". The keys of other groups are deleted");
+            text = ErrorReply::PartlyDeleted.with(&[&text]);
         } else if matches!((self, responses), (Self::First, [_, Response::Integer(1)])) {
             // The store does the second command of `GETEX` even if the value doesn't fit into the
             // response.
-            text.push_str(". The key has its new TTL");
+            text = ErrorReply::TtlChanged.with(&[&text]);
         }
         text
     }
@@ -312,7 +288,7 @@ impl Answer {
                 writer.is_resp3 = known.is_resp3;
             }
             (Self::Refused(error), _) => writer.error(error),
-            (Self::Outdated(_), _) => writer.error(KEYS_OUTDATED),
+            (Self::Outdated(_), _) => writer.error(ErrorReply::KeysOutdated.text()),
             (Self::Written(answer), _) => writer.output.extend_from_slice(answer),
             (Self::Published(count), [Response::Value(Some(it))]) if it.starts_with(b":") => {
                 writer.count(*count);

@@ -23,13 +23,12 @@ pub mod transaction;
 pub mod watched;
 
 use crate::answer::{Answer, Built, Guarantee};
-use crate::errors::JUST_JOINED;
 use crate::mailbox::OnceId;
 use crate::scripts::cache::must_precede_later_scripts;
 use crate::shared::{Shared, has_command_for_all_keys};
 use commands::{Commands, emptied};
 use item::{Answers, Item, for_each_call, withdraw_offers};
-use kvraft_resp::{Arguments, Writer};
+use kvraft_resp::{Arguments, ErrorReply, Writer};
 use kvraft_rsm::Stamp;
 use kvraft_store::{Command, MAX_COMMAND};
 use labgob::Bytes;
@@ -324,7 +323,7 @@ impl Batch {
         let needs_whole_database =
             item.depends_on(Guarantee::LeaderPath) || item.depends_on(Guarantee::KeyOrder);
         if needs_whole_database || has_lost_offer || self.size > MAX_COMMAND {
-            item.error = Some(JUST_JOINED);
+            item.error = Some(ErrorReply::JustJoined.text());
         } else if self.once.is_some() || item.depends_on(Guarantee::OneMoment) {
             item.error = shared.check_together(&[], commands).err();
         }

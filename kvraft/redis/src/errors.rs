@@ -1,30 +1,19 @@
 //! The texts of errors that several commands share. Most are those of Redis.
 
 use crate::glob::Pattern;
+use kvraft_resp::ErrorReply;
 use std::borrow::Cow;
 
 pub use kvraft_resp::{NOT_AN_INTEGER, SYNTAX_ERROR};
-
-/// The answer to a command that was made for a cluster without groups, and meets one with groups. A
-/// leader without the feature `types` refuses calls with the same response. `kvraft import`
-/// knows this line.
-pub const JUST_JOINED: &str = "ERR the store has just got groups, or its leader knows only \
-    strings. Nothing was done: repeat the command";
-
-/// The answer to a long command while all clients together have sent too much. `kvraft import`
-/// knows this line.
-pub const CROWDED: &str = "OOM command not allowed: the clients of this server have sent \
-    too much at a time. Repeat the command later, or at another server";
 
 pub const WRONG_TYPE: &str = "WRONGTYPE Operation against a key holding the wrong kind of value";
 pub const NOT_A_FLOAT: &str = "ERR value is not a valid float";
 pub const OVERFLOW: &str = "ERR increment or decrement would overflow";
 pub const INFINITE: &str = "ERR increment would produce NaN or Infinity";
-pub const NO_SUCH_KEY: &str = "ERR no such key";
+pub const NO_SUCH_KEY: &str = ErrorReply::NoSuchKey.text();
 pub const NO_SUCH_DATABASE: &str = "ERR DB index is out of range";
 pub const OTHER_DATABASE: &str =
     "ERR a command, a script or a transaction can use only the selected database";
-pub const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 pub const MISSING_KEYS: &str = "ERR Number of keys can't be greater than number of args";
 
 /// Returns the beginning of a client's word, for an error.
@@ -35,7 +24,7 @@ pub fn shown(word: &[u8]) -> Cow<'_, str> {
 
 /// Returns the error for a command with too few or too many arguments.
 pub fn wrong_arity(name: &[u8]) -> String {
-    format!("ERR wrong number of arguments for '{}' command", shown(name).to_ascii_lowercase())
+    ErrorReply::WrongArity.with(&[&shown(name).to_ascii_lowercase()])
 }
 
 pub fn too_long_pattern() -> String {

@@ -3,7 +3,8 @@
 //! The leader runs a script without knowing its user. So the client's server marks the call, after
 //! its number of keys. A leader of version 0.5.0 can't parse that number, and runs nothing.
 
-use crate::draft::reply::{Done, ensure};
+use crate::draft::reply::Done;
+use kvraft_resp::ErrorReply;
 use kvraft_store::internal::calls::Call;
 
 const MARK: &[u8] = b" no-flush";
@@ -38,7 +39,10 @@ impl ScriptFlushes<'_> {
         if !is_flush(command) {
             return Ok(());
         }
-        ensure(self.are_allowed, "NOPERM the user of this script has flush = false")?;
+        if !self.are_allowed {
+            let why = "the user of this script has flush = false";
+            return Err(ErrorReply::Denied.with(&[why]).into());
+        }
         if !std::mem::replace(&mut self.is_logged, true) {
             log::warn!(
                 "the script {} calls {} in database {database}",

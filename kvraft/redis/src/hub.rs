@@ -44,7 +44,6 @@ pub use operations::Router;
 
 use crate::draft::host::{Clock, Receivers};
 use crate::draft::lookup::Lookup;
-use crate::errors::JUST_JOINED;
 use crate::mailbox::{Blocker, Notifier, SharedMailbox, WaiterId};
 use crate::meaning::is_unanswered;
 use crate::shared::Shared;
@@ -54,7 +53,7 @@ use channels::Channels;
 use feeds::Feed;
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
-use kvraft_resp::Copied;
+use kvraft_resp::{Copied, ErrorReply};
 use kvraft_rsm::internal::Envelope;
 use kvraft_rsm::{Finished, Outcome};
 use kvraft_store::internal::calls::{Mode, Notifications};
@@ -395,7 +394,7 @@ impl Hub {
         match result {
             // The store has got groups, which split the database. A repetition would be useless.
             Ok(outcome) if is_unanswered(outcome.reply()) => {
-                self.waiters.fail(id, JUST_JOINED, false, &mut self.notifier)
+                self.waiters.fail(id, ErrorReply::JustJoined.text(), false, &mut self.notifier)
             }
             Ok(outcome) => {
                 self.waiters.on_outcome(id, outcome, now, &mut self.operations, &mut self.notifier);

@@ -2,9 +2,8 @@
 
 use crate::connection::Connection;
 use crate::shared::Shared;
-use kvraft_host::inspector::NO_KEYS;
 use kvraft_host::{NodeInfo, Protocol};
-use kvraft_resp::Parser;
+use kvraft_resp::{ErrorReply, Parser};
 use kvraft_rsm::{NoAnswer, Service};
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -21,7 +20,7 @@ impl Inspector {
 
     fn refuse_commands(&mut self, node: &dyn NodeInfo) {
         while self.0.next_command(node).is_some() {
-            self.0.refuse_all(NO_KEYS);
+            self.0.refuse_all(ErrorReply::NoKeys.text());
         }
     }
 }

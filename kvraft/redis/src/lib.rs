@@ -89,10 +89,8 @@ mod table;
 mod times;
 pub mod users;
 
-pub use answer::FORGOTTEN;
 pub use connection::Connection;
 pub use driver::Driver;
-pub use errors::{CROWDED, JUST_JOINED};
 pub use hub::Router;
 pub use inspector::{Inspector, answer_inspector, shared_by_inspectors};
 pub use limits::Limits;

@@ -16,13 +16,11 @@ use crate::batch::watched::Watched;
 use crate::clients::LastCommand;
 use crate::connection::{Connection, Pause};
 use crate::entry::{Entry, InMulti};
-use crate::errors::CROWDED;
 use crate::hub::waiters::Blocking;
 use crate::mailbox::OnceId;
 use crate::path::Path;
-use kvraft_host::inspector::TOO_MANY_CLIENTS;
 use kvraft_host::{Admission, NodeInfo, Protocol};
-use kvraft_resp::{Arguments, Parsed, Parser, Writer, is_web_request};
+use kvraft_resp::{Arguments, ErrorReply, Parsed, Parser, Writer, is_web_request};
 use kvraft_rsm::{NoAnswer, Seq, SessionId};
 use kvraft_store::handover::Phase;
 use kvraft_store::internal::calls::Mode;
@@ -45,11 +43,6 @@ const MAX_INPUT_AT_LOGIN: usize = 16 << 10;
 /// meanwhile.
 const MAX_BATCH: usize = 10_000;
 
-/// The answer to a command that this server can't pass on, because it has no data yet. Client
-/// libraries repeat commands after this error.
-const LOADING: &str =
-    "LOADING this server has no data yet, and has done nothing: try again, or another server";
-
 impl Connection {
     /// Handles the received commands, up to the first that must wait for an answer of the store.
     fn read_commands(&mut self, parser: &mut Parser, node: &dyn NodeInfo) {
@@ -65,7 +58,7 @@ impl Connection {
                 Ok(Parsed::Incomplete) => return,
                 Ok(Parsed::Command(arguments)) => self.handle(arguments, node),
                 Ok(Parsed::TooLarge(size)) if size <= self.shared.limits().request => {
-                    self.refuse_command(CROWDED)
+                    self.refuse_command(ErrorReply::Crowded.text())
                 }
                 Ok(Parsed::TooLarge(_)) => self.refuse_command(&format!(
                     "ERR the command is too large: the limit is {} bytes{}",
@@ -105,7 +98,7 @@ impl Connection {
         let found = self.find(arguments);
         if self.admission != Admission::Client && !self.admit_surplus(found.as_ref().ok().copied())
         {
-            return self.refuse_and_close(TOO_MANY_CLIENTS);
+            return self.refuse_and_close(ErrorReply::TooManyClients.text());
         }
         let entry = match found {
             Ok(entry) => entry,
@@ -416,7 +409,7 @@ impl Protocol<Store> for Connection {
     fn refuse(&mut self) {
         self.batch = Batch::default();
         self.selecting = None;
-        self.writer.error(LOADING);
+        self.writer.error(ErrorReply::Loading.text());
         self.is_closing = true;
     }
 

@@ -2,7 +2,6 @@
 
 use crate::clients::{Clients, Selection, Slot};
 use crate::cursors::Cursors;
-use crate::errors::JUST_JOINED;
 use crate::failed_logins::FailedLogins;
 use crate::limits::Limits;
 use crate::quotas::Quotas;
@@ -10,6 +9,7 @@ use crate::scripts::cache::ScriptCache;
 use crate::sentinel::Sentinel;
 use crate::stats::{SlowLog, Stats};
 use crate::users::{CurrentUsers, Users};
+use kvraft_resp::ErrorReply;
 use kvraft_rsm::ClientId;
 use kvraft_store::Command;
 use kvraft_store::MAX_COMMAND;
@@ -222,7 +222,7 @@ impl Shared {
         }
         // A transaction has queued the call before the split.
         if commands.iter().any(Command::has_call) {
-            return Err(JUST_JOINED);
+            return Err(ErrorReply::JustJoined.text());
         }
         Err(if has_command_for_all_keys(commands) { ALL_KEYS } else { CROSS_SLOT })
     }

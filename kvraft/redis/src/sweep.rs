@@ -5,15 +5,9 @@
 //! that all groups answer and know databases, and which databases have keys.
 
 use crate::shared::Shared;
+use kvraft_resp::ErrorReply;
 use kvraft_rsm::Stamp;
 use kvraft_store::{Command, DATABASES, Response};
-
-const NONE_CLEARED: &str =
-    "NOMAJORITY not all groups answered in time, so no key was deleted: see 'kvraft status'";
-const SOME_CLEARED: &str = "UNKNOWN outcome: a group stopped answering, and the keys of others may \
-    be deleted already. Repeat the command when 'kvraft status' shows all groups";
-const NOT_ENABLED: &str = "UNKNOWN outcome: a group is down, or has a server before version 0.5.0. \
-    Repeat the command when 'kvraft status' shows this version for all servers";
 
 #[derive(PartialEq)]
 enum Goal {
@@ -69,9 +63,9 @@ impl Sweep {
     /// Returns the error for the client, if the latest command has got no response.
     pub fn unanswered(&self) -> &'static str {
         match self.goal {
-            Goal::Enable => NOT_ENABLED,
-            Goal::Clear if self.stage == Stage::Writing => SOME_CLEARED,
-            Goal::Clear => NONE_CLEARED,
+            Goal::Enable => ErrorReply::GroupNotUpgraded.text(),
+            Goal::Clear if self.stage == Stage::Writing => ErrorReply::FlushInterrupted.text(),
+            Goal::Clear => ErrorReply::FlushNotStarted.text(),
         }
     }
 

@@ -7,6 +7,7 @@
 //!
 //! | module | contents |
 //! |---|---|
+//! | `error_reply` | an [`ErrorReply`] is an error that clients act on |
 //! | `decoder` | the [`Decoder`] and [`read_reply`] split a server's bytes into replies |
 //! | `value` | a [`Value`] is one reply |
 //! | `parser` | the [`Parser`] splits a client's bytes into commands |
@@ -14,12 +15,14 @@
 //! | `writer` | the [`Writer`] encodes replies and commands |
 
 mod decoder;
+mod error_reply;
 mod inline;
 mod parser;
 mod value;
 mod writer;
 
 pub use decoder::{Decoder, Invalid, ReadError, ReadLimits, read_reply};
+pub use error_reply::ErrorReply;
 pub use parser::{Arguments, Copied, OVERHEAD, Parsed, Parser, ProtocolError, parse_integer};
 pub use value::Value;
 pub use writer::Writer;

@@ -3,7 +3,7 @@
 #![expect(clippy::disallowed_types, reason = "this client speaks with real servers")]
 
 use crate::health::REMOVED;
-use kvraft_resp::{ReadError, ReadLimits, Value, Writer, read_reply};
+use kvraft_resp::{ErrorReply, ReadError, ReadLimits, Value, Writer, read_reply};
 use std::fmt;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -44,21 +44,18 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// Decodes a line that is no result. Three errors have only the code `ERR`. Servers of all
-    /// versions send the same line for each, so these lines are part of the protocol.
+    /// Decodes a line that isn't a result.
     pub fn from_line(line: &str) -> Self {
         // This byte begins a TLS alert.
         if line.starts_with('\x15') {
             return Self::UsesTls;
         }
-        match line.split_once(' ') {
-            Some(("-NOAUTH", _)) => Self::NeedsPassword,
-            Some(("-NOPERM", _)) => Self::NeedsAdmin,
-            Some(("-ERR", "max number of clients reached")) => Self::TooManyClients,
-            Some(("-ERR", REMOVED)) => Self::Removed,
-            Some(("-ERR", rest)) if rest.starts_with("unknown command") => {
-                Self::UnknownCommand(line.into())
-            }
+        match ErrorReply::parse_line(line) {
+            Some(error) if error.needs_login() => Self::NeedsPassword,
+            Some(error) if error.is_denied() => Self::NeedsAdmin,
+            Some(error) if error.is_unknown_command() => Self::UnknownCommand(line.into()),
+            Some(ErrorReply::TooManyClients) => Self::TooManyClients,
+            Some(ErrorReply::Removed) => Self::Removed,
             _ => Self::Other(line.into()),
         }
     }

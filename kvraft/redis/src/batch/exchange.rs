@@ -4,10 +4,10 @@ use super::item::{Answers, Item, for_each_call};
 use super::packing::{self, Facts, Lengths, Request};
 use super::{Batch, RequestKind, Stage};
 use crate::answer::{Answer, Offered, failure_of};
-use crate::errors::JUST_JOINED;
 use crate::meaning::is_unanswered;
 use crate::shared::Shared;
 use kvraft_host::NodeInfo;
+use kvraft_resp::ErrorReply;
 use kvraft_rsm::NoAnswer;
 use kvraft_store::group::UNANSWERED;
 use kvraft_store::internal::{Access, large};
@@ -239,7 +239,7 @@ impl Batch {
             Stage::Sent { kind, .. } if shared.has_groups() => {
                 self.stage = Stage::Between { next: kind };
             }
-            Stage::Sent { end, .. } => self.refuse_before(end, JUST_JOINED),
+            Stage::Sent { end, .. } => self.refuse_before(end, ErrorReply::JustJoined.text()),
             Stage::Measuring(_) => self.lengths = Some(Lengths::new()),
             Stage::Collecting | Stage::Between { .. } => panic!("no command is under way"),
         }

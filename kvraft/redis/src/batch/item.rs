@@ -1,16 +1,12 @@
 //! A command of a client in its batch.
 
 use super::requirements::Sharing;
-use crate::answer::{
-    Answer, FORGOTTEN, Guarantee, NO_GROUP, NO_MAJORITY, OLD_VERSION, SUPERSEDED,
-    UNKNOWN_IN_GROUPS, UNKNOWN_OUTCOME,
-};
+use crate::answer::{Answer, Guarantee};
 use crate::batch::transaction::Dated;
 use crate::batch::watched::Watched;
-use crate::errors::JUST_JOINED;
 use crate::meaning::Condition;
 use crate::shared::Shared;
-use kvraft_resp::Writer;
+use kvraft_resp::{ErrorReply, Writer};
 use kvraft_rsm::NoAnswer;
 use kvraft_store::internal::calls::{Call, CallOffer};
 use kvraft_store::{Command, Expires, Response};
@@ -85,7 +81,7 @@ impl Item {
                     }
                 }
             }
-            _ => self.error = Some(JUST_JOINED),
+            _ => self.error = Some(ErrorReply::JustJoined.text()),
         }
     }
 
@@ -149,13 +145,13 @@ impl Item {
     pub fn give_up(&mut self, why: NoAnswer, needs_upgrade: bool, shared: &Shared) {
         let own = if let Answers::One(answer) = &self.answers { answer.unanswered() } else { None };
         self.error = own.or(Some(match why {
-            NoAnswer::Superseded if self.is_write => SUPERSEDED,
-            NoAnswer::Forgotten if self.is_write => FORGOTTEN,
-            NoAnswer::NoMajority if needs_upgrade => OLD_VERSION,
-            _ if self.is_write && shared.has_groups() => UNKNOWN_IN_GROUPS,
-            _ if self.is_write => UNKNOWN_OUTCOME,
-            _ if shared.has_groups() => NO_GROUP,
-            _ => NO_MAJORITY,
+            NoAnswer::Superseded if self.is_write => ErrorReply::Superseded.text(),
+            NoAnswer::Forgotten if self.is_write => ErrorReply::Forgotten.text(),
+            NoAnswer::NoMajority if needs_upgrade => ErrorReply::OldVersion.text(),
+            _ if self.is_write && shared.has_groups() => ErrorReply::UnknownInGroups.text(),
+            _ if self.is_write => ErrorReply::UnknownOutcome.text(),
+            _ if shared.has_groups() => ErrorReply::NoMajorityInGroups.text(),
+            _ => ErrorReply::NoMajority.text(),
         }));
     }
 

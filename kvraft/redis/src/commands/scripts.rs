@@ -12,7 +12,7 @@ use crate::engine::Engine;
 use crate::entry::{
     Entry, Route, ScriptKind, local_subcommand, plain_read, plain_write, read, subcommand,
 };
-use crate::errors::{MISSING_KEYS, NO_SCRIPT, NOT_AN_INTEGER, SYNTAX_ERROR};
+use crate::errors::{MISSING_KEYS, NOT_AN_INTEGER, SYNTAX_ERROR};
 use crate::flushes::{self, ScriptFlushes};
 use crate::locks::MAX_GROWTH;
 use crate::lua::{Commands, Interpreter, Stop};
@@ -20,7 +20,7 @@ use crate::scripts::cache::{MAX_LOCK_SCRIPT, Name, Origin, ScriptCache, name_of_
 use crate::scripts::lock_table::LockScript;
 use crate::shared::Shared;
 use crate::users::Right;
-use kvraft_resp::{Arguments, Writer, parse_integer};
+use kvraft_resp::{Arguments, ErrorReply, Writer, parse_integer};
 use kvraft_store::Command;
 use kvraft_store::internal::calls::Call;
 use labgob::Bytes;
@@ -146,9 +146,9 @@ fn lock_by_text(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>
 }
 
 fn lock_by_name(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -> Built {
-    let name = Name::parse(&arguments[1]).ok_or(NO_SCRIPT)?;
+    let name = Name::parse(&arguments[1]).ok_or(ErrorReply::NoScript.text())?;
     let count = key_count(&arguments[2], arguments.len() - 3)?;
-    let script = shared.scripts.borrow().lock_named(name).ok_or(NO_SCRIPT)?;
+    let script = shared.scripts.borrow().lock_named(name).ok_or(ErrorReply::NoScript.text())?;
     shared.scripts.borrow_mut().touch(name);
     script.run(arguments, count, shared, to).map(Answer::Script)
 }
@@ -236,7 +236,7 @@ fn compile_text(arguments: Arguments<'_>, _: &mut Call, shared: &Shared, engine:
 
 /// Keeps the text of a script at hand, in case the leader lacks it.
 fn attach_text(arguments: Arguments<'_>, call: &mut Call, shared: &Shared, _: &Engine) -> Built {
-    let name = Name::parse(&arguments[1]).ok_or(NO_SCRIPT)?;
+    let name = Name::parse(&arguments[1]).ok_or(ErrorReply::NoScript.text())?;
     key_count(&arguments[2], arguments.len() - 3)?;
     let mut cache = shared.scripts.borrow_mut();
     cache.touch(name);
@@ -296,10 +296,10 @@ fn load(word: &[u8], source: Source, shared: &Shared, lua: &mut Interpreter) -> 
     match source {
         Source::Text => Ok(learn(word, Origin::Eval, shared, lua)?),
         Source::Name => {
-            let name = Name::parse(word).ok_or(NO_SCRIPT)?;
+            let name = Name::parse(word).ok_or(ErrorReply::NoScript.text())?;
             let mut cache = shared.scripts.borrow_mut();
             cache.touch(name);
-            lua.compile(name, cache.text(name).ok_or(NO_SCRIPT)?)?;
+            lua.compile(name, cache.text(name).ok_or(ErrorReply::NoScript.text())?)?;
             Ok(name)
         }
     }

@@ -5,10 +5,10 @@ use super::expiry::time_of_day_if_asked;
 use crate::answer::{Answer, Built};
 use crate::batch::requirements::{Extra, Sharing};
 use crate::entry::{Entry, Route, plain_read, plain_write};
-use crate::errors::{CROWDED, INFINITE, NOT_AN_INTEGER, wrong_arity};
+use crate::errors::{INFINITE, NOT_AN_INTEGER, wrong_arity};
 use crate::shared::Shared;
 use crate::times::{EX, ExpiryOption, PX, Times};
-use kvraft_resp::{Arguments, parse_integer};
+use kvraft_resp::{Arguments, ErrorReply, parse_integer};
 use kvraft_rsm::Stamp;
 use kvraft_store::{Command, Existing, Expires, MAX_VALUE, OVERHEAD};
 
@@ -186,7 +186,7 @@ fn set_range(arguments: Arguments<'_>, shared: &Shared, to: &mut Vec<Command>) -
         ));
     }
     if !value.is_empty() && offset > shared.max_command() && shared.is_crowded() {
-        return Err(CROWDED.into());
+        return Err(ErrorReply::Crowded.text().into());
     }
     let offset = u32::try_from(offset).unwrap_or(u32::MAX);
     to.push(Command::Write { key, offset, value });

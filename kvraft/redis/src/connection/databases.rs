@@ -10,7 +10,7 @@
 //! 2. It refuses `SELECT 1`. The client goes on, and clears database 0 in place of its cache.
 
 use super::Connection;
-use crate::answer::{Answer, NO_MAJORITY};
+use crate::answer::Answer;
 use crate::batch::requirements::{Extra, Requirements, Sharing};
 use crate::batch::{Batch, watched::Watched};
 use crate::errors::{NO_SUCH_DATABASE, NOT_AN_INTEGER};
@@ -18,7 +18,7 @@ use crate::internal_names::HAS_DATABASES;
 use crate::meaning::is_unanswered;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
-use kvraft_resp::{Arguments, parse_integer};
+use kvraft_resp::{Arguments, ErrorReply, parse_integer};
 use kvraft_rsm::NoAnswer;
 use kvraft_store::internal::calls::{Call, CallOffer, Mode};
 use kvraft_store::{Command, DATABASES, Response};
@@ -100,7 +100,7 @@ impl Connection {
             Ok(response) if !is_unanswered(&response) => self.writer.error(NOT_ENABLED),
             _ => {
                 // A client that ignores the error must not go on in the wrong database.
-                self.writer.error(NO_MAJORITY);
+                self.writer.error(ErrorReply::NoMajority.text());
                 self.is_closing = true;
             }
         }

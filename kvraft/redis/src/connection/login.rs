@@ -4,16 +4,12 @@ use super::Connection;
 use crate::failed_logins::Guess;
 use crate::users::{Right, User};
 use kvraft_host::REDIS_VERSION;
-use kvraft_host::inspector::{Login, WRONG_PASSWORD, parse_auth};
-use kvraft_resp::{Arguments, parse_integer};
+use kvraft_host::inspector::{Login, parse_auth};
+use kvraft_resp::{Arguments, ErrorReply, parse_integer};
 use std::sync::Arc;
 
 const TOO_MANY_FAILURES: &str =
     "ERR too many logins from this address have failed: log in outside of a transaction";
-
-const NO_LOGIN_IN_HELLO: &str = "NOAUTH HELLO must be called with the client already \
-    authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to \
-    authenticate the client and select the RESP protocol version at the same time";
 
 impl Connection {
     pub(crate) fn set_user(&mut self, user: Option<Arc<User>>) {
@@ -27,7 +23,8 @@ impl Connection {
 
     pub(crate) fn explain_missing_database(&self) -> String {
         let name = self.client().user.clone();
-        format!("NOPERM User {name} has no permissions for database {}", self.database)
+        let why = format!("User {name} has no permissions for database {}", self.database);
+        ErrorReply::Denied.with(&[&why])
     }
 
     pub(crate) fn auth(&mut self, arguments: Arguments<'_>) {
@@ -55,7 +52,7 @@ impl Connection {
         let user = name.and_then(|name| users.named(name));
         let name = user.as_ref().map(|user| user.name.as_str());
         self.shared.failed_logins.borrow_mut().add(address, name, guess, self.shared.now());
-        self.writer.error(WRONG_PASSWORD);
+        self.writer.error(ErrorReply::WrongPassword.text());
         // With more guesses in its pipeline, it would stay ahead of the other logins that wait.
         let failed_logins = self.shared.failed_logins.borrow();
         self.is_closing |= failed_logins.delayed_until(address, self.shared.now()).is_some();
@@ -120,7 +117,7 @@ impl Connection {
             return;
         }
         if self.right == Right::None {
-            return self.writer.error(NO_LOGIN_IN_HELLO);
+            return self.writer.error(ErrorReply::NoLoginInHello.text());
         }
         if let Some(name) = name {
             self.set_name(name);

@@ -5,9 +5,8 @@ use crate::errors::shown;
 use crate::mailbox::Blocker;
 use crate::sentinel::Question;
 use crate::users::Right;
-use kvraft_host::inspector::NO_LOGIN;
 use kvraft_host::{NodeInfo, REDIS_VERSION};
-use kvraft_resp::{Arguments, is_web_request};
+use kvraft_resp::{Arguments, ErrorReply, is_web_request};
 
 /// How many subscriptions a client of the Sentinel port can have, and how long each name can be.
 const MAX_SUBSCRIPTIONS: usize = 32;
@@ -68,7 +67,7 @@ impl Connection {
         match name.as_str() {
             "auth" | "hello" | "ping" | "quit" | "sentinel" => return false,
             "client" if is_about_itself => return false,
-            _ if self.right == Right::None => self.writer.error(NO_LOGIN),
+            _ if self.right == Right::None => self.writer.error(ErrorReply::NoLogin.text()),
             _ if self.answer_subscriber(&name, arguments) => {}
             "subscribe" | "psubscribe" | "unsubscribe" | "punsubscribe"
                 if self.engine.is_some() =>
@@ -85,9 +84,7 @@ impl Connection {
                  # Sentinel\r\nsentinel_masters:{}\r\n",
                 self.shared.sentinel.borrow().names.len()
             )),
-            _ => self.writer.error(&format!(
-                "ERR unknown command '{name}' at the Sentinel port: use the port for clients"
-            )),
+            _ => self.writer.error(&ErrorReply::NotAtSentinelPort.with(&[&name])),
         }
         true
     }

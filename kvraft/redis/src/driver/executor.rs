@@ -18,7 +18,7 @@ use crate::quotas::Writes;
 use crate::scripts::cache::Name;
 use crate::stats::SLOW;
 use crate::table;
-use kvraft_resp::Writer;
+use kvraft_resp::{ErrorReply, Writer};
 use kvraft_rsm::Stamp;
 use kvraft_rsm::internal::Execution;
 use kvraft_store::group::{GroupOp, Route};
@@ -479,7 +479,7 @@ fn run_words(db: &mut Db<'_>, words: &[Bytes], out: &mut Out) -> Done {
     let name = words.first().map_or(&[][..], |name| name);
     let Some(entry) = table::find_for_server(name) else {
         let name = shown(name);
-        return Err(format!("ERR unknown command '{name}': the leader has an older version").into());
+        return Err(ErrorReply::NotAtLeader.with(&[&name]).into());
     };
     let second = words.get(1).map(|word| &**word);
     entry.check(second, words.len()).map_err(|mismatch| entry.explain(mismatch, second))?;

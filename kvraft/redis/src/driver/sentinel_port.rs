@@ -6,6 +6,7 @@ use crate::connection::Connection;
 use crate::users::Right;
 use kvraft_host::dispatch::Cx;
 use kvraft_host::{ClusterView, NodeInfo, Protocol, Server};
+use kvraft_resp::ErrorReply;
 use kvraft_store::Store;
 use labrpc::NodeId;
 use runtime::internal::{SideClient, SidePort, SidePortSetup};
@@ -45,7 +46,7 @@ impl Client {
 }
 
 impl SideClient for Client {
-    const REFUSAL: &[u8] = b"-ERR max number of clients reached\r\n";
+    const REFUSAL: &[u8] = ErrorReply::TooManyClients.encoded();
     const ADVICE: &str = "raise --max-sentinel-clients, or the limit on open files (ulimit -n)";
 
     fn wants_input(&self) -> bool {

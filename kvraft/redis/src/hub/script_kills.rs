@@ -10,14 +10,13 @@ use crate::mailbox::{Blocker, SharedMailbox};
 use crate::users::User;
 use kvraft_host::dispatch::Cx;
 use kvraft_host::{ClusterView, Server};
-use kvraft_resp::Writer;
+use kvraft_resp::{ErrorReply, Writer};
 use kvraft_store::Store;
 use std::sync::Arc;
 
 /// The form of `SCRIPT KILL` that isn't passed on. Only a server in a long script knows it. Any
-/// other server, of any version, answers with [`NO_SCRIPT_HERE`].
+/// other server, of any version, answers with [`ErrorReply::WrongArity`].
 pub const KILL_HERE: [&str; 3] = ["script", "kill", "here"];
-const NO_SCRIPT_HERE: &str = "-ERR wrong number of arguments";
 
 /// The clients of one user share a kill, which bounds the number of connections.
 struct Kill {
@@ -35,8 +34,10 @@ impl Kill {
         match reply {
             _ if self.result.is_ok() => {}
             Ok(line) if line == "+OK" => self.result = Ok(()),
-            Ok(line) if line.starts_with(NO_SCRIPT_HERE) => {}
-            Ok(line) if line.starts_with("-NOPERM") => self.result = Err(line[1..].into()),
+            Ok(line) if ErrorReply::parse_line(&line) == Some(ErrorReply::WrongArity) => {}
+            Ok(line) if ErrorReply::parse_line(&line).is_some_and(ErrorReply::is_denied) => {
+                self.result = Err(line[1..].into());
+            }
             Ok(why) | Err(why) => {
                 self.result = Err(format!(
                     "ERR can't tell whether {address} runs a script ({why}): see 'kvraft status'"

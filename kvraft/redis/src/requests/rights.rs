@@ -10,8 +10,7 @@ use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
 use kvraft_host::Admission;
-use kvraft_host::inspector::NO_LOGIN;
-use kvraft_resp::Arguments;
+use kvraft_resp::{Arguments, ErrorReply};
 use kvraft_store::internal::calls::Call;
 use std::sync::LazyLock;
 
@@ -127,7 +126,7 @@ impl Connection {
         subcommand: Option<&Subcommand>,
         needed: Right,
     ) -> String {
-        let Some(user) = &self.user else { return NO_LOGIN.into() };
+        let Some(user) = &self.user else { return ErrorReply::NoLogin.text().into() };
         let what = match needed {
             Right::Admin => "the role admin",
             _ if self.right == Right::LoggedIn => return self.explain_missing_database(),
@@ -139,9 +138,6 @@ impl Connection {
             Some(subcommand) => format!("{}|{}", entry.name, subcommand.name),
             None => entry.name.into(),
         };
-        let user = &user.name;
-        format!(
-            "NOPERM User {user} has no permissions to run the '{name}' command: it needs {what}"
-        )
+        ErrorReply::CommandDenied.with(&[&user.name, &name, what])
     }
 }

@@ -11,7 +11,7 @@ use crate::shared::Shared;
 use crate::table;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
-use kvraft_resp::Arguments;
+use kvraft_resp::{Arguments, ErrorReply};
 use kvraft_store::internal::calls::{Call, CallOffer, LEVEL};
 use kvraft_store::{Command, MAX_KEY, OVERHEAD};
 use labgob::Bytes;
@@ -185,11 +185,7 @@ fn find_when_split(
     if matches!(entry.route, Route::Hub) && is_for_sentinel(arguments) {
         return Ok(entry);
     }
-    Err(format!(
-        "ERR unknown command '{}' in database 0, which this store has split over its groups. It \
-         has only strings and the scripts of lock libraries. SELECT another database",
-        entry.name
-    ))
+    Err(ErrorReply::NotInSplitDatabase.with(&[entry.name]))
 }
 
 /// Returns the error of Redis for an unknown command, with 128 bytes of its arguments.
@@ -207,5 +203,5 @@ fn unknown_command(arguments: Arguments<'_>) -> String {
         let _ = write!(list, "'{}' ", beginning(argument, SHOWN - list.len()));
     }
     let name = beginning(&arguments[0], SHOWN);
-    format!("ERR unknown command '{name}', with args beginning with: {list}")
+    ErrorReply::UnknownCommand.with(&[&name, &list])
 }

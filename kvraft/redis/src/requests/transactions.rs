@@ -6,11 +6,10 @@ use crate::batch::Once;
 use crate::connection::multi::{Multi, Queue};
 use crate::connection::{Connection, parse_database};
 use crate::entry::Route;
-use crate::errors::{CROWDED, OTHER_DATABASE};
+use crate::errors::OTHER_DATABASE;
 use crate::path::Path;
-use kvraft_host::inspector::NO_LOGIN;
 use kvraft_host::{NodeInfo, Protocol};
-use kvraft_resp::{Arguments, Writer, parse_integer};
+use kvraft_resp::{Arguments, ErrorReply, Writer, parse_integer};
 use kvraft_rsm::{Seq, SessionId};
 use kvraft_store::{Failure, MAX_COMMAND};
 use std::mem;
@@ -43,7 +42,7 @@ impl Connection {
                     "ERR the transaction has more than {limit} bytes{remedy}"
                 ));
             } else {
-                self.refuse_command(CROWDED);
+                self.refuse_command(ErrorReply::Crowded.text());
             }
             return;
         }
@@ -130,20 +129,17 @@ impl Connection {
         let session = str::from_utf8(&arguments[1]).ok().and_then(|name| name.parse().ok());
         let session =
             session.ok_or("ERR unknown session: the command SESSION returns a new one")?;
-        let session = self.user.as_ref().ok_or(NO_LOGIN)?.own_session(session);
+        let session = self.user.as_ref().ok_or(ErrorReply::NoLogin.text())?.own_session(session);
         let number = parse_integer(&arguments[2]).and_then(|number| number.try_into().ok());
         let number = number.ok_or("ERR invalid command number: expected 0, 1, 2, ...")?;
         let arguments = arguments.skip(3);
         let entry = self.find(arguments)?;
         let command = self.route(entry, arguments, node)?;
         if !entry.is_write() {
-            return Err(format!("ERR ONCE is only for writes: send {} without it", entry.name));
+            return Err(ErrorReply::OnceForRead.with(&[entry.name]));
         }
         if (entry.has_many_writes)(&self.shared) {
-            let name = entry.name;
-            return Err(format!(
-                "ERR with groups, {name} is not possible with ONCE: send it alone"
-            ));
+            return Err(ErrorReply::OnceAcrossGroups.with(&[entry.name]));
         }
         let id = (session, Seq::new(number));
         if !self.maybe_block(&command, Some(id)) {

@@ -9,8 +9,7 @@ use crate::errors::NOT_BUSY;
 use crate::hub::script_kills::KILL_HERE;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
-use kvraft_host::inspector::NO_LOGIN;
-use kvraft_resp::{Arguments, Parsed, Parser};
+use kvraft_resp::{Arguments, ErrorReply, Parsed, Parser};
 use kvraft_store::MAX_COMMAND;
 
 fn has_words(arguments: Arguments<'_>, words: &[&str]) -> bool {
@@ -86,16 +85,17 @@ impl Connection {
 
     fn kill_own_script(&mut self, script: LongScript) {
         let Some(name) = self.user.as_ref().map(|user| &user.name) else {
-            return self.writer.error(NO_LOGIN);
+            return self.writer.error(ErrorReply::NoLogin.text());
         };
         // The users may have changed since the script began.
         let user = self.shared.users.get().named(name.as_bytes());
         if user.is_none_or(|user| user.right_in(script.database) < Right::WriteKeys) {
-            return self.writer.error(&format!(
-                "NOPERM User {name} has no permissions to kill this script: it needs the role \
+            let why = format!(
+                "User {name} has no permissions to kill this script: it needs the role \
                  write in database {}",
                 script.database
-            ));
+            );
+            return self.writer.error(&ErrorReply::Denied.with(&[&why]));
         }
         if !script.is_killed {
             let from = self.client().address.map(|it| format!(" from {it}")).unwrap_or_default();

@@ -14,8 +14,8 @@
 
 use super::connection::Connection;
 use super::error::{Error, ErrorKind};
-use super::protocol::{Effect, NO_SCRIPT, Request, Verdict, WriteId};
-use kvraft_resp::Value;
+use super::protocol::{Effect, Request, Verdict, WriteId};
+use kvraft_resp::{ErrorReply, Value};
 use kvraft_rsm::{ClientId, SessionId};
 use labrpc::{Instant, Rng};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -118,10 +118,13 @@ impl Calls {
     /// Takes an error as the reply to a call.
     pub fn on_error(&mut self, tag: u64, verdict: Verdict, text: &str, now: Instant) {
         let Some(call) = self.all.get_mut(&tag) else { return };
+        let known = ErrorReply::parse(text);
         // A script can write, and then return any error. `FLUSHALL` can fail between two groups.
         let may_have_run = match call.request.effect {
-            Effect::Script => text != NO_SCRIPT,
-            Effect::Unrepeatable => verdict == Verdict::Refused && !text.starts_with("NOPERM"),
+            Effect::Script => known != Some(ErrorReply::NoScript),
+            Effect::Unrepeatable => {
+                verdict == Verdict::Refused && !known.is_some_and(ErrorReply::is_denied)
+            }
             Effect::Read | Effect::Write => false,
         };
         let leaves_doubt =

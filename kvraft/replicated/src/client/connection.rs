@@ -5,8 +5,7 @@ use super::error::{Error, ErrorKind};
 use super::protocol::{Request, Service, Settings, Verdict, WriteId};
 use super::report::Report;
 use kvraft_host::Sockets;
-use kvraft_host::inspector::{NO_KEYS, TOO_MANY_CLIENTS};
-use kvraft_resp::{Decoder, Invalid, Value, Writer};
+use kvraft_resp::{Decoder, ErrorReply, Invalid, Value, Writer};
 use labrpc::Instant;
 use std::collections::VecDeque;
 use std::mem;
@@ -131,7 +130,9 @@ impl Connection {
                     return Err(explain_login(&text, self.service));
                 }
                 // A full server still answers an admin's `INFO`.
-                (Stage::Session { .. }, Value::Error(text)) if text == TOO_MANY_CLIENTS => {
+                (Stage::Session { .. }, Value::Error(text))
+                    if ErrorReply::parse(&text) == Some(ErrorReply::TooManyClients) =>
+                {
                     return Err(explain_login(&text, self.service));
                 }
                 (Stage::Login { replies: 1 }, _) => self.stage = Stage::Info,
@@ -201,15 +202,16 @@ fn foreign() -> Error {
 }
 
 fn explain_login(error: &str, service: Service) -> Error {
-    if error == NO_KEYS {
+    let known = ErrorReply::parse(error);
+    if known == Some(ErrorReply::NoKeys) {
         let message = "it isn't a store, and takes calls only from a `Client`, if its program \
                        uses `Builder::serve_calls`";
         Error::new(ErrorKind::WrongServer, message)
-    } else if error.starts_with("ERR unknown command") {
+    } else if known.is_some_and(ErrorReply::is_unknown_command) {
         Error::new(ErrorKind::WrongServer, "it has no `Machine`: for the store, use a `Clerk`")
-    } else if error.starts_with("NOAUTH") {
+    } else if known.is_some_and(ErrorReply::needs_login) {
         Error::new(ErrorKind::Denied, "it needs a login: give the client a `password`")
-    } else if error.starts_with("WRONGPASS") {
+    } else if known == Some(ErrorReply::WrongPassword) {
         let needed = match service {
             Service::Machine => "a `Client` needs the `client_password` of a `Replica`",
             Service::Store { .. } => "a `Clerk` needs the password of a store, or of its `user`",

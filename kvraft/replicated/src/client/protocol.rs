@@ -11,8 +11,7 @@
 //! The store does one `ONCE` of a connection at a time, so each call in flight needs a connection.
 //! A machine takes many calls on one, and answers them in any order.
 
-use kvraft_host::health::REMOVED;
-use kvraft_resp::Writer;
+use kvraft_resp::{ErrorReply, Writer};
 use kvraft_rsm::SessionId;
 use std::time::Duration;
 
@@ -23,11 +22,6 @@ pub const USER: &str = "client";
 pub const MAX_MACHINE_CALLS: usize = 1_024;
 
 const MAX_STORE_CONNECTIONS: usize = 64;
-
-/// Begins the error for a session or a reply that the servers have dropped.
-pub const FORGOTTEN: &str = "UNKNOWN outcome: the servers remember only recent writes";
-
-pub const NO_SCRIPT: &str = "NOSCRIPT No matching script. Please use EVAL.";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Service {
@@ -156,33 +150,41 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// Several errors share a code. Servers of all versions begin them with the same words, so
-    /// these words are part of the protocol.
+    /// Classifies the text of an error.
     pub fn of(error: &str) -> Self {
-        const BEGINNINGS: [(&str, Verdict); 11] = [
-            (FORGOTTEN, Verdict::Forgotten),
-            ("ERR the session has already done", Verdict::Forgotten),
-            ("UNKNOWN outcome", Verdict::NoAnswer),
-            ("NOMAJORITY no majority", Verdict::NoAnswer),
-            ("LOADING this server", Verdict::NotNow),
-            ("ERR the store has just got groups", Verdict::NotNow),
-            ("ERR max number of clients", Verdict::NotNow),
-            ("OOM command not allowed: the clients", Verdict::NotNow),
-            ("ERR ONCE is only for writes", Verdict::NoSession),
-            ("ERR with groups,", Verdict::NoSession),
-            ("BADREPLY", Verdict::BadReply),
-        ];
-        const PARTLY_DONE: [&str; 3] = ["values are set", "are deleted", "has its new TTL"];
-        if PARTLY_DONE.iter().any(|end| error.ends_with(end)) && !error.contains(". 0 of ") {
-            return Self::PartlyDone;
+        let Some(error) = ErrorReply::parse(error) else { return Self::Refused };
+        match error {
+            ErrorReply::Loading
+            | ErrorReply::Unavailable
+            | ErrorReply::Busy
+            | ErrorReply::Stopping
+            | ErrorReply::JustJoined
+            | ErrorReply::KeysOutdated
+            | ErrorReply::TooManyClients
+            | ErrorReply::Crowded
+            | ErrorReply::Removed => Self::NotNow,
+            ErrorReply::UnknownOutcome
+            | ErrorReply::UnknownInGroups
+            | ErrorReply::OldVersion
+            | ErrorReply::FlushInterrupted
+            | ErrorReply::GroupNotUpgraded
+            | ErrorReply::CallTimedOut
+            | ErrorReply::NoMajority
+            | ErrorReply::NoMajorityInGroups => Self::NoAnswer,
+            ErrorReply::Forgotten | ErrorReply::CallForgotten | ErrorReply::Superseded => {
+                Self::Forgotten
+            }
+            ErrorReply::OnceForRead | ErrorReply::OnceAcrossGroups | ErrorReply::OnceDenied => {
+                Self::NoSession
+            }
+            ErrorReply::BadReply => Self::BadReply,
+            ErrorReply::PartlySet | ErrorReply::PartlyDeleted | ErrorReply::TtlChanged => {
+                Self::PartlyDone
+            }
+            _ => Self::Refused,
         }
-        if error.starts_with("NOPERM") && error.contains("the 'once' command") {
-            return Self::NoSession;
-        }
-        if error.strip_prefix("ERR ") == Some(REMOVED) {
-            return Self::NotNow;
-        }
-        let known = BEGINNINGS.iter().find(|(beginning, _)| error.starts_with(beginning));
-        known.map_or(Self::Refused, |(_, verdict)| *verdict)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,9 +3,10 @@
 use super::calls::Calls;
 use super::connection::Connection;
 use super::internal::{Caller, Service, Settings, request_of};
-use super::protocol::{FORGOTTEN, Verdict};
+use super::protocol::Verdict;
 use super::{Error, ErrorKind, Value};
 use kvraft_host::Sockets;
+use kvraft_resp::ErrorReply;
 use labrpc::Instant;
 use std::sync::mpsc::channel;
 use std::time::Duration;
@@ -120,7 +121,8 @@ fn a_call_that_silences_its_server_gets_its_reply() {
 #[test]
 fn a_reply_that_is_too_long_to_remember_comes_from_the_first_server() {
     let leader = Server { work: Duration::from_secs(3), ..server(1, 1, "") };
-    let follower = Server { reply: format!("-{FORGOTTEN}"), ..server(1, 2, "") };
+    let follower =
+        Server { reply: format!("-{}", ErrorReply::CallForgotten.text()), ..server(1, 2, "") };
     assert_eq!(Test::new([leader, follower]).call("EVAL"), Ok(Value::Integer(7)));
 }
 

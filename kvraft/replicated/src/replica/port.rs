@@ -4,9 +4,8 @@ use super::machine::Machine;
 use super::ops;
 use super::remote_calls::RemoteCalls;
 use crate::client::protocol::USER;
-use kvraft_host::inspector::{self, NO_KEYS, NO_LOGIN, TOO_MANY_CLIENTS, WRONG_PASSWORD};
-use kvraft_host::{NodeInfo, Protocol, is_equal};
-use kvraft_resp::{Arguments, Parsed, Parser, Writer, is_web_request};
+use kvraft_host::{NodeInfo, Protocol, inspector, is_equal};
+use kvraft_resp::{Arguments, ErrorReply, Parsed, Parser, Writer, is_web_request};
 use kvraft_rsm::{ClientId, NoAnswer, Service, SessionId};
 use runtime::internal::Admission;
 use std::mem;
@@ -15,7 +14,7 @@ use std::mem;
 /// turn.
 const MAX_BYTES: usize = 64 << 10;
 
-const NO_CLIENTS: &str = "NOPERM the server's program doesn't use `Builder::serve_calls`";
+const NO_CLIENTS: &str = "the server's program doesn't use `Builder::serve_calls`";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
@@ -54,7 +53,7 @@ impl<M: Machine> Port<M> {
             if command[0].eq_ignore_ascii_case(b"calls") || self.role == Role::Client {
                 self.admission = Admission::Surplus;
                 self.is_closing = true;
-                return self.writer.error(TOO_MANY_CLIENTS);
+                return self.writer.error(ErrorReply::TooManyClients.text());
             }
             if self.role == Role::Operator {
                 self.admission = Admission::Operator;
@@ -63,9 +62,11 @@ impl<M: Machine> Port<M> {
         let writer = &mut self.writer;
         match (&command[0].to_ascii_lowercase()[..], self.role) {
             (b"auth", _) => self.log_in(command),
-            (_, Role::Stranger) => writer.error(NO_LOGIN),
+            (_, Role::Stranger) => writer.error(ErrorReply::NoLogin.text()),
             (b"ping", _) => writer.status("PONG"),
-            (b"calls", _) if !self.calls.access.has_clients() => writer.error(NO_CLIENTS),
+            (b"calls", _) if !self.calls.access.has_clients() => {
+                writer.error(&ErrorReply::Denied.with(&[NO_CLIENTS]));
+            }
             (b"calls", _) => {
                 self.role = Role::Client;
                 writer.status("OK");
@@ -79,7 +80,10 @@ impl<M: Machine> Port<M> {
                 }
                 None => writer.null(),
             },
-            (_, Role::Client) => writer.error("NOPERM a client may only send calls and queries"),
+            (_, Role::Client) => {
+                let why = "a client may only send calls and queries";
+                writer.error(&ErrorReply::Denied.with(&[why]));
+            }
             (b"info", _) => inspector::info(command, node, writer),
             (b"members", _) => inspector::members(command, node, writer),
             (b"bgsave", _) => inspector::save(command, node, writer),
@@ -87,7 +91,7 @@ impl<M: Machine> Port<M> {
             (b"snapshotpart", _) if command.len() == 3 => {
                 inspector::snapshot_part(command, node, writer);
             }
-            _ => writer.error(NO_KEYS),
+            _ => writer.error(ErrorReply::NoKeys.text()),
         }
     }
 
@@ -103,9 +107,9 @@ impl<M: Machine> Port<M> {
                 self.role = Role::Client;
                 return self.writer.status("OK");
             }
-            Some(_) => WRONG_PASSWORD,
+            Some(_) => ErrorReply::WrongPassword.text(),
             None if self.calls.access.has_clients() => "ERR this server has no `client_password`",
-            None => NO_CLIENTS,
+            None => &ErrorReply::Denied.with(&[NO_CLIENTS]),
         };
         self.writer.error(error);
         self.is_closing = true;

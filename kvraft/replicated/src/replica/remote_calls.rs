@@ -8,10 +8,10 @@ use super::ops::{Op, Reply, decode_op};
 use super::pending::Pending;
 use super::reads::ReadKind;
 use super::requests::{Request, State};
-use crate::client::protocol::{FORGOTTEN, MAX_MACHINE_CALLS};
+use crate::client::protocol::MAX_MACHINE_CALLS;
 use kvraft_host::inbox::{Inbox, Permit};
 use kvraft_host::thread::lock;
-use kvraft_resp::{Arguments, SYNTAX_ERROR, Writer, parse_integer};
+use kvraft_resp::{Arguments, ErrorReply, SYNTAX_ERROR, Writer, parse_integer};
 use kvraft_rsm::Seq;
 use kvraft_rsm::internal::panic_text;
 use labrpc::Instant;
@@ -130,7 +130,8 @@ impl<M: Machine> RemoteCalls<M> {
 
     fn call(&self, command: Arguments<'_>, permit: Permit) -> Result<Begun<M>, String> {
         if !self.access.serves_calls {
-            return Err("NOPERM the server's program doesn't use `Builder::serve_calls`".into());
+            let why = "the server's program doesn't use `Builder::serve_calls`";
+            return Err(ErrorReply::Denied.with(&[why]));
         }
         let session = str::from_utf8(&command[2]).ok().and_then(|it| it.parse().ok());
         let number = parse_integer(&command[3]).and_then(|it| u64::try_from(it).ok());
@@ -145,7 +146,8 @@ impl<M: Machine> RemoteCalls<M> {
 
     fn query(&self, query: Vec<u8>, permit: Permit) -> Result<Begun<M>, String> {
         let Some(answer) = self.access.queries else {
-            return Err("NOPERM the server's program doesn't use `Builder::serve_queries`".into());
+            let why = "the server's program doesn't use `Builder::serve_queries`";
+            return Err(ErrorReply::Denied.with(&[why]));
         };
         let output = Arc::clone(&self.output);
         let look = move |state: &State<M>| {
@@ -190,24 +192,16 @@ fn write_result(tag: i64, result: Result<&[u8], &str>, writer: &mut Writer) {
 /// Returns the error for the client. Its first words tell the client whether to repeat the call.
 fn explain(error: &Error) -> String {
     match error {
-        Error::Forgotten => FORGOTTEN.into(),
-        Error::BadReply(why) => format!("BADREPLY can't send the reply: {why}"),
-        Error::Unavailable => {
-            "LOADING this server reaches no majority or has no state yet, or the \
-                               leader lacks the operation's level"
-                .into()
-        }
-        Error::Busy => "LOADING this server has too many requests".into(),
-        Error::Stopped => "LOADING this server stops".into(),
+        Error::Forgotten => ErrorReply::CallForgotten.text().into(),
+        Error::BadReply(why) => ErrorReply::BadReply.with(&[why]),
+        Error::Unavailable => ErrorReply::Unavailable.text().into(),
+        Error::Busy => ErrorReply::Busy.text().into(),
+        Error::Stopped => ErrorReply::Stopping.text().into(),
         Error::NoRoom => {
             "OOM command not allowed: disks are full, or snapshots are too slow".into()
         }
         Error::BadOperation(why) => format!("ERR the server can't decode the request: {why}"),
         Error::Panicked(why) => format!("ERR the query has panicked: {why}"),
-        _ => {
-            "UNKNOWN outcome: no majority has answered in time, or a server lacks the operation's \
-              level"
-                .into()
-        }
+        _ => ErrorReply::CallTimedOut.text().into(),
     }
 }

@@ -6,6 +6,7 @@
 
 use kvraft_host::operator::client::ClientError;
 use kvraft_redis::Limits;
+use kvraft_resp::ErrorReply;
 use kvraft_store::MAX_COMMAND;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -99,16 +100,16 @@ impl Frames {
 
 /// Explains why a server has refused a link. `answer` is the line with its error.
 pub fn explain(answer: &str) -> String {
-    match answer {
+    match ErrorReply::parse_line(answer) {
         // This byte begins a TLS alert.
         _ if answer.starts_with('\x15') => {
             "it uses TLS: all groups need certificates, or none".into()
         }
-        _ if ["-NOAUTH", "-WRONGPASS", "-ERR AUTH"].iter().any(|it| answer.starts_with(it)) => {
+        Some(ErrorReply::NoLogin | ErrorReply::WrongPassword | ErrorReply::NeedlessPassword) => {
             "its password differs: all groups need the same one".into()
         }
-        _ if answer.starts_with("-NOPERM") => ClientError::NeedsAdmin.to_string(),
-        _ if answer.starts_with("-ERR unknown command") => {
+        Some(error) if error.is_denied() => ClientError::NeedsAdmin.to_string(),
+        Some(error) if error.is_unknown_command() => {
             "its program knows no groups: update it to version 0.3.0 or later".into()
         }
         _ => format!("{:.200}", answer.trim_start_matches('-').escape_debug().to_string()),

@@ -2,11 +2,11 @@
 
 use super::Waiters;
 use super::waiter::{Race, State, Waiter};
-use crate::answer::{Answer, FORGOTTEN, NO_MAJORITY, SUPERSEDED, UNKNOWN_OUTCOME};
+use crate::answer::Answer;
 use crate::draft::reply::is_null;
 use crate::hub::operations::{Next, OperationKind, Operations, call};
 use crate::mailbox::{Notifier, WaiterId};
-use kvraft_resp::Writer;
+use kvraft_resp::{ErrorReply, Writer};
 use kvraft_rsm::{NoAnswer, Outcome};
 use kvraft_store::Response;
 use kvraft_store::internal::calls::Mode;
@@ -86,7 +86,7 @@ impl Waiters {
             }
             // A refusal says that nothing was done, but the stray copy may yet take an element.
             _ if waiter.has_stray_copy && matches!(outcome, Outcome::Refused(_)) => {
-                self.answer(id, notifier, |writer| writer.error(UNKNOWN_OUTCOME));
+                self.answer(id, notifier, |writer| writer.error(ErrorReply::UnknownOutcome.text()));
             }
             response => self.answer(id, notifier, |writer| Answer::write_reply(response, writer)),
         }
@@ -114,10 +114,12 @@ impl Waiters {
         notifier: &mut Notifier,
     ) -> Next {
         let error = match why {
-            _ if self.all.get(&id).expect(STAYS).call.mode.is_read() => NO_MAJORITY,
-            NoAnswer::NoMajority => UNKNOWN_OUTCOME,
-            NoAnswer::Superseded => SUPERSEDED,
-            NoAnswer::Forgotten => FORGOTTEN,
+            _ if self.all.get(&id).expect(STAYS).call.mode.is_read() => {
+                ErrorReply::NoMajority.text()
+            }
+            NoAnswer::NoMajority => ErrorReply::UnknownOutcome.text(),
+            NoAnswer::Superseded => ErrorReply::Superseded.text(),
+            NoAnswer::Forgotten => ErrorReply::Forgotten.text(),
         };
         self.fail(id, error, may_repeat, notifier)
     }

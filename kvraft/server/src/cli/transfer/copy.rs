@@ -8,6 +8,7 @@ use super::source::{CUT_OFF, Read, Source};
 use super::target::{BATCH_BYTES, Target};
 use super::wire::{Command, Reply, command, size};
 use crate::output::Progress;
+use kvraft_resp::ErrorReply;
 use kvraft_store::MAX_KEY;
 use std::time::Instant;
 
@@ -278,7 +279,9 @@ impl<'a> Copier<'a> {
         let Some(error) = reply.error() else {
             return Ok(reply.items().iter().any(|it| it.bytes() != b"-1").then_some(FIELD_TTLS));
         };
-        if self.field_ttls == FieldTtls::Unknown && error.starts_with("ERR unknown command") {
+        if self.field_ttls == FieldTtls::Unknown
+            && ErrorReply::parse(error).is_some_and(ErrorReply::is_unknown_command)
+        {
             self.field_ttls = FieldTtls::None;
             return Ok(None);
         }

@@ -41,7 +41,7 @@ fn count_keys(source: &mut Source) -> Result<Sizes, String> {
         match reply.number() {
             Some(0) => drop(sizes.remove(&number)),
             Some(count) => drop(sizes.insert(number, count)),
-            None if reply.code() == Some("NOPERM") => {}
+            None if reply.is_denied() => {}
             None => return Err(source.failure(reply.error().unwrap_or_default())),
         }
     }

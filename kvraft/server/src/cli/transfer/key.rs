@@ -3,6 +3,7 @@
 use super::report::{CHANGED, CLOSES, FORBIDDEN};
 use super::source::{CUT_OFF, Source};
 use super::wire::Reply;
+use kvraft_resp::ErrorReply;
 use std::time::Instant;
 
 /// The bytes that the protocol adds to an element, at most, with the digits of a number that Redis
@@ -127,9 +128,9 @@ pub fn check(source: &Source, reply: &Reply) -> Result<(), Stop> {
     let Some(error) = reply.error() else { return Ok(()) };
     Err(match reply.code() {
         Some("WRONGTYPE" | "NOGROUP") => Stop::LeftOut(CHANGED.into()),
-        Some("NOPERM") => Stop::LeftOut(FORBIDDEN.into()),
+        _ if reply.is_denied() => Stop::LeftOut(FORBIDDEN.into()),
         Some(CUT_OFF) => Stop::LeftOut(CLOSES.into()),
-        _ if error == "ERR no such key" => Stop::Vanished,
+        _ if reply.known_error() == Some(ErrorReply::NoSuchKey) => Stop::Vanished,
         _ => source.failure(error).into(),
     })
 }

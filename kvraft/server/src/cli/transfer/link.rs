@@ -7,7 +7,7 @@ use super::databases::Selected;
 use super::wire::{Command, Reply, command, exchange, size};
 use crate::advice;
 use kvraft_host::operator::client::{Client, ClientError};
-use kvraft_redis::{CROWDED, FORGOTTEN, JUST_JOINED};
+use kvraft_resp::ErrorReply;
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
@@ -139,17 +139,11 @@ impl Link {
 }
 
 /// Returns whether a retry can succeed, later or at another server.
-///
-/// `FORGOTTEN`, `CROWDED` and `JUST_JOINED` share their codes with other errors. Servers of all
-/// versions send the same line for each, so these lines are part of the protocol.
 fn is_transient(reply: &Reply) -> bool {
-    let line = reply.error().unwrap_or_default();
-    match reply.code() {
-        Some("NOMAJORITY" | "LOADING") => true,
-        Some("UNKNOWN") => line != FORGOTTEN,
-        Some("OOM") => line == CROWDED,
-        _ if line == JUST_JOINED => true,
-        _ => matches!(ClientError::from_line(&format!("-{line}")), ClientError::Removed),
+    match reply.known_error() {
+        Some(ErrorReply::Forgotten) => false,
+        Some(ErrorReply::Crowded | ErrorReply::JustJoined | ErrorReply::Removed) => true,
+        _ => matches!(reply.code(), Some("NOMAJORITY" | "LOADING" | "UNKNOWN")),
     }
 }
 
@@ -157,9 +151,9 @@ fn is_transient(reply: &Reply) -> bool {
 fn only_errors_that_can_pass_are_repeated() {
     for (line, expected) in [
         ("UNKNOWN outcome: no majority of the servers answered in time", true),
-        (FORGOTTEN, false),
-        (CROWDED, true),
-        (JUST_JOINED, true),
+        (ErrorReply::Forgotten.text(), false),
+        (ErrorReply::Crowded.text(), true),
+        (ErrorReply::JustJoined.text(), true),
         ("OOM command not allowed: the store has reached --max-data", false),
         ("IMPORT the temporary key has expired or was deleted", false),
     ] {

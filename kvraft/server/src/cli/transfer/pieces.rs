@@ -8,6 +8,7 @@ use super::key::{Key, Stop, Type, check, ensure};
 use super::report::UNMEASURED;
 use super::source::{CUT_OFF, Source};
 use super::wire::{Command, Reply, command};
+use kvraft_resp::ErrorReply;
 use kvraft_store::MAX_KEY;
 
 /// How many keys or elements one read asks for, at most.
@@ -201,7 +202,7 @@ fn measure(
         return Ok(Some(Measure { count, bytes }));
     }
     let error = reply.error().unwrap_or_default();
-    if error.starts_with("WRONGTYPE") || error.starts_with("ERR no such key") {
+    if reply.code() == Some("WRONGTYPE") || error.starts_with(ErrorReply::NoSuchKey.text()) {
         check(source, &reply)?;
     }
     source.refuses_scripts = error.to_ascii_lowercase().contains("eval_ro");

@@ -9,6 +9,7 @@ use super::tls;
 use super::wire::{Command, Reply, command, exchange, size};
 use crate::client::{Info, number};
 use kvraft_host::operator::client::Client;
+use kvraft_resp::ErrorReply;
 use kvraft_store::MAX_VALUE;
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -109,7 +110,7 @@ impl Source {
         }
         let reply = self.exchange(&[command!["INFO"]]).map_err(|it| self.broken(&it))?.remove(0);
         match &reply {
-            Reply::Error(error) if reply.code() == Some("NOAUTH") => Err(self.failure(error)),
+            Reply::Error(error) if reply.needs_login() => Err(self.failure(error)),
             _ => Ok(reply.info()),
         }
     }
@@ -123,7 +124,7 @@ impl Source {
         match (reply.error(), reply.code()) {
             (None, _) => self.address.database = Some(database),
             (Some(error), Some("ERR")) => return Ok(Selected::Refused(error.into())),
-            (Some(error), Some("NOPERM")) => {
+            (Some(error), _) if reply.is_denied() => {
                 // The cluster has left the earlier database nevertheless.
                 self.reconnect()?;
                 return Ok(Selected::Refused(error.into()));
@@ -291,7 +292,9 @@ impl Source {
     pub fn failure(&self, why: impl Display) -> String {
         let why = why.to_string();
         let advice = match why.split(' ').next() {
-            Some("NOAUTH") => " Put its password into the variable REDISCLI_AUTH",
+            _ if ErrorReply::parse(&why).is_some_and(ErrorReply::needs_login) => {
+                " Put its password into the variable REDISCLI_AUTH"
+            }
             Some("MOVED" | "ASK") => {
                 ". Import each master of this Redis Cluster, while no slots move"
             }

@@ -17,7 +17,7 @@ use super::tally::Tally;
 use super::warnings::has_all_slots;
 use super::wire::{Command, Reply, command, size};
 use crate::client::{Info, has_groups, keys_by_database, number};
-use kvraft_redis::FORGOTTEN;
+use kvraft_resp::ErrorReply;
 use kvraft_store::{DATABASES, MAX_KEY, MAX_VALUE};
 use std::collections::BTreeMap;
 use std::mem;
@@ -83,7 +83,7 @@ impl Target {
         let id = getrandom::u64().map_err(|error| format!("no random numbers: {error}"))?;
         // A server that has just started knows its groups only after a read.
         let count = link.ask(command!["DBSIZE"])?;
-        if count.code() == Some("NOAUTH") {
+        if count.needs_login() {
             let server = link.server();
             return Err(format!(
                 "{server} needs a password: put it into the variable REDISCLI_AUTH"
@@ -324,7 +324,9 @@ impl Target {
         let length = self.length_of_draft(command)?;
         let mut reply = self.run_once(command)?;
         let start = Instant::now();
-        while reply.error() == Some(FORGOTTEN) && start.elapsed() <= self.link.wait {
+        while reply.known_error() == Some(ErrorReply::Forgotten)
+            && start.elapsed() <= self.link.wait
+        {
             if self.length_of_draft(command)? > length {
                 return Ok(Reply::Null);
             }

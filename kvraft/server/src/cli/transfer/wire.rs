@@ -2,7 +2,7 @@
 
 use crate::client::{Info, parse_info};
 use kvraft_host::operator::client::{CLOSED, Client};
-use kvraft_resp::{ReadError, ReadLimits, Value, Writer, read_reply};
+use kvraft_resp::{ErrorReply, ReadError, ReadLimits, Value, Writer, read_reply};
 use std::io::{self, BufRead, ErrorKind, Write};
 
 /// No reply that is asked for has more levels of arrays.
@@ -63,6 +63,19 @@ impl Reply {
 
     pub fn error(&self) -> Option<&str> {
         if let Self::Error(error) = self { Some(error) } else { None }
+    }
+
+    /// Returns the error if it is one that clients act on.
+    pub fn known_error(&self) -> Option<ErrorReply> {
+        ErrorReply::parse(self.error()?)
+    }
+
+    pub fn needs_login(&self) -> bool {
+        self.known_error().is_some_and(ErrorReply::needs_login)
+    }
+
+    pub fn is_denied(&self) -> bool {
+        self.known_error().is_some_and(ErrorReply::is_denied)
     }
 
     /// Returns the code of an error, which is its first word.
