@@ -50,6 +50,8 @@ pub struct GatewayFrontend<C, D = Direct> {
     disk: DiskWatch,
     /// Whether a program in this process makes calls.
     pub(super) has_program: bool,
+    /// Whether the runtime learns the voters, which it exempts from its check of passwords.
+    pub(super) announces_voters: bool,
 }
 
 struct Client<C> {
@@ -104,6 +106,7 @@ impl<C, D> GatewayFrontend<C, D> {
             transfer: LeadershipTransfer::default(),
             disk: DiskWatch::default(),
             has_program: false,
+            announces_voters: false,
         }
     }
 

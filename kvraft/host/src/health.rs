@@ -3,7 +3,7 @@
 //! Only a read that a majority confirms shows that. Other threads put their questions into an
 //! inbox. The server does one read for all questions that wait, in the same way as for a client.
 
-use crate::dispatch::Dispatch;
+use crate::metrics::Metrics;
 pub use crate::protocol::{Health, SERVES};
 use kvraft_resp::ErrorReply;
 
@@ -138,17 +138,17 @@ impl Questions {
         session: usize,
         is_answer: bool,
         server: &Server<S>,
-        dispatch: &impl Dispatch<S>,
+        product: &impl Metrics<S>,
     ) -> bool {
         let is_read = self.read.take_if(|(own, _)| *own == session).is_some();
         if is_read {
-            self.answer(if is_answer { dispatch.health(server) } else { Err(no_answer(server)) });
+            self.answer(if is_answer { product.health(server) } else { Err(no_answer(server)) });
         }
         is_read
     }
 
     /// Returns whether a read is under way.
-    pub fn is_reading(&self) -> bool {
+    pub(crate) fn is_reading(&self) -> bool {
         self.read.is_some()
     }
 

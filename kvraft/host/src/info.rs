@@ -1,11 +1,12 @@
 //! Figures about a server, for clients that send `INFO` and for monitoring.
 
-use crate::dispatch::Kind::{Counter, Gauge, Text};
-use crate::dispatch::{Dispatch, Figure, Section, figure, redis};
+use crate::dispatch::Dispatch;
 use crate::figures::{Figures, mean};
 use crate::health::live_leader;
 use crate::last_backup::LastBackup;
 use crate::members::{self, ClusterView, Description, Member};
+use crate::metrics::Kind::{Counter, Gauge, Text};
+use crate::metrics::{Figure, Section, figure, redis};
 use crate::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 use kvraft_rsm::Service;
 use kvraft_rsm::internal::CatchUp;

@@ -10,6 +10,8 @@
 //! |---|---|
 //! | [`Protocol`] | turns a client's bytes into operations, and their results into bytes |
 //! | [`Dispatch`](dispatch::Dispatch) | takes operations to where they are done |
+//! | [`Metrics`](metrics::Metrics) | adds to `INFO`, `/metrics` and `/health` |
+//! | [`Links`] | takes over connections from other clusters |
 //! | [`Program`] | makes calls from within the server's process |
 //!
 //! # Layers
@@ -39,6 +41,8 @@
 //! | `hanging_disk` | lets a leader whose disk hangs hand over |
 //! | `inspector` | answers the operator's commands |
 //! | `dispatch` | what stands between clients and the gateway |
+//! | `links` | incoming connections from other clusters |
+//! | `metrics` | what a product adds to `INFO`, `/metrics` and `/health` |
 //! | `protocol` | what a client's protocol and its server need from each other |
 //! | `folder` | tells the data directory of a `Machine` from that of a `Service` |
 //! | `sockets` | outgoing connections, real or simulated |
@@ -58,8 +62,10 @@ pub mod inbox;
 mod info;
 pub mod inspector;
 mod last_backup;
+mod links;
 mod members;
 mod memory_limit;
+pub mod metrics;
 mod monitoring;
 pub mod operator;
 mod options;
@@ -78,6 +84,7 @@ pub use addresses::{SERVER_PORT_OFFSET, client_name, host_and_port, server_name}
 pub use error::{AddressError, DoubtfulName, HostError, Warning, Wording};
 pub use figures::Figures;
 pub use frontend::{GatewayFrontend, simulated_frontend};
+pub use links::Links;
 pub use members::{ClusterView, Member, list_members};
 pub use monitoring::{Published, latest_metrics};
 pub use options::Options;

@@ -166,6 +166,7 @@ impl Prepared {
         let mut clients = GatewayFrontend::with_dispatch(connect, dispatch, figures, questions);
         clients.warnings.explain = Some(wording.warning);
         clients.has_program = program.is_some();
+        clients.announces_voters = true;
         if is_recorded {
             clients = clients.with_recording();
         }

@@ -146,12 +146,6 @@ impl<S: Service> Frontend<Server<S>> for WithProgram<'_, S> {
         self.clients.forgetful(server)
     }
 
-    fn voters(&self, server: &Server<S>) -> Vec<u16> {
-        let Some(members) = server.server().members() else { return Vec::new() };
-        let voters = members.servers.iter().filter(|member| member.is_voter);
-        voters.map(|member| member.id.index() as u16).collect()
-    }
-
     fn extension(&mut self) -> Option<&mut dyn Extension<Server<S>>> {
         self.clients.extension()
     }

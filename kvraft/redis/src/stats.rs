@@ -1,6 +1,6 @@
 //! What a server counts for `INFO` and `SLOWLOG`.
 
-use kvraft_host::dispatch::{Figure, redis};
+use kvraft_host::metrics::{Figure, redis};
 use kvraft_resp::Writer;
 use kvraft_store::{Command, Response};
 use labgob::Bytes;

@@ -1,7 +1,7 @@
 //! Who may log in, and what each user may do.
 
-use kvraft_host::dispatch::{Figure, Kind::Gauge, figure};
 use kvraft_host::is_equal;
+use kvraft_host::metrics::{Figure, Kind::Gauge, figure};
 use kvraft_rsm::{ClientId, SessionId};
 use kvraft_store::DATABASES;
 use std::collections::BTreeSet;

@@ -2,9 +2,10 @@
 
 use crate::Server;
 use crate::groups::member::Groups;
-use kvraft_host::Sockets;
-use kvraft_host::dispatch::{Cx, Dispatch, Figure, Links, Section, ServeUrgent, Work};
+use kvraft_host::dispatch::{Cx, Dispatch, ServeUrgent, Work};
 use kvraft_host::health::Health;
+use kvraft_host::metrics::{Figure, Metrics, Section};
+use kvraft_host::{Links, Sockets};
 use kvraft_redis::{Connection, Driver, Shared};
 use kvraft_rsm::{Finished, Seq, SessionId};
 use kvraft_store::{Command, Response, Store};
@@ -103,21 +104,6 @@ impl Dispatch<Store> for StoreDispatch {
         self.groups.member.writes(server)
     }
 
-    fn health(&self, server: &Server) -> Health {
-        self.groups.health(server)
-    }
-
-    fn figures(&self, server: &Server, section: Section) -> Vec<Figure> {
-        match section {
-            Section::Groups => self.groups.figures(server),
-            _ => self.driver.figures(server, section),
-        }
-    }
-
-    fn labelled_metrics(&self, server: &Server) -> String {
-        self.driver.database_metrics(server)
-    }
-
     fn work(&mut self, server: &Server, work: Work<'_>, serve: ServeUrgent<'_>) -> bool {
         self.driver.work(server, work, serve)
     }
@@ -148,5 +134,22 @@ impl Dispatch<Store> for StoreDispatch {
     fn next_output(&mut self) -> Option<Output<'_>> {
         self.driver.on_output();
         self.groups.next_output()
+    }
+}
+
+impl Metrics<Store> for StoreDispatch {
+    fn health(&self, server: &Server) -> Health {
+        self.groups.health(server)
+    }
+
+    fn figures(&self, server: &Server, section: Section) -> Vec<Figure> {
+        match section {
+            Section::Groups => self.groups.figures(server),
+            _ => self.driver.figures(server, section),
+        }
+    }
+
+    fn labelled_metrics(&self, server: &Server) -> String {
+        self.driver.database_metrics(server)
     }
 }

@@ -6,7 +6,7 @@ mod frontend;
 mod meanwhile;
 mod places;
 
-pub use extension::{Extension, Reserve, Work};
+pub use extension::{AdmissionControl, Extension, Membership, Reserve, Stalls, Work};
 pub use freezes::{Backlog, Freeze, FreezeRule};
 pub use frontend::{Frontend, Output, Phase};
 pub(crate) use meanwhile::Ports;
@@ -69,7 +69,7 @@ enum State {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
     Client,
-    /// See [`Extension::set_admission`].
+    /// See [`AdmissionControl::set_admission`].
     Surplus,
 }
 

@@ -1,14 +1,64 @@
 //! What the runtime asks of a [`GatewayFrontend`] beyond the interface of every frontend.
 
 use super::{Client, GatewayFrontend};
-use crate::dispatch::{Dispatch, Links, Work};
+use crate::dispatch::{Dispatch, Work};
+use crate::links::Links;
 use crate::protocol::{Protocol, Server, ServerMessage};
 use kvraft_rsm::Service;
 use labrpc::{Instant, NodeId};
-use runtime::internal::{Admission, Extension, Meanwhile, Occupancy, Reserve, Roster};
+use runtime::internal::{
+    Admission, AdmissionControl, Extension, Meanwhile, Membership, Occupancy, Reserve, Roster,
+    Stalls,
+};
 use std::net::SocketAddr;
 
-impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for GatewayFrontend<C, D> {}
+
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> AdmissionControl<Server<S>>
+    for GatewayFrontend<C, D>
+{
+    fn set_local_address(&mut self, client: usize, address: SocketAddr) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.set_local_address(address);
+        }
+    }
+
+    fn takes_surplus(&self) -> bool {
+        C::TAKES_SURPLUS
+    }
+
+    fn set_admission(&mut self, client: usize, admission: Admission) {
+        if let Some(Client { connection, .. }) = &mut self.clients[client] {
+            connection.set_admission(admission);
+        }
+    }
+
+    fn admission(&self, client: usize) -> Admission {
+        self.clients[client].as_ref().map_or(Admission::Client, |it| it.connection.admission())
+    }
+
+    fn reserve(&self) -> Reserve {
+        self.dispatch.links().map(Links::reserve).unwrap_or_default()
+    }
+
+    fn is_link(&self, client: usize) -> bool {
+        self.clients[client].is_none()
+    }
+
+    fn on_unsent(&mut self, client: usize, bytes: usize, now: Instant) -> bool {
+        self.clients[client].as_mut().is_none_or(|it| it.connection.on_unsent(bytes, now))
+    }
+
+    fn on_occupancy(&mut self, occupancy: Occupancy) {
+        self.figures.occupancy = occupancy;
+    }
+
+    fn on_refused(&mut self) {
+        self.figures.refused_clients += 1;
+    }
+}
+
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Stalls<Server<S>> for GatewayFrontend<C, D> {
     fn work(&mut self, server: &Server<S>, work: Work<'_>, node: &mut dyn Meanwhile) -> bool {
         let began = work.now;
         let has_worked = self.work_and_serve(server, work, node);
@@ -39,50 +89,21 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Extension<Server<S>> for Gatewa
         server.expire_writes();
         self.dispatch.expire_writes(server, now);
     }
+}
 
+impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Membership<Server<S>> for GatewayFrontend<C, D> {
     fn new_roster(&mut self, server: &Server<S>) -> Option<Roster> {
         let (latest, committed) = (server.server().members(), server.server().committed_members());
         self.members.update(latest, committed, &self.figures.servers)
     }
 
-    fn set_local_address(&mut self, client: usize, address: SocketAddr) {
-        if let Some(Client { connection, .. }) = &mut self.clients[client] {
-            connection.set_local_address(address);
+    fn voters(&self, server: &Server<S>) -> Vec<u16> {
+        if !self.announces_voters {
+            return Vec::new();
         }
-    }
-
-    fn reserve(&self) -> Reserve {
-        self.dispatch.links().map(Links::reserve).unwrap_or_default()
-    }
-
-    fn is_link(&self, client: usize) -> bool {
-        self.clients[client].is_none()
-    }
-
-    fn on_unsent(&mut self, client: usize, bytes: usize, now: Instant) -> bool {
-        self.clients[client].as_mut().is_none_or(|it| it.connection.on_unsent(bytes, now))
-    }
-
-    fn takes_surplus(&self) -> bool {
-        C::TAKES_SURPLUS
-    }
-
-    fn admission(&self, client: usize) -> Admission {
-        self.clients[client].as_ref().map_or(Admission::Client, |it| it.connection.admission())
-    }
-
-    fn on_occupancy(&mut self, occupancy: Occupancy) {
-        self.figures.occupancy = occupancy;
-    }
-
-    fn on_refused(&mut self) {
-        self.figures.refused_clients += 1;
-    }
-
-    fn set_admission(&mut self, client: usize, admission: Admission) {
-        if let Some(Client { connection, .. }) = &mut self.clients[client] {
-            connection.set_admission(admission);
-        }
+        let Some(members) = server.server().members() else { return Vec::new() };
+        let voters = members.servers.iter().filter(|member| member.is_voter);
+        voters.map(|member| member.id.index() as u16).collect()
     }
 }
 

@@ -3,7 +3,8 @@
 use super::{Driver, store_of};
 use crate::quotas::Quota;
 use kvraft_host::Server;
-use kvraft_host::dispatch::{Cx, Figure, redis};
+use kvraft_host::dispatch::Cx;
+use kvraft_host::metrics::{Figure, redis};
 use kvraft_store::internal::DatabaseLimit;
 use kvraft_store::{DATABASES, Store};
 use std::fmt::Write;

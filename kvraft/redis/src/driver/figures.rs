@@ -4,8 +4,8 @@ use super::{Driver, store_of};
 use crate::mailbox::TopicKind;
 use crate::table;
 use kvraft_host::Server;
-use kvraft_host::dispatch::Kind::{Counter, Gauge, Text};
-use kvraft_host::dispatch::{Figure, Section, figure, redis};
+use kvraft_host::metrics::Kind::{Counter, Gauge, Text};
+use kvraft_host::metrics::{Figure, Section, figure, redis};
 use kvraft_store::{Store, Values};
 
 impl Driver {

@@ -4,8 +4,9 @@ use super::Shared;
 use super::machine::Machine;
 use super::service::MachineService;
 use kvraft_host::Server;
-use kvraft_host::dispatch::Kind::{Gauge, Text};
-use kvraft_host::dispatch::{Dispatch, Figure, Section, figure};
+use kvraft_host::dispatch::Dispatch;
+use kvraft_host::metrics::Kind::{Gauge, Text};
+use kvraft_host::metrics::{Figure, Metrics, Section, figure};
 use std::sync::Arc;
 
 /// Gives all operations to the server's own gateway, wakes clients, and adds the metrics.
@@ -23,15 +24,9 @@ impl<M: Machine> Dispatch<MachineService<M>> for WithMetrics<M> {
     fn next_wakeup(&self) -> Option<labrpc::Instant> {
         self.0.woken.next_wakeup()
     }
+}
 
-    fn labelled_metrics(&self, server: &Server<MachineService<M>>) -> String {
-        let replica = server.server();
-        if !replica.has_state() || replica.is_loading() || replica.has_stopped() {
-            return String::new();
-        }
-        self.0.backlogs.metrics(replica.service().service())
-    }
-
+impl<M: Machine> Metrics<MachineService<M>> for WithMetrics<M> {
     #[rustfmt::skip]
     fn figures(&self, _: &Server<MachineService<M>>, section: Section) -> Vec<Figure> {
         if section != Section::Raft {
@@ -52,5 +47,13 @@ impl<M: Machine> Dispatch<MachineService<M>> for WithMetrics<M> {
             ]);
         }
         figures
+    }
+
+    fn labelled_metrics(&self, server: &Server<MachineService<M>>) -> String {
+        let replica = server.server();
+        if !replica.has_state() || replica.is_loading() || replica.has_stopped() {
+            return String::new();
+        }
+        self.0.backlogs.metrics(replica.service().service())
     }
 }

@@ -8,10 +8,11 @@ use super::outgoing::{News, Outgoing};
 use broadcasts::Broadcasts;
 use kvraft_groups::internal::{Condition, Visit, as_visit};
 use kvraft_groups::{Answer, Ask, Member, Request, membership};
-use kvraft_host::Sockets;
-use kvraft_host::dispatch::Kind::{Counter, Gauge, Text};
-use kvraft_host::dispatch::{Cx, Figure, Links, figure};
+use kvraft_host::dispatch::Cx;
 use kvraft_host::health::{Health, SERVES};
+use kvraft_host::metrics::Kind::{Counter, Gauge, Text};
+use kvraft_host::metrics::{Figure, figure};
+use kvraft_host::{Links, Sockets};
 use kvraft_redis::{Router, Shared, SharedWithGroups};
 use kvraft_rsm::internal::Envelope;
 use kvraft_rsm::{Finished, Seq, SessionId};
@@ -233,8 +234,7 @@ impl Groups {
     }
 }
 
-/// The methods of [`Dispatch`](kvraft_host::dispatch::Dispatch) with the same names pass on to
-/// these.
+/// The methods of `StoreDispatch` with the same names pass on to these.
 impl Groups {
     pub fn advance(&mut self, server: &mut Server, cx: &mut Cx<'_, Store>) {
         self.now = cx.now;

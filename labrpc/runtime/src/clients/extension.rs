@@ -6,8 +6,45 @@ use crate::cluster::Roster;
 use labrpc::{Instant, NodeId, Persister, Process};
 use std::net::SocketAddr;
 
-/// What the frontend of `replicated` does beyond a [`Frontend`](crate::Frontend).
-pub trait Extension<P: Process> {
+/// What the frontend of `kvraft-host` does beyond a [`Frontend`](crate::Frontend).
+pub trait Extension<P: Process>: AdmissionControl<P> + Stalls<P> + Membership<P> {}
+
+/// Helps the runtime to decide which connections stay open: clients, operators and links.
+pub trait AdmissionControl<P: Process> {
+    /// Learns to which address of this node a new client has connected.
+    fn set_local_address(&mut self, client: usize, address: SocketAddr);
+
+    /// Returns whether connections can be [surplus](Self::set_admission).
+    fn takes_surplus(&self) -> bool;
+
+    /// Says whether there is room. A surplus connection must do nothing but become a link, or
+    /// serve an operator. Otherwise the runtime closes it soon.
+    fn set_admission(&mut self, client: usize, admission: Admission);
+
+    /// Returns what has become of a surplus connection that is no link.
+    fn admission(&self, client: usize) -> Admission;
+
+    /// Returns how many links don't count as clients.
+    fn reserve(&self) -> Reserve;
+
+    /// Returns whether a connection has become a link.
+    fn is_link(&self, client: usize) -> bool;
+
+    /// Learns how many bytes of output a client hasn't taken, whenever that may have changed.
+    /// Returns `false` if the client must be disconnected without them.
+    fn on_unsent(&mut self, _client: usize, _bytes: usize, _now: Instant) -> bool {
+        true
+    }
+
+    /// Learns whether the node takes more clients, whenever that may have changed.
+    fn on_occupancy(&mut self, occupancy: Occupancy);
+
+    /// Learns that a connection was refused before it was opened.
+    fn on_refused(&mut self);
+}
+
+/// Handles the times in which a node takes no steps: long work, slow syncs and freezes.
+pub trait Stalls<P: Process> {
     /// Does work that only reads the process, and may take seconds. Returns whether there was any.
     /// If so, [`advance`](crate::Frontend::advance) follows before the process takes another step.
     fn work(&mut self, process: &P, work: Work<'_>, node: &mut dyn Meanwhile) -> bool;
@@ -28,43 +65,18 @@ pub trait Extension<P: Process> {
 
     /// Keeps the writes under way from being sent again. A freeze has outlasted their deadline.
     fn expire_writes(&mut self, process: &mut P, now: Instant);
+}
 
+/// Tells the runtime which servers the cluster has.
+pub trait Membership<P: Process> {
     /// Returns the servers of the cluster, if they have changed since the last call.
     fn new_roster(&mut self, process: &P) -> Option<Roster>;
 
-    /// Learns to which address of this node a new client has connected.
-    fn set_local_address(&mut self, client: usize, address: SocketAddr);
-
-    /// Returns how many links don't count as clients.
-    fn reserve(&self) -> Reserve;
-
-    /// Returns whether a connection has become a link.
-    fn is_link(&self, client: usize) -> bool;
-
-    /// Learns how many bytes of output a client hasn't taken, whenever that may have changed.
-    /// Returns `false` if the client must be disconnected without them.
-    fn on_unsent(&mut self, _client: usize, _bytes: usize, _now: Instant) -> bool {
-        true
-    }
-
-    /// Says whether there is room. A surplus connection must do nothing but become a link, or
-    /// serve an operator. Otherwise the runtime closes it soon.
-    fn set_admission(&mut self, client: usize, admission: Admission);
-
-    /// Returns whether connections can be [surplus](Self::set_admission).
-    fn takes_surplus(&self) -> bool;
-
-    /// Returns what has become of a surplus connection that is no link.
-    fn admission(&self, client: usize) -> Admission;
-
-    /// Learns whether the node takes more clients, whenever that may have changed.
-    fn on_occupancy(&mut self, occupancy: Occupancy);
-
-    /// Learns that a connection was refused before it was opened.
-    fn on_refused(&mut self);
+    /// Returns the numbers of the voters, if the membership has ever changed.
+    fn voters(&self, process: &P) -> Vec<u16>;
 }
 
-/// What a frontend gets for its [work](Extension::work).
+/// What a frontend gets for its [work](Stalls::work).
 #[derive(Clone, Copy)]
 pub struct Work<'a> {
     /// The time at which the work begins.

@@ -108,12 +108,6 @@ pub trait Frontend<P: Process> {
         false
     }
 
-    /// Returns the numbers of the voters, if the membership has ever changed.
-    #[doc(hidden)]
-    fn voters(&self, _process: &P) -> Vec<u16> {
-        Vec::new()
-    }
-
     /// Returns the hooks that only the frontend of this workspace has.
     #[doc(hidden)]
     fn extension(&mut self) -> Option<&mut dyn Extension<P>> {

@@ -1,4 +1,4 @@
-//! Serves urgent requests of clients during long [work](super::Extension::work).
+//! Serves urgent requests of clients during long [work](super::Stalls::work).
 //!
 //! The loop can't run then. So the work stops now and then, and the node accepts connections and
 //! looks at the input of all clients. Input that the frontend doesn't take stays unread, and no

@@ -1,8 +1,8 @@
 //! Which connections a node keeps when it has too many clients.
 //!
 //! Only its first commands tell an operator or another group from a client. So a full node still
-//! accepts some [surplus](super::Extension::set_admission) connections. New ones displace old ones,
-//! so a leak of connections can't use up these places too.
+//! accepts some [surplus](super::AdmissionControl::set_admission) connections. New ones displace
+//! old ones, so a leak of connections can't use up these places too.
 
 use super::{Clients, Frontend, Place, Reserve};
 use crate::logging::warn;

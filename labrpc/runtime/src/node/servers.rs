@@ -231,8 +231,10 @@ where
             self.peers.set_members(roster.members.clone());
             self.peers.has_list = true;
             self.cluster.roster = roster;
-            if let Some(process) = &self.process {
-                self.cluster.voters = self.frontend.voters(process);
+            if let Some(process) = &self.process
+                && let Some(extension) = self.frontend.extension()
+            {
+                self.cluster.voters = extension.voters(process);
             }
             self.peers.say_hello_to_all(&self.cluster);
             self.lost.extend(self.peers.flush(self.state.clock.now()));

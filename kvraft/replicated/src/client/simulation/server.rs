@@ -7,6 +7,7 @@ use crate::replica::service::MachineService;
 use crate::{At, Builder, Machine, Queryable};
 use kvraft_host::dispatch::Dispatch;
 use kvraft_host::inbox::Permit;
+use kvraft_host::metrics::Metrics;
 use kvraft_host::{Figures, GatewayFrontend, Published, Server, ServerMessage, simulated_frontend};
 use kvraft_rsm::recorded::Setup;
 use labrpc::{Context, Instant, NodeId, Process};
@@ -55,6 +56,8 @@ impl Intake<Text> for Sender<Request<Text>> {
         self.send(request).unwrap();
     }
 }
+
+impl Metrics<Service> for Woken {}
 
 impl Dispatch<Service> for Woken {
     fn take_woken(&mut self, clients: &mut Vec<usize>) {
