@@ -73,7 +73,7 @@ pub trait Dispatch<S: Service>: Metrics<S> {
         false
     }
 
-    /// Appends the [numbers](crate::Protocol::set_number) of the clients that have something
+    /// Appends the [numbers](crate::Hooks::set_number) of the clients that have something
     /// to do, although they have got neither input nor a result.
     fn take_woken(&mut self, _clients: &mut Vec<usize>) {}
 

@@ -340,7 +340,7 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
             self.clients.resize_with(client + 1, || None);
         }
         let mut connection = (self.connect)();
-        connection.set_number(client);
+        (C::HOOKS.set_number)(&mut connection, client);
         self.clients[client] = Some(Client { connection, session: None, started: None });
     }
 
@@ -388,7 +388,10 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Frontend<Server<S>> for Gateway
             links.remove_link(client);
         }
         let client = self.clients[client].take();
-        if client.as_ref().is_some_and(|it| it.connection.admission() == Admission::Surplus) {
+        if client
+            .as_ref()
+            .is_some_and(|it| (C::HOOKS.admission)(&it.connection) == Admission::Surplus)
+        {
             self.figures.refused_clients += 1;
         }
         self.left.extend(client.and_then(|client| client.session));

@@ -7,7 +7,7 @@ use crate::last_backup::LastBackup;
 use crate::members::{self, ClusterView, Description, Member};
 use crate::metrics::Kind::{Counter, Gauge, Text};
 use crate::metrics::{Figure, Section, figure, redis};
-use crate::protocol::{NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
+use crate::protocol::{HostInfo, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 use kvraft_rsm::Service;
 use kvraft_rsm::internal::CatchUp;
 use kvraft_rsm::internal::ChangeRequest;
@@ -40,7 +40,7 @@ pub(crate) struct NodeView<'a, S: Service> {
     data_size: fn(&S) -> Option<(usize, usize)>,
     /// See [`Protocol::keys`] and [`Protocol::expiring_keys`].
     keys: [fn(&S) -> usize; 2],
-    /// See [`Protocol::random_key`].
+    /// See [`crate::Hooks::random_key`].
     random_key: fn(&S, u8, &mut Rng) -> Option<Bytes>,
     /// How much memory this process uses. The system needs longer for that than for all other
     /// figures.
@@ -79,7 +79,7 @@ impl<'a, S: Service> NodeView<'a, S> {
             change: Cell::new(None),
             data_size: C::data_size,
             keys: [C::keys, C::expiring_keys],
-            random_key: C::random_key,
+            random_key: C::HOOKS.random_key,
             memory: OnceCell::new(),
             peak_memory: OnceCell::new(),
         }
@@ -142,6 +142,32 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
         is_possible
     }
 
+    fn part(&self, set: u64, number: u32) -> Option<Vec<u8>> {
+        self.effect.set(self.effect.get().or(Some(Effect::KeepParts)));
+        self.disk.part(set, number).map(Cow::into_owned)
+    }
+
+    fn info(&self, section: Option<&str>) -> String {
+        let mut text = String::new();
+        for lines @ (heading, _) in Self::SECTIONS {
+            let is_named = |name: &str| name.eq_ignore_ascii_case(&format!("{heading:?}"));
+            if section.map_or(heading != Section::Commandstats, is_named) {
+                let _ = write!(text, "# {heading:?}\r\n");
+                for Figure { name, value, .. } in self.figures_of(lines) {
+                    let _ = write!(text, "{name}:{value}\r\n");
+                }
+                text.push_str("\r\n");
+            }
+        }
+        text
+    }
+
+    fn host(&self) -> &dyn HostInfo {
+        self
+    }
+}
+
+impl<S: Service> HostInfo for NodeView<'_, S> {
     fn members(&self, arguments: &[&str]) -> String {
         if arguments.is_empty() {
             return Description::of(self.server, self.figures).to_string();
@@ -163,26 +189,6 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
 
     fn random_key(&self, database: u8, rng: &mut Rng) -> Option<Bytes> {
         (self.random_key)(self.service(), database, rng)
-    }
-
-    fn part(&self, set: u64, number: u32) -> Option<Vec<u8>> {
-        self.effect.set(self.effect.get().or(Some(Effect::KeepParts)));
-        self.disk.part(set, number).map(Cow::into_owned)
-    }
-
-    fn info(&self, section: Option<&str>) -> String {
-        let mut text = String::new();
-        for lines @ (heading, _) in Self::SECTIONS {
-            let is_named = |name: &str| name.eq_ignore_ascii_case(&format!("{heading:?}"));
-            if section.map_or(heading != Section::Commandstats, is_named) {
-                let _ = write!(text, "# {heading:?}\r\n");
-                for Figure { name, value, .. } in self.figures_of(lines) {
-                    let _ = write!(text, "{name}:{value}\r\n");
-                }
-                text.push_str("\r\n");
-            }
-        }
-        text
     }
 }
 

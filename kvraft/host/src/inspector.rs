@@ -85,5 +85,5 @@ pub fn backup_done(node: &dyn NodeInfo, writer: &mut Writer) {
 pub fn members(arguments: Arguments<'_>, node: &dyn NodeInfo, writer: &mut Writer) {
     let words: Vec<_> =
         arguments.from(1).take(5).map(|it| str::from_utf8(it).unwrap_or_default()).collect();
-    writer.text(&node.members(&words));
+    writer.text(&node.host().members(&words));
 }

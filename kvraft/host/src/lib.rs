@@ -91,7 +91,9 @@ pub use options::Options;
 pub use password::{PasswordCheck, is_equal};
 pub use prepared::Prepared;
 pub use program::Program;
-pub use protocol::{CallError, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
+pub use protocol::{
+    CallError, Hooks, HostInfo, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage,
+};
 pub use running::{Answer, Running};
 pub use runtime::internal::Admission;
 pub use sockets::Sockets;

@@ -35,9 +35,9 @@ pub trait Protocol<S: Service> {
     /// no password, clients can connect only from the same machine.
     const CHECKS_PASSWORD: bool = false;
 
-    /// Whether the protocol heeds [`set_admission`](Self::set_admission).
+    /// What the protocols of this workspace do beyond this trait.
     #[doc(hidden)]
-    const TAKES_SURPLUS: bool = false;
+    const HOOKS: Hooks<S, Self> = Hooks::NONE;
 
     /// Returns the size of the service's data, and the size at which the service begins to refuse
     /// writes. `INFO` and the metrics show both. By default, they show neither.
@@ -56,23 +56,6 @@ pub trait Protocol<S: Service> {
         0
     }
 
-    /// Returns a random place among the keys of a database, at this server's own replica.
-    #[doc(hidden)]
-    fn random_key(_service: &S, _database: u8, _rng: &mut Rng) -> Option<Bytes> {
-        None
-    }
-
-    /// Learns whether the server has room for it. A surplus connection must become a
-    /// [link](NodeInfo::link), serve an operator, or be closed.
-    #[doc(hidden)]
-    fn set_admission(&mut self, _: Admission) {}
-
-    /// Returns what has become of a surplus connection.
-    #[doc(hidden)]
-    fn admission(&self) -> Admission {
-        Admission::Client
-    }
-
     /// Returns whether the client still has to log in.
     fn is_stranger(&self) -> bool {
         false
@@ -81,21 +64,6 @@ pub trait Protocol<S: Service> {
     /// Learns from where the client has connected.
     fn set_address(&mut self, address: SocketAddr) {
         let _ = address;
-    }
-
-    /// Learns to which address of this server the client has connected.
-    #[doc(hidden)]
-    fn set_local_address(&mut self, _address: SocketAddr) {}
-
-    /// Learns the number by which the runtime knows the connection.
-    #[doc(hidden)]
-    fn set_number(&mut self, _number: usize) {}
-
-    /// Learns how many bytes of output the client hasn't taken. Returns `false` if the client must
-    /// be disconnected without them.
-    #[doc(hidden)]
-    fn on_unsent(&mut self, _bytes: usize, _now: Instant) -> bool {
-        true
     }
 
     /// Returns whether [`next_command`](Self::next_command) has left requests only so that other
@@ -114,13 +82,6 @@ pub trait Protocol<S: Service> {
     /// Learns that the client will send nothing more, and may have gone. A request that could wait
     /// for long should end. By default, does nothing.
     fn end_input(&mut self) {}
-
-    /// Answers the requests at the start of `input` that can't wait for the end of the server's
-    /// long work. Returns their length. The rest comes to [`receive`](Self::receive) later.
-    #[doc(hidden)]
-    fn answer_urgent(&mut self, _input: &[u8], _node: &dyn NodeInfo) -> usize {
-        0
-    }
 
     /// Takes bytes from the client.
     fn receive(&mut self, bytes: &[u8]);
@@ -173,6 +134,44 @@ pub trait Protocol<S: Service> {
     fn is_closing(&self) -> bool;
 }
 
+/// The part of a [`Protocol`] `C` that isn't promised to users. It is a constant table instead of a
+/// trait, because the frontend must also accept protocols that implement only `Protocol`.
+pub struct Hooks<S, C: ?Sized> {
+    /// Whether the protocol heeds `set_admission`.
+    pub takes_surplus: bool,
+    /// Learns whether the connection is within the limit on clients. A surplus connection must
+    /// become a [link](NodeInfo::link), serve an operator, or be closed.
+    pub set_admission: fn(&mut C, Admission),
+    /// Returns what has become of a surplus connection.
+    pub admission: fn(&C) -> Admission,
+    /// Learns to which address of this server the client has connected.
+    pub set_local_address: fn(&mut C, SocketAddr),
+    /// Learns the number by which the runtime knows the connection.
+    pub set_number: fn(&mut C, usize),
+    /// Learns how many bytes of output the client hasn't taken. Returns `false` if the client must
+    /// be disconnected without them.
+    pub on_unsent: fn(&mut C, usize, Instant) -> bool,
+    /// Answers the requests at the start of some input that can't wait for the end of the server's
+    /// long work. Returns their length. The rest comes to [`Protocol::receive`] later.
+    pub answer_urgent: fn(&mut C, &[u8], &dyn NodeInfo) -> usize,
+    /// Returns a random place among the keys of a database, at this server's own replica.
+    pub random_key: fn(&S, u8, &mut Rng) -> Option<Bytes>,
+}
+
+impl<S, C: ?Sized> Hooks<S, C> {
+    /// Hooks that do nothing.
+    pub const NONE: Self = Self {
+        takes_surplus: false,
+        set_admission: |_, _| {},
+        admission: |_| Admission::Client,
+        set_local_address: |_, _| {},
+        set_number: |_, _| {},
+        on_unsent: |_, _, _| true,
+        answer_urgent: |_, _, _| 0,
+        random_key: |_, _, _| None,
+    };
+}
+
 /// The server behind a connection, for commands such as `INFO` that need no store.
 pub trait NodeInfo {
     /// Returns the answer to `INFO`: lines such as `role:master`, below headings such as
@@ -205,22 +204,10 @@ pub trait NodeInfo {
         false
     }
 
-    /// Returns the answer to `MEMBERS` with these arguments.
+    /// Returns what only the protocols of this workspace may ask.
     #[doc(hidden)]
-    fn members(&self, _arguments: &[&str]) -> String {
-        "refused this server can't change its cluster".into()
-    }
-
-    /// Returns the servers of the cluster, and its leader.
-    #[doc(hidden)]
-    fn cluster(&self) -> ClusterView {
-        ClusterView::default()
-    }
-
-    /// See [`Protocol::random_key`].
-    #[doc(hidden)]
-    fn random_key(&self, _database: u8, _rng: &mut Rng) -> Option<Bytes> {
-        None
+    fn host(&self) -> &dyn HostInfo {
+        &NoHost
     }
 
     /// Returns a part of the saved state, or `None` if the server doesn't have it.
@@ -229,6 +216,28 @@ pub trait NodeInfo {
         None
     }
 }
+
+/// The part of [`NodeInfo`] that isn't promised to users.
+pub trait HostInfo {
+    /// Returns the answer to `MEMBERS` with these arguments.
+    fn members(&self, _arguments: &[&str]) -> String {
+        "refused this server can't change its cluster".into()
+    }
+
+    /// Returns the servers of the cluster, and its leader.
+    fn cluster(&self) -> ClusterView {
+        ClusterView::default()
+    }
+
+    /// See [`Hooks::random_key`].
+    fn random_key(&self, _database: u8, _rng: &mut Rng) -> Option<Bytes> {
+        None
+    }
+}
+
+struct NoHost;
+
+impl HostInfo for NoHost {}
 
 /// Why a call has no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -187,7 +187,7 @@ impl Answer {
         if let (Self::RandomKey { may_wrap: may_wrap @ None, .. }, Command::Scan { after, .. }) =
             (self, command)
         {
-            *after = node.random_key(database, &mut shared.rng());
+            *after = node.host().random_key(database, &mut shared.rng());
             *may_wrap = Some(after.is_some());
         }
     }

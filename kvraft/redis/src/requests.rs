@@ -19,7 +19,7 @@ use crate::entry::{Entry, InMulti};
 use crate::hub::waiters::Blocking;
 use crate::mailbox::OnceId;
 use crate::path::Path;
-use kvraft_host::{Admission, NodeInfo, Protocol};
+use kvraft_host::{Admission, Hooks, NodeInfo, Protocol};
 use kvraft_resp::{Arguments, ErrorReply, Parsed, Parser, Writer, is_web_request};
 use kvraft_rsm::{NoAnswer, Seq, SessionId};
 use kvraft_store::handover::Phase;
@@ -27,7 +27,7 @@ use kvraft_store::internal::calls::Mode;
 use kvraft_store::slots::slot_of;
 use kvraft_store::{Command, MAX_COMMAND, Response, Store};
 use labgob::Bytes;
-use labrpc::{Instant, Rng};
+use labrpc::Rng;
 use routed::Routed;
 use std::mem;
 use std::net::SocketAddr;
@@ -277,9 +277,35 @@ impl Connection {
     }
 }
 
+/// Returns a random place among the keys of a database.
+///
+/// With groups, only a split database needs this. It draws a slot first. For that of another
+/// group, any key of the slot will do.
+fn random_key(store: &Store, database: u8, rng: &mut Rng) -> Option<Bytes> {
+    let anywhere = Bytes::from(&rng.next_u64().to_be_bytes());
+    let Some(group) = store.membership() else {
+        return store.database(database).random_key(rng).cloned();
+    };
+    if group.slots().get(slot_of(&anywhere)).is(Phase::Serving)
+        && let Some(key) = store.values().random_key(rng)
+    {
+        return Some(key.clone());
+    }
+    Some(anywhere)
+}
+
 impl Protocol<Store> for Connection {
     const CHECKS_PASSWORD: bool = true;
-    const TAKES_SURPLUS: bool = true;
+    const HOOKS: Hooks<Store, Self> = Hooks {
+        takes_surplus: true,
+        set_admission: |it, admission| it.admission = admission,
+        admission: |it| it.admission,
+        set_local_address: |it, address| it.client().local_address = Some(address),
+        set_number: |it, number| it.client().number = number,
+        on_unsent: |it, bytes, now| it.keeps_up(bytes, now),
+        answer_urgent: Self::read_urgent,
+        random_key,
+    };
 
     fn data_size(store: &Store) -> Option<(usize, usize)> {
         Some((store.data_size(), store.max_data()?))
@@ -293,47 +319,12 @@ impl Protocol<Store> for Connection {
         if store.serves(0) { store.values().expiring() } else { 0 }
     }
 
-    /// With groups, only a split database needs this. It draws a slot first. For that of another
-    /// group, any key of the slot will do.
-    fn random_key(store: &Store, database: u8, rng: &mut Rng) -> Option<Bytes> {
-        let anywhere = Bytes::from(&rng.next_u64().to_be_bytes());
-        let Some(group) = store.membership() else {
-            return store.database(database).random_key(rng).cloned();
-        };
-        if group.slots().get(slot_of(&anywhere)).is(Phase::Serving)
-            && let Some(key) = store.values().random_key(rng)
-        {
-            return Some(key.clone());
-        }
-        Some(anywhere)
-    }
-
-    fn set_admission(&mut self, admission: Admission) {
-        self.admission = admission;
-    }
-
-    fn admission(&self) -> Admission {
-        self.admission
-    }
-
     fn is_stranger(&self) -> bool {
         self.user.is_none()
     }
 
     fn set_address(&mut self, address: SocketAddr) {
         self.client().address = Some(address);
-    }
-
-    fn set_local_address(&mut self, address: SocketAddr) {
-        self.client().local_address = Some(address);
-    }
-
-    fn set_number(&mut self, number: usize) {
-        self.client().number = number;
-    }
-
-    fn on_unsent(&mut self, bytes: usize, now: Instant) -> bool {
-        self.keeps_up(bytes, now)
     }
 
     fn is_yielding(&self) -> bool {
@@ -347,10 +338,6 @@ impl Protocol<Store> for Connection {
     fn end_input(&mut self) {
         self.has_input_ended = true;
         self.stop_waiting();
-    }
-
-    fn answer_urgent(&mut self, input: &[u8], node: &dyn NodeInfo) -> usize {
-        self.read_urgent(input, node)
     }
 
     fn receive(&mut self, bytes: &[u8]) {

@@ -19,22 +19,24 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> AdmissionControl<Server<S>>
 {
     fn set_local_address(&mut self, client: usize, address: SocketAddr) {
         if let Some(Client { connection, .. }) = &mut self.clients[client] {
-            connection.set_local_address(address);
+            (C::HOOKS.set_local_address)(connection, address);
         }
     }
 
     fn takes_surplus(&self) -> bool {
-        C::TAKES_SURPLUS
+        C::HOOKS.takes_surplus
     }
 
     fn set_admission(&mut self, client: usize, admission: Admission) {
         if let Some(Client { connection, .. }) = &mut self.clients[client] {
-            connection.set_admission(admission);
+            (C::HOOKS.set_admission)(connection, admission);
         }
     }
 
     fn admission(&self, client: usize) -> Admission {
-        self.clients[client].as_ref().map_or(Admission::Client, |it| it.connection.admission())
+        self.clients[client]
+            .as_ref()
+            .map_or(Admission::Client, |it| (C::HOOKS.admission)(&it.connection))
     }
 
     fn reserve(&self) -> Reserve {
@@ -46,7 +48,9 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> AdmissionControl<Server<S>>
     }
 
     fn on_unsent(&mut self, client: usize, bytes: usize, now: Instant) -> bool {
-        self.clients[client].as_mut().is_none_or(|it| it.connection.on_unsent(bytes, now))
+        self.clients[client]
+            .as_mut()
+            .is_none_or(|it| (C::HOOKS.on_unsent)(&mut it.connection, bytes, now))
     }
 
     fn on_occupancy(&mut self, occupancy: Occupancy) {
@@ -114,6 +118,7 @@ pub(super) fn is_full<S: Service, C: Protocol<S>>(
     occupancy: Occupancy,
 ) -> bool {
     let connections = clients.iter().flatten().map(|it| &it.connection);
-    let known = connections.filter(|it| !it.is_stranger() && it.admission() == Admission::Client);
+    let known =
+        connections.filter(|it| !it.is_stranger() && (C::HOOKS.admission)(it) == Admission::Client);
     occupancy.is_full && known.count() >= occupancy.limit
 }

@@ -3,7 +3,7 @@
 use super::{Client, GatewayFrontend};
 use crate::dispatch::{Dispatch, Work};
 use crate::members::ClusterView;
-use crate::protocol::{NodeInfo, Protocol, Server};
+use crate::protocol::{HostInfo, NodeInfo, Protocol, Server};
 use kvraft_rsm::Service;
 use runtime::internal::{Admission, BusyFrontend, Meanwhile};
 use std::marker::PhantomData;
@@ -50,6 +50,12 @@ impl NodeInfo for BusyNode {
         None
     }
 
+    fn host(&self) -> &dyn HostInfo {
+        self
+    }
+}
+
+impl HostInfo for BusyNode {
     fn cluster(&self) -> ClusterView {
         ClusterView { id: self.cluster, ..ClusterView::default() }
     }
@@ -70,11 +76,11 @@ impl<S: Service, C: Protocol<S>> BusyFrontend for Waiting<'_, S, C> {
 
     fn open(&mut self, client: usize, from: SocketAddr, to: SocketAddr, is_surplus: bool) {
         let mut connection = (self.connect)();
-        connection.set_number(client);
+        (C::HOOKS.set_number)(&mut connection, client);
         connection.set_address(from);
-        connection.set_local_address(to);
+        (C::HOOKS.set_local_address)(&mut connection, to);
         if is_surplus {
-            connection.set_admission(Admission::Surplus);
+            (C::HOOKS.set_admission)(&mut connection, Admission::Surplus);
         }
         self.clients.resize_with(self.clients.len().max(client + 1), || None);
         self.clients[client] = Some(Client { connection, session: None, started: None });
@@ -92,7 +98,7 @@ impl<S: Service, C: Protocol<S>> BusyFrontend for Waiting<'_, S, C> {
         if session.is_some() && !connection.output().is_empty() {
             return Vec::new();
         }
-        let used = connection.answer_urgent(input, &self.info);
+        let used = (C::HOOKS.answer_urgent)(connection, input, &self.info);
         if used > 0 {
             input.drain(..used);
             self.touched.push(client);

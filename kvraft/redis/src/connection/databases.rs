@@ -49,7 +49,9 @@ impl Connection {
         }
         let known = &self.shared.has_databases;
         // A new cluster may have joined an old store.
-        known.set(known.get() || (!self.shared.has_groups() && began_after_0_4(node.cluster().id)));
+        known.set(
+            known.get() || (!self.shared.has_groups() && began_after_0_4(node.host().cluster().id)),
+        );
         known.get()
     }
 

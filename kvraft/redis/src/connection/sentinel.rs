@@ -31,7 +31,7 @@ impl Connection {
             mailbox.borrow_mut().blocked_by = Some(Blocker::Query);
             self.engine().hub.borrow_mut().await_master(mailbox, question);
         } else {
-            sentinel.answer(&question, &node.cluster(), &mut self.writer);
+            sentinel.answer(&question, &node.host().cluster(), &mut self.writer);
         }
     }
 
@@ -53,7 +53,7 @@ impl Connection {
     /// `SENTINEL SENTINELS name`
     pub(crate) fn sentinels(&mut self, _: Arguments<'_>, node: &dyn NodeInfo) {
         let sentinel = self.shared.sentinel.borrow();
-        sentinel.list_others(self.is_at_sentinel_port, &node.cluster(), &mut self.writer);
+        sentinel.list_others(self.is_at_sentinel_port, &node.host().cluster(), &mut self.writer);
     }
 
     /// Answers or refuses a command at the Sentinel port. Returns `false` for the few commands

@@ -5,7 +5,7 @@ use super::Driver;
 use crate::connection::Connection;
 use crate::users::Right;
 use kvraft_host::dispatch::Cx;
-use kvraft_host::{ClusterView, NodeInfo, Protocol, Server};
+use kvraft_host::{ClusterView, HostInfo, NodeInfo, Protocol, Server};
 use kvraft_resp::ErrorReply;
 use kvraft_store::Store;
 use labrpc::NodeId;
@@ -83,6 +83,12 @@ impl NodeInfo for Node<'_> {
         None
     }
 
+    fn host(&self) -> &dyn HostInfo {
+        self
+    }
+}
+
+impl HostInfo for Node<'_> {
     fn cluster(&self) -> ClusterView {
         ClusterView::new(self.server, self.me, self.founders)
     }
@@ -103,7 +109,7 @@ impl Driver {
         let connect = |number, address| {
             let mut connection = connector();
             connection.is_at_sentinel_port = true;
-            connection.set_number(FIRST_NUMBER + number);
+            connection.client().number = FIRST_NUMBER + number;
             connection.set_address(address);
             if !*needs_login {
                 connection.right = Right::LoggedIn;

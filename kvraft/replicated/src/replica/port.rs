@@ -4,7 +4,7 @@ use super::machine::Machine;
 use super::ops;
 use super::remote_calls::RemoteCalls;
 use crate::client::protocol::USER;
-use kvraft_host::{NodeInfo, Protocol, inspector, is_equal};
+use kvraft_host::{Hooks, NodeInfo, Protocol, inspector, is_equal};
 use kvraft_resp::{Arguments, ErrorReply, Parsed, Parser, Writer, is_web_request};
 use kvraft_rsm::{ClientId, NoAnswer, Service, SessionId};
 use runtime::internal::Admission;
@@ -118,27 +118,20 @@ impl<M: Machine> Port<M> {
 
 impl<S: Service, M: Machine> Protocol<S> for Port<M> {
     const CHECKS_PASSWORD: bool = true;
-    const TAKES_SURPLUS: bool = true;
-
-    fn set_admission(&mut self, admission: Admission) {
-        self.admission = admission;
-    }
-
-    fn admission(&self) -> Admission {
-        self.admission
-    }
+    const HOOKS: Hooks<S, Self> = Hooks {
+        takes_surplus: true,
+        set_admission: |it, admission| it.admission = admission,
+        admission: |it| it.admission,
+        set_number: |it, number| it.calls.set_number(number),
+        on_unsent: |it, bytes, _| {
+            it.calls.unsent = bytes;
+            true
+        },
+        ..Hooks::NONE
+    };
 
     fn is_stranger(&self) -> bool {
         self.role == Role::Stranger
-    }
-
-    fn set_number(&mut self, number: usize) {
-        self.calls.set_number(number);
-    }
-
-    fn on_unsent(&mut self, bytes: usize, _: labrpc::Instant) -> bool {
-        self.calls.unsent = bytes;
-        true
     }
 
     fn receive(&mut self, bytes: &[u8]) {

@@ -3,6 +3,7 @@
 use crate::answers::show;
 use kvraft::rsm::{Outcome, Service};
 use kvraft::store::{Command, Failure, MAX_VALUE, Store};
+use kvraft_host::HostInfo;
 use kvraft_server::{Connection, NoAnswer, NodeInfo, Protocol, Shared};
 use labgob::Bytes;
 use labrpc::Rng;
@@ -34,8 +35,14 @@ impl NodeInfo for Node<'_> {
         self.1
     }
 
+    fn host(&self) -> &dyn HostInfo {
+        self
+    }
+}
+
+impl HostInfo for Node<'_> {
     fn random_key(&self, database: u8, rng: &mut Rng) -> Option<Bytes> {
-        Connection::random_key(self.0, database, rng)
+        (Connection::HOOKS.random_key)(self.0, database, rng)
     }
 }
 
