@@ -21,5 +21,6 @@ pub mod strangers;
 pub use admin::MembershipClient;
 pub use error::{AdminError, BackupError, Delay, RestoreError, Unusable};
 pub use stopped::{
-    BackupReport, LatestFolder, OnLoss, is_data_directory, save_alone, save_cluster,
+    BackupReport, LatestFolder, OnLoss, check_losses, empty_report, is_data_directory,
+    report_cluster, report_unused, save_alone, save_cluster,
 };

@@ -23,9 +23,11 @@ mod writer;
 
 pub use decoder::{Decoder, Invalid, ReadError, ReadLimits, read_reply};
 pub use error_reply::ErrorReply;
-pub use parser::{Arguments, Copied, OVERHEAD, Parsed, Parser, ProtocolError, parse_integer};
+pub use parser::{
+    Arguments, Copied, OVERHEAD, Parsed, Parser, ProtocolError, is_between_commands, parse_integer,
+};
 pub use value::Value;
-pub use writer::Writer;
+pub use writer::{Writer, WriterExt};
 
 /// The error for an unknown or misplaced option.
 pub const SYNTAX_ERROR: &str = "ERR syntax error";

@@ -90,6 +90,12 @@ pub struct Copied {
 }
 
 impl Copied {
+    /// Copies a command out of the parser's input.
+    pub fn new(Arguments { bytes, ranges, size }: Arguments<'_>) -> Self {
+        let end = ranges.last().map_or(0, |range| range.end);
+        Self { bytes: bytes[..end].into(), ranges: ranges.into(), size }
+    }
+
     /// Creates a command from its name and its arguments.
     pub fn of(words: &[labgob::Bytes]) -> Self {
         let (bytes, mut end) = (words.concat(), 0);
@@ -111,12 +117,6 @@ impl Copied {
 }
 
 impl<'a> Arguments<'a> {
-    #[doc(hidden)]
-    pub fn copy(&self) -> Copied {
-        let end = self.ranges.last().map_or(0, |range| range.end);
-        Copied { bytes: self.bytes[..end].into(), ranges: self.ranges.into(), size: self.size }
-    }
-
     /// Returns the number of arguments, including the name.
     #[expect(clippy::len_without_is_empty, reason = "there is always a name")]
     pub fn len(&self) -> usize {
@@ -193,12 +193,6 @@ impl Parser {
     /// Returns the number of bytes that have been received and not consumed.
     pub fn unread(&self) -> usize {
         self.input.len() - self.start
-    }
-
-    /// Returns whether the next byte that it receives begins its next command.
-    #[doc(hidden)]
-    pub fn is_empty(&self) -> bool {
-        self.unread() == 0 && self.missing.is_none() && self.skip == 0
     }
 
     /// Returns how much memory the input takes.
@@ -345,6 +339,11 @@ impl Parser {
         }
         Ok(true)
     }
+}
+
+/// Returns whether the next byte that a parser receives begins its next command.
+pub fn is_between_commands(parser: &Parser) -> bool {
+    parser.unread() == 0 && parser.missing.is_none() && parser.skip == 0
 }
 
 /// Parses a line such as `*3` or `$8`. Returns the number, or `None` if it is invalid, and the

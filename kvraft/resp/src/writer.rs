@@ -45,15 +45,6 @@ impl Writer {
         self.output.extend_from_slice(b"\r\n");
     }
 
-    /// Writes an array of bytes or texts. Commands have this form too.
-    #[doc(hidden)]
-    pub fn bulks(&mut self, elements: &[impl AsRef<[u8]>]) {
-        self.array(elements.len());
-        for element in elements {
-            self.bulk(element.as_ref());
-        }
-    }
-
     /// Writes text that is meant to be shown to a person.
     pub fn text(&mut self, text: &str) {
         if self.is_resp3 {
@@ -122,5 +113,20 @@ impl Writer {
             digits[start] = b'-';
         }
         self.line(kind, &digits[start..]);
+    }
+}
+
+/// The methods of a [`Writer`] that aren't promised to users.
+pub trait WriterExt {
+    /// Writes an array of bytes or texts. Commands have this form too.
+    fn bulks(&mut self, elements: &[impl AsRef<[u8]>]);
+}
+
+impl WriterExt for Writer {
+    fn bulks(&mut self, elements: &[impl AsRef<[u8]>]) {
+        self.array(elements.len());
+        for element in elements {
+            self.bulk(element.as_ref());
+        }
     }
 }

@@ -30,7 +30,6 @@ impl StoreDispatch {
     }
 
     /// Moves slots and databases in parcels of about this size, to test long copies.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_parcel_bytes(mut self, bytes: usize) -> Self {
         self.groups.member = self.groups.member.with_parcel_bytes(bytes);

@@ -335,3 +335,49 @@ pub fn fill_to_rejoin(folder: &Path) -> Result<(), runtime::Error> {
     journal.sync().map_err(system_error)?;
     mark_rejoining(folder).map_err(system_error)
 }
+
+/// Returns the number of each group in a backup, and where its own backup begins. Returns nothing
+/// if the store has no groups.
+pub fn find_groups(file: &Path) -> Result<Vec<(u64, u64)>, String> {
+    // A pipe can be read only once.
+    if !file.is_file() {
+        return Ok(Vec::new());
+    }
+    let file = File::open(file).map_err(|error| error.to_string())?;
+    let find = || {
+        let mut groups = Vec::new();
+        if read(&file)? == *SEVERAL_HEADER {
+            let number = || read(&file).map(u64::from_le_bytes);
+            for _ in 0..number()?.max(1) {
+                let (number, length) = (number()?, number()?);
+                let start = (&file).stream_position()?;
+                groups.push((number, start));
+                (&file).seek(SeekFrom::Start(start.saturating_add(length)))?;
+            }
+            if (&file).stream_position()? != file.metadata()?.len() {
+                return Err(io::Error::other("its length is wrong"));
+            }
+        }
+        Ok(groups)
+    };
+    find().map_err(|error| Incomplete(error).to_string())
+}
+
+fn read<const N: usize>(mut file: &File) -> io::Result<[u8; N]> {
+    let mut bytes = [0; N];
+    file.read_exact(&mut bytes).map(|()| bytes)
+}
+
+/// Checks and loads the state of one group after the other. `initial` creates an empty service.
+pub fn states_in_backup<S: Service>(
+    file: &Path,
+    initial: fn() -> S,
+) -> Result<impl Iterator<Item = Result<OfflineState<S>, String>>, String> {
+    let mut starts: Vec<_> = find_groups(file)?.into_iter().map(|(_, start)| start).collect();
+    if starts.is_empty() {
+        starts.push(0);
+    }
+    Ok(starts
+        .into_iter()
+        .map(move |start| load_backup(file, start, initial()).map_err(|error| error.to_string())))
+}

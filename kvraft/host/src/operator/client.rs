@@ -3,7 +3,7 @@
 #![expect(clippy::disallowed_types, reason = "this client speaks with real servers")]
 
 use crate::health::REMOVED;
-use kvraft_resp::{ErrorReply, ReadError, ReadLimits, Value, Writer, read_reply};
+use kvraft_resp::{ErrorReply, ReadError, ReadLimits, Value, Writer, WriterExt, read_reply};
 use std::fmt;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
@@ -45,7 +45,7 @@ pub enum ClientError {
 
 impl ClientError {
     /// Decodes a line that isn't a result.
-    pub fn from_line(line: &str) -> Self {
+    pub(crate) fn from_line(line: &str) -> Self {
         // This byte begins a TLS alert.
         if line.starts_with('\x15') {
             return Self::UsesTls;

@@ -40,53 +40,53 @@ pub enum OnLoss {
     Salvage,
 }
 
-// How the backups of `kvraft-server` fill a report. Users only read it.
-#[doc(hidden)]
-impl BackupReport {
-    /// Begins the report for the clusters that [`add`](Self::add) gets.
-    pub fn without_clusters() -> Self {
-        Self { has_majority: true, ..Self::default() }
-    }
+/// Begins the report for the clusters that [`report_cluster`] gets.
+pub fn empty_report() -> BackupReport {
+    BackupReport { has_majority: true, ..BackupReport::default() }
+}
 
-    /// Adds the findings for a cluster that is in the backup.
-    pub fn add<S: Service>(&mut self, latest: &LatestFolder, state: &OfflineState<S>) {
-        self.has_majority &= latest.has_majority;
-        self.losses.extend(latest.loss.clone());
-        self.notes.extend_from_slice(&latest.notes);
-        if let Some(first) = state.skipped.first() {
-            self.notes.push(format!(
-                "{}: log entries that can't be decoded are skipped, as the servers skip them: {} \
-                 in all, first entry {first}",
-                latest.path().display(),
-                state.skipped.len()
-            ));
-        }
+/// Adds the findings for a cluster that is in the backup.
+pub fn report_cluster<S: Service>(
+    report: &mut BackupReport,
+    latest: &LatestFolder,
+    state: &OfflineState<S>,
+) {
+    report.has_majority &= latest.has_majority;
+    report.losses.extend(latest.loss.clone());
+    report.notes.extend_from_slice(&latest.notes);
+    if let Some(first) = state.skipped.first() {
+        report.notes.push(format!(
+            "{}: log entries that can't be decoded are skipped, as the servers skip them: {} \
+             in all, first entry {first}",
+            latest.path().display(),
+            state.skipped.len()
+        ));
     }
+}
 
-    /// Adds a directory that doesn't name its cluster, and isn't used because `used` is.
-    pub fn add_unused(&mut self, unused: &LatestFolder, used: &LatestFolder) {
-        let (text, last) = (unused.describe_as_unused(), used.folder.replica.last());
-        let (path, index) = (used.path().display(), last.index);
-        if used.has_majority {
-            self.notes.push(text);
-        } else if unused.folder.latest > last {
-            self.losses.push(format!("{path} has an earlier log, up to entry {index}. {text}"));
-        } else if unused.folder.end.is_none() {
-            let damage = describe_loss(&[&unused.folder], last.index);
-            self.losses.push(format!("{damage}. {text}"));
-        } else {
-            self.notes.push(text);
-        }
+/// Adds a directory that doesn't name its cluster, and isn't used because `used` is.
+pub fn report_unused(report: &mut BackupReport, unused: &LatestFolder, used: &LatestFolder) {
+    let (text, last) = (unused.describe_as_unused(), used.folder.replica.last());
+    let (path, index) = (used.path().display(), last.index);
+    if used.has_majority {
+        report.notes.push(text);
+    } else if unused.folder.latest > last {
+        report.losses.push(format!("{path} has an earlier log, up to entry {index}. {text}"));
+    } else if unused.folder.end.is_none() {
+        let damage = describe_loss(&[&unused.folder], last.index);
+        report.losses.push(format!("{damage}. {text}"));
+    } else {
+        report.notes.push(text);
     }
+}
 
-    /// Returns an error if there are losses that `on_loss` doesn't allow.
-    pub fn check(&mut self, on_loss: OnLoss) -> Result<(), BackupError> {
-        self.has_majority &= self.losses.is_empty();
-        if on_loss == OnLoss::Refuse && !self.losses.is_empty() {
-            return Err(BackupError::WouldLose(self.losses.clone()));
-        }
-        Ok(())
+/// Returns an error if there are losses that `on_loss` doesn't allow.
+pub fn check_losses(report: &mut BackupReport, on_loss: OnLoss) -> Result<(), BackupError> {
+    report.has_majority &= report.losses.is_empty();
+    if on_loss == OnLoss::Refuse && !report.losses.is_empty() {
+        return Err(BackupError::WouldLose(report.losses.clone()));
     }
+    Ok(())
 }
 
 /// The data directory with the latest log, among those of one cluster.
@@ -350,15 +350,15 @@ pub fn save_alone<S: Service>(
     others: &[LatestFolder],
     on_loss: OnLoss,
 ) -> Result<BackupReport, BackupError> {
-    let mut report = BackupReport::without_clusters();
-    report.add(latest, &state);
+    let mut report = empty_report();
+    report_cluster(&mut report, latest, &state);
     for other in others {
         if other.names_its_cluster() {
             return Err(BackupError::DifferentClusters(latest.path().into(), other.path().into()));
         }
-        report.add_unused(other, latest);
+        report_unused(&mut report, other, latest);
     }
-    report.check(on_loss)?;
+    check_losses(&mut report, on_loss)?;
     latest.save(state, file)?;
     Ok(report)
 }

@@ -3,7 +3,7 @@
 use super::requirements::Requirements;
 use crate::answer::{Answer, Built};
 use crate::shared::Shared;
-use kvraft_resp::Arguments;
+use kvraft_resp::{Arguments, Copied};
 use kvraft_store::Command;
 use std::ops::Range;
 use std::time::Duration;
@@ -67,7 +67,7 @@ impl Transaction {
     pub fn add_local(&mut self, arguments: Arguments<'_>) {
         self.input += arguments.size();
         self.size += arguments.size();
-        self.answers.push(Answer::Queued(Box::new(arguments.copy())));
+        self.answers.push(Answer::Queued(Box::new(Copied::new(arguments))));
         self.has_local = true;
     }
 }

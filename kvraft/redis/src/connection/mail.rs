@@ -4,7 +4,7 @@ use super::Connection;
 use crate::mailbox::{Blocker, ByKind, SharedMailbox, SubscriptionCommand, TopicKind};
 use crate::sentinel::{FAILOVER_TOPICS, is_for_sentinel};
 use kvraft_host::NodeInfo;
-use kvraft_resp::Arguments;
+use kvraft_resp::{Arguments, Copied, WriterExt};
 use labrpc::Instant;
 use std::mem;
 use std::time::Duration;
@@ -47,7 +47,7 @@ impl Connection {
             self.engine().hub.borrow_mut().subscribe_to_events(&mailbox, arguments);
             return self.take_mail();
         }
-        self.engine().hub.borrow_mut().change_subscriptions(mailbox, arguments.copy());
+        self.engine().hub.borrow_mut().change_subscriptions(mailbox, Copied::new(arguments));
     }
 
     /// Returns the database whose channels this client uses. `None` if all share their channels.

@@ -10,7 +10,7 @@ use crate::mailbox::{Blocker, SharedMailbox};
 use crate::users::User;
 use kvraft_host::dispatch::Cx;
 use kvraft_host::{ClusterView, Server};
-use kvraft_resp::{ErrorReply, Writer};
+use kvraft_resp::{ErrorReply, Writer, WriterExt};
 use kvraft_store::Store;
 use std::sync::Arc;
 

@@ -9,7 +9,7 @@ use crate::errors::NOT_BUSY;
 use crate::hub::script_kills::KILL_HERE;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
-use kvraft_resp::{Arguments, ErrorReply, Parsed, Parser};
+use kvraft_resp::{Arguments, ErrorReply, Parsed, Parser, is_between_commands};
 use kvraft_store::MAX_COMMAND;
 
 fn has_words(arguments: Arguments<'_>, words: &[&str]) -> bool {
@@ -63,7 +63,8 @@ impl Connection {
             let mailbox = mailbox.borrow();
             mailbox.pending > 0 || mailbox.is_subscribed() || !mailbox.writer.output.is_empty()
         });
-        let has_earlier = !self.parser.is_empty() || !self.batch.is_empty() || self.multi.is_open();
+        let has_earlier =
+            !is_between_commands(&self.parser) || !self.batch.is_empty() || self.multi.is_open();
         self.accepts_commands() && !self.client().is_killed && !uses_mail && !has_earlier
     }
 

@@ -1,10 +1,9 @@
 //! The replies to `SENTINEL`. Predis reads their fields by position.
 
 use super::{Sentinel, ip_and_port};
-use kvraft_host::ClusterView;
-use kvraft_resp::Writer;
+use kvraft_host::{ClusterView, Member};
+use kvraft_resp::{Writer, WriterExt};
 use labgob::Bytes;
-use replicated::Member;
 
 /// A subcommand that asks for the master.
 pub enum Question {

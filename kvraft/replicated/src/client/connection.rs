@@ -5,7 +5,7 @@ use super::error::{Error, ErrorKind};
 use super::protocol::{Request, Service, Settings, Verdict, WriteId};
 use super::report::Report;
 use kvraft_host::Sockets;
-use kvraft_resp::{Decoder, ErrorReply, Invalid, Value, Writer};
+use kvraft_resp::{Decoder, ErrorReply, Invalid, Value, Writer, WriterExt};
 use labrpc::Instant;
 use std::collections::VecDeque;
 use std::mem;

@@ -11,7 +11,7 @@
 //! The store does one `ONCE` of a connection at a time, so each call in flight needs a connection.
 //! A machine takes many calls on one, and answers them in any order.
 
-use kvraft_resp::{ErrorReply, Writer};
+use kvraft_resp::{ErrorReply, Writer, WriterExt};
 use kvraft_rsm::SessionId;
 use std::time::Duration;
 
@@ -23,9 +23,15 @@ pub const MAX_MACHINE_CALLS: usize = 1_024;
 
 const MAX_STORE_CONNECTIONS: usize = 64;
 
+/// What the servers run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Service {
-    Store { database: u8 },
+    /// The key/value store.
+    Store {
+        /// The database that each connection selects.
+        database: u8,
+    },
+    /// A `Machine` of a program.
     Machine,
 }
 
@@ -42,15 +48,22 @@ impl Service {
 /// The options of a client, apart from TLS.
 #[derive(Clone)]
 pub struct Settings {
+    /// What the servers run.
     pub service: Service,
+    /// The addresses of the servers to ask first.
     pub servers: Vec<String>,
+    /// The name for the login, unless it is the default user.
     pub user: Option<String>,
+    /// The password for the login.
     pub password: Option<String>,
+    /// The id that the cluster must have.
     pub cluster: Option<u64>,
+    /// How long a call may take, with its retries.
     pub timeout: Duration,
 }
 
 impl Settings {
+    /// Returns the default options.
     pub fn new(service: Service, servers: Vec<String>) -> Self {
         let timeout = Duration::from_secs(30);
         Self { service, servers, user: None, password: None, cluster: None, timeout }
@@ -74,6 +87,7 @@ impl Settings {
 /// What a request can do to the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
+    /// It changes nothing.
     Read,
     /// It has a session, and changes nothing if its reply is an error.
     Write,
@@ -85,6 +99,7 @@ pub enum Effect {
 
 /// A command of the store, or an encoded operation or query of a machine.
 pub struct Request {
+    /// Decides how the request is repeated.
     pub effect: Effect,
     words: usize,
     encoded: Vec<u8>,
@@ -98,6 +113,7 @@ pub struct WriteId {
 }
 
 impl Request {
+    /// Encodes the words of a request.
     pub fn new(effect: Effect, words: &[impl AsRef<[u8]>]) -> Self {
         let length = words.iter().map(|word| word.as_ref().len() + 16).sum();
         let mut writer = Writer { output: Vec::with_capacity(length), is_resp3: false };

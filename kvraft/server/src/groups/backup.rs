@@ -5,13 +5,13 @@
 
 #[cfg(doc)]
 use crate::{BackupWriter, restore};
-use kvraft_host::operator::RestoreError;
-use kvraft_host::operator::backup::{SEVERAL_HEADER, cannot_restore, fill_folder, load_backup};
-use kvraft_rsm::internal::OfflineState;
+use kvraft_host::operator::backup::{
+    SEVERAL_HEADER, cannot_restore, fill_folder, find_groups, states_in_backup,
+};
 use kvraft_store::Store;
 use runtime::fill_new_folder;
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Seek, SeekFrom, Write};
 use std::path::Path;
 
 /// Writes the backup of a store with groups.
@@ -46,38 +46,6 @@ impl<'a> GroupsWriter<'a> {
     }
 }
 
-/// Returns the number of each group in a backup, and where its own backup begins. Returns nothing
-/// if the store has no groups.
-fn find_groups(file: &Path) -> Result<Vec<(u64, u64)>, String> {
-    // A pipe can be read only once.
-    if !file.is_file() {
-        return Ok(Vec::new());
-    }
-    let file = File::open(file).map_err(|error| error.to_string())?;
-    let find = || {
-        let mut groups = Vec::new();
-        if read(&file)? == *SEVERAL_HEADER {
-            let number = || read(&file).map(u64::from_le_bytes);
-            for _ in 0..number()?.max(1) {
-                let (number, length) = (number()?, number()?);
-                let start = (&file).stream_position()?;
-                groups.push((number, start));
-                (&file).seek(SeekFrom::Start(start.saturating_add(length)))?;
-            }
-            if (&file).stream_position()? != file.metadata()?.len() {
-                return Err(io::Error::other("its length is wrong"));
-            }
-        }
-        Ok(groups)
-    };
-    find().map_err(|error| RestoreError::Incomplete(error).to_string())
-}
-
-fn read<const N: usize>(mut file: &File) -> io::Result<[u8; N]> {
-    let mut bytes = [0; N];
-    file.read_exact(&mut bytes).map(|()| bytes)
-}
-
 /// Returns the numbers of the groups in a backup. Returns nothing if its store has no groups.
 ///
 /// # Errors
@@ -110,25 +78,11 @@ pub fn restore_group(file: &Path, group: u64, folder: &Path) -> Result<(), Strin
 /// If the file can't be read, is damaged, or needs a later version.
 pub fn verify_backup(file: &Path) -> Result<usize, String> {
     let mut keys = 0;
-    for state in states_in_backup(file)? {
+    for state in states_in_backup(file, || Store::large(usize::MAX))? {
         let state = state?;
         let store = state.service();
         let served = store.databases().filter(|(number, _)| store.serves(*number));
         keys += served.map(|(_, values)| values.len()).sum::<usize>();
     }
     Ok(keys)
-}
-
-/// Checks and loads the state of one group after the other, for the program `kvraft`.
-#[doc(hidden)]
-pub fn states_in_backup(
-    file: &Path,
-) -> Result<impl Iterator<Item = Result<OfflineState<Store>, String>>, String> {
-    let mut starts: Vec<_> = find_groups(file)?.into_iter().map(|(_, start)| start).collect();
-    if starts.is_empty() {
-        starts.push(0);
-    }
-    Ok(starts.into_iter().map(|start| {
-        load_backup(file, start, Store::large(usize::MAX)).map_err(|error| error.to_string())
-    }))
 }

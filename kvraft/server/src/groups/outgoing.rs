@@ -4,7 +4,7 @@ use super::link::{self, Frames, MAX_LONG_FRAME, write_frame};
 use super::user_requests::UserRequests;
 use kvraft_groups::{Reply, Request};
 use kvraft_host::{Sockets, host_and_port};
-use kvraft_resp::Writer;
+use kvraft_resp::{Writer, WriterExt};
 use labrpc::Instant;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,7 +1,8 @@
 //! The connections of one server: those that it has accepted, and its links to other groups.
 
 use super::wires::{Content, Host, Packet, Stream, server_at};
-use kvraft_server::{Server, Sockets};
+use kvraft_host::Sockets;
+use kvraft_server::Server;
 use labrpc::{Instant, NodeId};
 use runtime::internal::{Backlog, Freeze};
 use runtime::{Frontend, Output};

@@ -5,7 +5,7 @@ use crate::glob::matches;
 use crate::hub::subscribers::{Subscribers, after_star};
 use crate::mailbox::TopicKind;
 use crate::shared::Shared;
-use kvraft_resp::Writer;
+use kvraft_resp::{Writer, WriterExt};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

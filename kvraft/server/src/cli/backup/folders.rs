@@ -2,7 +2,8 @@
 
 use super::slots::{self, Settlement};
 use kvraft_host::operator::{
-    BackupError, BackupReport, LatestFolder, OnLoss, is_data_directory, save_alone,
+    BackupError, BackupReport, LatestFolder, OnLoss, check_losses, empty_report, is_data_directory,
+    report_cluster, report_unused, save_alone,
 };
 use kvraft_rsm::internal::OfflineState;
 use kvraft_server::GroupsWriter;
@@ -29,7 +30,7 @@ pub fn save(
 ) -> Result<BackupReport, BackupError> {
     let folders: Vec<_> = named.iter().flat_map(|it| servers_in(it)).collect();
     let clusters = LatestFolder::of_each_cluster(&folders, false)?;
-    let (mut groups, mut report) = (Vec::new(), BackupReport::without_clusters());
+    let (mut groups, mut report) = (Vec::new(), empty_report());
     let (first, others) = clusters.split_first().ok_or(BackupError::NoFolders)?;
     let mut without_groups = Vec::new();
     for latest in &clusters {
@@ -40,9 +41,8 @@ pub fn save(
         // Only one state is in memory at a time, so each group is loaded twice.
         let state = load(latest)?;
         if let Some(own) = state.service().membership() {
-            let mut group =
-                Group { latest, own: own.clone(), report: BackupReport::without_clusters() };
-            group.report.add(latest, &state);
+            let mut group = Group { latest, own: own.clone(), report: empty_report() };
+            report_cluster(&mut group.report, latest, &state);
             add_group(&mut groups, group, &mut report)?;
         } else if others.is_empty() {
             return save_alone(file, latest, state, others, on_loss);
@@ -92,7 +92,7 @@ fn add_group<'a>(
         return Err(not_a_group(new.latest));
     } else if let Some(at) = same_group {
         let used = &mut groups[at];
-        used.report.add_unused(new.latest, used.latest);
+        report_unused(&mut used.report, new.latest, used.latest);
     } else {
         report.notes.push(new.latest.describe_as_unused());
     }
@@ -147,7 +147,7 @@ fn save_groups(
         saved.push((group.number, latest));
     }
     report.losses.extend(losses);
-    report.check(on_loss)?;
+    check_losses(&mut report, on_loss)?;
     let mut writer = GroupsWriter::new(file, saved.len())?;
     for (number, latest) in saved {
         let mut state = load(latest)?;

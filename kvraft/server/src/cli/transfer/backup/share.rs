@@ -5,9 +5,10 @@ use crate::spool::Spool;
 use crate::transfer::address::Address;
 use clap::Parser;
 use kvraft_host::client_name;
+use kvraft_host::operator::backup::states_in_backup;
 use kvraft_rsm::internal::OfflineState;
 use kvraft_server::serve::Serve;
-use kvraft_server::{BackupWriter, Running, states_in_backup};
+use kvraft_server::{BackupWriter, Running};
 use kvraft_store::slots::{SLOTS, slot_of};
 use kvraft_store::{OVERHEAD, Store};
 use std::collections::BTreeSet;
@@ -44,7 +45,7 @@ pub fn extract(file: &Path, database: u8) -> Result<Vec<Share>, String> {
     let mut progress = Progress::default();
     progress.show("loads the backup");
     let (mut shares, mut numbers) = (Vec::new(), BTreeSet::new());
-    for state in states_in_backup(file)? {
+    for state in states_in_backup(file, || Store::large(usize::MAX))? {
         let mut state = state?;
         let store = state.service();
         let filled = store.databases().filter(|(it, keys)| store.serves(*it) && !keys.is_empty());
