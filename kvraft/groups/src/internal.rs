@@ -22,38 +22,100 @@ use labrpc::{Instant, NodeId};
 use raft::Consensus;
 use std::time::Duration;
 
-#[doc(hidden)]
-impl Member {
+/// The methods of a [`Member`] that aren't promised to users.
+pub trait MemberExt {
     /// Returns what the clients of this server can expect.
-    pub fn condition(&self, now: Instant) -> Condition {
+    fn condition(&self, now: Instant) -> Condition;
+
+    /// Promises that a link delivers each request and reply, or [reports](Member::on_lost) that it
+    /// broke. Fewer requests are repeated then.
+    #[must_use]
+    fn with_reliable_links(self) -> Self;
+
+    /// Handles the news that a part of a long request or reply has passed a
+    /// [reliable link](Self::with_reliable_links).
+    fn on_progress(&mut self, now: Instant, address: &str);
+
+    /// Does what [`on_lost`](Member::on_lost) does, if no request has left since the last loss.
+    fn on_refused(&mut self, now: Instant, address: &str);
+
+    /// Starts a command of the server itself, in a whole database of a store with groups. If it
+    /// gets no answer, it can be [repeated](Self::repeat) until its session is closed.
+    fn start_own<R: Consensus>(
+        &mut self,
+        gateway: &Gateway<Store, R>,
+        now: Instant,
+        session: usize,
+        command: Command,
+        once: Option<(SessionId, Seq)>,
+    );
+
+    /// Sends such a command again. It still takes effect at most once.
+    fn repeat(&mut self, now: Instant, session: usize);
+
+    /// Ends the writes under way without an answer, because a freeze has outlasted their deadline.
+    fn expire_writes<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant);
+
+    /// Returns whether the calls since the last [`advance`](Member::advance) have left something to
+    /// send or to take.
+    fn has_work(&self, now: Instant) -> bool;
+
+    /// Returns whether long work or a long message delays a database. With `None`, returns whether
+    /// any group does long work.
+    fn is_delayed(&self, now: Instant, database: Option<u8>) -> bool;
+
+    /// Returns a number that grows when a database is served again after the loss of its group.
+    /// It may be 0 while the database has no known group.
+    fn era_of<R: Consensus>(&self, gateway: &Gateway<Store, R>, database: u8) -> u64;
+
+    /// Returns a visit for each voter of each group but `me`, with its address. The driver sends
+    /// these requests, and takes their replies.
+    fn visits_to_all(&self, me: NodeId, id: u64, question: Envelope) -> Vec<(String, Request)>;
+
+    /// Returns the next visit, which the driver must [end](Self::end_visit).
+    fn next_visit(&mut self) -> Option<Visit>;
+
+    /// Answers a visit. Without an answer, the visitor tries again where the database is by now.
+    fn end_visit<R: Consensus>(
+        &mut self,
+        gateway: &Gateway<Store, R>,
+        now: Instant,
+        id: u64,
+        answer: Option<Envelope>,
+    );
+
+    /// Returns how many databases this server copies to other groups, as their leader.
+    fn copies(&self) -> usize;
+
+    /// Returns for how long the latest database that this server has moved wasn't served.
+    fn last_pause(&self) -> Option<Duration>;
+
+    /// Returns the databases that stay here because clients write faster than they are copied.
+    fn outrun_databases(&self) -> Vec<u8>;
+}
+
+impl MemberExt for Member {
+    fn condition(&self, now: Instant) -> Condition {
         self.health.condition(now, &self.view, &self.detector)
     }
 
-    /// Promises that a link delivers each request and reply, or [reports](Self::on_lost) that it
-    /// broke. Fewer requests are repeated then.
-    #[must_use]
-    pub fn with_reliable_links(mut self) -> Self {
+    fn with_reliable_links(mut self) -> Self {
         self.rpcs.are_links_reliable = true;
         self
     }
 
-    /// Handles the news that a part of a long request or reply has passed a
-    /// [reliable link](Self::with_reliable_links).
-    pub fn on_progress(&mut self, now: Instant, address: &str) {
+    fn on_progress(&mut self, now: Instant, address: &str) {
         if self.rpcs.are_links_reliable {
             self.view.contacts.on_progress(now, address);
         }
     }
 
-    /// Does what [`on_lost`](Self::on_lost) does, if no request has left since the last such news.
-    pub fn on_refused(&mut self, now: Instant, address: &str) {
+    fn on_refused(&mut self, now: Instant, address: &str) {
         self.view.avoid(address, Trouble::Lost);
         self.rpcs.on_lost(now, address, false, &mut self.view);
     }
 
-    /// Starts a command of the server itself, in a whole database of a store with groups. If it
-    /// gets no answer, it can be [repeated](Self::repeat) until its session is closed.
-    pub fn start_own<R: Consensus>(
+    fn start_own<R: Consensus>(
         &mut self,
         gateway: &Gateway<Store, R>,
         now: Instant,
@@ -64,29 +126,23 @@ impl Member {
         self.router.start(now, session, routed_form(gateway, command), once, Sender::Server);
     }
 
-    /// Sends such a command again. It still takes effect at most once.
-    pub fn repeat(&mut self, now: Instant, session: usize) {
+    fn repeat(&mut self, now: Instant, session: usize) {
         self.router.repeat(now, &self.view, &mut self.rpcs, session);
     }
 
-    /// Ends the writes under way without an answer, because a freeze has outlasted their deadline.
-    pub fn expire_writes<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant) {
+    fn expire_writes<R: Consensus>(&mut self, gateway: &mut Gateway<Store, R>, now: Instant) {
         self.router.expire_writes(now, &mut self.rpcs);
         self.rpcs.close_abandoned(gateway);
     }
 
-    /// Returns whether the calls since the last [`advance`](Self::advance) have left something to
-    /// send or to take.
-    pub fn has_work(&self, now: Instant) -> bool {
+    fn has_work(&self, now: Instant) -> bool {
         self.router.next_wakeup().is_some_and(|at| at <= now)
             || self.rpcs.has_work()
             || !self.replies.is_empty()
             || !self.visits.new.is_empty()
     }
 
-    /// Returns whether long work or a long message delays a database. With `None`, returns whether
-    /// any group does long work.
-    pub fn is_delayed(&self, now: Instant, database: Option<u8>) -> bool {
+    fn is_delayed(&self, now: Instant, database: Option<u8>) -> bool {
         match database.map(slot_of_database) {
             Some(slot) => {
                 self.view.is_delayed(now, slot) || self.view.is_behind_transfer(now, slot)
@@ -95,9 +151,7 @@ impl Member {
         }
     }
 
-    /// Returns a number that grows when a database is served again after the loss of its group.
-    /// It may be 0 while the database has no known group.
-    pub fn era_of<R: Consensus>(&self, gateway: &Gateway<Store, R>, database: u8) -> u64 {
+    fn era_of<R: Consensus>(&self, gateway: &Gateway<Store, R>, database: u8) -> u64 {
         let slot = slot_of_database(database);
         let routed = self.view.route(slot).map_or(0, |(number, _)| number);
         // The view can lag behind this server's own replica.
@@ -106,9 +160,7 @@ impl Member {
         routed.max(own) >> u32::BITS
     }
 
-    /// Returns a visit for each voter of each group but `me`, with its address. The driver sends
-    /// these requests, and takes their replies.
-    pub fn visits_to_all(&self, me: NodeId, id: u64, question: Envelope) -> Vec<(String, Request)> {
+    fn visits_to_all(&self, me: NodeId, id: u64, question: Envelope) -> Vec<(String, Request)> {
         let Some(plan) = &self.view.plan else { return Vec::new() };
         let command = Command::In { database: 0, command: Box::new(Command::carrying(question)) };
         let route = Route { slots: Vec::new(), own_since: None };
@@ -126,14 +178,12 @@ impl Member {
         visits
     }
 
-    /// Returns the next visit, which the driver must [end](Self::end_visit).
     #[inline]
-    pub fn next_visit(&mut self) -> Option<Visit> {
+    fn next_visit(&mut self) -> Option<Visit> {
         self.visits.new.pop_front()
     }
 
-    /// Answers a visit. Without an answer, the visitor tries again where the database is by now.
-    pub fn end_visit<R: Consensus>(
+    fn end_visit<R: Consensus>(
         &mut self,
         gateway: &Gateway<Store, R>,
         now: Instant,
@@ -152,26 +202,24 @@ impl Member {
         }
     }
 
-    /// Returns how many databases this server copies to other groups, as their leader.
-    pub fn copies(&self) -> usize {
+    fn copies(&self) -> usize {
         self.mover.copies()
     }
 
-    /// Returns for how long the latest database that this server has moved wasn't served.
-    pub fn last_pause(&self) -> Option<Duration> {
+    fn last_pause(&self) -> Option<Duration> {
         self.mover.last_pause
     }
 
-    /// Returns the databases that stay here because clients write faster than they are copied.
-    pub fn outrun_databases(&self) -> Vec<u8> {
+    fn outrun_databases(&self) -> Vec<u8> {
         self.mover.outrun.iter().copied().collect()
     }
 }
 
-#[doc(hidden)]
-impl<T: Transport> Admin<T> {
-    /// Returns the sizes of a group with those of its slots, or `None` if no server tells them.
-    pub async fn sizes(&mut self, servers: &[String], to: Option<Name>) -> Option<Sizes> {
-        self.sizes_with_slots(servers, to).await
-    }
+/// Returns the sizes of a group with those of its slots, or `None` if no server tells them.
+pub async fn sizes<T: Transport>(
+    admin: &mut Admin<T>,
+    servers: &[String],
+    to: Option<Name>,
+) -> Option<Sizes> {
+    admin.sizes_with_slots(servers, to).await
 }

@@ -62,6 +62,7 @@ use condition::Health;
 use contacts::Trouble;
 use encodings::{GROUP_IS_BUSY, Outcome, SECOND_OPINION, SURVEY, TRY_AGAIN, ping};
 use failure_detector::FailureDetector;
+use internal::MemberExt;
 use kvraft_rsm::{ClientId, Finished, Gateway, MessageOf, NoAnswer, Once, OnceOp, Seq, SessionId};
 use kvraft_store::group::{GroupId, LEVEL, Membership};
 use kvraft_store::{Command, Response, Store};

@@ -6,7 +6,7 @@ mod broadcasts;
 use super::link::{Frames, MAX_FRAME, MAX_LONG_FRAME, MAX_OVERHEAD, write_frame};
 use super::outgoing::{News, Outgoing};
 use broadcasts::Broadcasts;
-use kvraft_groups::internal::{Condition, Visit, as_visit};
+use kvraft_groups::internal::{Condition, MemberExt, Visit, as_visit};
 use kvraft_groups::{Answer, Ask, Member, Request, membership};
 use kvraft_host::dispatch::Cx;
 use kvraft_host::health::{Health, SERVES};

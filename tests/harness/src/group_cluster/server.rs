@@ -8,6 +8,7 @@ use crate::simulation::{RecordingRaft, Replica};
 use kvraft::rsm::internal::ChangeOutcome;
 use kvraft::rsm::{self, Gateway, NoAnswer, Once, OnceOp, PartMessage, Server, Service};
 use kvraft::store::{Command, Store};
+use kvraft_groups::internal::MemberExt;
 use kvraft_groups::{Member, Reply, Request};
 use labgob::Bytes;
 use labrpc::{Context, Instant, Kind, NodeId, Persister, Process, Wire};

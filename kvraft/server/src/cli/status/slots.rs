@@ -3,6 +3,7 @@
 use crate::admin::{Admin, finish};
 use crate::output::{print_line, warn};
 use kvraft_groups::admin::Overview;
+use kvraft_groups::internal::sizes;
 use kvraft_store::handover::Phase;
 use serde::Serialize;
 use std::cmp::Reverse;
@@ -23,7 +24,7 @@ pub fn largest(admin: &mut Admin, overview: &Overview, count: usize) -> Vec<Larg
     for group in overview.plan.living() {
         let Some(own) = overview.membership(group.id) else { continue };
         let Some(sizes) =
-            finish(admin.sizes(&group.servers, Some((overview.plan.store, group.id))))
+            finish(sizes(admin, &group.servers, Some((overview.plan.store, group.id))))
         else {
             warn(&format!(
                 "kvraft: group {} doesn't tell the sizes of its slots: update its servers",
