@@ -45,6 +45,7 @@ impl<T> Inbox<T> {
     pub fn permit(&self, bytes: usize) -> Option<Permit> {
         let own = bytes.max(MIN_BYTES);
         let add = |all| Some(all + own).filter(|all| *all <= MAX_BYTES);
+        #[allow(deprecated, reason = "its new name, `try_update`, needs Rust 1.95")]
         self.bytes.fetch_update(Relaxed, Relaxed, add).ok()?;
         Some(Permit { own, all: Arc::clone(&self.bytes) })
     }
