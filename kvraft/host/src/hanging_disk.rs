@@ -120,3 +120,10 @@ impl DiskWatch {
         }
     }
 }
+
+#[test]
+fn a_logger_gets_the_released_target() {
+    let mut disk = DiskWatch { is_hanging: true, ..DiskWatch::default() };
+    let targets = crate::log_targets::of(|| disk.on_sync(None));
+    assert_eq!(targets, ["replicated::host::hanging_disk"]);
+}

@@ -34,7 +34,9 @@ impl LastBackup {
         if self.time.swap(now, Ordering::Relaxed) != now
             && let Err(error) = fs::write(&self.file, format!("{now}\n"))
         {
-            log::warn!(target: LOG, "can't write the time of the backup to {}: {error}", self.file.display());
+            log::warn!(target: LOG,
+                "can't write the time of the backup to {}: {error}", self.file.display()
+            );
         }
     }
 
@@ -46,4 +48,11 @@ impl LastBackup {
 
 fn seconds_since_1970() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
+#[test]
+fn a_logger_gets_the_released_target() {
+    let backup = LastBackup::read(Path::new("no such directory"));
+    let targets = crate::log_targets::of(|| backup.set_to_now());
+    assert_eq!(targets, ["replicated::host::last_backup"]);
 }

@@ -63,6 +63,8 @@ mod info;
 pub mod inspector;
 mod last_backup;
 mod links;
+#[cfg(test)]
+mod log_targets;
 mod members;
 mod memory_limit;
 pub mod metrics;
@@ -86,7 +88,7 @@ pub use figures::Figures;
 pub use frontend::{GatewayFrontend, simulated_frontend};
 pub use links::Links;
 pub use members::{ClusterView, Member, list_members};
-pub use monitoring::{Published, latest_metrics};
+pub use monitoring::{Published, end_metrics, latest_metrics};
 pub use options::Options;
 pub use password::{PasswordCheck, is_equal};
 pub use prepared::Prepared;
