@@ -128,7 +128,7 @@ impl<T: Transport> Admin<T> {
     /// Checks that a reply comes from the right group, and notes its count of writes.
     fn accept(&mut self, server: &str, reply: Result<Reply, NoReply>) -> Result<Reply, String> {
         let reply = reply.map_err(|why| format!("{server}: {}", String::from(why)))?;
-        if reply.answer.is_from_stranger() {
+        if reply.answer.is_from_foreign_server() {
             return Err(format!("{server}: it belongs to another cluster, or has no data yet"));
         }
         self.writes = self.writes.max(reply.writes);
@@ -272,8 +272,8 @@ impl<T: Transport> Admin<T> {
     }
 
     /// Makes the next plan, if the groups have room for it.
-    async fn change_if_room(&mut self, now: &Overview, plan: Plan) -> Result<Plan, Error> {
-        self.check_room(now, &plan).await?;
+    async fn change_if_it_fits(&mut self, now: &Overview, plan: Plan) -> Result<Plan, Error> {
+        self.check_free_space(now, &plan).await?;
         Ok(self.change(&now.plan, plan).await?)
     }
 
@@ -312,7 +312,7 @@ impl<T: Transport> Admin<T> {
         for slots in slots {
             plan.wishes.set(slots.clone(), group.id);
         }
-        self.change_if_room(&now, plan).await
+        self.change_if_it_fits(&now, plan).await
     }
 
     /// Gives each group the same number of slots.
@@ -320,6 +320,6 @@ impl<T: Transport> Admin<T> {
         let now = self.expect_groups(servers).await?;
         let mut plan = now.plan.clone();
         spread(&mut plan);
-        self.change_if_room(&now, plan).await
+        self.change_if_it_fits(&now, plan).await
     }
 }

@@ -105,7 +105,7 @@ impl Sizes {
 
 impl Answer {
     /// Returns whether the server may not belong to the group that was asked.
-    pub(super) fn is_from_stranger(&self) -> bool {
+    pub(super) fn is_from_foreign_server(&self) -> bool {
         matches!(self, Self::OtherGroup | Self::NoGroup)
     }
 }
@@ -146,8 +146,8 @@ impl Survey {
             let elsewhere =
                 membership.plan().wishes.runs().filter(|(_, it)| **it != membership.me());
             let here = elsewhere.flat_map(|(slots, _)| membership.slots().within(slots));
-            let kept = here.filter(|(_, it)| it.is(Phase::Serving) || it.is(Phase::Leaving));
-            kept.map(|(slots, _)| store.bytes_to_send(&slots)).sum()
+            let pending = here.filter(|(_, it)| it.is(Phase::Serving) || it.is(Phase::Leaving));
+            pending.map(|(slots, _)| store.bytes_to_send(&slots)).sum()
         };
         Self {
             servers: servers.iter().map(|(_, address)| address.clone()).collect(),

@@ -18,7 +18,7 @@
 //! |---|---|---|---|
 //! | `Tell` | both | sends the plan | `Idle` |
 //! | `Copy` | databases | sends a parcel of the database | `Idle` |
-//! | `AskForRoom` | databases | asks whether the whole database fits | `Idle` |
+//! | `AskForSpace` | databases | asks whether the whole database fits | `Idle` |
 //! | `Abandon` | databases | must end its copy | `Idle` |
 //! | `Ask` | slots | asks whether the receiver is ready | `Give` |
 //! | `Give` | slots | must propose `Give` to its own group | `Idle` |
@@ -30,9 +30,9 @@
 //! These hold each time the mover has looked for work, whatever other servers have answered.
 //! [`Lane::check_invariants`] checks them.
 //!
-//! 1. In `Tell`, `Copy`, `AskForRoom` and `Ask`, an operation is under way. In `Give` and `Forget`,
-//!    none is: its outcome would replace the step.
-//! 2. In `Copy` and `AskForRoom`, the lane has a copy.
+//! 1. In `Tell`, `Copy`, `AskForSpace` and `Ask`, an operation is under way. In `Give` and
+//!    `Forget`, none is: its outcome would replace the step.
+//! 2. In `Copy` and `AskForSpace`, the lane has a copy.
 //! 3. No lane is in `Abandon`, so no parcel of a refused copy follows.
 //! 4. In `Ask` and `Give`, a lane with a copy moves only the slot of that database, and the copy is
 //!    for the slot's next number.

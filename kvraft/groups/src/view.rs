@@ -169,8 +169,8 @@ impl View {
     /// Returns how many slots this server doesn't know to be where the plan wants them.
     pub fn misrouted_slots(&self) -> usize {
         let wishes = self.plan.iter().flat_map(|plan| plan.wishes.runs());
-        let wrong = wishes.flat_map(|(slots, wish)| {
-            self.routes.within(slots).filter(move |(_, (_, owner))| owner != wish)
+        let wrong = wishes.flat_map(|(slots, target)| {
+            self.routes.within(slots).filter(move |(_, (_, owner))| owner != target)
         });
         wrong.map(|(run, _)| run.len()).sum()
     }
@@ -216,10 +216,10 @@ impl View {
     /// Learns what each reply tells. Returns false if it comes from an unknown or a lost group.
     pub fn on_reply(&mut self, from: &str, reply: &Reply) -> bool {
         let Some(group) = group_at(self.plan.as_ref(), &self.departed, from) else { return false };
-        let is_stranger = reply.answer.is_from_stranger();
-        let is_of_use = !is_stranger && !matches!(reply.answer, Answer::None(_));
+        let is_foreign = reply.answer.is_from_foreign_server();
+        let is_of_use = !is_foreign && !matches!(reply.answer, Answer::None(_));
         self.contacts.on_reply(group, from, reply.leader.filter(|_| is_of_use));
-        if !is_stranger {
+        if !is_foreign {
             self.writes = self.writes.max(reply.writes);
         }
         true

@@ -14,7 +14,7 @@ use std::time::Duration;
 const LOG: &str = "replicated::calls";
 
 /// The length of an encoded operation. In the log, it also has its session and its number.
-pub const MAX_OPERATION: usize = raft::COMMAND_LIMIT - 64;
+pub(crate) const MAX_OPERATION: usize = raft::COMMAND_LIMIT - 64;
 
 /// How long a call may take by default, with its time in the queue.
 pub const TIMEOUT: Duration = Duration::from_secs(5);
@@ -90,14 +90,14 @@ pub struct Calls<S: Service, C> {
     /// a busy link.
     has_gateway_timeout: bool,
     queue: VecDeque<Queued<S::Op, C>>,
-    /// Calls that join the queue when `is_holding` is false. Other calls pass them meanwhile.
-    held: VecDeque<Queued<S::Op, C>>,
+    /// Calls that join the queue when `blocks_new_calls` is false. Other calls pass them meanwhile.
+    blocked: VecDeque<Queued<S::Op, C>>,
     /// Whether new calls are blocked until this is false again.
-    pub is_holding: bool,
+    pub blocks_new_calls: bool,
     by_session: Vec<Option<UnderWay<C>>>,
     under_way: usize,
     /// Whether the first call of the queue [can't start](Callable::can_start).
-    is_blocked: bool,
+    is_queue_stalled: bool,
     /// When the calls under way were made, in order, with their sessions. Some have ended.
     timed: VecDeque<(Instant, usize)>,
     /// The results may depend on writes that aren't durable yet.
@@ -125,18 +125,18 @@ impl<S: Service, C> Calls<S, C> {
             timeout,
             has_gateway_timeout: false,
             queue: VecDeque::new(),
-            held: VecDeque::new(),
-            is_holding: false,
+            blocked: VecDeque::new(),
+            blocks_new_calls: false,
             by_session: Vec::new(),
             under_way: 0,
-            is_blocked: false,
+            is_queue_stalled: false,
             timed: VecDeque::new(),
             finished: Vec::new(),
         }
     }
 
     /// Creates an empty queue whose calls time out when the gateway gives up.
-    pub fn with_gateway_timeout() -> Self {
+    pub(crate) fn with_gateway_timeout() -> Self {
         Self { has_gateway_timeout: true, ..Self::new(TIMEOUT) }
     }
 
@@ -145,7 +145,7 @@ impl<S: Service, C> Calls<S, C> {
         self.queue.push_back(Queued { op, once, caller, since: now });
     }
 
-    /// Adds a call that doesn't begin while `is_holding` is set.
+    /// Adds a call that doesn't begin while `blocks_new_calls` is set.
     pub fn add_or_hold(
         &mut self,
         op: S::Op,
@@ -153,12 +153,12 @@ impl<S: Service, C> Calls<S, C> {
         caller: C,
         now: Instant,
     ) {
-        let queue = if self.is_holding { &mut self.held } else { &mut self.queue };
+        let queue = if self.blocks_new_calls { &mut self.blocked } else { &mut self.queue };
         queue.push_back(Queued { op, once, caller, since: now });
     }
 
     fn has_released_calls(&self) -> bool {
-        !self.is_holding && !self.held.is_empty()
+        !self.blocks_new_calls && !self.blocked.is_empty()
     }
 
     /// Starts and ends calls, and advances the clients.
@@ -172,7 +172,7 @@ impl<S: Service, C> Calls<S, C> {
         self.expire_queued(cx.now, self.time_in_queue());
         self.expire_under_way(clients, server, cx.now);
         if self.has_released_calls() {
-            self.queue.append(&mut self.held);
+            self.queue.append(&mut self.blocked);
             self.queue.make_contiguous().sort_by_key(|it| it.since);
         }
         self.start(clients, server, cx);
@@ -195,9 +195,10 @@ impl<S: Service, C> Calls<S, C> {
 
     fn start(&mut self, clients: &mut dyn Callable<S>, server: &mut Server<S>, cx: &mut Cx<'_, S>) {
         let count = MAX_AT_ONCE.min(MAX_UNDER_WAY - self.under_way).min(self.queue.len());
-        let is_blocked = |it: &Queued<_, _>| !clients.can_start(server, &it.op, it.once.is_some());
-        let blocked = self.queue.iter().take(count).position(is_blocked);
-        self.is_blocked = blocked.is_some();
+        let is_queue_stalled =
+            |it: &Queued<_, _>| !clients.can_start(server, &it.op, it.once.is_some());
+        let blocked = self.queue.iter().take(count).position(is_queue_stalled);
+        self.is_queue_stalled = blocked.is_some();
         for Queued { op, once, caller, since } in self.queue.drain(..blocked.unwrap_or(count)) {
             let no_answer = if S::is_read(&op) { CallError::NotDone } else { CallError::Unknown };
             match clients.start_call(server, cx, op, once) {
@@ -225,7 +226,7 @@ impl<S: Service, C> Calls<S, C> {
 
     /// Ends the calls that couldn't begin in time. Returns when the next one is due.
     pub fn expire_queued(&mut self, now: Instant, limit: Duration) -> Option<Instant> {
-        for (queue, limit) in [(&mut self.queue, limit), (&mut self.held, self.timeout)] {
+        for (queue, limit) in [(&mut self.queue, limit), (&mut self.blocked, self.timeout)] {
             let late = queue.partition_point(|it| it.since + limit <= now);
             for Queued { caller, .. } in queue.drain(..late) {
                 self.finished.push((caller, Err(Failure::Local(CallError::NotDone))));
@@ -236,8 +237,8 @@ impl<S: Service, C> Calls<S, C> {
 
     /// Returns when the next call that hasn't begun is late. `limit` is that of the queue.
     fn next_expiry(&self, limit: Duration) -> Option<Instant> {
-        let held = self.held.front().map(|it| it.since + self.timeout);
-        self.queue.front().map(|it| it.since + limit).into_iter().chain(held).min()
+        let blocked = self.blocked.front().map(|it| it.since + self.timeout);
+        self.queue.front().map(|it| it.since + limit).into_iter().chain(blocked).min()
     }
 
     fn expire_under_way(
@@ -265,7 +266,7 @@ impl<S: Service, C> Calls<S, C> {
     /// Returns when a call must start or time out.
     pub fn next_wakeup(&self) -> Option<Instant> {
         let can_start =
-            !self.queue.is_empty() && self.under_way < MAX_UNDER_WAY && !self.is_blocked;
+            !self.queue.is_empty() && self.under_way < MAX_UNDER_WAY && !self.is_queue_stalled;
         if can_start || self.has_released_calls() {
             return Some(Instant::ZERO);
         }
@@ -275,12 +276,12 @@ impl<S: Service, C> Calls<S, C> {
 
     /// Returns whether every call has its result.
     pub fn is_idle(&self) -> bool {
-        (self.queue.is_empty() || self.is_blocked) && self.finished.is_empty()
+        (self.queue.is_empty() || self.is_queue_stalled) && self.finished.is_empty()
     }
 
     /// Ends all calls, because the server ends.
     pub fn give_up(&mut self) {
-        self.queue.append(&mut self.held);
+        self.queue.append(&mut self.blocked);
         let under_way = self.by_session.drain(..).flatten().map(|it| (it.caller, it.no_answer));
         let all = under_way.chain(self.queue.drain(..).map(|it| (it.caller, CallError::Stopped)));
         self.finished.extend(all.map(|(caller, why)| (caller, Err(Failure::Local(why)))));

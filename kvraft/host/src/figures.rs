@@ -18,6 +18,7 @@ const RECENT: Duration = Duration::from_secs(10);
 
 /// The figures that the frontend collects.
 #[derive(Clone, Debug)]
+#[doc(alias = "metrics")]
 pub struct Figures {
     /// The port for clients.
     pub port: u16,

@@ -9,9 +9,9 @@ use crate::figures::Figures;
 use crate::hanging_disk::DiskWatch;
 use crate::health::{Questions, REMOVED};
 use crate::info::{Effect, NodeView};
+use crate::keepalive::Keepalives;
 use crate::members::KnownMembers;
 use crate::protocol::{CallError, Protocol, Server};
-use crate::pulse::PulseMessages;
 use crate::transfer::LeadershipTransfer;
 use crate::warnings::Warnings;
 use kvraft_resp::ErrorReply;
@@ -45,7 +45,7 @@ pub struct GatewayFrontend<C, D = Direct> {
     calls: Option<Vec<u8>>,
     pub(super) warnings: Warnings,
     members: KnownMembers,
-    pulse: PulseMessages,
+    keepalive: Keepalives,
     transfer: LeadershipTransfer,
     disk: DiskWatch,
     /// Whether a program in this process makes calls.
@@ -102,7 +102,7 @@ impl<C, D> GatewayFrontend<C, D> {
             calls: None,
             warnings: Warnings::default(),
             members: KnownMembers::default(),
-            pulse: PulseMessages::default(),
+            keepalive: Keepalives::default(),
             transfer: LeadershipTransfer::default(),
             disk: DiskWatch::default(),
             has_program: false,
@@ -207,7 +207,7 @@ impl<C, D> GatewayFrontend<C, D> {
         }
         match effect {
             Some(Effect::Save) => server.save(cx),
-            Some(Effect::KeepParts) => server.on_part_read(cx.now),
+            Some(Effect::KeepChunks) => server.on_part_read(cx.now),
             Some(Effect::Link) => {
                 if let Some(links) = self.dispatch.links_mut() {
                     links.add_link(client, std::mem::take(connection.output()));

@@ -60,7 +60,7 @@ impl DiskWatch {
     /// 2. The sync ends at once, but the loop learns that only in its next turn.
     /// 3. Before that turn, the healthy leader steps down.
     ///
-    /// A sync that outlasts such work is really slow, so further work excuses nothing.
+    /// A sync that outlasts such work is really slow, so the deadline is extended only once.
     fn excuse_work(&mut self, now: Instant, election_timeout: Duration) {
         if let Some(time) = self.work_began.take().map(|at| now.since(at))
             && time >= election_timeout

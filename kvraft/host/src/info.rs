@@ -6,7 +6,7 @@ use crate::health::live_leader;
 use crate::last_backup::LastBackup;
 use crate::members::{self, ClusterView, Description, Member};
 use crate::metrics::Kind::{Counter, Gauge, Text};
-use crate::metrics::{Figure, Section, figure, redis};
+use crate::metrics::{Metric, Section, metric, redis};
 use crate::protocol::{HostInfo, NodeInfo, Protocol, REDIS_VERSION, Server, ServerMessage};
 use kvraft_rsm::Service;
 use kvraft_rsm::internal::CatchUp;
@@ -54,7 +54,7 @@ pub(crate) enum Effect {
     /// Save the state.
     Save,
     /// Keep the parts of the saved state for a while.
-    KeepParts,
+    KeepChunks,
     /// Take over the connection, which comes from another cluster.
     Link,
 }
@@ -92,7 +92,7 @@ impl<'a, S: Service> NodeView<'a, S> {
 }
 
 /// A section of `INFO`, and what makes the lines that any service has.
-type Lines<T> = (Section, fn(&T) -> Vec<Figure>);
+type Lines<T> = (Section, fn(&T) -> Vec<Metric>);
 
 fn seconds(time: Duration) -> String {
     format!("{}.{:06}", time.as_secs(), time.subsec_micros())
@@ -143,7 +143,7 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
     }
 
     fn part(&self, set: u64, number: u32) -> Option<Vec<u8>> {
-        self.effect.set(self.effect.get().or(Some(Effect::KeepParts)));
+        self.effect.set(self.effect.get().or(Some(Effect::KeepChunks)));
         self.disk.part(set, number).map(Cow::into_owned)
     }
 
@@ -153,7 +153,7 @@ impl<S: Service> NodeInfo for NodeView<'_, S> {
             let is_named = |name: &str| name.eq_ignore_ascii_case(&format!("{heading:?}"));
             if section.map_or(heading != Section::Commandstats, is_named) {
                 let _ = write!(text, "# {heading:?}\r\n");
-                for Figure { name, value, .. } in self.figures_of(lines) {
+                for Metric { name, value, .. } in self.metrics_of(lines) {
                     let _ = write!(text, "{name}:{value}\r\n");
                 }
                 text.push_str("\r\n");
@@ -210,17 +210,17 @@ impl<S: Service> NodeView<'_, S> {
         (Section::Commandstats, |_| Vec::new()),
     ];
 
-    fn figures_of(&self, (section, common): Lines<Self>) -> Vec<Figure> {
+    fn metrics_of(&self, (section, common): Lines<Self>) -> Vec<Metric> {
         let mut figures = common(self);
-        figures.append(&mut self.dispatch.figures(self.server, section));
+        figures.append(&mut self.dispatch.metrics(self.server, section));
         figures
     }
 
     /// Returns the figures in the text format of Prometheus.
     pub fn metrics(&self) -> String {
         let mut text = String::new();
-        let figures = Self::SECTIONS.into_iter().flat_map(|lines| self.figures_of(lines));
-        for Figure { name, kind, value, help } in figures {
+        let figures = Self::SECTIONS.into_iter().flat_map(|lines| self.metrics_of(lines));
+        for Metric { name, kind, value, help } in figures {
             let (suffix, kind) = match kind {
                 Counter => ("_total", "counter"),
                 Gauge => ("", "gauge"),
@@ -259,30 +259,30 @@ impl<S: Service> NodeView<'_, S> {
     }
 
     #[rustfmt::skip]
-    fn about_server(&self) -> Vec<Figure> {
+    fn about_server(&self) -> Vec<Metric> {
         let uptime = self.now.since(Instant::ZERO).as_secs();
         let mut figures = vec![
             // Client libraries choose their features by this version.
-            figure("redis_version", Text, REDIS_VERSION, ""),
-            figure("kvraft_version", Text, env!("CARGO_PKG_VERSION"), ""),
-            figure("program_level", Gauge, self.service().level(), "Highest level that this program knows."),
-            figure("folder_level", Gauge, self.level(), "Level that a program needs for the data folder."),
-            figure("process_id", Text, std::process::id(), ""),
-            figure("tcp_port", Text, self.figures.port, ""),
-            figure("uptime_in_seconds", Gauge, uptime, "Time since the server has started."),
+            metric("redis_version", Text, REDIS_VERSION, ""),
+            metric("kvraft_version", Text, env!("CARGO_PKG_VERSION"), ""),
+            metric("program_level", Gauge, self.service().level(), "Highest level that this program knows."),
+            metric("folder_level", Gauge, self.level(), "Level that a program needs for the data folder."),
+            metric("process_id", Text, std::process::id(), ""),
+            metric("tcp_port", Text, self.figures.port, ""),
+            metric("uptime_in_seconds", Gauge, uptime, "Time since the server has started."),
             redis("uptime_in_days", uptime / 86_400),
         ];
-        figures.extend(self.memory().map(|it| figure("memory_bytes", Gauge, it, "Memory in use.")));
+        figures.extend(self.memory().map(|it| metric("memory_bytes", Gauge, it, "Memory in use.")));
         let help = "Memory of the machine, or the limit of the container.";
         let limit = super::memory_limit::get();
-        figures.extend(limit.map(|it| figure("memory_limit_bytes", Gauge, it, help)));
+        figures.extend(limit.map(|it| metric("memory_limit_bytes", Gauge, it, help)));
         figures.push(redis("redis_mode", "standalone"));
         figures
     }
 
     /// Redis refuses writes when `used_memory` reaches `maxmemory`. Here, the size of the data
     /// matters.
-    fn about_memory(&self) -> Vec<Figure> {
+    fn about_memory(&self) -> Vec<Metric> {
         let mut sizes = Vec::new();
         if let Some((bytes, limit)) = (self.data_size)(self.service()) {
             sizes.extend([("used_memory", bytes as u64), ("maxmemory", limit as u64)]);
@@ -301,7 +301,7 @@ impl<S: Service> NodeView<'_, S> {
 
     /// Clients can send writes to any server, so each one describes itself as a primary without
     /// replicas.
-    fn about_replication(&self) -> Vec<Figure> {
+    fn about_replication(&self) -> Vec<Metric> {
         vec![
             redis("role", "master"),
             redis("connected_slaves", 0),
@@ -309,7 +309,7 @@ impl<S: Service> NodeView<'_, S> {
         ]
     }
 
-    fn about_keys(&self) -> Vec<Figure> {
+    fn about_keys(&self) -> Vec<Metric> {
         // Like Redis, an empty server has no line: tools divide by the number of keys.
         let [keys, expires] = self.keys.map(|count| count(self.service()));
         let text = format!("keys={keys},expires={expires},avg_ttl=0");
@@ -318,18 +318,18 @@ impl<S: Service> NodeView<'_, S> {
     }
 
     #[rustfmt::skip]
-    fn about_clients(&self) -> Vec<Figure> {
+    fn about_clients(&self) -> Vec<Metric> {
         let occupancy = self.figures.occupancy;
         vec![
-            figure("connected_clients", Gauge, self.status.clients, "Connections from clients."),
-            figure("maxclients", Gauge, occupancy.limit, "How many clients the server takes."),
-            figure("clients_full", Gauge, u8::from(occupancy.is_full), "1 if it has that many, and refuses new clients."),
-            figure("rejected_connections", Counter, self.figures.refused_clients, "Clients that it has refused for this reason."),
+            metric("connected_clients", Gauge, self.status.clients, "Connections from clients."),
+            metric("maxclients", Gauge, occupancy.limit, "How many clients the server takes."),
+            metric("clients_full", Gauge, u8::from(occupancy.is_full), "1 if it has that many, and refuses new clients."),
+            metric("rejected_connections", Counter, self.figures.refused_clients, "Clients that it has refused for this reason."),
         ]
     }
 
     #[rustfmt::skip]
-    fn about_raft(&self) -> Vec<Figure> {
+    fn about_raft(&self) -> Vec<Metric> {
         let server = self.server.server();
         let raft = Consensus::status(server.raft());
         let leader = live_leader(self.server).map_or(0, |leader| leader.index() + 1);
@@ -337,41 +337,41 @@ impl<S: Service> NodeView<'_, S> {
         let address = members.iter().find(|it| it.id == leader).map(|it| &it.address);
         let (connected, changes) = (self.status.connected_servers, self.figures.leader_changes);
         [
-            figure("cluster_id", Gauge, self.figures.cluster % MAX_EXACT, "A random number that all servers of this cluster or group share."),
-            figure("server_id", Gauge, self.me.index() + 1, "Number of this server."),
-            figure("servers", Gauge, members.iter().filter(|it| it.is_voter).count(), "Voters in the cluster. Learners don't count."),
-            figure("leader_id", Gauge, leader, "Number of the leader; 0 if this server hears none."),
-            figure("leader_address", Text, address.map_or("", String::as_str), ""),
-            figure("leader_changes", Counter, changes, "How often this server has learned of a new leader."),
-            figure("election_timeout_ms", Text, self.figures.election_timeout.as_millis(), ""),
-            figure("term", Gauge, raft.term.get(), "Raft term."),
-            figure("last_index", Gauge, raft.last.index.get(), "Last entry in the log."),
-            figure("commit_index", Gauge, raft.commit.get(), "Last entry known to be committed."),
-            figure("applied_index", Gauge, server.applied().get(), "Last entry applied to the state."),
-            figure("rejoining", Gauge, u64::from(!server.may_vote()), "1 if this server has lost its folder, and can't vote yet."),
-            figure("stopped", Gauge, u64::from(server.has_stopped()), "1 if this server can't read a snapshot, and takes no part any more."),
-            figure("removed", Gauge, u64::from(self.figures.is_removed), "1 if the cluster has removed this server."),
-            figure("connected_servers", Gauge, connected, "Connections to other servers, also to learners."),
-            figure("refused_messages", Counter, server.refused(), "Invalid messages from servers."),
+            metric("cluster_id", Gauge, self.figures.cluster % MAX_EXACT, "A random number that all servers of this cluster or group share."),
+            metric("server_id", Gauge, self.me.index() + 1, "Number of this server."),
+            metric("servers", Gauge, members.iter().filter(|it| it.is_voter).count(), "Voters in the cluster. Learners don't count."),
+            metric("leader_id", Gauge, leader, "Number of the leader; 0 if this server hears none."),
+            metric("leader_address", Text, address.map_or("", String::as_str), ""),
+            metric("leader_changes", Counter, changes, "How often this server has learned of a new leader."),
+            metric("election_timeout_ms", Text, self.figures.election_timeout.as_millis(), ""),
+            metric("term", Gauge, raft.term.get(), "Raft term."),
+            metric("last_index", Gauge, raft.last.index.get(), "Last entry in the log."),
+            metric("commit_index", Gauge, raft.commit.get(), "Last entry known to be committed."),
+            metric("applied_index", Gauge, server.applied().get(), "Last entry applied to the state."),
+            metric("rejoining", Gauge, u64::from(!server.may_vote()), "1 if this server has lost its folder, and can't vote yet."),
+            metric("stopped", Gauge, u64::from(server.has_stopped()), "1 if this server can't read a snapshot, and takes no part any more."),
+            metric("removed", Gauge, u64::from(self.figures.is_removed), "1 if the cluster has removed this server."),
+            metric("connected_servers", Gauge, connected, "Connections to other servers, also to learners."),
+            metric("refused_messages", Counter, server.refused(), "Invalid messages from servers."),
         ].into_iter().chain(self.about_members(&members)).chain(self.about_catch_up()).collect()
     }
 
     /// Returns the progress of this server, but only while it catches up with its leader.
     #[rustfmt::skip]
-    fn about_catch_up(&self) -> Vec<Figure> {
+    fn about_catch_up(&self) -> Vec<Metric> {
         let Some(progress) = self.server.server().catch_up() else { return Vec::new() };
         let CatchUp { done_bytes, left_bytes, missing_entries, snapshots, .. } = progress;
         vec![
-            figure("catch_up", Text, progress, ""),
-            figure("catch_up_done_bytes", Gauge, done_bytes, "Bytes done of the snapshot or log."),
-            figure("catch_up_left_bytes", Gauge, left_bytes, "Bytes left of the snapshot or log."),
-            figure("catch_up_entries", Gauge, missing_entries, "Entries that are still missing."),
-            figure("catch_up_snapshots", Gauge, snapshots, "Snapshots that this catch-up began."),
+            metric("catch_up", Text, progress, ""),
+            metric("catch_up_done_bytes", Gauge, done_bytes, "Bytes done of the snapshot or log."),
+            metric("catch_up_left_bytes", Gauge, left_bytes, "Bytes left of the snapshot or log."),
+            metric("catch_up_entries", Gauge, missing_entries, "Entries that are still missing."),
+            metric("catch_up_snapshots", Gauge, snapshots, "Snapshots that this catch-up began."),
         ]
     }
 
     /// Returns the membership, and what it lacks. Only a leader hears from all members.
-    fn about_members(&self, members: &[Member]) -> Vec<Figure> {
+    fn about_members(&self, members: &[Member]) -> Vec<Metric> {
         let (server, me) = (self.server.server(), self.me.index() + 1);
         // A new server is in no membership that it knows, until it has the log.
         let is_voter = members.iter().any(|it| it.id == me && it.is_voter);
@@ -394,13 +394,13 @@ impl<S: Service> NodeView<'_, S> {
         let missing_help = "Voters that don't answer the leader; 0 if this server doesn't lead.";
         let pending_help = "New servers that haven't taken their places; 0 unless this one leads.";
         let mut figures = vec![
-            figure("missing_voters", Gauge, missing.len(), missing_help),
-            figure("pending_changes", Gauge, waits.len(), pending_help),
+            metric("missing_voters", Gauge, missing.len(), missing_help),
+            metric("pending_changes", Gauge, waits.len(), pending_help),
         ];
         // By this line, `kvraft status` knows that the membership has changed.
         if is_learner || server.members().is_some() {
             let help = "1 if this server was added, and doesn't vote yet.";
-            figures.push(figure("learner", Gauge, u8::from(is_learner), help));
+            figures.push(metric("learner", Gauge, u8::from(is_learner), help));
         }
         for (name, items, separator) in [
             ("members", all, ","),
@@ -409,55 +409,55 @@ impl<S: Service> NodeView<'_, S> {
             ("changes_wait", waits, ";"),
         ] {
             if !items.is_empty() {
-                figures.push(figure(name, Text, items.join(separator), ""));
+                figures.push(metric(name, Text, items.join(separator), ""));
             }
         }
         figures
     }
 
     #[rustfmt::skip]
-    fn about_disk(&self) -> Vec<Figure> {
+    fn about_disk(&self) -> Vec<Metric> {
         let Status { syncs, sync_time, longest_sync, disk_bytes, has_room, .. } = self.status;
         let saved = self.server.server().saved_state();
         let (set, parts, up_to) = saved.map_or((0, 0, 0), |(it, up_to)| (it.set, it.parts, up_to.get()));
         let data = (self.data_size)(self.service());
         let data = data.into_iter().flat_map(|(bytes, limit)| [
-            figure("data_bytes", Gauge, bytes, "Size of all keys and values."),
-            figure("max_data_bytes", Gauge, limit, "From this size on, writes are refused."),
+            metric("data_bytes", Gauge, bytes, "Size of all keys and values."),
+            metric("max_data_bytes", Gauge, limit, "From this size on, writes are refused."),
         ]);
         let backup_age = self.figures.last_backup.as_ref().and_then(LastBackup::age_seconds);
-        let backup_age = backup_age.map(|age| figure("backup_age_seconds", Gauge, age, "Time since the last good backup that this server knows of."));
+        let backup_age = backup_age.map(|age| metric("backup_age_seconds", Gauge, age, "Time since the last good backup that this server knows of."));
         data.chain([
-            figure("log_bytes", Gauge, self.disk.raft_state_bytes(), "Size of the log since the latest snapshot."),
-            figure("disk_bytes", Gauge, disk_bytes, "Size of the data folder."),
-            figure("disk_has_room", Gauge, u64::from(*has_room), "0 while the disk is nearly full."),
-            figure("disk_hangs", Gauge, u64::from(self.figures.has_hanging_disk), "1 while a sync takes more than two election timeouts."),
-            figure("snapshot_index", Gauge, up_to, "Last entry that the saved state covers."),
-            figure("snapshot_parts", Gauge, parts, "Number of its parts."),
-            figure("snapshot_fails", Gauge, u64::from(self.server.server().snapshot_error().is_some()), "1 if the service can't load what it saves, so that the log grows."),
-            figure("snapshot_id", Text, set, ""),
-            figure("syncs", Counter, syncs, "How often the disk was synced."),
-            figure("sync_seconds", Counter, seconds(*sync_time), "Time that all syncs took."),
-            figure("sync_mean_seconds", Gauge, seconds(mean(*sync_time, *syncs)), "Mean time of a sync."),
-            figure("sync_longest_seconds", Gauge, seconds(*longest_sync), "Time of the longest sync."),
+            metric("log_bytes", Gauge, self.disk.raft_state_bytes(), "Size of the log since the latest snapshot."),
+            metric("disk_bytes", Gauge, disk_bytes, "Size of the data folder."),
+            metric("disk_has_room", Gauge, u64::from(*has_room), "0 while the disk is nearly full."),
+            metric("disk_hangs", Gauge, u64::from(self.figures.has_hanging_disk), "1 while a sync takes more than two election timeouts."),
+            metric("snapshot_index", Gauge, up_to, "Last entry that the saved state covers."),
+            metric("snapshot_parts", Gauge, parts, "Number of its parts."),
+            metric("snapshot_fails", Gauge, u64::from(self.server.server().snapshot_error().is_some()), "1 if the service can't load what it saves, so that the log grows."),
+            metric("snapshot_id", Text, set, ""),
+            metric("syncs", Counter, syncs, "How often the disk was synced."),
+            metric("sync_seconds", Counter, seconds(*sync_time), "Time that all syncs took."),
+            metric("sync_mean_seconds", Gauge, seconds(mean(*sync_time, *syncs)), "Mean time of a sync."),
+            metric("sync_longest_seconds", Gauge, seconds(*longest_sync), "Time of the longest sync."),
         ]).chain(backup_age).collect()
     }
 
     #[rustfmt::skip]
-    fn about_requests(&self) -> Vec<Figure> {
+    fn about_requests(&self) -> Vec<Metric> {
         let (answered, unanswered) = (self.figures.answered.count(), self.figures.unanswered);
         let (recent, time) = self.figures.recent(self.now);
         let per_second = recent.count() as f64 / time.as_secs_f64().max(1.0);
         let (mean, p99) = (seconds(recent.mean()), seconds(recent.p99()));
         vec![
-            figure("answered_requests", Counter, answered, "Requests that the service has answered."),
-            figure("unanswered_requests", Counter, unanswered, "Requests without an answer in time."),
-            figure("requests_per_second", Gauge, format!("{per_second:.1}"), "Recently answered requests."),
-            figure("latency_mean_seconds", Gauge, mean, "Mean time of recent requests."),
-            figure("latency_p99_seconds", Gauge, p99, "Time within which 99 % of them were answered."),
-            figure("step_longest_seconds", Gauge, seconds(self.status.longest_step), "Time of the longest step. The server does nothing else meanwhile."),
-            figure("input_bytes", Counter, self.figures.input_bytes, "Bytes that clients have sent."),
-            figure("output_bytes", Counter, self.figures.output_bytes, "Bytes for clients."),
+            metric("answered_requests", Counter, answered, "Requests that the service has answered."),
+            metric("unanswered_requests", Counter, unanswered, "Requests without an answer in time."),
+            metric("requests_per_second", Gauge, format!("{per_second:.1}"), "Recently answered requests."),
+            metric("latency_mean_seconds", Gauge, mean, "Mean time of recent requests."),
+            metric("latency_p99_seconds", Gauge, p99, "Time within which 99 % of them were answered."),
+            metric("step_longest_seconds", Gauge, seconds(self.status.longest_step), "Time of the longest step. The server does nothing else meanwhile."),
+            metric("input_bytes", Counter, self.figures.input_bytes, "Bytes that clients have sent."),
+            metric("output_bytes", Counter, self.figures.output_bytes, "Bytes for clients."),
             redis("total_net_input_bytes", self.figures.input_bytes),
             redis("total_net_output_bytes", self.figures.output_bytes),
             redis("total_commands_processed", answered + unanswered),

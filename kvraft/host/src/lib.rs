@@ -28,6 +28,7 @@
 //! | `frontend` | connects the clients of a server with its gateway |
 //! | `calls`, `inbox`, `thread` | pass the calls of a program to its server |
 //! | `transfer` | transfers the leadership before a server stops |
+//! | `keepalive` | tells the other servers that this one is busy, not dead |
 //! | `warnings` | logs the troubles of a server |
 //! | `info` | the answer to `INFO`, and the metrics |
 //! | `members` | the membership, and the command `MEMBERS` |
@@ -44,23 +45,24 @@
 //! | `links` | incoming connections from other clusters |
 //! | `metrics` | what a product adds to `INFO`, `/metrics` and `/health` |
 //! | `protocol` | what a client's protocol and its server need from each other |
-//! | `folder` | tells the data directory of a `Machine` from that of a `Service` |
+//! | `data_dir` | tells the data directory of a `Machine` from that of a `Service` |
 //! | `sockets` | outgoing connections, real or simulated |
 //! | `password` | compares passwords |
 
 #[expect(clippy::disallowed_types, reason = "it checks which addresses this machine has")]
 mod addresses;
 pub mod calls;
+pub mod data_dir;
 pub mod dispatch;
 mod error;
 mod figures;
-pub mod folder;
 mod frontend;
 mod hanging_disk;
 pub mod health;
 pub mod inbox;
 mod info;
 pub mod inspector;
+mod keepalive;
 mod last_backup;
 mod links;
 #[cfg(test)]
@@ -75,7 +77,6 @@ mod password;
 mod prepared;
 mod program;
 mod protocol;
-mod pulse;
 mod running;
 mod sockets;
 pub mod thread;

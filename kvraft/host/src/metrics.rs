@@ -12,7 +12,7 @@ pub trait Metrics<S: Service> {
     }
 
     /// Returns what it adds to a section of `INFO`.
-    fn figures(&self, _server: &Server<S>, _section: Section) -> Vec<Figure> {
+    fn metrics(&self, _server: &Server<S>, _section: Section) -> Vec<Metric> {
         Vec::new()
     }
 
@@ -23,7 +23,7 @@ pub trait Metrics<S: Service> {
 }
 
 /// A line of `INFO`, such as the Raft term of the server.
-pub struct Figure {
+pub struct Metric {
     pub(crate) name: Cow<'static, str>,
     pub(crate) kind: Kind,
     pub(crate) value: String,
@@ -42,15 +42,15 @@ pub enum Kind {
 
 /// Returns a line of `INFO`. Prometheus shows `help` beside its metric.
 #[expect(clippy::needless_pass_by_value, reason = "most values are numbers")]
-pub fn figure(name: &'static str, kind: Kind, value: impl ToString, help: &'static str) -> Figure {
-    Figure { name: name.into(), kind, value: value.to_string(), help }
+pub fn metric(name: &'static str, kind: Kind, value: impl ToString, help: &'static str) -> Metric {
+    Metric { name: name.into(), kind, value: value.to_string(), help }
 }
 
 /// Returns a line that tools for Redis expect. If it is a measurement, the metrics have it under
 /// another name.
 #[expect(clippy::needless_pass_by_value, reason = "most values are numbers")]
-pub fn redis(name: impl Into<Cow<'static, str>>, value: impl ToString) -> Figure {
-    Figure { name: name.into(), kind: Kind::Text, value: value.to_string(), help: "" }
+pub fn redis(name: impl Into<Cow<'static, str>>, value: impl ToString) -> Metric {
+    Metric { name: name.into(), kind: Kind::Text, value: value.to_string(), help: "" }
 }
 
 /// A section of `INFO`. Its name is its heading.

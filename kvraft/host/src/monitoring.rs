@@ -96,7 +96,7 @@ fn accept(listener: &TcpListener, pages: &Arc<Pages>) {
         }
         match socket {
             Ok(socket) => {
-                make_room(&mut open);
+                wait_for_capacity(&mut open);
                 let socket = Arc::new(socket);
                 open.push((Arc::downgrade(&socket), Instant::now()));
                 let pages = Arc::clone(pages);
@@ -114,7 +114,7 @@ fn accept(listener: &TcpListener, pages: &Arc<Pages>) {
 }
 
 /// Waits until there are fewer than [`MAX_CONNECTIONS`].
-fn make_room(open: &mut Vec<(Weak<TcpStream>, Instant)>) {
+fn wait_for_capacity(open: &mut Vec<(Weak<TcpStream>, Instant)>) {
     loop {
         open.retain(|(socket, _)| socket.strong_count() > 0);
         if open.len() < MAX_CONNECTIONS {

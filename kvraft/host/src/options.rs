@@ -71,7 +71,7 @@ type MoreAddresses = [Vec<SocketAddr>; 2];
 impl Options {
     /// Takes the number and the first servers from a data directory whose membership has changed.
     /// The options must only name the same server.
-    pub(crate) fn follow_folder(&mut self) -> Result<(), HostError> {
+    pub(crate) fn follow_data_dir(&mut self) -> Result<(), HostError> {
         let Some(own) = Identity::read(&self.data).filter(|it| it.standing.has_list) else {
             return Ok(());
         };

@@ -1,9 +1,9 @@
 //! Opens the sockets and the folder of a server, and runs it.
 
+use crate::data_dir::{is_for_machine, mark_for_machine};
 use crate::dispatch::{Cx, Dispatch};
 use crate::error::{HostError, Wording};
 use crate::figures::Figures;
-use crate::folder::{is_for_machine, mark_for_machine};
 use crate::frontend::GatewayFrontend;
 use crate::health::{self, Questions};
 use crate::last_backup::LastBackup;
@@ -21,13 +21,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a busy server tells the others that it is alive.
-const PULSES_PER_ELECTION_TIMEOUT: u32 = 8;
+const KEEPALIVES_PER_ELECTION_TIMEOUT: u32 = 8;
 
 /// Gateways must hear of long work before they repeat their requests.
-const MAX_PULSE_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_KEEPALIVE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// By default, a server that computes for longer is taken to be in an endless loop.
-const MAX_TURN: Duration = Duration::from_secs(10);
+const MAX_ITERATION_TIME: Duration = Duration::from_secs(10);
 
 /// A server that has its sockets and its folder, but doesn't run yet.
 pub struct Prepared {
@@ -65,18 +65,19 @@ impl Prepared {
         wording: Wording,
         flags: u64,
     ) -> Result<Self, HostError> {
-        options.follow_folder()?;
+        options.follow_data_dir()?;
         let setup = Setup::of::<S>(options.peers.len() as u16, options.config(), options.max_data);
         let setup = setup.with_service_flags(flags);
         let mut prepared = Self::open(options, setup, C::CHECKS_PASSWORD, wording)?;
-        prepared.send_pulses(MAX_TURN);
+        prepared.send_pulses(MAX_ITERATION_TIME);
         Ok(prepared)
     }
 
     /// Lets the server tell the others that it is alive while it computes, for at most `max_turn`.
+    #[doc(alias = "keepalive")]
     pub fn send_pulses(&mut self, max_turn: Duration) {
-        let interval =
-            MAX_PULSE_INTERVAL.min(self.figures.election_timeout / PULSES_PER_ELECTION_TIMEOUT);
+        let interval = MAX_KEEPALIVE_INTERVAL
+            .min(self.figures.election_timeout / KEEPALIVES_PER_ELECTION_TIMEOUT);
         send_pulses(&mut self.node, PulseOptions { interval, max_turn });
     }
 

@@ -57,6 +57,7 @@ pub trait Protocol<S: Service> {
     }
 
     /// Returns whether the client still has to log in.
+    #[doc(alias = "unauthenticated")]
     fn is_stranger(&self) -> bool {
         false
     }
@@ -185,6 +186,7 @@ pub trait NodeInfo {
     fn writes(&self) -> Option<u64>;
 
     /// Returns the [level](kvraft_rsm::Service::level) that the servers have begun to use.
+    #[doc(alias = "feature version")]
     fn level(&self) -> u16 {
         0
     }
@@ -211,6 +213,7 @@ pub trait NodeInfo {
     }
 
     /// Returns a part of the saved state, or `None` if the server doesn't have it.
+    #[doc(alias = "snapshot chunk")]
     fn part(&self, set: u64, number: u32) -> Option<Vec<u8>> {
         let _ = (set, number);
         None

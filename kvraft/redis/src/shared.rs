@@ -154,6 +154,7 @@ impl Shared {
 
     /// Sets what returns the time since 1970, for commands such as `EXPIREAT`. Without it, it is
     /// always 1970.
+    #[doc(alias = "Unix timestamp")]
     pub fn set_time_of_day(&self, clock: fn() -> Duration) {
         self.time_of_day.set(clock);
     }

@@ -1,6 +1,6 @@
 //! What a server counts for `INFO` and `SLOWLOG`.
 
-use kvraft_host::metrics::{Figure, redis};
+use kvraft_host::metrics::{Metric, redis};
 use kvraft_resp::{Writer, WriterExt};
 use kvraft_store::{Command, Response};
 use labgob::Bytes;
@@ -74,7 +74,7 @@ impl Stats {
     }
 
     /// Returns the section `Commandstats` of `INFO`, for commands with these indexes and names.
-    pub fn by_command(&self, commands: impl Iterator<Item = (u16, &'static str)>) -> Vec<Figure> {
+    pub fn by_command(&self, commands: impl Iterator<Item = (u16, &'static str)>) -> Vec<Metric> {
         let mut figures = Vec::new();
         for (index, name) in commands {
             let stats = &self.commands[usize::from(index)];

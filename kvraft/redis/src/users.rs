@@ -1,7 +1,7 @@
 //! Who may log in, and what each user may do.
 
 use kvraft_host::is_equal;
-use kvraft_host::metrics::{Figure, Kind::Gauge, figure};
+use kvraft_host::metrics::{Kind::Gauge, Metric, metric};
 use kvraft_rsm::{ClientId, SessionId};
 use kvraft_store::DATABASES;
 use std::collections::BTreeSet;
@@ -215,12 +215,12 @@ impl CurrentUsers {
     }
 
     /// Returns its lines of `INFO`.
-    pub(crate) fn figures(&self) -> Vec<Figure> {
+    pub(crate) fn metrics(&self) -> Vec<Metric> {
         let checksum = self.get().checksum(|user| user.passwords.len().to_string());
         let is_invalid = u8::from(self.is_file_invalid.load(Ordering::Relaxed));
         vec![
-            figure("users_checksum", Gauge, checksum, "Of the users, without their passwords."),
-            figure("users_file_invalid", Gauge, is_invalid, "1 if --users-file can't be used."),
+            metric("users_checksum", Gauge, checksum, "Of the users, without their passwords."),
+            metric("users_file_invalid", Gauge, is_invalid, "1 if --users-file can't be used."),
         ]
     }
 

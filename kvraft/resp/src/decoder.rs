@@ -11,7 +11,7 @@ use std::io::{self, BufRead, Read};
 const MAX_DEPTH: usize = 1_000;
 
 /// How much memory for input is kept between replies.
-const KEPT_BYTES: usize = 64 << 10;
+const RETAINED_BYTES: usize = 64 << 10;
 
 /// Why bytes can't be decoded.
 #[derive(Debug, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl Decoder {
         self.input.drain(..self.start);
         self.start = 0;
         if self.input.is_empty() {
-            self.input.shrink_to(KEPT_BYTES);
+            self.input.shrink_to(RETAINED_BYTES);
         }
         self.input.extend_from_slice(bytes);
     }
@@ -151,7 +151,7 @@ pub fn read_reply(stream: &mut dyn BufRead, limits: ReadLimits) -> Result<Value,
 fn read_bulk(stream: &mut dyn BufRead, length: usize, truncate_at: usize) -> io::Result<Vec<u8>> {
     let wanted = length.min(truncate_at);
     // The length is only announced, so a long string grows as its bytes arrive.
-    let mut bytes = Vec::with_capacity(wanted.min(KEPT_BYTES));
+    let mut bytes = Vec::with_capacity(wanted.min(RETAINED_BYTES));
     stream.take(wanted as u64).read_to_end(&mut bytes)?;
     bytes.shrink_to_fit();
     if length > wanted {

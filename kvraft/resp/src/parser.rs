@@ -24,8 +24,8 @@ const MAX_EARLY_ARGUMENTS: i64 = 10;
 const MAX_EARLY_ARGUMENT: usize = 16 << 10;
 
 /// How much memory for input and for arguments is kept between commands.
-const KEPT_BYTES: usize = 16 << 10;
-const KEPT_ARGUMENTS: usize = 64;
+const RETAINED_BYTES: usize = 16 << 10;
+const RETAINED_ARGUMENTS: usize = 64;
 
 /// Splits the bytes of a client into commands.
 ///
@@ -232,7 +232,7 @@ impl Parser {
         self.start += self.parsed;
         self.parsed = 0;
         self.arguments.clear();
-        self.arguments.shrink_to(KEPT_ARGUMENTS);
+        self.arguments.shrink_to(RETAINED_ARGUMENTS);
         self.missing = None;
         self.size = 0;
         self.is_dropped = false;
@@ -243,7 +243,7 @@ impl Parser {
         if self.start == self.input.len() {
             self.start = 0;
             self.input.clear();
-            self.input.shrink_to(KEPT_BYTES);
+            self.input.shrink_to(RETAINED_BYTES);
         }
     }
 

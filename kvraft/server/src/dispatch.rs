@@ -4,7 +4,7 @@ use crate::Server;
 use crate::groups::member::Groups;
 use kvraft_host::dispatch::{Cx, Dispatch, ServeUrgent, Work};
 use kvraft_host::health::Health;
-use kvraft_host::metrics::{Figure, Metrics, Section};
+use kvraft_host::metrics::{Metric, Metrics, Section};
 use kvraft_host::{Links, Sockets};
 use kvraft_redis::{Connection, Driver, Shared};
 use kvraft_rsm::{Finished, Seq, SessionId};
@@ -141,10 +141,10 @@ impl Metrics<Store> for StoreDispatch {
         self.groups.health(server)
     }
 
-    fn figures(&self, server: &Server, section: Section) -> Vec<Figure> {
+    fn metrics(&self, server: &Server, section: Section) -> Vec<Metric> {
         match section {
-            Section::Groups => self.groups.figures(server),
-            _ => self.driver.figures(server, section),
+            Section::Groups => self.groups.metrics(server),
+            _ => self.driver.metrics(server, section),
         }
     }
 

@@ -7,7 +7,7 @@ mod meanwhile;
 mod places;
 
 pub use extension::{AdmissionControl, Extension, Membership, Reserve, Stalls, Work};
-pub use freezes::{Backlog, Freeze, FreezeRule};
+pub use freezes::{Freeze, FreezeRule, FrozenConnection};
 pub use frontend::{Frontend, Output, Phase};
 pub(crate) use meanwhile::Ports;
 pub use meanwhile::{BusyFrontend, Meanwhile};
@@ -51,10 +51,10 @@ const MAX_UNSENT: usize = 1 << 30;
 
 /// If all answers together take too much memory, clients that haven't logged in are disconnected
 /// first, if more than this many bytes wait for them.
-const MAX_UNSENT_TO_STRANGER: usize = 64 << 10;
+const MAX_UNSENT_BEFORE_LOGIN: usize = 64 << 10;
 
 /// How much memory the frontend keeps for the output of a client.
-const KEPT_OUTPUT: usize = 16 << 10;
+const RETAINED_OUTPUT: usize = 16 << 10;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
@@ -279,7 +279,7 @@ impl Clients {
                 self.touched.push(client);
             }
             bytes.clear();
-            bytes.shrink_to(KEPT_OUTPUT);
+            bytes.shrink_to(RETAINED_OUTPUT);
         }
         let mut touched = std::mem::take(&mut self.touched);
         touched.sort_unstable();
@@ -327,7 +327,7 @@ impl Clients {
             }
             let rank = |(client, connection): &(usize, &Client)| {
                 let bytes = unsent(connection);
-                let is_stranger = bytes > MAX_UNSENT_TO_STRANGER && frontend.is_stranger(*client);
+                let is_stranger = bytes > MAX_UNSENT_BEFORE_LOGIN && frontend.is_stranger(*client);
                 // A client that reads can have the most, because it has just asked for a large
                 // value.
                 let is_reading = now.since(connection.sent_at) < READING_PAUSE;

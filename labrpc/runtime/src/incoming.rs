@@ -14,7 +14,7 @@ use std::time::Duration;
 const READ_AT_ONCE: usize = 1 << 20;
 
 /// How long a new connection may take until the other side's introduction is accepted.
-const INTRODUCTION_LIMIT: Duration = Duration::from_secs(3);
+const HANDSHAKE_LIMIT: Duration = Duration::from_secs(3);
 
 /// How many connections may wait for the other side to introduce itself.
 const MAX_UNIDENTIFIED: usize = 16;
@@ -51,7 +51,7 @@ impl Incoming {
 
     /// Returns when the connection is closed, unless its introduction is accepted.
     pub fn expiry(&self) -> Instant {
-        self.since + INTRODUCTION_LIMIT
+        self.since + HANDSHAKE_LIMIT
     }
 
     /// Returns where the sender of a hello is, for the log.
@@ -198,7 +198,7 @@ pub(crate) fn has_newer(connections: &Slab<Incoming>, from: u16, since: Instant)
 
 /// Closes the oldest connection without an introduction if there are too many. A newer one is more
 /// likely to come from a server.
-pub(crate) fn make_room(connections: &mut Slab<Incoming>) {
+pub(crate) fn evict_if_full(connections: &mut Slab<Incoming>) {
     if unidentified(connections).count() >= MAX_UNIDENTIFIED
         && let Some((oldest, _)) =
             unidentified(connections).min_by_key(|(_, incoming)| incoming.since)

@@ -146,7 +146,7 @@ impl Node {
     }
 
     /// Lets the frontend connect to other clusters. Their servers must be signed by an authority in
-    /// the folder `certificates`. Links of an earlier call get no more news.
+    /// the folder `certificates`. Links of an earlier call get no more socket events.
     ///
     /// # Errors
     /// If there are too many open files.

@@ -22,7 +22,7 @@ use std::time::Duration;
 pub(crate) const FIRST_TOKEN: usize = usize::MAX / 4 * 3;
 
 /// How many connections a turn accepts, and how many it serves. The node must not wait for a flood.
-const PER_TURN: usize = 16;
+const PER_ITERATION: usize = 16;
 
 /// How many bytes a turn reads from a connection.
 const READ_AT_ONCE: usize = 1 << 10;
@@ -42,7 +42,7 @@ pub trait SideClient {
     /// Returns whether to read from the client now.
     fn wants_input(&self) -> bool;
     /// Returns whether a new connection may take this one's place.
-    fn is_stranger(&self) -> bool;
+    fn is_unauthenticated(&self) -> bool;
     /// Returns whether to close the connection when its output is sent.
     fn is_closing(&self) -> bool;
     /// Returns the bytes for the client.
@@ -79,7 +79,8 @@ impl<C: SideClient> Connection<C> {
         answer(client, &buffer[..length.unwrap_or(0)]);
         stream.queue(&std::mem::take(client.output()));
         stream.flush()?;
-        let has_left_login = self.has_hung_up && client.is_stranger() && !client.wants_input();
+        let has_left_login =
+            self.has_hung_up && client.is_unauthenticated() && !client.wants_input();
         let has_ended = length == Some(0) || has_left_login || client.is_closing();
         Ok(!has_ended && stream.unsent() <= MAX_UNSENT)
     }
@@ -91,8 +92,8 @@ pub struct SidePort<C> {
     listeners: Listeners,
     may_accept: bool,
     connections: Slab<Connection<C>>,
-    /// The connections of [strangers](SideClient::is_stranger), the oldest first.
-    strangers: BTreeSet<(Instant, usize)>,
+    /// The connections of [strangers](SideClient::is_unauthenticated), the oldest first.
+    unauthenticated: BTreeSet<(Instant, usize)>,
     /// The connections to serve next.
     due: VecDeque<usize>,
     next_warning: Instant,
@@ -106,7 +107,7 @@ impl<C: SideClient> SidePort<C> {
             listeners: Listeners::new(Token(FIRST_TOKEN), "client"),
             may_accept: false,
             connections: Slab::new(),
-            strangers: BTreeSet::new(),
+            unauthenticated: BTreeSet::new(),
             due: VecDeque::new(),
             next_warning: Instant::ZERO,
         }
@@ -146,7 +147,7 @@ impl<C: SideClient> SidePort<C> {
         }
         self.take_events();
         if self.may_accept || self.listeners.is_due(now) {
-            for _ in 0..PER_TURN {
+            for _ in 0..PER_ITERATION {
                 let socket = self.listeners.accept(now);
                 self.may_accept = socket.is_some();
                 let Some(socket) = socket else { break };
@@ -154,13 +155,13 @@ impl<C: SideClient> SidePort<C> {
                 let _ = self.admit(socket, now, &mut connect);
             }
         }
-        for _ in 0..PER_TURN {
+        for _ in 0..PER_ITERATION {
             let Some(number) = self.due.pop_front() else { break };
             let Some(connection) = self.connections.get_mut(number) else { continue };
             connection.is_due = false;
             let stays = connection.exchange(&mut answer).unwrap_or(false);
-            if !stays || !connection.client.is_stranger() {
-                self.strangers.remove(&(connection.since, number));
+            if !stays || !connection.client.is_unauthenticated() {
+                self.unauthenticated.remove(&(connection.since, number));
             }
             if !stays {
                 self.connections.remove(number);
@@ -197,7 +198,7 @@ impl<C: SideClient> SidePort<C> {
                 self.next_warning = now + WARNING_PAUSE;
                 warn!("{} has its limit of {limit} clients: {}", socket.local_addr()?, C::ADVICE);
             }
-            match self.strangers.pop_first() {
+            match self.unauthenticated.pop_first() {
                 Some((_, oldest)) => drop(self.connections.remove(oldest)),
                 None if certificates.is_some() => return Ok(()),
                 None => return socket.write_all(C::REFUSAL),
@@ -209,7 +210,7 @@ impl<C: SideClient> SidePort<C> {
         stream.is_tls_optional = *is_tls_optional;
         let client = connect(number, address);
         let new = Connection { stream, client, since: now, is_due: false, has_hung_up: false };
-        self.strangers.insert((now, self.connections.insert(new)));
+        self.unauthenticated.insert((now, self.connections.insert(new)));
         Ok(())
     }
 }

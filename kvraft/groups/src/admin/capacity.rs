@@ -71,7 +71,11 @@ impl<T: Transport> Admin<T> {
 
     /// Checks that each group has room for what `plan` adds to the present one. Groups that don't
     /// answer count as empty, and aren't checked.
-    pub(super) async fn check_room(&mut self, now: &Overview, plan: &Plan) -> Result<(), Error> {
+    pub(super) async fn check_free_space(
+        &mut self,
+        now: &Overview,
+        plan: &Plan,
+    ) -> Result<(), Error> {
         if plan.wishes == now.plan.wishes {
             return Ok(());
         }
@@ -79,7 +83,7 @@ impl<T: Transport> Admin<T> {
         self.check_growth(now, plan, &sizes).await
     }
 
-    /// Places the databases of a plan by size, and then [checks the room](Self::check_room).
+    /// Places the databases of a plan by size, and then [checks the room](Self::check_free_space).
     pub(super) async fn fit(&mut self, now: &Overview, mut plan: Plan) -> Result<Plan, Error> {
         if plan.wishes != now.plan.wishes {
             let sizes = self.sizes_of_store(now).await;

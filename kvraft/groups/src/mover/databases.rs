@@ -56,9 +56,9 @@ impl Mover {
                 self.spend(now, &plan, new_bytes);
                 Some(Work { step: Step::Copy, group: to, op: parcel })
             }
-            Next::AskForRoom => {
+            Next::AskForSpace => {
                 let op = ready(&plan, store.bytes_to_send(&slots));
-                Some(Work { step: Step::AskForRoom, group: to, op })
+                Some(Work { step: Step::AskForSpace, group: to, op })
             }
             Next::Wait => {
                 self.wait_for_speed(&plan);
@@ -124,8 +124,8 @@ impl Mover {
         }
         let group = Own::of(store).group;
         self.outrun.retain(|database| {
-            let wish = *group.plan().wishes.get(slot_of_database(*database));
-            store.serves(*database) && wish != group.me()
+            let target = *group.plan().wishes.get(slot_of_database(*database));
+            store.serves(*database) && target != group.me()
         });
     }
 

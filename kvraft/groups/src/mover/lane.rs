@@ -24,7 +24,7 @@ const PAUSE_OF_COPIES: Duration = Duration::from_secs(1);
 /// 1. A large parcel makes the receiver's log too long.
 /// 2. Until its snapshot is saved, the receiver refuses the next step.
 /// 3. The new copy has the same parcel.
-const ROOM_TIMEOUT: Duration = Duration::from_secs(30);
+const SPACE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub struct Lane {
     pub client: ClientId,
@@ -38,7 +38,7 @@ pub struct Lane {
     /// Whether the group has had no room for the latest slots without a database.
     pub is_full: bool,
     /// Since when the group's disks have had no room for any step.
-    no_room_since: Option<Instant>,
+    no_space_since: Option<Instant>,
 }
 
 /// The [state of the move](super#the-states-of-a-move) in a lane.
@@ -49,7 +49,7 @@ pub enum Step {
     /// Sends the plan with this version.
     Tell(u64),
     /// Asks whether the receiver has room for the lane's database.
-    AskForRoom,
+    AskForSpace,
     /// Sends a parcel of that database.
     Copy,
     /// The receiver has refused the copy.
@@ -75,7 +75,7 @@ impl Lane {
             told: 0,
             transfer: None,
             is_full: false,
-            no_room_since: None,
+            no_space_since: None,
         }
     }
 
@@ -87,10 +87,10 @@ impl Lane {
         step: Step,
         receipt: Option<Receipt>,
     ) -> Step {
-        self.no_room_since = None;
+        self.no_space_since = None;
         match (step, receipt, &mut self.transfer) {
             (Step::Tell(version), ..) => self.told = version,
-            (Step::AskForRoom, _, Some(transfer)) => transfer.on_room(),
+            (Step::AskForSpace, _, Some(transfer)) => transfer.on_free_space(),
             (Step::Copy, Some(receipt), Some(transfer)) => {
                 transfer.on_receipt(&receipt);
                 if transfer.is_complete() {
@@ -119,11 +119,11 @@ impl Lane {
         step: &Step,
         outcome: &Outcome,
     ) -> Step {
-        let waits_for_room = matches!(outcome, Outcome::Full(Response::Failed(Failure::NoRoom)))
-            && cx.now < *self.no_room_since.get_or_insert(cx.now) + ROOM_TIMEOUT;
+        let waits_for_space = matches!(outcome, Outcome::Full(Response::Failed(Failure::NoRoom)))
+            && cx.now < *self.no_space_since.get_or_insert(cx.now) + SPACE_TIMEOUT;
         let pause_of_copy = match (step, outcome) {
-            _ if self.transfer.is_none() || waits_for_room => None,
-            (Step::Copy | Step::AskForRoom | Step::Ask(..), Outcome::Full(_)) => {
+            _ if self.transfer.is_none() || waits_for_space => None,
+            (Step::Copy | Step::AskForSpace | Step::Ask(..), Outcome::Full(_)) => {
                 Some(PAUSE_OF_COPIES)
             }
             (Step::Copy, Outcome::Refused(Refusal::Because(_))) => Some(PAUSE),
@@ -136,7 +136,7 @@ impl Lane {
         }
         cx.note("move waits", format_args!("{step:?} to {to}: {outcome:?}"));
         // The whole parcel travels again.
-        let repeats_parcel = waits_for_room && *step == Step::Copy;
+        let repeats_parcel = waits_for_space && *step == Step::Copy;
         self.resume_at = cx.now + if repeats_parcel { PAUSE_OF_COPIES } else { PAUSE };
         Step::Idle
     }
@@ -164,7 +164,7 @@ impl Lane {
         let is_valid = match step {
             Step::Idle | Step::Send { .. } => true,
             Step::Tell(_) => *is_busy,
-            Step::Copy | Step::AskForRoom => *is_busy && copy.is_some(),
+            Step::Copy | Step::AskForSpace => *is_busy && copy.is_some(),
             Step::Abandon => false,
             Step::Ask(run) => *is_busy && fits_copy(run),
             Step::Give(run) => !is_busy && fits_copy(run),

@@ -21,14 +21,14 @@ pub struct Run {
 struct Sighting {
     number: u64,
     /// Whether a living group has the slot under that number.
-    is_held: bool,
+    is_owned: bool,
     /// The group that knows this.
     heir: GroupId,
 }
 
 impl Sighting {
     fn is_later_than(self, other: Self) -> bool {
-        (self.number, self.is_held) > (other.number, other.is_held)
+        (self.number, self.is_owned) > (other.number, other.is_owned)
     }
 }
 
@@ -53,8 +53,8 @@ impl<'a> Own<'a> {
 
     /// Iterates over the slots that are served here but wanted at a group, with their numbers.
     fn wished_for(self, to: GroupId) -> impl Iterator<Item = (Range<Slot>, u64)> {
-        let wished = self.group.plan().wishes.runs().filter(move |(_, wish)| **wish == to);
-        let here = wished.flat_map(move |(slots, _)| self.group.slots().within(slots));
+        let assigned = self.group.plan().wishes.runs().filter(move |(_, target)| **target == to);
+        let here = assigned.flat_map(move |(slots, _)| self.group.slots().within(slots));
         here.filter(|(_, it)| it.is(Phase::Serving)).map(|(slots, it)| (slots, it.place.number))
     }
 
@@ -92,8 +92,8 @@ impl<'a> Own<'a> {
         if here.is(Phase::Leaving) && here.group == to {
             return Some(here.place.number);
         }
-        let is_wished = here.is(Phase::Serving) && *self.group.plan().wishes.get(slot) == to;
-        if is_wished { here.place.number.checked_add(1) } else { None }
+        let is_assigned = here.is(Phase::Serving) && *self.group.plan().wishes.get(slot) == to;
+        if is_assigned { here.place.number.checked_add(1) } else { None }
     }
 
     /// Returns what the group has to do in its own log, apart from moves.
@@ -150,15 +150,15 @@ impl<'a> Own<'a> {
         for id in plan.living().map(|it| it.id) {
             let group = view.groups.get(&id).filter(|it| it.plan().version == plan.version)?;
             for (slots, it) in group.slots().runs() {
-                let is_held = plan.group(it.group).is_some();
-                let found = Sighting { number: it.place.number, is_held, heir: id };
+                let is_owned = plan.group(it.group).is_some();
+                let found = Sighting { number: it.place.number, is_owned, heir: id };
                 latest.update(slots, |old| {
                     old.is_none_or(|old| found.is_later_than(old)).then_some(Some(found))
                 });
             }
         }
         let (slots, _) =
-            latest.runs().find(|(_, it)| it.is_some_and(|it| !it.is_held && it.heir == me))?;
+            latest.runs().find(|(_, it)| it.is_some_and(|it| !it.is_owned && it.heir == me))?;
         Some(copy::revival(self.store, slots, view.writes))
     }
 

@@ -20,7 +20,7 @@ pub enum Next {
     /// The receiver must store a parcel, which has this many bytes of new keys.
     Send(GroupOp, usize),
     /// The receiver must say whether it has room for the database.
-    AskForRoom,
+    AskForSpace,
     /// The plan's speed allows no further keys yet.
     Wait,
     /// Only this many bytes are left, so the slot can be given.
@@ -49,7 +49,7 @@ impl Transfer {
         Self { copy, given_at: None, stage: Stage::Opening }
     }
 
-    pub fn on_room(&mut self) {
+    pub fn on_free_space(&mut self) {
         self.stage = Stage::Copying;
     }
 
@@ -70,7 +70,7 @@ impl Transfer {
         if !self.copy.is_unconfirmed() {
             let waiting = self.copy.waiting_bytes(store);
             if self.stage == Stage::Opening {
-                return Next::AskForRoom;
+                return Next::AskForSpace;
             }
             if self.copy.has_caught_up() && waiting < size.changes {
                 return Next::Give(waiting);

@@ -72,8 +72,8 @@ impl<S: Service, C: Protocol<S>, D: Dispatch<S>> Stalls<Server<S>> for GatewayFr
         has_worked
     }
 
-    fn new_pulse(&mut self, server: &Server<S>) -> Option<Vec<(NodeId, ServerMessage<S>)>> {
-        self.pulse.update(server, self.figures.servers.len())
+    fn new_keepalives(&mut self, server: &Server<S>) -> Option<Vec<(NodeId, ServerMessage<S>)>> {
+        self.keepalive.update(server, self.figures.servers.len())
     }
 
     fn has_busy_server(&self, server: &Server<S>, now: Instant) -> bool {

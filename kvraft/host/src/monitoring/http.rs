@@ -93,8 +93,8 @@ fn path_of(target: &str) -> &str {
 
 /// Returns the name and the value of each header, or `None` if a header is invalid.
 fn parse_headers(text: &str) -> Option<Vec<(&str, &str)>> {
-    let mut room = vec![httparse::EMPTY_HEADER; text.lines().count()];
-    let parsed = httparse::parse_headers(text.as_bytes(), &mut room).ok()?;
+    let mut header_buffer = vec![httparse::EMPTY_HEADER; text.lines().count()];
+    let parsed = httparse::parse_headers(text.as_bytes(), &mut header_buffer).ok()?;
     let httparse::Status::Complete((_, headers)) = parsed else { return None };
     headers.iter().map(|it| Some((it.name, str::from_utf8(it.value).ok()?.trim()))).collect()
 }

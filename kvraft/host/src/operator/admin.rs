@@ -12,9 +12,9 @@
 
 use super::client::{Client, ClientError};
 use super::error::{AdminError, Delay, Unusable, system_error};
-use super::strangers::{check_known, has_address};
+use super::foreign_cluster::{check_known, has_address};
 use crate::addresses::{client_name, find_here, need_same_port, server_name};
-use crate::folder::JOURNAL;
+use crate::data_dir::JOURNAL;
 use crate::members::{Description, Member};
 use kvraft_rsm::internal::{RefusalReason, WaitReason, is_same_address};
 use runtime::Journal;

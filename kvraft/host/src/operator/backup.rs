@@ -6,7 +6,7 @@
 
 use super::error::RestoreError::Incomplete;
 use super::error::{BackupError, RestoreError, system_error};
-use crate::folder::JOURNAL;
+use crate::data_dir::JOURNAL;
 use crc32fast::Hasher;
 use kvraft_rsm::internal::OfflineState;
 use kvraft_rsm::{Restore, Service, level_of_state};
@@ -30,7 +30,7 @@ const LATER_HEADER: &[u8; 16] = b"kvraft backup 2\n";
 pub const SEVERAL_HEADER: &[u8; 16] = b"kvraft backup 3\n";
 
 /// The maximum length of a part, in bytes.
-const MAX_PART: u64 = 1 << 30;
+const MAX_CHUNK: u64 = 1 << 30;
 
 /// [`fill_folder`] reads no further while more parts than this are being written to the disk.
 const MAX_IN_PROGRESS: usize = 8;
@@ -161,10 +161,10 @@ impl BackupReader {
     }
 
     /// Returns `None` after the last part.
-    fn next_part(&mut self) -> Result<Option<Vec<u8>>, RestoreError> {
+    fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, RestoreError> {
         match self.file.number().map_err(Incomplete)? {
             0 => Ok(None),
-            length if length > MAX_PART => Err(RestoreError::PartTooLong),
+            length if length > MAX_CHUNK => Err(RestoreError::PartTooLong),
             length => self.file.read(length).map(Some).map_err(Incomplete),
         }
     }
@@ -188,7 +188,7 @@ pub fn load_backup<S: Service>(
 ) -> Result<OfflineState<S>, RestoreError> {
     let (mut reader, mut read_error) = (BackupReader::open(file, start)?, None);
     let mut parts = std::iter::from_fn(|| {
-        reader.next_part().unwrap_or_else(|error| {
+        reader.next_chunk().unwrap_or_else(|error| {
             read_error = Some(error);
             None
         })
@@ -305,7 +305,7 @@ pub fn fill_folder<S: Service>(
     let known_level = service.level();
     let mut first_level = None;
     let mut restore = Restore::new(service);
-    while let Some(part) = reader.next_part()? {
+    while let Some(part) = reader.next_chunk()? {
         let level = *first_level.get_or_insert_with(|| level_of_state(&part));
         match restore.add(&mut journal, &part) {
             Ok(()) => {}

@@ -8,7 +8,7 @@ mod history;
 
 use super::backup::{BackupWriter, create_backup};
 use super::error::BackupError;
-use crate::folder::is_for_machine;
+use crate::data_dir::is_for_machine;
 use kvraft_rsm::Service;
 use kvraft_rsm::internal::{OfflineReplica, OfflineState};
 use labrpc::NodeId;
@@ -48,7 +48,7 @@ pub fn empty_report() -> BackupReport {
 /// Adds the findings for a cluster that is in the backup.
 pub fn report_cluster<S: Service>(
     report: &mut BackupReport,
-    latest: &LatestFolder,
+    latest: &LatestDataDir,
     state: &OfflineState<S>,
 ) {
     report.has_majority &= latest.has_majority;
@@ -65,7 +65,7 @@ pub fn report_cluster<S: Service>(
 }
 
 /// Adds a directory that doesn't name its cluster, and isn't used because `used` is.
-pub fn report_unused(report: &mut BackupReport, unused: &LatestFolder, used: &LatestFolder) {
+pub fn report_unused(report: &mut BackupReport, unused: &LatestDataDir, used: &LatestDataDir) {
     let (text, last) = (unused.describe_as_unused(), used.folder.replica.last());
     let (path, index) = (used.path().display(), last.index);
     if used.has_majority {
@@ -90,8 +90,8 @@ pub fn check_losses(report: &mut BackupReport, on_loss: OnLoss) -> Result<(), Ba
 }
 
 /// The data directory with the latest log, among those of one cluster.
-pub struct LatestFolder {
-    folder: Folder,
+pub struct LatestDataDir {
+    folder: DataDir,
     /// Whether the log has every committed entry.
     has_majority: bool,
     /// What the log lacks because of damage, and where that damage is.
@@ -100,7 +100,7 @@ pub struct LatestFolder {
     notes: Vec<String>,
 }
 
-struct Folder {
+struct DataDir {
     path: PathBuf,
     is_machine: bool,
     /// `None` if the file `cluster` is damaged or missing.
@@ -118,7 +118,7 @@ struct Folder {
     damage: Vec<Damage>,
 }
 
-impl LatestFolder {
+impl LatestDataDir {
     /// Opens some data directories, and returns the latest of each cluster. Directories that don't
     /// name their cluster come last, each on its own, the latest first. `is_machine` says whether
     /// they must be those of a `Machine`.
@@ -126,13 +126,13 @@ impl LatestFolder {
         paths: &[impl AsRef<Path>],
         is_machine: bool,
     ) -> Result<Vec<Self>, BackupError> {
-        let mut clusters: Vec<Vec<Folder>> = Vec::new();
+        let mut clusters: Vec<Vec<DataDir>> = Vec::new();
         for path in paths.iter().map(AsRef::as_ref) {
-            let is_same = |it: &Folder| it.path.canonicalize().ok() == path.canonicalize().ok();
+            let is_same = |it: &DataDir| it.path.canonicalize().ok() == path.canonicalize().ok();
             if clusters.iter().flatten().any(is_same) {
                 continue;
             }
-            let folder = Folder::open(path, is_machine)?;
+            let folder = DataDir::open(path, is_machine)?;
             let id = folder.cluster();
             match clusters.iter_mut().find(|cluster| id.is_some() && cluster[0].cluster() == id) {
                 Some(cluster) => cluster.push(folder),
@@ -145,7 +145,7 @@ impl LatestFolder {
         Ok(clusters)
     }
 
-    fn of(mut folders: Vec<Folder>) -> Self {
+    fn of(mut folders: Vec<DataDir>) -> Self {
         folders.sort_by_key(|it| (it.replica.last(), it.is_complete()));
         let best = folders.last().expect("a cluster has a folder");
         let last = best.replica.last();
@@ -229,7 +229,7 @@ impl LatestFolder {
 }
 
 /// Says where some directories are damaged, and what they had after the entry `last`.
-fn describe_loss(folders: &[&Folder], last: Index) -> String {
+fn describe_loss(folders: &[&DataDir], last: Index) -> String {
     let damage: Vec<_> = folders.iter().flat_map(|it| &it.damage).map(Damage::to_string).collect();
     let damage = damage.join(", and ");
     if last == Index::BEFORE_FIRST {
@@ -246,7 +246,7 @@ fn describe_loss(folders: &[&Folder], last: Index) -> String {
     format!("{damage}. The state after log entry {last} is intact. {lost}")
 }
 
-impl Folder {
+impl DataDir {
     fn open(path: &Path, is_machine: bool) -> Result<Self, BackupError> {
         if !is_data_directory(path) {
             return Err(BackupError::NotAFolder(path.into()));
@@ -330,7 +330,7 @@ pub fn save_cluster<S: Service>(
     is_machine: bool,
     on_loss: OnLoss,
 ) -> Result<BackupReport, BackupError> {
-    let clusters = LatestFolder::of_each_cluster(folders, is_machine)?;
+    let clusters = LatestDataDir::of_each_cluster(folders, is_machine)?;
     create_backup(file, |file, _| {
         let (latest, others) = clusters.split_first().ok_or(BackupError::NoFolders)?;
         let state = latest.state(service)?;
@@ -342,12 +342,12 @@ pub fn save_cluster<S: Service>(
 }
 
 /// Writes the backup of a cluster that is on its own. `others` are the remaining results of
-/// [`LatestFolder::of_each_cluster`].
+/// [`LatestDataDir::of_each_cluster`].
 pub fn save_alone<S: Service>(
     file: impl Write,
-    latest: &LatestFolder,
+    latest: &LatestDataDir,
     state: OfflineState<S>,
-    others: &[LatestFolder],
+    others: &[LatestDataDir],
     on_loss: OnLoss,
 ) -> Result<BackupReport, BackupError> {
     let mut report = empty_report();

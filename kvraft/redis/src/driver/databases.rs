@@ -4,7 +4,7 @@ use super::{Driver, store_of};
 use crate::quotas::Quota;
 use kvraft_host::Server;
 use kvraft_host::dispatch::Cx;
-use kvraft_host::metrics::{Figure, redis};
+use kvraft_host::metrics::{Metric, redis};
 use kvraft_store::internal::DatabaseLimit;
 use kvraft_store::{DATABASES, Store};
 use std::fmt::Write;
@@ -17,34 +17,34 @@ struct Usage<'a> {
     quota: Option<&'a Quota>,
 }
 
-struct Metric {
+struct DatabaseMetric {
     name: &'static str,
     help: &'static str,
     value: fn(&Usage<'_>) -> Option<u64>,
 }
 
-const METRICS: [Metric; 5] = [
-    Metric {
+const METRICS: [DatabaseMetric; 5] = [
+    DatabaseMetric {
         name: "kvraft_database_keys",
         help: "Keys in the database.",
         value: |it| Some(it.keys as u64),
     },
-    Metric {
+    DatabaseMetric {
         name: "kvraft_database_bytes",
         help: "Size of its keys and values.",
         value: |it| Some(it.bytes as u64),
     },
-    Metric {
+    DatabaseMetric {
         name: "kvraft_database_limit_bytes",
         help: "Its --database-limit at this server.",
         value: |it| Some(it.quota?.limit.bytes as u64),
     },
-    Metric {
+    DatabaseMetric {
         name: "kvraft_database_evicted_keys_total",
         help: "Keys that this server has evicted as the leader.",
         value: |it| Some(it.quota?.evicted_keys.get()),
     },
-    Metric {
+    DatabaseMetric {
         name: "kvraft_database_refusals_total",
         help: "Times that this server has refused writes because of the limit.",
         value: |it| Some(it.quota?.refusals.get()),
@@ -69,7 +69,7 @@ impl Driver {
     /// Returns the metrics of the databases, in the text format of Prometheus.
     pub fn database_metrics(&self, server: &Server<Store>) -> String {
         let (usages, mut text) = (self.usages(store_of(server)), String::new());
-        for Metric { name, help, value } in METRICS {
+        for DatabaseMetric { name, help, value } in METRICS {
             let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
             let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
             for usage in &usages {
@@ -82,7 +82,7 @@ impl Driver {
     }
 
     /// Returns the lines for `INFO memory`. Tools for Redis expect nothing new in `INFO keyspace`.
-    pub(super) fn database_figures(&self, store: &Store) -> Vec<Figure> {
+    pub(super) fn database_figures(&self, store: &Store) -> Vec<Metric> {
         let mut figures = Vec::new();
         for Usage { database, bytes, quota, .. } in self.usages(store) {
             let mut line = format!("bytes={bytes}");

@@ -5,12 +5,12 @@ use crate::mailbox::TopicKind;
 use crate::table;
 use kvraft_host::Server;
 use kvraft_host::metrics::Kind::{Counter, Gauge, Text};
-use kvraft_host::metrics::{Figure, Section, figure, redis};
+use kvraft_host::metrics::{Metric, Section, metric, redis};
 use kvraft_store::{Store, Values};
 
 impl Driver {
     /// Returns its lines of a section of `INFO`.
-    pub fn figures(&self, server: &Server<Store>, section: Section) -> Vec<Figure> {
+    pub fn metrics(&self, server: &Server<Store>, section: Section) -> Vec<Metric> {
         match section {
             Section::Server => {
                 let mut figures = vec![
@@ -18,7 +18,7 @@ impl Driver {
                     redis("os", std::env::consts::OS),
                     redis("arch_bits", usize::BITS),
                 ];
-                figures.extend(self.shared.users.figures());
+                figures.extend(self.shared.users.metrics());
                 figures
             }
             Section::Clients => self.client_figures(server),
@@ -33,25 +33,25 @@ impl Driver {
     }
 
     #[rustfmt::skip]
-    fn request_figures(&self, store: &Store) -> Vec<Figure> {
+    fn request_figures(&self, store: &Store) -> Vec<Metric> {
         let (stats, failed_logins) = (&self.shared.stats, self.shared.failed_logins.borrow().total);
         vec![
-            figure("keyspace_hits", Counter, stats.hits.get(), "Reads that have found their key."),
-            figure("keyspace_misses", Counter, stats.misses.get(), "Reads that haven't."),
-            figure("expired_keys", Counter, store.expiries(), "Keys whose TTL has ended."),
-            figure("failed_logins", Counter, failed_logins, "Logins with a wrong name or password."),
+            metric("keyspace_hits", Counter, stats.hits.get(), "Reads that have found their key."),
+            metric("keyspace_misses", Counter, stats.misses.get(), "Reads that haven't."),
+            metric("expired_keys", Counter, store.expiries(), "Keys whose TTL has ended."),
+            metric("failed_logins", Counter, failed_logins, "Logins with a wrong name or password."),
             redis("evicted_keys", self.shared.quotas.evicted_keys()),
             redis("total_connections_received", self.shared.clients.borrow().total),
         ]
     }
 
-    fn client_figures(&self, server: &Server<Store>) -> Vec<Figure> {
+    fn client_figures(&self, server: &Server<Store>) -> Vec<Metric> {
         if !cfg!(feature = "types") {
             return Vec::new();
         }
         let hub = self.engine.hub.borrow();
         let topics = |kind| hub.audience().subscribers().map(|it| it.topics(kind).len()).sum();
-        let gauge = |name, value: usize, help| figure(name, Gauge, value, help);
+        let gauge = |name, value: usize, help| metric(name, Gauge, value, help);
         let mut figures = vec![
             gauge(
                 "blocked_clients",
@@ -78,14 +78,14 @@ impl Driver {
                 served_databases(store_of(server)).map(|(_, values)| values.collections()).sum(),
                 "Keys with hashes, lists, sets, sorted sets or streams.",
             ),
-            figure(
+            metric(
                 "rounds",
                 Counter,
                 self.executions,
                 "Times that this server has run commands for collections, or scripts, as the \
                  leader.",
             ),
-            figure(
+            metric(
                 "round_longest_seconds",
                 Gauge,
                 self.longest_execution.as_secs_f64(),
@@ -98,23 +98,23 @@ impl Driver {
 
     /// Returns what `kvraft join` reads before it splits database 0, and separates the channels.
     #[rustfmt::skip]
-    fn figures_for_join(&self) -> Vec<Figure> {
+    fn figures_for_join(&self) -> Vec<Metric> {
         let (count, ago, name) = self.shared.single_group_commands();
         let (crossing, crossing_ago) = self.shared.crossing_messages();
         let waiting = self.engine.hub.borrow().clients_in_database_0();
         let mut figures = vec![
-            figure("single_group_commands", Counter, count, "Commands for collections, Lua or pub/sub in database 0. It refuses them once it is split."),
-            figure("single_group_clients", Gauge, waiting, "Waiting clients and subscriptions in database 0."),
-            figure("cross_database_messages", Counter, crossing, "Messages that have reached a subscriber in another database. With groups, they don't."),
+            metric("single_group_commands", Counter, count, "Commands for collections, Lua or pub/sub in database 0. It refuses them once it is split."),
+            metric("single_group_clients", Gauge, waiting, "Waiting clients and subscriptions in database 0."),
+            metric("cross_database_messages", Counter, crossing, "Messages that have reached a subscriber in another database. With groups, they don't."),
         ];
         if let Some(ago) = ago {
             // A subscriber may have sent its last command days ago.
             let seconds = if waiting > 0 { 0 } else { ago.as_secs() };
-            figures.push(figure("single_group_seconds_ago", Gauge, seconds, "Time since the last such command; 0 while a client waits or is subscribed."));
-            figures.push(figure("single_group_last_command", Text, name, "Its name."));
+            figures.push(metric("single_group_seconds_ago", Gauge, seconds, "Time since the last such command; 0 while a client waits or is subscribed."));
+            figures.push(metric("single_group_last_command", Text, name, "Its name."));
         }
         if let Some(ago) = crossing_ago {
-            figures.push(figure("cross_database_seconds_ago", Gauge, ago.as_secs(), "Time since the last such message."));
+            figures.push(metric("cross_database_seconds_ago", Gauge, ago.as_secs(), "Time since the last such message."));
         }
         figures
     }
@@ -125,7 +125,7 @@ fn served_databases(store: &Store) -> impl Iterator<Item = (u8, &Values)> {
 }
 
 /// Returns a line for each database above 0 that has keys.
-fn further_databases(store: &Store) -> Vec<Figure> {
+fn further_databases(store: &Store) -> Vec<Metric> {
     let mut figures = Vec::new();
     for (number, values) in
         served_databases(store).filter(|(it, values)| *it > 0 && !values.is_empty())

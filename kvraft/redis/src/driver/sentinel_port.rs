@@ -53,7 +53,7 @@ impl SideClient for Client {
         self.0.wants_input() && !self.0.is_querying()
     }
 
-    fn is_stranger(&self) -> bool {
+    fn is_unauthenticated(&self) -> bool {
         let is_silent = self.0.last_command.is_none() && self.0.mailbox.is_none();
         self.0.right == Right::None || is_silent
     }

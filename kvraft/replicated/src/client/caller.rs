@@ -58,6 +58,7 @@ impl Caller {
         }
     }
 
+    /// Queues a request. `on_result` gets its reply or its error.
     pub fn call(&mut self, request: Request, on_result: OnResult, now: Instant) {
         let can_meet_move = request.effect != Effect::Read && self.servers.has_groups();
         if can_meet_move && now >= self.busy_at + MOVE_NOTICE {
@@ -66,6 +67,7 @@ impl Caller {
         self.calls.add(request, on_result, now + self.settings.timeout);
     }
 
+    /// Returns whether every call has its result.
     pub fn is_idle(&self) -> bool {
         self.calls.next_deadline().is_none()
     }
@@ -86,6 +88,7 @@ impl Caller {
         }
     }
 
+    /// Returns when to call [`advance`](Self::advance) at the latest.
     pub fn next_wakeup(&self, now: Instant) -> Instant {
         match self.calls.next_deadline() {
             Some(deadline) => deadline.min(now + TICK),
@@ -94,6 +97,7 @@ impl Caller {
         }
     }
 
+    /// Reads replies, handles timeouts, and sends the queued requests.
     pub fn advance(&mut self, sockets: &mut dyn Sockets, now: Instant) {
         if !self.is_idle() {
             self.busy_at = now;
@@ -132,12 +136,12 @@ impl Caller {
     /// Handles all news. It opens no link, because a new link can get an ended link's number.
     fn receive(&mut self, sockets: &mut dyn Sockets, now: Instant) {
         let mut touched = Vec::new();
-        sockets.read(now, &mut |link, news| {
+        sockets.read(now, &mut |link, socket_event| {
             if let Some(connection) = self.connections.get_mut(&link) {
-                connection.receive(news, now);
+                connection.receive(socket_event, now);
                 touched.push(link);
             } else if let Some(connection) = self.servers.connection(link) {
-                connection.receive(news, now);
+                connection.receive(socket_event, now);
             }
         });
         self.servers.take_reports(sockets, now);
@@ -154,7 +158,7 @@ impl Caller {
             && let Some(event) = connection.next_event()?
         {
             match event {
-                Event::Report(report) => self.servers.check(&report)?,
+                Event::ServerReport(report) => self.servers.check(&report)?,
                 Event::Reply { tag, value: Value::Error(text) } => {
                     let mut verdict = Verdict::of(&text);
                     // Only the first copy gets a reply that is too long to remember.
@@ -272,8 +276,8 @@ impl Caller {
                 continue;
             }
             ready += 1;
-            let room = service.calls_per_connection() - connection.calls.len();
-            for _ in 0..room.min(self.calls.queued()) {
+            let free_slots = service.calls_per_connection() - connection.calls.len();
+            for _ in 0..free_slots.min(self.calls.queued()) {
                 self.calls.send_next(connection, writes, now);
             }
         }

@@ -3,7 +3,7 @@
 
 use super::error::{Error, ErrorKind};
 use super::protocol::{Request, Service, Settings, Verdict, WriteId};
-use super::report::Report;
+use super::report::ServerReport;
 use kvraft_host::Sockets;
 use kvraft_resp::{Decoder, ErrorReply, Invalid, Value, Writer, WriterExt};
 use labrpc::Instant;
@@ -47,7 +47,7 @@ enum Stage {
 }
 
 pub enum Event {
-    Report(Report),
+    ServerReport(ServerReport),
     Reply { tag: u64, value: Value },
 }
 
@@ -114,9 +114,9 @@ impl Connection {
     }
 
     /// Takes what has arrived, or why the socket has ended.
-    pub fn receive(&mut self, news: Result<&[u8], String>, now: Instant) {
+    pub fn receive(&mut self, socket_event: Result<&[u8], String>, now: Instant) {
         self.active_at = now;
-        match news {
+        match socket_event {
             Ok(bytes) => self.decoder.receive(bytes),
             Err(why) => self.end = Some(why),
         }
@@ -140,9 +140,9 @@ impl Connection {
                 (Stage::Info, info) => self.stage = Stage::Session { info },
                 (Stage::Session { info }, session) => {
                     let report =
-                        Report::parse(info, &session, self.asked_at).ok_or_else(foreign)?;
+                        ServerReport::parse(info, &session, self.asked_at).ok_or_else(foreign)?;
                     self.stage = Stage::Ready;
-                    return Ok(Some(Event::Report(report)));
+                    return Ok(Some(Event::ServerReport(report)));
                 }
                 (Stage::Ready, value) => return self.match_reply(value).map(Some),
             }

@@ -6,7 +6,7 @@ use kvraft_rsm::SessionId;
 use labrpc::Instant;
 
 /// The replies to `INFO raft groups` and `SESSION`.
-pub struct Report {
+pub struct ServerReport {
     pub asked_at: Instant,
     pub cluster: u64,
     /// The addresses of its cluster.
@@ -22,7 +22,7 @@ pub struct Report {
     pub trouble: Option<&'static str>,
 }
 
-impl Report {
+impl ServerReport {
     /// Returns `None` if the replies aren't those of a server of this workspace.
     pub fn parse(info: &Value, session: &Value, asked_at: Instant) -> Option<Self> {
         let lines = info.as_str()?.lines();

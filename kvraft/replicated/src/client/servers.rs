@@ -6,7 +6,7 @@
 use super::connection::{Connection, Event};
 use super::error::{Error, ErrorKind};
 use super::protocol::Settings;
-use super::report::Report;
+use super::report::ServerReport;
 use kvraft_host::Sockets;
 use labrpc::Instant;
 use std::collections::BTreeSet;
@@ -45,7 +45,7 @@ pub struct Server {
 
 enum State {
     Unknown,
-    Reported { report: Report, at: Instant },
+    Reported { report: ServerReport, at: Instant },
     Failed(Error),
 }
 
@@ -60,7 +60,7 @@ impl Server {
         }
     }
 
-    pub fn report(&self) -> Option<&Report> {
+    pub fn report(&self) -> Option<&ServerReport> {
         if let State::Reported { report, .. } = &self.state { Some(report) } else { None }
     }
 
@@ -94,15 +94,15 @@ impl Server {
     /// Returns whether a new report has arrived.
     fn take_report(&mut self, now: Instant) -> Result<bool, Error> {
         let Some(connection) = &mut self.connection else { return Ok(false) };
-        let mut has_news = false;
-        while let Some(Event::Report(report)) = connection.next_event()? {
+        let mut has_events = false;
+        while let Some(Event::ServerReport(report)) = connection.next_event()? {
             self.state = State::Reported { report, at: now };
-            has_news = true;
+            has_events = true;
         }
         if !connection.is_ready() && now >= connection.active_at + REPORT_TIMEOUT {
             return Err(Error::new(ErrorKind::Unavailable, "it doesn't answer"));
         }
-        Ok(has_news)
+        Ok(has_events)
     }
 
     fn describe(&self, now: Instant) -> String {
@@ -155,28 +155,28 @@ impl Servers {
         self.all.iter_mut().filter_map(|it| it.connection.as_mut()).find(|it| it.link == link)
     }
 
-    fn reports(&self) -> impl Iterator<Item = &Report> {
+    fn reports(&self) -> impl Iterator<Item = &ServerReport> {
         self.all.iter().filter_map(Server::report)
     }
 
     /// Takes what has arrived. Afterwards, all reports are from the client's cluster, if it has
     /// one.
     pub fn take_reports(&mut self, sockets: &mut dyn Sockets, now: Instant) {
-        let mut has_news = false;
+        let mut has_events = false;
         for server in &mut self.all {
             match server.take_report(now) {
-                Ok(is_new) => has_news |= is_new,
+                Ok(is_new) => has_events |= is_new,
                 Err(error) => server.fail(error, sockets, now),
             }
         }
         if self.clusters.is_empty() {
             let Some(cluster) = self.choose_cluster(now) else { return };
             self.clusters.insert(cluster);
-        } else if !has_news {
+        } else if !has_events {
             return;
         }
         for report in self.all.iter().filter_map(Server::report) {
-            let is_own = |it: &Report| self.clusters.contains(&it.cluster);
+            let is_own = |it: &ServerReport| self.clusters.contains(&it.cluster);
             let is_new_group = report.group.as_ref().is_some_and(|it| !self.groups.contains(it));
             if is_new_group && self.reports().any(|it| is_own(it) && it.vouches_for(report)) {
                 self.clusters.insert(report.cluster);
@@ -197,7 +197,8 @@ impl Servers {
         let denying = self.all.iter().filter(|it| it.refusal() == Some(ErrorKind::Denied));
         let answering = self.reports().count() + denying.count();
         let voters = if self.has_tried_all(now) { answering } else { self.given };
-        let votes = |report: &Report| self.reports().filter(|it| report.vouches_for(it)).count();
+        let votes =
+            |report: &ServerReport| self.reports().filter(|it| report.vouches_for(it)).count();
         Some(self.reports().find(|it| 2 * votes(it) > voters)?.cluster)
     }
 
@@ -211,7 +212,7 @@ impl Servers {
     }
 
     /// Checks that a report is from the client's cluster.
-    pub fn check(&self, report: &Report) -> Result<(), Error> {
+    pub fn check(&self, report: &ServerReport) -> Result<(), Error> {
         if self.clusters.contains(&report.cluster) {
             return Ok(());
         }
@@ -224,7 +225,7 @@ impl Servers {
 
     /// Adds new members. Drops old ones only on a leader's word, since followers can be behind.
     fn follow_members(&mut self, sockets: &mut dyn Sockets, now: Instant) {
-        let members: BTreeSet<&str> = self.reports().flat_map(Report::addresses).collect();
+        let members: BTreeSet<&str> = self.reports().flat_map(ServerReport::addresses).collect();
         let members: Vec<String> = members.into_iter().map(String::from).collect();
         let mut usable = self.all.iter().filter_map(|it| self.usable_report(it, now));
         if usable.any(|it| it.leads) {
@@ -258,9 +259,9 @@ impl Servers {
         }
     }
 
-    fn usable_report<'a>(&self, server: &'a Server, now: Instant) -> Option<&'a Report> {
+    fn usable_report<'a>(&self, server: &'a Server, now: Instant) -> Option<&'a ServerReport> {
         let State::Reported { report, at } = &server.state else { return None };
-        let has_later_leader = |other: &Report| {
+        let has_later_leader = |other: &ServerReport| {
             other.cluster == report.cluster && other.term > report.term && other.trouble.is_none()
         };
         let is_current = now < *at + REPORT_LIFETIME && !self.reports().any(has_later_leader);

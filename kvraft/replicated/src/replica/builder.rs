@@ -9,7 +9,7 @@ use super::port::Port;
 use super::requests::Settings;
 use super::service::MachineService;
 use kvraft_host::calls::TIMEOUT;
-use kvraft_host::folder::{JOURNAL, mark_for_machine};
+use kvraft_host::data_dir::{JOURNAL, mark_for_machine};
 use kvraft_host::operator::backup::{fill_folder, fill_to_rejoin};
 use kvraft_host::operator::{BackupReport, OnLoss, save_cluster};
 use kvraft_host::{Options, Prepared};
@@ -230,6 +230,7 @@ pub fn restore<M: Machine>(
 /// # Errors
 /// If a folder is in use or of another cluster, if the file exists or can't be written, or if
 /// damage would cost operations: see [`salvage_folders`].
+#[doc(alias = "data directory")]
 pub fn backup_folders<M: Machine>(
     backup: impl AsRef<Path>,
     folders: &[impl AsRef<Path>],
@@ -246,6 +247,7 @@ pub fn backup_folders<M: Machine>(
 
 /// Does what [`backup_folders`] does, but saves the state before the damage if the folders have no
 /// complete state. The report says what is lost.
+#[doc(alias = "data directory")]
 pub fn salvage_folders<M: Machine>(
     backup: impl AsRef<Path>,
     folders: &[impl AsRef<Path>],

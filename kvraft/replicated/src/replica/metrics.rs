@@ -6,7 +6,7 @@ use super::service::MachineService;
 use kvraft_host::Server;
 use kvraft_host::dispatch::Dispatch;
 use kvraft_host::metrics::Kind::{Gauge, Text};
-use kvraft_host::metrics::{Figure, Metrics, Section, figure};
+use kvraft_host::metrics::{Metric, Metrics, Section, metric};
 use std::sync::Arc;
 
 /// Gives all operations to the server's own gateway, wakes clients, and adds the metrics.
@@ -28,22 +28,22 @@ impl<M: Machine> Dispatch<MachineService<M>> for WithMetrics<M> {
 
 impl<M: Machine> Metrics<MachineService<M>> for WithMetrics<M> {
     #[rustfmt::skip]
-    fn figures(&self, _: &Server<MachineService<M>>, section: Section) -> Vec<Figure> {
+    fn metrics(&self, _: &Server<MachineService<M>>, section: Section) -> Vec<Metric> {
         if section != Section::Raft {
             return Vec::new();
         }
         let status = self.0.status.get();
         let differing = status.difference.as_ref().map_or(0, |it| it.servers.len());
         let mut figures = vec![
-            figure("state_level", Gauge, status.level, "Level of the machine's state."),
-            figure("compared_index", Gauge, status.compared_up_to, "Last entry after which this state was compared with another server's."),
-            figure("differing_servers", Gauge, differing, "Servers whose states or replies differ from this server's."),
+            metric("state_level", Gauge, status.level, "Level of the machine's state."),
+            metric("compared_index", Gauge, status.compared_up_to, "Last entry after which this state was compared with another server's."),
+            metric("differing_servers", Gauge, differing, "Servers whose states or replies differ from this server's."),
         ];
         if let Some(difference) = status.difference {
             figures.extend([
-                figure("difference_index", Gauge, difference.index, "First entry at which a difference was seen."),
-                figure("in_minority", Gauge, u8::from(difference.is_in_minority), "1 if a majority agrees, and this server differs."),
-                figure("difference", Text, difference, ""),
+                metric("difference_index", Gauge, difference.index, "First entry at which a difference was seen."),
+                metric("in_minority", Gauge, u8::from(difference.is_in_minority), "1 if a majority agrees, and this server differs."),
+                metric("difference", Text, difference, ""),
             ]);
         }
         figures

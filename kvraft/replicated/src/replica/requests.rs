@@ -204,7 +204,7 @@ impl<M: Machine> Requests<M> {
                 Request::Read(read) => self.reads.add(read),
                 Request::Upgrade(read) => {
                     self.duties.want_level(now);
-                    self.calls.is_holding = self.is_new_below_level;
+                    self.calls.blocks_new_calls = self.is_new_below_level;
                     self.reads.add(read);
                 }
             }
@@ -233,7 +233,7 @@ impl<M: Machine> Requests<M> {
         let service = server.server().service().service();
         if !service.is_unused || service.now().level >= M::LEVEL {
             self.is_new_below_level = false;
-            self.calls.is_holding = false;
+            self.calls.blocks_new_calls = false;
         }
         let fencing_token = self.reads.waits_to_lead();
         let needs = Needs { format_2: fencing_token || service.has_tables(), fencing_token };

@@ -4,14 +4,14 @@
 mod broadcasts;
 
 use super::link::{Frames, MAX_FRAME, MAX_LONG_FRAME, MAX_OVERHEAD, write_frame};
-use super::outgoing::{News, Outgoing};
+use super::outgoing::{LinkEvent, Outgoing};
 use broadcasts::Broadcasts;
 use kvraft_groups::internal::{Condition, MemberExt, Visit, as_visit};
 use kvraft_groups::{Answer, Ask, Member, Request, membership};
 use kvraft_host::dispatch::Cx;
 use kvraft_host::health::{Health, SERVES};
 use kvraft_host::metrics::Kind::{Counter, Gauge, Text};
-use kvraft_host::metrics::{Figure, figure};
+use kvraft_host::metrics::{Metric, metric};
 use kvraft_host::{Links, Sockets};
 use kvraft_redis::{Router, Shared, SharedWithGroups};
 use kvraft_rsm::internal::Envelope;
@@ -240,22 +240,22 @@ impl Groups {
         self.now = cx.now;
         self.look_at(server);
         self.read_links(server, cx);
-        self.outgoing.read(cx.now, |news| match news {
-            News::Reply(from, reply) => {
+        self.outgoing.read(cx.now, |event| match event {
+            LinkEvent::Reply(from, reply) => {
                 if !self.broadcasts.on_reply(cx.now, from, &reply) {
                     self.member.on_reply(cx.now, from, reply);
                 }
             }
-            News::Lost(address) => {
+            LinkEvent::Lost(address) => {
                 self.broadcasts.on_failed_link(cx.now, address);
                 self.member.on_lost(cx.now, address);
             }
-            News::Refused(address) => {
+            LinkEvent::Refused(address) => {
                 self.broadcasts.on_failed_link(cx.now, address);
                 self.member.on_refused(cx.now, address);
             }
-            News::Progress(address) => self.member.on_progress(cx.now, address),
-            News::Reached((link, id), result) => {
+            LinkEvent::Progress(address) => self.member.on_progress(cx.now, address),
+            LinkEvent::Reached((link, id), result) => {
                 self.member.reply(server, link, id, Answer::Reached(result));
             }
         });
@@ -327,40 +327,40 @@ impl Groups {
     }
 
     #[rustfmt::skip]
-    pub fn figures(&self, server: &Server) -> Vec<Figure> {
+    pub fn metrics(&self, server: &Server) -> Vec<Metric> {
         let (count, ago) = self.shared.cross_slot_commands();
         let condition = self.member.condition(self.now);
         let mut figures = vec![
-            figure("groups", Gauge, membership(server).map_or(1, |it| it.plan().living().count()), "Groups of the store."),
-            figure("taken_for_group", Gauge, u8::from(condition.is_taken_for_group), "1 if this cluster knows no groups, but the servers of a store take it for one of theirs."),
-            figure("cross_slot_commands", Counter, count, "Commands in database 0 that need keys of several slots at one moment. It refuses them once it is split."),
+            metric("groups", Gauge, membership(server).map_or(1, |it| it.plan().living().count()), "Groups of the store."),
+            metric("taken_for_group", Gauge, u8::from(condition.is_taken_for_group), "1 if this cluster knows no groups, but the servers of a store take it for one of theirs."),
+            metric("cross_slot_commands", Counter, count, "Commands in database 0 that need keys of several slots at one moment. It refuses them once it is split."),
         ];
-        figures.extend(ago.map(|ago| figure("cross_slot_seconds_ago", Gauge, ago.as_secs(), "Time since the last such command.")));
+        figures.extend(ago.map(|ago| metric("cross_slot_seconds_ago", Gauge, ago.as_secs(), "Time since the last such command.")));
         if let Some(group) = membership(server) {
             let slots = |phase| group.slots().runs().filter(|(_, it)| it.is(phase)).map(|(run, _)| run.len()).sum::<usize>();
             let outrun = self.member.outrun_databases();
             let servers = group.plan().living().flat_map(|it| it.servers.iter().map(|address| format!("{}={address}", it.id)));
             figures.extend([
-                figure("store_id", Text, group.plan().store, "A number that all groups share."),
-                figure("group_id", Text, group.me(), "Name of this server's group among the groups."),
-                figure("group_servers", Text, servers.collect::<Vec<_>>().join(","), "The servers of all groups, for clerks."),
-                figure("group", Gauge, group.plan().group(group.me()).map_or(0, |it| it.number), "Number of this server's group; 0 if it isn't in the store."),
-                figure("plan_version", Gauge, group.plan().version, "Grows when groups join or leave, or slots should move."),
-                figure("served_slots", Gauge, slots(Phase::Serving), "Slots that this group serves."),
-                figure("leaving_slots", Gauge, slots(Phase::Leaving), "Slots on their way from this group to another. No group serves them."),
-                figure("misrouted_slots", Gauge, condition.misrouted_slots, "Slots that this server doesn't know to be where the plan wants them."),
-                figure("unreachable_groups", Gauge, condition.silent.iter().filter(|id| **id != group.me()).count(), "Other groups from which this server gets no answer."),
-                figure("forwarded_requests", Counter, self.member.forwarded(), "Requests that this server has sent to other groups."),
-                figure("database_0", Text, if group.plan().layout() == Layout::Whole { "whole" } else { "split" }, "Whether database 0 lives in one group, or is split over all."),
-                figure("copied_databases", Gauge, self.member.copies(), "Databases that this leader copies to other groups, while it serves them."),
-                figure("outrun_databases", Gauge, outrun.len(), "Databases that should move, but stay here because clients write faster than this leader copies."),
+                metric("store_id", Text, group.plan().store, "A number that all groups share."),
+                metric("group_id", Text, group.me(), "Name of this server's group among the groups."),
+                metric("group_servers", Text, servers.collect::<Vec<_>>().join(","), "The servers of all groups, for clerks."),
+                metric("group", Gauge, group.plan().group(group.me()).map_or(0, |it| it.number), "Number of this server's group; 0 if it isn't in the store."),
+                metric("plan_version", Gauge, group.plan().version, "Grows when groups join or leave, or slots should move."),
+                metric("served_slots", Gauge, slots(Phase::Serving), "Slots that this group serves."),
+                metric("leaving_slots", Gauge, slots(Phase::Leaving), "Slots on their way from this group to another. No group serves them."),
+                metric("misrouted_slots", Gauge, condition.misrouted_slots, "Slots that this server doesn't know to be where the plan wants them."),
+                metric("unreachable_groups", Gauge, condition.silent.iter().filter(|id| **id != group.me()).count(), "Other groups from which this server gets no answer."),
+                metric("forwarded_requests", Counter, self.member.forwarded(), "Requests that this server has sent to other groups."),
+                metric("database_0", Text, if group.plan().layout() == Layout::Whole { "whole" } else { "split" }, "Whether database 0 lives in one group, or is split over all."),
+                metric("copied_databases", Gauge, self.member.copies(), "Databases that this leader copies to other groups, while it serves them."),
+                metric("outrun_databases", Gauge, outrun.len(), "Databases that should move, but stay here because clients write faster than this leader copies."),
             ]);
             if let Some(pause) = self.member.last_pause() {
-                figures.push(figure("last_move_pause_seconds", Gauge, pause.as_secs_f64(), "For how long the latest database that this server has moved wasn't served."));
+                figures.push(metric("last_move_pause_seconds", Gauge, pause.as_secs_f64(), "For how long the latest database that this server has moved wasn't served."));
             }
             if !outrun.is_empty() {
                 let numbers: Vec<_> = outrun.iter().map(u8::to_string).collect();
-                figures.push(figure("outrun_database_numbers", Text, numbers.join(","), "Their numbers."));
+                figures.push(metric("outrun_database_numbers", Text, numbers.join(","), "Their numbers."));
             }
         }
         figures

@@ -27,7 +27,7 @@ const MAX_TRIALS: usize = 64;
 /// The incoming link that has asked whether a server can be reached, and the id of its request.
 type Asker = (usize, u64);
 
-pub enum News<'a> {
+pub enum LinkEvent<'a> {
     Reply(&'a str, Reply),
     /// Requests to this address may be lost.
     Lost(&'a str),
@@ -154,15 +154,15 @@ impl Outgoing {
     }
 
     /// Passes on all that has happened.
-    pub fn read(&mut self, now: Instant, mut take: impl FnMut(News<'_>)) {
+    pub fn read(&mut self, now: Instant, mut take: impl FnMut(LinkEvent<'_>)) {
         for (asker, why) in self.refused.drain(..) {
-            take(News::Reached(asker, Err(why)));
+            take(LinkEvent::Reached(asker, Err(why)));
         }
         while let Some(address) = self.dropped.pop_first() {
-            take(News::Refused(&address));
+            take(LinkEvent::Refused(&address));
         }
         while let Some(address) = self.lost.pop() {
-            take(News::Lost(&address));
+            take(LinkEvent::Lost(&address));
         }
         // Each step passes here, also in a store without groups.
         if self.links.is_empty() && self.user_requests.is_empty() {
@@ -190,7 +190,7 @@ impl Outgoing {
             if link.unsent > 0
                 && std::mem::replace(&mut link.unsent, self.sockets.unsent(*number)) > link.unsent
             {
-                take(News::Progress(&link.address));
+                take(LinkEvent::Progress(&link.address));
             }
             if link.opening.as_ref().is_some_and(|(_, until)| now >= *until) {
                 ended.entry(*number).or_insert_with(|| Err("it doesn't answer".into()));
@@ -201,12 +201,12 @@ impl Outgoing {
             let Link { address, asker, opening, .. } =
                 self.links.remove(&number).expect("it was there");
             match (asker, result) {
-                (Some(asker), result) => take(News::Reached(asker, result)),
+                (Some(asker), result) => take(LinkEvent::Reached(asker, result)),
                 (None, result) => {
                     take(if opening.is_some() {
-                        News::Refused(&address)
+                        LinkEvent::Refused(&address)
                     } else {
-                        News::Lost(&address)
+                        LinkEvent::Lost(&address)
                     });
                     self.on_failure(now, address, result.err().unwrap_or_default());
                 }
@@ -236,15 +236,15 @@ impl Link {
         &mut self,
         bytes: &[u8],
         expected: &[u8],
-        take: &mut impl FnMut(News<'_>),
+        take: &mut impl FnMut(LinkEvent<'_>),
     ) -> Result<(), String> {
         let Some((answers, _)) = &mut self.opening else {
             self.input.receive(bytes);
             while let Some(reply) = self.input.next(MAX_LONG_FRAME)? {
-                take(News::Reply(&self.address, reply));
+                take(LinkEvent::Reply(&self.address, reply));
             }
             if self.input.unread() > 0 {
-                take(News::Progress(&self.address));
+                take(LinkEvent::Progress(&self.address));
             }
             return Ok(());
         };

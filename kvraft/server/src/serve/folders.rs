@@ -35,6 +35,7 @@ pub fn restore<S: Service>(file: &Path, folder: &Path, service: S) -> Result<(),
 /// # Errors
 /// If a directory is in use, or of another cluster or service, if the file exists or can't be
 /// written, or if damage would cost operations: see [`salvage_folders`].
+#[doc(alias = "data directory")]
 pub fn backup_folders<S: Service>(
     file: &Path,
     folders: &[impl AsRef<Path>],
@@ -53,6 +54,7 @@ pub fn backup_folders<S: Service>(
 ///
 /// # Errors
 /// As [`backup_folders`], but damage is an error only if it leaves no state at all.
+#[doc(alias = "data directory")]
 pub fn salvage_folders<S: Service>(
     file: &Path,
     folders: &[impl AsRef<Path>],

@@ -51,7 +51,7 @@ pub trait Stalls<P: Process> {
 
     /// Returns the messages that tell other servers that this one is busy, and their receivers, if
     /// they have changed since the last call. They must depend on no write.
-    fn new_pulse(&mut self, process: &P) -> Option<Vec<(NodeId, P::Message)>>;
+    fn new_keepalives(&mut self, process: &P) -> Option<Vec<(NodeId, P::Message)>>;
 
     /// Returns whether a server has said lately that it is busy, so that it may read nothing.
     fn has_busy_server(&self, process: &P, now: Instant) -> bool;

@@ -53,7 +53,7 @@ pub struct Freeze(pub Duration);
 
 /// The state of a connection at the end of a freeze.
 #[derive(Clone, Copy, Debug)]
-pub struct Backlog {
+pub struct FrozenConnection {
     /// Whether the other side has closed its direction.
     pub has_ended: bool,
     /// Whether the other side is a server of another group.
@@ -69,10 +69,10 @@ impl Freeze {
     }
 
     /// Returns whether a connection must be closed, without a look at its input.
-    pub fn closes(self, backlog: Backlog) -> bool {
+    pub fn closes(self, connection: FrozenConnection) -> bool {
         // A link stays open when its clients leave. Its server repeats what they still wait for.
-        let may_have_left = backlog.is_link || backlog.bytes >= FULL_BUFFER;
-        backlog.has_ended || (may_have_left && self.outlasts_requests())
+        let may_have_left = connection.is_link || connection.bytes >= FULL_BUFFER;
+        connection.has_ended || (may_have_left && self.outlasts_requests())
     }
 
     /// Takes the first step after the connections are closed, in which the frontend ends their
@@ -103,7 +103,7 @@ impl Clients {
         let before = self.len();
         let mut buffer = vec![0; FULL_BUFFER];
         self.connections.retain(|client, connection| {
-            let must_close = freeze.closes(Backlog {
+            let must_close = freeze.closes(FrozenConnection {
                 has_ended: connection.stream.is_half_closed(),
                 is_link: frontend.extension().is_some_and(|it| it.is_link(client)),
                 bytes: connection.stream.socket().peek(&mut buffer).unwrap_or(0),

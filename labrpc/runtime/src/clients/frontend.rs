@@ -31,6 +31,7 @@ pub trait Frontend<P: Process> {
 
     /// Returns whether the client still has to log in. If there are too many clients, such
     /// connections are closed after a while.
+    #[doc(alias = "unauthenticated")]
     fn is_stranger(&self, client: usize) -> bool;
 
     /// Returns whether every complete request of the client is answered. If the client sends

@@ -94,7 +94,7 @@ impl Places {
 
 impl Clients {
     /// Returns as what one more connection can be served.
-    pub fn make_room<P: Process>(
+    pub fn admit<P: Process>(
         &mut self,
         frontend: &mut impl Frontend<P>,
         now: Instant,

@@ -1,7 +1,7 @@
 //! Writes short frames past the page cache (`O_DIRECT`), so that a sync takes less CPU time.
 //!
 //! Such a write covers whole pages, so it repeats the beginning of its first page. The page cache
-//! writes the same sectors, so a crash can leave nothing else than without this.
+//! writes the same sectors, so direct writes add no new crash states.
 
 use super::error::is_disk_full;
 use std::fs::File;

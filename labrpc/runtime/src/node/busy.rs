@@ -77,7 +77,7 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
             return;
         };
 
-        let messages = extension.new_pulse(process);
+        let messages = extension.new_keepalives(process);
         if let Some(messages) = &messages {
             busy.frames.clear();
             for (to, message) in messages {

@@ -32,7 +32,7 @@ where
         for _ in 0..count {
             let Some(mut socket) = self.client_listeners.accept(now) else { return };
             let certificates = &self.options.certificates;
-            let Some(place) = self.clients.make_room(&mut self.frontend, now) else {
+            let Some(place) = self.clients.admit(&mut self.frontend, now) else {
                 if certificates.is_none() {
                     // The client may have gone already.
                     let _ = socket.write(self.frontend.too_many_clients());

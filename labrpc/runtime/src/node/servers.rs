@@ -38,7 +38,7 @@ where
 {
     pub(super) fn accept_servers(&mut self) {
         while let Some(socket) = self.listeners.accept(self.state.clock.now()) {
-            incoming::make_room(&mut self.incoming);
+            incoming::evict_if_full(&mut self.incoming);
             let token = token(1, self.incoming.vacant_key());
             let tls =
                 self.options.certificates.as_ref().map(Certificates::accept_server).transpose();

@@ -363,7 +363,7 @@ impl Node {
             return;
         }
         let extension = extension(&mut **frontend);
-        if let Some(pulse) = extension.new_pulse(server) {
+        if let Some(pulse) = extension.new_keepalives(server) {
             let pulse = pulse.into_iter().map(|(to, it)| (machine.group[to.index()], it));
             machine.pace.pulse = pulse.filter(|(to, _)| *to != cx.me).collect();
         }

@@ -4,7 +4,7 @@ use super::wires::{Content, Host, Packet, Stream, server_at};
 use kvraft_host::Sockets;
 use kvraft_server::Server;
 use labrpc::{Instant, NodeId};
-use runtime::internal::{Backlog, Freeze};
+use runtime::internal::{Freeze, FrozenConnection};
 use runtime::{Frontend, Output};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -97,7 +97,7 @@ impl Connections {
     pub fn on_thaw(&mut self, frontend: &mut dyn Frontend<Server>, freeze: Freeze) {
         for number in self.clients.keys().copied().collect::<Vec<_>>() {
             let Client { stream, bytes, input, .. } = &self.clients[&number];
-            let backlog = Backlog {
+            let backlog = FrozenConnection {
                 has_ended: *input != Input::Open,
                 is_link: frontend.extension().is_some_and(|it| it.is_link(number)),
                 bytes: bytes.len(),

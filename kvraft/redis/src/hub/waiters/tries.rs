@@ -18,7 +18,8 @@ impl Waiter {
     /// Returns whether the client gets null if the try with this outcome has found nothing.
     fn is_last_try(&self, outcome: &Outcome<Response>, now: Instant) -> bool {
         if self.once.is_some() {
-            // The store refuses each empty try but the one that uses up the number.
+            // The store refuses each attempt that finds nothing, except the last. That attempt
+            // uses up the sequence number of `ONCE`.
             matches!(outcome, Outcome::Done(_))
         } else {
             self.deadline.is_some_and(|deadline| deadline <= now)

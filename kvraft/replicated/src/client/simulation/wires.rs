@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::mem;
 
 /// A leader of another cluster, which has a higher term.
-const STRANGER: &str = "cluster_id:9\r\nserver_id:1\r\nleader_id:1\r\nterm:999\r\n";
+const FOREIGN_LEADER: &str = "cluster_id:9\r\nserver_id:1\r\nleader_id:1\r\nterm:999\r\n";
 
 #[derive(Default)]
 pub struct Wires {
@@ -55,7 +55,7 @@ impl Wires {
                 return true;
             }
             if Some(wire.server) == self.taken_over && wire.life.is_none() {
-                wire.answer_as_stranger();
+                wire.answer_as_foreign_leader();
                 return wire.state != State::Closed;
             }
             if !wire.requests.is_empty() && rng.chance(faults, 1_000) {
@@ -101,12 +101,12 @@ impl Wire {
         step.is_none() || !is_closed
     }
 
-    fn answer_as_stranger(&mut self) {
+    fn answer_as_foreign_leader(&mut self) {
         let mut writer = Writer::default();
         for line in String::from_utf8_lossy(&mem::take(&mut self.requests)).lines() {
             match line {
                 "AUTH" | "CALLS" => writer.status("OK"),
-                "INFO" => writer.text(STRANGER),
+                "INFO" => writer.text(FOREIGN_LEADER),
                 "SESSION" => writer.text("0-0"),
                 "CALL" | "QUERY" => panic!("the client calls another cluster"),
                 _ => {}

@@ -2,8 +2,8 @@
 
 use super::slots::{self, Settlement};
 use kvraft_host::operator::{
-    BackupError, BackupReport, LatestFolder, OnLoss, check_losses, empty_report, is_data_directory,
-    report_cluster, report_unused, save_alone,
+    BackupError, BackupReport, LatestDataDir, OnLoss, check_losses, empty_report,
+    is_data_directory, report_cluster, report_unused, save_alone,
 };
 use kvraft_rsm::internal::OfflineState;
 use kvraft_server::GroupsWriter;
@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 
 /// The latest directory of a group, and what its log says.
 struct Group<'a> {
-    latest: &'a LatestFolder,
+    latest: &'a LatestDataDir,
     own: Membership,
     report: BackupReport,
 }
@@ -29,7 +29,7 @@ pub fn save(
     on_loss: OnLoss,
 ) -> Result<BackupReport, BackupError> {
     let folders: Vec<_> = named.iter().flat_map(|it| servers_in(it)).collect();
-    let clusters = LatestFolder::of_each_cluster(&folders, false)?;
+    let clusters = LatestDataDir::of_each_cluster(&folders, false)?;
     let (mut groups, mut report) = (Vec::new(), empty_report());
     let (first, others) = clusters.split_first().ok_or(BackupError::NoFolders)?;
     let mut without_groups = Vec::new();
@@ -59,7 +59,7 @@ pub fn save(
     save_groups(file, groups, report, on_loss)
 }
 
-fn load(latest: &LatestFolder) -> Result<OfflineState<Store>, BackupError> {
+fn load(latest: &LatestDataDir) -> Result<OfflineState<Store>, BackupError> {
     let mut state = latest.state(Store::large(usize::MAX))?;
     // The id gives this store its further databases, but a restored cluster gets a new id.
     let has_databases = cfg!(feature = "types") && latest.cluster().is_some_and(began_after_0_4);
@@ -70,7 +70,7 @@ fn load(latest: &LatestFolder) -> Result<OfflineState<Store>, BackupError> {
     Ok(state)
 }
 
-fn not_a_group(latest: &LatestFolder) -> BackupError {
+fn not_a_group(latest: &LatestDataDir) -> BackupError {
     BackupError::Io(io::Error::other(format!(
         "{} isn't a group of the same store as the other folders, or lacks its join. Name only the \
          others",
@@ -100,7 +100,7 @@ fn add_group<'a>(
 }
 
 /// Handles a cluster that knows of no groups, although the others do.
-fn leave_out(latest: &LatestFolder, report: &mut BackupReport) -> Result<(), BackupError> {
+fn leave_out(latest: &LatestDataDir, report: &mut BackupReport) -> Result<(), BackupError> {
     if let Some(loss) = &latest.loss {
         report.losses.push(format!(
             "{loss}. That state is from before the cluster became a group, so it is left out. To \

@@ -3,7 +3,7 @@
 
 use super::{DEFAULT_SERVERS, Info, Servers};
 use kvraft_host::operator::MembershipClient;
-use kvraft_host::operator::strangers::check_known;
+use kvraft_host::operator::foreign_cluster::check_known;
 
 impl Servers {
     /// Asks the servers, and fails unless those that answer are of one cluster, or of the groups of

@@ -2,7 +2,7 @@
 //!
 //! A temporary server in this process serves that database, and the code of the import copies it.
 
-mod room;
+mod capacity;
 mod share;
 
 use super::Direction;
@@ -10,7 +10,7 @@ use super::address::Address;
 use super::copy::Copier;
 use super::databases::Selected;
 use super::link::Link;
-use super::report::{Named, Report};
+use super::report::{Named, TransferReport};
 use super::source::Source;
 use super::tally::Tally;
 use super::target::Target;
@@ -109,7 +109,7 @@ impl OneDatabase {
             ));
         }
         target.check_limit(into.into(), shares.iter().map(|it| it.bytes).sum())?;
-        room::check(shares, target, into, &self.access)?;
+        capacity::check(shares, target, into, &self.access)?;
         if keys > 0 {
             for share in shares.iter().filter(|it| it.has_collections) {
                 check_elements(share, target)?;
@@ -152,7 +152,7 @@ fn open(share: &Share) -> Result<(Running<Store>, Source), String> {
 /// Fails if the target would refuse an element. It only counts the writes of a copy.
 fn check_elements(share: &Share, target: &mut Target) -> Result<(), String> {
     let (_server, mut source) = open(share)?;
-    let report = std::mem::replace(&mut target.report, Report::new(Direction::Import));
+    let report = std::mem::replace(&mut target.report, TransferReport::new(Direction::Import));
     target.tally = Some(Tally::default());
     target.replace = true;
     Copier::new(&mut source, target).copy_all(Some(share.keys))?;

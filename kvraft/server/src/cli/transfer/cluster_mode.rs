@@ -2,13 +2,13 @@
 
 use kvraft_store::slots::{SLOTS, slot_of};
 
-pub struct DraftNames {
+pub struct TempKeyNames {
     prefix: String,
     /// For each slot, a number that is a hash tag of that slot.
     tags: Vec<u32>,
 }
 
-impl DraftNames {
+impl TempKeyNames {
     pub fn new(prefix: &str) -> Self {
         let (mut tags, mut missing, mut number) = (vec![0; SLOTS.into()], SLOTS, 0_u32);
         while missing > 0 {

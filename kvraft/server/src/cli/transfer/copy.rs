@@ -301,7 +301,7 @@ impl<'a> Copier<'a> {
             Type::SortedSet => "ZADD",
             _ => "RPUSH",
         };
-        let mut step = command![name, self.target.draft];
+        let mut step = command![name, self.target.temp_key];
         for word in words {
             self.check_size(word.bytes().len() as u64)?;
             step.push(word.bytes().to_vec());

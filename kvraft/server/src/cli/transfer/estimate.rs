@@ -4,7 +4,7 @@
 //! small ones. So the estimate is an import whose writes are only [counted](Tally).
 
 use super::databases::{self, Choice};
-use super::report::Report;
+use super::report::TransferReport;
 use super::source::Source;
 use super::tally::Tally;
 use super::target::Target;
@@ -32,14 +32,14 @@ pub enum Estimate {
 }
 
 /// The size of a group's data, and the lowest `--max-data` of its servers.
-struct Room {
+struct Capacity {
     used: u64,
     limit: u64,
     /// Of the server that has applied the most.
     info: Info,
 }
 
-impl Room {
+impl Capacity {
     fn ask(servers: Vec<String>, options: &Options) -> Result<Self, String> {
         let silence = format!("{} doesn't tell its size", servers.join(","));
         let states = Servers::new(servers, options.access.clone()).states()?;
@@ -59,32 +59,33 @@ impl Room {
 /// The groups by their numbers. The number 0 stands for the whole cluster.
 struct Groups {
     owners: BySlot<u32>,
-    rooms: BTreeMap<u32, Result<Room, String>>,
+    capacities: BTreeMap<u32, Result<Capacity, String>>,
 }
 
 impl Groups {
     fn ask(target: &Target, options: &Options) -> Self {
         let servers = words(&options.cluster);
-        let whole = |room| Self { owners: BySlot::all(0), rooms: [(0, room)].into() };
+        let whole = |capacity| Self { owners: BySlot::all(0), capacities: [(0, capacity)].into() };
         if !has_groups(&target.info) {
-            return whole(Room::ask(servers, options));
+            return whole(Capacity::ask(servers, options));
         }
         let admin = admin::connect(&options.access);
         let plan = match admin.and_then(|mut it| admin::overview(&mut it, &servers)) {
             Ok(overview) => overview.plan,
             Err(why) => return whole(Err(why)),
         };
-        let rooms = plan.living().map(|it| (it.number, Room::ask(it.servers.clone(), options)));
+        let capacities =
+            plan.living().map(|it| (it.number, Capacity::ask(it.servers.clone(), options)));
         let owners = plan.wishes.map(|id| plan.group(*id).map_or(0, |it| it.number));
-        Self { owners, rooms: rooms.collect() }
+        Self { owners, capacities: capacities.collect() }
     }
 
-    fn have_ample_room(&self, source: &Source) -> bool {
+    fn have_ample_space(&self, source: &Source) -> bool {
         let Some(memory @ 1..) = number(&source.before.info, "used_memory") else { return false };
         let is_plain = !source.memory.may_compress_lists();
         let most =
             memory.saturating_mul(if is_plain { MAX_PLAIN_EXPANSION } else { MAX_EXPANSION });
-        self.rooms.values().all(|room| room.as_ref().is_ok_and(|it| it.free() >= most))
+        self.capacities.values().all(|capacity| capacity.as_ref().is_ok_and(|it| it.free() >= most))
     }
 }
 
@@ -101,13 +102,13 @@ pub fn check(
     }
     let groups = Groups::ask(target, options);
     let has_limits = target.info.values().any(|it| it.contains(",policy="));
-    if estimate == Estimate::First && !has_limits && groups.have_ample_room(source) {
+    if estimate == Estimate::First && !has_limits && groups.have_ample_space(source) {
         return Ok(());
     }
     target.tally = Some(Tally::new(groups.owners));
     databases::copy(choice, source, target)?;
     let tally = target.tally.take().unwrap_or_default();
-    let report = std::mem::replace(&mut target.report, Report::new(Direction::Import));
+    let report = std::mem::replace(&mut target.report, TransferReport::new(Direction::Import));
     if estimate == Estimate::Only {
         report.print_left_out()?;
         for (number, growth) in &tally.by_database {
@@ -116,27 +117,27 @@ pub fn check(
     }
     let mut problems = Vec::new();
     for (number, growth) in &tally.by_database {
-        let infos = groups.rooms.values().flatten().map(|it| &it.info).chain([&target.info]);
+        let infos = groups.capacities.values().flatten().map(|it| &it.info).chain([&target.info]);
         let field = format!("database{number}");
         let used = infos.filter_map(|it| part(it, &field, "bytes")).max().unwrap_or(0);
         if growth.peak > 0 {
             problems.extend(target.check_limit(*number, used + growth.peak).err());
         }
     }
-    for (number, room) in &groups.rooms {
+    for (number, capacity) in &groups.capacities {
         let name = if *number == 0 { "the cluster".into() } else { format!("group {number}") };
         let needed = tally.by_group.get(number).map_or(0, |it| it.peak);
         let needs = format!("the import needs about {} in {name}", show(needed));
-        match room {
-            Ok(room) if needed > room.free() => problems.push(format!(
+        match capacity {
+            Ok(capacity) if needed > capacity.free() => problems.push(format!(
                 "{needs}, which has {} free. Raise its --max-data from {} to more than {}, or \
                  choose fewer databases with --database",
-                show(room.free()),
-                show(room.limit),
-                show(room.used.saturating_add(needed))
+                show(capacity.free()),
+                show(capacity.limit),
+                show(capacity.used.saturating_add(needed))
             )),
-            Ok(room) if estimate == Estimate::Only => {
-                print_line!("{needs}, which has {} free", show(room.free()))?;
+            Ok(capacity) if estimate == Estimate::Only => {
+                print_line!("{needs}, which has {} free", show(capacity.free()))?;
             }
             Err(why) if needed > 0 => {
                 let line = format!("{needs}, whose room is unknown: {why}");

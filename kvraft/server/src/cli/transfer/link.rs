@@ -131,7 +131,7 @@ impl Link {
     }
 
     /// Sends a command if there is a connection, whatever comes of it.
-    pub fn try_once(&mut self, command: Command) {
+    pub fn attempt_once(&mut self, command: Command) {
         if let Some(client) = &mut self.client {
             let _ = exchange(client, &[command], MAX_BULK);
         }

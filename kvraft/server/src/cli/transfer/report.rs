@@ -32,7 +32,7 @@ pub struct Named {
     names: Vec<String>,
 }
 
-pub struct Report {
+pub struct TransferReport {
     direction: Direction,
     /// The target's database of the next keys.
     pub database: u32,
@@ -44,7 +44,7 @@ pub struct Report {
     pub warnings: Vec<String>,
 }
 
-impl Report {
+impl TransferReport {
     pub fn new(direction: Direction) -> Self {
         Self {
             direction,

@@ -11,15 +11,15 @@ const PENDING_BYTES: u64 = 128;
 
 impl Copier<'_> {
     pub fn copy_stream(&mut self, key: &Key<'_>) -> Result<(), Stop> {
-        let (draft, mut count, mut last) = (self.target.draft.clone(), 0, Vec::new());
+        let (temp_key, mut count, mut last) = (self.target.temp_key.clone(), 0, Vec::new());
         // Only this creates a stream that has never had an entry.
-        self.target.step(command!["XGROUP", "CREATE", draft, "", "0", "MKSTREAM"])?;
-        self.target.step(command!["XGROUP", "DESTROY", draft, ""])?;
+        self.target.step(command!["XGROUP", "CREATE", temp_key, "", "0", "MKSTREAM"])?;
+        self.target.step(command!["XGROUP", "DESTROY", temp_key, ""])?;
         let mut pieces = Pieces::of(key, self.source);
         while let Some(piece) = pieces.next(self.source)? {
             for entry in piece.items() {
                 (count, last) = (count + 1, entry.at(0).bytes().to_vec());
-                let mut add = command!["XADD", draft, last];
+                let mut add = command!["XADD", temp_key, last];
                 for word in entry.at(1).items() {
                     self.check_size(word.bytes().len() as u64)?;
                     add.push(word.bytes().to_vec());
@@ -33,7 +33,7 @@ impl Copier<'_> {
         let info = read_info(self.source, key, command!["XINFO", "STREAM", key.name])?;
         ensure(info.field("length").number() == Some(count), CHANGED)?;
         ensure(info.field("last-entry").at(0).bytes() == last, CHANGED)?;
-        let mut set_id = command!["XSETID", draft, info.field("last-generated-id")];
+        let mut set_id = command!["XSETID", temp_key, info.field("last-generated-id")];
         set_id.extend(option("ENTRIESADDED", info.field("entries-added")));
         set_id.extend(option("MAXDELETEDID", info.field("max-deleted-entry-id")));
         self.target.step(set_id)?;
@@ -45,9 +45,9 @@ impl Copier<'_> {
     }
 
     fn copy_group(&mut self, key: &Key<'_>, info: &Reply) -> Result<(), Stop> {
-        let (draft, group) = (self.target.draft.clone(), info.field("name"));
+        let (temp_key, group) = (self.target.temp_key.clone(), info.field("name"));
         let mut create =
-            command!["XGROUP", "CREATE", draft, group, info.field("last-delivered-id")];
+            command!["XGROUP", "CREATE", temp_key, group, info.field("last-delivered-id")];
         create.extend(option("ENTRIESREAD", info.field("entries-read")));
         self.target.step(create)?;
         let ask = command!["XINFO", "CONSUMERS", key.name, group];
@@ -55,7 +55,7 @@ impl Copier<'_> {
         for consumer in read_info(self.source, key, ask)?.items() {
             let name = consumer.field("name");
             longest_name = longest_name.max(name.bytes().len() as u64);
-            self.target.step(command!["XGROUP", "CREATECONSUMER", draft, group, name])?;
+            self.target.step(command!["XGROUP", "CREATECONSUMER", temp_key, group, name])?;
         }
         let mut next = Some("-".to_string());
         while let Some(from) = next {
@@ -74,7 +74,7 @@ impl Copier<'_> {
     fn copy_pending(&mut self, key: &Key<'_>, group: &Reply, entry: &Reply) -> Result<(), String> {
         let [id, consumer, idle, deliveries] = [0, 1, 2, 3].map(|it| entry.at(it));
         let name = command![key.name, group, id].join(&b' ');
-        let mut claim = command!["XCLAIM", self.target.draft, group, consumer, "0", id];
+        let mut claim = command!["XCLAIM", self.target.temp_key, group, consumer, "0", id];
         if idle.bytes() == b"-1" {
             // After `XNACK`, it has no consumer, and any `XAUTOCLAIM` takes it at once.
             self.target.report.leave_out(&name, RELEASED_ENTRY);

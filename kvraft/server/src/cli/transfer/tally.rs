@@ -42,7 +42,7 @@ struct Counted {
 pub struct Tally {
     /// The number of each slot's group, which is 0 without groups.
     owners: BySlot<u32>,
-    draft_bytes: usize,
+    temp_key_bytes: usize,
     batch: Vec<Counted>,
     pub by_group: BTreeMap<u32, Growth>,
     pub by_database: BTreeMap<u32, Growth>,
@@ -61,12 +61,12 @@ impl Tally {
     /// Counts a step that builds a collection.
     pub fn step(&mut self, step: &Command) {
         match step[0].as_slice() {
-            b"DEL" => self.draft_bytes = 0,
+            b"DEL" => self.temp_key_bytes = 0,
             b"finish" => {
-                let bytes = step[1].len() + mem::take(&mut self.draft_bytes) + OVERHEAD;
+                let bytes = step[1].len() + mem::take(&mut self.temp_key_bytes) + OVERHEAD;
                 self.batch.push(Counted { name: step[1].clone(), bytes, is_collection: true });
             }
-            name => self.draft_bytes += size_of_rows(name, &step[2..]),
+            name => self.temp_key_bytes += size_of_rows(name, &step[2..]),
         }
     }
 

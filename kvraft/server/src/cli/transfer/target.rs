@@ -9,10 +9,10 @@
 //! *receipt*. That moves with the database, so a new session can repeat the batch.
 
 use super::Direction;
-use super::cluster_mode::DraftNames;
+use super::cluster_mode::TempKeyNames;
 use super::databases::Selected;
 use super::link::{Link, MAX_BULK, PAUSE};
-use super::report::{DELETED_ENTRY, Report};
+use super::report::{DELETED_ENTRY, TransferReport};
 use super::tally::Tally;
 use super::warnings::has_all_slots;
 use super::wire::{Command, Reply, command, size};
@@ -42,14 +42,14 @@ pub struct Target {
     pub is_split: bool,
     /// The size of the largest value or element that the selected database takes.
     pub max_value: usize,
-    pub report: Report,
+    pub report: TransferReport,
     /// While this is set, keys are counted here, and not written.
     pub tally: Option<Tally>,
     /// The temporary name of the collection that is being copied.
-    pub draft: Vec<u8>,
-    /// Set for a Redis in cluster mode. Each collection then has its own draft and batches.
-    draft_names: Option<DraftNames>,
-    has_draft: bool,
+    pub temp_key: Vec<u8>,
+    /// Set for a Redis in cluster mode. Each collection then has its own temporary key and batches.
+    temp_key_names: Option<TempKeyNames>,
+    has_temp_key: bool,
     /// The collection that new steps belong to.
     key: Rc<[u8]>,
     /// The last collection of which the target has refused a step. Its other steps are dropped.
@@ -93,19 +93,19 @@ impl Target {
         check_kind(&mut link, &info)?;
         let direction = link.direction;
         let receipt = has_groups(&info).then(|| format!("kvraft-import:{id:x}:receipt"));
-        let draft = format!("kvraft-{}:{id:x}", direction.name());
-        let draft_names = (mode(&info) == Some("cluster")).then(|| DraftNames::new(&draft));
+        let temp_key = format!("kvraft-{}:{id:x}", direction.name());
+        let temp_key_names = (mode(&info) == Some("cluster")).then(|| TempKeyNames::new(&temp_key));
         Ok(Self {
             link,
             replace,
             is_split: false,
             info,
             max_value: 0,
-            report: Report::new(direction),
+            report: TransferReport::new(direction),
             tally: None,
-            draft: draft.into(),
-            draft_names,
-            has_draft: false,
+            temp_key: temp_key.into(),
+            temp_key_names,
+            has_temp_key: false,
             key: Rc::default(),
             refused: None,
             batch: Batch::default(),
@@ -158,18 +158,18 @@ impl Target {
         let mut set = command!["SET", key, value];
         set.extend(millis.into_iter().flat_map(|it| command!["PX", it]));
         set.extend((!self.replace).then(|| b"NX".into()));
-        self.make_room(&set).map(|batch| batch.strings.push(set))
+        self.batch_with_space_for(&set).map(|batch| batch.strings.push(set))
     }
 
     /// Begins a collection. [`finish`](Self::finish) or [`discard`](Self::discard) ends it.
     pub fn begin(&mut self, key: &[u8]) {
         self.key = key.into();
-        if let Some(names) = &self.draft_names {
-            self.draft = names.beside(key);
+        if let Some(names) = &self.temp_key_names {
+            self.temp_key = names.beside(key);
         }
     }
 
-    /// Adds a command for the draft.
+    /// Adds a command for the temporary key.
     pub fn step(&mut self, command: Command) -> Result<(), String> {
         self.named_step(command, Vec::new())
     }
@@ -183,24 +183,25 @@ impl Target {
             return self.run_large_step(&command);
         }
         let key = self.key.clone();
-        self.make_room(&command).map(|batch| batch.steps.push(Step { command, key, name }))
+        self.batch_with_space_for(&command)
+            .map(|batch| batch.steps.push(Step { command, key, name }))
     }
 
-    /// Gives the draft its real name and its TTL.
+    /// Gives the temporary key its real name and its TTL.
     pub fn finish(&mut self, millis: Option<String>) -> Result<(), String> {
         self.last_step(command!["finish", self.key, millis.unwrap_or_default()])
     }
 
     pub fn discard(&mut self) -> Result<(), String> {
-        self.last_step(command!["DEL", self.draft])
+        self.last_step(command!["DEL", self.temp_key])
     }
 
     fn last_step(&mut self, command: Command) -> Result<(), String> {
         self.step(command)?;
-        if self.draft_names.is_some() { self.flush() } else { Ok(()) }
+        if self.temp_key_names.is_some() { self.flush() } else { Ok(()) }
     }
 
-    fn make_room(&mut self, command: &Command) -> Result<&mut Batch, String> {
+    fn batch_with_space_for(&mut self, command: &Command) -> Result<&mut Batch, String> {
         if self.batch.bytes >= BATCH_BYTES || self.batch.words >= BATCH_WORDS {
             self.flush()?;
         }
@@ -259,16 +260,16 @@ impl Target {
     }
 
     fn run_script(&mut self, steps: &[Step]) -> Result<Reply, String> {
-        let mut keys = command![self.draft];
+        let mut keys = command![self.temp_key];
         keys.extend(self.receipt.clone().map(String::into_bytes));
         if self.link.direction == Direction::Export {
-            keys.push(self.draft.clone());
+            keys.push(self.temp_key.clone());
             let finished = steps.iter().filter(|it| it.command[0] == b"finish");
             keys.extend(finished.map(|it| it.key.to_vec()));
         }
         let mut script = command!["EVAL", include_str!("steps.lua"), keys.len().to_string()];
         script.append(&mut keys);
-        script.extend([self.has_draft, self.replace].map(|it| vec![b'0' + u8::from(it)]));
+        script.extend([self.has_temp_key, self.replace].map(|it| vec![b'0' + u8::from(it)]));
         for step in steps {
             script.push(step.command.len().to_string().into());
             script.extend_from_slice(&step.command);
@@ -281,7 +282,7 @@ impl Target {
             self.run_once(&script)?
         };
         if reply.error().is_none() {
-            self.has_draft = reply.at(steps.len()).number() == Some(1);
+            self.has_temp_key = reply.at(steps.len()).number() == Some(1);
         }
         Ok(reply)
     }
@@ -296,38 +297,38 @@ impl Target {
             return self.on_refused(self.key.clone(), &reply);
         }
         self.link.accepted(reply)?;
-        // The script gives the draft a TTL. Without one, the command has created it anew.
-        if self.has_draft
-            && self.link.pipeline(&[command!["PTTL", self.draft]])?[0].number().is_none()
+        // The script gives the temporary key a TTL. Without one, the command has created it anew.
+        if self.has_temp_key
+            && self.link.pipeline(&[command!["PTTL", self.temp_key]])?[0].number().is_none()
         {
             return Err("the temporary key has expired or was deleted".into());
         }
-        self.has_draft = true;
+        self.has_temp_key = true;
         let reply = self.run_script(&[])?;
         self.link.accepted(reply).map(|_| ())
     }
 
     fn on_refused(&mut self, key: Rc<[u8]>, error: &Reply) -> Result<(), String> {
         self.report.on_refused(&key, error);
-        (self.refused, self.has_draft) = (Some(key), false);
-        let delete = command!["DEL", self.draft];
+        (self.refused, self.has_temp_key) = (Some(key), false);
+        let delete = command!["DEL", self.temp_key];
         let reply = self.run_across_moves(&delete)?;
         self.link.accepted(reply).map(|_| ())
     }
 
     /// Runs a command, in a new session if a move ends the present session. The command must append
-    /// to the draft, or be harmless to repeat. Returns null if its reply was lost.
+    /// to the temporary key, or be harmless to repeat. Returns null if its reply was lost.
     fn run_across_moves(&mut self, command: &Command) -> Result<Reply, String> {
         if self.receipt.is_none() {
             return self.run_once(command);
         }
-        let length = self.length_of_draft(command)?;
+        let length = self.length_of_temp_key(command)?;
         let mut reply = self.run_once(command)?;
         let start = Instant::now();
         while reply.known_error() == Some(ErrorReply::Forgotten)
             && start.elapsed() <= self.link.wait
         {
-            if self.length_of_draft(command)? > length {
+            if self.length_of_temp_key(command)? > length {
                 return Ok(Reply::Null);
             }
             std::thread::sleep(PAUSE);
@@ -337,14 +338,14 @@ impl Target {
         Ok(reply)
     }
 
-    /// Returns the number of elements in the draft, if this command appends to it.
-    fn length_of_draft(&mut self, command: &Command) -> Result<Option<u64>, String> {
+    /// Returns the number of elements in the temporary key, if this command appends to it.
+    fn length_of_temp_key(&mut self, command: &Command) -> Result<Option<u64>, String> {
         let name = match command[0].as_slice() {
             b"RPUSH" => "LLEN",
             b"XADD" => "XLEN",
             _ => return Ok(None),
         };
-        Ok(self.link.pipeline(&[command![name, self.draft]])?[0].number())
+        Ok(self.link.pipeline(&[command![name, self.temp_key]])?[0].number())
     }
 
     /// Deletes the receipt, after the last batch of a database.
@@ -386,11 +387,11 @@ impl Target {
     }
 
     /// Tries to delete the temporary keys that a failure may have left.
-    pub fn close(mut self) -> Report {
+    pub fn close(mut self) -> TransferReport {
         if self.number > 0 {
-            let mut delete = command!["DEL", self.draft];
+            let mut delete = command!["DEL", self.temp_key];
             delete.extend(self.receipt.take().map(String::into_bytes));
-            self.link.try_once(delete);
+            self.link.attempt_once(delete);
         }
         for server in self.link.hung {
             self.report.warnings.push(format!(

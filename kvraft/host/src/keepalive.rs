@@ -18,11 +18,11 @@ struct Role {
 
 /// Knows which messages the runtime has.
 #[derive(Default)]
-pub struct PulseMessages {
+pub struct Keepalives {
     role: Option<Role>,
 }
 
-impl PulseMessages {
+impl Keepalives {
     /// Returns the messages and their receivers, if they have changed. The cluster has begun with
     /// `founders` servers.
     pub fn update<S: Service>(

@@ -11,7 +11,7 @@ const MACHINE: &str = "machine";
 pub const JOURNAL: JournalOptions = JournalOptions { segment_bytes: 4 << 20 };
 
 /// Returns whether a data directory belongs to a `Machine`.
-pub fn is_for_machine(folder: &Path) -> bool {
+pub(crate) fn is_for_machine(folder: &Path) -> bool {
     folder.join(MACHINE).exists()
 }
 
