@@ -44,7 +44,7 @@ fn tools_for_redis_find_their_lines() {
         assert!(lines.contains(line), "{line} is missing in {info}");
     }
     let version = concat!("kvraft_version:", env!("CARGO_PKG_VERSION"));
-    assert!(lines.contains(&version), "the package `replicated` needs this version too");
+    assert!(lines.contains(&version), "the package `kvraft-host` needs this version too");
     let mut names = BTreeSet::new();
     for (name, _) in lines.iter().filter_map(|line| line.split_once(':')) {
         assert!(names.insert(name), "{name} is there twice, which redis_exporter can't read");
