@@ -41,7 +41,6 @@ pub use client::{Clerk, Client};
 pub use kvraft_host::Member;
 #[doc(inline)]
 pub use kvraft_host::operator::BackupReport;
-#[cfg(any(feature = "tls", doc))]
 pub use replica::builder::create_certificates;
 pub use replica::{
     Replica,

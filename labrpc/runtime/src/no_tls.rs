@@ -35,6 +35,11 @@ impl Certificates {
     }
 }
 
+/// Returns an error that names the feature.
+pub fn create_certificates(folder: &Path, _hosts: &[Vec<String>]) -> Result<(), String> {
+    Err(needs_feature(folder))
+}
+
 pub(crate) struct Connection(Infallible);
 
 impl Connection {

@@ -274,8 +274,7 @@ pub fn rejoin(folder: impl AsRef<Path>) -> Result<(), ServerError> {
 /// `server-1.crt` and the secret `server-1.key`, and so on. It needs the feature `tls`.
 ///
 /// # Errors
-/// If a file can't be written, or exists already.
-#[cfg(any(feature = "tls", doc))]
+/// If a file can't be written or exists already, or if no package has turned TLS on.
 pub fn create_certificates(folder: impl AsRef<Path>, servers: u16) -> Result<(), ServerError> {
     runtime::create_certificates(folder.as_ref(), &vec![Vec::new(); servers.into()])
         .map_err(|why| ServerError::new(ServerErrorKind::Io, why))
