@@ -162,7 +162,7 @@ impl MemberExt for Member {
 
     fn visits_to_all(&self, me: NodeId, id: u64, question: Envelope) -> Vec<(String, Request)> {
         let Some(plan) = &self.view.plan else { return Vec::new() };
-        let command = Command::In { database: 0, command: Box::new(Command::carrying(question)) };
+        let command = Command::In { database: 0, command: Box::new(Command::from(question)) };
         let route = Route { slots: Vec::new(), own_since: None };
         let session = SessionId { client: ClientId::new(id), since: 0 };
         let op = Command::from(GroupOp::Client { route, command });
@@ -193,7 +193,7 @@ impl MemberExt for Member {
         let Some((visitor, op)) = self.visits.end(id) else { return };
         let store = gateway.server().service().service();
         let answer = match answer {
-            Some(answer) => Answer::Done(Response::carrying(answer)),
+            Some(answer) => Answer::Done(Response::from(answer)),
             None => store.refuses_to_run(&op).map_or(TRY_AGAIN, Answer::Refused),
         };
         match visitor {

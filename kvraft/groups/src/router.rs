@@ -12,6 +12,7 @@ use super::encodings::Outcome;
 use super::failure_detector::FailureDetector;
 use super::rpcs::{Caller, Rpcs, deadline, put_off};
 use super::view::View;
+use kvraft_rsm::internal::Envelope;
 use kvraft_rsm::{self as rsm, ClientId, Finished, NoAnswer, OnceOp, Seq, SessionId};
 use kvraft_store::group::{GroupId, GroupOp, Refusal, Route, UNANSWERED};
 use kvraft_store::internal::{Walk, Walked};
@@ -316,7 +317,9 @@ fn slot_of_command(command: &Command) -> Option<Slot> {
     match command {
         Command::In { database, .. } => Some(slot_of_database(*database % DATABASES)),
         // `DATABASES ENABLE` creates database 1.
-        _ if command.asks_for_databases() => Some(slot_of_database(1)),
+        _ if Envelope::try_from(command).is_ok_and(|it| it.kind == Envelope::HAS_DATABASES) => {
+            Some(slot_of_database(1))
+        }
         _ => command.slot(),
     }
 }

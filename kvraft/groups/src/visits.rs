@@ -33,7 +33,7 @@ pub fn as_visit(op: &Command) -> Option<(u8, Envelope)> {
     let GroupOp::Client { command: Command::In { database, command }, .. } = &**op else {
         return None;
     };
-    Some((*database, command.envelope().filter(|it| it.kind == Envelope::VISIT)?))
+    Some((*database, Envelope::try_from(&**command).ok().filter(|it| it.kind == Envelope::VISIT)?))
 }
 
 /// The visits at this server.

@@ -5,6 +5,10 @@ use kvraft_store::Response;
 use kvraft_store::group::UNANSWERED;
 use std::slice;
 
+/// The response to a call or a transaction that hasn't run, because the leader lacks the text of a
+/// script. Neither gets this response otherwise.
+pub const NEEDS_SCRIPT: Response = Response::Stored;
+
 /// Returns whether no group has answered a command. It may have been done, although the response is
 /// a failure.
 pub(crate) fn is_unanswered(response: &Response) -> bool {

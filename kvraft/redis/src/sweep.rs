@@ -7,7 +7,14 @@
 use crate::shared::Shared;
 use kvraft_resp::ErrorReply;
 use kvraft_rsm::Stamp;
+use kvraft_rsm::internal::Envelope;
 use kvraft_store::{Command, DATABASES, Response};
+
+/// Returns the question whether a group has databases above 0. The response is 1 or 0. A group of
+/// version 0.4.0 returns a page of no keys.
+pub fn ask_for_databases() -> Command {
+    Envelope::new(Envelope::HAS_DATABASES, &()).into()
+}
 
 #[derive(PartialEq)]
 enum Goal {
@@ -49,7 +56,7 @@ impl Sweep {
         if shared.has_databases.get() {
             (Self { last: DATABASES - 1, ..sweep }, count)
         } else {
-            (Self { stage: Stage::Asking, ..sweep }, Command::ask_for_databases())
+            (Self { stage: Stage::Asking, ..sweep }, ask_for_databases())
         }
     }
 

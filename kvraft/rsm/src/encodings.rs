@@ -178,7 +178,6 @@ impl NoAnswer {
     /// The outcome of [`Gateway::start`](crate::Gateway::start) if the operation is done, but
     /// its reply [can't be decoded](crate::Service::checks_encoding). It has the value of
     /// `Superseded`, which only [`start_once`](crate::Gateway::start_once) gets otherwise.
-    #[doc(hidden)]
     pub const UNDECODABLE: Self = Self::Superseded;
 }
 

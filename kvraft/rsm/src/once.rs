@@ -356,7 +356,6 @@ impl<S: Service> Service for Once<S> {
     }
 }
 
-#[doc(hidden)]
 impl<S: Service> Wrapper for Once<S> {
     type Inner = S;
 

@@ -2,8 +2,7 @@
 
 use crate::{Config, Gateway, MessageOf, Once, Server, Service};
 use labrpc::{Context, NodeId};
-use raft::{Consensus, Raft};
-use serde::de::DeserializeOwned;
+use raft::Raft;
 use serde::{Deserialize, Serialize};
 use std::any::type_name;
 
@@ -47,23 +46,20 @@ impl Setup {
         self.service.split_once(FLAGS).and_then(|(_, flags)| flags.parse().ok()).unwrap_or(0)
     }
 
+    /// Returns the servers with which a server boots: those with which the cluster has begun. A
+    /// server that was added gets none, and learns of the others from its log.
+    pub fn founders_known_to(&self, server: NodeId) -> Vec<NodeId> {
+        let founders = if server.index() < self.servers.into() { self.servers } else { 0 };
+        (0..founders).map(NodeId::new).collect()
+    }
+
     /// Boots the server. `service` must be in its initial state.
     pub fn boot<S: Service>(
         &self,
         cx: &mut Context<'_, MessageOf<Once<S>, Raft>>,
         service: S,
     ) -> Gateway<S, Raft> {
-        self.boot_over(cx, service)
-    }
-
-    fn boot_over<S: Service, R: Consensus>(
-        &self,
-        cx: &mut Context<'_, MessageOf<Once<S>, R>>,
-        service: S,
-    ) -> Gateway<S, R> {
-        // A server that was added learns of the others from its log.
-        let founders = if cx.me.index() < self.servers.into() { self.servers } else { 0 };
-        let servers: Vec<NodeId> = (0..founders).map(NodeId::new).collect();
+        let servers = self.founders_known_to(cx.me);
         let server = Server::boot(cx, &servers, Once::new(service), self.config.clone());
         Gateway::new(cx, server)
     }
@@ -79,19 +75,8 @@ impl Setup {
         memory: Option<&[u8]>,
         service: S,
     ) -> Result<Gateway<S, Raft>, String> {
-        self.replay_over(cx, memory, service)
-    }
-
-    /// Does what [`replay`](Self::replay) does. `R` must wrap [`Raft`], and be encoded like it.
-    #[doc(hidden)]
-    pub fn replay_over<S: Service, R: Consensus + Serialize + DeserializeOwned>(
-        &self,
-        cx: &mut Context<'_, MessageOf<Once<S>, R>>,
-        memory: Option<&[u8]>,
-        service: S,
-    ) -> Result<Gateway<S, R>, String> {
         match memory {
-            None => Ok(self.boot_over(cx, service)),
+            None => Ok(self.boot(cx, service)),
             Some(memory) => Gateway::resume(cx, memory, Once::new(service), self.config.clone()),
         }
     }
@@ -104,10 +89,9 @@ impl Setup {
 }
 
 /// The paths that recordings have for the types that `kvraft` re-exports.
-const RECORDED_PATHS: [(&str, &str); 5] = [
+const RECORDED_PATHS: [(&str, &str); 4] = [
     ("kvraft_rsm::", "kvraft::rsm::"),
     ("kvraft_sharding::handover::", "kvraft::handover::"),
-    ("kvraft_store::service::", "kvraft::store::"),
     ("kvraft_store::slots::", "kvraft::slots::"),
     ("kvraft_store::", "kvraft::store::"),
 ];

@@ -8,16 +8,16 @@
 //! | an [`Envelope`] as a command | a `Scan` with the limit 0 |
 //! | an [`Envelope`] as a response | a page of keys that begins with the empty key twice |
 //! | `Response::WRONG_TYPE` | an empty page of keys that isn't the last one |
-//! | `Response::NEEDS_SCRIPT` | `Response::Stored`, which neither a `Call` nor a `When` gets otherwise |
+//! | `NEEDS_SCRIPT` of `kvraft-redis` | `Response::Stored`, which neither a `Call` nor a `When` gets otherwise |
 //! | `Response::UNANSWERED` | `Failure::Nested` |
-//! | `GroupOp::DELETE_LEFTOVERS` | `GroupOp::Forget` of no slots |
+//! | `DELETE_LEFTOVERS` of `kvraft-groups` | `GroupOp::Forget` of no slots |
 //! | `Refusal` | its bytes, as a `Response::Value` |
 //! | `IndexProgress` | `Response::Integer` |
 //! | `Receipt` | `Response::Stored` or `Response::Value` |
 //! | `Walked` | `Response::All` with two responses |
 
+use crate::group::Refusal;
 use crate::group::op::{IndexProgress, Receipt, Walked};
-use crate::group::{GroupOp, Refusal};
 use crate::slots::{SLOTS, Slot};
 use crate::{Command, Failure, Response};
 use kvraft_rsm::internal::Envelope;
@@ -26,33 +26,45 @@ use labgob::Bytes;
 /// Begins the key of a `Scan` that carries an [`Envelope`].
 const ENVELOPES: u64 = u64::MAX - 2;
 
-#[doc(hidden)]
-impl Command {
-    /// Returns the command that carries an envelope to the leader.
-    pub fn carrying(envelope: Envelope) -> Self {
+impl From<Envelope> for Command {
+    fn from(envelope: Envelope) -> Self {
         // No real scan asks for no keys.
         let after = labgob::encode(&(ENVELOPES, envelope.kind, envelope.body));
         Self::Scan { after: Some(after.into()), limit: 0 }
     }
+}
 
-    /// Returns the envelope that the command carries, if it carries one.
+impl TryFrom<&Command> for Envelope {
+    type Error = ();
+
     #[inline]
-    pub fn envelope(&self) -> Option<Envelope> {
-        let Self::Scan { after: Some(after), limit: 0 } = self else { return None };
-        let Ok((ENVELOPES, kind, body)) = labgob::decode(after) else { return None };
-        Some(Envelope { kind, body })
+    fn try_from(command: &Command) -> Result<Self, ()> {
+        let Command::Scan { after: Some(after), limit: 0 } = command else { return Err(()) };
+        let Ok((ENVELOPES, kind, body)) = labgob::decode(after) else { return Err(()) };
+        Ok(Self { kind, body })
     }
+}
 
-    /// Returns the question whether a group has databases above 0. The response is 1 or 0. A group
-    /// of version 0.4.0 returns a page of no keys.
-    pub fn ask_for_databases() -> Self {
-        Command::carrying(Envelope::new(Envelope::HAS_DATABASES, &()))
+impl From<Envelope> for Response {
+    fn from(envelope: Envelope) -> Self {
+        // No real page has a key twice.
+        let kind = labgob::encode(&envelope.kind).into();
+        let keys = vec![Bytes::default(), Bytes::default(), kind, envelope.body];
+        Self::Keys { keys, is_last: true }
     }
+}
 
-    /// Returns whether the command is [that question](Self::ask_for_databases).
-    #[inline]
-    pub fn asks_for_databases(&self) -> bool {
-        self.envelope().is_some_and(|it| it.kind == Envelope::HAS_DATABASES)
+impl TryFrom<&Response> for Envelope {
+    type Error = ();
+
+    fn try_from(response: &Response) -> Result<Self, ()> {
+        let Response::Keys { keys, is_last: true } = response else { return Err(()) };
+        let [first, second, kind, body] = &keys[..] else { return Err(()) };
+        if !first.is_empty() || !second.is_empty() {
+            return Err(());
+        }
+        let Ok(kind) = labgob::decode(kind) else { return Err(()) };
+        Ok(Self { kind, body: body.clone() })
     }
 }
 
@@ -64,37 +76,6 @@ impl Response {
     /// The response to a command for strings whose key has a hash, a list or another
     /// collection. Nothing has changed.
     pub const WRONG_TYPE: Self = Self::Keys { keys: Vec::new(), is_last: false };
-}
-
-#[doc(hidden)]
-impl Response {
-    /// The response to a call or a transaction that hasn't run, because the leader lacks the
-    /// text of a script.
-    pub const NEEDS_SCRIPT: Self = Self::Stored;
-
-    /// Returns the response that carries an envelope.
-    pub fn carrying(envelope: Envelope) -> Self {
-        // No real page has a key twice.
-        let kind = labgob::encode(&envelope.kind).into();
-        let keys = vec![Bytes::default(), Bytes::default(), kind, envelope.body];
-        Self::Keys { keys, is_last: true }
-    }
-
-    /// Returns the envelope that the response carries, if it carries one.
-    pub fn envelope(&self) -> Option<Envelope> {
-        let Self::Keys { keys, is_last: true } = self else { return None };
-        let [first, second, kind, body] = &keys[..] else { return None };
-        if !first.is_empty() || !second.is_empty() {
-            return None;
-        }
-        Some(Envelope { kind: labgob::decode(kind).ok()?, body: body.clone() })
-    }
-}
-
-impl GroupOp {
-    /// Deletes some keys of the slots that the group has forgotten.
-    #[doc(hidden)]
-    pub const DELETE_LEFTOVERS: Self = Self::Forget { slots: 0..0, number: 0 };
 }
 
 impl Refusal {
@@ -112,7 +93,7 @@ impl From<Refusal> for Response {
 }
 
 impl IndexProgress {
-    /// Decodes the response to [`GroupOp::Index`].
+    /// Decodes the response to `GroupOp::Index`.
     pub fn of(response: &Response) -> Self {
         if *response == Response::Integer(0) { Self::Partial } else { Self::Complete }
     }
@@ -123,7 +104,7 @@ impl IndexProgress {
 }
 
 impl Receipt {
-    /// Decodes the response to [`GroupOp::Take`]. Returns `None` if it is invalid.
+    /// Decodes the response to `GroupOp::Take`. Returns `None` if it is invalid.
     pub fn of(response: Response) -> Option<Self> {
         match response {
             Response::Stored => Some(Self::Complete),

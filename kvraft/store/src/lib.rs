@@ -1,8 +1,8 @@
 //! The key/value store: maps keys to values, both of them bytes.
 //!
 //! The store doesn't handle servers, terms or retries: [`rsm`](kvraft_rsm) does. But the store
-//! holds the [`Sessions`](kvraft_rsm::Sessions), the record of each client's latest command,
-//! because they must be in the same snapshot as the data.
+//! holds the [`Sessions`], the record of each client's latest command, because they must be in the
+//! same snapshot as the data.
 //!
 //! # Limits
 //!
@@ -60,13 +60,16 @@ mod snapshot;
 mod turns;
 mod values;
 
+use kvraft_rsm::Sessions;
+use serde::{Deserialize, Serialize};
+
 pub use command::{Command, Existing, Expires, OldDeadline};
+#[cfg(any(feature = "whole", not(feature = "values")))]
+pub use databases::DATABASES;
 #[doc(inline)]
 pub use kvraft_sharding::handover;
 pub use response::{Failure, Response};
 pub use values::Values;
-#[cfg(any(feature = "whole", not(feature = "values")))]
-pub use {databases::DATABASES, service::Store};
 
 /// The largest length of a key: 64 KiB.
 pub const MAX_KEY: usize = 64 << 10;
@@ -96,3 +99,36 @@ pub const MIN_WATCHED: usize = 1 << 20;
 /// Each key, command and response counts as this many bytes more than its contents, to cover the
 /// memory around them. This also limits their number.
 pub const OVERHEAD: usize = 64;
+
+/// The state of one replica of the store.
+///
+/// [`save`](kvraft_rsm::Service::save) encodes all of it. `labgob::encode` leaves out when keys
+/// expire, which are watched, collections, databases above 0, and the [groups](group).
+///
+/// ```
+/// use kvraft::rsm::{Outcome, Service};
+/// use kvraft::store::{Command, Response, Store};
+///
+/// let mut store = Store::default();
+/// let get = Command::Get { key: "x".into() };
+/// assert_eq!(store.apply(&get), Outcome::Done(Response::Value(None)));
+/// let append = |value: &str| Command::Append { key: "x".into(), value: value.into() };
+/// assert_eq!(store.apply(&append("1")), Outcome::Done(Response::Integer(1)));
+/// assert_eq!(store.apply(&append("23")), Outcome::Done(Response::Integer(3)));
+/// assert_eq!(store.apply(&get), Outcome::Done(Response::Value(Some("123".into()))));
+/// ```
+#[cfg(any(feature = "whole", not(feature = "values")))]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Store {
+    values: Values,
+    sessions: Sessions<Response>,
+    #[serde(skip)]
+    databases: databases::Databases,
+    /// The limit of [`large`](Store::large).
+    #[serde(skip)]
+    max_data: Option<usize>,
+    #[serde(skip)]
+    stage: group::Stage,
+    #[serde(skip)]
+    executor: calls::ExecutorLink,
+}

@@ -39,13 +39,13 @@ impl CallOffer {
 
     /// Returns the command that carries the offer.
     pub fn into_command(self) -> Command {
-        Command::carrying(Envelope::new(Envelope::OFFER, &self))
+        Command::from(Envelope::new(Envelope::OFFER, &self))
     }
 
     /// Returns the offer that a command carries, if it carries one.
     #[inline]
     pub fn from_command(command: &Command) -> Option<Self> {
-        let envelope = command.envelope()?;
+        let envelope = Envelope::try_from(command).ok()?;
         if envelope.kind == Envelope::OFFER { envelope.open().ok() } else { None }
     }
 

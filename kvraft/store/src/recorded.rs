@@ -3,13 +3,10 @@
 use crate::{
     Command, Existing, MAX_COMMAND, MAX_KEY, MAX_PAGE, MAX_SESSIONS, MAX_STATE, MAX_VALUE, Store,
 };
-use kvraft_rsm::recorded::Setup;
-use kvraft_rsm::{Config, Gateway, MIN_RESULTS, MIN_SESSIONS, Reads, Service};
+use kvraft_rsm::{Config, Gateway, MIN_RESULTS, MIN_SESSIONS, Once, Reads, Server, Service};
 use labgob::Bytes;
 use labrpc::{CrashPoint, Fingerprint, Network, NodeId, World};
 use raft::{Consensus, Raft};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::time::Duration;
 
 /// Grows when servers do something else in a rare situation that the hash doesn't cover, such as a
@@ -30,7 +27,7 @@ pub fn program() -> String {
 
 /// Returns [`program`]. `R` must wrap [`Raft`] and change nothing.
 #[doc(hidden)]
-pub fn program_over<R: Consensus + Serialize + DeserializeOwned + 'static>() -> String {
+pub fn program_over<R: Consensus + 'static>() -> String {
     let mut world = World::new(1, Network::unreliable());
     let servers = [0, 1, 2].map(NodeId::new);
     let config = Config {
@@ -45,13 +42,12 @@ pub fn program_over<R: Consensus + Serialize + DeserializeOwned + 'static>() -> 
         part_bytes: Some(500),
         shares_room: true,
     };
-    let setup = Setup::of::<Store>(3, config, usize::MAX);
     for _ in servers {
-        let setup = setup.clone();
+        let config = config.clone();
         world.add(move |cx| {
-            setup
-                .replay_over::<_, R>(cx, None, Store::large(usize::MAX))
-                .expect("only a memory can be invalid")
+            let store = Once::new(Store::large(usize::MAX));
+            let server = Server::<_, R>::boot(cx, &servers, store, config.clone());
+            Gateway::new(cx, server)
         });
     }
     for number in 0..40_u8 {

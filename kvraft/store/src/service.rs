@@ -1,47 +1,12 @@
 //! The store as a replicated service.
 
-use crate::calls::ExecutorLink;
-use crate::databases::Databases;
 use crate::group::{self, GroupOp, Stage, UNANSWERED};
 use crate::snapshot::FirstPart;
 use crate::values::ResponseBudget;
-use crate::{Command, Failure, Response, Values, hooks, large};
+use crate::{Command, Failure, Response, Store, Values, hooks, large};
 use kvraft_rsm::internal::Hooks;
 use kvraft_rsm::{Outcome, Service, Sessions, Stamp};
-use serde::{Deserialize, Serialize};
 use std::time::Duration;
-
-/// The state of one replica of the store.
-///
-/// [`save`](Service::save) encodes all of it. `labgob::encode` leaves out when keys expire, which
-/// are watched, collections, databases above 0, and the [groups](group).
-///
-/// ```
-/// use kvraft::rsm::{Outcome, Service};
-/// use kvraft::store::{Command, Response, Store};
-///
-/// let mut store = Store::default();
-/// let get = Command::Get { key: "x".into() };
-/// assert_eq!(store.apply(&get), Outcome::Done(Response::Value(None)));
-/// let append = |value: &str| Command::Append { key: "x".into(), value: value.into() };
-/// assert_eq!(store.apply(&append("1")), Outcome::Done(Response::Integer(1)));
-/// assert_eq!(store.apply(&append("23")), Outcome::Done(Response::Integer(3)));
-/// assert_eq!(store.apply(&get), Outcome::Done(Response::Value(Some("123".into()))));
-/// ```
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Store {
-    pub(crate) values: Values,
-    pub(crate) sessions: Sessions<Response>,
-    #[serde(skip)]
-    pub(crate) databases: Databases,
-    /// The limit of [`large`](Store::large).
-    #[serde(skip)]
-    pub(crate) max_data: Option<usize>,
-    #[serde(skip)]
-    pub(crate) stage: Stage,
-    #[serde(skip)]
-    pub(crate) executor: ExecutorLink,
-}
 
 impl Store {
     /// Creates a store that can grow beyond [`MAX_STATE`](crate::MAX_STATE), so its snapshots must

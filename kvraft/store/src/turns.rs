@@ -26,7 +26,7 @@ fn keys_of(claim: &dyn Claim) -> &BTreeSet<Bytes> {
 
 /// Returns the command that asks for a turn, to be sent with the commands that watch its keys.
 pub fn ask_for_turn(keys: &BTreeSet<Bytes>, length: Duration) -> Command {
-    Command::carrying(Envelope::new(Envelope::TURN, &(keys, length)))
+    Command::from(Envelope::new(Envelope::TURN, &(keys, length)))
 }
 
 /// Returns the first turn for which a request that watches keys asks.
@@ -35,7 +35,8 @@ pub fn asked_turn(request: &Command) -> Option<Ask> {
     let Command::All(commands) = request else { return None };
     commands.windows(2).find_map(|pair| {
         let [Command::Watch { .. }, next] = pair else { return None };
-        let (keys, length) = next.envelope().filter(|it| it.kind == Envelope::TURN)?.open().ok()?;
+        let (keys, length) =
+            Envelope::try_from(next).ok().filter(|it| it.kind == Envelope::TURN)?.open().ok()?;
         Some(Ask { claim: Arc::new(WatchedKeys(keys)), length })
     })
 }

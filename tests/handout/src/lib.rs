@@ -2,8 +2,6 @@
 //!
 //! The items are for the programs `handout` and `grader`, and can change with any version.
 
-#![doc(hidden)]
-
 mod course;
 mod folder;
 mod packages;

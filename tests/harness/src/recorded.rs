@@ -16,7 +16,7 @@ use crate::simulation::state_history::{
 use crate::{Failure, viewer};
 use hidden::Hidden;
 use kvraft::recorded::{Setup, program_over};
-use kvraft::rsm::{self, Gateway, OnceOp, Service};
+use kvraft::rsm::{self, Gateway, Once, OnceOp, Server, Service};
 use labrpc::recording::{Input, Recording, Step};
 use labrpc::{
     Context, Disk, Event, Fingerprint, Instant, NodeId, Note, Persister, Process, Record, SimTime,
@@ -368,8 +368,14 @@ fn replay_life<S: Service>(
     states: &mut StateRecorder,
     shown: &Range<u64>,
 ) -> (Life<Message<S>>, Disk, Option<Failure>) {
+    // Unlike `Setup::replay`, this uses a Raft that the monitors can watch.
     let boot = |cx: &mut Context<'_, _>, memory: Option<&[u8]>| {
-        setup.replay_over(cx, memory, service(setup))
+        let (service, config) = (Once::new(service(setup)), setup.config.clone());
+        if let Some(memory) = memory {
+            return Gateway::resume(cx, memory, service, config);
+        }
+        let server = Server::boot(cx, &setup.founders_known_to(cx.me), service, config);
+        Ok(Gateway::new(cx, server))
     };
     let mut replay = recording.replay(boot, Gateway::repeat);
     let start = &recording.start;

@@ -20,7 +20,6 @@ pub fn for_build(read: &[&Path], write: &[&Path]) -> Vec<String> {
 }
 
 /// Returns the version of Landlock that this kernel has, up to the latest that the sandbox uses. 0 means none.
-#[doc(hidden)]
 pub fn landlock_version() -> u8 {
     system::landlock_version()
 }

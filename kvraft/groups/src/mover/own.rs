@@ -8,6 +8,9 @@ use kvraft_store::internal::copy;
 use kvraft_store::slots::{BySlot, Slot, slot_of_database};
 use std::ops::Range;
 
+/// Deletes some keys of the slots that the group has forgotten.
+const DELETE_LEFTOVERS: GroupOp = GroupOp::Forget { slots: 0..0, number: 0 };
+
 /// Neighbouring slots with the same number, which move together.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Run {
@@ -103,7 +106,7 @@ impl<'a> Own<'a> {
             return Some(GroupOp::Adopt(later.clone()));
         }
         if self.group.leftovers(self.store.values()).is_some() {
-            return Some(GroupOp::DELETE_LEFTOVERS);
+            return Some(DELETE_LEFTOVERS);
         }
         if !self.is_back()
             && let Some(op) = self.forget_replaced(view)

@@ -4,7 +4,7 @@ use super::item::{Answers, Item, for_each_call};
 use super::packing::{self, Facts, Lengths, Request};
 use super::{Batch, RequestKind, Stage};
 use crate::answer::{Answer, Offered, failure_of};
-use crate::meaning::is_unanswered;
+use crate::meaning::{NEEDS_SCRIPT, is_unanswered};
 use crate::shared::Shared;
 use kvraft_host::NodeInfo;
 use kvraft_resp::ErrorReply;
@@ -308,7 +308,7 @@ impl Batch {
             let item = &self.items[next];
             if self.is_pending(item) {
                 if item.has_call
-                    && responses[count] == Response::NEEDS_SCRIPT
+                    && responses[count] == NEEDS_SCRIPT
                     && item.add_scripts(&mut self.commands)
                 {
                     break;

@@ -16,12 +16,13 @@ use crate::batch::{Batch, watched::Watched};
 use crate::errors::{NO_SUCH_DATABASE, NOT_AN_INTEGER};
 use crate::internal_names::HAS_DATABASES;
 use crate::meaning::is_unanswered;
+use crate::sweep::ask_for_databases;
 use crate::users::Right;
 use kvraft_host::NodeInfo;
 use kvraft_resp::{Arguments, ErrorReply, parse_integer};
 use kvraft_rsm::NoAnswer;
 use kvraft_store::internal::calls::{Call, CallOffer, Mode};
-use kvraft_store::{Command, DATABASES, Response};
+use kvraft_store::{DATABASES, Response};
 use runtime::internal::began_after_0_4;
 
 const NOT_ENABLED: &str = "ERR DB index is out of range: this store has only database 0 until its \
@@ -83,7 +84,7 @@ impl Connection {
             Requirements { is_write: false, sharing: Sharing::Alone, extra: Extra::default() };
         self.batch.add(arguments, requirements, &self.shared, |to| {
             to.push(if self.shared.has_groups() {
-                Command::ask_for_databases()
+                ask_for_databases()
             } else {
                 CallOffer { call, replaces: 0 }.into_command()
             });

@@ -14,6 +14,7 @@ use crate::draft::reply::{Done, Limit, Out, is_null};
 use crate::errors::shown;
 use crate::internal_names::{CHOOSE_MASTER, NAMED_MASTER, PROBE};
 use crate::lua::Interpreter;
+use crate::meaning::NEEDS_SCRIPT;
 use crate::quotas::Writes;
 use crate::scripts::cache::Name;
 use crate::stats::SLOW;
@@ -259,7 +260,7 @@ impl<'a> Executor<'a> {
         let mut is_large = is_large_request;
         for unit in commands.chunk_by(|a, b| !a.has_call() && !b.has_call()) {
             if self.lacks_script(&unit[0]) {
-                responses.push(Response::NEEDS_SCRIPT);
+                responses.push(NEEDS_SCRIPT);
                 needs_entry = true;
                 break;
             }

@@ -40,7 +40,7 @@ pub enum Answer {
 
 impl Question {
     pub fn into_command(self) -> Command {
-        Command::carrying(Envelope::new(Envelope::VISIT, &self))
+        Command::from(Envelope::new(Envelope::VISIT, &self))
     }
 }
 
@@ -52,7 +52,7 @@ impl Answer {
     /// Returns the answer in the result of a visit, if it has one.
     pub fn of(result: &OperationResult) -> Option<Self> {
         let Ok(Outcome::Done(response)) = result else { return None };
-        let envelope = response.envelope()?;
+        let envelope = Envelope::try_from(response).ok()?;
         // A message can be longer than other decoding allows.
         labgob::internal::decode_long(&envelope.body).ok()
     }

@@ -5,6 +5,7 @@ use super::{GroupOp, Layout, Membership, Refusal, Route};
 use crate::properties::Scope;
 use crate::values::ResponseBudget;
 use crate::{Command, Response, Store, Values};
+use kvraft_rsm::internal::Envelope;
 use kvraft_rsm::{Outcome, Stamp};
 use labgob::Bytes;
 use serde::{Deserialize, Serialize};
@@ -79,7 +80,7 @@ impl Store {
         if let Command::In { database, command } = command {
             return Ok(self.apply_in(*database, command));
         }
-        if command.asks_for_databases() {
+        if Envelope::try_from(command).is_ok_and(|it| it.kind == Envelope::HAS_DATABASES) {
             return Ok(Response::Integer((!self.databases.is_empty()).into()));
         }
         if self.is_whole(0) {

@@ -22,8 +22,8 @@ fn a_message_is_a_part_of_a_reserved_set() {
 
 #[test]
 fn a_response_is_a_page_with_a_key_twice() {
-    let response = Response::carrying(envelope());
-    assert_eq!(response.envelope(), Some(envelope()));
+    let response = Response::from(envelope());
+    assert_eq!(Envelope::try_from(&response).ok(), Some(envelope()));
     golden(&response, &[3, 4, 0, 0, 1, 7, 3, 2, b'h', b'i', 1]);
 }
 
@@ -44,7 +44,7 @@ fn other_responses_are_no_envelopes() {
     let page = values.apply(&Command::Scan { after: None, limit: 10 });
     assert!(matches!(&page, Response::Keys { keys, is_last: true } if keys.len() == 4), "{page:?}");
     for response in [page, Response::WRONG_TYPE, Response::Stored] {
-        assert_eq!(response.envelope(), None, "{response:?}");
+        assert_eq!(Envelope::try_from(&response).ok(), None, "{response:?}");
     }
 }
 

@@ -46,7 +46,7 @@ impl Broadcasts {
         }
         self.unanswered.swap_remove(at);
         if let Answer::Done(response) = &reply.answer {
-            self.answers.extend(response.envelope().map(|answer| (reply.id, answer)));
+            self.answers.extend(Envelope::try_from(response).ok().map(|answer| (reply.id, answer)));
         }
         true
     }
