@@ -45,9 +45,11 @@
 //! | `links` | incoming connections from other clusters |
 //! | `metrics` | what a product adds to `INFO`, `/metrics` and `/health` |
 //! | `protocol` | what a client's protocol and its server need from each other |
+//! | `view` | a cluster as its clients see it |
 //! | `data_dir` | tells the data directory of a `Machine` from that of a `Service` |
 //! | `sockets` | outgoing connections, real or simulated |
 //! | `password` | compares passwords |
+//! | `log_targets` | tests the targets of log lines |
 
 #[expect(clippy::disallowed_types, reason = "it checks which addresses this machine has")]
 mod addresses;
@@ -81,6 +83,7 @@ mod running;
 mod sockets;
 pub mod thread;
 mod transfer;
+mod view;
 mod warnings;
 
 pub use addresses::{SERVER_PORT_OFFSET, client_name, host_and_port, server_name};
@@ -88,7 +91,7 @@ pub use error::{AddressError, DoubtfulName, HostError, Warning, Wording};
 pub use figures::Figures;
 pub use frontend::{GatewayFrontend, simulated_frontend};
 pub use links::Links;
-pub use members::{ClusterView, Member, list_members};
+pub use members::list_members;
 pub use monitoring::{Published, end_metrics, latest_metrics};
 pub use options::Options;
 pub use password::{PasswordCheck, is_equal};
@@ -100,3 +103,4 @@ pub use protocol::{
 pub use running::{Answer, Running};
 pub use runtime::internal::Admission;
 pub use sockets::Sockets;
+pub use view::{ClusterView, Member};

@@ -4,6 +4,7 @@ use crate::addresses::{host_and_port, server_name};
 use crate::figures::Figures;
 use crate::health::live_leader;
 use crate::protocol::Server;
+use crate::view::{ClusterView, Member};
 use kvraft_rsm::Service;
 use kvraft_rsm::internal::{AddedServer, ChangeOutcome, ChangeRequest, is_same_address};
 use labrpc::NodeId;
@@ -20,18 +21,6 @@ const USAGE: &str =
 
 /// The length of the longest host name, a colon and a port.
 const MAX_ADDRESS: usize = 253 + 1 + 5;
-
-/// A server of a cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize)]
-#[non_exhaustive]
-pub struct Member {
-    /// Its number, from 1. Numbers are never used again.
-    pub id: usize,
-    /// Its `host:port`.
-    pub address: String,
-    /// False for a new server that hasn't caught up yet. It counts in no majority.
-    pub is_voter: bool,
-}
 
 /// Returns the servers of a membership. Until the first change, the log has none, and the
 /// `founders` are the voters.
@@ -53,19 +42,6 @@ impl Member {
         };
         Self { id: number(member.id), address, is_voter: member.is_voter }
     }
-}
-
-/// What a server knows of its cluster. Servers have their numbers from 1.
-#[derive(Clone, Debug, Default)]
-pub struct ClusterView {
-    /// The id of the cluster, or 0 if it isn't known.
-    pub id: u64,
-    /// The number of this server, from 1.
-    pub me: usize,
-    /// `None` if this server hears no leader.
-    pub leader: Option<Member>,
-    /// The latest membership.
-    pub members: Vec<Member>,
 }
 
 impl ClusterView {

@@ -1,6 +1,6 @@
 //! What a client's protocol and its server need from each other.
 
-use crate::members::ClusterView;
+use crate::view::ClusterView;
 use kvraft_rsm::{Gateway, NoAnswer, Seq, Service, SessionId};
 use labgob::Bytes;
 use labrpc::{Instant, Process, Rng};

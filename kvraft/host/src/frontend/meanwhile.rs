@@ -2,8 +2,8 @@
 
 use super::{Client, GatewayFrontend};
 use crate::dispatch::{Dispatch, Work};
-use crate::members::ClusterView;
 use crate::protocol::{HostInfo, NodeInfo, Protocol, Server};
+use crate::view::ClusterView;
 use kvraft_rsm::Service;
 use runtime::internal::{Admission, BusyFrontend, Meanwhile};
 use std::marker::PhantomData;

@@ -1,4 +1,5 @@
-//! Checks that `kvraft/redis` keeps its layers, and that three central types don't grow.
+//! Checks that packages keep their inner layers, and that import circles and central types don't
+//! grow. `packages.rs` checks the layers between packages.
 //!
 //! An *import* is a path that begins with `crate`, `super`, `self` or a child module, in a `use` or
 //! inline. A `mod` line, a comment and a method call don't count. The sources must be formatted.
@@ -7,16 +8,43 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const SOURCES: &str = "kvraft/redis/src";
+/// The packages whose `lib.rs` has a table of their layers.
+const LAYERED: [&str; 3] = ["kvraft/host", "kvraft/redis", "kvraft/resp"];
 
-/// How many files may all reach each other through imports.
+/// How many files of a package may all reach each other through imports.
 const MAX_CIRCLE: usize = 10;
 
+/// The packages with larger circles, each with its limit. Lower these when you can.
+const LARGE_CIRCLES: &[(&str, usize)] = &[
+    ("labrpc", 30),
+    ("labrpc/runtime", 56),
+    ("kvraft/rsm", 37),
+    ("kvraft/store", 37),
+    ("kvraft/groups", 14),
+    ("kvraft/replicated", 13),
+    ("kvraft/server", 13),
+    ("tests/linearizability", 14),
+    ("tests/harness", 55),
+    ("tests/scenarios", 30),
+    ("tests/grader", 27),
+];
+
 /// The file of each watched type, the start of its definition, and its most items or fields.
-const MAX_MEMBERS: [(&str, &str, usize); 3] = [
+const MAX_MEMBERS: &[(&str, &str, usize)] = &[
     ("kvraft/rsm/src/service.rs", "pub trait Service:", 29),
     ("kvraft/rsm/src/server.rs", "pub struct Server<", 26),
     ("kvraft/redis/src/connection.rs", "pub struct Connection ", 24),
+    ("raft/src/consensus.rs", "pub trait Consensus", 33),
+    // The traits between a socket and the gateway.
+    ("labrpc/runtime/src/clients/frontend.rs", "pub trait Frontend", 21),
+    ("labrpc/runtime/src/clients/extension.rs", "pub trait AdmissionControl", 9),
+    ("labrpc/runtime/src/clients/extension.rs", "pub trait Stalls", 6),
+    ("labrpc/runtime/src/clients/extension.rs", "pub trait Membership", 2),
+    ("kvraft/host/src/protocol.rs", "pub trait Protocol", 20),
+    ("kvraft/host/src/protocol.rs", "pub struct Hooks", 8),
+    ("kvraft/host/src/dispatch.rs", "pub trait Dispatch", 16),
+    ("kvraft/host/src/metrics.rs", "pub trait Metrics", 3),
+    ("kvraft/host/src/links.rs", "pub trait Links", 5),
 ];
 
 /// The names in a path, from the root of the package. That of `lib.rs` is empty.
@@ -37,7 +65,9 @@ fn read_sources(folder: &Path, parent: &[String], sources: &mut BTreeMap<Module,
     for entry in fs::read_dir(folder).expect("the folder exists") {
         let path = entry.expect("the folder can be read").path();
         let name = path.file_stem().expect("it has a name").to_string_lossy().into_owned();
-        let module = if name == "lib" { Vec::new() } else { [parent, &[name]].concat() };
+        let is_root = name == "lib"
+            || (name == "main" && parent.is_empty() && !folder.join("lib.rs").exists());
+        let module = if is_root { Vec::new() } else { [parent, &[name]].concat() };
         if path.is_dir() {
             read_sources(&path, &module, sources);
         } else if path.extension().is_some_and(|it| it == "rs") {
@@ -110,14 +140,14 @@ fn resolve(file: &[String], path: Module, sources: &BTreeMap<Module, String>) ->
         }
     }
     while !sources.contains_key(&target) {
-        target.pop().expect("the package has a lib.rs");
+        target.pop().expect("the package has a root");
     }
     target
 }
 
-fn imports() -> Imports {
+fn imports(package: &str) -> Imports {
     let mut sources = BTreeMap::new();
-    read_sources(&root().join(SOURCES), &[], &mut sources);
+    read_sources(&root().join(package).join("src"), &[], &mut sources);
     let mut imports = Imports::new();
     for (file, source) in &sources {
         let targets = paths_in(source).into_iter().map(|path| resolve(file, path, &sources));
@@ -137,8 +167,8 @@ fn reachable<'a>(start: &'a Module, imports: &'a Imports) -> BTreeSet<&'a Module
 }
 
 /// Returns the modules in the table of `lib.rs`, from the top down.
-fn layers() -> Vec<String> {
-    let text = read(&root().join(SOURCES).join("lib.rs"));
+fn layers(package: &str) -> Vec<String> {
+    let text = read(&root().join(package).join("src/lib.rs"));
     let table = text.lines().skip_while(|line| !line.starts_with("//! | module |"));
     let cells = table.map_while(|row| row.split('|').nth(1));
     cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).map(String::from).collect()
@@ -153,12 +183,18 @@ fn count_members(source: &str, start: &str) -> usize {
 }
 
 #[test]
-fn redis_modules_import_only_lower_layers() {
-    let layers = layers();
+fn modules_import_only_lower_layers() {
+    for package in LAYERED {
+        check_layers(package);
+    }
+}
+
+fn check_layers(package: &str) {
+    let layers = layers(package);
     // `lib.rs` has `None`, which is above all layers. So its re-exports can't hide an import.
     let depth = |file: &Module| layers.iter().position(|name| Some(name) == file.first());
     let mut problems = Vec::new();
-    for (file, targets) in &imports() {
+    for (file, targets) in &imports(package) {
         let name = file.join("::");
         if file.len() == 1 && depth(file).is_none() {
             problems.push(format!("{name} is missing in the table"));
@@ -169,39 +205,63 @@ fn redis_modules_import_only_lower_layers() {
     }
     assert!(
         problems.is_empty(),
-        "the layers in {SOURCES}/lib.rs are broken: {problems:#?}\n\
+        "the layers in {package}/src/lib.rs are broken: {problems:#?}\n\
          Move the imported item down, or let the higher module pass it in."
     );
 }
 
-#[test]
-fn redis_has_no_large_import_circle() {
-    let imports = imports();
+fn largest_circle(package: &str) -> Vec<String> {
+    let imports = imports(package);
     let reach: BTreeMap<_, _> = imports.keys().map(|it| (it, reachable(it, &imports))).collect();
     let circles = reach.iter().map(|(file, targets)| {
         let circle = targets.iter().filter(|target| reach[*target].contains(file));
         circle.map(|it| it.join("::")).collect::<Vec<_>>()
     });
-    let largest = circles.max_by_key(Vec::len).expect("the package has files");
+    circles.max_by_key(Vec::len).expect("the package has files")
+}
+
+/// Returns the folders of the workspace's packages that have sources.
+fn packages() -> Vec<String> {
+    let manifest = read(&root().join("Cargo.toml"));
+    let members = manifest.lines().skip_while(|line| *line != "members = [").skip(1);
+    let folders = members.map_while(|line| line.split('"').nth(1));
+    folders.filter(|it| root().join(it).join("src").exists()).map(String::from).collect()
+}
+
+#[test]
+fn import_circles_do_not_grow() {
+    let (packages, mut problems) = (packages(), Vec::new());
+    assert!(LARGE_CIRCLES.iter().all(|(name, _)| packages.iter().any(|it| it == name)));
+    for package in packages {
+        let exception = LARGE_CIRCLES.iter().find(|(name, _)| *name == package);
+        let limit = exception.map_or(MAX_CIRCLE, |(_, limit)| *limit);
+        let circle = largest_circle(&package);
+        if circle.len() > limit {
+            let (count, files) = (circle.len(), circle.join(" "));
+            problems.push(format!("{package}: {count} files, and the limit is {limit}: {files}"));
+        }
+    }
     assert!(
-        largest.len() <= MAX_CIRCLE,
-        "{} files import each other, and the limit is {MAX_CIRCLE}: {largest:?}\n\
-         Move what they share into a file that imports none of them.",
-        largest.len()
+        problems.is_empty(),
+        "too many files import each other: {problems:#?}\n\
+         Move what they share into a file that imports none of them."
     );
 }
 
 #[test]
 fn central_types_do_not_grow() {
-    for (file, start, limit) in MAX_MEMBERS {
+    let mut problems = Vec::new();
+    for &(file, start, limit) in MAX_MEMBERS {
         let count = count_members(&read(&root().join(file)), start);
         assert!(count > 0, "{file} lacks `{start}`: update MAX_MEMBERS");
-        assert!(
-            count <= limit,
-            "`{start}` in {file} has {count} members, and the limit is {limit}. \
-             Give the new state or hook to the part that owns its feature."
-        );
+        if count > limit {
+            problems.push(format!("`{start}` has {count} members, and the limit is {limit}"));
+        }
     }
+    assert!(
+        problems.is_empty(),
+        "{problems:#?}\nGive the new state or hook to the part that owns its feature."
+    );
 }
 
 #[test]

@@ -13,6 +13,7 @@ mod graded;
 mod handouts;
 mod layers;
 mod links;
+mod packages;
 mod picture;
 mod plain_raft;
 mod readmes;
