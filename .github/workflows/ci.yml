@@ -77,5 +77,5 @@ jobs:
       - run: cargo test --locked
       # Each seed gives the same run as on Linux.
       - run: cargo test --locked --test tools -- --ignored fingerprints
-      - run: cargo run --release --locked -p textbook
+      - run: cargo run --profile suites --locked -p textbook
       - run: cargo run --release --locked

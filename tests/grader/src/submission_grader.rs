@@ -14,7 +14,8 @@ use crate::shared_state;
 use crate::submission::AnySubmission;
 use judge::protocol::Task;
 use process::workers::in_order;
-use scenarios::catalogue::{Case, Catalogue, base_of};
+use scenarios::catalogue::base_of;
+use scenarios::internal::scenarios_of_labs;
 use scenarios::points;
 use scenarios::suites::Scenario;
 use std::fs;
@@ -235,10 +236,9 @@ pub(crate) fn skipped_lab(rules: &Rules, lab: AnyLab) -> AnyLabGrade {
 
 /// Returns the graded scenarios of a lab.
 fn scenarios(lab: AnyLab, parts: &Parts) -> Vec<Scenario> {
-    let all = Catalogue::reference();
-    let is_graded = |case: &&Case| {
-        let (name, part) = (case.name(), base_of(case.scenario.part));
+    let is_graded = |scenario: &Scenario| {
+        let (name, part) = (scenario.name, base_of(scenario.part));
         lab.has(part) && parts.has(part) && points::of(name).is_some()
     };
-    all.cases().iter().filter(is_graded).map(|case| case.scenario).collect()
+    scenarios_of_labs().into_iter().filter(is_graded).collect()
 }

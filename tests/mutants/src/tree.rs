@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-/// The cargo profile for builds with a bug, defined in the workspace's `Cargo.toml`.
+/// The cargo profile for builds with a bug, defined in `.cargo/config.toml`.
 const PROFILE: &str = "mutants";
 
 /// The test program in which a lab's package runs its scenarios. Scenarios are a stage of their

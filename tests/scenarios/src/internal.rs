@@ -7,6 +7,8 @@ pub use crate::catalogue::years::{explain_other_year, part_in_year, with_year};
 pub use crate::safety::{INCONCLUSIVE_CHECKS, SAFETY_PROPERTIES, violates_safety};
 #[cfg(any(feature = "lab3", feature = "lab4a"))]
 pub use crate::search::{DEVIATION, Deviations, MESSAGES, search_case};
+#[cfg(feature = "labs")]
+pub use crate::suites::all_labs::scenarios_of_labs;
 pub use crate::suites::generic::{check_appends, token};
 #[cfg(feature = "lab2")]
 pub use crate::suites::part_2x::real_networks::has_pre_vote;

@@ -3,6 +3,8 @@
 //! The parts that end in `x` are ours: they find errors that the Go suites miss. The labs that the
 //! course has had since 2024 and 2025 are in [`kvsrv`].
 
+#[cfg(feature = "labs")]
+pub(crate) mod all_labs;
 mod background;
 pub(crate) mod generic;
 pub mod kvsrv;

@@ -24,7 +24,7 @@ pub struct Plan<'a> {
 }
 
 impl Plan<'_> {
-    fn seeds_per_case(&self) -> u64 {
+    pub fn seeds_per_case(&self) -> u64 {
         self.seeds.end - self.seeds.start
     }
 

@@ -103,9 +103,8 @@ pub fn run(
     if let Some(json) = json {
         json.finish()?;
     }
-    let seeds_per_scenario = plan.seeds.end - plan.seeds.start;
     let summary = total.summary(scenarios, failures.len());
-    let figures = total.figures(seeds_per_scenario, elapsed);
+    let figures = total.figures(plan.seeds_per_case(), elapsed);
     if parts.has_several_parts() {
         writeln!(console.out, "\n{figures}\n\n{parts}\n{summary}")?;
         if let Some((name, seed)) = first_failure {

@@ -136,3 +136,12 @@ fn a_failing_seed_costs_what_the_table_says() {
     let by_share = Points { points: 3, cost: 1 };
     assert_eq!(by_share.credit(1, 3), 100);
 }
+
+#[test]
+fn the_graders_list_has_the_scenarios_of_all_labs() {
+    let reference = Catalogue::reference();
+    let of_labs = reference.cases().iter().filter(|it| it.scenario.part != "server");
+    let expected: Vec<_> = of_labs.map(|it| it.scenario.name).collect();
+    let listed = scenarios::internal::scenarios_of_labs();
+    assert_eq!(listed.iter().map(|it| it.name).collect::<Vec<_>>(), expected);
+}
