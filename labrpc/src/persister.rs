@@ -80,6 +80,7 @@ pub trait Persister {
 
     /// Returns false if the disk is nearly full: only a reserve is left. A process should then take
     /// a snapshot, trim its log, and refuse work that needs more space.
+    #[doc(alias = "free space")]
     fn has_room(&self) -> bool {
         true
     }

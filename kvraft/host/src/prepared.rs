@@ -15,7 +15,7 @@ use crate::protocol::Protocol;
 use kvraft_rsm::Service;
 use kvraft_rsm::internal::check_state;
 use kvraft_rsm::recorded::Setup;
-use runtime::internal::{PulseOptions, has_no_data, send_pulses};
+use runtime::internal::{KeepaliveOptions, has_no_data, send_keepalives};
 use runtime::{Node, RecordingOptions};
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,16 +69,16 @@ impl Prepared {
         let setup = Setup::of::<S>(options.peers.len() as u16, options.config(), options.max_data);
         let setup = setup.with_service_flags(flags);
         let mut prepared = Self::open(options, setup, C::CHECKS_PASSWORD, wording)?;
-        prepared.send_pulses(MAX_ITERATION_TIME);
+        prepared.send_keepalives(MAX_ITERATION_TIME);
         Ok(prepared)
     }
 
     /// Lets the server tell the others that it is alive while it computes, for at most `max_turn`.
     #[doc(alias = "keepalive")]
-    pub fn send_pulses(&mut self, max_turn: Duration) {
+    pub fn send_keepalives(&mut self, max_turn: Duration) {
         let interval = MAX_KEEPALIVE_INTERVAL
             .min(self.figures.election_timeout / KEEPALIVES_PER_ELECTION_TIMEOUT);
-        send_pulses(&mut self.node, PulseOptions { interval, max_turn });
+        send_keepalives(&mut self.node, KeepaliveOptions { interval, max_turn });
     }
 
     fn open(

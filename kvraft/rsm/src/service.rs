@@ -224,6 +224,7 @@ pub trait Service: Clone + Debug {
     /// don't understand.
     ///
     /// An operation must keep its meaning in all later versions.
+    #[doc(alias = "feature version")]
     fn level(&self) -> u16 {
         0
     }

@@ -349,7 +349,7 @@ impl Serve {
         let links = links.map_err(|error| format!("can't wait for events: {error}"))?;
         let servers = prepared.figures.servers.clone();
         let limits = self.limits.get();
-        prepared.send_pulses(limits.max_execution());
+        prepared.send_keepalives(limits.max_execution());
         let protocol = move || {
             let shared = match users {
                 Some(users) => shared_with_users(users, random),

@@ -29,8 +29,8 @@ pub const ROW_OVERHEAD: usize = 32;
 pub struct Rows {
     len: usize,
     size: usize,
-    /// The `head` of the first row. With it, a search rarely looks into subtrees that it passes.
-    head: u64,
+    /// The `prefix` of the first row. With it, a search rarely looks into subtrees that it passes.
+    prefix: u64,
     node: Node,
 }
 
@@ -79,7 +79,7 @@ impl Garbage {
 
 impl Rows {
     /// No rows.
-    pub const EMPTY: &Self = &Self { len: 0, size: 0, head: 0, node: Node::Empty };
+    pub const EMPTY: &Self = &Self { len: 0, size: 0, prefix: 0, node: Node::Empty };
 
     /// Returns the number of rows.
     #[inline]
@@ -125,21 +125,21 @@ impl Rows {
     /// Returns the number of rows that are less than this one. They must be sorted.
     #[inline]
     pub fn count_below(&self, row: &[u8]) -> usize {
-        let wanted = head(row);
-        // Equal heads decide nothing: the rows may differ after their eighth byte.
-        let by_head = |head| (head != wanted).then_some(head < wanted);
-        self.search(|other| by_head(head(other)).unwrap_or_else(|| other < row), by_head)
+        let wanted = prefix(row);
+        // Equal prefixes decide nothing: the rows may differ after their eighth byte.
+        let by_prefix = |prefix| (prefix != wanted).then_some(prefix < wanted);
+        self.search(|other| by_prefix(prefix(other)).unwrap_or_else(|| other < row), by_prefix)
     }
 
-    /// Does what [`partition_point`](Self::partition_point) does. `by_head` returns what
-    /// `is_before` would, if the head of a row decides that.
+    /// Does what [`partition_point`](Self::partition_point) does. `by_prefix` returns what
+    /// `is_before` would, if the prefix of a row decides that.
     fn search(
         &self,
         is_before: impl Fn(&[u8]) -> bool,
-        by_head: impl Fn(u64) -> Option<bool>,
+        by_prefix: impl Fn(u64) -> Option<bool>,
     ) -> usize {
         let begins_before =
-            |it: &Self| by_head(it.head).unwrap_or_else(|| it.get(0).is_some_and(&is_before));
+            |it: &Self| by_prefix(it.prefix).unwrap_or_else(|| it.get(0).is_some_and(&is_before));
         let mut tree = self;
         let mut before = 0;
         loop {
@@ -148,12 +148,12 @@ impl Rows {
                 Node::Leaf(leaf) => return before + leaf.partition_point(&is_before),
                 Node::Branch(children) => {
                     // The point is in the last child that begins before it, or in the first one.
-                    // Heads are read in order, so that the processor can load them in advance.
+                    // Prefixes are read in order, so that the processor can load them in advance.
                     let later = &children[1..];
                     let mut at =
-                        later.iter().take_while(|it| by_head(it.head) == Some(true)).count();
-                    // Where heads decide nothing, a binary search reads the fewest rows.
-                    if later.get(at).is_some_and(|it| by_head(it.head).is_none()) {
+                        later.iter().take_while(|it| by_prefix(it.prefix) == Some(true)).count();
+                    // Where prefixes decide nothing, a binary search reads the fewest rows.
+                    if later.get(at).is_some_and(|it| by_prefix(it.prefix).is_none()) {
                         at += later[at..].partition_point(begins_before);
                     }
                     before += children[..at].iter().map(Self::len).sum::<usize>();
@@ -205,10 +205,10 @@ impl Rows {
     }
 }
 
-/// Returns the first eight bytes of a row as a number, padded with zeros. If the heads of two rows
+/// Returns the first eight bytes of a row as a number, padded with zeros. If the prefixes of two rows
 /// differ, they are in the same order as the rows.
 #[inline]
-fn head(row: &[u8]) -> u64 {
+fn prefix(row: &[u8]) -> u64 {
     let padded = || std::array::from_fn(|at| *row.get(at).unwrap_or(&0));
     u64::from_be_bytes(row.first_chunk().copied().unwrap_or_else(padded))
 }
@@ -235,7 +235,7 @@ impl From<Leaf> for Rows {
         Self {
             len: leaf.len(),
             size: leaf_size(&leaf),
-            head: head(leaf.get(0)),
+            prefix: prefix(leaf.get(0)),
             node: Node::Leaf(leaf),
         }
     }

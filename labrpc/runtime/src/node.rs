@@ -7,7 +7,7 @@ pub(crate) mod side_port;
 mod syncs;
 mod thaw;
 
-pub use busy::send_pulses;
+pub use busy::send_keepalives;
 pub use clients::{allow_plain_clients, name_unsent_limit};
 
 use crate::clients::{Clients, Frontend, Phase, Ports, Work};
@@ -15,12 +15,12 @@ use crate::cluster::{self, Cluster, Identity};
 use crate::error::Error;
 use crate::incoming::{self, Incoming};
 use crate::journal::Journal;
+use crate::keepalive::KeepaliveOptions;
 use crate::links::{self, Links};
 use crate::listener::{self, Listeners};
 use crate::logging::info;
 use crate::options::{Options, Status};
 use crate::peers::Peers;
-use crate::pulse::PulseOptions;
 use crate::step::StepState;
 use crate::stopper::Stopper;
 use busy::Busy;
@@ -81,7 +81,7 @@ pub struct Node {
     rng: Rng,
     link_events: Option<Sender<Event>>,
     side_events: Option<Sender<Event>>,
-    pulses: Option<PulseOptions>,
+    keepalives: Option<KeepaliveOptions>,
 }
 
 impl Node {
@@ -127,7 +127,7 @@ impl Node {
             rng,
             link_events: None,
             side_events: None,
-            pulses: None,
+            keepalives: None,
         })
     }
 
@@ -187,7 +187,7 @@ impl Node {
         if !cluster.standing.contacts.is_empty() {
             peers.set_members(cluster.standing.contacts.clone());
         }
-        let busy = Busy::new(self.pulses, &stopper, state.clock);
+        let busy = Busy::new(self.keepalives, &stopper, state.clock);
         let mut running = Running {
             purpose: self.purpose,
             options,

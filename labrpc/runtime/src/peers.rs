@@ -8,10 +8,10 @@ mod outgoing;
 
 use crate::cluster::{Cluster, Hello};
 use crate::frame::{FrameReader, Kind, Messages, PREAMBLE, write_frame};
+use crate::keepalive::SharedStream;
 use crate::logging::{info, warn};
 use crate::lookup::Lookup;
 use crate::options::Options;
-use crate::pulse::SharedStream;
 use crate::stream::Stream;
 use crate::tls::Certificates;
 use labrpc::{Codec, Instant};

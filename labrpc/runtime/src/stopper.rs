@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Clone, Debug)]
 pub struct Stopper {
     is_stopping: Arc<AtomicBool>,
-    /// Whether the node sends [pulses](crate::pulse) for a long turn.
+    /// Whether the node sends [keepalives](crate::keepalive) for a long turn.
     pub(crate) is_busy: Arc<AtomicBool>,
     waker: Arc<Waker>,
 }

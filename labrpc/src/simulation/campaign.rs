@@ -15,7 +15,7 @@ use std::thread;
 /// How many runs the threads get at a time.
 pub(super) const BATCH: usize = 1_024;
 
-/// This many runs are made twice at the start, and later one in this many.
+/// To check determinism, this many first runs are made twice, and later one run in this many.
 const REPEATED: u64 = 32;
 
 /// A terminal shows the progress after this many events.

@@ -48,7 +48,7 @@ pub(super) enum Action {
     /// A crash after the step.
     Crash,
     /// A crash within the step, after this many writes.
-    Tear(u32),
+    TornWrite(u32),
     /// Bit `i % 64` is the side of node `i`.
     Partition(u64),
 }
@@ -61,7 +61,7 @@ impl Action {
             Self::Repeat => Deviation::Repeat,
             Self::Pause => Deviation::Pause,
             Self::Isolate => Deviation::Isolate,
-            Self::Crash | Self::Tear(_) => Deviation::Crash,
+            Self::Crash | Self::TornWrite(_) => Deviation::Crash,
             Self::Partition(_) => Deviation::Partition,
         }
     }
@@ -78,7 +78,7 @@ impl fmt::Display for Case {
         write!(f, "seed {}", self.seed)?;
         for Choice { point, action, lasts } in &self.choices {
             match action {
-                Action::Tear(writes) => write!(f, ", tear:{writes}")?,
+                Action::TornWrite(writes) => write!(f, ", tear:{writes}")?,
                 Action::Partition(sides) => write!(f, ", partition:{sides}")?,
                 _ => write!(f, ", {}", format!("{action:?}").to_ascii_lowercase())?,
             }
@@ -123,7 +123,7 @@ fn parse_choice(text: &str) -> Option<Choice> {
         ("pause", "") => Action::Pause,
         ("isolate", "") => Action::Isolate,
         ("crash", "") => Action::Crash,
-        ("tear", writes) => Action::Tear(writes.parse().ok()?),
+        ("tear", writes) => Action::TornWrite(writes.parse().ok()?),
         ("partition", sides) => Action::Partition(sides.parse().ok()?),
         _ => return None,
     };

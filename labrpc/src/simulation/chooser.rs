@@ -74,8 +74,9 @@ impl<'a> Chooser<'a> {
                     }
                     return None;
                 };
-                let is_tear = matches!(choice.action, Action::Tear(_));
-                (!is_tear && allowed.any(|it| it.kind() == choice.action.kind())).then_some(*choice)
+                let is_torn_write = matches!(choice.action, Action::TornWrite(_));
+                (!is_torn_write && allowed.any(|it| it.kind() == choice.action.kind()))
+                    .then_some(*choice)
             }
             Source::Random(_) if self.case.choices.len() >= MAX_RANDOM => None,
             Source::Random(dice) => {
@@ -89,14 +90,14 @@ impl<'a> Chooser<'a> {
     }
 
     /// Decides before a step whether a crash interrupts it, in case it writes.
-    pub fn choose_tear(&mut self, point: Point) -> Option<Choice> {
+    pub fn choose_torn_write(&mut self, point: Point) -> Option<Choice> {
         if !self.scope.kinds.contains(&Deviation::Crash) {
             return None;
         }
         match &mut self.source {
             Source::Script(script) => {
                 let choice = script.iter().find(|it| it.point == point)?;
-                matches!(choice.action, Action::Tear(_)).then_some(*choice)
+                matches!(choice.action, Action::TornWrite(_)).then_some(*choice)
             }
             Source::Random(dice) => {
                 if self.case.choices.len() >= MAX_RANDOM || !dice.hits(Deviation::Crash) {
@@ -104,7 +105,7 @@ impl<'a> Chooser<'a> {
                 }
                 let limit = if dice.rng.chance(3, 4) { 3 } else { 4 << dice.rng.below(6) };
                 let writes = dice.rng.below(limit) as u32;
-                Some(dice.choice(point, Action::Tear(writes), self.scope))
+                Some(dice.choice(point, Action::TornWrite(writes), self.scope))
             }
         }
     }
@@ -113,7 +114,7 @@ impl<'a> Chooser<'a> {
     pub fn on_writes(&mut self, point: Point, writes: u32) {
         if writes > 0 && self.branches.is_some() && self.scope.kinds.contains(&Deviation::Crash) {
             for surviving in 0..=writes {
-                self.add_branches(point, Action::Tear(surviving));
+                self.add_branches(point, Action::TornWrite(surviving));
             }
         }
     }

@@ -83,7 +83,7 @@ enum Task {
 struct NodeState {
     next_step: u64,
     /// The crash that waits for a step with writes.
-    tear: Option<Choice>,
+    torn_write: Option<Choice>,
     /// The calls that are due, until their steps have ended.
     pokes: VecDeque<usize>,
     /// Whether the step of the first one has begun.
@@ -343,13 +343,13 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
 
     /// Does something that can make a node take a step, and lets that step deviate.
     fn step(&mut self, node: NodeId, act: impl FnOnce(&mut World<P>)) -> Result<(), Violation> {
-        let tear = match self.nodes[node.index()].tear {
-            Some(tear) if self.may_fail(node) => Some(tear),
+        let torn_write = match self.nodes[node.index()].torn_write {
+            Some(torn_write) if self.may_fail(node) => Some(torn_write),
             _ => None,
         };
-        match tear.map(|it| it.action) {
-            Some(Action::Tear(0)) => self.world.plan_crash(node, CrashPoint::Unsynced),
-            Some(Action::Tear(writes)) => {
+        match torn_write.map(|it| it.action) {
+            Some(Action::TornWrite(0)) => self.world.plan_crash(node, CrashPoint::Unsynced),
+            Some(Action::TornWrite(writes)) => {
                 self.world.plan_crash(node, CrashPoint::AfterWrites(writes));
             }
             _ => {}
@@ -358,12 +358,14 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
         act(self.world);
         let has_run = self.world.totals().steps > steps;
         let writes = if has_run { self.world.writes(node) } else { 0 };
-        if let Some(mut tear) = tear {
+        if let Some(mut torn_write) = torn_write {
             self.world.cancel_crash(node);
             if has_run && self.world.node(node).is_none() {
-                tear.point = Point::Step { node, number: self.nodes[node.index()].next_step };
-                self.nodes[node.index()].tear = None;
-                self.record(node, tear, Task::Restart(node), |_| story::moment(tear, writes));
+                torn_write.point = Point::Step { node, number: self.nodes[node.index()].next_step };
+                self.nodes[node.index()].torn_write = None;
+                self.record(node, torn_write, Task::Restart(node), |_| {
+                    story::moment(torn_write, writes)
+                });
             }
         }
         let (state, has_ended) = (&mut self.nodes[node.index()], self.world.stepped().is_some());
@@ -388,7 +390,7 @@ impl<'r, 'a, 'c, P: Process> Run<'r, 'a, 'c, P> {
             return Ok(());
         }
         let next = Point::Step { node, number: state.next_step };
-        state.tear = self.chooser.choose_tear(next).or(state.tear);
+        state.torn_write = self.chooser.choose_torn_write(next).or(state.torn_write);
         if self.world.node(node).is_none() || self.world.is_paused(node) || !self.may_fail(node) {
             return Ok(());
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 /// [duration](crate::Simulation::durations).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
+#[doc(alias = "fault")]
 pub enum Deviation {
     /// A message is lost. On an [ordered](World::keep_order) link, the connection breaks.
     Lose,

@@ -32,17 +32,17 @@ pub(super) fn describe(Choice { point, action, lasts }: Choice, object: &str) ->
         Action::Pause => format!("{subject} pauses for {lasts:?}"),
         Action::Isolate => format!("{subject} is cut off for {lasts:?}"),
         Action::Crash => format!("{subject} crashes{object}"),
-        Action::Tear(_) => format!("{subject} crashes in this step, {object}"),
+        Action::TornWrite(_) => format!("{subject} crashes in this step, {object}"),
         Action::Partition(_) => format!("the network splits into {object} for {lasts:?}"),
     }
 }
 
 /// Says when a crash has interrupted a step with this many writes.
 #[inline]
-pub(super) fn moment(tear: Choice, writes: u32) -> String {
-    match tear.action {
-        Action::Tear(0) => "before it syncs its writes".into(),
-        Action::Tear(kept) if kept < writes => format!("after {kept} of {writes} writes"),
+pub(super) fn moment(torn_write: Choice, writes: u32) -> String {
+    match torn_write.action {
+        Action::TornWrite(0) => "before it syncs its writes".into(),
+        Action::TornWrite(kept) if kept < writes => format!("after {kept} of {writes} writes"),
         _ => "after it writes, but before it sends".into(),
     }
 }

@@ -21,7 +21,7 @@ const WORK_PER_TURN: usize = 4 << 20;
 const COPY_COST: usize = 1 << 10;
 
 #[derive(Default)]
-pub struct Backlog {
+pub struct PendingMessages {
     /// In the order of the log.
     messages: VecDeque<Published>,
     bytes: usize,
@@ -32,7 +32,7 @@ pub struct Backlog {
     is_paused: bool,
 }
 
-impl Backlog {
+impl PendingMessages {
     pub fn add(&mut self, published: Published) {
         self.bytes += published.message.size();
         self.messages.push_back(published);

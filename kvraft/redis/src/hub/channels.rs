@@ -1,6 +1,6 @@
 //! Subscribers that see the same messages, in one order.
 
-use super::backlog::Backlog;
+use super::backlog::PendingMessages;
 use super::catch_ups::{CatchUps, SubscriptionChange};
 use super::operations::Operations;
 use super::queries::Queries;
@@ -14,7 +14,7 @@ use raft::Index;
 /// has its own in a [feed](super::feeds), and the numbers of its messages stand for entries.
 pub struct Channels {
     pub subscribers: Subscribers,
-    pub backlog: Backlog,
+    pub backlog: PendingMessages,
     pub queries: Queries,
     pub catch_ups: CatchUps,
 }
@@ -24,7 +24,7 @@ impl Channels {
     pub fn new(feed: Option<u8>) -> Self {
         Self {
             subscribers: Subscribers::default(),
-            backlog: Backlog::default(),
+            backlog: PendingMessages::default(),
             queries: Queries::new(feed),
             catch_ups: CatchUps::new(feed),
         }

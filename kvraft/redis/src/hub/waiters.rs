@@ -138,7 +138,7 @@ impl Waiters {
             has_visited: false,
             was_deferred: false,
             race: None,
-            has_stray_copy: false,
+            has_duplicate_in_flight: false,
         };
         self.new.push(id);
         self.all.entry(id).or_insert(waiter)

@@ -17,7 +17,7 @@ fn a_leader_that_computes_for_long_stays_the_leader() {
     let servers = [1, 2, 3].map(|id| {
         cluster.builder(id).election_timeout(ELECTION_TIMEOUT).start(Flags::default()).unwrap()
     });
-    // A slow machine can cause an election, too. Without pulses, each attempt does.
+    // A slow machine can cause an election, too. Without keepalives, each attempt does.
     until(|| {
         let leader = leader(&servers);
         get(leader.call(Op::Count));

@@ -117,6 +117,7 @@ impl Manifest {
 /// assert_ne!(request, PartMessage::Part { set: 7, number: 0, part: None });
 /// ```
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[doc(alias = "snapshot chunk")]
 pub enum PartMessage {
     /// Asks for a part.
     Fetch {

@@ -78,7 +78,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     ) -> bool {
         let (node, request) = (kept.node, &kept.request);
         let Request { client, seq, .. } = *request;
-        if self.parts.is_loading() || self.room.makes_way() {
+        if self.parts.is_loading() || self.room.transfers_leadership() {
             self.decline(cx, &kept, NotLeader { leader: self.raft.leader() });
             return false;
         }

@@ -49,7 +49,7 @@ pub(super) struct Room {
     /// When the election timer fired, if this server delays its candidacy.
     #[serde(with = "times")]
     due_since: Option<Instant>,
-    makes_way: bool,
+    transfers_leadership: bool,
     #[serde(skip)]
     pub capacities: Capacities,
 }
@@ -62,14 +62,14 @@ impl Room {
             heard: LiteMap::new(),
             next_notice: Instant::ZERO,
             due_since: None,
-            makes_way: false,
+            transfers_leadership: false,
             capacities: Capacities::default(),
         }
     }
 
     /// Returns whether this server leads, but waits for a server with room to take over.
-    pub fn makes_way(&self) -> bool {
-        self.makes_way
+    pub fn transfers_leadership(&self) -> bool {
+        self.transfers_leadership
     }
 
     /// Returns whether this server had no room in its last step.
@@ -168,20 +168,20 @@ impl<S: Service, R: Consensus> Server<S, R> {
             }
         }
         if has_room {
-            (self.room.makes_way, self.room.due_since) = (false, None);
+            (self.room.transfers_leadership, self.room.due_since) = (false, None);
             return;
         }
         // The next leader would get the same large command, and fill its own disk first, too.
         let has_large = self.requests.has_proposal() || self.applied < self.unapplied.last_large;
-        let makes_way = self.leading_term.is_some()
+        let transfers_leadership = self.leading_term.is_some()
             && !has_large
             && cx.now >= self.leading_since + GRACE
             && self.room.majority_has_room(cx.now, &*cx.disk);
-        if makes_way && !self.room.makes_way {
+        if transfers_leadership && !self.room.transfers_leadership {
             cx.note("makes way", format_args!("the disk is full, but others have room"));
             self.decline_kept(cx);
         }
-        self.room.makes_way = makes_way;
+        self.room.transfers_leadership = transfers_leadership;
     }
 
     /// Takes another server's notice. If all disks fill up together, the first server that notices
@@ -189,7 +189,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     pub(super) fn on_room_notice(&mut self, cx: &mut Cx<'_, S, R>, from: NodeId, has_room: bool) {
         self.room.on_notice(from, has_room, cx.now);
         if self.room.is_in_full_majority(cx.now) {
-            (self.room.makes_way, self.room.due_since) = (false, None);
+            (self.room.transfers_leadership, self.room.due_since) = (false, None);
         }
     }
 
@@ -197,7 +197,7 @@ impl<S: Service, R: Consensus> Server<S, R> {
     /// requests that Raft has would end in doubt.
     #[inline]
     fn awaits_successor(&self) -> bool {
-        self.room.makes_way && self.requests.count_at_raft() == 0
+        self.room.transfers_leadership && self.requests.count_at_raft() == 0
     }
 
     /// Returns when to wake the server for Raft's timers.

@@ -191,7 +191,7 @@ pub fn planned_group(plan: &Plan, database: u8) -> Option<u32> {
 }
 
 /// Returns the slots that a group should have, as people write them.
-pub fn wished_slots(plan: &Plan, id: GroupId) -> String {
+pub fn target_slots(plan: &Plan, id: GroupId) -> String {
     show_slots(plan.wishes.runs().filter(|(_, wish)| **wish == id).map(|(slots, _)| slots))
 }
 

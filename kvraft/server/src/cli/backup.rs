@@ -48,7 +48,7 @@ const MAX_DOWNLOADS: u32 = 3;
 const STEPS_DOWN: Duration = Duration::from_secs(2);
 
 /// A leader with a full disk may take this much longer: it runs no timers while it makes way.
-const MAKES_WAY: Duration = Duration::from_secs(5);
+const LEADERSHIP_TRANSFER: Duration = Duration::from_secs(5);
 
 #[derive(clap::Args)]
 pub struct Backup {
@@ -358,7 +358,7 @@ fn acknowledged(info: &Info, client: &mut Client) -> Option<u64> {
         };
         let after = leads_after(STEPS_DOWN.max(3 * timeout))?;
         if [info, &after].iter().any(|it| number(it, "disk_has_room") == Some(0)) {
-            leads_after(MAKES_WAY)?;
+            leads_after(LEADERSHIP_TRANSFER)?;
         }
         return number(info, "last_index");
     }

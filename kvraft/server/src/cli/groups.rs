@@ -6,7 +6,7 @@ mod losses;
 
 pub use join::{Join, choose_layout, join};
 
-use crate::admin::{self, Admin, finish, planned_group, show_servers, wait_for_rest, wished_slots};
+use crate::admin::{self, Admin, finish, planned_group, show_servers, target_slots, wait_for_rest};
 use crate::client::{DEFAULT_SERVERS, Servers};
 use crate::output::{print_line, warn};
 use crate::readiness::{wait_for_former_groups, wait_until_heard, wait_until_served};
@@ -118,7 +118,7 @@ impl Store {
 /// Prints each group with the slots that it should have.
 pub fn print_plan(plan: &Plan) -> Result<(), String> {
     for group in plan.groups.iter().filter(|it| it.standing == Standing::Stays) {
-        let (servers, slots) = (show_servers(&group.servers), wished_slots(plan, group.id));
+        let (servers, slots) = (show_servers(&group.servers), target_slots(plan, group.id));
         let servers = if servers.is_empty() { "(has to join again)" } else { &servers };
         print_line!("group {}  {servers}  slots {slots}", group.number)?;
     }

@@ -60,6 +60,7 @@ pub struct Plan {
     /// The highest [number](Group::number) that a group has ever had.
     pub last_number: u32,
     /// The group that should have each slot.
+    #[doc(alias = "target assignment")]
     pub wishes: BySlot<GroupId>,
     /// How many bytes each group may give away in a second, as the store counts
     /// [sizes](crate::Values::size).

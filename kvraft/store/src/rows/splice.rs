@@ -5,7 +5,7 @@
 //! into one node, and a root with a single child is replaced by that child.
 
 use super::leaf::{Leaf, MAX_LEAF, OFFSET};
-use super::{Garbage, Node, ROW_OVERHEAD, Rows, child_with, head, leaf_size};
+use super::{Garbage, Node, ROW_OVERHEAD, Rows, child_with, leaf_size, prefix};
 use labgob::Bytes;
 use std::mem;
 use std::sync::Arc;
@@ -53,7 +53,7 @@ impl Rows {
                 if leaf.splice(at..at + remove, new) {
                     self.len = leaf.len();
                     self.size = leaf_size(leaf);
-                    self.head = head(leaf.get(0));
+                    self.prefix = prefix(leaf.get(0));
                     return Vec::new();
                 }
                 let leaves = leaf.split(at..at + remove, new);
@@ -82,7 +82,7 @@ impl Rows {
         if is_within_child && child.len > 0 && !merges {
             self.len = len_of_others + child.len;
             self.size = size_of_others + child.size;
-            self.head = children[0].head;
+            self.prefix = children[0].prefix;
             return siblings;
         }
 
@@ -138,7 +138,7 @@ fn branch(children: Vec<Rows>) -> Rows {
         len += child.len;
         size += child.size;
     }
-    Rows { len, size, head: children[0].head, node: Node::Branch(children.into()) }
+    Rows { len, size, prefix: children[0].prefix, node: Node::Branch(children.into()) }
 }
 
 /// Returns whether a child and the previous one fit into three quarters of a node. If they could

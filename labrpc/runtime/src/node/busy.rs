@@ -4,24 +4,24 @@ use super::thaw::FreezeWatch;
 use super::{Node, Running};
 use crate::clients::Frontend;
 use crate::frame::{Kind, write_frame};
+use crate::keepalive::{Keepalive, KeepaliveOptions, Target, TimerRule};
 use crate::peers::limit_silence;
-use crate::pulse::{Pulse, PulseOptions, Target, TimerRule};
 use crate::step::Clock;
 use crate::stopper::Stopper;
 use labrpc::{Instant, Process, Wire};
 use std::collections::BTreeMap;
 
-/// Lets a node send pulses while it is busy: see `pulse.rs`.
-pub fn send_pulses(node: &mut Node, options: PulseOptions) {
-    node.pulses = Some(options);
+/// Lets a node send keepalives while it is busy: see `keepalive.rs`.
+pub fn send_keepalives(node: &mut Node, options: KeepaliveOptions) {
+    node.keepalives = Some(options);
 }
 
 #[derive(Default)]
 pub(super) struct Busy {
-    pulse: Option<Pulse>,
-    /// The frames of a pulse, by the number of their receiver.
+    keepalive: Option<Keepalive>,
+    /// The frames of a keepalive, by the number of their receiver.
     frames: BTreeMap<usize, Vec<u8>>,
-    /// The ids of the connections that the pulse knows.
+    /// The ids of the connections that the keepalive knows.
     connections: Vec<u64>,
     /// Whether the connections stay open if the other side reads nothing.
     is_patient: bool,
@@ -32,19 +32,19 @@ pub(super) struct Busy {
 }
 
 impl Busy {
-    /// Begins to send pulses for the calling thread, if there are options for them.
-    pub fn new(options: Option<PulseOptions>, stopper: &Stopper, clock: Clock) -> Self {
+    /// Begins to send keepalives for the calling thread, if there are options for them.
+    pub fn new(options: Option<KeepaliveOptions>, stopper: &Stopper, clock: Clock) -> Self {
         let Some(options) = options else { return Self::default() };
-        let pulse = Pulse::default();
+        let keepalive = Keepalive::default();
         let (freezes, on_life) = FreezeWatch::new(clock);
-        pulse.start(options, stopper.is_busy.clone(), on_life);
-        Self { pulse: Some(pulse), freezes: Some(freezes), ..Self::default() }
+        keepalive.start(options, stopper.is_busy.clone(), on_life);
+        Self { keepalive: Some(keepalive), freezes: Some(freezes), ..Self::default() }
     }
 
     pub fn begin_turn(&mut self, now: Instant) {
         self.polled_at = Some(now);
-        if let Some(pulse) = &mut self.pulse {
-            pulse.begin_turn();
+        if let Some(keepalive) = &mut self.keepalive {
+            keepalive.begin_turn();
         }
     }
 
@@ -55,24 +55,24 @@ impl Busy {
 
     /// Notes that the loop waits for a sync of this many bytes.
     pub fn begin_sync(&self, bytes: u64) {
-        if let Some(pulse) = &self.pulse {
-            pulse.begin_sync(bytes);
+        if let Some(keepalive) = &self.keepalive {
+            keepalive.begin_sync(bytes);
         }
     }
 
     pub fn end_sync(&self) {
-        if let Some(pulse) = &self.pulse {
-            pulse.end_sync();
+        if let Some(keepalive) = &self.keepalive {
+            keepalive.end_sync();
         }
     }
 }
 
 impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
-    /// Prepares the pulses of the next turn. Call this after the steps.
+    /// Prepares the keepalives of the next turn. Call this after the steps.
     pub(super) fn end_turn(&mut self) {
         let Self { busy, peers, state, .. } = self;
-        let Some(pulse) = &mut busy.pulse else { return };
-        pulse.end_turn(peers.is_sending_huge());
+        let Some(keepalive) = &mut busy.keepalive else { return };
+        keepalive.end_turn(peers.is_sending_huge());
         let (Some(process), Some(extension)) = (&self.process, self.frontend.extension()) else {
             return;
         };
@@ -91,7 +91,7 @@ impl<P: Process<Message: Wire>, F: Frontend<P>, B> Running<P, F, B> {
             busy.connections = connections().collect();
             let target =
                 |(number, _, stream)| Some(Target::new(stream, busy.frames.get(&number)?.clone()));
-            pulse.set_targets(peers.open_streams().filter_map(target).collect());
+            keepalive.set_targets(peers.open_streams().filter_map(target).collect());
         }
 
         let is_patient = busy.polled_at.is_some_and(|now| extension.has_busy_server(process, now));

@@ -8,7 +8,7 @@
 //! | case | why |
 //! |---|---|
 //! | a follower without clients, on a fast disk | the thread would cost CPU time, and the others can commit without this server |
-//! | a large batch | [pulses](crate::pulse) then tell it from a disk that hangs |
+//! | a large batch | [keepalives](crate::keepalive) then tell it from a disk that hangs |
 //! | a full disk | the process must know how much space is left |
 
 use super::Running;

@@ -17,7 +17,7 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 /// More connections than a system keeps waiting at a port.
 const MAX_WAITING: usize = 1 << 16;
 
-/// Watches a node from its loop, and from its thread for pulses.
+/// Watches a node from its loop, and from its thread for keepalives.
 pub(super) struct FreezeWatch {
     rule: Arc<Mutex<FreezeRule>>,
     next_look: Instant,

@@ -2,8 +2,8 @@
 
 use super::OTHER_MACHINE;
 use crate::frame::{FrameReader, Held, Kind, Messages};
+use crate::keepalive::SharedStream;
 use crate::lookup::Lookups;
-use crate::pulse::SharedStream;
 use crate::stream::Stream;
 use labrpc::Instant;
 use std::io;

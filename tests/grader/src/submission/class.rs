@@ -26,7 +26,7 @@ pub fn students_of_export(path: &Path, results: &Path) -> Result<Vec<Source>, St
     find_students(path, results, 1)
 }
 
-/// Takes names for those of Canvas if they are of at least `least_in_canvas` students.
+/// Detects Canvas's file names if at least `least_in_canvas` students have files with such names.
 fn find_students(
     path: &Path,
     results: &Path,

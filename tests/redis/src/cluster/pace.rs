@@ -1,4 +1,4 @@
-//! What takes time at a server: slow scripts, large batches and long replies. It sends pulses
+//! What takes time at a server: slow scripts, large batches and long replies. It sends keepalives
 //! meanwhile, by the rules of the runtime.
 
 use super::server::Cx;
@@ -7,11 +7,13 @@ use kvraft::rsm::{ClientMessage, Message};
 use kvraft::store::internal::large::Sizes;
 use kvraft_server::ServerMessage;
 use labrpc::{Instant, NodeId};
-use runtime::internal::{FreezeRule, Look, PulseOptions, PulseReason, PulseRule, TimerRule};
+use runtime::internal::{
+    FreezeRule, KeepaliveOptions, KeepaliveReason, KeepaliveRule, Look, TimerRule,
+};
 use std::time::Duration;
 
-const PULSES: PulseOptions =
-    PulseOptions { interval: Duration::from_millis(100), max_turn: Duration::from_secs(320) };
+const PULSES: KeepaliveOptions =
+    KeepaliveOptions { interval: Duration::from_millis(100), max_turn: Duration::from_secs(320) };
 
 /// Why a turn of the loop hasn't ended yet.
 #[derive(Clone, Copy)]
@@ -36,13 +38,13 @@ struct Delayed {
 pub struct Pace {
     limits: Limits,
     pub stall: Option<Stall>,
-    /// The messages of a pulse, with their receivers.
-    pub pulse: Vec<(NodeId, ServerMessage)>,
+    /// The messages of a keepalive, with their receivers.
+    pub keepalive: Vec<(NodeId, ServerMessage)>,
     delayed: Vec<Delayed>,
     turns: u64,
     turn_began: Instant,
     next_look: Instant,
-    pulse_rule: PulseRule,
+    keepalive_rule: KeepaliveRule,
     timer_rule: TimerRule,
     pub freezes: FreezeRule,
     /// Up to when `freezes` knows of the time between turns.
@@ -54,12 +56,12 @@ impl Pace {
         Self {
             limits,
             stall: None,
-            pulse: Vec::new(),
+            keepalive: Vec::new(),
             delayed: Vec::new(),
             turns: 0,
             turn_began: Instant::ZERO,
             next_look: Instant::ZERO,
-            pulse_rule: PulseRule::default(),
+            keepalive_rule: KeepaliveRule::default(),
             timer_rule: TimerRule::default(),
             freezes: FreezeRule::default(),
             watched_to: Instant::ZERO,
@@ -109,8 +111,8 @@ impl Pace {
         self.watched_to = now;
     }
 
-    /// Does what the runtime's thread for pulses does.
-    pub fn maybe_pulse(&mut self, cx: &mut Cx<'_>) {
+    /// Does what the runtime's thread for keepalives does.
+    pub fn maybe_keepalive(&mut self, cx: &mut Cx<'_>) {
         self.watch_to(cx.now);
         if cx.now < self.next_look {
             return;
@@ -126,12 +128,12 @@ impl Pace {
             is_working: matches!(self.stall, Some(Stall::Script { .. })),
             is_sending: !self.delayed.is_empty(),
         };
-        let reason = self.pulse_rule.on_look(look, PULSES);
-        if reason == Some(PulseReason::LongTurn) {
+        let reason = self.keepalive_rule.on_look(look, PULSES);
+        if reason == Some(KeepaliveReason::LongTurn) {
             self.freezes.on_life(cx.now);
         }
         if reason.is_some() {
-            for (to, message) in &self.pulse {
+            for (to, message) in &self.keepalive {
                 cx.send(*to, message.clone());
             }
         }

@@ -255,7 +255,7 @@ impl Node {
         if self.paused_at.get().is_some() {
             return;
         }
-        self.machine.pace.maybe_pulse(cx);
+        self.machine.pace.maybe_keepalive(cx);
         while let Some(stall) = self.machine.pace.stall {
             match stall {
                 Stall::Script { until } if cx.now >= until => {
@@ -363,9 +363,9 @@ impl Node {
             return;
         }
         let extension = extension(&mut **frontend);
-        if let Some(pulse) = extension.new_keepalives(server) {
-            let pulse = pulse.into_iter().map(|(to, it)| (machine.group[to.index()], it));
-            machine.pace.pulse = pulse.filter(|(to, _)| *to != cx.me).collect();
+        if let Some(keepalive) = extension.new_keepalives(server) {
+            let keepalive = keepalive.into_iter().map(|(to, it)| (machine.group[to.index()], it));
+            machine.pace.keepalive = keepalive.filter(|(to, _)| *to != cx.me).collect();
         }
         if let Some(bytes) =
             machine.syncs.blocking_bytes(cx.disk, &machine.capacity, machine.limits)
@@ -418,7 +418,7 @@ impl Process for Node {
 
     fn may_leave(&self, message: &ServerMessage, disk: &dyn Persister) -> bool {
         self.server.may_leave(message, disk)
-            || self.machine.pace.pulse.iter().any(|(_, pulse)| pulse == message)
+            || self.machine.pace.keepalive.iter().any(|(_, keepalive)| keepalive == message)
     }
 
     fn on_synced(&mut self, cx: &mut Cx<'_>) {

@@ -86,7 +86,7 @@ impl Waiters {
                 }
             }
             // A refusal says that nothing was done, but the stray copy may yet take an element.
-            _ if waiter.has_stray_copy && matches!(outcome, Outcome::Refused(_)) => {
+            _ if waiter.has_duplicate_in_flight && matches!(outcome, Outcome::Refused(_)) => {
                 self.answer(id, notifier, |writer| writer.error(ErrorReply::UnknownOutcome.text()));
             }
             response => self.answer(id, notifier, |writer| Answer::write_reply(response, writer)),
@@ -102,7 +102,7 @@ impl Waiters {
     /// 3. Without a repetition, the client would get `UNKNOWN outcome` instead of waiting.
     pub fn on_hidden_refusal(&mut self, id: WaiterId) -> bool {
         let waiter = self.all.get_mut(&id).expect(STAYS);
-        waiter.has_stray_copy = true;
+        waiter.has_duplicate_in_flight = true;
         waiter.once.is_some() && waiter.client.is_some()
     }
 

@@ -48,7 +48,7 @@ pub struct Waiter {
     pub was_deferred: bool,
     pub race: Option<Race>,
     /// Whether a copy of an earlier try may still take effect.
-    pub has_stray_copy: bool,
+    pub has_duplicate_in_flight: bool,
 }
 
 impl Waiter {

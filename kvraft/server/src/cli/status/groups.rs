@@ -1,7 +1,7 @@
 //! What `kvraft status` shows of the groups of a store.
 
 use crate::admin::{
-    self, Admin, bytes_to_move, misplaced, planned_group, show_slots, wished_slots,
+    self, Admin, bytes_to_move, misplaced, planned_group, show_slots, target_slots,
 };
 use crate::output::print_line;
 use kvraft_groups::admin::Overview;
@@ -162,7 +162,7 @@ impl Row {
                 _ => "stays",
             },
             servers: group.servers.clone(),
-            planned_slots: wished_slots(&overview.plan, group.id),
+            planned_slots: target_slots(&overview.plan, group.id),
             planned_databases: (0..DATABASES)
                 .filter(|it| planned_group(&overview.plan, *it) == Some(group.number))
                 .collect(),

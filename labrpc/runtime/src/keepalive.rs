@@ -1,13 +1,13 @@
 //! Tells the other servers that this one is alive, while its event loop is busy.
 //!
 //! To decode, apply or sync a command of 100 MB takes seconds, in which the loop sends nothing. The
-//! others would take this server for dead. So a second thread sends *pulses*: messages that the
+//! others would take this server for dead. So a second thread sends *keepalives*: messages that the
 //! frontend has prepared, and that depend on no write. [`rules`] says when.
 
 mod load;
 mod rules;
 
-pub use rules::{Look, PulseOptions, PulseReason, PulseRule, TimerRule};
+pub use rules::{KeepaliveOptions, KeepaliveReason, KeepaliveRule, Look, TimerRule};
 
 use crate::stream::Stream;
 use load::Load;
@@ -15,7 +15,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-/// A connection with this much output gets no pulse, because the other side reads nothing.
+/// A connection with this much output gets no keepalive, because the other side reads nothing.
 const MAX_UNSENT: usize = 256 << 10;
 
 /// The value of [`Activity::sync_bytes`] outside of a sync.
@@ -36,7 +36,7 @@ impl SharedStream {
     }
 }
 
-/// A connection to another server, and the frames that are sent there with each pulse.
+/// A connection to another server, and the frames that are sent there with each keepalive.
 pub(crate) struct Target {
     /// The connection must close when the event loop drops it.
     stream: Weak<Mutex<Stream>>,
@@ -54,21 +54,21 @@ struct Activity {
     targets: Mutex<Vec<Target>>,
 }
 
-/// The event loop's side of the pulses. The thread ends when this is dropped.
+/// The event loop's side of the keepalives. The thread ends when this is dropped.
 #[derive(Default)]
-pub(crate) struct Pulse {
+pub(crate) struct Keepalive {
     activity: Arc<Activity>,
     /// The value of [`Activity::phase`].
     phase: u64,
 }
 
-impl Pulse {
-    /// Starts the thread, which sets `is_busy` while it sends pulses for a long turn. Call this
+impl Keepalive {
+    /// Starts the thread, which sets `is_busy` while it sends keepalives for a long turn. Call this
     /// from the thread of the loop. The thread calls `on_life` at each look, unless the loop hangs.
     #[expect(clippy::disallowed_methods, reason = "the thread of the loop can't do this")]
     pub fn start(
         &self,
-        options: PulseOptions,
+        options: KeepaliveOptions,
         is_busy: Arc<AtomicBool>,
         on_life: impl Fn() + Send + 'static,
     ) {
@@ -111,11 +111,11 @@ impl Pulse {
 fn watch(
     activity: &Weak<Activity>,
     mut load: Load,
-    options: PulseOptions,
+    options: KeepaliveOptions,
     is_busy: &AtomicBool,
     on_life: impl Fn(),
 ) {
-    let mut rule = PulseRule::default();
+    let mut rule = KeepaliveRule::default();
     while let Some(activity) = activity.upgrade() {
         let sync_bytes = activity.sync_bytes.load(Relaxed);
         let phase = activity.phase.load(Relaxed);
@@ -126,8 +126,8 @@ fn watch(
             is_sending: activity.is_sending.load(Relaxed),
         };
         let reason = rule.on_look(look, options);
-        is_busy.store(reason == Some(PulseReason::LongTurn), Relaxed);
-        if look.turn.is_none() || reason == Some(PulseReason::LongTurn) {
+        is_busy.store(reason == Some(KeepaliveReason::LongTurn), Relaxed);
+        if look.turn.is_none() || reason == Some(KeepaliveReason::LongTurn) {
             on_life();
         }
         if reason.is_some() {
