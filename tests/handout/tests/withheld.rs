@@ -9,10 +9,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// The folders with solutions.
-const SOLUTIONS: [&str; 8] = [
+const SOLUTIONS: [&str; 9] = [
     "raft/src",
     "kvraft/src",
     "kvraft/rsm/src",
+    "kvraft/sharding/src",
     "kvraft/store/src",
     "kvraft/groups/src",
     "shardmaster/src",
@@ -21,13 +22,14 @@ const SOLUTIONS: [&str; 8] = [
 ];
 
 /// The files in these folders with the types and traits that students use.
-const INTERFACES: [&str; 15] = [
+const INTERFACES: [&str; 16] = [
     "raft/src/consensus.rs",
     "raft/src/members.rs",
     "raft/src/types.rs",
     "kvraft/src/kv.rs",
     "kvraft/rsm/src/config.rs",
     "kvraft/rsm/src/ids.rs",
+    "kvraft/sharding/src/lib.rs",
     "shardmaster/src/config.rs",
     "shardmaster/src/op.rs",
     "shardkv/src/lab.rs",
@@ -159,6 +161,7 @@ fn the_search_finds_code_and_the_first_pages_of_packages() {
     for file in [
         "kvraft/src/client.rs",
         "kvraft/rsm/src/lib.rs",
+        "kvraft/sharding/src/handover.rs",
         "kvraft/store/src/lib.rs",
         "shardmaster/src/clerk.rs",
     ] {
