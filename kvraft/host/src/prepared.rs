@@ -74,7 +74,6 @@ impl Prepared {
     }
 
     /// Lets the server tell the others that it is alive while it computes, for at most `max_turn`.
-    #[doc(alias = "keepalive")]
     pub fn send_keepalives(&mut self, max_turn: Duration) {
         let interval = MAX_KEEPALIVE_INTERVAL
             .min(self.figures.election_timeout / KEEPALIVES_PER_ELECTION_TIMEOUT);

@@ -97,8 +97,10 @@ pub struct Levels {
     /// The highest level that this server has applied, loaded or proposed.
     used: u16,
     /// The latest answer of each other server.
+    #[serde(with = "crate::peer_maps")]
     others: LiteMap<NodeId, Notice>,
     /// How many messages of Raft each server has answered while it wasn't ready.
+    #[serde(with = "crate::peer_maps")]
     unready: LiteMap<NodeId, u32>,
     #[serde(with = "times")]
     asked_at: Option<Instant>,

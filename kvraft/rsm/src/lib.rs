@@ -232,7 +232,7 @@ mod offline;
 #[cfg(feature = "reference")]
 mod once;
 #[cfg(feature = "reference")]
-mod peer_times;
+mod peer_maps;
 #[cfg(feature = "reference")]
 pub mod recorded;
 #[cfg(feature = "reference")]

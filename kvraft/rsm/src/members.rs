@@ -79,8 +79,9 @@ pub struct Changes {
     founders: Vec<NodeId>,
     /// The membership of the snapshot that was fetched last.
     fetched_list: Option<Members>,
+    #[serde(with = "crate::peer_maps")]
     reports: LiteMap<NodeId, Report>,
-    #[serde(with = "crate::peer_times")]
+    #[serde(with = "crate::peer_maps::times")]
     reported_at: LiteMap<NodeId, Instant>,
     /// The latest transfer, which may be over.
     transfer: Option<Transfer>,
@@ -88,6 +89,7 @@ pub struct Changes {
     #[serde(with = "times")]
     next_at: Option<Instant>,
     /// Why each added server hasn't taken its place yet.
+    #[serde(with = "crate::peer_maps")]
     wait_reasons: LiteMap<NodeId, WaitReason>,
 }
 

@@ -46,20 +46,15 @@ impl Setup {
         self.service.split_once(FLAGS).and_then(|(_, flags)| flags.parse().ok()).unwrap_or(0)
     }
 
-    /// Returns the servers with which a server boots: those with which the cluster has begun. A
-    /// server that was added gets none, and learns of the others from its log.
-    pub fn founders_known_to(&self, server: NodeId) -> Vec<NodeId> {
-        let founders = if server.index() < self.servers.into() { self.servers } else { 0 };
-        (0..founders).map(NodeId::new).collect()
-    }
-
     /// Boots the server. `service` must be in its initial state.
     pub fn boot<S: Service>(
         &self,
         cx: &mut Context<'_, MessageOf<Once<S>, Raft>>,
         service: S,
     ) -> Gateway<S, Raft> {
-        let servers = self.founders_known_to(cx.me);
+        // A server that was added learns of the others from its log.
+        let founders = if cx.me.index() < self.servers.into() { self.servers } else { 0 };
+        let servers: Vec<NodeId> = (0..founders).map(NodeId::new).collect();
         let server = Server::boot(cx, &servers, Once::new(service), self.config.clone());
         Gateway::new(cx, server)
     }

@@ -205,8 +205,8 @@ impl Rows {
     }
 }
 
-/// Returns the first eight bytes of a row as a number, padded with zeros. If the prefixes of two rows
-/// differ, they are in the same order as the rows.
+/// Returns the first eight bytes of a row as a number, padded with zeros. If the prefixes of two
+/// rows differ, they are in the same order as the rows.
 #[inline]
 fn prefix(row: &[u8]) -> u64 {
     let padded = || std::array::from_fn(|at| *row.get(at).unwrap_or(&0));

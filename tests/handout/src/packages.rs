@@ -152,8 +152,7 @@ impl Manifests {
     /// Returns what a feature turns on directly: as its manifest writes it, and with the package.
     fn edges(&self, feature: &str) -> Vec<(&str, String)> {
         let (package, name) = feature.split_once('/').expect("it has a package");
-        let manifest = self.packages.get(package);
-        let list = manifest.and_then(|it| it.get("features")?.get(name)?.as_array());
+        let list = self.packages[package].get("features").and_then(|it| it.get(name)?.as_array());
         let edges = list.into_iter().flatten().filter_map(Value::as_str);
         edges
             .map(|it| (it, if it.contains('/') { it.into() } else { format!("{package}/{it}") }))

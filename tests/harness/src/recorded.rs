@@ -374,7 +374,9 @@ fn replay_life<S: Service>(
         if let Some(memory) = memory {
             return Gateway::resume(cx, memory, service, config);
         }
-        let server = Server::boot(cx, &setup.founders_known_to(cx.me), service, config);
+        let founders = if cx.me.index() < setup.servers.into() { setup.servers } else { 0 };
+        let servers: Vec<NodeId> = (0..founders).map(NodeId::new).collect();
+        let server = Server::boot(cx, &servers, service, config);
         Ok(Gateway::new(cx, server))
     };
     let mut replay = recording.replay(boot, Gateway::repeat);

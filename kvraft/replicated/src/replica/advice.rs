@@ -10,7 +10,7 @@ use std::path::Path;
 
 pub const WORDING: Wording = Wording { error: |error| host(error).to_string(), warning };
 
-const MAKE_CERTIFICATES: &str = if cfg!(feature = "tls") {
+const MAKE_CERTIFICATES: &str = if runtime::internal::HAS_TLS {
     "Make them with `replicated::create_certificates`, and pass their folder to \
      `Builder::certificates`"
 } else {

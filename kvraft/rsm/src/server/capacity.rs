@@ -20,6 +20,7 @@ const AMPLE: u64 = 2 << 30;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Capacities {
     own: Option<u64>,
+    #[serde(with = "crate::peer_maps")]
     others: LiteMap<NodeId, Capacity>,
     /// No step depends on this.
     #[serde(skip)]

@@ -38,10 +38,10 @@ pub(super) struct Room {
     /// All voters but this one.
     others: Vec<NodeId>,
     /// When each of the others last said that it has no room.
-    #[serde(with = "crate::peer_times")]
+    #[serde(with = "crate::peer_maps::times")]
     notices: LiteMap<NodeId, Instant>,
     /// When each of the others last answered a message of Raft.
-    #[serde(with = "crate::peer_times")]
+    #[serde(with = "crate::peer_maps::times")]
     heard: LiteMap<NodeId, Instant>,
     /// When this server next says that it has no room. Zero while it has room.
     #[serde(with = "times")]

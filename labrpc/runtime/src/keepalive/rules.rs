@@ -1,6 +1,7 @@
 //! What a node does during and after a long turn of its loop. Simulations use the same rules.
 //!
-//! A server that hangs must still be replaced. So there are keepalives only while it makes progress:
+//! A server that hangs must still be replaced. So there are keepalives only while it makes
+//! progress:
 //!
 //! - in a turn of the loop, while its thread uses the CPU, and up to a time limit;
 //! - in a sync, for as long as a slow disk needs for that many bytes;
@@ -49,8 +50,8 @@ pub enum KeepaliveReason {
     LongMessage,
 }
 
-/// Decides at each look whether to send a keepalive. It counts looks and not time, so a process that
-/// was stopped for a while goes on.
+/// Decides at each look whether to send a keepalive. It counts looks and not time, so a process
+/// that was stopped for a while goes on.
 #[derive(Debug, Default)]
 pub struct KeepaliveRule {
     turn: Option<u64>,

@@ -63,6 +63,7 @@ const SAMPLES: u64 = 1024;
 /// Recordings contain it without the names of the fields, so these keep their types and order.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::server) struct Retention {
+    #[serde(with = "crate::peer_maps")]
     holds: LiteMap<NodeId, Hold>,
     /// About how many bytes of the log the snapshot covers. It is 0 without holds.
     tail_bytes: usize,
