@@ -109,7 +109,7 @@ fn paths_in(source: &str) -> Vec<Module> {
     let mut code = String::new();
     let mut is_in_inner_module = false;
     for line in source.lines().filter(|line| !line.trim_start().starts_with("//")) {
-        if line.starts_with("mod ") || line == "}" {
+        if line.starts_with("mod ") || line.starts_with("pub mod ") || line == "}" {
             is_in_inner_module = line.ends_with('{');
         }
         if is_in_inner_module {
